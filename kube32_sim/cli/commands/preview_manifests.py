@@ -23,7 +23,7 @@ from kube32_sim.features.preview.results import MAX_NODE_RESULTS, Prediction, Pr
 from kube32_sim.features.preview.scheduling.profiles import detect_profile, find_strict_conflict
 from kube32_sim.features.preview.source.reading import add_board_types, assume_pod_limits, read_cluster, read_file
 from kube32_sim.features.preview.source.state import ClusterState
-from kube32_sim.features.preview.warnings import PreviewWarning
+from kube32_sim.features.preview.warnings import Kind, PreviewWarning
 from kube32_sim.options import OptionError, ServeOptions
 from kube32_sim.options.nodes import LINUX
 from kube32_sim.options.serve import SchedulerName
@@ -50,7 +50,7 @@ async def read_input(parsed: argparse.Namespace) -> tuple[ClusterState, list[Man
         state = await read_cluster(
             access, manifests, displaces_pods=bool(parsed.drain or parsed.survive), strict=parsed.strict
         )
-    state.warnings.add("OtherControllers", state.server_options.get("controllers") or ())
+    state.warnings.add(Kind.OTHER_CONTROLLERS, state.server_options.get("controllers") or ())
     parsed.profile = parsed.profile or state.server_scheduler
     if not parsed.profile:
         parsed.profile, reason = detect_profile(state.nodes)

@@ -41,7 +41,7 @@ from kube32_sim.features.preview.questions.nodes_needed import count_needed_node
 from kube32_sim.features.preview.questions.survive import analyze_failures
 from kube32_sim.features.preview.results import CandidatePod, Placement, Prediction, PreviewError
 from kube32_sim.features.preview.source.state import ClusterState
-from kube32_sim.features.preview.warnings import Warnings
+from kube32_sim.features.preview.warnings import Kind, Warnings
 from kube32_sim.options import ServeOptions
 from kube32_sim.scheduler.cache import get_pod_key
 
@@ -132,7 +132,7 @@ async def _check_survival(parsed: argparse.Namespace, cluster: ClusterCopy, pred
         analysis = await analyze_failures(cluster, parsed.survive, progress)
     analysis = replace(analysis, unplaced=tuple(failing))
     problems = replace(prediction, placements=(), unstarted=0).list_problems()
-    cluster.warnings.add("AlreadyPending", sorted(set(cluster.scheduler.cache.waiting).difference(failing)))
+    cluster.warnings.add(Kind.ALREADY_PENDING, sorted(set(cluster.scheduler.cache.waiting).difference(failing)))
     text, document = capacity.render(parsed.profile, None, analysis, wide=parsed.output == "wide")
     return Answer(text, document, "yes" if analysis.is_survivable else "no", cluster.warnings, problems)
 

@@ -7,7 +7,7 @@ from collections.abc import Collection
 from kube32_sim.apimachinery.meta import get_controller_of
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.features.preview.accounting.census import Census, Fate
-from kube32_sim.features.preview.accounting.new_pods import NewPodChecks, list_persistent_volumes
+from kube32_sim.features.preview.accounting.new_pods import NewPodChecks
 from kube32_sim.features.preview.accounting.omissions import (
     COUNTS_AS_READY,
     NEEDS_ROOM,
@@ -15,23 +15,15 @@ from kube32_sim.features.preview.accounting.omissions import (
 )
 from kube32_sim.features.preview.accounting.room import count_shortages, list_future_pods
 from kube32_sim.features.preview.accounting.services import (
-    report_missing_nodes,
     report_outages,
     report_selectors_and_ports,
 )
-from kube32_sim.features.preview.cluster_copy.backends import CSI_CONTROLLER, DNS, PROVISIONER
 from kube32_sim.features.preview.cluster_copy.change_log import find_workload
 from kube32_sim.features.preview.cluster_copy.pod_roles import list_budgets
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
 from kube32_sim.features.preview.warnings import Kind, Warnings
 from kube32_sim.scheduler.cache import get_pod_key
 from kube32_sim.scheduler.interface import SchedulingAlgorithm
-
-_SIDE_EFFECTS: dict[Fate, Kind] = {
-    Fate.NOT_PLACED: "OtherPodNotRunning",
-    Fate.MOVED: "OtherPodReplaced",
-    Fate.LOST: "OtherPodLost",
-}
 
 
 class Audit:
@@ -47,7 +39,7 @@ class Audit:
         self.new_pod_checks = NewPodChecks(cluster)
         self._earlier_backends = {backend.name for backend in cluster.backends}
         self._future_pods = [] if expects_room else list_future_pods(cluster, list_omitted_pods(cluster))
-        self._shortages = count_shortages(cluster, self._future_pods, cluster.scheduler.algorithm)
+        self._shortages = count_shortages(self._future_pods, cluster.scheduler.algorithm)
 
     def report(self, census: Census, reported: Collection[str]) -> None:
         """Warn about what the user must know beyond the answer, which names the pods whose keys are `reported`."""
@@ -56,9 +48,16 @@ class Audit:
         # Do not warn about the replacement of a failed or preempted pod, because the answer names the original pod.
         replacements = set(cluster.experiment.log.replacements.values())
         for uid, (pod, fate) in census.affected.items():
-            if fate in _SIDE_EFFECTS and uid not in replacements and get_pod_key(pod) not in reported:
-                is_bare = fate is Fate.LOST and get_controller_of(pod) is None
-                cluster.warnings.add("BarePodDeleted" if is_bare else _SIDE_EFFECTS[fate], get_pod_key(pod))
+            key = get_pod_key(pod)
+            if uid in replacements or key in reported:
+                continue
+            if fate is Fate.LOST:
+                pods = "other pods" if get_controller_of(pod) else "pods without a controller"
+                cluster.warnings.add(Kind.POD_LOST, key, pods=pods)
+            elif fate is Fate.MOVED:
+                cluster.warnings.add(Kind.OTHER_POD_REPLACED, key)
+            elif fate is Fate.NOT_PLACED:
+                cluster.warnings.add(Kind.OTHER_POD_NOT_RUNNING, key)
         self._future_pods = list_future_pods(cluster, census.left_out.values())
         self._report_omissions(census)
         self.report_shortages(cluster.scheduler.algorithm, cluster.warnings)
@@ -66,8 +65,8 @@ class Audit:
 
     def report_shortages(self, algorithm: SchedulingAlgorithm, warnings: Warnings) -> None:
         """Warn about the future pods that had room before the change, and for which `algorithm` now finds none."""
-        for shortage in count_shortages(self._cluster, self._future_pods, algorithm) - self._shortages:
-            warnings.add(shortage.kind, shortage.subject)
+        for shortage in count_shortages(self._future_pods, algorithm) - self._shortages:
+            warnings.add(shortage.omission.kind, shortage.key, pods=shortage.omission.pods)
 
     def _report_omissions(self, census: Census) -> None:
         """Warn about the pods that the copy does not follow, apart from their room, which `report_shortages` checks."""
@@ -77,36 +76,29 @@ class Audit:
         departed = census.list_pods(Fate.MOVED, Fate.LOST)
         changed = {find_workload(store, pod) for pod in (*departed, *census.list_pods(Fate.PLACED, Fate.NOT_PLACED))}
         budgets = {budget.key for pod in departed for budget in list_budgets(store, pod)}
-        checked = {future.subject for future in self._future_pods}
+        checked = {future.key for future in self._future_pods}
 
         def is_counted(pod: JsonObject) -> bool:
             shares_budget = bool(budgets) and any(budget.key in budgets for budget in list_budgets(store, pod))
             return shares_budget or find_workload(store, pod) in changed
 
-        for pod, kind in census.left_out.values():
-            if kind in COUNTS_AS_READY:
+        for pod, omission in census.left_out.values():
+            if omission in COUNTS_AS_READY:
                 # A failed zone can have more pods than are checked for room.
-                may_lack_room = kind in NEEDS_ROOM and pod.key not in checked and bool(census.affected)
+                may_lack_room = omission in NEEDS_ROOM and pod.key not in checked and bool(census.affected)
                 matters = may_lack_room or is_counted(pod.get_object())
             else:
-                matters = kind not in NEEDS_ROOM
+                matters = omission not in NEEDS_ROOM
             if matters:
-                self._cluster.warnings.add(kind, pod.key)
+                self._cluster.warnings.add(omission.kind, pod.key, pods=omission.pods)
 
     def _report_backends(self, census: Census) -> None:
         cluster = self._cluster
         report_outages(cluster)
-        report_missing_nodes(cluster, census)
-        if not self._is_partial:
-            report_selectors_and_ports(cluster, census)
-        new_pods = census.list_pods(Fate.PLACED)
+        if self._is_partial:
+            return
+        report_selectors_and_ports(cluster, census)
         for backend in cluster.backends if cluster.state.has_listed("Pod") else ():
-            if backend.name in cluster.experiment.outages or cluster.backends.is_available(backend):
-                continue
-            # This backend was already down. If it serves a webhook or an API, the request that needs it reports that.
-            needs_volumes = any(list_persistent_volumes(cluster.store, pod) for pod in new_pods)
-            provides_volumes = CSI_CONTROLLER in backend.roles or PROVISIONER in backend.roles
-            if (DNS in backend.roles and new_pods) or (provides_volumes and needs_volumes):
-                cluster.warnings.add("DependencyDown", str(backend))
-            elif not (self._is_partial or backend.name in self._earlier_backends):
-                cluster.warnings.add("RouteWithoutPods", str(backend))
+            is_known = backend.name in self._earlier_backends or backend.name in cluster.experiment.outages
+            if not is_known and not cluster.backends.is_available(backend):
+                cluster.warnings.add(Kind.ROUTE_WITHOUT_PODS, str(backend))

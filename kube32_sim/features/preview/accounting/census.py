@@ -8,11 +8,10 @@ from enum import Enum, auto
 from typing import NamedTuple
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.features.preview.accounting.omissions import list_omitted_pods
+from kube32_sim.features.preview.accounting.omissions import Omission, list_omitted_pods
 from kube32_sim.features.preview.cluster_copy.change_log import find_workload
 from kube32_sim.features.preview.cluster_copy.pod_roles import describe_startup_problem, is_running_but_unready
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
-from kube32_sim.features.preview.warnings import Kind
 from kube32_sim.scheduler.cache import get_pod_key
 from kube32_sim.storage.objects import StoredObject
 
@@ -43,7 +42,7 @@ class Census(NamedTuple):
     """
 
     affected: Mapping[str, Entry]
-    left_out: Mapping[str, tuple[StoredObject, Kind]]
+    left_out: Mapping[str, tuple[StoredObject, Omission]]
 
     def list_pods(self, *fates: Fate) -> list[JsonObject]:
         return [entry.pod for entry in self.affected.values() if entry.fate in fates]

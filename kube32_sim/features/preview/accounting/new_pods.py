@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from collections import Counter, defaultdict
-from collections.abc import Iterator
-from functools import cached_property
+from collections import defaultdict
+from collections.abc import Collection, Iterator
+from functools import cached_property, partial
 
 from kube32_controllers.common.util.pod_control import resolve_int_or_percent
 
@@ -15,20 +15,15 @@ from kube32_sim.apimachinery.group_resources import (
     DEPLOYMENTS,
     LEASES,
     NAMESPACES,
-    NODES,
     SECRETS,
     VOLUME_ATTACHMENTS,
     VOLUMES,
 )
-from kube32_sim.apimachinery.meta import get_annotations, get_controller_of, get_labels, get_name, get_nested
+from kube32_sim.apimachinery.meta import get_annotations, get_controller_of, get_name, get_nested
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.core.node_state import reports_free_resources
-from kube32_sim.apis.core.pod.state import is_finished, is_ready
-from kube32_sim.apiserver.admission.plugins.placement import NODE_SELECTOR, list_resource_tolerations
-from kube32_sim.apiserver.admission.plugins.pod_security import list_forbidden_reasons
-from kube32_sim.features.preview.accounting.addresses import find_small_cidrs, iter_full_nodes
+from kube32_sim.apiserver.admission.plugins.placement import NODE_SELECTOR
 from kube32_sim.features.preview.accounting.census import Census, Fate
-from kube32_sim.features.preview.accounting.evidence import Doubt, FailureEvidence
+from kube32_sim.features.preview.accounting.evidence import FailureEvidence
 from kube32_sim.features.preview.cluster_copy.admission import (
     OPENSHIFT_NODE_SELECTOR,
     PLUGINS_BY_ANNOTATION,
@@ -38,20 +33,14 @@ from kube32_sim.features.preview.cluster_copy.admission import (
 from kube32_sim.features.preview.cluster_copy.change_log import (
     Workload,
     find_workload,
-    list_workload_pods,
     without_node,
 )
-from kube32_sim.features.preview.cluster_copy.pod_roles import list_containers, list_images
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
 from kube32_sim.features.preview.source.kinds import VERTICAL_AUTOSCALER_KEY
 from kube32_sim.features.preview.source.state import get_object_key
-from kube32_sim.features.preview.warnings import Warnings
+from kube32_sim.features.preview.warnings import Kind, Warnings
 from kube32_sim.kubelet.pods.missing_objects import SUPPLIED_SUFFIX
 from kube32_sim.storage.interface import Store
-
-_UID_RANGE = "openshift.io/sa.scc.uid-range"
-# Every node has its own version of these paths, so a pod that mounts one does not expect the files of another node.
-_SYSTEM_PATHS = ("/dev/", "/etc/", "/lib/", "/proc/", "/run/", "/sys/", "/usr/", "/var/log/", "/var/run/")
 
 
 class NewPodChecks:
@@ -76,70 +65,41 @@ class NewPodChecks:
             if not record.is_deleted:
                 tied_nodes[record.workload].update(log.decisions[uid].tied if uid in log.decisions else ())
                 samples[record.workload][record.latest.get_field_value("spec.nodeName")] = record.latest.get_object()
-        needing_addresses: set[str] = set()
         for workload, pods_by_node in samples.items():
             pod = next(iter(pods_by_node.values()))
-            if self.small_cidrs and not pod["spec"].get("hostNetwork"):
-                needing_addresses.update(pods_by_node, tied_nodes[workload])
-            doubts = [*self._check_admission(pod), *self._check_pull_secrets(pod)]
-            doubts += self._check_vertical_autoscalers(workload)
-            doubts += self._check_recreation(workload, pod, predecessors[workload])
-            doubts += self._check_leader_election(workload, pod, predecessors[workload])
-            doubts += self.evidence.check_workload(workload, pod)
-            doubts += self.evidence.check_nodes(pod, {*pods_by_node, *tied_nodes[workload]}, self._list_drivers(pod))
-            if down := sorted(tied_nodes[workload] & self._cluster.loaded.down_nodes - pods_by_node.keys()):
-                doubts.append(("TieWithDownNode", *down))
-            for name, pod in pods_by_node.items():
-                if node := self._cluster.registry.lookup.get(NODES, "", name):
-                    doubts += self._check_images(pod, node)
-                    doubts += self._check_volumes(pod, workload, predecessors[workload])
-                else:
-                    doubts += self._check_resource_taints(pod)
+            name = workload[1]
+            self._check_namespace_rules(pod, name, warnings)
+            self._check_ignored_settings(workload, warnings)
+            self._check_leader_election(workload, pod, predecessors[workload], warnings)
+            for evidence in self._iter_obstacles(pod, {*pods_by_node, *tied_nodes[workload]}):
+                warnings.add(Kind.MAY_NOT_START, name, evidence=evidence)
+            for node, pod in pods_by_node.items():
+                if node:
+                    self._check_volumes(pod, workload, warnings, is_update=bool(predecessors[workload]))
                 for text in log.start_assumptions.get(pod["metadata"]["uid"], ()):
                     # A missing Secret may be a typo, so its name must not hide behind another assumption.
                     if text.endswith(SUPPLIED_SUFFIX):
-                        warnings.add("SecretAssumed", text.removesuffix(SUPPLIED_SUFFIX), workload[1])
+                        warnings.add(Kind.SECRET_ASSUMED, text.removesuffix(SUPPLIED_SUFFIX), workload=name)
                     else:
-                        doubts.append(("StartAssumed", text))
-            for kind, *details in doubts:
-                warnings.add(kind, workload[1], *details)
-            warnings.add("PeerFailing", self.evidence.iter_failing_peers(workload, pod, predecessors[workload]))
-        if needing_addresses:
-            warnings.add("AddressesUsedUp", iter_full_nodes(self._store, sorted(needing_addresses), self.small_cidrs))
+                        warnings.add(Kind.START_ASSUMED, name, assumption=text)
+            warnings.add(Kind.PEER_FAILING, self.evidence.iter_failing_peers(workload, pod, predecessors[workload]))
 
-    @cached_property
-    def small_cidrs(self) -> dict[str, int]:
-        return find_small_cidrs(self._cluster.state)
-
-    # Controllers
-
-    def _check_vertical_autoscalers(self, workload: Workload) -> Iterator[Doubt]:
+    def _check_ignored_settings(self, workload: Workload, warnings: Warnings) -> None:
+        warn = partial(warnings.add, Kind.SETTING_IGNORED, workload[1])
+        for plugin in sorted(self._cluster.admission.unsimulated):
+            warn(setting=f"the admission plugin {plugin}", effect="reject the pods")
+        if self._has_unknown_scheduler_config:
+            warn(setting="kube-scheduler's --config file (pass it as --scheduler-config)", effect="change the nodes")
         for autoscaler in self._cluster.state.objects.get(VERTICAL_AUTOSCALER_KEY, ()):
             namespace, name = get_object_key(autoscaler)
             target = f"{get_nested(autoscaler, 'spec.targetRef.kind')}/{get_nested(autoscaler, 'spec.targetRef.name')}"
             if (namespace, target) == workload and get_nested(autoscaler, "spec.updatePolicy.updateMode") != "Off":
-                yield "VerticalAutoscaler", f"{namespace}/{name}"
-
-    def _check_recreation(self, workload: Workload, pod: JsonObject, predecessors: list[JsonObject]) -> Iterator[Doubt]:
-        """Yield a doubt if a `Recreate` rollout may pause after it has stopped the old pods.
-
-        The deletion of a pod wakes the real controller only if no pod remains, and a finished pod counts as one.
-        """
-        is_rollout = any(get_controller_of(old) != get_controller_of(pod) for old in predecessors)
-        if self._cluster.state.server_profile or not is_rollout:
-            return
-        deployment = self._find_deployment(workload)
-        if deployment is None or get_nested(deployment, "spec.strategy.type") != "Recreate":
-            return
-        replica_sets = self._store.list_by_owner(deployment["metadata"]["uid"])
-        pods = (stored for replica_set in replica_sets for stored in list_workload_pods(self._store, replica_set))
-        if names := [stored.key for stored in pods if is_finished(stored.get_object())]:
-            yield "FinishedPodsRemain", *names
+                warn(setting=f"VerticalPodAutoscaler {namespace}/{name}", effect="change the requests")
 
     def _check_leader_election(
-        self, workload: Workload, pod: JsonObject, predecessors: list[JsonObject]
-    ) -> Iterator[Doubt]:
-        """Yield a doubt if a rollout keeps the old leader until the new pod is ready, which may need its Lease.
+        self, workload: Workload, pod: JsonObject, predecessors: list[JsonObject], warnings: Warnings
+    ) -> None:
+        """Warn if a rollout keeps the old leader until the new pod is ready, which may need its Lease.
 
         Most programs are ready without being the leader. A second replica or an earlier rollout proves that.
         """
@@ -156,17 +116,14 @@ class NewPodChecks:
         for lease in self._store.list(LEASES, workload[0]):
             # Leader election libraries use the pod's name as the identity, usually followed by `_` and a random ID.
             if (get_nested(lease.get_object(), "spec.holderIdentity") or "").partition("_")[0] == get_name(old):
-                yield "LeaderBlocksRollout", lease.key
+                warnings.add(Kind.LEADER_BLOCKS_ROLLOUT, workload[1], lease=lease.key)
 
     def _find_deployment(self, workload: Workload) -> JsonObject | None:
         kind, _, name = workload[1].partition("/")
         return self._cluster.registry.lookup.get(DEPLOYMENTS, workload[0], name) if kind == "Deployment" else None
 
-    # Admission and scheduling
-
-    def _check_admission(self, pod: JsonObject) -> Iterator[Doubt]:
+    def _check_namespace_rules(self, pod: JsonObject, workload: str, warnings: Warnings) -> None:
         cluster = self._cluster
-        admission = cluster.admission
         name = pod["metadata"]["namespace"]
         namespace = cluster.registry.lookup.get(NAMESPACES, "", name) or {"metadata": {}}
         annotations = list_restricting_annotations(namespace)
@@ -176,101 +133,41 @@ class NewPodChecks:
             annotations = [annotation for annotation in annotations if annotation != NODE_SELECTOR]
         for annotation in annotations:
             plugin = PLUGINS_BY_ANNOTATION[annotation]
-            if plugin in admission.assumed:
-                yield "NamespaceRuleAssumed", plugin, annotation, name
+            warn = partial(warnings.add, Kind.NAMESPACE_RULE, workload, annotation=annotation, namespace=name)
+            if plugin in cluster.admission.assumed:
+                warn(effect=f"assuming that an admission plugin like {plugin} applies")
             elif plugin not in cluster.registry.admission_plugins:
-                yield "NamespaceRuleIgnored", plugin, annotation, name
-        for plugin in sorted(admission.unsimulated):
-            yield "PluginNotSimulated", plugin
-        has_level = "pod-security.kubernetes.io/enforce" in get_labels(namespace)
-        if admission.has_config_file and not has_level and list_forbidden_reasons(pod["spec"], "baseline"):
-            yield ("DefaultPodSecurity",)
-        if (uid_range := get_annotations(namespace).get(_UID_RANGE)) and _needs_privileges(pod["spec"], uid_range):
-            yield ("SecurityContextConstraints",)
-        if self._has_unknown_scheduler_config:
-            yield ("SchedulerConfigUnknown",)
+                warn(effect=f"the admission plugin {plugin} is not enabled, so nothing applies")
 
     @cached_property
     def _has_unknown_scheduler_config(self) -> bool:
         state = self._cluster.state
         return state.scheduler_config is None and "config" in read_component_flags(state.pods, "kube-scheduler")
 
-    def _check_resource_taints(self, pod: JsonObject) -> Iterator[Doubt]:
-        """Yield a doubt if a pending pod would tolerate more nodes with a plugin that many cloud providers enable."""
-        if self._cluster.state.server_profile:
-            return
-        for toleration in list_resource_tolerations(pod["spec"]):
-            key = toleration["key"]
-            taints = (taint for node in self._cluster.state.nodes for taint in get_nested(node, "spec.taints") or ())
-            is_tolerated = any(item.get("key") == key for item in pod["spec"].get("tolerations") or ())
-            if not is_tolerated and any(taint.get("key") == key for taint in taints):
-                yield "ResourceTaint", key
-
-    # Images
-
-    def _check_pull_secrets(self, pod: JsonObject) -> Iterator[Doubt]:
+    def _iter_obstacles(self, pod: JsonObject, nodes: Collection[str]) -> Iterator[str]:
+        """Yield the signs that a pod would not get its sandbox or its images on one of the `nodes`."""
+        for node, stuck in self.evidence.pods_without_sandbox.items():
+            if node in nodes and not pod["spec"].get("hostNetwork"):
+                yield f"{stuck} is stuck in ContainerCreating on {node}"
         namespace = pod["metadata"]["namespace"]
         state = self._cluster.state
         if state.server_profile or not state.has_listed("Secret", namespace):  # A simulator pulls no images.
             return
         for reference in pod["spec"].get("imagePullSecrets") or ():
             if (name := reference.get("name")) and self._store.get(SECRETS, f"{namespace}/{name}") is None:
-                yield "PullSecretMissing", f"{namespace}/{name}"
+                yield f"the image pull secret {namespace}/{name} does not exist"
 
-    def _check_images(self, pod: JsonObject, node: JsonObject) -> Iterator[Doubt]:
-        if reports_free_resources(node):  # A WebAssembly module runs on any board.
-            return
-        for container in list_containers(pod["spec"]):
-            image = container.get("image", "")
-            if self._is_unproven_platform(pod, image, platform := _get_platform(node)):
-                yield "PlatformUnproven", platform
-
-    def _is_unproven_platform(self, pod: JsonObject, image: str, platform: str) -> bool:
-        """Return whether a pod landed by chance on a platform on which its image may not run."""
-        if len(self._platform_counts) < 2 or platform == "/":
-            return False
-        # For an image that runs nowhere yet, guess the most common Linux platform, because few images support Windows.
-        usual = max(self._platform_counts, key=lambda name: (name.startswith("linux/"), self._platform_counts[name]))
-        proven = self._platforms_by_image.get(_get_repository(image)) or {usual}
-        if platform in proven:
-            return False
-        has_proven_os = any(other.partition("/")[0] == platform.partition("/")[0] for other in proven)
-        label = "kubernetes.io/arch" if has_proven_os else "kubernetes.io/os"
-        return label not in f"{pod['spec'].get('nodeSelector')} {pod['spec'].get('affinity')}"
-
-    @cached_property
-    def _platform_counts(self) -> Counter[str]:
-        return Counter(platform for node in self._cluster.state.nodes if (platform := _get_platform(node)) != "/")
-
-    @cached_property
-    def _platforms_by_image(self) -> dict[str, set[str]]:
-        """The platforms on which some version of each image was running when the cluster was read."""
-        state = self._cluster.state
-        by_node = {get_name(node): _get_platform(node) for node in state.nodes}
-        platforms = defaultdict(set)
-        for pod in filter(is_ready, state.pods):
-            for image in list_images(pod):
-                platforms[_get_repository(image)].add(by_node.get(pod["spec"].get("nodeName"), "/"))
-        return platforms
-
-    # Volumes
-
-    def _check_volumes(self, pod: JsonObject, workload: Workload, predecessors: list[JsonObject]) -> Iterator[Doubt]:
+    def _check_volumes(self, pod: JsonObject, workload: Workload, warnings: Warnings, *, is_update: bool) -> None:
         spec = pod["spec"]
         if not spec.get("volumes"):
             return
-        old_nodes = {other["spec"].get("nodeName") for other in predecessors} - {None}
         persistent = list_persistent_volumes(self._store, pod)
         for source in (*spec["volumes"], *(volume["spec"] for volume in persistent)):
-            path = get_nested(source, "hostPath.path")
-            has_moved = old_nodes and spec["nodeName"] not in old_nodes
-            if path and has_moved and "nodeAffinity" not in source and not f"{path}/".startswith(_SYSTEM_PATHS):
-                yield "HostPathLost", path
             if (driver := get_nested(source, "csi.driver")) and self._lacks_driver(spec["nodeName"], driver):
-                yield "DriverMissing", driver
+                warnings.add(Kind.MAY_NOT_START, workload[1], evidence=f"the CSI driver {driver} is not registered")
         is_attached = any(is_attached_to_one_node(self._store, volume) for volume in persistent)
-        if is_attached and self._needs_same_node(workload, bool(predecessors)) and self._has_other_node(pod):
-            yield ("VolumeNeedsSameNode",)
+        if is_attached and self._needs_same_node(workload, is_update) and self._has_other_node(pod):
+            warnings.add(Kind.VOLUME_NEEDS_SAME_NODE, workload[1])
 
     def _lacks_driver(self, node: str, driver: str) -> bool:
         csi_node = self._store.get(CSI_NODES, node)
@@ -286,11 +183,6 @@ class NewPodChecks:
         if deployment is None:
             return False
         return deployment["spec"].get("replicas", 1) > 1 or (is_update and _starts_new_pod_first(deployment))
-
-    def _list_drivers(self, pod: JsonObject) -> list[str]:
-        persistent = (volume["spec"] for volume in list_persistent_volumes(self._store, pod))
-        sources = (*(pod["spec"].get("volumes") or ()), *persistent)
-        return [driver for source in sources if (driver := get_nested(source, "csi.driver"))]
 
     def _has_other_node(self, pod: JsonObject) -> bool:
         """Return whether a node other than its own passes the scheduler's filters for a pod."""
@@ -322,25 +214,3 @@ def _starts_new_pod_first(deployment: JsonObject) -> bool:
     """Return whether the rollout of a single replica keeps the old pod until the new one is ready."""
     unavailable = get_nested(deployment, "spec.strategy.rollingUpdate.maxUnavailable")
     return unavailable is not None and not resolve_int_or_percent(unavailable, 1, up=False)
-
-
-def _needs_privileges(spec: JsonObject, uid_range: str) -> bool:
-    """Return whether OpenShift's default constraints would deny a pod. `uid_range` has the form `FIRST/COUNT`."""
-    first, _, count = uid_range.partition("/")
-    allowed = range(int(first), int(first) + int(count)) if first.isdecimal() and count.isdecimal() else range(0)
-    user_ids = [get_nested(item, "securityContext.runAsUser") for item in (spec, *list_containers(spec))]
-    user_ids.append(get_nested(spec, "securityContext.fsGroup"))
-    has_other_user = any(user_id is not None and user_id not in allowed for user_id in user_ids)
-    return has_other_user or bool(list_forbidden_reasons(spec, "baseline"))
-
-
-def _get_repository(image: str) -> str:
-    """Return an image's name without its tag and digest."""
-    registry, slash, name = image.partition("@")[0].rpartition("/")
-    return registry + slash + name.partition(":")[0]
-
-
-def _get_platform(node: JsonObject) -> str:
-    """Return a node's operating system and architecture, such as `linux/arm64`, or `/` if it has neither label."""
-    labels = get_labels(node)
-    return f"{labels.get('kubernetes.io/os', '')}/{labels.get('kubernetes.io/arch', '')}"

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from enum import Enum
 from math import inf
 
 from kube32_sim.apimachinery.group_resources import CLAIMS, NODES, PODS
@@ -14,25 +15,38 @@ from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
 from kube32_sim.features.preview.warnings import Kind
 from kube32_sim.storage.objects import StoredObject
 
+
+class Omission(Enum):
+    """A reason why the copy does not follow a pod: the kind of warning, and the words for such pods in its text."""
+
+    NODE_DOWN = Kind.PODS_WITHOUT_NODE, "pods on nodes that are not Ready"
+    NODE_MISSING = Kind.PODS_WITHOUT_NODE, "pods whose node was not found"
+    NODE_CORDONED = Kind.NO_ROOM, "the pods of nodes that are already cordoned"
+    NODE_LEAVING = Kind.NO_ROOM, "the pods of nodes that are being removed"
+    NODE_PRESSURE = Kind.NO_ROOM, "pods that a node under pressure may evict"
+    GATED = Kind.NO_ROOM, "pods that wait for a scheduling gate"
+    OTHER_SCHEDULER = Kind.NO_ROOM, "pods that wait for another scheduler"
+    UNBOUND_CLAIM = Kind.NO_ROOM, "pods that wait for a volume"
+    OVERDUE = Kind.POD_KEEPS_ROOM, "pods that are stuck in Terminating"
+    TASK = Kind.POD_KEEPS_ROOM, "running tasks"
+    STARTING = Kind.POD_STARTING, ""
+    TOLERATION_EXPIRES = Kind.TOLERATION_EXPIRES, ""
+
+    def __init__(self, kind: Kind, pods: str) -> None:
+        self.kind = kind
+        self.pods = pods
+
+
 # These pods may ask for a node later, which matters if the change takes that room.
-NEEDS_ROOM: set[Kind] = {
-    "PodsOnDownNode",
-    "PodsOnMissingNode",
-    "NoRoomForLeavingNode",
-    "NoRoomForEvictions",
-    "NoRoomForGatedPods",
-    "NoRoomForOtherScheduler",
-    "NoRoomForUnboundClaims",
-    "NoRoomForCordonedNode",
-}
+NEEDS_ROOM = {omission for omission in Omission if omission.kind in (Kind.NO_ROOM, Kind.PODS_WITHOUT_NODE)}
 # These pods may not be as ready as the copy shows, which matters to the rollout and the budget of their workload.
-COUNTS_AS_READY: set[Kind] = {"PodStarting", "PodFlapping", "PodsOnDownNode", "PodsOnMissingNode"}
+COUNTS_AS_READY = {Omission.STARTING, Omission.NODE_DOWN, Omission.NODE_MISSING}
 
 _PRESSURE_TAINTS = ("node.kubernetes.io/memory-pressure", "node.kubernetes.io/disk-pressure")
 
 
-def find_omission(cluster: ClusterCopy, stored: StoredObject) -> Kind | None:
-    """Return the warning for a pod that the real cluster may treat differently than the copy does, or else None."""
+def find_omission(cluster: ClusterCopy, stored: StoredObject) -> Omission | None:
+    """Return why the real cluster may treat a pod differently than the copy does, or else None."""
     # This runs for every unusual pod, so it decodes a pod only after the cheap tests have found a reason to.
     loaded = cluster.loaded
     node = stored.get_field_value("spec.nodeName")
@@ -41,25 +55,23 @@ def find_omission(cluster: ClusterCopy, stored: StoredObject) -> Kind | None:
         # replaces it at once, but other controllers may create their replacement only then.
         pod = stored.get_object()
         is_replaced = (get_controller_of(pod) or {}).get("kind") in (None, "ReplicaSet")
-        return None if is_replaced or is_tied_to_node(pod) else "PodsOnDownNode"
+        return None if is_replaced or is_tied_to_node(pod) else Omission.NODE_DOWN
     if stored.deleting:
-        return "PodOverdue" if stored.uid in loaded.stuck_pods else None
+        return Omission.OVERDUE if stored.uid in loaded.stuck_pods else None
     if stored.get_field_value("status.phase") in ("Succeeded", "Failed"):
         return None
     if not node:
         if stored.key in cluster.scheduler.cache.waiting:
-            return "NoRoomForUnboundClaims" if list_unbound_volumes(cluster, stored.get_object()) else None
-        return "NoRoomForGatedPods" if stored.get_object()["spec"].get("schedulingGates") else "NoRoomForOtherScheduler"
+            return Omission.UNBOUND_CLAIM if list_unbound_volumes(cluster, stored.get_object()) else None
+        return Omission.GATED if stored.get_object()["spec"].get("schedulingGates") else Omission.OTHER_SCHEDULER
     if (omission := _find_node_omission(cluster, node, stored)) and not is_tied_to_node(stored.get_object()):
         return omission
     if stored.uid in loaded.starting_pods:
-        return "PodStarting"
-    if stored.uid in loaded.flapping_pods:
-        return "PodFlapping"
+        return Omission.STARTING
     if stored.uid in loaded.running_tasks:
-        return "TaskRunning"
+        return Omission.TASK
     is_cordoned = node in loaded.cordoned_nodes and bool(stored.owners)
-    return "NoRoomForCordonedNode" if is_cordoned and not is_tied_to_node(stored.get_object()) else None
+    return Omission.NODE_CORDONED if is_cordoned and not is_tied_to_node(stored.get_object()) else None
 
 
 def list_unbound_volumes(cluster: ClusterCopy, pod: JsonObject) -> list[JsonObject]:
@@ -73,12 +85,12 @@ def list_unbound_volumes(cluster: ClusterCopy, pod: JsonObject) -> list[JsonObje
     return unbound
 
 
-def _find_node_omission(cluster: ClusterCopy, name: str, pod: StoredObject) -> Kind | None:
+def _find_node_omission(cluster: ClusterCopy, name: str, pod: StoredObject) -> Omission | None:
     node = cluster.store.get(NODES, name)
     if node is None:
-        return "PodsOnMissingNode"
+        return Omission.NODE_MISSING
     if name in cluster.loaded.down_nodes:
-        return "PodsOnDownNode"
+        return Omission.NODE_DOWN
     # The pods of a failed node are not left out, because `--survive` waits until they are evicted.
     if name in cluster.scope.failed_nodes or not _may_lose_pods(node):
         return None
@@ -86,10 +98,10 @@ def _find_node_omission(cluster: ClusterCopy, name: str, pod: StoredObject) -> K
     for taint in taints if cluster.is_upstream else ():
         seconds = compute_tolerated_seconds(pod.get_object(), taint["key"], taint.get("value", ""))
         if taint.get("effect") == NO_EXECUTE and seconds < inf:
-            return "TolerationExpires"
+            return Omission.TOLERATION_EXPIRES
     if node.deleting or any(taint["key"].startswith(REMOVAL_TAINTS) for taint in taints):
-        return "NoRoomForLeavingNode"
-    return "NoRoomForEvictions" if any(taint["key"] in _PRESSURE_TAINTS for taint in taints) else None
+        return Omission.NODE_LEAVING
+    return Omission.NODE_PRESSURE if any(taint["key"] in _PRESSURE_TAINTS for taint in taints) else None
 
 
 def _may_lose_pods(node: StoredObject) -> bool:
@@ -97,7 +109,7 @@ def _may_lose_pods(node: StoredObject) -> bool:
     return node.deleting or b'"taints"' in node.raw
 
 
-def list_omitted_pods(cluster: ClusterCopy) -> list[tuple[StoredObject, Kind]]:
+def list_omitted_pods(cluster: ClusterCopy) -> list[tuple[StoredObject, Omission]]:
     """Return each pod for which `find_omission` has a reason.
 
     To keep the cost independent of the cluster's size, this looks only at the pods and nodes that were in an unusual

@@ -9,7 +9,7 @@ from kube32_sim.apimachinery.meta import get_labels, get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.discovery.endpoints import resolve_target_port
 from kube32_sim.features.preview.accounting.census import Census, Fate
-from kube32_sim.features.preview.cluster_copy.backends import DNS, Backend
+from kube32_sim.features.preview.cluster_copy.backends import Backend
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
 from kube32_sim.features.preview.source.kinds import SCHEDULING_KINDS, WORKLOAD_KINDS
 from kube32_sim.features.preview.warnings import Kind
@@ -19,20 +19,17 @@ _POD_SOURCES = (PODS, CRON_JOBS, *(SCHEDULING_KINDS[kind] for kind in WORKLOAD_K
 
 
 def report_outages(cluster: ClusterCopy) -> None:
-    """Warn about the backends that have lost their last ready pod, except those of `iter_service_failures`.
-
-    DNS has kinds of its own, because every pod needs it and it must not be cut from a list of other Services.
-    """
+    """Warn about the backends that have lost their last ready pod, except those of `iter_service_failures`."""
     for backend in _iter_outages(cluster):
         if not cluster.backends.is_available(backend):
             if not _is_disconnected(cluster, backend):
-                kind: Kind = "DNSDown" if DNS in backend.roles else "ServiceDown"
-                cluster.warnings.add(kind, str(backend), lost_nodes=cluster.scope.failed_nodes)
+                cluster.warnings.add(Kind.SERVICE_DOWN, str(backend), lost_nodes=cluster.scope.failed_nodes)
         elif backend.roles:
-            kind = "DNSInterrupted" if DNS in backend.roles else "ServiceInterrupted"
-            cluster.warnings.add(kind, str(backend), lost_nodes=cluster.scope.failed_nodes)
+            cluster.warnings.add(Kind.SERVICE_INTERRUPTED, str(backend), lost_nodes=cluster.scope.failed_nodes)
         else:
-            cluster.warnings.add("InternalServiceInterrupted", backend.name.removeprefix("Service "))
+            cluster.warnings.add(
+                Kind.ENDPOINTS_INTERRUPTED, backend.name.removeprefix("Service "), targets="internal Services"
+            )
 
 
 def iter_service_failures(cluster: ClusterCopy, new_pods: Sequence[JsonObject] = ()) -> Iterator[str]:
@@ -101,9 +98,8 @@ def report_selectors_and_ports(cluster: ClusterCopy, census: Census) -> None:
     for key, departed in _find_affected_services(cluster, census).items():
         if backend := cluster.backends.find_service(key):
             if _has_new_selector(cluster, backend) and _matches_nothing(cluster, backend):
-                cluster.warnings.add("SelectorUnmatched", key)
-            for kind, port in _check_named_ports(cluster, key, backend, departed):
-                cluster.warnings.add(kind, f'{key}:{port["port"]} ("{port["targetPort"]}")')
+                cluster.warnings.add(Kind.SELECTOR_UNMATCHED, key)
+            _check_named_ports(cluster, key, backend, departed)
 
 
 def _find_affected_services(cluster: ClusterCopy, census: Census) -> dict[str, list[JsonObject]]:
@@ -121,10 +117,8 @@ def _find_affected_services(cluster: ClusterCopy, census: Census) -> dict[str, l
     return services
 
 
-def _check_named_ports(
-    cluster: ClusterCopy, key: str, backend: Backend, departed: Sequence[JsonObject]
-) -> Iterator[tuple[Kind, JsonObject]]:
-    """Yield each port that the change leaves without endpoints despite ready pods, after its kind of warning."""
+def _check_named_ports(cluster: ClusterCopy, key: str, backend: Backend, departed: Sequence[JsonObject]) -> None:
+    """Warn about each port that the change leaves without endpoints despite ready pods."""
     service = cluster.store.get(SERVICES, key)
     if service is None:
         return
@@ -143,28 +137,16 @@ def _check_named_ports(
         )
         old_pods = [*departed, *(pod.get_object() for pod in kept)]
         was_missing = bool(old_pods) and not _has_port(old_pods, port)
+        name = f'{key}:{port["port"]} ("{port["targetPort"]}")'
         # Charts often list a port for a feature that is turned off, so ignore one that had no endpoints before either.
         if not is_served and (is_changed or not was_missing):
-            yield "ServicePortDown", port
+            cluster.warnings.add(Kind.SERVICE_PORT_DOWN, name)
         elif is_served and was_missing and port["port"] in old_targets:
-            yield "ServicePortInterrupted", port
+            cluster.warnings.add(Kind.ENDPOINTS_INTERRUPTED, name, targets="Service ports")
 
 
 def _has_port(pods: Iterable[JsonObject], port: JsonObject) -> bool:
     return any(resolve_target_port(port, pod) is not None for pod in pods)
-
-
-def report_missing_nodes(cluster: ClusterCopy, census: Census) -> None:
-    """Name the backends that the change may need, and whose ready pods are all on nodes that were not found.
-
-    The copy treats them as available, because an export may list only some of the nodes.
-    """
-    nodes = {
-        pod.get_field_value("spec.nodeName") for pod, why in census.left_out.values() if why == "PodsOnMissingNode"
-    }
-    for backend in filter(None, map(cluster.backends.find, sorted(cluster.backends.list_confined_to(nodes)))):
-        if (backend.roles and census.affected) or _has_new_selector(cluster, backend):
-            cluster.warnings.add("ServiceOnMissingNode", str(backend))
 
 
 def _matches_nothing(cluster: ClusterCopy, backend: Backend) -> bool:

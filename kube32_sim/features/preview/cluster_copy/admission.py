@@ -39,14 +39,12 @@ class InferredAdmission:
         enabled, disabled: The plugins to switch on and off in the copy.
         assumed: Those of `enabled` for which the only evidence is a namespace's annotation.
         unsimulated: Enabled plugins that can reject a pod, and that the copy cannot run.
-        has_config_file: kube-apiserver has a file of plugin settings, such as a default Pod Security level.
     """
 
     enabled: frozenset[str] = frozenset()
     disabled: frozenset[str] = frozenset()
     assumed: frozenset[str] = frozenset()
     unsimulated: frozenset[str] = frozenset()
-    has_config_file: bool = False
 
 
 def infer_admission(state: ClusterState, manifests: Sequence[Manifest]) -> InferredAdmission:
@@ -68,7 +66,6 @@ def infer_admission(state: ClusterState, manifests: Sequence[Manifest]) -> Infer
         enabled=enabled & _COPIED_PLUGINS,
         disabled=disabled,
         unsimulated=enabled & _UNSIMULATED_POD_PLUGINS,
-        has_config_file="admission-control-config-file" in flags,
     )
 
 

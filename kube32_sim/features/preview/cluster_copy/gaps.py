@@ -20,7 +20,7 @@ from kube32_sim.features.preview.cluster_copy.owners import Objects
 from kube32_sim.features.preview.cluster_copy.pod_roles import is_running_task
 from kube32_sim.features.preview.source.kinds import WORKLOAD_KINDS, is_custom_group
 from kube32_sim.features.preview.source.state import get_object_key
-from kube32_sim.features.preview.warnings import Warnings
+from kube32_sim.features.preview.warnings import Kind, Warnings
 from kube32_sim.scheduler.cache import get_pod_key, get_scheduled_condition
 
 # A pod counts as stuck once it has been starting, or has been past its grace period, for this many seconds.
@@ -45,9 +45,6 @@ class LoadedState:
         paused_workloads: The controller, namespace and name of each workload whose pods would be deleted, because
             it was not loaded or because a manifest adds a pod to it.
         stuck_pods: UIDs of the pods that were still terminating long after their grace period.
-        stopping_pods: The terminating pods that have much of their grace period left. The copy stops them at once.
-        failed_pods: The pods in the phase Failed.
-        flapping_pods: UIDs of the pods that are ready, but have restarted repeatedly and recently.
         starting_pods: UIDs of the pods that had a node but had not started, and that the copy starts.
         running_tasks: UIDs of the pods that were running and are meant to finish.
         unusual_pods: The node, or "", of each unfinished pod that is not a ready server on a known node, by key.
@@ -67,9 +64,6 @@ class LoadedState:
     unmanaged_pods: set[str] = field(default_factory=set)
     paused_workloads: set[tuple[str, str, str]] = field(default_factory=set)
     stuck_pods: set[str] = field(default_factory=set)
-    stopping_pods: list[JsonObject] = field(default_factory=list)
-    failed_pods: list[JsonObject] = field(default_factory=list)
-    flapping_pods: set[str] = field(default_factory=set)
     starting_pods: set[str] = field(default_factory=set)
     running_tasks: set[str] = field(default_factory=set)
     unusual_pods: dict[str, str] = field(default_factory=dict)
@@ -131,7 +125,11 @@ def _convert_to_min_available(
         return
     for condition in get_conditions(budget):
         if condition.get("reason") == "SyncFailed":
-            warnings.add("BudgetNotSynced", f"{namespace}/{name}", condition.get("message"))
+            warnings.add(
+                Kind.BUDGET_WITHOUT_OWNER,
+                f"{namespace}/{name}",
+                problem=f"allows no eviction: {condition.get('message')}",
+            )
             return
     expected = status.get("expectedPods") or sum(is_selected(pod) and is_active(pod) for pod in pods)
     if "maxUnavailable" in spec:
@@ -140,13 +138,16 @@ def _convert_to_min_available(
         required = resolve_int_or_percent(spec["minAvailable"], expected, up=True)
     budget["spec"] = {key: value for key, value in spec.items() if key != "maxUnavailable"} | {"minAvailable": required}
     if not status.get("expectedPods"):
-        warnings.add("BudgetSizeAssumed", f"{namespace}/{name}", expected)
+        warnings.add(
+            Kind.BUDGET_WITHOUT_OWNER,
+            f"{namespace}/{name}",
+            problem=f"has pods whose owner was not read; assuming {expected} replicas",
+        )
 
 
 def inspect_pods(objects: Objects, now: float, result: LoadedState) -> None:
     """Learn from the pods' status what the kubelets and controllers that are absent from the copy do."""
     overdue = format_rfc3339(now - STUCK_AFTER)
-    soon = format_rfc3339(now + STUCK_AFTER)
     for pod in objects["Pod"].values():
         metadata = pod["metadata"]
         if gates := {gate.get("conditionType") for gate in pod["spec"].get("readinessGates") or ()}:
@@ -155,11 +156,6 @@ def inspect_pods(objects: Objects, now: float, result: LoadedState) -> None:
         if is_task := is_running_task(pod):
             result.running_tasks.add(metadata["uid"])
         is_steady = not is_task and is_ready(pod) and not is_terminating(pod)
-        if is_steady and _has_crashed_again_since(pod, overdue):
-            result.flapping_pods.add(metadata["uid"])
-            is_steady = False
-        if pod["status"]["phase"] == "Failed":
-            result.failed_pods.append(pod)
         if (not is_steady or ("", node) not in objects["Node"]) and (is_terminating(pod) or not is_finished(pod)):
             result.unusual_pods[get_pod_key(pod)] = node
         if not node and get_scheduled_condition(pod).get("reason") == "Unschedulable":
@@ -169,16 +165,6 @@ def inspect_pods(objects: Objects, now: float, result: LoadedState) -> None:
         is_stopping = metadata.get("deletionGracePeriodSeconds") and node not in result.down_nodes
         if is_stopping and metadata.get("deletionTimestamp", overdue) < overdue:
             result.stuck_pods.add(metadata["uid"])
-        elif is_stopping and metadata.get("deletionTimestamp", soon) > soon and node and not is_finished(pod):
-            result.stopping_pods.append(pod)
-
-
-def _has_crashed_again_since(pod: JsonObject, timestamp: str) -> bool:
-    for container in pod["status"].get("containerStatuses") or ():
-        has_restarted_often = container.get("restartCount", 0) >= MAX_RESTARTS
-        if has_restarted_often and (get_nested(container, "lastState.terminated.finishedAt") or "") > timestamp:
-            return True
-    return False
 
 
 def pause_named_controllers(objects: Objects, manifests: Sequence[Manifest], result: LoadedState) -> None:
@@ -190,4 +176,6 @@ def pause_named_controllers(objects: Objects, manifests: Sequence[Manifest], res
             if get_nested(owner, "controller") and get_nested(owner, "kind") in WORKLOAD_KINDS:
                 result.unknown_owners.add(str(owner.get("uid")))
                 result.paused_workloads.add((owner["kind"].lower(), manifest.namespace, str(owner.get("name"))))
-                result.warnings.add("OwnerPaused", f"Pod/{manifest.name}", owner.get("name"))
+                result.warnings.add(
+                    Kind.OPERATOR_NOT_RUN, f"Pod/{manifest.name}", caveat=f"{owner.get('name')} is not simulated"
+                )

@@ -49,13 +49,13 @@ YIELD_EVERY = 256
 # ConfigMap or Secret that a manifest may provide. For any other reason, the pod keeps its status.
 _SIMULATED_WAITS = ("ContainerCreating", "PodInitializing", "CreateContainerConfigError")
 _ALWAYS_ACTIVE_KINDS = ("Namespace", "PodDisruptionBudget")
-# An object of these kinds is assumed to exist if its kind was not read. The value is the warning that says so.
-_ASSUMED_KINDS: dict[str, Kind] = {
-    "Namespace": "AssumedToExist",
-    "ServiceAccount": "AssumedToExist",
-    "ConfigMap": "AssumedToExist",
-    "Secret": "AssumedToExist",
-    "RuntimeClass": "RuntimeClassAssumed",
+# An object of these kinds is assumed to exist if its kind was not read. The value ends the warning that says so.
+_ASSUMED_KINDS = {
+    "Namespace": "to exist",
+    "ServiceAccount": "to exist",
+    "ConfigMap": "to exist",
+    "Secret": "to exist",
+    "RuntimeClass": "to have no overhead or scheduling constraints",
 }
 
 
@@ -163,7 +163,12 @@ class StateLoader:
             try:
                 obj = decode_existing(Manifest(obj, "the cluster", namespace), resource_type)
             except PreviewError as error:
-                self._result.warnings.add("InvalidObject", get_name(obj), "; ".join(str(error).splitlines()))
+                self._result.warnings.add(
+                    Kind.INVALID_OBJECT,
+                    get_name(obj),
+                    problem="; ".join(str(error).splitlines()),
+                    consequence="the object is ignored",
+                )
                 return
         if resource_type.namespaced:
             obj = {**obj, "metadata": {**obj["metadata"], "namespace": namespace}}
@@ -284,13 +289,17 @@ class StateLoader:
             if spec.get("volumes") or get_nested(manifest.obj, "spec.volumeClaimTemplates") or _is_claim(manifest):
                 self._warn_about_storage_classes(manifest, manifests)
             if self._state.is_strict and needs_stored_module(manifest.obj) and not self._state.has_listed("Blob"):
-                self._result.warnings.add("AssumedMissing", f"the Wasm module of {manifest.kind}/{manifest.name}")
+                self._result.warnings.add(
+                    Kind.NOT_FOUND, f"the Wasm module of {manifest.kind}/{manifest.name}", assumption="not to exist"
+                )
             for reference in references:
                 if not self._is_declared(manifest.namespace, reference) and self._is_unknown(
                     manifest.namespace, reference
                 ):
-                    warning = _ASSUMED_KINDS.get(reference.kind, "AssumedMissing")
-                    self._result.warnings.add(warning, f'{reference.kind} "{reference.name}"')
+                    assumption = _ASSUMED_KINDS.get(reference.kind, "not to exist")
+                    self._result.warnings.add(
+                        Kind.NOT_FOUND, f'{reference.kind} "{reference.name}"', assumption=assumption
+                    )
                     self._assume(manifest.namespace, reference)
         # Existing pods are running, so what they refer to must exist. Assume those objects without a warning, for the
         # workloads and for the pods whose replacements are built from the running pod itself.
@@ -307,7 +316,7 @@ class StateLoader:
         creates_claims = _is_claim(manifest) or b'"volumeClaimTemplate' in orjson.dumps(manifest.obj, default=str)
         has_class = self._state.has_listed("StorageClass") or any(item.kind == "StorageClass" for item in manifests)
         if creates_claims and not has_class:
-            self._result.warnings.add("NoStorageClass", f"{manifest.kind}/{manifest.name}")
+            self._result.warnings.add(Kind.NO_STORAGE_CLASS, f"{manifest.kind}/{manifest.name}")
 
     def _is_declared(self, namespace: str, reference: Reference) -> bool:
         return (reference.kind, *_get_key(namespace, reference)) in self._declared

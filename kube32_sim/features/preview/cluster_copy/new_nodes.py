@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 
 import orjson
 
@@ -17,7 +17,7 @@ from kube32_sim.apimachinery.group_resources import (
     STORAGE_CLASSES,
     VOLUMES,
 )
-from kube32_sim.apimachinery.meta import get_annotations, get_controller_of, get_labels, get_name, get_nested
+from kube32_sim.apimachinery.meta import get_annotations, get_labels, get_name, get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.node_state import CONTROL_PLANE_LABEL
 from kube32_sim.apis.core.pod.state import is_active
@@ -26,7 +26,8 @@ from kube32_sim.features.preview.cluster_copy.pod_roles import is_mirror_pod, is
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
 from kube32_sim.features.preview.cluster_copy.stand_ins import build_twin
 from kube32_sim.features.preview.scheduling.boards import copy_nodes_without_pods
-from kube32_sim.features.preview.source.kinds import SCHEDULING_KINDS, is_custom_group
+from kube32_sim.features.preview.source.kinds import SCHEDULING_KINDS
+from kube32_sim.features.preview.warnings import Kind
 from kube32_sim.scheduler.cache import HOSTNAME_LABEL, ZONE_LABEL
 
 _STORAGE_CAPACITIES = SCHEDULING_KINDS["CSIStorageCapacity"]
@@ -48,13 +49,11 @@ class NodeTemplate:
     Attributes:
         pods: The pods that every such node runs, but that no simulated controller creates, such as static pods.
         slices: The node's ResourceSlices.
-        operator_kinds: The custom kinds that control a pod on every such node, and so may put one on a new node.
     """
 
     node: JsonObject
     pods: Sequence[JsonObject] = ()
     slices: Sequence[JsonObject] = ()
-    operator_kinds: frozenset[str] = frozenset()
 
     @property
     def name(self) -> str:
@@ -92,8 +91,7 @@ def list_node_templates(cluster: ClusterCopy) -> list[NodeTemplate]:
             template.size[0],
         ]
         key = orjson.dumps(identity, option=orjson.OPT_SORT_KEYS)
-        first = templates.get(key, template)
-        templates[key] = replace(first, operator_kinds=first.operator_kinds & template.operator_kinds)
+        templates.setdefault(key, template)
     return sorted(templates.values(), key=lambda template: template.size)
 
 
@@ -105,12 +103,10 @@ def _iter_templates(cluster: ClusterCopy) -> Iterator[NodeTemplate]:
     for stored in store.list(NODES):
         pods = [pod.get_object() for pod in store.list_by_field(PODS, "spec.nodeName", stored.name)]
         unmanaged = [pod for pod in filter(is_active, pods) if is_mirror_pod(pod) or cluster.has_absent_controller(pod)]
-        owners = (get_controller_of(pod) or {} for pod in unmanaged if not is_tied_to_node(pod))
         yield NodeTemplate(
             _reset_node(copy_nodes_without_pods([stored.get_object()], pods, strict=cluster.is_strict)[0]),
             list(filter(is_tied_to_node, unmanaged)),
             slices.get(stored.name, ()),
-            frozenset(owner["kind"] for owner in owners if is_custom_group(owner["apiVersion"].rpartition("/")[0])),
         )
 
 
@@ -120,11 +116,9 @@ def _reset_node(node: JsonObject) -> JsonObject:
     status = node.get("status") or {}
     annotations = {key: value for key, value in get_annotations(node).items() if key == BOARD_DEFINITION}
     taints = [taint for taint in spec.get("taints") or () if not taint["key"].startswith(_TRANSIENT_TAINTS)]
-    # A real node would get another range of the same size, and only the size matters to a preview.
-    cidrs = {field: spec[field] for field in ("podCIDR", "podCIDRs") if field in spec}
     return {
         "metadata": {"name": get_name(node), "labels": get_labels(node), "annotations": annotations},
-        "spec": {"taints": taints, "providerID": spec.get("providerID", ""), **cidrs},
+        "spec": {"taints": taints, "providerID": spec.get("providerID", "")},
         "status": {
             **{field: status[field] for field in ("capacity", "allocatable", "nodeInfo") if field in status},
             "conditions": [{"type": "Ready", "status": "True"}],
@@ -154,8 +148,7 @@ async def add_nodes(cluster: ClusterCopy, templates: Mapping[str, NodeTemplate])
         )
         for pod in template.pods:
             await _add_running_pod(cluster, pod, f"{get_name(pod).removesuffix(f'-{template.name}')}-{name}", name)
-            cluster.warnings.add("NewNodeRunsPods", get_name(pod))
-        cluster.warnings.add("NewNodeLacksPods", sorted(template.operator_kinds))
+            cluster.warnings.add(Kind.NEW_NODE_RUNS_PODS, get_name(pod))
     await cluster.settle()
     cluster.scheduler.only_daemon_pods = False
     await cluster.settle()

@@ -15,7 +15,7 @@ from kube32_sim.features.preview.cluster_copy.running import MAX_PODS, ClusterCo
 from kube32_sim.features.preview.cluster_copy.stand_ins import StandIns
 from kube32_sim.features.preview.scheduling.profiles import DEFAULT_PROFILE
 from kube32_sim.features.preview.source.state import ClusterState
-from kube32_sim.features.preview.warnings import Warnings
+from kube32_sim.features.preview.warnings import Kind, Warnings
 
 
 @asynccontextmanager
@@ -43,14 +43,14 @@ def _report_initial_state(cluster: ClusterCopy) -> None:
     """Warn about the cluster as it was read, and about the pods that were scheduled while the copy first settled."""
     # The requests so far, such as the updates of nodes, only completed the copy. Real webhooks would not see them.
     warnings = cluster.experiment.warnings = Warnings(
-        item for item in cluster.warnings if item.kind != "WebhookNotCalled"
+        item for item in cluster.warnings if item.kind is not Kind.WEBHOOK_NOT_CALLED
     )
     warnings.extend((*cluster.state.warnings, *cluster.loaded.warnings))
     if cluster.profile == DEFAULT_PROFILE and not any(map(reports_free_resources, cluster.state.nodes)):
-        warnings.add("NoBoards", map(get_name, cluster.state.nodes))
+        warnings.add(Kind.NO_BOARDS, map(get_name, cluster.state.nodes))
     log = cluster.experiment.log
     keys = [stored.key for stored in cluster.scope.list_active(PODS) if stored.uid in log.decisions]
     keys += (record.latest.key for record in log.created.values() if not record.is_deleted)
-    warnings.add("ScheduledFirst", keys)
+    warnings.add(Kind.SCHEDULED_FIRST, keys)
     # If the real scheduler has rejected such a pod, either the cluster has changed since or the copy lacks a rule.
-    warnings.add("SchedulerDisagrees", (key for key in keys if key in cluster.loaded.unschedulable_pods))
+    warnings.add(Kind.SCHEDULER_DISAGREES, (key for key in keys if key in cluster.loaded.unschedulable_pods))

@@ -39,7 +39,7 @@ from kube32_sim.features.preview.cluster_copy.scope import RunScope
 from kube32_sim.features.preview.scheduling.profiles import DEFAULT_PROFILE, select_cluster_profile
 from kube32_sim.features.preview.source.kinds import SCHEDULING_KINDS
 from kube32_sim.features.preview.source.state import ClusterState
-from kube32_sim.features.preview.warnings import Warnings
+from kube32_sim.features.preview.warnings import Kind, Warnings
 from kube32_sim.kubelet.state.rejection import CONFIG_ERROR, INSUFFICIENT_MEMORY
 from kube32_sim.scheduler.algorithms import create_algorithm
 from kube32_sim.scheduler.cache import PodInfo, get_pod_key
@@ -332,7 +332,7 @@ class ClusterCopy:
         while not until() and self.clock.now() < self._changed_at + max(quiet_period, self._get_longest_wait()):
             if self.clock.now() >= deadline:
                 self.experiment.is_settled = False
-                self.warnings.add("NotSettled", "the cluster", format_duration(SETTLE_LIMIT))
+                self.warnings.add(Kind.NOT_SETTLED, "the cluster", limit=format_duration(SETTLE_LIMIT))
                 return
             await self.clock.advance(STEP)
 

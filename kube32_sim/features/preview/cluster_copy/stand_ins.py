@@ -67,15 +67,15 @@ class StandIns:
             self._check_reachable(webhook, subject)
         if webhook.name != UNKNOWN_WEBHOOK:
             # Most webhooks admit most requests, but one that matches evictions exists in order to delay them.
-            kind: Kind = "EvictionWebhook" if request.subresource == "eviction" else "WebhookNotCalled"
-            cluster.warnings.add(kind, f'"{webhook.name}"', subject)
+            kind = Kind.EVICTION_WEBHOOK if request.subresource == "eviction" else Kind.WEBHOOK_NOT_CALLED
+            cluster.warnings.add(kind, f'"{webhook.name}"', request=subject)
         sample = cluster.loaded.samples.get(workload)
         if sample is None or not is_mutating or request.old is not None:
             return None
         spec = repeat_injection(sample, obj["spec"], is_pinned=is_tied_to_node(obj))
         if spec == obj["spec"]:
             return None
-        cluster.warnings.add("InjectionRepeated", subject)
+        cluster.warnings.add(Kind.INJECTION_REPEATED, subject)
         return [{"op": "replace", "path": "/spec", "value": spec}]
 
     def _check_reachable(self, webhook: Webhook, subject: str) -> None:
@@ -88,16 +88,23 @@ class StandIns:
         key = f"{namespace}/{name}"
         backend = cluster.backends.find_service(key)
         if backend is not None and not cluster.backends.is_available(backend):
-            kind: Kind = "WebhookMayBeDown"
+            problem = "has no ready pod"
             reason = f'no endpoints available for service "{name}"'
             is_known = cluster.backends.was_ever_available(backend) or self._is_known_to_be_down(webhook, namespace)
         elif cluster.store.get(SERVICES, key) is None and state.has_listed("Service", namespace):
-            kind = "WebhookServiceMissing"
+            problem = "does not exist"
             reason = f'service "{name}" not found'
             is_known = (state.is_live or state.is_complete) and self._is_known_to_be_down(webhook, namespace)
         else:
             return
-        cluster.warnings.add("WebhookDown" if is_known else kind, subject, key, webhook.name)
+        cluster.warnings.add(
+            Kind.WEBHOOK_DOWN,
+            subject,
+            service=key,
+            state=problem,
+            webhook=webhook.name,
+            certainty="would" if is_known else "may",
+        )
         if is_known:
             raise build_webhook_failure_error(webhook.name, reason)
 
@@ -152,7 +159,7 @@ class StandIns:
             if not (is_displaced and cluster.requeues_standalone_pods):
                 return
         elif cluster.has_absent_controller(pod) and not is_tied_to_node(pod):
-            cluster.warnings.add("OperatorReplacesPods", f"{owner['kind']}/{owner['name']}")
+            cluster.warnings.add(Kind.OPERATOR_REPLACES_PODS, f"{owner['kind']}/{owner['name']}")
         else:
             return
         cluster.defer("replacement", get_pod_key(pod), partial(self._recreate, pod))
@@ -174,7 +181,7 @@ class StandIns:
                 # The real operator would send its own version of the pod and retry, so this error is only a hint. Warn
                 # about it, and assume that the pod is created anyway.
                 if error.reason != "Invalid":
-                    cluster.warnings.add("ReplacementDenied", key, error.message)
+                    cluster.warnings.add(Kind.REPLACEMENT_MAY_FAIL, key, problem=error.message)
         await cluster.create_unchecked(PODS, build_twin(pod))
 
     async def _set_readiness_gates(self, key: str) -> None:
@@ -186,7 +193,7 @@ class StandIns:
         gates = {gate["conditionType"] for gate in pod["spec"]["readinessGates"]} & cluster.loaded.working_gates - known
         for gate in sorted(gates):
             set_condition(pod["status"], {"type": gate, "status": "True"})
-            cluster.warnings.add("ReadinessGateAssumed", gate)
+            cluster.warnings.add(Kind.READINESS_GATE_ASSUMED, gate)
         if gates:
             await cluster.put(PODS, key, pod)
 

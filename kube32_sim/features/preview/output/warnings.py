@@ -8,14 +8,13 @@ from collections.abc import Iterable, Sequence
 from typing import Literal
 
 from kube32_sim.apimachinery.util.terminal import format_names
-from kube32_sim.features.preview.output.warning_texts import TEXTS
-from kube32_sim.features.preview.warnings import SEVERITIES, PreviewWarning, Severity
+from kube32_sim.features.preview.warnings import Kind, PreviewWarning, Severity
 
 Verdict = Literal["yes", "no", "number"]
 """The form of an answer. A number, such as that of `--how-many`, can be wrong in both directions."""
 
 MAX_NAMES = 3  # names listed in a message before "and N more"
-MAX_WARNING_LINES = 4  # not counting the reasons and the closing line
+MAX_WARNING_LINES = 4  # not counting the reasons, the server's warnings and the closing line
 _MAX_REASONS = 5  # of each kind
 _RELEVANT: dict[Verdict, set[Severity]] = {
     "yes": {Severity.REASON, Severity.HARM, Severity.UNCERTAIN, Severity.OPTIMISTIC, Severity.DELAY},
@@ -34,35 +33,44 @@ def format_warnings(warnings: Iterable[PreviewWarning]) -> list[str]:
 def summarize_warnings(warnings: Iterable[PreviewWarning], verdict: Verdict) -> list[str]:
     """Return the lines that follow an answer in the default output.
 
-    The reasons come first, then one line for each kind of warning that could reverse the `verdict`. A closing line
-    names all other kinds, including those beyond `MAX_WARNING_LINES`.
+    The reasons and the server's warnings come first, then at most `MAX_WARNING_LINES` for the kinds of warning that
+    could reverse the `verdict`. A closing line gives the topics of all other kinds.
     """
-    reasons: list[str] = []
     lines: list[str] = []
+    shown: list[list[PreviewWarning]] = []
     rest = []
     for group in _group_by_kind(warnings):
-        if group[0].severity is Severity.REASON and verdict == "no":
-            reasons += (f"Reason: {text}" for text in _summarize_kind(group, _MAX_REASONS))
-        elif group[0].severity is Severity.SERVER:
-            reasons += (f"Warning: {text}" for text in _format_kind(group, wide=False))
-        elif group[0].severity in _RELEVANT[verdict] and len(lines) < MAX_WARNING_LINES:
-            lines.append(f"Warning: {_summarize_kind(group)[0]}")
+        severity = group[0].kind.value.severity
+        if severity is Severity.REASON and verdict == "no":
+            lines += (f"Reason: {text}" for text in _summarize_kind(group, _MAX_REASONS))
+        elif severity is Severity.SERVER:
+            lines += (f"Warning: {text}" for text in _format_kind(group, wide=False))
+        elif severity in _RELEVANT[verdict] and len(shown) < MAX_WARNING_LINES:
+            shown.append(group)
         else:
             rest.append(group)
+    # Each kind gets one line, and the most serious kinds also get the lines that are left over.
+    spare = MAX_WARNING_LINES - len(shown)
+    for group in shown:
+        texts = _summarize_kind(group, 1 + spare)
+        spare -= len(texts) - 1
+        lines += (f"Warning: {text}" for text in texts)
     if len(rest) == 1:
         lines.append(f"Note: {_summarize_kind(rest[0])[0]}")
     elif rest:
-        kinds = [f"{group[0].kind} ({format_names(_list_objects(group), 1)})" for group in rest[:MAX_NAMES]]
-        kinds += (group[0].kind for group in rest[MAX_NAMES:])
-        lines.append(f"Note: -o wide also shows {', '.join(kinds)}")
-    return [*reasons, *lines]
+        topics = [
+            f"{group[0].kind.value.topic} ({format_names(_list_objects(group), 1)})" for group in rest[:MAX_NAMES]
+        ]
+        topics += (group[0].kind.value.topic for group in rest[MAX_NAMES:])
+        lines.append(f"Note: -o wide also shows warnings about {', '.join(topics[:-1])} and {topics[-1]}")
+    return lines
 
 
 def _group_by_kind(warnings: Iterable[PreviewWarning]) -> list[list[PreviewWarning]]:
     groups = defaultdict(list)
     for warning in warnings:
         groups[warning.kind].append(warning)
-    return [groups[kind] for kind in SEVERITIES if kind in groups]
+    return [groups[kind] for kind in Kind if kind in groups]
 
 
 def _summarize_kind(warnings: Sequence[PreviewWarning], max_lines: int = 1) -> list[str]:
@@ -74,17 +82,20 @@ def _summarize_kind(warnings: Sequence[PreviewWarning], max_lines: int = 1) -> l
 
 def _format_kind(warnings: Sequence[PreviewWarning], *, wide: bool) -> list[str]:
     """Return the texts of warnings of one kind. Those that differ only in their objects share a text."""
-    template = TEXTS[warnings[0].kind]
+    definition = warnings[0].kind.value
     limit = sys.maxsize if wide else MAX_NAMES
     groups = defaultdict(list)
     for warning in warnings:
-        groups[() if "{details}" in template else warning.details].append(warning)
-    details = format_names(dict.fromkeys(text for item in warnings for text in item.details), limit if wide else 1)
+        groups[() if definition.pooled else warning.fields].append(warning)
     texts = []
-    for values, group in groups.items():
+    for group in groups.values():
+        fields = dict(group[0].fields)
+        if definition.pooled:
+            values = dict.fromkeys(warning.get_field(definition.pooled) for warning in group)
+            fields[definition.pooled] = format_names(values, limit if wide else 1)
         names = _list_objects(group, with_causes=wide)
         words = _SINGULAR if len(names) == 1 else _PLURAL
-        texts.append(template.format(*values, objects=format_names(names, limit), details=details, **words))
+        texts.append(definition.text.format(objects=format_names(names, limit), **fields, **words))
     return texts
 
 
@@ -95,4 +106,4 @@ def _list_objects(warnings: Iterable[PreviewWarning], *, with_causes: bool = Fal
         for name in warning.objects
     )
     # The list may be cut short, so start with the components that the whole cluster depends on.
-    return sorted(names, key=lambda name: "kube-system/" not in name)
+    return sorted(names, key=lambda name: ("DNS" not in name, "kube-system/" not in name))

@@ -13,7 +13,7 @@ from kube32_sim.apis.core.node_state import get_simulated_node_type
 from kube32_sim.apis.core.pod.state import is_terminating
 from kube32_sim.features.preview.scheduling.boards import find_node_type, get_revision, is_running
 from kube32_sim.features.preview.source.state import ClusterState, get_object_key
-from kube32_sim.features.preview.warnings import Warnings
+from kube32_sim.features.preview.warnings import Kind, Warnings
 from kube32_sim.kubelet.board.admission import RUNTIME_OVERHEAD, BoardLedger
 from kube32_sim.kubelet.node.objects import format_amounts
 from kube32_sim.kubelet.node_types import KIB
@@ -52,7 +52,7 @@ def check_board_overhead(
     for node, pod in placed:
         by_node.setdefault(node, []).append(pod)
     full = [name for name, pods in by_node.items() if _lacks_room(get_node(name), pods, pods_on)]
-    warnings.add("BoardOverhead", full, RUNTIME_OVERHEAD // KIB)
+    warnings.add(Kind.BOARD_OVERHEAD, full, kibibytes=RUNTIME_OVERHEAD // KIB)
 
 
 def _lacks_room(

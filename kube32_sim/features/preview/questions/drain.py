@@ -16,6 +16,7 @@ from kube32_sim.features.preview.cluster_copy.pod_roles import is_mirror_pod, is
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
 from kube32_sim.features.preview.questions.displacement import DisplacementCheck
 from kube32_sim.features.preview.results import PreviewError
+from kube32_sim.features.preview.warnings import Kind
 from kube32_sim.scheduler.cache import get_pod_key
 
 _NO_CONTROLLER = "the pod has no controller, so kubectl drain requires --force, which deletes it for good"
@@ -96,7 +97,7 @@ async def drain_nodes(
             evicted += (pod for pod in pods if get_pod_key(pod) not in remaining)
         progress(1)
     displaced = [pod for pod in evicted if is_active(pod) and not is_tied_to_node(pod)]
-    cluster.warnings.add("EmptyDirData", (get_pod_key(pod) for pod in displaced if _has_local_storage(pod)))
+    cluster.warnings.add(Kind.EMPTY_DIR_DATA, (get_pod_key(pod) for pod in displaced if _has_local_storage(pod)))
     named = [*map(get_pod_key, evicted), *(item.pod for item in blocked)]
     stranded = await check.find_stranded_pods(displaced, nodes, named)
     return DrainResult(nodes, list(map(get_pod_key, evicted)), blocked, stranded)

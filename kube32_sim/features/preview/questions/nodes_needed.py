@@ -27,7 +27,7 @@ from kube32_sim.features.preview.questions.apply.placements import (
 )
 from kube32_sim.features.preview.questions.apply.prediction import Application, predict
 from kube32_sim.features.preview.results import Placement, PreviewError
-from kube32_sim.features.preview.warnings import Warnings
+from kube32_sim.features.preview.warnings import Kind, Warnings
 from kube32_sim.storage.objects import StoredObject
 
 # The search gives up at this many new nodes.
@@ -91,19 +91,21 @@ async def count_needed_nodes(
             # the manifests have not been applied to `fresh`, which therefore lacks their pending pods.
             templates = [template for template in list_node_templates(cluster) if template.name not in new_nodes]
             found = await _NodeSearch(fresh, templates, progress, manifests).run()
-            fresh.warnings.add("AddNodesFirst", result.unplaced)
+            fresh.warnings.add(Kind.NODE_ORDER, result.unplaced, when="before", outcome="there is no room for")
         else:
             async with fresh.trial():
                 await add_nodes(fresh, new_nodes)
                 failing = (await predict(fresh, manifests, scripts=False)).list_failing_pods()
-            result.warnings.add("AddNodesLast", failing)
+            result.warnings.add(
+                Kind.NODE_ORDER, failing, when="after", outcome="the first pods spread over them and leave no room for"
+            )
             if failing or not _has_spare_node(cluster, new_nodes):
                 return result
             templates = [template for template in new_nodes.values() if template.name not in new_nodes]
             found = await _NodeSearch(fresh, templates, progress, manifests).reduce(new_nodes)
             if len(found) >= len(new_nodes):
                 return result
-            fresh.warnings.add("FewerNodesIfFirst", found, len(new_nodes))
+            fresh.warnings.add(Kind.NODE_ORDER, f"{len(new_nodes)} nodes", when="before", outcome="you need")
         better = await _add_nodes_and_apply(fresh, manifests, found) if found else result
     return result if better.unplaced else better
 
@@ -165,10 +167,10 @@ async def _describe(
     report_reasons(cluster, failing.values())
     unhelped = [pod.key for pod in _list_pending(cluster) if _has_movable_pod([pod])]
     if unhelped and len(new_nodes) >= MAX_NODES:
-        cluster.warnings.add("SearchStopped", unhelped, len(new_nodes))
+        cluster.warnings.add(Kind.SEARCH_STOPPED, unhelped, count=len(new_nodes))
         unhelped = []
     pinned = (key for key in unhelped if key in failing and _has_local_volume(cluster, failing[key]))
-    cluster.warnings.add("LocalVolume", pinned)
+    cluster.warnings.add(Kind.LOCAL_VOLUME, pinned)
     return NodesNeeded(_summarize(cluster, new_nodes), list(failing), unhelped, failures, cluster.warnings)
 
 

@@ -6,7 +6,7 @@ remains in the cluster throughout. DaemonSet pods and static pods are lost with 
 
 from __future__ import annotations
 
-from collections import Counter, defaultdict
+from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import dataclass
 
@@ -17,12 +17,12 @@ from kube32_sim.apis.core.pod.state import is_active, is_ready
 from kube32_sim.apis.core.taints import compute_tolerated_seconds
 from kube32_sim.features.preview.accounting.control_plane_hosts import ControlPlaneHosts
 from kube32_sim.features.preview.accounting.new_pods import is_attached_to_one_node, list_persistent_volumes
-from kube32_sim.features.preview.cluster_copy.pod_roles import is_mirror_pod, is_tied_to_node, list_budgets
+from kube32_sim.features.preview.cluster_copy.pod_roles import is_tied_to_node, list_budgets
 from kube32_sim.features.preview.cluster_copy.running import RETRY_PERIOD, ClusterCopy
 from kube32_sim.features.preview.questions.displacement import DisplacementCheck
 from kube32_sim.features.preview.results import PreviewError
 from kube32_sim.features.preview.source.state import ClusterState
-from kube32_sim.features.preview.warnings import Warnings
+from kube32_sim.features.preview.warnings import Kind, Warnings
 from kube32_sim.scheduler.cache import ZONE_LABEL, get_pod_key
 
 NODE = "node"
@@ -86,7 +86,7 @@ def find_failure_domains(state: ClusterState, domain_type: str, warnings: Warnin
             by_zone.setdefault(zone, []).append(name)
     if not by_zone:
         raise PreviewError(f"--survive zone: no node has the label {ZONE_LABEL}")
-    warnings.add("NodeWithoutZone", (name for name, zone in zones.items() if not zone))
+    warnings.add(Kind.NODE_WITHOUT_ZONE, (name for name, zone in zones.items() if not zone))
     return {zone: tuple(nodes) for zone, nodes in sorted(by_zone.items())}
 
 
@@ -105,14 +105,13 @@ async def analyze_failures(
     cluster.start_experiment()
     check = DisplacementCheck(cluster)
     control_plane = ControlPlaneHosts(cluster)
-    static_pods = _group_static_pods(cluster.state)
     failures: list[DomainFailure] = []
     for domain, nodes in domains.items():
         pods = list_movable_pods(cluster, nodes)
         stranded = []
         lost_components = control_plane.list_lost_components(nodes)
         if lost_components:
-            cluster.warnings.add("ControlPlaneLost", domain, ", ".join(lost_components))
+            cluster.warnings.add(Kind.CONTROL_PLANE_LOST, domain, components=", ".join(lost_components))
             stranded = list(map(get_pod_key, pods))
         elif pods or cluster.backends.list_confined_to(nodes):
             async with cluster.trial(frozenset(nodes), keep_warnings=True):
@@ -120,26 +119,12 @@ async def analyze_failures(
                 await _wait_for_recovery(cluster, nodes, pods)
                 stranded = await check.find_stranded_pods(pods, nodes)
         _note_broken_budgets(cluster, pods, domain)
-        for group in static_pods if not lost_components else ():
-            if all(pod["spec"]["nodeName"] in nodes for pod in group):
-                cluster.warnings.add("StaticPodLost", get_pod_key(group[0]))
-        if not lost_components and control_plane.loses_all_nodes(nodes):
-            cluster.warnings.add("ControlPlaneAssumed", domain)
         for pod in pods if cluster.is_upstream else ():
             if get_controller_of(pod) is None and get_pod_key(pod) in stranded:
-                cluster.warnings.add("PodNotRecreated", get_pod_key(pod))
+                cluster.warnings.add(Kind.POD_NOT_RECREATED, get_pod_key(pod))
         failures.append(DomainFailure(domain, nodes, len(pods), tuple(stranded)))
         progress(len(nodes))
     return FailureAnalysis(domain_type, tuple(failures), find_worst_failure(failures))
-
-
-def _group_static_pods(state: ClusterState) -> list[list[JsonObject]]:
-    """Return the mirror pods, grouped by the name in their file. A kubelet appends its node's name to that name."""
-    groups = defaultdict(list)
-    for pod in filter(is_mirror_pod, state.pods):
-        if node := get_nested(pod, "spec.nodeName"):
-            groups[get_pod_key(pod).removesuffix(f"-{node}")].append(pod)
-    return list(groups.values())
 
 
 def _note_broken_budgets(cluster: ClusterCopy, pods: Iterable[JsonObject], domain: str) -> None:
@@ -148,13 +133,13 @@ def _note_broken_budgets(cluster: ClusterCopy, pods: Iterable[JsonObject], domai
     for key, lost in losses.items():
         budget = cluster.store.get(BUDGETS, key)
         if budget and lost > (get_nested(budget.get_object(), "status.disruptionsAllowed") or 0):
-            cluster.warnings.add("BudgetViolated", key, lost_nodes=[domain])
+            cluster.warnings.add(Kind.BUDGET_VIOLATED, key, lost_nodes=[domain])
 
 
 def _note_attached_volumes(cluster: ClusterCopy, pods: Iterable[JsonObject]) -> None:
     for pod in pods:
         if any(is_attached_to_one_node(cluster.store, item) for item in list_persistent_volumes(cluster.store, pod)):
-            cluster.warnings.add("VolumeDetach", get_pod_key(pod))
+            cluster.warnings.add(Kind.VOLUME_DETACH, get_pod_key(pod))
 
 
 def list_movable_pods(cluster: ClusterCopy, nodes: Iterable[str]) -> list[JsonObject]:
@@ -169,7 +154,7 @@ async def _wait_for_recovery(cluster: ClusterCopy, nodes: Collection[str], pods:
     await cluster.settle(DETECTION_PERIOD + longest, until=lambda: not list_movable_pods(cluster, nodes))
     for pod in list_movable_pods(cluster, nodes) if cluster.is_upstream else ():
         if compute_tolerated_seconds(pod, "node.kubernetes.io/unreachable", "") > MAX_TOLERATION:
-            cluster.warnings.add("FailureTolerated", get_pod_key(pod))
+            cluster.warnings.add(Kind.FAILURE_TOLERATED, get_pod_key(pod))
     # An evicted pod on a failed node stays Terminating, because no kubelet confirms that it has stopped. A ReplicaSet
     # replaces it anyway. For the controllers that wait, delete it, as an administrator would.
     for pod in pods:
@@ -177,12 +162,12 @@ async def _wait_for_recovery(cluster: ClusterCopy, nodes: Collection[str], pods:
         if stored is not None and stored.deleting and _waits_for_deletion(cluster, pod):
             await cluster.store.delete(PODS, stored.key, lambda current: None)
             if (get_controller_of(pod) or {}).get("kind") not in (None, "ReplicaSet"):
-                cluster.warnings.add("FencingAssumed", stored.key)
+                cluster.warnings.add(Kind.FENCING_ASSUMED, stored.key)
     if denied := cluster.experiment.log.denied_by_quota:
         # A quota stops charging for a terminating pod when its grace period ends.
         grace_periods = (pod["spec"].get("terminationGracePeriodSeconds", 30) for pod in pods)
         await cluster.settle(min(max(grace_periods), MAX_TOLERATION) + RETRY_PERIOD)
-        cluster.warnings.add("QuotaCountsLostPods", sorted(name for _, name in denied))
+        cluster.warnings.add(Kind.QUOTA_DELAY, sorted(name for _, name in denied))
     await cluster.settle()
 
 

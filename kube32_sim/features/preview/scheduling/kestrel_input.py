@@ -16,7 +16,7 @@ from kube32_sim.features.preview.results import CandidatePod, PreviewError
 from kube32_sim.features.preview.scheduling.boards import release_pods
 from kube32_sim.features.preview.scheduling.dry_run import BoundPod, DryRunScheduler
 from kube32_sim.features.preview.source.state import ClusterState
-from kube32_sim.features.preview.warnings import Warnings
+from kube32_sim.features.preview.warnings import Kind, Warnings
 from kube32_sim.kestrel.models import NODE, ZONE, Node
 from kube32_sim.scheduler.cache import (
     HOSTNAME_LABEL,
@@ -60,7 +60,9 @@ def load_kestrel(state: ClusterState, candidates: Sequence[CandidatePod], transl
     """
     # A node's quantity with an unknown suffix was decoded as 0, with a warning. Make that an error, because Kestrel
     # would otherwise treat the node as having none of the resource.
-    invalid = (f"{item.objects[0]}: {item.details[0]}" for item in state.warnings if item.kind == "InvalidField")
+    invalid = (
+        f"{item.objects[0]}: {item.get_field('problem')}" for item in state.warnings if item.kind is Kind.INVALID_FIELD
+    )
     if unreadable := [text for text in invalid if text.endswith(UNKNOWN_SUFFIX_MSG) and " (Node " in text]:
         raise PreviewError("\n".join(unreadable))
     if not translator.releases_pods:
@@ -88,12 +90,21 @@ def load_kestrel(state: ClusterState, candidates: Sequence[CandidatePod], transl
     _check_nodes(state.nodes, nodes.values(), NODE in users, warnings)
     for pod in new:
         for note in pod.translation.notes:
-            warnings.add("FieldIgnored", pod.source, note)
-    warnings.add("PodIgnored", (pod.source for pod in bound if pod.obj["spec"]["nodeName"] not in nodes))
+            warnings.add(Kind.INVALID_FIELD, pod.source, problem=note)
+    warnings.add(
+        Kind.INVALID_FIELD,
+        (pod.source for pod in bound if pod.obj["spec"]["nodeName"] not in nodes),
+        problem="the pod is ignored because its node does not exist",
+    )
     for pod in bound:
         for problem in pod.translation.accounting_problems:
             if host := nodes.get(pod.obj["spec"]["nodeName"]):
-                warnings.add("NodeExcluded", host.name, _format_problem(pod, problem))
+                warnings.add(
+                    Kind.INVALID_OBJECT,
+                    host.name,
+                    problem=_format_problem(pod, problem),
+                    consequence="the node is excluded",
+                )
                 reason = UNCOUNTABLE_REASON.format(f"{format_namespaced_name(pod.obj)}: {problem.field}")
                 nodes[host.name] = replace(host, unschedulable_reason=host.unschedulable_reason or reason)
     algorithm = KestrelAlgorithm()
@@ -110,7 +121,7 @@ def check_pod_limits(nodes: Iterable[JsonObject], cache: SchedulerCache, warning
         with suppress(QuantityError):
             limit = get_pod_limit(node)
             if limit is not None and len(cache.bindings.get_pods_on_node(name)) > limit:
-                warnings.add("PodLimitExceeded", name, limit, cache.model.policy.name)
+                warnings.add(Kind.POD_LIMIT_EXCEEDED, name, limit=limit, profile=cache.model.policy.name)
 
 
 def _translate_candidate(pod: CandidatePod, translator: Translator) -> TranslatedPod:
@@ -226,12 +237,21 @@ def _check_nodes(
     for obj in objects:
         for key, value, effect in list_soft_taints(obj):
             taint = f"{key}={value}:{effect}" if value else f"{key}:{effect}"
-            warnings.add("SoftTaintIgnored", obj["metadata"]["name"], taint)
+            warnings.add(Kind.KESTREL_IGNORES, obj["metadata"]["name"], constraint=f"the soft taint {taint}")
     for index, resource in enumerate(RESOURCES):
-        warnings.add("NoAllocatable", (node.name for node in nodes if node.free[index] <= 0), resource)
-    warnings.add("NotReadyIgnored", (obj["metadata"]["name"] for obj in objects if not _is_ready_or_tainted(obj)))
+        warnings.add(Kind.NO_ALLOCATABLE, (node.name for node in nodes if node.free[index] <= 0), resource=resource)
+    warnings.add(
+        Kind.KESTREL_IGNORES,
+        (obj["metadata"]["name"] for obj in objects if not _is_ready_or_tainted(obj)),
+        constraint="that the node is not Ready, because it checks only taints",
+    )
     if uses_hostnames:
-        warnings.add("NoHostnameLabel", _find_nodes_without_label(objects, HOSTNAME_LABEL))
+        warnings.add(
+            Kind.NODE_FIELD_MISSING,
+            _find_nodes_without_label(objects, HOSTNAME_LABEL),
+            field=f"label {HOSTNAME_LABEL}",
+            default="the node name",
+        )
 
 
 def _is_ready_or_tainted(node: JsonObject) -> bool:

@@ -32,7 +32,7 @@ from kube32_sim.apis.kube32_strategies import KUBE32_STRATEGIES
 from kube32_sim.client.manifests import Manifest
 from kube32_sim.features.preview.results import PreviewError
 from kube32_sim.features.preview.source.kinds import CLUSTER_SCOPED_KINDS, SCHEDULING_KINDS, is_custom_group
-from kube32_sim.features.preview.warnings import Warnings
+from kube32_sim.features.preview.warnings import Kind, Warnings
 
 _STRATEGIES: Mapping[tuple[str, str], Strategy] = {
     **pods.STRATEGIES,
@@ -135,7 +135,7 @@ def decode_existing(manifest: Manifest, resource_type: ResourceType, warnings: W
     # does copy them, it already has those requests.
     (select_pod_strategy(lenient=True) if resource_type is POD else resource_type.strategy).set_defaults(obj)
     for field in unknown:
-        warnings.add("InvalidField", manifest.display_name, field_validation.format_unknown_field(field))
+        warnings.add(Kind.INVALID_FIELD, manifest.display_name, problem=field_validation.format_unknown_field(field))
     return obj
 
 
@@ -153,7 +153,7 @@ def _decode(
     except DecodeError as error:
         raise _build_preview_error(manifest.display_name, _describe_decode_error(str(error), manifest.obj)) from None
     for message in messages:
-        warnings.add("InvalidField", manifest.display_name, message)
+        warnings.add(Kind.INVALID_FIELD, manifest.display_name, problem=message)
     return result
 
 

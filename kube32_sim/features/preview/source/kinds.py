@@ -64,7 +64,6 @@ CLUSTER_WIDE_KINDS = {
 
 CRD_KIND = "CustomResourceDefinition"
 VERTICAL_AUTOSCALER_KEY = "VerticalPodAutoscaler.autoscaling.k8s.io"
-SCALED_JOB_KEY = "ScaledJob.keda.sh"
 _GATEWAY = "gateway.networking.k8s.io"
 ROUTE_KINDS = {
     f"{protocol}Route.{_GATEWAY}": (_GATEWAY, f"{protocol.lower()}routes")
@@ -74,7 +73,6 @@ HINT_KINDS = {
     "Ingress": INGRESSES,
     "Lease": LEASES,
     VERTICAL_AUTOSCALER_KEY: ("autoscaling.k8s.io", "verticalpodautoscalers"),
-    SCALED_JOB_KEY: ("keda.sh", "scaledjobs"),
     **ROUTE_KINDS,
 }
 """The kinds that only add warnings. A read-only role often lacks them, which is reported only where it matters."""

@@ -20,6 +20,7 @@ from kube32_sim.features.preview.source.reading import (
     plan_hint_lists,
 )
 from kube32_sim.features.preview.source.state import ClusterState
+from kube32_sim.features.preview.warnings import Kind
 from kube32_sim.kestrel.models import Node
 from kube32_sim.scheduler.kestrel.translation.objects import PodTranslation, Translator, translate_node, translate_pod
 from kube32_sim.scheduler.kestrel.translation.unsupported import FieldProblem
@@ -76,11 +77,11 @@ class CapturedState:
         """Decode the objects into a `ClusterState`, reusing the decoded nodes and pods of `translations` if given."""
         builder = StateBuilder()
         builder.listed.add(("Pod", ""))
-        builder.warnings.add("RisksNotChecked", self._denied_hints)
+        builder.warnings.add(Kind.NOT_CHECKED, self._denied_hints, reason="they cannot be read")
         for request, items in self._lists.items():
             builder.add_list(request, map(_decode, items))
         for plural in self._denied:
-            builder.warnings.add("KindUnreadable", plural, "you may not list them")
+            builder.warnings.add(Kind.KIND_UNREADABLE, plural, error="you may not list them")
         if translations is not None:
             return builder.build(translations.nodes, translations.pods)
         return builder.build(list(map(_decode, self.nodes)), list(map(_decode, self.pods)))

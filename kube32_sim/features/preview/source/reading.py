@@ -34,7 +34,7 @@ from kube32_sim.features.preview.source.kinds import (
 from kube32_sim.features.preview.source.references import find_pod_spec, iter_references, needs_stored_module
 from kube32_sim.features.preview.source.server_options import read_options
 from kube32_sim.features.preview.source.state import ClusterState
-from kube32_sim.features.preview.warnings import Warnings
+from kube32_sim.features.preview.warnings import Kind, Warnings
 from kube32_sim.features.snapshot.files import STDIO
 from kube32_sim.features.snapshot.files import read_file as read_bytes
 from kube32_sim.features.snapshot.reader import split_json_lines
@@ -172,7 +172,7 @@ async def read_cluster(
             lists = (item for item in iter_cluster_wide_lists() if not versions or item[1].group in ("", *versions))
             await asyncio.gather(*(_list_if_allowed(client, builder, *entry) for entry in lists))
             # The responses arrive in any order, so sort their errors to make the output reproducible.
-            builder.warnings = Warnings(sorted(builder.warnings))
+            builder.warnings = Warnings(sorted(builder.warnings, key=lambda warning: warning.objects))
             await _read_hints(client, builder, manifests, versions)
             requests = _plan_replacement_lists(pods.items, builder.objects) if displaces_pods else []
             for request in (*requests, *plan_extra_lists(manifests, builder.list_policies())):
@@ -220,7 +220,7 @@ async def _read_hints(
             except ApiError as error:
                 if error.code == 404:  # The kinds of the Gateway API do not all have the same versions.
                     continue
-                builder.warnings.add("RisksNotChecked", plural)
+                builder.warnings.add(Kind.NOT_CHECKED, plural, reason="they cannot be read")
             break
 
 
@@ -229,7 +229,7 @@ async def _list_if_allowed(client: HttpClient, builder: StateBuilder, request: L
         builder.add_list(request, (await client.list(resource, request.namespace)).items)
     except ApiError as error:
         if error.code != 404:
-            builder.warnings.add("KindUnreadable", resource.plural, error.message)
+            builder.warnings.add(Kind.KIND_UNREADABLE, resource.plural, error=error.message)
         elif request.kind in BETA_KINDS and resource.version == "v1":
             await _list_if_allowed(client, builder, request, Resource(resource.group, "v1beta1", resource.plural))
 
@@ -243,7 +243,7 @@ async def _discover_and_list(client: HttpClient, builder: StateBuilder, request:
         discovery = await client.request("GET", f"/apis/{group}/{version}" if group else f"/api/{version}")
     except ApiError as error:
         if error.code != 404:
-            builder.warnings.add("KindUnreadable", f"the resources of {request.api_version}", error.message)
+            builder.warnings.add(Kind.KIND_UNREADABLE, f"the resources of {request.api_version}", error=error.message)
         return
     for entry in discovery.get("resources") or ():
         if entry["kind"] == request.kind and "/" not in entry["name"] and "list" in entry.get("verbs", ()):
@@ -274,7 +274,7 @@ def read_file(path: str) -> ClusterState:
     # have left out. A handwritten file is taken to describe the whole cluster.
     if not is_complete and "uid" in nodes[0]["metadata"]:
         absent = [kind for kind in ("Pod", *_RESTRICTING_KINDS) if (kind, "") not in collector.listed]
-        collector.warnings.add("KindNotExported", absent, path)
+        collector.warnings.add(Kind.KIND_NOT_EXPORTED, absent, path=path)
     pods = collector.objects.pop("Pod", [])
     return replace(
         collector.build(nodes, pods),
@@ -341,7 +341,9 @@ def assume_pod_limits(state: ClusterState) -> ClusterState:
         allocatable = get_nested(node, "status.allocatable")
         if allocatable and "pods" not in allocatable and not reports_free_resources(node):
             nodes[index] = {**node, "status": {**node["status"], "allocatable": {**allocatable, "pods": "110"}}}
-            warnings.add("PodLimitAssumed", node["metadata"]["name"])
+            warnings.add(
+                Kind.NODE_FIELD_MISSING, node["metadata"]["name"], field="status.allocatable.pods", default="110 pods"
+            )
     return replace(state, nodes=nodes, warnings=warnings)
 
 
@@ -377,7 +379,12 @@ class _FileCollector(StateBuilder):
             if manifest.kind == "Node":
                 self.problems.append(str(error))
             else:
-                self.warnings.add("InvalidObject", manifest.display_name, "; ".join(str(error).splitlines()))
+                self.warnings.add(
+                    Kind.INVALID_OBJECT,
+                    manifest.display_name,
+                    problem="; ".join(str(error).splitlines()),
+                    consequence="the object is ignored",
+                )
 
     def _add(self, manifest: Manifest) -> None:
         kind = get_kind_key(manifest.api_version, manifest.kind)

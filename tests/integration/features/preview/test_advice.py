@@ -18,30 +18,6 @@ def test_deletion_is_suggested_only_if_scaling_down_can_remove_that_pod(preview_
     ]
 
 
-@pytest.mark.parametrize(("old_pods", "replicas", "warns"), [("", 3, False), ("", 4, True), ("aba", 3, True)])
-def test_explanation_says_if_other_replicas_need_room_too(preview_files, old_pods, replicas, warns):
-    old = running("db", old_pods, "StatefulSet", containers=requesting("2"))
-    new = workload("db", replicas, "StatefulSet", containers=requesting("3"))
-    code, _, err = preview_files([*NODES, *old], [new], "--explain", "db-2")
-    assert (code, "other pods of StatefulSet/db may still not fit" in err) == (1, warns)
-
-
-@pytest.mark.parametrize("question", [("--drain", "a"), ("--survive", "node")])
-@pytest.mark.parametrize(("used", "competes"), [("1", False), ("2", True), ("3", False)])
-def test_order_is_named_only_if_it_decides_which_pods_are_stranded(preview_files, question, used, competes):
-    pods = [("api", "a", "2"), ("web", "a", "1"), ("db", "b", used)]
-    existing = [obj for name, nodes, cpu in pods for obj in running(name, nodes, containers=requesting(cpu))]
-    err = preview_files([*NODES, *existing], [], *question)[2]
-    assert ("in any order" in err, "pods of Deployment/api, Deployment/web" in err) == (competes, competes)
-
-
-def test_order_is_named_if_all_pods_fit_only_by_luck(preview_files):
-    pods = [("api", "a", "3"), ("web", "a", "1"), ("db", "b", "500m"), ("cache", "c", "2")]
-    existing = [obj for name, nodes, cpu in pods for obj in running(name, nodes, containers=requesting(cpu))]
-    code, _, err = preview_files([*NODES, node("c"), *existing], [], "--drain", "a")
-    assert (code, "whether there is room for the pods of Deployment/api\n" in err) == (0, True)
-
-
 def test_unknown_pod_name_lists_unplaced_pods_first(preview_files):
     err = preview_files(NODES, [workload("web", 9, containers=requesting("1"))], "--explain", "web")[2]
     assert "(new pods: default/web-8, default/web-0" in err

@@ -12,7 +12,6 @@ from tests.integration.features.preview.exports import (
     LAST_WEEK,
     NOW,
     bound_claim,
-    build_object,
     control_plane,
     failing,
     mounting,
@@ -25,7 +24,7 @@ from tests.integration.features.preview.exports import (
     workload,
     write_export,
 )
-from tests.integration.features.preview.helpers import autoscaler, budget, nodes_of, requesting
+from tests.integration.features.preview.helpers import budget, nodes_of, requesting
 from tests.support import objects
 from tests.support.objects import named_pod
 
@@ -33,13 +32,7 @@ NODES = [node("a"), node("b")]
 DRAIN = ("--drain", "a")
 SURVIVE = ("--survive", "node")
 LARGE = {"containers": requesting("3")}
-JOB_SPEC = {"template": objects.pod_template("task", restartPolicy="Never", **LARGE)}
-CRON_JOB = {
-    "apiVersion": "batch/v1",
-    "kind": "CronJob",
-    "metadata": {"name": "later"},
-    "spec": {"schedule": "@daily", "jobTemplate": {"spec": JOB_SPEC}},
-}
+GATED = named_pod("later", schedulingGates=[{"name": "queue"}], **LARGE)
 
 
 def shell(script, **fields):
@@ -65,47 +58,18 @@ def test_every_warning_that_the_reference_quotes_is_tested():
 
 DOWN_NODE = updated(node("c"), "status", conditions=[{"type": "Ready", "status": "Unknown"}])
 TOLERANT = {"tolerations": [{"effect": "NoExecute", "operator": "Exists", "tolerationSeconds": 300}]}
-SCALED_OBJECT = {"apiVersion": "keda.sh/v1alpha1", "kind": "ScaledObject", "name": "web", "uid": "1"}
 FUTURE_PODS = {
-    "next run of ScaledJob default/later": [
-        build_object("keda.sh/v1alpha1", "ScaledJob", "later", jobTargetRef=JOB_SPEC),
-        build_object("keda.sh/v1alpha1", "ScaledJob", "invalid", jobTargetRef={"template": 1}),
-    ],
     "not Ready may soon need room on the others: default/later-0": [
         DOWN_NODE,
         *running("later", "c", **TOLERANT, **LARGE),
     ],
     "node was not found may soon need room on the others: default/later-0": running("later", "z", **LARGE),
-    "are scaled to zero: default/web": [
-        workload("web", 0, **LARGE),
-        updated(autoscaler(1, 2), "metadata", ownerReferences=[SCALED_OBJECT]),
-    ],
-    "wait for a scheduling gate: default/later": [named_pod("later", schedulingGates=[{"name": "queue"}], **LARGE)],
+    "wait for a scheduling gate: default/later": [GATED],
     "wait for another scheduler: default/later": [named_pod("later", schedulerName="volcano", **LARGE)],
     "are being removed: default/later-0": on_tainted_node("ToBeDeletedByClusterAutoscaler"),
     "under pressure may evict: default/later-0": on_tainted_node("node.kubernetes.io/disk-pressure"),
     "wait for a volume: default/later": [named_pod("later", volumes=mounting()["volumes"], **LARGE)],
     "already cordoned: default/later-0": [node("c", unschedulable=True), *running("later", "c", **LARGE)],
-    "wait for their turn in StatefulSet default/db": [
-        node("c"),
-        workload("db", 2, "StatefulSet", **LARGE),
-        failing("db", "c", "StatefulSet", **LARGE)[1],
-    ],
-    "with a long grace period: default/old": [
-        updated(
-            named_pod("old", nodeName="a", **LARGE),
-            "metadata",
-            deletionTimestamp="2026-03-01T13:00:00Z",
-            deletionGracePeriodSeconds=3600,
-        )
-    ],
-    "CronJob default/later": [CRON_JOB],
-    "suspended Job default/later": [objects.manifest("Job", "later", spec={**JOB_SPEC, "suspend": True})],
-    "next pod of HorizontalPodAutoscaler default/web": [
-        node("c"),
-        *running("web", "c", **LARGE),
-        {**autoscaler(1, 2), "status": {"desiredReplicas": 1}},
-    ],
 }
 
 
@@ -120,39 +84,12 @@ def test_future_pod_is_named_only_if_the_change_takes_its_room(preview_files, wa
 @pytest.mark.parametrize("question", [DRAIN, SURVIVE, ("--how-many",), ("--nodes-needed",), ("--explain", "app-0")])
 def test_every_question_names_a_future_pod_without_room(preview_files, question):
     replicas = 1 if question in (DRAIN, SURVIVE) else 2
-    code, _, err = preview_files([*NODES, CRON_JOB], [workload("app", replicas, **LARGE)], *question)
-    assert (code, "next run of CronJob default/later" in err) == (0, True)
+    code, _, err = preview_files([*NODES, GATED], [workload("app", replicas, **LARGE)], *question)
+    assert (code, "scheduling gate: default/later" in err) == (0, True)
 
 
 def test_future_pod_that_never_had_room_is_not_named(preview_files):
-    assert "Warning" not in preview_files([node("a"), *running("app", "a", **LARGE), CRON_JOB], [named_pod("p")])[2]
-
-
-@pytest.mark.parametrize(("limit", "is_named"), [("1", True), ("2", False)])
-def test_future_pod_is_named_if_the_change_uses_up_its_quota(preview_files, limit, is_named):
-    quota = build_object("v1", "ResourceQuota", "quota", hard={"pods": limit})
-    assert ("CronJob default/later" in preview_files([*NODES, CRON_JOB, quota], [named_pod("p")])[2]) == is_named
-
-
-@pytest.mark.parametrize("minimum", [0, 1])
-def test_idle_workload_is_named_only_if_its_autoscaler_can_wake_it(preview_files, minimum):
-    existing = [node("a"), workload("web", 0, **LARGE), autoscaler(minimum, 2)]
-    assert ("are scaled to zero" in preview_files(existing, [named_pod("p", **LARGE)])[2]) == (minimum == 0)
-
-
-@pytest.mark.parametrize(("cpu", "is_named"), [("3", True), ("1", False)])
-def test_future_pod_gets_the_default_requests_of_its_namespace(preview_files, cpu, is_named):
-    defaults = build_object("v1", "LimitRange", "cpu", limits=[{"type": "Container", "defaultRequest": {"cpu": cpu}}])
-    idle = workload("web", 0, containers=[{"name": "app", "image": "app:1"}])
-    existing = [node("a"), idle, autoscaler(0, 2), defaults]
-    assert ("are scaled to zero" in preview_files(existing, [named_pod("p", **LARGE)])[2]) == is_named
-
-
-@pytest.mark.parametrize("minimum", [3, 5])
-def test_idle_workload_is_named_if_fewer_of_its_first_pods_fit(preview_files, minimum):
-    scaler = updated(autoscaler(minimum, 9), "metadata", ownerReferences=[SCALED_OBJECT])
-    existing = [node("a"), workload("web", 0, containers=requesting("1")), scaler]
-    assert "are scaled to zero" in preview_files(existing, [named_pod("p", containers=requesting("2"))])[2]
+    assert "Warning" not in preview_files([node("a"), *running("app", "a", **LARGE), GATED], [named_pod("p")])[2]
 
 
 @pytest.mark.parametrize(("priority", "cpu", "is_named"), [(9, "2", True), (9, "1", False), (0, "2", False)])
@@ -180,11 +117,6 @@ def test_pod_does_not_block_its_own_replacement(preview_files):
 def test_future_pods_that_compete_with_each_other_are_not_blamed_on_the_change(preview_files):
     existing = [node("a"), DOWN_NODE, *failing("later", "cc", **TOLERANT, **LARGE)]
     assert "Warning" not in preview_files(existing, [objects.config_map_manifest()])[2]
-
-
-def test_pods_of_a_missing_node_do_not_use_up_the_checks_of_cron_jobs(preview_files, monkeypatch):
-    monkeypatch.setattr("kube32_sim.features.preview.accounting.room.MAX_FUTURE_PODS", 1)
-    assert "CronJob" in preview_files([node("a"), *running("app", "z"), CRON_JOB], [named_pod("p", **LARGE)])[2]
 
 
 # The states of existing pods
@@ -215,7 +147,7 @@ def test_pod_that_tolerates_a_new_taint_only_for_a_while_is_named(preview_files)
     ("existing", "warning"),
     [
         (running("app", "a"), "these pods would also be replaced: default/app-0"),
-        (running("app", "ab", "DaemonSet"), "nothing would run in their place: default/app-0"),
+        (running("app", "ab", "DaemonSet"), "other pods would be deleted for good: default/app-0"),
         ([named_pod("app", nodeName="a")], "pods without a controller would be deleted for good: default/app"),
     ],
 )
@@ -228,7 +160,7 @@ def test_pod_that_a_change_evicts_is_named(preview_files, existing, warning):
 @pytest.mark.parametrize(
     ("metadata", "spec", "warning"),
     [
-        ({"deletionTimestamp": LAST_WEEK, "deletionGracePeriodSeconds": 30}, {}, "stay Terminating: default/old"),
+        ({"deletionTimestamp": LAST_WEEK, "deletionGracePeriodSeconds": 30}, {}, "stuck in Terminating"),
         ({}, {"restartPolicy": "Never"}, "although they may finish: default/old"),
     ],
 )
@@ -248,7 +180,7 @@ def test_starting_pod_counts_for_a_budget_only_if_it_is_young(preview_files, cre
     assert (actual, "have not started yet become ready: default/web-1" in err) == (code, not code)
     # Only a pod that has been starting for a long time casts doubt on its node.
     err = preview_files([*NODES, *web], [named_pod("p")])[2]
-    assert (err.count("Warning"), "stuck in ContainerCreating there" in err) == (code, bool(code))
+    assert (err.count("Warning"), "stuck in ContainerCreating on b" in err) == (code, bool(code))
 
 
 def test_stuck_pod_starts_if_a_manifest_provides_what_it_waits_for(preview_files):
@@ -297,8 +229,8 @@ def test_replacement_by_an_operator_passes_admission(preview_files):
     pod = running("mq", "a")[1]
     pod["metadata"]["ownerReferences"][0] |= {"apiVersion": "example.com/v1", "kind": "Broker"}
     restricted = namespace("default", labels={"pod-security.kubernetes.io/enforce": "restricted"})
-    assert "may deny" not in preview_files([*NODES, pod], [], *DRAIN)[2]
-    assert "admission may deny a replacement" in preview_files([*NODES, pod, restricted], [], *DRAIN)[2]
+    assert "may fail" not in preview_files([*NODES, pod], [], *DRAIN)[2]
+    assert "a replacement may fail: default/mq-0" in preview_files([*NODES, pod, restricted], [], *DRAIN)[2]
 
 
 # Admission
@@ -373,18 +305,11 @@ def api_server(flag):
     return control_plane("a", "kube-apiserver", "--etcd-servers=x", flag)
 
 
-PROJECT = namespace("default", {"openshift.io/sa.scc.uid-range": "1000/100"})
-
-
 @pytest.mark.parametrize(
     ("existing", "spec", "warning"),
     [
         (api_server("--enable-admission-plugins=ImagePolicyWebhook"), {}, "ImagePolicyWebhook is not simulated"),
-        (api_server("--admission-control-config-file=f"), {"hostNetwork": True}, "default Pod Security level"),
-        (api_server("--admission-control-config-file=f"), {}, ""),
-        (PROJECT, {"securityContext": {"runAsUser": 999}}, "SecurityContextConstraints"),
-        (PROJECT, {"securityContext": {"runAsUser": 1000}}, ""),
-        (control_plane("a", "kube-scheduler", "--config=f"), {}, "kube-scheduler has a --config file"),
+        (control_plane("a", "kube-scheduler", "--config=f"), {}, "kube-scheduler's --config file"),
         (objects.manifest("Secret", "other"), {"imagePullSecrets": [{"name": "key"}]}, "image pull secret default/key"),
         (objects.manifest("Secret", "key"), {"imagePullSecrets": [{"name": "key"}]}, ""),
     ],
@@ -394,73 +319,19 @@ def test_doubt_about_a_new_pod_is_named(preview_files, existing, spec, warning):
     assert (code, [warning in text for text in status.get("warnings", ())]) == (0, [True] if warning else [])
 
 
-@pytest.mark.parametrize("has_evidence", [True, False])
-def test_extended_resource_toleration_is_inferred_from_a_running_pod(preview_files, has_evidence):
+@pytest.mark.parametrize(("has_evidence", "exit_code"), [(True, 0), (False, 1)])
+def test_extended_resource_toleration_is_inferred_from_a_running_pod(preview_files, has_evidence, exit_code):
     gpu = node("a", taints=[{"key": "example.com/gpu", "effect": "NoSchedule"}])
     gpu["status"]["allocatable"] |= {"example.com/gpu": "2"}
     spec = {"containers": [objects.container(resources={"limits": {"example.com/gpu": "1"}})]}
     deployment, pod = running("train", "a", **spec)
     if has_evidence:
         pod["spec"]["tolerations"] = [{"key": "example.com/gpu", "operator": "Exists", "effect": "NoSchedule"}]
-    code, _, err = preview_files([gpu, deployment, pod], [named_pod("p", **spec)])
-    assert (code, "ExtendedResourceToleration" in err) == (int(not has_evidence), not has_evidence)
+    code, _, _ = preview_files([gpu, deployment, pod], [named_pod("p", **spec)])
+    assert code == exit_code
 
 
 # Nodes
-
-
-@pytest.mark.parametrize(
-    ("replicas", "spec", "address", "question", "is_named"),
-    [
-        (4, {}, "10.0.0.2", (), True),
-        (3, {}, "10.0.0.2", (), False),
-        (6, {"hostNetwork": True}, "10.0.0.2", (), False),
-        (6, {}, "192.168.0.2", (), False),
-        (1, {}, "10.0.0.2", ("--how-many",), True),
-    ],
-)
-def test_node_is_named_if_its_pod_cidr_is_used_up(
-    preview_files, monkeypatch, replicas, spec, address, question, is_named
-):
-    monkeypatch.setattr("kube32_sim.features.preview.questions.how_many.analysis.ALWAYS_CONFIRMED", 1)
-    pod = updated(named_pod("p", nodeName="a"), "status", podIP=address)
-    agent = updated(named_pod("agent", nodeName="a", hostNetwork=True), "status", podIP="172.16.0.1")
-    existing = [node("a", podCIDR="10.0.0.0/29"), pod, agent]
-    code, _, err = preview_files(existing, [workload("web", replicas, **spec)], *question)
-    assert (code, "pod CIDR would be used up on a" in err) == (0, is_named)
-
-
-@pytest.mark.parametrize(("phase", "is_named"), [("Running", False), ("Succeeded", True)])
-def test_dual_stack_node_is_named_unless_a_running_pod_has_a_foreign_address(preview_files, phase, is_named):
-    small = node("a", podCIDR="fd00::/64", podCIDRs=["fd00::/64", "10.0.0.0/29"])
-    large = node("b", podCIDR="10.0.1.0/24", unschedulable=True)
-    pod = updated(named_pod("p", nodeName="b"), "status", phase=phase, podIPs=[{"ip": "fd01::1"}, {"ip": "10.9.0.1"}])
-    assert ("pod CIDR would be used up" in preview_files([small, large, pod], [workload("web", 6)])[2]) == is_named
-
-
-def test_down_node_is_named_if_it_ties_for_a_new_pod(preview_files):
-    pod = named_pod("p", tolerations=[{"operator": "Exists"}])
-    assert "may equally choose a node that is not Ready (c)" in preview_files([node("a"), DOWN_NODE], [pod])[2]
-
-
-def test_added_node_has_a_pod_cidr_as_small_as_its_model(preview_files):
-    existing = [node("a", podCIDR="10.0.0.0/29", unschedulable=True)]
-    assert "pod CIDR would be used up" in preview_files(existing, [workload("web", 6)], "--nodes-needed")[2]
-
-
-@pytest.mark.parametrize(
-    ("arch", "spec", "is_named"),
-    [
-        ("arm64", {}, True),
-        ("amd64", {}, False),
-        ("arm64", {"nodeSelector": {"kubernetes.io/arch": "arm64"}}, False),
-    ],
-)
-def test_move_to_another_platform_is_named(preview_files, arch, spec, is_named):
-    nodes = [node("a", {"kubernetes.io/arch": "amd64"}), node("b", {"kubernetes.io/arch": arch})]
-    assert (
-        "the images support /arm64" in preview_files([*nodes, *running("web", "a", **spec)], [], *DRAIN)[2]
-    ) == is_named
 
 
 def test_image_that_is_never_pulled_is_not_named_if_the_node_lists_it(preview_files):
@@ -468,18 +339,6 @@ def test_image_that_is_never_pulled_is_not_named_if_the_node_lists_it(preview_fi
     other["status"]["images"] = [{"names": ["docker.io/library/local:1"]}]
     web = running("web", "a", containers=[objects.container(image="local:1", imagePullPolicy="Never")])
     assert "Warning" not in preview_files([node("a"), other, *web], [], *DRAIN)[2]
-
-
-@pytest.mark.parametrize(
-    ("existing", "is_named"),
-    [
-        (running("db", "a", **mounting(hostPath={"path": "/srv/db"})), True),
-        ([*bound_claim(hostPath={"path": "/srv/db"}), *running("db", "a", **mounting())], True),
-        (running("db", "a", **mounting(hostPath={"path": "/var/run/containerd.sock"})), False),
-    ],
-)
-def test_files_that_stay_on_the_old_node_are_named(preview_files, existing, is_named):
-    assert ("do not move to the new node" in preview_files([*NODES, *existing], [], *DRAIN)[2]) == is_named
 
 
 @pytest.mark.parametrize("cpu", ["2", "4"])
@@ -516,7 +375,7 @@ def test_daemon_set_that_crashes_on_one_node_fails(preview_files):
 def test_replicas_whose_scripts_were_not_run_are_named(preview_files, monkeypatch):
     monkeypatch.setattr("kube32_sim.features.preview.questions.apply.containers.MAX_WATCHED_PODS", 1)
     code, _, err = preview_files(NODES, [workload("db", 2, "StatefulSet", containers=ONLY_FIRST)])
-    assert (code, "pods that were not run: default/db-1" in err) == (0, True)
+    assert (code, "default/db-1: not checked, because only 1 pods of a workload run their scripts" in err) == (0, True)
 
 
 @pytest.mark.parametrize("question", [DRAIN, SURVIVE])
@@ -526,12 +385,3 @@ def test_replacement_whose_script_fails_is_named(preview_files, question):
     warning = "a replacement may fail: Deployment/web"
     assert warning in preview_files([*existing, objects.config_map_manifest(MODE="bad")], [], *question)[2]
     assert warning not in preview_files(existing, [], *question)[2]  # The ConfigMap's content is unknown.
-
-
-@pytest.mark.parametrize(("parallelism", "is_named"), [(1, True), (2, False)])
-def test_indexes_of_a_job_that_were_not_run_are_named(preview_files, parallelism, is_named):
-    template = objects.pod_template("task", restartPolicy="Never", containers=shell("true"))
-    job = build_object(
-        "batch/v1", "Job", "task", completionMode="Indexed", completions=2, parallelism=parallelism, template=template
-    )
-    assert ("indexes that start later" in preview_files(NODES, [job])[2]) == is_named

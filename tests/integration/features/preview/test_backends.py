@@ -143,13 +143,6 @@ def test_scaling_a_backend_to_zero_is_named(preview_files):
     assert "no ready pod would remain for Service default/api" in err
 
 
-@pytest.mark.parametrize(("spec", "is_named"), [(mounting(), True), ({}, False)])
-def test_broken_csi_controller_is_named_if_a_new_pod_has_a_volume(preview_files, spec, is_named):
-    existing = [*NODES, *bound_claim(), *crashing(running("csi", "a", containers=CSI_SIDECAR))]
-    err = preview_files(existing, [workload("db", **spec)])[2]
-    assert ("no pod is ready for Deployment default/csi" in err) == is_named
-
-
 @pytest.mark.parametrize("drivers", [[], [{"name": DRIVER, "nodeID": "b"}]])
 def test_node_without_the_csi_driver_is_named(preview_files, drivers):
     csi_node = storage_object("CSINode", "b", spec={"drivers": drivers})
@@ -179,8 +172,3 @@ def test_no_pod_is_replaced_without_the_control_plane(preview_files, component, 
     existing = [*NODES, node("c"), *running("web", "a"), *(control_plane(name, component) for name in nodes)]
     _, status, err = preview_files(existing, [], *SURVIVE)
     assert (status["survival"]["survives"], f"({component}) would stop" in err) == (survives, not survives)
-
-
-def test_only_control_plane_node_is_named(preview_files):
-    err = preview_files([node("a", {"node-role.kubernetes.io/control-plane": ""}), node("b")], [], *SURVIVE)[2]
-    assert "assuming that the control plane keeps running, although all its nodes are lost with a" in err

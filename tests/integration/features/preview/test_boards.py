@@ -7,6 +7,7 @@ from kube32_sim.features.preview.results import CandidatePod
 from kube32_sim.features.preview.scheduling.boards import release_pods
 from kube32_sim.features.preview.scheduling.profiles import create_dry_run
 from kube32_sim.features.preview.source.state import ClusterState
+from kube32_sim.features.preview.warnings import Kind
 from tests.integration.features.preview.helpers import board, create_placer, simulate, simulate_pods, to_manifests
 from tests.support import objects
 
@@ -136,7 +137,7 @@ async def test_pod_with_node_name_bypasses_scheduler_and_uses_resources() -> Non
 async def test_cluster_without_boards_causes_warning() -> None:
     node = {"metadata": {"name": "vm"}, "status": {"allocatable": {"memory": "100Mi", "cpu": "1"}}}
     (warning,) = (await simulate(ClusterState([node], []), [])).warnings
-    assert (warning.kind, warning.objects) == ("NoBoards", ("vm",))
+    assert (warning.kind, warning.objects) == (Kind.NO_BOARDS, ("vm",))
 
 
 def test_replaced_pod_does_not_raise_capacity_of_ordinary_node() -> None:

@@ -62,9 +62,11 @@ def test_pod_that_could_not_be_replaced_before_the_change_is_not_named(preview_f
 
 def test_workloads_beyond_the_limit_are_named(preview_files, monkeypatch):
     monkeypatch.setattr("kube32_sim.features.preview.questions.apply.bystanders.MAX_REPLACED_PODS", 0)
-    assert "can still be replaced after the change for Deployment/web" in preview_files(EXISTING, [EXACT_QUOTA])[2]
+    assert "Deployment/web: not checked, because replacements are tried" in preview_files(EXISTING, [EXACT_QUOTA])[2]
 
 
 @pytest.mark.parametrize(("name", "is_named"), [("typo", True), ("web", False)])
 def test_new_webhook_without_a_backend_is_named(preview_files, name, is_named):
-    assert ("rejects requests until" in preview_files([*NODES, *WEB, service("web")], [webhook(name)])[2]) == is_named
+    assert (
+        "the missing Service default/typo" in preview_files([*NODES, *WEB, service("web")], [webhook(name)])[2]
+    ) == is_named

@@ -9,7 +9,7 @@ from kube32_sim.apis.core.pod.state import is_active
 from kube32_sim.cluster.preview import PreviewControlPlane
 from kube32_sim.features.preview.accounting import audit
 from kube32_sim.features.preview.accounting.census import Fate
-from kube32_sim.features.preview.accounting.omissions import find_omission
+from kube32_sim.features.preview.accounting.omissions import Omission, find_omission
 from kube32_sim.features.preview.cluster_copy.change_log import find_workload
 from kube32_sim.features.preview.cluster_copy.opening import open_copy
 from kube32_sim.features.preview.cluster_copy.pod_roles import describe_startup_problem, is_tied_to_node
@@ -146,7 +146,9 @@ async def test_every_pod_ends_in_one_reported_class(tmp_path, monkeypatch, quest
     def check_and_report(self, census, reported):
         lost_nodes = ["a"] if question == "drain" else cluster.scope.failed_nodes
         check_classes(cluster, before, census, lost_nodes)
-        must_be_named.update(pod.key for pod, omission in census.left_out.values() if omission == "TolerationExpires")
+        must_be_named.update(
+            pod.key for pod, omission in census.left_out.values() if omission is Omission.TOLERATION_EXPIRES
+        )
         for pod, fate in census.affected.values():
             if is_tied_to_node(pod) and pod["spec"].get("nodeName") in lost_nodes:
                 continue

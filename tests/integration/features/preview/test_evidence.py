@@ -5,13 +5,9 @@ import pytest
 from kube32_sim import Cluster
 from kube32_sim.cli import main
 from tests.integration.features.preview.exports import (
-    DRIVER,
-    LAST_WEEK,
-    NOW,
     READY,
     bound_claim,
     build_object,
-    control_plane,
     failing,
     mounting,
     namespace,
@@ -19,7 +15,6 @@ from tests.integration.features.preview.exports import (
     restarted,
     running,
     service,
-    storage_object,
     updated,
     workload,
 )
@@ -31,12 +26,7 @@ NODES = [node("a"), node("b")]
 WEB = running("web", "a")
 DRAIN = ("--drain", "a")
 SURVIVE = ("--survive", "node")
-NETWORK_AGENT = failing("cni", "ab", "DaemonSet", **mounting(hostPath={"path": "/etc/cni/net.d"}))
-CSI_PLUGIN = failing("csi", "ab", "DaemonSet", **mounting(hostPath={"path": f"/var/lib/kubelet/plugins/{DRIVER}"}))
-CSI_NODE = storage_object("CSINode", "b", spec={"drivers": [{"name": DRIVER, "nodeID": "b"}]})
-DEADLOCKED = updated(node("b"), "status", conditions=[READY, {"type": "KernelDeadlock", "status": "True"}])
-UNREADY = {"phase": "Running", "conditions": [{"type": "Ready", "status": "False"}]}
-REFUSAL = {"type": "ReplicaFailure", "status": "True", "reason": "FailedCreate", "message": "denied"}
+STUCK = failing("other", "b", reason="ContainerCreating")
 
 
 def vertical_autoscaler(mode):
@@ -46,36 +36,8 @@ def vertical_autoscaler(mode):
     )
 
 
-def restarting_replica(last_exit):
-    deployment, first, second = running("web", "ab")
-    last_state = {"terminated": {"exitCode": 137, "finishedAt": last_exit}}
-    container = {"name": "c", "ready": True, "restartCount": 9, "lastState": last_state}
-    return [deployment, first, updated(second, "status", containerStatuses=[container]), budget(minAvailable=1)]
-
-
 DOUBTFUL_DRAINS = {
-    "network agent default/cni-1": [*NODES, *WEB, *NETWORK_AGENT],
-    "CSI plugin default/csi-1": [*NODES, *bound_claim(), *running("web", "a", **mounting()), *CSI_PLUGIN, CSI_NODE],
-    "KernelDeadlock, so it may be unable to run Deployment/web": [node("a"), DEADLOCKED, *WEB],
-    "it is being deleted": [
-        node("a"),
-        updated(node("b"), "metadata", deletionTimestamp=NOW, finalizers=["a.io/b"]),
-        *WEB,
-    ],
-    "default/other-0 cannot pull the image": [*NODES, *WEB, *failing("other", "b", reason="ImagePullBackOff")],
-    "kube-scheduler has too few ready pods": [
-        *NODES,
-        *WEB,
-        {**control_plane("b", "kube-scheduler"), "status": UNREADY},
-    ],
-    "the cluster has refused (denied)": [*NODES, updated(WEB[0], "status", conditions=[REFUSAL]), WEB[1]],
-    "a kubelet rejected default/web-1": [
-        *NODES,
-        *WEB,
-        {**running("web", "ab")[2], "status": {"phase": "Failed", "reason": "TopologyAffinityError"}},
-    ],
     "may change the requests": [*NODES, *WEB, vertical_autoscaler("Recreate")],
-    "keep restarting stay ready: default/web-1": [*NODES, *restarting_replica(NOW)],
     "(node port)": [*NODES, *WEB, service("web", type="NodePort")],
     "(volume provisioner)": [
         *NODES,
@@ -95,12 +57,10 @@ DOUBTFUL_DRAINS = {
     ],
 }
 HARMLESS_DRAINS = {
-    "pod needs no pod network": [*running("web", "a", hostNetwork=True), *NETWORK_AGENT],
-    "pod needs no CSI plugin": [*WEB, *CSI_PLUGIN],
+    "pod needs no pod network": [*running("web", "a", hostNetwork=True), *STUCK],
     "unrelated DaemonSet crashes": [*WEB, *failing("logs", "ab", "DaemonSet")],
     "stuck pod may wait for its volume": [*WEB, *failing("other", "b", reason="ContainerCreating", **mounting())],
     "autoscaler only recommends": [*WEB, vertical_autoscaler("Off")],
-    "restarts were long ago": restarting_replica(LAST_WEEK),
 }
 
 
@@ -118,46 +78,24 @@ def test_drain_ignores_trouble_that_cannot_affect_it(preview_files, existing):
 
 @pytest.mark.parametrize("question", [(), SURVIVE, ("--how-many",), ("--nodes-needed",), ("--explain", "web-0")])
 def test_every_question_names_a_broken_node_that_ties_for_a_pod(preview_files, question):
-    assert "KernelDeadlock" in preview_files([node("a"), DEADLOCKED], [workload("web")], *question)[2]
+    assert (
+        "stuck in ContainerCreating on b"
+        in preview_files([*NODES, *running("peer", "a"), *STUCK], [workload("web")], *question)[2]
+    )
 
 
 def test_broken_node_that_cannot_get_the_pod_is_not_named(preview_files):
     pod = named_pod("p", nodeSelector={"kubernetes.io/hostname": "a"})
-    assert "Warning" not in preview_files([node("a"), DEADLOCKED], [pod])[2]
+    assert "Warning" not in preview_files([*NODES, *running("peer", "a"), *STUCK], [pod])[2]
 
 
 def test_how_many_names_the_failing_pods_of_the_workload(preview_files):
     assert "unlike default/web-0" in preview_files([*NODES, *failing("web", "a")], WEB[:1], "--how-many")[2]
 
 
-def test_new_image_on_windows_is_named_even_if_that_is_the_first_platform(preview_files):
-    nodes = [node("a", {"kubernetes.io/os": "windows"}), node("b", {"kubernetes.io/os": "linux"})]
-    assert "the images support windows" in preview_files(nodes, [named_pod("p")])[2]
-
-
-@pytest.mark.parametrize(("created", "is_named"), [(LAST_WEEK, True), (NOW, False)])
-def test_doubts_about_a_new_volume_are_named(preview_files, created, is_named):
-    annotations = {"volume.kubernetes.io/storage-provisioner": DRIVER}
-    old = updated(
-        objects.claim_manifest("old", storageClassName="disk"),
-        "metadata",
-        annotations=annotations,
-        creationTimestamp=created,
-    )
-    new = objects.claim_manifest(
-        "data", storageClassName="disk", dataSource={"kind": "PersistentVolumeClaim", "name": "old"}
-    )
-    existing = [*NODES, storage_object("StorageClass", "disk", provisioner=DRIVER), old]
-    err = preview_files(existing, [new, workload("web", **mounting())])[2]
-    assert ("default/old still waits for its provisioner" in err) == is_named
-    assert "old exists and can fill a new volume" in err
-
-
 @pytest.mark.parametrize(
     ("existing", "warning"),
     [
-        ([control_plane("a", "haproxy")], "run on no other node would be lost: kube-system/haproxy-a"),
-        ([control_plane("a", "haproxy"), control_plane("b", "haproxy")], ""),
         ([*running("web", "aab"), budget(minAvailable=2)], "fewer pods would stay ready"),
         ([*running("web", "aab"), budget(minAvailable=1)], ""),
         (running("web", "a", tolerations=[{"operator": "Exists"}]), "stay on it: default/web-0"),
@@ -188,20 +126,6 @@ def test_recreate_rollout_is_stuck_behind_a_pod_on_a_failed_node(preview_files):
 
 def test_stateful_set_cannot_scale_up_behind_a_failing_replica(preview_files):
     assert preview_files([*NODES, *failing("db", "a", "StatefulSet")], [workload("db", 3, "StatefulSet")])[0] == 1
-
-
-@pytest.mark.parametrize("strategy", ["Recreate", "RollingUpdate"])
-def test_failed_pod_is_named_only_in_a_recreate_rollout(preview_files, strategy):
-    deployment = updated(WEB[0], "spec", strategy={"type": strategy})
-    evicted = {**running("web", "ab")[2], "status": {"phase": "Failed", "reason": "Evicted"}}
-    err = preview_files([*NODES, deployment, WEB[1], evicted], [restarted(deployment)])[2]
-    assert ("(default/web-1) can delay by many minutes" in err) == (strategy == "Recreate")
-
-
-def test_pod_with_a_finalizer_is_named_in_a_recreate_rollout(preview_files):
-    deployment = updated(WEB[0], "spec", strategy={"type": "Recreate"})
-    pod = updated(WEB[1], "metadata", finalizers=["example.com/keep"])
-    assert "(default/web-0) can delay" in preview_files([*NODES, deployment, pod], [restarted(deployment)])[2]
 
 
 def test_openshift_node_selector_does_not_hide_the_warning_about_tolerations(preview_files):

@@ -157,7 +157,7 @@ def test_readiness_gate_is_set_if_it_is_on_a_running_pod(preview_files, value, c
 @pytest.mark.parametrize(
     ("template", "running", "warning"),
     [
-        ({"schedulerName": "volcano"}, {}, "the scheduler volcano is not simulated"),
+        ({"schedulerName": "volcano"}, {}, "acts as the scheduler volcano"),
         ({"schedulingGates": [{"name": "queue"}]}, {"schedulingGates": []}, "removes the scheduling gates queue"),
         ({}, {"conditions": [{**READY, "status": "False"}]}, "becomes ready, unlike default/old-0"),
         ({"nodeName": "a"}, {}, "would return to the same nodes"),
@@ -203,13 +203,6 @@ def test_new_node_runs_the_pod_of_a_custom_daemon_set(preview_files):
     assert "each new node runs a pod like agent" in err
 
 
-@pytest.mark.parametrize(("nodes", "is_named"), [("ab", True), ("a", False)])
-def test_operator_with_a_pod_on_every_node_is_named(preview_files, nodes, is_named):
-    pods = [owned_pod(f"manager-{node}", node, "InstanceManager") for node in nodes]
-    err = preview_files([*MACHINES, *pods], [web(3, containers=requesting("3"))], "--nodes-needed")[2]
-    assert ("run no pod of InstanceManager" in err) == is_named
-
-
 def test_operator_of_a_blocking_budget_is_named(preview_files):
     primary = owned_pod("db-1", "a")
     blocking = budget(minAvailable=1)
@@ -222,12 +215,3 @@ def test_pod_that_was_never_ready_is_not_stranded_by_an_unready_replacement(prev
     gated = {"readinessGates": [{"conditionType": "example.com/never"}]}
     code, status, _ = drain(preview_files, *replicas(gated, "a", conditions=({**READY, "status": "False"},)))
     assert (code, status["stranded"]) == (0, [])
-
-
-def test_replacement_from_a_newer_template_is_named(preview_files):
-    stateful_set = {**web(1), "kind": "StatefulSet"}
-    stateful_set["spec"]["updateStrategy"] = {"type": "OnDelete"}
-    pod = owned_pod("web-0", "a", "StatefulSet", "apps/v1")
-    assert "newer template" not in drain(preview_files, stateful_set, pod)[2]
-    pod["spec"]["containers"] = [objects.container(image="older")]
-    assert "newer template" in drain(preview_files, stateful_set, pod)[2]

@@ -365,10 +365,10 @@ def test_unsupported_fields_of_bound_pod_warn_only_on_eviction():
     placer, [actual] = place_pods(state, pod_from_kestrel("p", {"requests": {"cpu": 9, "mem": 0}, "priority": 1}))
     assert actual.victims == (Victim("default/hopeful", 0),)
     assert format_warnings(placer.warnings) == [
-        "pods would be preempted, and Kestrel ignores PodDisruptionBudgets",
-        "rescheduling pod default/hopeful ignores spec.topologySpreadConstraints: "
+        "for default/hopeful, Kestrel ignores PodDisruptionBudgets",
+        "for default/hopeful, Kestrel ignores spec.topologySpreadConstraints: "
         "Kestrel does not support topology spread constraints",
-        "rescheduling pod default/hopeful ignores "
+        "for default/hopeful, Kestrel ignores "
         "spec.affinity.podAffinity.preferredDuringSchedulingIgnoredDuringExecution: "
         "Kestrel supports only required terms",
     ]
@@ -388,7 +388,7 @@ def test_unsupported_anti_affinity_matters_only_for_pods_it_selects():
     placer, [actual] = place_pods(state, pod_from_kestrel("p", {"requests": {"cpu": 10, "mem": 0}, "priority": 1}))
     assert actual.victims == (Victim("default/db", 0, "n2"),)
     field = f"spec.affinity.podAntiAffinity.{REQUIRED}[0].labelSelector.matchExpressions of pod default/loner"
-    text = f"rescheduling pod default/db ignores {field}"
+    text = f"for default/db, Kestrel ignores {field}"
     assert text in format_warnings(placer.warnings)
     state.nodes[1]["spec"]["unschedulable"] = True
     placer, [actual] = place_pods(state, pod_from_kestrel("p", {"requests": {"cpu": 10, "mem": 0}, "priority": 1}))
@@ -403,9 +403,8 @@ def test_unsupported_anti_affinity_matters_only_for_pods_it_selects():
 def test_pods_with_duplicate_names_are_all_counted():
     state = state_of([node("n1", 4)], on_node(pod_from_kestrel("web-0", {"requests": {"cpu": 2, "mem": 0}}), "n1"))
     duplicate = pod_from_kestrel("web-0", {"requests": {"cpu": 2, "mem": 0}})
-    placer, actual = place_pods(state, duplicate, pod_from_kestrel("web-1", {"requests": {"cpu": 1, "mem": 0}}))
+    _, actual = place_pods(state, duplicate, pod_from_kestrel("web-1", {"requests": {"cpu": 1, "mem": 0}}))
     assert nodes_of(actual) == ["n1", ""]
-    assert format_warnings(placer.warnings) == ["multiple pods are named default/web-0; all of them are counted"]
     urgent = pod_from_kestrel("urgent", {"requests": {"cpu": 4, "mem": 0}, "priority": 1})
     assert {victim.pod for victim in place_pods(state, duplicate, urgent)[1][-1].victims} == {"default/web-0"}
 
@@ -468,7 +467,7 @@ def test_unready_nodes_warn():
     warnings = format_warnings(
         PodPlacer(ClusterState([unready], [objects.pod("w", namespace="default", requests={"cpu": "1"})]), []).warnings
     )
-    assert "node n1 is not Ready: Kestrel checks only taints and may still place pods there" in warnings
+    assert "for n1, Kestrel ignores that the node is not Ready, because it checks only taints" in warnings
     unready["spec"] = {"taints": [{"key": "node.kubernetes.io/unreachable", "effect": "NoSchedule"}]}
     assert format_warnings(PodPlacer(ClusterState([unready], []), []).warnings) == []
 

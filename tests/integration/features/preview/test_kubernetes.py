@@ -300,7 +300,7 @@ def test_hostname_terms_require_unique_hostname_labels():
     assert format_warnings(PodPlacer(twins, [CandidatePod(pod_to_translate())]).warnings) == []
     unnamed = ClusterState([labeled_node("n1"), labeled_node("n2", hostname="other"), labeled_node("n3")], [])
     assert format_warnings(PodPlacer(unnamed, [CandidatePod(ONE_PER_NODE)]).warnings) == [
-        "no label kubernetes.io/hostname on nodes n1, n3: affinity terms use the node name instead"
+        "no label kubernetes.io/hostname on nodes n1, n3: assuming the node name"
     ]
 
 
@@ -316,7 +316,7 @@ def test_zone_anti_affinity_is_ignored_on_node_without_zone():
 def test_evicting_pod_with_ignored_zone_terms_warns():
     everything = CandidatePod(pod_to_translate(container({"cpu": "4"}), priority=1))
     evicted = on_node(pod_to_translate(container({"cpu": "1"}), affinity=ONE_PER_ZONE["spec"]["affinity"]), "n")
-    text = "rescheduling pod default/p ignores spec.affinity: has zone terms"
+    text = "for default/p, Kestrel ignores spec.affinity: has zone terms"
     for zone, warns in (({}, True), ({"zone": "a"}, False)):
         placer = PodPlacer(ClusterState([labeled_node("n", hostname="n", **zone)], [evicted]), [everything])
         assert len(placer.place(everything, details=False).victims) == 1
@@ -330,8 +330,8 @@ def test_soft_taint_warning_lists_nodes():
     ]
     nodes[0]["spec"]["taints"] = [{"key": "k", "value": "v", "effect": "PreferNoSchedule"}]
     assert format_warnings(PodPlacer(ClusterState(nodes, []), []).warnings) == [
-        "taint k=v:PreferNoSchedule of node n0 is ignored: Kestrel does not support soft taints",
-        ("taint k:PreferNoSchedule of nodes n1, n2, n3, n4, n5, n6 is ignored: Kestrel does not support soft taints"),
+        "for n0, Kestrel ignores the soft taint k=v:PreferNoSchedule",
+        "for n1, n2, n3, n4, n5, n6, Kestrel ignores the soft taint k:PreferNoSchedule",
     ]
 
 

@@ -16,7 +16,7 @@ from kube32_sim.features.preview.questions.survive import find_failure_domains
 from kube32_sim.features.preview.results import CandidatePod, PreviewError
 from kube32_sim.features.preview.scheduling.profiles import create_dry_run
 from kube32_sim.features.preview.source.state import ClusterState
-from kube32_sim.features.preview.warnings import Warnings
+from kube32_sim.features.preview.warnings import Kind, Warnings
 from kube32_sim.scheduler.kestrel.translation.affinity import format_namespaced_name
 from kube32_sim.scheduler.kestrel.translation.objects import get_binding_sort_key
 from tests.integration.features.preview.helpers import create_placer
@@ -136,7 +136,7 @@ def test_zone_analysis_requires_zone_labels() -> None:
     del state.nodes[0]["metadata"]["labels"]["topology.kubernetes.io/zone"]
     warnings = Warnings()
     find_failure_domains(state, "zone", warnings)
-    assert [warning.kind for warning in warnings] == ["NodeWithoutZone"]
+    assert [warning.kind for warning in warnings] == [Kind.NODE_WITHOUT_ZONE]
     del state.nodes[1]["metadata"]["labels"]["topology.kubernetes.io/zone"]
     with pytest.raises(PreviewError, match=r"--survive zone: no node has the label topology\.kubernetes\.io/zone"):
         find_failure_domains(state, "zone", Warnings())

@@ -182,7 +182,7 @@ def test_how_many_names_the_maximum_of_an_autoscaler(preview_files):
 
 def test_quota_stops_counting_the_pods_of_a_failed_node(preview_files):
     code, _, err = preview_files(MACHINES, [quota(pods="2"), web(2)], "--survive", "node")
-    assert (code, "a quota still counts the lost pods at first" in err) == (0, True)
+    assert (code, "Deployment/web exceeds a quota until other pods are gone" in err) == (0, True)
 
 
 @pytest.mark.parametrize("question", [["--survive", "node"], ["--drain", "a"]])

@@ -185,20 +185,6 @@ def test_service_without_ready_pods_is_named_if_it_gets_a_route(preview_files, r
     assert ("traffic would be sent where no pod is ready" in preview_files(existing, [route()])[2]) == is_named
 
 
-@pytest.mark.parametrize(
-    ("nodes", "manifest", "is_named"),
-    [
-        ("z", named_pod("p"), True),
-        ("az", named_pod("p"), False),
-        ("z", objects.config_map_manifest(), False),
-        ("z", service("other", "api"), True),
-    ],
-)
-def test_service_is_named_if_all_nodes_of_its_pods_are_missing(preview_files, nodes, manifest, is_named):
-    existing = [*NODES, *running("api", nodes), service("api"), route()]
-    assert ("node was not found still serve" in preview_files(existing, [manifest])[2]) == is_named
-
-
 @pytest.mark.parametrize("added", [[], [{"name": "metrics", "containerPort": 9153}]])
 def test_update_keeps_ports_that_differ_only_in_their_protocol(preview_files, added):
     ports = [{"name": "udp", "containerPort": 53, "protocol": "UDP"}, {"name": "tcp", "containerPort": 53}]
@@ -272,7 +258,7 @@ def test_routes_are_read_in_the_version_that_the_cluster_serves(cluster, list_wa
 def test_unreadable_kinds_that_only_show_risks_share_one_note(cluster, list_warnings):
     install(cluster, definition("autoscaling.k8s.io", "VerticalPodAutoscaler"))
     (note,) = list_warnings(restarted(API), "ingresses leases verticalpodautoscalers")
-    assert "ingresses, verticalpodautoscalers, leases cannot be read" in note
+    assert "ingresses, verticalpodautoscalers, leases: not checked, because they cannot be read" in note
     assert list_warnings(restarted(API)) == []
 
 

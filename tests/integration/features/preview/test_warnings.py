@@ -4,27 +4,32 @@ import sys
 
 import pytest
 
-from kube32_sim.features.preview.output.warning_texts import TEXTS
-from kube32_sim.features.preview.output.warnings import format_warnings, summarize_warnings
-from kube32_sim.features.preview.warnings import SEVERITIES, PreviewWarning, Severity, Warnings
+from kube32_sim.features.preview.output.warnings import summarize_warnings
+from kube32_sim.features.preview.warnings import Kind, Warnings
 from tests.integration.features.preview.exports import node, running, service, updated, webhook, workload
 from tests.integration.features.preview.helpers import requesting
 from tests.support.objects import named_pod
 
-EVERY_KIND = [PreviewWarning(kind, ("a",), ("x", "y", "z")) for kind in reversed(SEVERITIES)]
 NODES = [node("a"), node("b")]
 
 
-def test_every_kind_has_a_text():
-    assert TEXTS.keys() == SEVERITIES.keys()
-    assert len(format_warnings(EVERY_KIND)) == len(SEVERITIES)
+def test_summary_shows_the_four_most_serious_kinds_and_describes_the_others():
+    warnings = Warnings()
+    for kind in (Kind.VOLUME_DETACH, Kind.EMPTY_DIR_DATA, Kind.PEER_FAILING, Kind.BUDGET_VIOLATED):
+        warnings.add(kind, "a")
+    warnings.add(Kind.VICTIM_STRANDED, "b")
+    warnings.add(Kind.SERVICE_DOWN, "c")
+    first, _, _, _, closing = summarize_warnings(warnings, "yes")
+    assert first == "Warning: no ready pod would remain for c"
+    assert closing.endswith("shows warnings about data in emptyDir volumes (a) and volumes that must detach (a)")
 
 
-def test_summary_has_five_lines_that_start_with_the_most_serious_and_omit_no_kind():
-    warnings = [warning for warning in EVERY_KIND if warning.severity is not Severity.REASON]
-    *lines, closing = summarize_warnings(warnings, "yes")
-    assert (len(lines), lines[0]) == (4, "Warning: no ready pod would remain for a")
-    assert all(warning.kind in closing for warning in warnings[:-4])
+@pytest.mark.parametrize(("kind", "field", "lines"), [(Kind.NO_PODS, "reason", 4), (Kind.SERVER, "text", 6)])
+def test_one_kind_may_use_all_four_lines_but_the_server_has_no_limit(kind, field, lines):
+    warnings = Warnings()
+    for text in "abcdef":
+        warnings.add(kind, "Deployment/web", **{field: text})
+    assert len(summarize_warnings(warnings, "no")) == lines
 
 
 @pytest.mark.parametrize(
@@ -32,23 +37,25 @@ def test_summary_has_five_lines_that_start_with_the_most_serious_and_omit_no_kin
 )
 def test_warning_gets_a_line_only_if_it_could_reverse_the_answer(verdict, shown):
     warnings = Warnings()
-    warnings.add("WebhookNotCalled", "hook", "Pod/p")
-    warnings.add("TaskRunning", "hopeful")
-    warnings.add("PeerFailing", "risky")
+    warnings.add(Kind.WEBHOOK_NOT_CALLED, "hook", request="Pod/p")
+    warnings.add(Kind.SCHEDULED_FIRST, "hopeful")
+    warnings.add(Kind.PEER_FAILING, "risky")
     *lines, closing = summarize_warnings(warnings, verdict)
     assert [line.split()[-1] for line in lines] == shown
     assert all(name in closing for name in {"hook", "hopeful", "risky"}.difference(shown))
 
 
 def test_reason_for_a_no_is_a_warning_if_the_answer_is_yes():
-    (line,) = summarize_warnings([PreviewWarning("ControlPlaneLost", ("a",), ("etcd",))], "yes")
+    warnings = Warnings()
+    warnings.add(Kind.CONTROL_PLANE_LOST, "a", components="etcd")
+    (line,) = summarize_warnings(warnings, "yes")
     assert line.startswith("Warning: the control plane (etcd) would stop")
 
 
 def test_line_has_three_names_and_a_count_and_starts_with_system_components():
     warnings = Warnings()
-    warnings.add("ServiceDown", ["a", "b", "c", "d"], lost_nodes=["n1"])
-    warnings.add("ServiceDown", ["a", "kube-system/dns"], lost_nodes=["n2"])
+    warnings.add(Kind.SERVICE_DOWN, ["a", "b", "c", "d"], lost_nodes=["n1"])
+    warnings.add(Kind.SERVICE_DOWN, ["a", "kube-system/dns"], lost_nodes=["n2"])
     assert summarize_warnings(warnings, "yes") == [
         "Warning: no ready pod would remain for kube-system/dns, a, b and 2 more"
     ]

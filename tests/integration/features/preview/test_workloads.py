@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.integration.features.preview.helpers import machine, nodes_of, requesting
+from tests.integration.features.preview.helpers import machine, nodes_of
 from tests.integration.features.preview.preview_objects import CONTAINER, manifest, template, workload
 from tests.support import objects
 from tests.support.objects import named_pod, pod_spec
@@ -87,7 +87,7 @@ def test_manifest_without_pods_is_not_an_error(run, source, warning):
 def test_kind_without_a_kube32_controller_fails(run):
     code, status, err = run(workload("StatefulSet"), profile="kube32")
     assert (code, status["placements"]) == (1, [])
-    assert "kube32 has no controller for this kind" in err
+    assert "kube32 does not serve statefulsets" in err
 
 
 @pytest.mark.sample(4)
@@ -169,11 +169,3 @@ def test_exported_pod_can_be_previewed(run):
     exported.obj["metadata"] |= {"resourceVersion": "7", "uid": "x", "deletionTimestamp": "2026-01-01T00:00:00Z"}
     exported.obj["status"] = {"phase": "Running"}
     assert nodes_of(run(exported)[1]) == ["a"]
-
-
-def test_mixed_workload_kinds_warn_about_creation_order_if_room_is_scarce(run):
-    large = {"containers": requesting("3")}
-    job = workload("Job", "a", pod=large)
-    assert "controllers may create pods in any order" in run(job, workload("Deployment", "b", pod=large))[2]
-    assert not run(job, workload("Job", "b", pod=large))[2]
-    assert not run(workload("Job", "a"), workload("Deployment", "b"))[2]

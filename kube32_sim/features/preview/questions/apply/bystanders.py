@@ -22,7 +22,7 @@ from kube32_sim.features.preview.questions.apply.manifests import Applier
 from kube32_sim.features.preview.questions.apply.placements import PlacementReporter
 from kube32_sim.features.preview.source.kinds import DYNAMIC_ADMISSION_KINDS, get_kind_key
 from kube32_sim.features.preview.source.references import iter_references
-from kube32_sim.features.preview.warnings import PreviewWarning
+from kube32_sim.features.preview.warnings import Kind, PreviewWarning
 from kube32_sim.storage.objects import StoredObject
 
 MAX_REPLACED_PODS = 50
@@ -56,8 +56,12 @@ class BystanderCheck:
                 old_reasons, old_warnings = await self._replace(pods)
             cluster.warnings.extend(warning for warning in warnings if warning not in old_warnings)
             for workload in sorted(reasons.keys() - old_reasons.keys()):
-                cluster.warnings.add("PodsNotReplaceable", workload[1], reasons[workload])
-        cluster.warnings.add("ReplacementsNotTried", [name for _, name in samples][MAX_REPLACED_PODS:])
+                cluster.warnings.add(Kind.PODS_NOT_REPLACEABLE, workload[1], reason=reasons[workload])
+        cluster.warnings.add(
+            Kind.NOT_CHECKED,
+            [name for _, name in samples][MAX_REPLACED_PODS:],
+            reason=f"replacements are tried for only {MAX_REPLACED_PODS} workloads",
+        )
 
     async def _replace(self, pods: Iterable[StoredObject]) -> tuple[dict[Workload, str], list[PreviewWarning]]:
         """Delete pods. Return why each workload's replacement does not run, and warnings about the others' scripts."""
@@ -69,7 +73,7 @@ class BystanderCheck:
         placements = PlacementReporter(cluster, {}).list_placements()
         reasons = {item.pod.workload: item.note or item.message for item in placements if not item.would_run}
         await check_replacements(cluster, [item.pod.obj for item in placements if item.would_run])
-        return reasons, [warning for warning in cluster.warnings if warning.kind == "ReplacementMayFail"]
+        return reasons, [warning for warning in cluster.warnings if warning.kind is Kind.REPLACEMENT_MAY_FAIL]
 
     async def _revert(self) -> None:
         for manifest, before in self._before:

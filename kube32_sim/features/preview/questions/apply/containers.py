@@ -25,6 +25,7 @@ from kube32_sim.features.preview.cluster_copy.gaps import MAX_RESTARTS
 from kube32_sim.features.preview.cluster_copy.pod_roles import describe_startup_problem
 from kube32_sim.features.preview.cluster_copy.running import STARTUP_PERIOD, ClusterCopy
 from kube32_sim.features.preview.source.references import iter_references
+from kube32_sim.features.preview.warnings import Kind
 from kube32_sim.scheduler.cache import get_pod_key
 from kube32_sim.storage.objects import StoredObject
 
@@ -60,7 +61,11 @@ async def find_container_problems(cluster: ClusterCopy, pods: Iterable[JsonObjec
     for workload, members in by_workload.items():
         keys = _select_distinct_pods(cluster, members)
         watched[workload] = keys[:MAX_WATCHED_PODS]
-        cluster.warnings.add("ScriptsNotRun", keys[MAX_WATCHED_PODS:])
+        cluster.warnings.add(
+            Kind.NOT_CHECKED,
+            keys[MAX_WATCHED_PODS:],
+            reason=f"only {MAX_WATCHED_PODS} pods of a workload run their scripts",
+        )
     if not watched:
         return []
 
@@ -76,7 +81,7 @@ async def check_containers(cluster: ClusterCopy, pods: Iterable[JsonObject]) -> 
     problems = await find_container_problems(cluster, pods)
     for problem in problems:
         if not problem.is_fatal:
-            cluster.warnings.add("ContainerFailed", problem.workload[1], problem.text)
+            cluster.warnings.add(Kind.POD_FAILED, problem.workload[1], problem=problem.text)
     return [f"{problem.workload[1]}: {problem.text}" for problem in problems if problem.is_fatal]
 
 
@@ -100,7 +105,7 @@ async def check_replacements(cluster: ClusterCopy, pods: Iterable[JsonObject]) -
     # charts do. They are not simulated, and would be assumed to work.
     selected = [pod for pod in pods if _runs_shell(cluster, pod["spec"]) and has_known_input(pod)]
     for problem in await find_container_problems(cluster, selected):
-        cluster.warnings.add("ReplacementMayFail", problem.workload[1], problem.text)
+        cluster.warnings.add(Kind.REPLACEMENT_MAY_FAIL, problem.workload[1], problem=problem.text)
 
 
 def runs_script(cluster: ClusterCopy, spec: JsonObject) -> bool:

@@ -31,6 +31,7 @@ from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
 from kube32_sim.features.preview.results import PreviewError
 from kube32_sim.features.preview.source.decoding import decode_strictly, describe_unknown_kind, strip_server_fields
 from kube32_sim.features.preview.source.kinds import CRD_KIND, WORKLOAD_KINDS, get_kind_key, is_custom_group
+from kube32_sim.features.preview.warnings import Kind
 from kube32_sim.features.strict.surface import PERSISTED_RESOURCES, check_write
 from kube32_sim.features.strict.warnings import add_board_warning
 from kube32_sim.storage.objects import StoredObject
@@ -157,7 +158,7 @@ class Applier:
                 await self._cluster.catch_up()
                 unprepared.clear()
             for text in manifest.warnings:
-                self._cluster.warnings.add("InvalidField", manifest.source, text)
+                self._cluster.warnings.add(Kind.INVALID_FIELD, manifest.source, problem=text)
             self._received_warnings = []
             try:
                 await self._apply(manifest)
@@ -178,7 +179,7 @@ class Applier:
         is_real_kubernetes = cluster.is_upstream and not cluster.state.server_profile
         for text in self._received_warnings:
             if not (is_real_kubernetes and "kube32" in text):
-                cluster.warnings.add("Server", f"{manifest.kind}/{manifest.name}", text)
+                cluster.warnings.add(Kind.SERVER, f"{manifest.kind}/{manifest.name}", text=text)
 
     async def _apply(self, manifest: Manifest) -> None:
         resource_type = self.find_type(manifest)
@@ -186,7 +187,9 @@ class Applier:
             raise PreviewError(f"{manifest.display_name}: kube32 does not serve the API group {manifest.group}")
         api_service = self._cluster.store.get(API_SERVICES, f"{manifest.version}.{manifest.group}")
         if resource_type is None and api_service is not None and get_nested(api_service.get_object(), "spec.service"):
-            self._cluster.warnings.add("AggregatedAPI", f"{manifest.kind}/{manifest.name}")
+            self._cluster.warnings.add(
+                Kind.NOT_CHECKED, f"{manifest.kind}/{manifest.name}", reason="an aggregated API server handles it"
+            )
             return
         if is_custom_group(manifest.group):
             self._check_custom_resource(manifest, resource_type)
@@ -277,15 +280,19 @@ class Applier:
         name = f"{manifest.kind}/{manifest.name}"
         state = self._cluster.state
         if resource_type is None and not state.has_listed(CRD_KIND):
-            self._cluster.warnings.add("DefinitionNotRead", name)
+            self._cluster.warnings.add(
+                Kind.NOT_CHECKED, name, reason="its CustomResourceDefinition was not exported or read"
+            )
         if _has_any_key(manifest.obj.get("spec"), _POD_FIELDS) or manifest.kind in self._pod_owner_kinds:
-            self._cluster.warnings.add("OperatorNotRun", name)
+            self._cluster.warnings.add(
+                Kind.OPERATOR_NOT_RUN, name, caveat="is not simulated, so any pods that it creates are ignored"
+            )
         for crd in state.objects.get(CRD_KIND, ()) if resource_type is not None else ():
             is_own = (
                 get_nested(crd, "spec.group") == manifest.group and get_nested(crd, "spec.names.kind") == manifest.kind
             )
             if is_own and without_conversion_webhook(crd) is not crd:
-                self._cluster.warnings.add("ConversionNotCalled", name)
+                self._cluster.warnings.add(Kind.NOT_CHECKED, name, reason="its conversion webhook was not called")
 
 
 def _record_last_applied(obj: JsonObject) -> None:

@@ -26,6 +26,7 @@ from kube32_sim.features.preview.cluster_copy.running import MAX_FAILED_PODS, Cl
 from kube32_sim.features.preview.results import CandidatePod, Placement, Victim
 from kube32_sim.features.preview.scheduling.node_results import get_skip_reason
 from kube32_sim.features.preview.source.decoding import RESOURCE_TYPES
+from kube32_sim.features.preview.warnings import Kind
 from kube32_sim.scheduler.cache import get_pod_key, get_scheduled_condition
 from kube32_sim.storage.objects import StoredObject
 
@@ -69,7 +70,7 @@ class PlacementReporter:
             if self._cluster.experiment.failed_pods[uid] < MAX_FAILED_PODS:
                 placements += self._iter_denied(uid, message, denied)
         stranded = [victim.pod for placement in placements for victim in placement.victims if not victim.node]
-        self._cluster.warnings.add("VictimStranded", stranded)
+        self._cluster.warnings.add(Kind.VICTIM_STRANDED, stranded)
         return placements
 
     def describe_existing(self, pod: StoredObject) -> Placement:
@@ -132,9 +133,11 @@ class PlacementReporter:
         info = scheduler.cache.waiting.get(key)
         if info is None:
             if gates := [gate["name"] for gate in pod["spec"].get("schedulingGates") or ()]:
-                self._cluster.warnings.add("SchedulingGate", gates)
+                self._cluster.warnings.add(Kind.SCHEDULER_NOT_RUN, gates, task="removes the scheduling gates")
             elif is_active(pod):
-                self._cluster.warnings.add("OtherScheduler", pod["spec"].get("schedulerName", ""))
+                self._cluster.warnings.add(
+                    Kind.SCHEDULER_NOT_RUN, pod["spec"].get("schedulerName", ""), task="acts as the scheduler"
+                )
             return SchedulingRecord("", None, get_skip_reason(pod, scheduler.cache.model))
         message = scheduler.algorithm.schedule(info).message or get_scheduled_condition(pod).get("message", "")
         # If the scheduler has no complaint, a node fits. The pod is then pending because its binding is rejected,
@@ -209,7 +212,7 @@ class PlacementReporter:
         # The workload has all its replicas, so the denied pod was an extra one for a rolling update. It has no row of
         # its own, and gets a warning instead.
         if missing <= 0 and kind in ("DaemonSet", "Deployment"):
-            self._cluster.warnings.add("PodNotCreated", workload[1], message)
+            self._cluster.warnings.add(Kind.POD_NOT_CREATED, workload[1], error=message)
         prefix = workload[1].partition("/")[2] + (
             "-old" if has_old_template(self._store, {"metadata": metadata}) else ""
         )
@@ -228,7 +231,7 @@ class PlacementReporter:
 def report_reasons(cluster: ClusterCopy, placements: Iterable[Placement]) -> None:
     """Record why the pods of each workload would not run, for answers that do not show the placements."""
     for item in {item.pod.workload: item for item in placements if not item.would_run}.values():
-        cluster.warnings.add("PodNotRunning", item.pod.workload[1], item.note or item.message)
+        cluster.warnings.add(Kind.POD_NOT_RUNNING, item.pod.workload[1], reason=item.note or item.message)
 
 
 def _count_desired_pods(kind: str, workload: JsonObject) -> int:

@@ -36,6 +36,7 @@ from kube32_sim.features.preview.questions.apply.warnings import (
 )
 from kube32_sim.features.preview.results import Placement, Prediction, PreviewError, WorkloadOutcome
 from kube32_sim.features.preview.source.kinds import CRD_KIND, SCHEDULING_KINDS
+from kube32_sim.features.preview.warnings import Kind
 from kube32_sim.scheduler.cache import get_pod_key
 from kube32_sim.scheduler.kestrel.algorithm import KestrelAlgorithm
 from kube32_sim.storage.objects import StoredObject
@@ -178,7 +179,7 @@ class Application:
         if cluster.profile == KestrelAlgorithm.name:
             await check_kestrel(cluster, placements)
         check_applied_objects(cluster, applier.applied, placements, [item.manifest for item in updated])
-        check_placements(cluster, placements, workloads)
+        check_placements(cluster, placements)
         check_unready_pods(cluster, outcomes)
         failures = [*self._hook_failures, *(() if self._is_partial else iter_service_failures(cluster))]
         if not cluster.experiment.is_settled:
@@ -227,7 +228,7 @@ def _check_quota_delays(cluster: ClusterCopy, outcomes: Sequence[WorkloadOutcome
         namespace, name = workload
         message = f"{name} {_QUOTA_DELAY_MESSAGE}"
         if workload not in rollouts:
-            cluster.warnings.add("QuotaDelay", name)
+            cluster.warnings.add(Kind.QUOTA_DELAY, name)
             continue
         kind, _, short_name = name.partition("/")
         obj = cluster.registry.lookup.get(SCHEDULING_KINDS[kind], namespace, short_name)
@@ -239,7 +240,7 @@ def _check_quota_delays(cluster: ClusterCopy, outcomes: Sequence[WorkloadOutcome
         elif any(other[0] == namespace and other != workload for other in _iter_workloads_of_deleted_pods(cluster)):
             # This controller creates a pod only after the old one is gone. The quota's status then lags for just a
             # moment, so a longer wait is possible only if the pods of another workload have to stop too.
-            cluster.warnings.add("QuotaDelay", name)
+            cluster.warnings.add(Kind.QUOTA_DELAY, name)
     return stalls
 
 

@@ -34,7 +34,7 @@ from kube32_sim.features.preview.questions.survive import FailureAnalysis, analy
 from kube32_sim.features.preview.results import CandidatePod, Placement, Prediction, PreviewError
 from kube32_sim.features.preview.source.decoding import POD, decode_existing
 from kube32_sim.features.preview.source.kinds import DYNAMIC_ADMISSION_KINDS
-from kube32_sim.features.preview.warnings import Warnings
+from kube32_sim.features.preview.warnings import Kind, Warnings
 
 # Up to this many pods are always created in the copy to confirm the count. More are created only if something besides
 # the scheduler, such as a quota, may limit them.
@@ -78,13 +78,12 @@ class CapacityAnalysis:
         if others.rejections:
             raise PreviewError("\n".join(others.rejections))
         for failure in others.failures:
-            self._warnings.add("TrialFailed", (item.source for item in supporting), failure)
+            self._warnings.add(Kind.POD_FAILED, (item.source for item in supporting), problem=failure)
         self._audit = Audit(self._cluster)
         self._state = self._cluster.capture_state()
         for manifest, count in zip(self._workloads, requested, strict=True):
             self._templates.append(Template(_get_template_name(manifest), await self._create_sample(manifest), count))
         self._has_other_limits |= any(self._cluster.state.objects.get(kind) for kind in DYNAMIC_ADMISSION_KINDS)
-        self._has_other_limits |= bool(self._audit.new_pod_checks.small_cidrs)
         return list(iter_service_failures(self._cluster, [template.pod.obj for template in self._templates]))
 
     def _warn_about_autoscalers(self, manifests: Sequence[Manifest]) -> None:
@@ -96,7 +95,11 @@ class CapacityAnalysis:
             ]
             for autoscaler in autoscalers:
                 maximum = get_nested(autoscaler, "spec.maxReplicas")
-                self._warnings.add("AutoscalerIgnored", name, maximum)
+                self._warnings.add(
+                    Kind.NOT_CHECKED,
+                    f"the autoscaler that limits {name} to {maximum} replicas",
+                    reason="the count is only about room",
+                )
 
     async def _create_sample(self, manifest: Manifest) -> CandidatePod:
         (sample,) = self._scale(manifest, 1)
@@ -105,7 +108,8 @@ class CapacityAnalysis:
         if any(_QUOTA_ERROR not in line for line in prediction.rejections):
             raise PreviewError("\n".join(prediction.rejections))
         for failure in prediction.failures:
-            self._warnings.add("TrialFailed", _get_template_name(manifest), failure)
+            name = f"{sample.kind}/{sample.name}"
+            self._warnings.add(Kind.POD_FAILED, name, problem=failure.removeprefix(f"{name}: "))
         placement = next((item for item in prediction.placements if item.pod.source == sample.display_name), None)
         if placement is not None:
             pod = placement.pod
@@ -116,7 +120,7 @@ class CapacityAnalysis:
         # Warn if existing pods of this workload are failing. `predict` could not find them, because `_scale` gives the
         # sample's workload a different name.
         workload = (manifest.namespace, f"{manifest.kind}/{manifest.name}")
-        self._warnings.add("PeerFailing", self._audit.new_pod_checks.evidence.iter_failing_peers(workload, pod.obj))
+        self._warnings.add(Kind.PEER_FAILING, self._audit.new_pod_checks.evidence.iter_failing_peers(workload, pod.obj))
         spec = pod.obj["spec"]
         volumes = spec.get("volumes") or []
         # Remove the claims from the pod that the scheduler-only search repeats. Each real replica may get its own
@@ -169,13 +173,11 @@ class CapacityAnalysis:
             self._has_run_scripts = True
             pods = [item.pod.obj for item in prediction.placements if item.would_run]
             for problem in await find_container_problems(self._cluster, pods):
-                self._warnings.add("ContainerFailed", problem.workload[1], problem.text)
-            self._warnings.extend(item for item in self._cluster.warnings if item.kind == "ScriptsNotRun")
+                self._warnings.add(Kind.POD_FAILED, problem.workload[1], problem=problem.text)
+            self._warnings.extend(item for item in self._cluster.warnings if item.kind is Kind.NOT_CHECKED)
         # Check the new pods on all of their nodes. `_create_sample` placed only one pod, and the other nodes may lack
         # something that the pods need, such as a CSI driver.
         self._audit.new_pod_checks.report(take_census(self._cluster), self._warnings)
-        # Only the copy shows whether the pods use up a quota that future pods need.
-        self._audit.report_shortages(self._cluster.scheduler.algorithm, self._warnings)
         running = []
         reason = None
         for template, manifests, count in zip(self._templates, scaled, counts, strict=True):
@@ -233,7 +235,12 @@ class CapacityAnalysis:
                 reason = problem
             rounds = min(limit, 4 * works) if reason is None else (works + fails) // 2
         if reason is None and limit < upper:
-            self._warnings.add("CountNotConfirmed", (item.name for item in self._templates), limit * size)
+            self._warnings.add(
+                Kind.COUNT_NOT_CONFIRMED,
+                (item.name for item in self._templates),
+                checks="quotas, volumes and admission policies",
+                count=limit * size,
+            )
         return works, reason
 
     async def estimate_survival(self, planner: CapacityPlanner, domain_type: str) -> FailureAnalysis:
@@ -242,7 +249,7 @@ class CapacityAnalysis:
         upper = min(found.rounds or 0, max(1, MAX_CONFIRMED // sum(planner.per_round)))
         if upper < (found.rounds or 0):
             names = (item.name for item in self._templates)
-            self._warnings.add("SurvivalNotConfirmed", names, upper * sum(planner.per_round))
+            self._warnings.add(Kind.COUNT_NOT_CONFIRMED, names, checks="failures", count=upper * sum(planner.per_round))
         # Each attempt gets its own warnings, because the user should see only those of the attempt that is returned.
         warnings: dict[int, Warnings] = {}
 

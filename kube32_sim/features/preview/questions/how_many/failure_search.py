@@ -22,6 +22,7 @@ from kube32_sim.features.preview.questions.survive import (
     find_worst_failure,
 )
 from kube32_sim.features.preview.scheduling.dry_run import BoundPod, DryRunScheduler
+from kube32_sim.features.preview.warnings import Kind
 from kube32_sim.kestrel.filters import passes_static_filters
 from kube32_sim.scheduler.kestrel.translation.affinity import format_namespaced_name
 from kube32_sim.scheduler.kestrel.translation.unsupported import find_pinned_node
@@ -133,7 +134,9 @@ class NodeFailureAnalyzer:
         """Warn about constraints that Kestrel ignores when it reschedules existing pods."""
         for bound_pod in self._list_movable_pods([node for nodes in self._domains.values() for node in nodes]):
             for problem in bound_pod.ignored:
-                self._scheduler.warnings.add("ConstraintIgnored", format_namespaced_name(bound_pod.obj), problem)
+                self._scheduler.warnings.add(
+                    Kind.KESTREL_IGNORES, format_namespaced_name(bound_pod.obj), constraint=problem
+                )
 
 
 class CapacityPrecheck:

@@ -27,7 +27,7 @@ from kube32_sim.features.preview.source.kinds import CLUSTER_SCOPED_KINDS, DYNAM
 from kube32_sim.features.preview.source.references import iter_references
 from kube32_sim.features.preview.source.server_options import INHERITED_OPTIONS
 from kube32_sim.features.preview.source.state import ClusterState, get_object_key
-from kube32_sim.features.preview.warnings import Warnings
+from kube32_sim.features.preview.warnings import Kind, Warnings
 from kube32_sim.kubelet.linux.images import check_image_name
 from kube32_sim.scheduler.cache import needs_scheduling
 from kube32_sim.scheduler.kestrel.algorithm import KestrelAlgorithm
@@ -131,7 +131,7 @@ def _admit(
             return None
         texts = add_board_warning(texts, "create", POD, manifest.obj, pod, None)
     for text in texts:
-        state.warnings.add("Server", f"Pod/{manifest.name}", text)
+        state.warnings.add(Kind.SERVER, f"Pod/{manifest.name}", text=text)
     return pod
 
 

@@ -6,7 +6,6 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 
 from kube32_sim.apimachinery.meta import get_name
-from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.terminal import pluralize
 from kube32_sim.features.boards.hints import collect_hints
 from kube32_sim.features.preview.results import CandidatePod, Placement, Prediction, Victim, limit_results
@@ -17,6 +16,7 @@ from kube32_sim.features.preview.scheduling.kestrel_input import (
 )
 from kube32_sim.features.preview.scheduling.node_results import NodeEvaluator
 from kube32_sim.features.preview.source.state import ClusterState
+from kube32_sim.features.preview.warnings import Kind
 from kube32_sim.kestrel.bindings import Pod, get_reschedule_sort_key
 from kube32_sim.scheduler.kestrel.translation.affinity import format_namespaced_name
 from kube32_sim.scheduler.kestrel.translation.objects import Translator
@@ -39,18 +39,17 @@ class PodPlacer:
         self._evaluator = NodeEvaluator(self._algorithm)
         self._placed: list[Pod] = []
         self._names: dict[Pod, str] = {}
-        self._used_names: set[str] = set()
         self._preemptors: dict[Pod, str] = {}
         self._existing = {pod.entry: pod for pod in scheduler.list_existing()}
         for entry, pod in self._existing.items():
-            self._used_names.add(self._register(entry, pod.obj))
+            self._names[entry] = format_namespaced_name(pod.obj)
 
     def place(self, pod: CandidatePod, *, details: bool) -> Placement:
         """Place one pod. With `details`, include every node's result from before the placement."""
         spec = self.scheduler.get_spec(pod.obj)
         entry = self._cache.new_pod(spec)
         self._placed.append(entry)
-        name = self._register(entry, pod.obj)
+        name = self._names[entry] = format_namespaced_name(pod.obj)
         results = self._evaluator.evaluate(spec) if details else ()
         decision = self._algorithm.decide(spec)
         node = decision.node or decision.nominated
@@ -65,7 +64,6 @@ class PodPlacer:
         evicted = [self._cache.bindings.get_pods_on_node(node)[key] for key in decision.victims]
         for victim in evicted:
             self._cache.forget(victim)
-        self._used_names.add(name)
         self._cache.assume(entry, node)
         for victim in sorted(evicted, key=get_reschedule_sort_key):
             if selected := self._algorithm.select_node(victim.spec):
@@ -97,19 +95,12 @@ class PodPlacer:
             message = f"Successfully assigned {format_namespaced_name(placement.pod.obj)} to {node}"
         return replace(placement, node=node, score=None, message=message, tied=(), note=note)
 
-    def _register(self, entry: Pod, obj: JsonObject) -> str:
-        name = self._names[entry] = format_namespaced_name(obj)
-        # Warn about a duplicate name, because the list of victims could not tell the two pods apart.
-        if name in self._used_names:
-            self.warnings.add("DuplicatePodName", name)
-        return name
-
     def _record_victim(self, pod: Pod, preemptor: str) -> Victim:
         self._preemptors[pod] = preemptor
         if pod in self._existing:
-            self.warnings.add("BudgetsIgnored", self._names[pod])
+            self.warnings.add(Kind.KESTREL_IGNORES, self._names[pod], constraint="PodDisruptionBudgets")
             for constraint in self._find_ignored_constraints(self._existing[pod]):
-                self.warnings.add("ConstraintIgnored", self._names[pod], constraint)
+                self.warnings.add(Kind.KESTREL_IGNORES, self._names[pod], constraint=constraint)
         return Victim(self._names[pod], pod.spec.priority, pod.node.name if pod.node is not None else "")
 
     def _find_ignored_constraints(self, victim: BoundPod) -> Iterator[str]:
@@ -143,5 +134,5 @@ def place_pods(
     placements = placer.finalize(placements)
     unplaced = [placement.pod.obj for placement in placements if not placement.would_run]
     for hint in collect_hints(state.nodes, unplaced, state.server_profile):
-        placer.warnings.add("TooLargeForBoards", map(format_namespaced_name, unplaced), hint)
+        placer.warnings.add(Kind.TOO_LARGE_FOR_BOARDS, map(format_namespaced_name, unplaced), hint=hint)
     return Prediction(placements, warnings=[*state.warnings, *placer.warnings])
