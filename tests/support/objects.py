@@ -182,6 +182,11 @@ def deployment_manifest(name: str, replicas: int = 1, **spec: Any) -> JsonObject
     return with_kind("Deployment", deployment(name, replicas, **spec))
 
 
+def sized_deployment(name: str, replicas: int, memory: str = "20Ki") -> JsonObject:
+    """Build the manifest of a Deployment whose pods request memory."""
+    return deployment_manifest(name, replicas, template=pod_template(name, **sized_pod(name, memory)["spec"]))
+
+
 def replica_set(name: str, replicas: int = 1) -> JsonObject:
     return workload(name, replicas=replicas)
 

@@ -4,7 +4,6 @@ import json
 
 import pytest
 
-from kube32_sim.cli import main
 from tests.integration.kube32_api.helpers import WORKER, wasm_pod
 from tests.support import objects
 
@@ -42,8 +41,9 @@ async def test_strict_preview_sees_pushed_modules(api):
 
 
 @pytest.mark.parametrize(("memory", "is_noted"), [("50Ki", True), ("60Ki", False)])
-def test_how_many_notes_if_the_overhead_would_lower_the_count(tmp_path, capsys, memory, is_noted):
+def test_how_many_notes_if_the_overhead_would_lower_the_count(tmp_path, run_cli, memory, is_noted):
     pod = objects.with_kind("Pod", wasm_pod(requests={"memory": memory}, spec=ON_WORKER))
     (tmp_path / "pod.json").write_text(json.dumps(pod))
-    assert main.run(["preview", "-f", str(tmp_path / "pod.json"), "--nodes", "2", "--how-many"]) == 0
-    assert ("20Ki more" in capsys.readouterr().err) == is_noted
+    result = run_cli("preview", "-f", tmp_path / "pod.json", "--nodes", "2", "--how-many")
+    assert result.exit_code == 0
+    assert ("20Ki more" in result.stderr) == is_noted

@@ -2,21 +2,12 @@
 
 import json
 
-from tests.integration.features.preview.helpers import machine
+from tests.integration.features.preview.helpers import NOW
 from tests.support import objects
 from tests.support.objects import named_pod
 
-NOW = "2026-03-01T12:00:00Z"
 LAST_WEEK = "2026-02-22T12:00:00Z"
-READY = {"type": "Ready", "status": "True", "lastHeartbeatTime": NOW}
 DRIVER = "disk.example.com"
-
-
-def node(name, labels=None, **spec):
-    obj = machine(name, **spec)
-    obj["metadata"]["labels"] |= labels or {}
-    obj["status"]["conditions"] = [READY]
-    return obj
 
 
 def namespace(name, annotations=None, labels=None):

@@ -22,6 +22,10 @@ from tests.support.objects import with_kind
 PREVIEWS = Resource("sim.kube32.io", "v1alpha1", "schedulingpreviews")
 S3 = get_builtin_node_types()["esp32-s3"]
 HOSTNAME = "kubernetes.io/hostname"
+NOW = "2026-03-01T12:00:00Z"
+READY = {"type": "Ready", "status": "True", "lastHeartbeatTime": NOW}
+DRAIN = ("--drain", "a")
+SURVIVE = ("--survive", "node")
 WEB = {"topologyKey": HOSTNAME, "labelSelector": {"matchLabels": {"app": "web"}}}
 
 
@@ -41,14 +45,20 @@ def board(name: str, revision: int = 5, **free: str) -> JsonObject:
     }
 
 
-def machine(name, **spec):
-    amounts = {"cpu": "4", "memory": "32Gi", "pods": "10"}
-    node = objects.node(name, metadata={"labels": {HOSTNAME: name}}, capacity=amounts, allocatable=amounts)
+def machine(name, labels=None, amounts=None, **spec):
+    """Build the manifest of a Node that was ready at `NOW`, and by default has four CPUs."""
+    amounts = amounts or {"cpu": "4", "memory": "32Gi", "pods": "10"}
+    metadata = {"labels": {HOSTNAME: name, **(labels or {})}}
+    node = objects.node(name, metadata=metadata, capacity=amounts, allocatable=dict(amounts), conditions=[READY])
     return with_kind("Node", {**node, "spec": spec})
 
 
+def quota(**hard):
+    return objects.manifest("ResourceQuota", "q", spec={"hard": hard})
+
+
 def web(replicas, **spec):
-    return with_kind("Deployment", objects.deployment("web", replicas, template=objects.pod_template("web", **spec)))
+    return objects.deployment_manifest("web", replicas, template=objects.pod_template("web", **spec))
 
 
 def budget(**spec):
@@ -70,6 +80,15 @@ def autoscaler(minimum, maximum):
         "metadata": {"name": "web"},
         "spec": spec,
     }
+
+
+def status_of(result):
+    """Return the `status` in the JSON output of a command."""
+    return result.json()["status"]
+
+
+def names_of(status):
+    return [placement["pod"] for placement in status["placements"]]
 
 
 def nodes_of(status):

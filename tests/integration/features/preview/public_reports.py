@@ -10,7 +10,6 @@ from tests.integration.features.preview.exports import (
     failing,
     mounting,
     namespace,
-    node,
     restarted,
     running,
     service,
@@ -18,12 +17,10 @@ from tests.integration.features.preview.exports import (
     webhook,
     workload,
 )
-from tests.integration.features.preview.helpers import budget
+from tests.integration.features.preview.helpers import DRAIN, SURVIVE, budget, machine
 from tests.support import objects
 
-NODES = [node("a"), node("b")]
-DRAIN = ("--drain", "a")
-SURVIVE = ("--survive", "node")
+NODES = [machine("a"), machine("b")]
 
 
 class Report(NamedTuple):
@@ -39,7 +36,7 @@ class Report(NamedTuple):
 _DATABASE = running("db", "a", **mounting())
 _LOCAL_IMAGE = [objects.container(image="built-here:1", imagePullPolicy="Never")]
 _UNREACHABLE = updated(
-    node("c", taints=[{"key": "node.kubernetes.io/unreachable", "effect": "NoSchedule"}]),
+    machine("c", taints=[{"key": "node.kubernetes.io/unreachable", "effect": "NoSchedule"}]),
     "status",
     conditions=[{"type": "Ready", "status": "Unknown"}],
 )
@@ -94,7 +91,7 @@ REPORTS = {
     "kubernetes-sigs/aws-ebs-csi-driver#542": Report([*NODES, *bound_claim(), *_DATABASE], [], SURVIVE, 0, "to detach"),
     # A project's node selector keeps the pods of a DaemonSet from most of their nodes.
     "openshift/origin#19678": Report(
-        [node("a", {"pool": "app"}), node("b"), namespace("team", {"openshift.io/node-selector": "pool=app"})],
+        [machine("a", {"pool": "app"}), machine("b"), namespace("team", {"openshift.io/node-selector": "pool=app"})],
         [workload("agent", kind="DaemonSet", namespace="team")],
         (),
         1,

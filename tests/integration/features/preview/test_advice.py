@@ -2,43 +2,43 @@
 
 import pytest
 
-from tests.integration.features.preview.exports import bound_claim, failing, mounting, node, running, workload
-from tests.integration.features.preview.helpers import requesting
+from tests.integration.features.preview.exports import bound_claim, failing, mounting, running, workload
+from tests.integration.features.preview.helpers import machine, requesting, status_of
 from tests.support.objects import named_pod
 
-NODES = [node("a"), node("b")]
+NODES = [machine("a"), machine("b")]
 
 
 @pytest.mark.parametrize(("build", "deleted"), [(running, ["api-0 on a", "api-1 on b"]), (failing, ["api-1 on b"])])
 def test_deletion_is_suggested_only_if_scaling_down_can_remove_that_pod(preview_files, build, deleted):
     existing = [*NODES, *build("api", "ab", containers=requesting("3"))]
-    status = preview_files(existing, [named_pod("p", containers=requesting("3"))], "--explain", "p")[1]
+    status = status_of(preview_files(existing, [named_pod("p", containers=requesting("3"))], "--explain", "p"))
     assert [change["text"] for change in status["changes"] if change["kind"] == "delete"] == [
         f"delete pod default/{pod} (lower its pod-deletion-cost, then scale down Deployment api)" for pod in deleted
     ]
 
 
 def test_unknown_pod_name_lists_unplaced_pods_first(preview_files):
-    err = preview_files(NODES, [workload("web", 9, containers=requesting("1"))], "--explain", "web")[2]
+    err = preview_files(NODES, [workload("web", 9, containers=requesting("1"))], "--explain", "web").stderr
     assert "(new pods: default/web-8, default/web-0" in err
 
 
 def test_uncordoning_is_suggested_before_tolerating_the_cordon(preview_files):
-    status = preview_files([node("a", unschedulable=True)], [named_pod("p")], "--explain", "p")[1]
+    status = status_of(preview_files([machine("a", unschedulable=True)], [named_pod("p")], "--explain", "p"))
     assert [change["kind"] for change in status["changes"]][:2] == ["uncordon", "toleration"]
 
 
-@pytest.mark.parametrize("operator", ["In", "NotIn"])
-def test_nodes_needed_names_a_local_volume_as_the_cause(preview_files, operator):
+@pytest.mark.parametrize(("operator", "is_named"), [("In", True), ("NotIn", False)])
+def test_nodes_needed_names_a_local_volume_as_the_cause(preview_files, operator, is_named):
     terms = [{"matchExpressions": [{"key": "kubernetes.io/hostname", "operator": operator, "values": ["a"]}]}]
     claim = bound_claim(local={"path": "/data"}, nodeAffinity={"required": {"nodeSelectorTerms": terms}})
     pod = named_pod("p", volumes=mounting()["volumes"], containers=requesting("5"))
-    err = preview_files([*NODES, *claim], [pod], "--nodes-needed")[2]
-    assert ("a node-local volume ties these pods to an existing node: default/p" in err) == (operator == "In")
+    err = preview_files([*NODES, *claim], [pod], "--nodes-needed").stderr
+    assert ("a node-local volume ties these pods to an existing node: default/p" in err) == is_named
 
 
 def test_admitted_pod_that_waits_is_not_called_rejected(preview_files):
     pod = named_pod("p", containers=requesting("1", envFrom=[{"configMapRef": {"name": "typo"}}]))
     config = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "config", "namespace": "default"}}
-    note = preview_files([*NODES, config], [pod])[1]["placements"][0]["note"]
+    note = status_of(preview_files([*NODES, config], [pod]))["placements"][0]["note"]
     assert note.startswith("the pod does not start on a: CreateContainerConfigError")

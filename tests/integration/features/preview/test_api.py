@@ -20,8 +20,7 @@ from kube32_sim.features.preview.output.placements import build_document
 from kube32_sim.features.preview.source.reading import read_cluster
 from tests.integration.features.preview.helpers import PREVIEWS, preview, simulate, to_manifests
 from tests.integration.features.preview.random_cluster import ONLY_SCHEDULER, RandomCluster, unschedulable_message
-from tests.support import objects
-from tests.support.objects import pod
+from tests.support.objects import pod, sized_deployment
 from tests.support.rbac import binding, rule
 from tests.support.seeds import seeds
 from tests.support.stores import check_consistency
@@ -30,11 +29,6 @@ from tests.support.wire import RawResponse, connected
 PATH = "/apis/sim.kube32.io/v1alpha1/schedulingpreviews"
 ROLES = "rbac.authorization.k8s.io"
 SMALL = {"memory": "20Ki"}
-
-
-def deployment(replicas: int, memory: str = "20Ki") -> JsonObject:
-    template = {"metadata": {"labels": {"app": "web"}}, "spec": pod("web", requests={"memory": memory})["spec"]}
-    return objects.with_kind("Deployment", objects.deployment("web", replicas, template=template))
 
 
 def nodes_by_pod(status: JsonObject) -> dict[str, str | None]:
@@ -166,19 +160,21 @@ async def test_preview_works_without_scheduler() -> None:
 
 
 async def test_workload_pods_are_placed_after_standalone_pods(cluster: Cluster) -> None:
-    result = await preview(cluster, objects=[deployment(3)], pods=[pod("first", requests={"memory": "90Ki"})])
+    result = await preview(
+        cluster, objects=[sized_deployment("web", 3)], pods=[pod("first", requests={"memory": "90Ki"})]
+    )
     assert nodes_by_pod(result) == {"first": "a", "web-0": "b", "web-1": "b", "web-2": "b"}
     assert {item.get("owner") for item in result["placements"]} == {None, "Deployment/web"}
 
 
 async def test_pods_of_existing_workload_are_replaced(virtual_cluster: Cluster) -> None:
     client = virtual_cluster.client
-    obj = deployment(4, "70Ki")
+    obj = sized_deployment("web", 4, "70Ki")
     del obj["apiVersion"], obj["kind"]
     await client.create(DEPLOYMENTS, "default", obj)
     await virtual_cluster.advance("30s")
     assert len((await client.list(PODS, namespace="default")).items) == 4
-    result = await preview(virtual_cluster, objects=[deployment(4, "71Ki")])
+    result = await preview(virtual_cluster, objects=[sized_deployment("web", 4, "71Ki")])
     assert sorted(filter(None, nodes_by_pod(result).values())) == [
         "esp32-node-01",
         "esp32-node-01",
@@ -186,7 +182,7 @@ async def test_pods_of_existing_workload_are_replaced(virtual_cluster: Cluster) 
         "esp32-node-02",
     ]
     assert len(result["workloads"][0]["deleted"]) == 4
-    assert await preview(virtual_cluster, objects=[deployment(4, "71Ki")]) == result
+    assert await preview(virtual_cluster, objects=[sized_deployment("web", 4, "71Ki")]) == result
 
 
 async def test_hypothetical_node_applies_to_one_request_only(cluster: Cluster) -> None:
@@ -298,13 +294,13 @@ INVALID_SPECS: list[tuple[JsonObject, str, str]] = [
         "spec.objects[0]",
         "no match",
     ),
-    ({"objects": [deployment(2_000_000_000)]}, "spec.objects[0]", "a preview is limited to 5000"),
-    ({"objects": [deployment(1) | {"spec": {}}]}, "spec.objects[0].spec.selector", "Required value"),
+    ({"objects": [sized_deployment("web", 2_000_000_000)]}, "spec.objects[0]", "a preview is limited to 5000"),
+    ({"objects": [sized_deployment("web", 1) | {"spec": {}}]}, "spec.objects[0].spec.selector", "Required value"),
     (
         {
             "profile": "kestrel",
             "pods": [pod("web", requests=SMALL, spec={"topologySpreadConstraints": []})],
-            "objects": [deployment(-1)],
+            "objects": [sized_deployment("web", -1)],
         },
         "spec.objects[0].spec.replicas",
         "greater than or equal to 0",
@@ -337,15 +333,25 @@ async def test_node_result_limit_caps_pod_count(cluster: Cluster, monkeypatch: p
     from kube32_sim.features.preview import resource
 
     monkeypatch.setattr(resource, "MAX_NODE_RESULTS", 6)
-    assert len((await preview(cluster, objects=[deployment(3)]))["placements"]) == 3
-    assert "a preview is limited to 3" in (await preview_errors(cluster, objects=[deployment(4)]))["spec.objects[0]"]
+    assert len((await preview(cluster, objects=[sized_deployment("web", 3)]))["placements"]) == 3
+    assert (
+        "a preview is limited to 3"
+        in (await preview_errors(cluster, objects=[sized_deployment("web", 4)]))["spec.objects[0]"]
+    )
 
 
 @pytest.mark.slow
 async def test_fuzzed_request_causes_no_server_error(cluster: Cluster) -> None:
     rng = random.Random(8)
     odd_values = [None, 0, -1, 2**40, 1.5, True, "", "x", [], {}, [None], {"a": None}, [[]], "\ud800"]
-    good = {"spec": {"profile": "kube32", "limit": 1, "pods": [pod("web", requests=SMALL)], "objects": [deployment(2)]}}
+    good = {
+        "spec": {
+            "profile": "kube32",
+            "limit": 1,
+            "pods": [pod("web", requests=SMALL)],
+            "objects": [sized_deployment("web", 2)],
+        }
+    }
     async with connected(cluster.port) as wire:
         for _ in range(400):
             obj = orjson.loads(orjson.dumps(good))

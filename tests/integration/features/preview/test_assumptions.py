@@ -7,16 +7,13 @@ from pathlib import Path
 import pytest
 
 from kube32_sim import Cluster
-from kube32_sim.cli import main
 from tests.integration.features.preview.exports import (
     LAST_WEEK,
-    NOW,
     bound_claim,
     control_plane,
     failing,
     mounting,
     namespace,
-    node,
     restarted,
     running,
     set_waiting,
@@ -24,13 +21,20 @@ from tests.integration.features.preview.exports import (
     workload,
     write_export,
 )
-from tests.integration.features.preview.helpers import budget, nodes_of, requesting
+from tests.integration.features.preview.helpers import (
+    DRAIN,
+    NOW,
+    SURVIVE,
+    budget,
+    machine,
+    nodes_of,
+    requesting,
+    status_of,
+)
 from tests.support import objects
 from tests.support.objects import named_pod
 
-NODES = [node("a"), node("b")]
-DRAIN = ("--drain", "a")
-SURVIVE = ("--survive", "node")
+NODES = [machine("a"), machine("b")]
 LARGE = {"containers": requesting("3")}
 GATED = named_pod("later", schedulingGates=[{"name": "queue"}], **LARGE)
 
@@ -40,7 +44,7 @@ def shell(script, **fields):
 
 
 def on_tainted_node(key):
-    return [node("c", taints=[{"key": key, "effect": "NoSchedule"}]), *running("later", "c", **LARGE)]
+    return [machine("c", taints=[{"key": key, "effect": "NoSchedule"}]), *running("later", "c", **LARGE)]
 
 
 def test_every_warning_that_the_reference_quotes_is_tested():
@@ -56,7 +60,7 @@ def test_every_warning_that_the_reference_quotes_is_tested():
 
 # Pods that may need room later
 
-DOWN_NODE = updated(node("c"), "status", conditions=[{"type": "Ready", "status": "Unknown"}])
+DOWN_NODE = updated(machine("c"), "status", conditions=[{"type": "Ready", "status": "Unknown"}])
 TOLERANT = {"tolerations": [{"effect": "NoExecute", "operator": "Exists", "tolerationSeconds": 300}]}
 FUTURE_PODS = {
     "not Ready may soon need room on the others: default/later-0": [
@@ -69,78 +73,80 @@ FUTURE_PODS = {
     "are being removed: default/later-0": on_tainted_node("ToBeDeletedByClusterAutoscaler"),
     "under pressure may evict: default/later-0": on_tainted_node("node.kubernetes.io/disk-pressure"),
     "wait for a volume: default/later": [named_pod("later", volumes=mounting()["volumes"], **LARGE)],
-    "already cordoned: default/later-0": [node("c", unschedulable=True), *running("later", "c", **LARGE)],
+    "already cordoned: default/later-0": [machine("c", unschedulable=True), *running("later", "c", **LARGE)],
 }
 
 
 @pytest.mark.parametrize(("warning", "existing"), FUTURE_PODS.items(), ids=FUTURE_PODS)
 def test_future_pod_is_named_only_if_the_change_takes_its_room(preview_files, warning, existing):
     on_a = {"nodeSelector": {"kubernetes.io/hostname": "a"}}
-    code, status, _ = preview_files([node("a"), *existing], [named_pod("p", containers=requesting("2"), **on_a)])
-    assert (code, [text.endswith(warning) for text in status["warnings"]]) == (0, [True])
-    assert "warnings" not in preview_files([node("a"), *existing], [named_pod("p", **on_a)])[1]
+    result = preview_files([machine("a"), *existing], [named_pod("p", containers=requesting("2"), **on_a)])
+    assert result.exit_code == 0
+    (text,) = status_of(result)["warnings"]
+    assert text.endswith(warning)
+    assert "warnings" not in status_of(preview_files([machine("a"), *existing], [named_pod("p", **on_a)]))
 
 
 @pytest.mark.parametrize("question", [DRAIN, SURVIVE, ("--how-many",), ("--nodes-needed",), ("--explain", "app-0")])
 def test_every_question_names_a_future_pod_without_room(preview_files, question):
     replicas = 1 if question in (DRAIN, SURVIVE) else 2
-    code, _, err = preview_files([*NODES, GATED], [workload("app", replicas, **LARGE)], *question)
-    assert (code, "scheduling gate: default/later" in err) == (0, True)
+    result = preview_files([*NODES, GATED], [workload("app", replicas, **LARGE)], *question)
+    assert result.exit_code == 0
+    assert "scheduling gate: default/later" in result.stderr
 
 
 def test_future_pod_that_never_had_room_is_not_named(preview_files):
-    assert "Warning" not in preview_files([node("a"), *running("app", "a", **LARGE), GATED], [named_pod("p")])[2]
+    assert "Warning" not in preview_files([machine("a"), *running("app", "a", **LARGE), GATED], [named_pod("p")]).stderr
 
 
 @pytest.mark.parametrize(("priority", "cpu", "is_named"), [(9, "2", True), (9, "1", False), (0, "2", False)])
 def test_pod_without_room_is_named_if_it_would_preempt_the_new_pod(preview_files, priority, cpu, is_named):
     later = running("later", "c", priority=priority, **TOLERANT, **LARGE)
-    existing = [node("a"), DOWN_NODE, *later, *running("low", "a", containers=requesting("2"))]
-    assert (
-        "may soon need room" in preview_files(existing, [named_pod("p", containers=requesting(cpu))])[2]
-    ) == is_named
+    existing = [machine("a"), DOWN_NODE, *later, *running("low", "a", containers=requesting("2"))]
+    result = preview_files(existing, [named_pod("p", containers=requesting(cpu))])
+    assert ("may soon need room" in result.stderr) == is_named
 
 
 def test_future_pod_that_preempts_another_is_not_blamed_on_the_change(preview_files):
-    existing = [node("a"), *running("first", "z", **LARGE), *running("second", "z", priority=9, **LARGE)]
-    assert "Warning" not in preview_files(existing, [named_pod("p")])[2]
+    existing = [machine("a"), *running("first", "z", **LARGE), *running("second", "z", priority=9, **LARGE)]
+    assert "Warning" not in preview_files(existing, [named_pod("p")]).stderr
 
 
 def test_pod_does_not_block_its_own_replacement(preview_files):
     term = {"topologyKey": "zone", "labelSelector": {"matchLabels": {"app": "later"}}}
     affinity = {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}}
-    nodes = [node("a", {"zone": "1"}), node("c", {"zone": "1"}, unschedulable=True)]
+    nodes = [machine("a", {"zone": "1"}), machine("c", {"zone": "1"}, unschedulable=True)]
     existing = [*nodes, *running("later", "c", affinity=affinity, **LARGE)]
-    assert "already cordoned" in preview_files(existing, [named_pod("p", **LARGE)])[2]
+    assert "already cordoned" in preview_files(existing, [named_pod("p", **LARGE)]).stderr
 
 
 def test_future_pods_that_compete_with_each_other_are_not_blamed_on_the_change(preview_files):
-    existing = [node("a"), DOWN_NODE, *failing("later", "cc", **TOLERANT, **LARGE)]
-    assert "Warning" not in preview_files(existing, [objects.config_map_manifest()])[2]
+    existing = [machine("a"), DOWN_NODE, *failing("later", "cc", **TOLERANT, **LARGE)]
+    assert "Warning" not in preview_files(existing, [objects.config_map_manifest()]).stderr
 
 
 # The states of existing pods
 
 
 def test_pod_whose_node_is_missing_is_named_if_its_workload_loses_another_pod(preview_files):
-    assert "node was not found" in preview_files([*NODES, *running("app", "az")], [], *DRAIN)[2]
+    assert "node was not found" in preview_files([*NODES, *running("app", "az")], [], *DRAIN).stderr
 
 
 def test_pod_whose_node_is_missing_is_named_if_the_count_uses_up_all_room(preview_files):
-    assert "node was not found" in preview_files([*NODES, *running("app", "z")], [named_pod("p")], "--how-many")[2]
+    assert "node was not found" in preview_files([*NODES, *running("app", "z")], [named_pod("p")], "--how-many").stderr
 
 
 def test_pod_of_a_down_node_is_named_if_its_room_was_not_checked(preview_files, monkeypatch):
     monkeypatch.setattr("kube32_sim.features.preview.accounting.room.MAX_FUTURE_PODS", 1)
     existing = [*NODES, DOWN_NODE, *running("app", "cc", **TOLERANT)]
-    assert "may soon need room on the others: default/app-1" in preview_files(existing, [named_pod("p")])[2]
-    assert "Warning" not in preview_files(existing, [objects.config_map_manifest()])[2]
+    assert "may soon need room on the others: default/app-1" in preview_files(existing, [named_pod("p")]).stderr
+    assert "Warning" not in preview_files(existing, [objects.config_map_manifest()]).stderr
 
 
 def test_pod_that_tolerates_a_new_taint_only_for_a_while_is_named(preview_files):
     existing = running("app", "a", tolerations=[{"key": "retired", "operator": "Exists", "tolerationSeconds": 3600}])
-    tainted = node("a", taints=[{"key": "retired", "effect": "NoExecute"}])
-    assert "NoExecute taint ends: default/app-0" in preview_files([*NODES, *existing], [tainted])[2]
+    tainted = machine("a", taints=[{"key": "retired", "effect": "NoExecute"}])
+    assert "NoExecute taint ends: default/app-0" in preview_files([*NODES, *existing], [tainted]).stderr
 
 
 @pytest.mark.parametrize(
@@ -152,11 +158,11 @@ def test_pod_that_tolerates_a_new_taint_only_for_a_while_is_named(preview_files)
     ],
 )
 def test_pod_that_a_change_evicts_is_named(preview_files, existing, warning):
-    tainted = node("a", taints=[{"key": "retired", "effect": "NoExecute"}])
-    assert warning in preview_files([*NODES, *existing], [tainted])[2]
+    tainted = machine("a", taints=[{"key": "retired", "effect": "NoExecute"}])
+    assert warning in preview_files([*NODES, *existing], [tainted]).stderr
 
 
-@pytest.mark.parametrize(("cpu", "code"), [("2", 1), ("1", 0)])
+@pytest.mark.parametrize(("cpu", "code", "is_warning"), [("2", 1, True), ("1", 0, False)])
 @pytest.mark.parametrize(
     ("metadata", "spec", "warning"),
     [
@@ -164,31 +170,38 @@ def test_pod_that_a_change_evicts_is_named(preview_files, existing, warning):
         ({}, {"restartPolicy": "Never"}, "although they may finish: default/old"),
     ],
 )
-def test_pod_that_holds_room_is_a_warning_only_if_room_is_lacking(preview_files, metadata, spec, warning, cpu, code):
+def test_pod_that_holds_room_is_a_warning_only_if_room_is_lacking(
+    preview_files, metadata, spec, warning, cpu, code, is_warning
+):
     old = named_pod("old", nodeName="a", **LARGE, **spec)
     old["metadata"] |= metadata
-    actual, _, err = preview_files([node("a"), old], [named_pod("p", containers=requesting(cpu))], output="table")
-    assert (actual, warning in err, "Warning" in err) == (code, True, bool(code))
+    result = preview_files([machine("a"), old], [named_pod("p", containers=requesting(cpu))], output="table")
+    assert result.exit_code == code
+    assert warning in result.stderr
+    assert ("Warning" in result.stderr) == is_warning
 
 
-@pytest.mark.parametrize(("created", "code"), [(LAST_WEEK, 1), (NOW, 0)])
-def test_starting_pod_counts_for_a_budget_only_if_it_is_young(preview_files, created, code):
+@pytest.mark.parametrize(("created", "code", "is_assumed", "doubts"), [(LAST_WEEK, 1, False, 1), (NOW, 0, True, 0)])
+def test_starting_pod_counts_for_a_budget_only_if_it_is_young(preview_files, created, code, is_assumed, doubts):
     web = running("web", "ab")
     set_waiting(web[2], "ContainerCreating")
     web[2]["metadata"]["creationTimestamp"] = created
-    actual, _, err = preview_files([*NODES, *web, budget(minAvailable=1)], [], *DRAIN)
-    assert (actual, "have not started yet become ready: default/web-1" in err) == (code, not code)
+    result = preview_files([*NODES, *web, budget(minAvailable=1)], [], *DRAIN)
+    assert result.exit_code == code
+    assert ("have not started yet become ready: default/web-1" in result.stderr) == is_assumed
     # Only a pod that has been starting for a long time casts doubt on its node.
-    err = preview_files([*NODES, *web], [named_pod("p")])[2]
-    assert (err.count("Warning"), "stuck in ContainerCreating on b" in err) == (code, bool(code))
+    err = preview_files([*NODES, *web], [named_pod("p")]).stderr
+    assert err.count("Warning") == doubts
+    assert err.count("stuck in ContainerCreating on b") == doubts
 
 
 def test_stuck_pod_starts_if_a_manifest_provides_what_it_waits_for(preview_files):
     web = running("web", "a", **mounting(configMap={"name": "c"}))
     set_waiting(web[1], "ContainerCreating")
     existing = [*NODES, objects.config_map_manifest("other"), *web]
-    assert "keeps pods that are not ready" in preview_files(existing, web[:1])[2]
-    assert "keeps pods that are not ready" not in preview_files(existing, [objects.config_map_manifest(), web[0]])[2]
+    assert "keeps pods that are not ready" in preview_files(existing, web[:1]).stderr
+    result = preview_files(existing, [objects.config_map_manifest(), web[0]])
+    assert "keeps pods that are not ready" not in result.stderr
 
 
 @pytest.mark.parametrize(("reason", "phase"), [("ImagePullBackOff", "Pending"), ("CrashLoopBackOff", "Running")])
@@ -197,18 +210,20 @@ def test_failing_pod_is_named_if_its_replacement_has_the_same_image(preview_file
     set_waiting(pod, reason, phase)
     existing = [*NODES, deployment, pod]
     warning = "becomes ready, unlike default/web-0"
-    assert warning in preview_files(existing, [], *DRAIN)[2]
-    assert warning in preview_files(existing, [restarted(deployment)])[2]
-    assert warning not in preview_files(existing, [workload("web", containers=[objects.container(image="fixed")])])[2]
+    assert warning in preview_files(existing, [], *DRAIN).stderr
+    assert warning in preview_files(existing, [restarted(deployment)]).stderr
+    result = preview_files(existing, [workload("web", containers=[objects.container(image="fixed")])])
+    assert warning not in result.stderr
 
 
-def test_explain_says_that_the_real_scheduler_disagrees(preview_files, tmp_path, capsys):
+def test_explain_says_that_the_real_scheduler_disagrees(preview_files, tmp_path, run_cli):
     condition = {"type": "PodScheduled", "status": "False", "reason": "Unschedulable"}
     pending = {**named_pod("p"), "status": {"phase": "Pending", "conditions": [condition]}}
-    assert "scheduled first: default/p" in preview_files([*NODES, pending], [workload("web", 20)])[2]
-    assert "Note: pending or missing pods" in preview_files([*NODES, pending], [named_pod("q")], output="table")[2]
-    assert main.run(["preview", "--nodes", str(tmp_path / "state.json"), "--explain", "p"]) == 0
-    assert "scheduler found no node for pods that fit in the preview: default/p" in capsys.readouterr().err
+    assert "scheduled first: default/p" in preview_files([*NODES, pending], [workload("web", 20)]).stderr
+    assert "Note: pending or missing pods" in preview_files([*NODES, pending], [named_pod("q")], output="table").stderr
+    result = run_cli("preview", "--nodes", tmp_path / "state.json", "--explain", "p")
+    assert result.exit_code == 0
+    assert "scheduler found no node for pods that fit in the preview: default/p" in result.stderr
 
 
 # Operators
@@ -220,7 +235,7 @@ def test_change_to_the_workload_of_an_operator_is_named(preview_files):
     owner = {"apiVersion": "example.com/v1", "kind": "Shop", "name": "main", "uid": "1", "controller": True}
     deployment["metadata"]["ownerReferences"] = [owner]
     shop = {"apiVersion": "example.com/v1", "kind": "Shop", "metadata": {"name": "second"}, "spec": {"size": 3}}
-    err = preview_files([*NODES, deployment, pod], [update, shop])[2]
+    err = preview_files([*NODES, deployment, pod], [update, shop]).stderr
     assert "its controller Shop/main may undo the change" in err
     assert "any pods that it creates are ignored" in err
 
@@ -229,8 +244,8 @@ def test_replacement_by_an_operator_passes_admission(preview_files):
     pod = running("mq", "a")[1]
     pod["metadata"]["ownerReferences"][0] |= {"apiVersion": "example.com/v1", "kind": "Broker"}
     restricted = namespace("default", labels={"pod-security.kubernetes.io/enforce": "restricted"})
-    assert "may fail" not in preview_files([*NODES, pod], [], *DRAIN)[2]
-    assert "a replacement may fail: default/mq-0" in preview_files([*NODES, pod, restricted], [], *DRAIN)[2]
+    assert "may fail" not in preview_files([*NODES, pod], [], *DRAIN).stderr
+    assert "a replacement may fail: default/mq-0" in preview_files([*NODES, pod, restricted], [], *DRAIN).stderr
 
 
 # Admission
@@ -242,39 +257,44 @@ def test_replacement_by_an_operator_passes_admission(preview_files):
 )
 def test_every_question_applies_the_node_selector_of_a_namespace(preview_files, question, code):
     team = namespace("default", {"scheduler.alpha.kubernetes.io/node-selector": "pool=team"})
-    actual, status, err = preview_files(
-        [node("a", {"pool": "team"}), node("b"), team], [workload("web", **LARGE)], *question
-    )
-    assert (actual, "node-selector of namespace default" in err) == (code, True)
-    assert status.get("capacity", {"rounds": 1})["rounds"] == 1
+    result = preview_files([machine("a", {"pool": "team"}), machine("b"), team], [workload("web", **LARGE)], *question)
+    assert result.exit_code == code
+    assert "node-selector of namespace default" in result.stderr
+    assert status_of(result).get("capacity", {"rounds": 1})["rounds"] == 1
 
 
 def test_tolerations_of_a_namespace_are_applied(preview_files):
     tolerations = json.dumps([{"key": "team", "operator": "Exists"}])
     team = namespace("default", {"scheduler.alpha.kubernetes.io/defaultTolerations": tolerations})
-    code, _, err = preview_files([node("a", taints=[{"key": "team", "effect": "NoSchedule"}]), team], [named_pod("p")])
-    assert (code, "PodTolerationRestriction applies" in err) == (0, True)
+    result = preview_files([machine("a", taints=[{"key": "team", "effect": "NoSchedule"}]), team], [named_pod("p")])
+    assert result.exit_code == 0
+    assert "PodTolerationRestriction applies" in result.stderr
 
 
-@pytest.mark.parametrize(("plugins", "nodes"), [("PodNodeSelector", ["b"]), ("NodeRestriction", ["a"])])
-def test_flags_of_the_api_server_decide_about_a_plugin(preview_files, plugins, nodes):
+@pytest.mark.parametrize(
+    ("plugins", "nodes", "is_off"), [("PodNodeSelector", ["b"], False), ("NodeRestriction", ["a"], True)]
+)
+def test_flags_of_the_api_server_decide_about_a_plugin(preview_files, plugins, nodes, is_off):
     server = control_plane("c", "kube-apiserver", "--etcd-servers=x", f"--enable-admission-plugins={plugins}")
     team = namespace("default", {"scheduler.alpha.kubernetes.io/node-selector": "kubernetes.io/hostname=b"})
-    _, status, err = preview_files([*NODES, server, team], [named_pod("p")])
-    assert (nodes_of(status), "is not enabled" in err, "assuming" in err) == (nodes, nodes == ["a"], False)
+    result = preview_files([*NODES, server, team], [named_pod("p")])
+    assert nodes_of(status_of(result)) == nodes
+    assert ("is not enabled" in result.stderr) == is_off
+    assert "assuming" not in result.stderr
 
 
-def test_simulator_without_the_plugin_gets_a_warning_about_the_annotation(tmp_path, capsys):
+def test_simulator_without_the_plugin_gets_a_warning_about_the_annotation(tmp_path, run_cli):
     (tmp_path / "pod.json").write_text(json.dumps(named_pod("p")))
     with Cluster(profile="kubernetes", clock="virtual") as cluster:
         cluster.apply(namespace("team", {"scheduler.alpha.kubernetes.io/node-selector": "pool=team"}))
         cluster.advance(5)
-        code = main.run(["preview", "--server", cluster.url, "-n", "team", "-f", str(tmp_path / "pod.json")])
-    assert (code, "PodNodeSelector is not enabled" in capsys.readouterr().err) == (0, True)
+        result = run_cli("preview", "--server", cluster.url, "-n", "team", "-f", tmp_path / "pod.json")
+    assert result.exit_code == 0
+    assert "PodNodeSelector is not enabled" in result.stderr
 
 
 @pytest.mark.parametrize("source", ["simulator", "v1beta1"])
-def test_mutating_admission_policy_is_applied(preview_files, tmp_path, capsys, source):
+def test_mutating_admission_policy_is_applied(preview_files, tmp_path, run_cli, source):
     rule = {"apiGroups": [""], "apiVersions": ["v1"], "operations": ["CREATE"], "resources": ["pods"]}
     expression = '[JSONPatch{op: "add", path: "/spec/nodeSelector", value: {"pool": "none"}}]'
     specs = {
@@ -291,14 +311,16 @@ def test_mutating_admission_policy_is_applied(preview_files, tmp_path, capsys, s
         for kind, spec in specs.items()
     ]
     if source != "simulator":
-        assert nodes_of(preview_files([*NODES, *policy], [named_pod("p")])[1]) == [None]
+        assert nodes_of(status_of(preview_files([*NODES, *policy], [named_pod("p")]))) == [None]
         return
     with Cluster(profile="kubernetes", clock="virtual") as cluster:
         for obj in policy:
             cluster.apply(obj)
         cluster.advance(5)
-        main.run(["preview", "--server", cluster.url, "-f", write_export(tmp_path / "pod.json", [named_pod("p")])])
-    assert "didn't match Pod's node affinity/selector" in capsys.readouterr().out
+        result = run_cli(
+            "preview", "--server", cluster.url, "-f", write_export(tmp_path / "pod.json", [named_pod("p")])
+        )
+    assert "didn't match Pod's node affinity/selector" in result.stdout
 
 
 def api_server(flag):
@@ -311,44 +333,51 @@ def api_server(flag):
         (api_server("--enable-admission-plugins=ImagePolicyWebhook"), {}, "ImagePolicyWebhook is not simulated"),
         (control_plane("a", "kube-scheduler", "--config=f"), {}, "kube-scheduler's --config file"),
         (objects.manifest("Secret", "other"), {"imagePullSecrets": [{"name": "key"}]}, "image pull secret default/key"),
-        (objects.manifest("Secret", "key"), {"imagePullSecrets": [{"name": "key"}]}, ""),
     ],
 )
 def test_doubt_about_a_new_pod_is_named(preview_files, existing, spec, warning):
-    code, status, _ = preview_files([*NODES, existing], [named_pod("p", **spec)])
-    assert (code, [warning in text for text in status.get("warnings", ())]) == (0, [True] if warning else [])
+    result = preview_files([*NODES, existing], [named_pod("p", **spec)])
+    assert result.exit_code == 0
+    (text,) = status_of(result)["warnings"]
+    assert warning in text
+
+
+def test_pull_secret_that_exists_is_not_named(preview_files):
+    pod = named_pod("p", imagePullSecrets=[{"name": "key"}])
+    assert "Warning" not in preview_files([*NODES, objects.manifest("Secret", "key")], [pod]).stderr
 
 
 @pytest.mark.parametrize(("has_evidence", "exit_code"), [(True, 0), (False, 1)])
 def test_extended_resource_toleration_is_inferred_from_a_running_pod(preview_files, has_evidence, exit_code):
-    gpu = node("a", taints=[{"key": "example.com/gpu", "effect": "NoSchedule"}])
+    gpu = machine("a", taints=[{"key": "example.com/gpu", "effect": "NoSchedule"}])
     gpu["status"]["allocatable"] |= {"example.com/gpu": "2"}
     spec = {"containers": [objects.container(resources={"limits": {"example.com/gpu": "1"}})]}
     deployment, pod = running("train", "a", **spec)
     if has_evidence:
         pod["spec"]["tolerations"] = [{"key": "example.com/gpu", "operator": "Exists", "effect": "NoSchedule"}]
-    code, _, _ = preview_files([gpu, deployment, pod], [named_pod("p", **spec)])
-    assert code == exit_code
+    result = preview_files([gpu, deployment, pod], [named_pod("p", **spec)])
+    assert result.exit_code == exit_code
 
 
 # Nodes
 
 
 def test_image_that_is_never_pulled_is_not_named_if_the_node_lists_it(preview_files):
-    other = node("b")
+    other = machine("b")
     other["status"]["images"] = [{"names": ["docker.io/library/local:1"]}]
     web = running("web", "a", containers=[objects.container(image="local:1", imagePullPolicy="Never")])
-    assert "Warning" not in preview_files([node("a"), other, *web], [], *DRAIN)[2]
+    assert "Warning" not in preview_files([machine("a"), other, *web], [], *DRAIN).stderr
 
 
-@pytest.mark.parametrize("cpu", ["2", "4"])
-def test_rollout_that_needs_the_old_pods_node_by_chance_is_named(preview_files, cpu):
+@pytest.mark.parametrize(("cpu", "is_named"), [("2", True), ("4", False)])
+def test_rollout_that_needs_the_old_pods_node_by_chance_is_named(preview_files, cpu, is_named):
     spec = mounting()
     spec["containers"][0]["resources"] = {"requests": {"cpu": "100m"}}
     database = running("db", "a", **spec)
     busy = named_pod("busy", nodeName="b", containers=requesting(cpu))
-    code, _, err = preview_files([*NODES, busy, *bound_claim(), *database], [restarted(database[0])])
-    assert (code, "a ReadWriteOnce volume cannot be attached" in err) == (0, cpu == "2")
+    result = preview_files([*NODES, busy, *bound_claim(), *database], [restarted(database[0])])
+    assert result.exit_code == 0
+    assert ("a ReadWriteOnce volume cannot be attached" in result.stderr) == is_named
 
 
 # Scripts
@@ -357,25 +386,27 @@ ONLY_FIRST = shell('[ "$(hostname)" = db-0 ] || exit 1; sleep infinity')
 
 
 def test_stateful_set_whose_later_replicas_crash_fails(preview_files):
-    code, _, err = preview_files(NODES, [workload("db", 3, "StatefulSet", containers=ONLY_FIRST)])
-    assert (code, "would exit with code 1 and keep restarting (in db-1, db-2)" in err) == (1, True)
+    result = preview_files(NODES, [workload("db", 3, "StatefulSet", containers=ONLY_FIRST)])
+    assert result.exit_code == 1
+    assert "would exit with code 1 and keep restarting (in db-1, db-2)" in result.stderr
 
 
 def test_how_many_names_the_replicas_that_crash(preview_files):
     stateful = workload("db", 1, "StatefulSet", containers=[{**ONLY_FIRST[0], **requesting("2")[0]}])
-    assert "keep restarting (in db-1" in preview_files([node("a")], [stateful], "--how-many")[2]
+    assert "keep restarting (in db-1" in preview_files([machine("a")], [stateful], "--how-many").stderr
 
 
 def test_daemon_set_that_crashes_on_one_node_fails(preview_files):
     variable = {"name": "NODE", "valueFrom": {"fieldRef": {"fieldPath": "spec.nodeName"}}}
     containers = shell('[ "$NODE" = a ] || exit 1; sleep infinity', env=[variable])
-    assert preview_files(NODES, [workload("agent", kind="DaemonSet", containers=containers)])[0] == 1
+    assert preview_files(NODES, [workload("agent", kind="DaemonSet", containers=containers)]).exit_code == 1
 
 
 def test_replicas_whose_scripts_were_not_run_are_named(preview_files, monkeypatch):
     monkeypatch.setattr("kube32_sim.features.preview.questions.apply.containers.MAX_WATCHED_PODS", 1)
-    code, _, err = preview_files(NODES, [workload("db", 2, "StatefulSet", containers=ONLY_FIRST)])
-    assert (code, "default/db-1: not checked, because only 1 pods of a workload run their scripts" in err) == (0, True)
+    result = preview_files(NODES, [workload("db", 2, "StatefulSet", containers=ONLY_FIRST)])
+    assert result.exit_code == 0
+    assert "default/db-1: not checked, because only 1 pods of a workload run their scripts" in result.stderr
 
 
 @pytest.mark.parametrize("question", [DRAIN, SURVIVE])
@@ -383,5 +414,5 @@ def test_replacement_whose_script_fails_is_named(preview_files, question):
     containers = shell('[ "$MODE" = good ] || exit 1; sleep infinity', envFrom=[{"configMapRef": {"name": "c"}}])
     existing = [*NODES, *running("web", "a", containers=containers)]
     warning = "a replacement may fail: Deployment/web"
-    assert warning in preview_files([*existing, objects.config_map_manifest(MODE="bad")], [], *question)[2]
-    assert warning not in preview_files(existing, [], *question)[2]  # The ConfigMap's content is unknown.
+    assert warning in preview_files([*existing, objects.config_map_manifest(MODE="bad")], [], *question).stderr
+    assert warning not in preview_files(existing, [], *question).stderr  # The ConfigMap's content is unknown.

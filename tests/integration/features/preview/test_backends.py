@@ -7,7 +7,6 @@ from tests.integration.features.preview.exports import (
     bound_claim,
     control_plane,
     mounting,
-    node,
     restarted,
     running,
     service,
@@ -16,13 +15,11 @@ from tests.integration.features.preview.exports import (
     webhook,
     workload,
 )
-from tests.integration.features.preview.helpers import requesting
+from tests.integration.features.preview.helpers import DRAIN, SURVIVE, machine, requesting, status_of
 from tests.support import objects
 from tests.support.objects import named_pod
 
-NODES = [node("a"), node("b")]
-DRAIN = ("--drain", "a")
-SURVIVE = ("--survive", "node")
+NODES = [machine("a"), machine("b")]
 ONLY_WEB = {"objectSelector": {"matchLabels": {"app": "web"}}}
 API_SERVICE = {
     "apiVersion": "apiregistration.k8s.io/v1",
@@ -58,42 +55,45 @@ def crashing(workload_and_pods):
 
 @pytest.mark.parametrize("question", [DRAIN, SURVIVE])
 @pytest.mark.parametrize(
-    ("nodes", "fields", "code"),
-    [("a", {}, 1), ("ab", {}, 0), ("a", {"failurePolicy": "Ignore"}, 0), ("a", ONLY_WEB, 0)],
+    ("nodes", "fields", "code", "is_interrupted"),
+    [("a", {}, 1, False), ("ab", {}, 0, False), ("a", {"failurePolicy": "Ignore"}, 0, True), ("a", ONLY_WEB, 0, True)],
     ids=["deadlock", "second replica", "fails open", "exempts itself"],
 )
-def test_webhook_without_a_ready_pod_rejects_replacements(preview_files, question, nodes, fields, code):
+def test_webhook_without_a_ready_pod_rejects_replacements(preview_files, question, nodes, fields, code, is_interrupted):
     existing = [*NODES, *running("hook", nodes), *running("web", "a"), service("hook"), webhook("hook", **fields)]
-    actual, _, err = preview_files(existing, [], *question)
-    assert (actual, "until a replacement has started" in err) == (code, nodes == "a" and not code)
+    result = preview_files(existing, [], *question)
+    assert result.exit_code == code
+    assert ("until a replacement has started" in result.stderr) == is_interrupted
 
 
 def test_pods_that_need_a_stranded_webhook_are_stranded_too(preview_files):
     hook = running("hook", "a", nodeSelector={"kubernetes.io/hostname": "a"})
     existing = [*NODES, *hook, *running("web", "a"), service("hook"), webhook("hook", **ONLY_WEB)]
-    _, status, err = preview_files(existing, [], *DRAIN)
-    assert sorted(status["drain"]["stranded"]) == ["default/hook-0", "default/web-0"]
-    assert "no ready pod would remain for Service default/hook" in err
+    result = preview_files(existing, [], *DRAIN)
+    assert sorted(status_of(result)["drain"]["stranded"]) == ["default/hook-0", "default/web-0"]
+    assert "no ready pod would remain for Service default/hook" in result.stderr
 
 
 def test_evictions_that_fail_while_their_webhook_moves_are_named(preview_files):
     existing = [*NODES, *running("app", "a"), *running("hook", "a"), service("hook"), webhook("hook", "pods/eviction")]
-    code, _, err = preview_files(existing, [], *DRAIN)
-    assert (code, "would reject the eviction of Pod/app-0" in err) == (0, True)
+    result = preview_files(existing, [], *DRAIN)
+    assert result.exit_code == 0
+    assert "would reject the eviction of Pod/app-0" in result.stderr
 
 
 def test_rejected_cordon_ends_the_drain(preview_files):
     existing = [*NODES, *crashing(running("hook", "b")), service("hook"), webhook("hook", "nodes", "UPDATE")]
-    code, _, err = preview_files(existing, [], *DRAIN)
-    assert (code, "node a could not be cordoned" in err) == (1, True)
+    result = preview_files(existing, [], *DRAIN)
+    assert result.exit_code == 1
+    assert "node a could not be cordoned" in result.stderr
 
 
 def test_recreating_a_webhook_that_admits_its_own_pods_fails(preview_files):
     hook = running("hook", "a")
     update = restarted(hook[0])
-    assert preview_files([*NODES, *hook, service("hook"), webhook("hook")], [update])[0] == 0
+    assert preview_files([*NODES, *hook, service("hook"), webhook("hook")], [update]).exit_code == 0
     update["spec"]["strategy"] = {"type": "Recreate"}
-    assert preview_files([*NODES, *hook, service("hook"), webhook("hook")], [update])[0] == 1
+    assert preview_files([*NODES, *hook, service("hook"), webhook("hook")], [update]).exit_code == 1
 
 
 @pytest.mark.parametrize(
@@ -105,18 +105,19 @@ def test_recreating_a_webhook_that_admits_its_own_pods_fails(preview_files):
     ids=["partial export", "being installed"],
 )
 def test_webhook_that_is_only_probably_down_gets_a_warning(preview_files, existing, manifests, problem):
-    code, _, err = preview_files([*NODES, *existing], manifests)
-    assert (code, f'default/hook {problem}, admission webhook "hook.example.com" may reject' in err) == (0, True)
+    result = preview_files([*NODES, *existing], manifests)
+    assert result.exit_code == 0
+    assert f'default/hook {problem}, admission webhook "hook.example.com" may reject' in result.stderr
 
 
 def test_webhooks_that_were_not_called_share_one_warning(preview_files):
     hooks = [webhook(name, "*", "*") for name in ("one", "two", "three")]
-    (warning,) = preview_files([*NODES, *hooks], [workload("web")])[1]["warnings"]
+    (warning,) = status_of(preview_files([*NODES, *hooks], [workload("web")]))["warnings"]
     assert "were not called, and may change or reject Deployment/web" in warning
     assert all(f'"{name}.example.com"' in warning for name in ("one", "two", "three"))
 
 
-@pytest.mark.parametrize("nodes", ["aa", "ab"])
+@pytest.mark.parametrize(("nodes", "is_named"), [("aa", True), ("ab", False)])
 @pytest.mark.parametrize(
     ("others", "spec", "name"),
     [
@@ -126,41 +127,43 @@ def test_webhooks_that_were_not_called_share_one_warning(preview_files):
         ([], {"containers": CSI_SIDECAR}, "Deployment default/api (CSI controller)"),
     ],
 )
-def test_backend_that_loses_all_its_pods_is_named(preview_files, others, spec, name, nodes):
-    code, _, err = preview_files([*NODES, *running("api", nodes, **spec), *others], [], *DRAIN)
-    assert (code, name in err) == (0, nodes == "aa")
+def test_backend_that_loses_all_its_pods_is_named(preview_files, others, spec, name, nodes, is_named):
+    result = preview_files([*NODES, *running("api", nodes, **spec), *others], [], *DRAIN)
+    assert result.exit_code == 0
+    assert (name in result.stderr) == is_named
 
 
 def test_dns_is_recognized_without_its_service(preview_files):
     dns = running("coredns", "a", "DaemonSet", "kube-system", nodeSelector={"kubernetes.io/hostname": "a"})
     dns[1]["metadata"]["labels"]["k8s-app"] = "kube-dns"
-    err = preview_files([*NODES, *dns], [], *SURVIVE)[2]
+    err = preview_files([*NODES, *dns], [], *SURVIVE).stderr
     assert "no ready pod would remain for Service kube-system/kube-dns (cluster DNS) after losing a" in err
 
 
 def test_scaling_a_backend_to_zero_is_named(preview_files):
-    err = preview_files([*NODES, *running("api", "a"), service("api"), API_SERVICE], [workload("api", 0)])[2]
+    err = preview_files([*NODES, *running("api", "a"), service("api"), API_SERVICE], [workload("api", 0)]).stderr
     assert "no ready pod would remain for Service default/api" in err
 
 
-@pytest.mark.parametrize("drivers", [[], [{"name": DRIVER, "nodeID": "b"}]])
-def test_node_without_the_csi_driver_is_named(preview_files, drivers):
+@pytest.mark.parametrize(("drivers", "is_named"), [([], True), ([{"name": DRIVER, "nodeID": "b"}], False)])
+def test_node_without_the_csi_driver_is_named(preview_files, drivers, is_named):
     csi_node = storage_object("CSINode", "b", spec={"drivers": drivers})
-    err = preview_files([*NODES, csi_node, *bound_claim(), *running("db", "a", **mounting())], [], *DRAIN)[2]
-    assert (f"the CSI driver {DRIVER} is not registered" in err) == (not drivers)
+    err = preview_files([*NODES, csi_node, *bound_claim(), *running("db", "a", **mounting())], [], *DRAIN).stderr
+    assert (f"the CSI driver {DRIVER} is not registered" in err) == is_named
 
 
 def test_object_of_an_aggregated_api_is_not_rejected_as_unknown(preview_files):
     gadget = {"apiVersion": "example.com/v1", "kind": "Gadget", "metadata": {"name": "g"}}
-    code, _, err = preview_files([*NODES, API_SERVICE, CONVERTED], [gadget])
-    assert (code, "an aggregated API server handles it" in err) == (0, True)
+    result = preview_files([*NODES, API_SERVICE, CONVERTED], [gadget])
+    assert result.exit_code == 0
+    assert "an aggregated API server handles it" in result.stderr
 
 
 def test_explain_does_not_suggest_deleting_the_last_pod_of_a_backend(preview_files):
     api = running("api", "a", containers=requesting("3"))
     pod = named_pod("p", containers=requesting("2"))
     for others, is_suggested in (([], True), ([service("api"), API_SERVICE], False)):
-        changes = preview_files([node("a"), *api, *others], [pod], "--explain", "p")[1]["changes"]
+        changes = status_of(preview_files([machine("a"), *api, *others], [pod], "--explain", "p"))["changes"]
         assert any(change["kind"] == "delete" for change in changes) == is_suggested
 
 
@@ -169,6 +172,7 @@ def test_explain_does_not_suggest_deleting_the_last_pod_of_a_backend(preview_fil
     [("kube-scheduler", "a", False), ("kube-scheduler", "ab", True), ("etcd", "ab", False), ("etcd", "abc", True)],
 )
 def test_no_pod_is_replaced_without_the_control_plane(preview_files, component, nodes, survives):
-    existing = [*NODES, node("c"), *running("web", "a"), *(control_plane(name, component) for name in nodes)]
-    _, status, err = preview_files(existing, [], *SURVIVE)
-    assert (status["survival"]["survives"], f"({component}) would stop" in err) == (survives, not survives)
+    existing = [*NODES, machine("c"), *running("web", "a"), *(control_plane(name, component) for name in nodes)]
+    result = preview_files(existing, [], *SURVIVE)
+    assert status_of(result)["survival"]["survives"] == survives
+    assert (f"({component}) would stop" not in result.stderr) == survives

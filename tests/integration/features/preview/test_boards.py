@@ -109,7 +109,9 @@ async def test_simulation_and_search_report_the_same_kubelet_rejection(amounts: 
     note = f"b0 rejects the pod: CapabilityAdmissionFailed ({reason})" if reason else ""
     assert create_dry_run(state, "kube32", []).find_kubelet_rejection(pod_claiming("new", **amounts), "b0") == note
     ((node, simulated),) = await simulate_pods(state, unstored_pod("new", **amounts))
-    assert (node, bool(simulated), reason in simulated) == ("b0", bool(reason), True)
+    assert node == "b0"
+    assert bool(simulated) == bool(reason)
+    assert reason in simulated
 
 
 def test_pod_of_a_search_holds_its_pin_until_it_is_rolled_back() -> None:
@@ -129,7 +131,8 @@ async def test_pod_with_node_name_bypasses_scheduler_and_uses_resources() -> Non
     ]
     manifests = to_manifests(*(objects.with_kind("Pod", item) for item in pods))
     bound, pending, too_large = (await simulate(state, manifests)).placements
-    assert (bound.would_run, bound.message) == (True, "spec.nodeName is set: the pod bypasses the scheduler")
+    assert bound.would_run
+    assert bound.message == "spec.nodeName is set: the pod bypasses the scheduler"
     assert pending.node == ""
     assert too_large.note.startswith("b0 rejects the pod: OutOfmemory")
 

@@ -2,18 +2,11 @@
 
 import pytest
 
-from tests.integration.features.preview.exports import (
-    build_object,
-    namespace,
-    node,
-    running,
-    service,
-    updated,
-    webhook,
-)
+from tests.integration.features.preview.exports import build_object, namespace, running, service, updated, webhook
+from tests.integration.features.preview.helpers import machine
 from tests.support import objects
 
-NODES = [node("a"), node("b")]
+NODES = [machine("a"), machine("b")]
 WEB = running("web", "a")
 VARIABLE = {"name": "MODE", "valueFrom": {"configMapKeyRef": {"name": "c", "key": "MODE"}}}
 CONFIGURED = running(
@@ -29,7 +22,7 @@ BREAKING_CHANGES = {
         build_object("v1", "LimitRange", "limits", limits=[{"type": "Container", "min": {"cpu": "9"}}])
     ],
     "violates PodSecurity": [namespace("default", labels={"pod-security.kubernetes.io/enforce": "restricted"})],
-    "untolerated taint": [node("a", taints=[{"key": "retired", "effect": "NoSchedule"}])],
+    "untolerated taint": [machine("a", taints=[{"key": "retired", "effect": "NoSchedule"}])],
     "key MODE": [updated(objects.config_map_manifest(), "data", MODE=None)],
     "ValidatingAdmissionPolicy": [
         build_object(
@@ -48,25 +41,27 @@ BREAKING_CHANGES = {
 
 @pytest.mark.parametrize(("reason", "manifests"), BREAKING_CHANGES.items(), ids=BREAKING_CHANGES)
 def test_change_that_prevents_a_replacement_is_named(preview_files, reason, manifests):
-    code, _, err = preview_files(EXISTING, manifests)
-    assert (code, "Deployment/web could not be replaced" in err, reason in err) == (0, True, True), err
+    result = preview_files(EXISTING, manifests)
+    assert result.exit_code == 0, result.stderr
+    assert "Deployment/web could not be replaced" in result.stderr
+    assert reason in result.stderr
 
 
 def test_harmless_change_gets_no_warning(preview_files):
-    assert "Warning" not in preview_files(EXISTING, [EXACT_QUOTA, objects.config_map_manifest(MODE="new")])[2]
+    assert "Warning" not in preview_files(EXISTING, [EXACT_QUOTA, objects.config_map_manifest(MODE="new")]).stderr
 
 
 def test_pod_that_could_not_be_replaced_before_the_change_is_not_named(preview_files):
-    assert "Warning" not in preview_files([*NODES, *running("web", "a", nodeSelector={"a": "b"})], [EXACT_QUOTA])[2]
+    assert "Warning" not in preview_files([*NODES, *running("web", "a", nodeSelector={"a": "b"})], [EXACT_QUOTA]).stderr
 
 
 def test_workloads_beyond_the_limit_are_named(preview_files, monkeypatch):
     monkeypatch.setattr("kube32_sim.features.preview.questions.apply.bystanders.MAX_REPLACED_PODS", 0)
-    assert "Deployment/web: not checked, because replacements are tried" in preview_files(EXISTING, [EXACT_QUOTA])[2]
+    result = preview_files(EXISTING, [EXACT_QUOTA])
+    assert "Deployment/web: not checked, because replacements are tried" in result.stderr
 
 
 @pytest.mark.parametrize(("name", "is_named"), [("typo", True), ("web", False)])
 def test_new_webhook_without_a_backend_is_named(preview_files, name, is_named):
-    assert (
-        "the missing Service default/typo" in preview_files([*NODES, *WEB, service("web")], [webhook(name)])[2]
-    ) == is_named
+    result = preview_files([*NODES, *WEB, service("web")], [webhook(name)])
+    assert ("the missing Service default/typo" in result.stderr) == is_named

@@ -20,15 +20,13 @@ from kube32_sim.features.preview.source.reading import read_file
 from kube32_sim.scheduler.cache import get_pod_key
 from tests.integration.features.preview.exports import (
     LAST_WEEK,
-    NOW,
-    node,
     restarted,
     running,
     set_waiting,
     workload,
     write_export,
 )
-from tests.integration.features.preview.helpers import budget, requesting, to_manifests
+from tests.integration.features.preview.helpers import NOW, budget, machine, requesting, to_manifests
 from tests.support.seeds import choose_size
 
 EVICTING = {"key": "retired", "effect": "NoExecute"}
@@ -68,11 +66,13 @@ STATES = (
 
 def generate_cluster(rng):
     """Return nodes in various conditions, and workloads whose pods are in various states."""
-    third = node("c", taints=rng.choice(([], [EVICTING], [{"key": "karpenter.sh/disrupted", "effect": "NoSchedule"}])))
+    third = machine(
+        "c", taints=rng.choice(([], [EVICTING], [{"key": "karpenter.sh/disrupted", "effect": "NoSchedule"}]))
+    )
     third["spec"]["unschedulable"] = rng.random() < 0.3
     if rng.random() < 0.2:
         third["status"]["conditions"] = [{"type": "Ready", "status": "Unknown"}]
-    existing = [node("a"), node("b"), third]
+    existing = [machine("a"), machine("b"), third]
     workloads = []
     for name in ("web", "db", "mq"):
         kind = rng.choice(("Deployment", "Deployment", "StatefulSet", "DaemonSet", "Broker"))
@@ -136,7 +136,11 @@ def check_classes(cluster, before, census, lost_nodes):
 async def test_every_pod_ends_in_one_reported_class(tmp_path, monkeypatch, question, seed):
     rng = random.Random(f"{question}:{seed}")
     existing, workloads = generate_cluster(rng)
-    changes = [workload("new", 2, containers=requesting("2")), node("a", taints=[EVICTING]), *map(restarted, workloads)]
+    changes = [
+        workload("new", 2, containers=requesting("2")),
+        machine("a", taints=[EVICTING]),
+        *map(restarted, workloads),
+    ]
     manifests = to_manifests(*rng.sample(changes, 2)) if question == "apply" else []
     state = read_file(write_export(tmp_path / "export.json", existing))
     must_be_named = set()

@@ -1,12 +1,9 @@
 """Test previews of pods for which a controller creates ResourceClaims or PersistentVolumeClaims."""
 
-import json
-
 import pytest
 
 from kube32_sim import Cluster
-from kube32_sim.cli import main
-from tests.integration.features.preview.helpers import machine, nodes_of, preview, requesting, web
+from tests.integration.features.preview.helpers import machine, nodes_of, preview, requesting, status_of, web
 from tests.support import objects
 
 CLAIMS = [{"name": "gpu", "resourceClaimTemplateName": "gpu"}]
@@ -37,23 +34,26 @@ ONE_GPU_NODE = [machine("a"), machine("b"), *one_gpu_on("b")]
 
 @pytest.mark.parametrize(("replicas", "code", "nodes"), [(1, 0, ["b"]), (2, 1, ["b", None])])
 def test_each_pod_needs_a_free_device(preview_files, replicas, code, nodes):
-    actual, status, _ = preview_files(ONE_GPU_NODE, [web(replicas, resourceClaims=CLAIMS)])
-    assert (actual, nodes_of(status)) == (code, nodes)
+    result = preview_files(ONE_GPU_NODE, [web(replicas, resourceClaims=CLAIMS)])
+    assert result.exit_code == code
+    assert nodes_of(status_of(result)) == nodes
 
 
 def test_nodes_needed_copies_the_devices_of_a_node(preview_files):
-    needed = preview_files(ONE_GPU_NODE, [web(3, resourceClaims=CLAIMS)], "--nodes-needed")[1]["nodesNeeded"]
-    assert (needed["fits"], needed["nodes"]) == (True, [{"like": "b", "count": 2, "daemonSetPods": 0}])
+    needed = status_of(preview_files(ONE_GPU_NODE, [web(3, resourceClaims=CLAIMS)], "--nodes-needed"))["nodesNeeded"]
+    assert needed["fits"] is True
+    assert needed["nodes"] == [{"like": "b", "count": 2, "daemonSetPods": 0}]
 
 
-def test_replacement_of_a_running_pod_gets_a_new_claim(capsys):
+def test_replacement_of_a_running_pod_gets_a_new_claim(run_cli):
     with Cluster(profile="kubernetes", clock="virtual") as cluster:
         for obj in (*one_gpu_on("linux-0", "linux-1"), web(1, resourceClaims=CLAIMS)):
             cluster.apply(obj)
         cluster.advance(10)
-        main.run(["preview", "--server", cluster.url, "--survive", "node", "-o", "json"])
-    survival = json.loads(capsys.readouterr().out)["status"]["survival"]
-    assert (survival["survives"], sum(loss["moved"] for loss in survival["losses"])) == (True, 1)
+        result = run_cli("preview", "--server", cluster.url, "--survive", "node", "-o", "json")
+    survival = status_of(result)["survival"]
+    assert survival["survives"] is True
+    assert sum(loss["moved"] for loss in survival["losses"]) == 1
 
 
 async def test_first_pod_with_an_ephemeral_volume_gets_its_claim():
@@ -65,6 +65,6 @@ async def test_first_pod_with_an_ephemeral_volume_gets_its_claim():
 
 def test_explain_works_for_a_pod_that_claims_a_device(preview_files):
     app = web(1, resourceClaims=CLAIMS, containers=requesting("5"))
-    changes = preview_files(ONE_GPU_NODE, [app], "--explain", "web-0")[1]["changes"]
+    changes = status_of(preview_files(ONE_GPU_NODE, [app], "--explain", "web-0"))["changes"]
     assert [(change["text"], change["nodes"]) for change in changes] == [("request 1 less cpu", ["b"])]
-    assert preview_files(ONE_GPU_NODE, [web(1, resourceClaims=CLAIMS)], "--explain", "web-0")[1]["node"] == "b"
+    assert status_of(preview_files(ONE_GPU_NODE, [web(1, resourceClaims=CLAIMS)], "--explain", "web-0"))["node"] == "b"

@@ -6,14 +6,16 @@ import io
 import json
 import subprocess
 import sys
+from functools import partial
 from pathlib import Path
 
 import pytest
 import yaml
 
-from kube32_sim.cli import main
 from kube32_sim.cli.commands import preview_manifests
 from kube32_sim.kestrel.operations import count_steps
+from tests.integration.features.preview.helpers import status_of, web
+from tests.support import objects
 from tests.support.servers import CLONE, command_environment, running_server
 from tests.support.waiting import WAIT_TIMEOUT
 
@@ -26,26 +28,13 @@ NODE = {
         "conditions": [{"type": "Ready", "status": "True"}],
     },
 }
-DEPLOYMENT = {
-    "apiVersion": "apps/v1",
-    "kind": "Deployment",
-    "metadata": {"name": "web"},
-    "spec": {
-        "replicas": 3,
-        "selector": {"matchLabels": {"app": "web"}},
-        "template": {
-            "metadata": {"labels": {"app": "web"}},
-            "spec": {
-                "containers": [{"name": "c", "image": "i", "resources": {"requests": {"memory": "45Ki", "cpu": "1"}}}]
-            },
-        },
-    },
-}
+DEPLOYMENT = web(3, containers=[objects.container(resources={"requests": {"memory": "45Ki", "cpu": "1"}})])
 REPLAY = [["add_node", "n", {"cpu": 5, "mem": 5, "zone": "z"}], ["submit", "p", {"requests": {"cpu": 1, "mem": 1}}]]
 
 
-def preview(*arguments: str) -> int:
-    return main.run(["preview", *arguments])
+@pytest.fixture
+def preview(run_cli):
+    return partial(run_cli, "preview")
 
 
 @pytest.fixture
@@ -58,30 +47,30 @@ def files(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     return tmp_path
 
 
-def test_operations_option_prints_results_as_json(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_operations_option_prints_results_as_json(tmp_path: Path, preview) -> None:
     (tmp_path / "ops.json").write_text(json.dumps(REPLAY))
-    assert preview("--operations", str(tmp_path / "ops.json")) == 0
-    assert capsys.readouterr() == ('[true, "n"]\n', "")
+    result = preview("--operations", tmp_path / "ops.json")
+    assert result.exit_code == 0
+    assert result.stdout == '[true, "n"]\n'
+    assert result.stderr == ""
 
 
-def test_operations_option_reads_stdin_and_prints_yaml(
-    monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
-) -> None:
+def test_operations_option_reads_stdin_and_prints_yaml(monkeypatch: pytest.MonkeyPatch, preview) -> None:
     monkeypatch.setattr(sys, "stdin", io.TextIOWrapper(io.BytesIO(json.dumps(REPLAY).encode()), "latin-1"))
-    assert preview("--operations", "-", "-o", "yaml") == 0
-    assert capsys.readouterr().out == "- true\n- n\n"
+    result = preview("--operations", "-", "-o", "yaml")
+    assert result.exit_code == 0
+    assert result.stdout == "- true\n- n\n"
 
 
-def test_operations_option_preserves_huge_integers_and_lone_surrogates(
-    tmp_path: Path, capsys: pytest.CaptureFixture[str]
-) -> None:
+def test_operations_option_preserves_huge_integers_and_lone_surrogates(tmp_path: Path, preview) -> None:
     huge, odd = 10**5000, "\ud800"
     capacity = {"cpu": 7, "mem": 7, "zone": "z"}
     text = json.dumps([["add_node", odd, capacity], ["where", odd], ["node_status", odd]]).replace("7", str(huge))
     text = text.replace('["where"', f'["submit", "p", {{"requests": {{"cpu": {huge}, "mem": 0}}}}], ["where"')
     (tmp_path / "ops.json").write_text(text)
-    assert preview("--operations", str(tmp_path / "ops.json")) == 0
-    assert json.loads(capsys.readouterr().out) == [
+    result = preview("--operations", tmp_path / "ops.json")
+    assert result.exit_code == 0
+    assert result.json() == [
         True,
         odd,
         "error: no such pod",
@@ -100,18 +89,16 @@ def test_operations_option_preserves_huge_integers_and_lone_surrogates(
         (None, "No such file or directory"),
     ],
 )
-def test_invalid_operations_file_exits_with_1(
-    tmp_path: Path, content: bytes | None, message: str, capsys: pytest.CaptureFixture[str]
-) -> None:
+def test_invalid_operations_file_exits_with_1(tmp_path: Path, content: bytes | None, message: str, preview) -> None:
     path = tmp_path / "ops.json"
     if content is not None:
         path.write_bytes(content)
-    assert preview("--operations", str(path)) == 1
-    out, err = capsys.readouterr()
-    assert out == ""
-    assert err.startswith("kube32-sim: ")
-    assert message in err
-    assert str(path) in err
+    result = preview("--operations", str(path))
+    assert result.exit_code == 1
+    assert result.stdout == ""
+    assert result.stderr.startswith("kube32-sim: ")
+    assert message in result.stderr
+    assert str(path) in result.stderr
 
 
 @pytest.mark.parametrize(
@@ -128,11 +115,10 @@ def test_invalid_operations_file_exits_with_1(
         (["-f"], "expected at least one argument"),
     ],
 )
-def test_invalid_options_exit_with_2(arguments: list[str], message: str, capsys: pytest.CaptureFixture[str]) -> None:
-    with pytest.raises(SystemExit) as raised:
-        preview(*arguments)
-    assert raised.value.code == 2
-    assert message in capsys.readouterr().err
+def test_invalid_options_exit_with_2(arguments: list[str], message: str, preview) -> None:
+    result = preview(*arguments)
+    assert result.exit_code == 2
+    assert message in result.stderr
 
 
 def test_count_steps_counts_invalid_bulk_operation_as_one() -> None:
@@ -143,14 +129,14 @@ def test_count_steps_counts_invalid_bulk_operation_as_one() -> None:
 
 
 @pytest.mark.usefixtures("files")
-def test_default_output_is_placement_table(capsys: pytest.CaptureFixture[str]) -> None:
-    assert preview("-f", "app.yaml", "--nodes", "nodes.yaml") == 1
-    out, err = capsys.readouterr()
-    assert err.splitlines() == [
+def test_default_output_is_placement_table(preview) -> None:
+    result = preview("-f", "app.yaml", "--nodes", "nodes.yaml")
+    assert result.exit_code == 1
+    assert result.stderr.splitlines() == [
         "Using --profile kube32 because the cluster has kube32 boards",
         "kube32-sim: 1 of 3 pods would not be placed",
     ]
-    assert out.splitlines() == [
+    assert result.stdout.splitlines() == [
         "POD     NODE     SCORE    MESSAGE",
         "web-0   n1       77",
         "web-1   n1       55",
@@ -159,11 +145,12 @@ def test_default_output_is_placement_table(capsys: pytest.CaptureFixture[str]) -
 
 
 @pytest.mark.usefixtures("files")
-def test_json_output_includes_per_node_results(capsys: pytest.CaptureFixture[str]) -> None:
-    assert preview("-f", "app.yaml", "--nodes", "nodes.yaml", "-o", "json") == 1
-    result = json.loads(capsys.readouterr().out)
-    assert (result["kind"], result["spec"]) == ("SchedulingPreview", {"profile": "kube32"})
-    first, _, last = result["status"]["placements"]
+def test_json_output_includes_per_node_results(preview) -> None:
+    result = preview("-f", "app.yaml", "--nodes", "nodes.yaml", "-o", "json")
+    assert result.exit_code == 1
+    document = result.json()
+    assert (document["kind"], document["spec"]) == ("SchedulingPreview", {"profile": "kube32"})
+    first, _, last = document["status"]["placements"]
     assert (first["pod"], first["node"], first["score"]) == ("web-0", "n1", 77)
     (node_result,) = first["nodes"]
     assert node_result["feasible"] is True
@@ -176,55 +163,60 @@ def test_json_output_includes_per_node_results(capsys: pytest.CaptureFixture[str
 
 
 @pytest.mark.usefixtures("files")
-def test_kestrel_profile_places_pods(capsys: pytest.CaptureFixture[str]) -> None:
-    assert preview("-f", "app.yaml", "--nodes", "nodes.yaml", "--profile", "kestrel") == 1
-    nodes = [line.split()[1] for line in capsys.readouterr().out.splitlines()[1:]]
+def test_kestrel_profile_places_pods(preview) -> None:
+    result = preview("-f", "app.yaml", "--nodes", "nodes.yaml", "--profile", "kestrel")
+    assert result.exit_code == 1
+    nodes = [line.split()[1] for line in result.stdout.splitlines()[1:]]
     assert nodes == ["n1", "n1", "<none>"]
 
 
 @pytest.mark.usefixtures("files")
-def test_verify_is_ignored_with_a_notice(capsys: pytest.CaptureFixture[str]) -> None:
-    assert preview("-f", "app.yaml", "--nodes", "nodes.yaml", "--verify") == 1
-    assert "--verify has been removed" in capsys.readouterr().err
+def test_verify_is_ignored_with_a_notice(preview) -> None:
+    result = preview("-f", "app.yaml", "--nodes", "nodes.yaml", "--verify")
+    assert result.exit_code == 1
+    assert "--verify has been removed" in result.stderr
 
 
-def test_missing_or_invalid_nodes_file_exits_with_1(files: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    assert preview("-f", "app.yaml", "--nodes", "none.yaml") == 1
-    assert "none.yaml" in capsys.readouterr().err
+def test_missing_or_invalid_nodes_file_exits_with_1(files: Path, preview) -> None:
+    result = preview("-f", "app.yaml", "--nodes", "none.yaml")
+    assert result.exit_code == 1
+    assert "none.yaml" in result.stderr
     (files / "pods.yaml").write_text(yaml.safe_dump({**NODE, "kind": "Service"}))
-    assert preview("-f", "app.yaml", "--nodes", "pods.yaml") == 1
-    assert "the file contains no Node" in capsys.readouterr().err
+    result = preview("-f", "app.yaml", "--nodes", "pods.yaml")
+    assert result.exit_code == 1
+    assert "the file contains no Node" in result.stderr
 
 
 @pytest.mark.usefixtures("files")
-def test_json_output_rejects_too_many_node_results(
-    capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_json_output_rejects_too_many_node_results(preview, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(preview_manifests, "MAX_NODE_RESULTS", 2)
-    assert preview("-f", "app.yaml", "--nodes", "nodes.yaml", "-o", "json") == 1
-    assert "per-node results: 3 pods on 1 nodes would produce 3" in capsys.readouterr().err
-    assert preview("-f", "fits.yaml", "--nodes", "nodes.yaml") == 0
+    result = preview("-f", "app.yaml", "--nodes", "nodes.yaml", "-o", "json")
+    assert result.exit_code == 1
+    assert "per-node results: 3 pods on 1 nodes would produce 3" in result.stderr
+    assert preview("-f", "fits.yaml", "--nodes", "nodes.yaml").exit_code == 0
 
 
 @pytest.mark.usefixtures("files")
-def test_limit_shows_only_best_nodes(
-    files: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_limit_shows_only_best_nodes(files: Path, preview, monkeypatch: pytest.MonkeyPatch) -> None:
     nodes = [{**NODE, "metadata": {**NODE["metadata"], "name": name}} for name in ("n3", "n2", "n1")]  # type: ignore[dict-item]
     (files / "nodes.yaml").write_text(yaml.safe_dump_all(nodes))
     arguments = ("-f", "app.yaml", "--nodes", "nodes.yaml")
-    assert preview(*arguments, "-o", "json", "--limit", "1") == 0
-    placements = json.loads(capsys.readouterr().out)["status"]["placements"]
+    result = preview(*arguments, "-o", "json", "--limit", "1")
+    assert result.exit_code == 0
+    placements = status_of(result)["placements"]
     assert [node["name"] for placement in placements for node in placement["nodes"]] == ["n1", "n2", "n3"]
     assert {placement["nodesOmitted"] for placement in placements} == {2}
-    assert preview(*arguments, "-o", "wide", "--limit", "2") == 0
-    assert capsys.readouterr().out.count("  and 1 more node\n") == 3
-    assert preview(*arguments, "-o", "yaml") == 0
-    assert "*id" not in capsys.readouterr().out
+    result = preview(*arguments, "-o", "wide", "--limit", "2")
+    assert result.exit_code == 0
+    assert result.stdout.count("  and 1 more node\n") == 3
+    result = preview(*arguments, "-o", "yaml")
+    assert result.exit_code == 0
+    assert "*id" not in result.stdout
     monkeypatch.setattr(preview_manifests, "MAX_NODE_RESULTS", 3)
-    assert preview(*arguments, "-o", "wide", "--limit", "1") == 0
-    assert preview(*arguments, "-o", "wide") == 1
-    assert "use -o table or --limit" in capsys.readouterr().err
+    assert preview(*arguments, "-o", "wide", "--limit", "1").exit_code == 0
+    result = preview(*arguments, "-o", "wide")
+    assert result.exit_code == 1
+    assert "use -o table or --limit" in result.stderr
 
 
 @pytest.mark.parametrize(
@@ -235,22 +227,21 @@ def test_limit_shows_only_best_nodes(
         (("--operations", "ops.json", "--limit", "3"), "--limit cannot be used with --operations"),
     ],
 )
-def test_invalid_limit_exits_with_2(
-    arguments: tuple[str, ...], message: str, capsys: pytest.CaptureFixture[str]
-) -> None:
-    with pytest.raises(SystemExit) as caught:
-        preview(*arguments)
-    assert caught.value.code == 2
-    assert message in capsys.readouterr().err
+def test_invalid_limit_exits_with_2(arguments: tuple[str, ...], message: str, preview) -> None:
+    result = preview(*arguments)
+    assert result.exit_code == 2
+    assert message in result.stderr
 
 
-def test_error_messages_escape_terminal_sequences(files: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_error_messages_escape_terminal_sequences(files: Path, preview) -> None:
     malicious = {**DEPLOYMENT, "metadata": {"name": "a\x1b]0;pwned\x07b"}}
     (files / "app.yaml").write_text(json.dumps(malicious))
     (files / "nodes.yaml").write_text(json.dumps({**NODE, "\x1b[2J": 1}))
-    assert preview("-f", "app.yaml", "--nodes", "nodes.yaml") == 1
-    assert preview("-f", "fits.yaml", "--nodes", "nodes.yaml") == 0
-    err = capsys.readouterr().err
+    rejected = preview("-f", "app.yaml", "--nodes", "nodes.yaml")
+    accepted = preview("-f", "fits.yaml", "--nodes", "nodes.yaml")
+    assert rejected.exit_code == 1
+    assert accepted.exit_code == 0
+    err = rejected.stderr + accepted.stderr
     assert "\\x1b]0;pwned\\x07b" in err
     assert "\\x1b[2J" in err
     assert "\x1b" not in err
@@ -258,28 +249,30 @@ def test_error_messages_escape_terminal_sequences(files: Path, capsys: pytest.Ca
 
 @pytest.mark.parametrize("arguments", [("--operations", "-"), ("-f", "-", "--nodes", "nodes.yaml")])
 def test_closed_standard_streams_exit_with_1(
-    files: Path, arguments: tuple[str, ...], monkeypatch: pytest.MonkeyPatch
+    preview, files: Path, arguments: tuple[str, ...], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(sys, "stdin", None)
     monkeypatch.setattr(sys, "stderr", None)
     monkeypatch.setattr(sys, "stdout", None)
-    assert preview(*arguments) == 1
+    assert preview(*arguments).exit_code == 1
     (files / "ops.json").write_text(json.dumps(REPLAY))
-    assert preview("--operations", "ops.json") == 1, "the output cannot be written"
+    assert preview("--operations", "ops.json").exit_code == 1, "the output cannot be written"
 
 
-def test_incomplete_owner_references_are_accepted(files: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_incomplete_owner_references_are_accepted(files: Path, preview) -> None:
     owned = {"name": "p", "ownerReferences": [{"kind": "ReplicaSet", "controller": True}]}
     pod = {"apiVersion": "v1", "kind": "Pod", "metadata": owned, "spec": {"containers": [{"name": "c", "image": "i"}]}}
     pod["spec"]["nodeSelector"] = {"fits": "nowhere"}
     (files / "nodes.yaml").write_text(yaml.safe_dump_all([NODE, pod]))
-    assert preview("-f", "fits.yaml", "--nodes", "nodes.yaml") == 0, capsys.readouterr().err
+    result = preview("-f", "fits.yaml", "--nodes", "nodes.yaml")
+    assert result.exit_code == 0, result.stderr
 
 
 @pytest.mark.usefixtures("files")
-def test_unreachable_server_exits_with_1(capsys: pytest.CaptureFixture[str]) -> None:
-    assert preview("-f", "app.yaml", "--server", "http://127.0.0.1:9") == 1
-    assert capsys.readouterr().err.startswith("kube32-sim: cannot reach the cluster: ")
+def test_unreachable_server_exits_with_1(preview) -> None:
+    result = preview("-f", "app.yaml", "--server", "http://127.0.0.1:9")
+    assert result.exit_code == 1
+    assert result.stderr.startswith("kube32-sim: cannot reach the cluster: ")
 
 
 def command(*arguments: str, directory: Path) -> subprocess.CompletedProcess[str]:
@@ -307,17 +300,19 @@ def test_preview_against_server_creates_no_pods(files: Path) -> None:
 
 
 @pytest.mark.parametrize(
-    ("manifest", "card", "code"), [("05-reserved-pin", "0", 1), ("06-sd-volume", "0", 1), ("06-sd-volume", "1Gi", 0)]
+    ("manifest", "card", "code", "is_rejected"),
+    [("05-reserved-pin", "0", 1, True), ("06-sd-volume", "0", 1, True), ("06-sd-volume", "1Gi", 0, False)],
 )
 def test_admission_failure_sets_exit_code(
-    files: Path, capsys: pytest.CaptureFixture[str], manifest: str, card: str, code: int
+    files: Path, preview, manifest: str, card: str, code: int, is_rejected
 ) -> None:
     board = yaml.safe_load((files / "nodes.yaml").read_text())
     board["metadata"]["labels"]["kube32.io/board"] = "generic"
     board["status"]["allocatable"]["hardware.kube32.io/sd"] = card
     (files / "nodes.yaml").write_text(yaml.safe_dump(board))
-    assert preview("-f", f"{CLONE}/tests/conformance/kube32/manifests/{manifest}.yaml", "--nodes", "nodes.yaml") == code
-    assert ("CapabilityAdmissionFailed" in capsys.readouterr().out) == bool(code)
+    result = preview("-f", f"{CLONE}/tests/conformance/kube32/manifests/{manifest}.yaml", "--nodes", "nodes.yaml")
+    assert result.exit_code == code
+    assert ("CapabilityAdmissionFailed" in result.stdout) == is_rejected
 
 
 @pytest.mark.slow
@@ -328,7 +323,8 @@ def test_broken_pipe_prints_no_traceback(files: Path) -> None:
     process = subprocess.run(
         command_line, cwd=files, env=environment, shell=True, capture_output=True, text=True, check=False
     )
-    assert (process.stdout, process.stderr) == ("[", "")
+    assert process.stdout == "["
+    assert process.stderr == ""
 
 
 def test_preview_does_not_import_heavy_modules() -> None:

@@ -3,29 +3,24 @@
 import pytest
 
 from kube32_sim import Cluster
-from kube32_sim.cli import main
 from tests.integration.features.preview.exports import (
-    READY,
     bound_claim,
     build_object,
     failing,
     mounting,
     namespace,
-    node,
     restarted,
     running,
     service,
     updated,
     workload,
 )
-from tests.integration.features.preview.helpers import budget
+from tests.integration.features.preview.helpers import DRAIN, READY, SURVIVE, budget, machine
 from tests.support import objects
 from tests.support.objects import named_pod
 
-NODES = [node("a"), node("b")]
+NODES = [machine("a"), machine("b")]
 WEB = running("web", "a")
-DRAIN = ("--drain", "a")
-SURVIVE = ("--survive", "node")
 STUCK = failing("other", "b", reason="ContainerCreating")
 
 
@@ -66,71 +61,78 @@ HARMLESS_DRAINS = {
 
 @pytest.mark.parametrize(("warning", "existing"), DOUBTFUL_DRAINS.items(), ids=DOUBTFUL_DRAINS)
 def test_drain_names_the_sign_of_trouble(preview_files, warning, existing):
-    code, _, err = preview_files(existing, [], *DRAIN)
-    assert (code, warning in err, err.count("Warning")) == (0, True, 1), err
+    result = preview_files(existing, [], *DRAIN)
+    assert result.exit_code == 0, result.stderr
+    assert warning in result.stderr
+    assert result.stderr.count("Warning") == 1
 
 
 @pytest.mark.parametrize("existing", HARMLESS_DRAINS.values(), ids=HARMLESS_DRAINS)
 def test_drain_ignores_trouble_that_cannot_affect_it(preview_files, existing):
-    code, _, err = preview_files([*NODES, *existing], [], *DRAIN)
-    assert (code, "Warning" in err) == (0, False), err
+    result = preview_files([*NODES, *existing], [], *DRAIN)
+    assert result.exit_code == 0, result.stderr
+    assert "Warning" not in result.stderr
 
 
 @pytest.mark.parametrize("question", [(), SURVIVE, ("--how-many",), ("--nodes-needed",), ("--explain", "web-0")])
 def test_every_question_names_a_broken_node_that_ties_for_a_pod(preview_files, question):
-    assert (
-        "stuck in ContainerCreating on b"
-        in preview_files([*NODES, *running("peer", "a"), *STUCK], [workload("web")], *question)[2]
-    )
+    result = preview_files([*NODES, *running("peer", "a"), *STUCK], [workload("web")], *question)
+    assert "stuck in ContainerCreating on b" in result.stderr
 
 
 def test_broken_node_that_cannot_get_the_pod_is_not_named(preview_files):
     pod = named_pod("p", nodeSelector={"kubernetes.io/hostname": "a"})
-    assert "Warning" not in preview_files([*NODES, *running("peer", "a"), *STUCK], [pod])[2]
+    assert "Warning" not in preview_files([*NODES, *running("peer", "a"), *STUCK], [pod]).stderr
 
 
 def test_how_many_names_the_failing_pods_of_the_workload(preview_files):
-    assert "unlike default/web-0" in preview_files([*NODES, *failing("web", "a")], WEB[:1], "--how-many")[2]
+    assert "unlike default/web-0" in preview_files([*NODES, *failing("web", "a")], WEB[:1], "--how-many").stderr
 
 
 @pytest.mark.parametrize(
-    ("existing", "warning"),
+    ("existing", "warning", "count"),
     [
-        ([*running("web", "aab"), budget(minAvailable=2)], "fewer pods would stay ready"),
-        ([*running("web", "aab"), budget(minAvailable=1)], ""),
-        (running("web", "a", tolerations=[{"operator": "Exists"}]), "stay on it: default/web-0"),
+        ([*running("web", "aab"), budget(minAvailable=2)], "fewer pods would stay ready", 1),
+        ([*running("web", "aab"), budget(minAvailable=1)], "", 0),
+        (running("web", "a", tolerations=[{"operator": "Exists"}]), "stay on it: default/web-0", 1),
     ],
 )
-def test_survive_names_what_is_lost_with_a_node(preview_files, existing, warning):
-    err = preview_files([*NODES, *existing], [], *SURVIVE)[2]
-    assert (warning in err, err.count("Warning")) == (True, int(bool(warning)))
+def test_survive_names_what_is_lost_with_a_node(preview_files, existing, warning, count):
+    err = preview_files([*NODES, *existing], [], *SURVIVE).stderr
+    assert warning in err
+    assert err.count("Warning") == count
 
 
-def test_ingresses_are_read_from_a_running_cluster(capsys):
+def test_ingresses_are_read_from_a_running_cluster(run_cli):
     path = {"path": "/", "pathType": "Prefix", "backend": {"service": {"name": "web", "port": {"number": 443}}}}
     ingress = build_object("networking.k8s.io/v1", "Ingress", "shop", rules=[{"http": {"paths": [path]}}])
     with Cluster(profile="kubernetes", clock="virtual") as cluster:
         for obj in (workload("web"), service("web"), ingress):
             cluster.apply(obj)
         cluster.advance(30)
-        assert main.run(["preview", "--server", cluster.url, *SURVIVE]) == 0
-    assert "(Ingress shop)" in capsys.readouterr().err
+        result = run_cli("preview", "--server", cluster.url, *SURVIVE)
+        assert result.exit_code == 0
+    assert "(Ingress shop)" in result.stderr
 
 
 def test_recreate_rollout_is_stuck_behind_a_pod_on_a_failed_node(preview_files):
-    down = updated(node("a"), "status", conditions=[{**READY, "status": "Unknown"}])
+    down = updated(machine("a"), "status", conditions=[{**READY, "status": "Unknown"}])
     deployment = updated(WEB[0], "spec", strategy={"type": "Recreate"})
-    code, _, err = preview_files([down, node("b"), deployment, WEB[1]], [restarted(deployment)])
-    assert (code, "waits for pods to stop on nodes that are not Ready: a" in err) == (1, True)
+    result = preview_files([down, machine("b"), deployment, WEB[1]], [restarted(deployment)])
+    assert result.exit_code == 1
+    assert "waits for pods to stop on nodes that are not Ready: a" in result.stderr
 
 
 def test_stateful_set_cannot_scale_up_behind_a_failing_replica(preview_files):
-    assert preview_files([*NODES, *failing("db", "a", "StatefulSet")], [workload("db", 3, "StatefulSet")])[0] == 1
+    result = preview_files([*NODES, *failing("db", "a", "StatefulSet")], [workload("db", 3, "StatefulSet")])
+    assert result.exit_code == 1
 
 
 def test_openshift_node_selector_does_not_hide_the_warning_about_tolerations(preview_files):
     tolerations = "scheduler.alpha.kubernetes.io/defaultTolerations"
     annotations = {"openshift.io/node-selector": "pool=app", tolerations: '[{"key": "spot", "operator": "Exists"}]'}
-    existing = [node("a", {"pool": "app"}), namespace("team", annotations)]
-    code, _, err = preview_files(existing, [workload("web", namespace="team")])
-    assert (code, [name in err for name in annotations], err.count("Warning")) == (0, [True, True], 2), err
+    existing = [machine("a", {"pool": "app"}), namespace("team", annotations)]
+    result = preview_files(existing, [workload("web", namespace="team")])
+    assert result.exit_code == 0, result.stderr
+    assert [name in result.stderr for name in annotations] == [True, True]
+    assert result.stderr.count("Warning") == 2

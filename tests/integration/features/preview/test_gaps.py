@@ -1,32 +1,16 @@
 """Test how the copy of a cluster makes up for what only the real cluster has."""
 
-import json
-
 import pytest
 
 from kube32_sim import Cluster
-from kube32_sim.cli import main
-from tests.integration.features.preview.helpers import budget, machine, nodes_of, requesting, web
+from tests.integration.features.preview.exports import webhook
+from tests.integration.features.preview.helpers import NOW, budget, machine, nodes_of, requesting, status_of, web
 from tests.support import objects
 from tests.support.objects import named_pod
 
 MACHINES = [machine("a"), machine("b")]
 READY = {"type": "Ready", "status": "True"}
-NOW = "2026-03-01T12:00:00Z"
-INJECTOR = {
-    "apiVersion": "admissionregistration.k8s.io/v1",
-    "kind": "MutatingWebhookConfiguration",
-    "metadata": {"name": "mesh"},
-    "webhooks": [
-        {
-            "name": "inject.example.com",
-            "admissionReviewVersions": ["v1"],
-            "sideEffects": "None",
-            "clientConfig": {"url": "https://injector.example.com"},
-            "rules": [{"apiGroups": [""], "apiVersions": ["v1"], "operations": ["CREATE"], "resources": ["pods"]}],
-        }
-    ],
-}
+INJECTOR = webhook("inject", kind="Mutating", clientConfig={"url": "https://injector.example.com"})
 SWITCHED_OFF = {
     **INJECTOR,
     "webhooks": [{**INJECTOR["webhooks"][0], "objectSelector": {"matchLabels": {"mesh": "on"}}}],
@@ -48,8 +32,7 @@ def replicas(template, *nodes, **fields):
 
 
 def drain(preview_files, *existing):
-    code, status, err = preview_files([*MACHINES, *existing], [], "--drain", "a")
-    return code, status["drain"], err
+    return preview_files([*MACHINES, *existing], [], "--drain", "a")
 
 
 @pytest.mark.parametrize(
@@ -63,38 +46,43 @@ def drain(preview_files, *existing):
 )
 def test_budget_works_without_the_owner_of_its_pods(preview_files, status, code, warning):
     pods = [owned_pod("mq-0", "a"), owned_pod("mq-1", "b")]
-    actual, _, err = drain(preview_files, *pods, {**budget(maxUnavailable=1), "status": status})
-    assert (actual, warning in err) == (code, True)
+    result = drain(preview_files, *pods, {**budget(maxUnavailable=1), "status": status})
+    assert result.exit_code == code
+    assert warning in result.stderr
 
 
 def test_replacement_of_a_custom_owner_has_what_the_running_pod_needs(preview_files):
     volumes = [{"name": "config", "configMap": {"name": "not-exported"}}]
     mounting = [objects.container(volumeMounts=[{"name": "config", "mountPath": "/config"}])]
-    assert drain(preview_files, owned_pod("mq-0", "a", volumes=volumes, containers=mounting))[0] == 0
-
-
-@pytest.mark.parametrize(("deadline", "code"), [("2026-03-01T12:00:20Z", 0), ("2026-02-20T00:00:00Z", 1)])
-def test_pod_that_is_long_overdue_stays_terminating(preview_files, deadline, code):
-    pod = owned_pod("mq-0", "a")
-    pod["metadata"] |= {"deletionTimestamp": deadline, "deletionGracePeriodSeconds": 30}
-    actual, result, _ = drain(preview_files, pod)
-    assert (actual, len(result["blocked"])) == (code, code)
+    assert drain(preview_files, owned_pod("mq-0", "a", volumes=volumes, containers=mounting)).exit_code == 0
 
 
 @pytest.mark.parametrize(
-    ("phase", "finalizer", "code"),
+    ("deadline", "code", "blocked"), [("2026-03-01T12:00:20Z", 0, 0), ("2026-02-20T00:00:00Z", 1, 1)]
+)
+def test_pod_that_is_long_overdue_stays_terminating(preview_files, deadline, code, blocked):
+    pod = owned_pod("mq-0", "a")
+    pod["metadata"] |= {"deletionTimestamp": deadline, "deletionGracePeriodSeconds": 30}
+    result = drain(preview_files, pod)
+    assert result.exit_code == code
+    assert len(status_of(result)["drain"]["blocked"]) == blocked
+
+
+@pytest.mark.parametrize(
+    ("phase", "finalizer", "code", "evicted"),
     [
-        ("Running", "batch.kubernetes.io/job-tracking", 0),
-        ("Succeeded", "example.com/logs", 1),
-        ("Succeeded", "", 0),
+        ("Running", "batch.kubernetes.io/job-tracking", 0, ["default/task"]),
+        ("Succeeded", "example.com/logs", 1, []),
+        ("Succeeded", "", 0, ["default/task"]),
     ],
 )
-def test_drain_waits_for_finalizers_that_no_controller_removes(preview_files, phase, finalizer, code):
+def test_drain_waits_for_finalizers_that_no_controller_removes(preview_files, phase, finalizer, code, evicted):
     pod = owned_pod("task", "a", "Job", "batch/v1", restartPolicy="Never")
     pod["metadata"]["finalizers"] = [finalizer] if finalizer else []
     pod["status"]["phase"] = phase
-    actual, result, _ = drain(preview_files, pod)
-    assert (actual, result["evicted"]) == (code, [] if code else ["default/task"])
+    result = drain(preview_files, pod)
+    assert result.exit_code == code
+    assert status_of(result)["drain"]["evicted"] == evicted
 
 
 @pytest.mark.parametrize(("webhooks", "code"), [([INJECTOR], 1), ([], 1), ([SWITCHED_OFF], 0)])
@@ -112,29 +100,30 @@ def test_drain_waits_for_finalizers_that_no_controller_removes(preview_files, ph
 def test_replacement_gets_what_a_matching_or_unknown_webhook_added(preview_files, injected, webhooks, code):
     resident = named_pod("resident", nodeName="b", containers=requesting("2"))
     existing = replicas({"containers": requesting("1")}, "a", **injected)
-    assert drain(preview_files, *existing, resident, *webhooks)[0] == code
+    assert drain(preview_files, *existing, resident, *webhooks).exit_code == code
 
 
 def test_repeated_injection_is_named(preview_files):
     existing = replicas({}, "a", initContainers=requesting("1", name="proxy", restartPolicy="Always"))
-    assert "adds the same as to the running pods to the pods of ReplicaSet/web" in drain(preview_files, *existing)[2]
+    result = drain(preview_files, *existing)
+    assert "adds the same as to the running pods to the pods of ReplicaSet/web" in result.stderr
 
 
 def test_new_template_gets_the_sidecar_but_keeps_its_own_requests(preview_files):
     sidecar = requesting("1", name="proxy", restartPolicy="Always")
     existing = replicas({"containers": requesting("500m")}, "a", initContainers=sidecar, containers=requesting("100m"))
     larger = {**web(3, containers=requesting("2")), "kind": "ReplicaSet"}
-    assert nodes_of(preview_files([*MACHINES, INJECTOR, *existing], [larger])[1]) == ["b", None]
+    assert nodes_of(status_of(preview_files([*MACHINES, INJECTOR, *existing], [larger]))) == ["b", None]
 
 
 def test_replacement_runs_with_an_injected_runtime_class_that_was_not_exported(preview_files):
-    assert drain(preview_files, *replicas({}, "a", runtimeClassName="gvisor"))[0] == 0
+    assert drain(preview_files, *replicas({}, "a", runtimeClassName="gvisor")).exit_code == 0
 
 
 def test_how_many_counts_the_sidecar_of_an_existing_workload(preview_files):
     sidecar = requesting("2", name="proxy", restartPolicy="Always")
     existing = replicas({"containers": requesting("1")}, "a", initContainers=sidecar)
-    out = preview_files([*MACHINES, INJECTOR, *existing], existing[:1], "--how-many", output="table")[1]
+    out = preview_files([*MACHINES, INJECTOR, *existing], existing[:1], "--how-many", output="table").stdout
     assert out.splitlines()[1].split() == ["ReplicaSet/web", "1"]
 
 
@@ -142,16 +131,18 @@ def test_how_many_counts_the_sidecar_of_an_existing_workload(preview_files):
 def test_handwritten_node_that_is_not_ready_gets_no_pods(preview_files, ready):
     down = machine("a")
     down["status"]["conditions"] = [{"type": "Ready", "status": ready}]
-    code, status, _ = preview_files([down, machine("b")], [web(2)])
-    assert (code, nodes_of(status)) == (0, ["b", "b"])
+    result = preview_files([down, machine("b")], [web(2)])
+    assert result.exit_code == 0
+    assert nodes_of(status_of(result)) == ["b", "b"]
 
 
 @pytest.mark.parametrize(("value", "code"), [("True", 0), ("False", 1)])
 def test_readiness_gate_is_set_if_it_is_on_a_running_pod(preview_files, value, code):
     gated = {"readinessGates": [{"conditionType": "example.com/registered"}]}
     conditions = (READY, {"type": "example.com/registered", "status": value})
-    actual, _, err = drain(preview_files, *replicas(gated, "a", "a", conditions=conditions), budget(minAvailable=1))
-    assert (actual, "readiness gate" in err) == (code, True)
+    result = drain(preview_files, *replicas(gated, "a", "a", conditions=conditions), budget(minAvailable=1))
+    assert result.exit_code == code
+    assert "readiness gate" in result.stderr
 
 
 @pytest.mark.parametrize(
@@ -166,14 +157,14 @@ def test_readiness_gate_is_set_if_it_is_on_a_running_pod(preview_files, value, c
 def test_doubt_about_a_replacement_is_named(preview_files, template, running, warning):
     replica_set = {**web(1, **template), "kind": "ReplicaSet"}
     spec = {name: value for name, value in (template | running).items() if name != "nodeName"}
-    assert warning in drain(preview_files, replica_set, owned_pod("old-0", "a", "ReplicaSet", "apps/v1", **spec))[2]
+    assert warning in drain(preview_files, replica_set, owned_pod("old-0", "a", "ReplicaSet", "apps/v1", **spec)).stderr
 
 
 def test_pods_on_a_node_that_is_not_ready_are_named(preview_files):
     down = machine("c")
     down["status"]["conditions"] = [{"type": "Ready", "status": "Unknown"}]
     large = {"containers": requesting("3")}
-    err = preview_files([machine("a"), down, owned_pod("mq-0", "c", **large)], [named_pod("p", **large)])[2]
+    err = preview_files([machine("a"), down, owned_pod("mq-0", "c", **large)], [named_pod("p", **large)]).stderr
     assert "may soon need room on the others: default/mq-0" in err
 
 
@@ -181,37 +172,39 @@ def test_new_node_runs_the_pod_of_a_daemon_set_that_was_not_exported(preview_fil
     retiring = machine("a", taints=[{"key": "ToBeDeletedByClusterAutoscaler", "effect": "NoSchedule"}])
     agent = owned_pod("agent", "a", "DaemonSet", "apps/v1", containers=requesting("1"))
     app = web(2, containers=requesting("2"))
-    needed = preview_files([retiring, agent], [app], "--nodes-needed")[1]["nodesNeeded"]
+    needed = status_of(preview_files([retiring, agent], [app], "--nodes-needed"))["nodesNeeded"]
     assert needed["nodes"] == [{"like": "a", "count": 2, "daemonSetPods": 2}]
 
 
-def test_replacement_does_not_start_without_a_secret_that_was_deleted(capsys):
+def test_replacement_does_not_start_without_a_secret_that_was_deleted(run_cli):
     with Cluster(profile="kubernetes", clock="virtual") as cluster:
         cluster.apply(objects.manifest("Secret", "password"))
         cluster.apply(web(2, containers=[objects.container(envFrom=[{"secretRef": {"name": "password"}}])]))
         cluster.advance(5)
         cluster.delete("secret/password")
-        code = main.run(["preview", "--server", cluster.url, "--drain", "linux-0", "-o", "json"])
-    out, err = capsys.readouterr()
-    assert (code, len(json.loads(out)["status"]["drain"]["stranded"]), '"password" not found' in err) == (1, 1, True)
+        result = run_cli("preview", "--server", cluster.url, "--drain", "linux-0", "-o", "json")
+    assert result.exit_code == 1
+    assert len(status_of(result)["drain"]["stranded"]) == 1
+    assert '"password" not found' in result.stderr
 
 
 def test_new_node_runs_the_pod_of_a_custom_daemon_set(preview_files):
     agent = owned_pod("agent", "a", "DaemonSet", "apps.kruise.io/v1alpha1", containers=requesting("1"))
-    _, status, err = preview_files([machine("a"), agent], [web(7, containers=requesting("1"))], "--nodes-needed")
-    assert status["nodesNeeded"]["total"] == 2
-    assert "each new node runs a pod like agent" in err
+    result = preview_files([machine("a"), agent], [web(7, containers=requesting("1"))], "--nodes-needed")
+    assert status_of(result)["nodesNeeded"]["total"] == 2
+    assert "each new node runs a pod like agent" in result.stderr
 
 
 def test_operator_of_a_blocking_budget_is_named(preview_files):
     primary = owned_pod("db-1", "a")
     blocking = budget(minAvailable=1)
     blocking["metadata"]["ownerReferences"] = primary["metadata"]["ownerReferences"]
-    (blocked,) = drain(preview_files, primary, blocking)[1]["blocked"]
+    (blocked,) = status_of(drain(preview_files, primary, blocking))["drain"]["blocked"]
     assert "its controller Broker/web is not simulated" in blocked["message"]
 
 
 def test_pod_that_was_never_ready_is_not_stranded_by_an_unready_replacement(preview_files):
     gated = {"readinessGates": [{"conditionType": "example.com/never"}]}
-    code, status, _ = drain(preview_files, *replicas(gated, "a", conditions=({**READY, "status": "False"},)))
-    assert (code, status["stranded"]) == (0, [])
+    result = drain(preview_files, *replicas(gated, "a", conditions=({**READY, "status": "False"},)))
+    assert result.exit_code == 0
+    assert status_of(result)["drain"]["stranded"] == []

@@ -16,9 +16,8 @@ import pytest
 from kube32_sim import Cluster
 from kube32_sim.apis.core.pod.state import is_active, is_ready
 from kube32_sim.apis.sim.annotations import RUNS_AS
-from kube32_sim.cli import main
 from kube32_sim.client import PODS, Resource
-from tests.integration.features.preview.helpers import HOSTNAME, board, budget, machine, requesting, web
+from tests.integration.features.preview.helpers import HOSTNAME, board, budget, machine, requesting, status_of, web
 from tests.support import objects
 from tests.support.kubectl import Kubectl
 from tests.support.objects import named_pod
@@ -57,10 +56,8 @@ def build_agent():
     return agent
 
 
-def run_preview(capsys, cluster, *options):
-    code = main.run(["preview", "--server", cluster.url, "-o", "json", *options])
-    out, err = capsys.readouterr()
-    return code, json.loads(out)["status"], err
+def run_preview(run_cli, cluster, *options):
+    return run_cli("preview", "--server", cluster.url, "-o", "json", *options)
 
 
 def check_tally(outcomes, wrong):
@@ -128,7 +125,7 @@ def drain_with_kubectl(cluster, home):
 
 
 @pytest.mark.slow
-def test_drain_agrees_with_kubectl(tmp_path, capsys):
+def test_drain_agrees_with_kubectl(tmp_path, run_cli):
     outcomes = Counter()
     wrong = []
     for first in range(0, choose_size(BATCH_SIZE, long=100), BATCH_SIZE):
@@ -140,17 +137,17 @@ def test_drain_agrees_with_kubectl(tmp_path, capsys):
                 cluster = Cluster(profile="kubernetes", nodes=rng.randint(2, 4), clock="ticking", clock_speed=10)
                 clusters.append(stack.enter_context(cluster))
                 populate_for_drain(clusters[-1], rng)
-                previews.append(run_preview(capsys, clusters[-1], "--drain", "linux-0"))
+                previews.append(run_preview(run_cli, clusters[-1], "--drain", "linux-0"))
             with ThreadPoolExecutor(BATCH_SIZE) as pool:
                 results = list(pool.map(drain_with_kubectl, clusters, [tmp_path] * BATCH_SIZE))
-        for seed, ((code, status, err), (finishes, recovers)) in enumerate(zip(previews, results, strict=True), first):
-            promised = (status["drain"]["completes"], not code)
+        for seed, (result, (finishes, recovers)) in enumerate(zip(previews, results, strict=True), first):
+            promised = (status_of(result)["drain"]["completes"], result.exit_code == 0)
             actual = (finishes, finishes and recovers)
             if promised == actual:
                 outcomes["yes" if all(actual) else "no"] += 1
             else:
                 outcomes["optimistic" if promised > actual else "pessimistic"] += 1
-                wrong.append((seed, actual, status, err))
+                wrong.append((seed, actual, result))
     check_tally(outcomes, wrong)
     assert outcomes["no"]
 
@@ -171,7 +168,7 @@ def evict(cluster, name):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("question", ["--survive", "--drain"])
-def test_boards_lose_as_many_pods_as_predicted(capsys, question):
+def test_boards_lose_as_many_pods_as_predicted(run_cli, question):
     """On kube32, a failed node's pods are rebound, and evicted WebAssembly pods are moved with their memory."""
     losses = set()
     for seed in range(choose_size(8, long=100)):
@@ -182,7 +179,7 @@ def test_boards_lose_as_many_pods_as_predicted(capsys, question):
                 cluster.advance(15)
             node = cluster.list("nodes")[0]["metadata"]["name"]
             before = count_running_pods(cluster)
-            status = run_preview(capsys, cluster, question, node if question == "--drain" else "node")[1]
+            status = status_of(run_preview(run_cli, cluster, question, node if question == "--drain" else "node"))
             if question == "--drain":
                 stranded = status["drain"]["stranded"]
                 cluster.patch(f"node/{node}", {"spec": {"unschedulable": True}})
@@ -238,7 +235,7 @@ async def runs_with(nodes, added, existing, workload):
 
 
 @pytest.mark.slow
-async def test_nodes_needed_agrees_with_adding_that_many_nodes_and_one_fewer(tmp_path, capsys):
+async def test_nodes_needed_agrees_with_adding_that_many_nodes_and_one_fewer(tmp_path, run_cli):
     outcomes = Counter()
     wrong = []
     for seed in range(choose_size(12, long=100)):
@@ -250,9 +247,9 @@ async def test_nodes_needed_agrees_with_adding_that_many_nodes_and_one_fewer(tmp
         (tmp_path / "app.json").write_text(json.dumps(workload))
         async with running_cluster(nodes, existing) as cluster:
             options = ("-f", str(tmp_path / "app.json"), "--nodes-needed")
-            _, status, err = await asyncio.to_thread(run_preview, capsys, cluster, *options)
-        added = Counter({item["like"]: item["count"] for item in status["nodesNeeded"]["nodes"]})
-        if not status["nodesNeeded"]["fits"]:
+            result = await asyncio.to_thread(run_preview, run_cli, cluster, *options)
+        added = Counter({item["like"]: item["count"] for item in status_of(result)["nodesNeeded"]["nodes"]})
+        if not status_of(result)["nodesNeeded"]["fits"]:
             plenty = Counter(dict.fromkeys(nodes, workload["spec"]["replicas"]))
             outcome = "pessimistic" if await runs_with(nodes, plenty, existing, workload) else "no"
         elif not await runs_with(nodes, added, existing, workload):
@@ -263,7 +260,7 @@ async def test_nodes_needed_agrees_with_adding_that_many_nodes_and_one_fewer(tmp
             outcome = "yes"
         outcomes[outcome] += 1
         if outcome not in ("yes", "no"):
-            wrong.append((seed, outcome, nodes, status, err))
+            wrong.append((seed, outcome, nodes, result))
     check_tally(outcomes, wrong)
 
 
@@ -317,7 +314,8 @@ def test_unrelated_object_never_changes_the_verdict(preview_files, profile, seed
     )
 
     def judge(items):
-        code, status, _ = preview_files(existing, items, "--profile", profile)
-        return code, [(item["pod"], item["node"], "note" in item) for item in (status or {}).get("placements", ())]
+        result = preview_files(existing, items, "--profile", profile)
+        placements = status_of(result)["placements"] if result.stdout else ()
+        return result.exit_code, [(item["pod"], item["node"], "note" in item) for item in placements]
 
     assert judge(extended) == judge(manifests)

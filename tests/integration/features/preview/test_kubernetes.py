@@ -22,15 +22,15 @@ from tests.integration.features.preview.translated import (
     preview_errors,
     term,
 )
+from tests.support import objects
 
 NODE_SPEC = {"cpu": 4000, "mem": 8192, "zone": "a"}
 SMALL = {"requests": {"cpu": 100, "mem": 100}}
 GIB = 2**30
 
 
-def node(allocatable=None, capacity=None, labels=None, **spec):
-    status = {"allocatable": allocatable, "capacity": capacity}
-    return {"metadata": {"name": "n", "labels": labels}, "spec": spec, "status": status}
+def node_to_translate(allocatable=None, capacity=None, labels=None, **spec):
+    return objects.node("n", metadata={"labels": labels}, allocatable=allocatable, capacity=capacity) | {"spec": spec}
 
 
 def translate_valid_node(obj):
@@ -47,7 +47,9 @@ def test_node_translation_keeps_zone_labels_hard_taints_and_allocatable():
     ]
     labels = {"topology.kubernetes.io/zone": "z", "disk": "ssd"}
     result = translate_valid_node(
-        node({"cpu": "3920m", "memory": "7Gi", "pods": "110"}, {"cpu": "4", "memory": "8Gi"}, labels, taints=taints)
+        node_to_translate(
+            {"cpu": "3920m", "memory": "7Gi", "pods": "110"}, {"cpu": "4", "memory": "8Gi"}, labels, taints=taints
+        )
     )
     assert (result.name, result.zone, result.labels) == ("n", "z", labels)
     assert result.taints == (Taint("a", "", "NoSchedule"), Taint("c", "v", "NoExecute"))
@@ -66,19 +68,21 @@ def test_node_translation_keeps_zone_labels_hard_taints_and_allocatable():
     ],
 )
 def test_allocatable_falls_back_to_capacity_then_zero(allocatable, capacity, expected):
-    assert translate_valid_node(node(allocatable, capacity)).free == expected
+    assert translate_valid_node(node_to_translate(allocatable, capacity)).free == expected
 
 
 def test_cordoned_node_gets_unschedulable_taint():
     taint = Taint("node.kubernetes.io/unschedulable", "", "NoSchedule")
-    assert translate_valid_node(node(unschedulable=True)).taints == (taint,)
-    assert translate_valid_node(node(unschedulable=False)).taints == ()
+    assert translate_valid_node(node_to_translate(unschedulable=True)).taints == (taint,)
+    assert translate_valid_node(node_to_translate(unschedulable=False)).taints == ()
     taints = [{"key": taint.key, "effect": taint.effect}]
-    assert translate_valid_node(node(unschedulable=True, taints=taints)).taints == (taint,)
+    assert translate_valid_node(node_to_translate(unschedulable=True, taints=taints)).taints == (taint,)
     tolerating = pod_to_translate(tolerations=[{"key": taint.key, "operator": "Exists"}])
     assert [
         result.node
-        for result in placements(ClusterState([node(unschedulable=True)], []), pod_to_translate(), tolerating)
+        for result in placements(
+            ClusterState([node_to_translate(unschedulable=True)], []), pod_to_translate(), tolerating
+        )
     ] == [
         "",
         "n",
@@ -92,7 +96,7 @@ def test_nodes_without_zone_label_get_distinct_zones():
 
 
 def test_invalid_node_errors_name_node_and_field():
-    bad = node({"cpu": "four", "memory": "1Gi"}, taints=[{"key": "k", "effect": "Never"}])
+    bad = node_to_translate({"cpu": "four", "memory": "1Gi"}, taints=[{"key": "k", "effect": "Never"}])
     with pytest.raises(PreviewError) as caught:
         PodPlacer(ClusterState([bad], []), [])
     first, second = str(caught.value).splitlines()
@@ -182,7 +186,8 @@ def test_pod_translation_keeps_selector_tolerations_and_priority():
         Toleration("k", "Exists", "", "NoExecute"),
         Toleration("", "Exists", "", ""),
     )
-    assert (result.spec.priority, result.spec.preempts) == (7, False)
+    assert result.spec.priority == 7
+    assert not result.spec.preempts
     assert ("app", "web") in result.spec.labels
     assert (result.accounting_problems, result.placement_problems, result.unsupported_terms, result.notes) == (
         (),
@@ -194,7 +199,9 @@ def test_pod_translation_keeps_selector_tolerations_and_priority():
 
 def test_translated_pod_defaults_to_zero_priority_and_may_preempt():
     result = translate_pod({"metadata": {"name": "p", "namespace": "ns"}, "spec": {"containers": [{}]}}).spec
-    assert (result.priority, result.preempts, result.request.node_name) == (0, True, "")
+    assert result.priority == 0
+    assert result.preempts
+    assert result.request.node_name == ""
 
 
 def test_daemonset_style_node_affinity_pins_pod():
@@ -336,11 +343,13 @@ def test_soft_taint_warning_lists_nodes():
 
 
 def test_node_without_cpu_accepts_only_pods_without_cpu_requests():
-    state = ClusterState([node({"memory": "1Gi"})], [])
+    state = ClusterState([node_to_translate({"memory": "1Gi"})], [])
     nothing = pod_to_translate(container({"memory": "256Mi"}))
     [result] = placements(state, nothing, details=True)
     # A resource with zero capacity is 0% free.
-    assert (result.node, result.score, result.node_results[0].percentages) == ("n", 37, (("cpu", 0), ("memory", 75)))
+    assert result.node == "n"
+    assert result.score == 37
+    assert result.node_results[0].percentages == (("cpu", 0), ("memory", 75))
     [unschedulable] = placements(state, pod_to_translate(container({"cpu": "1m"})))
     assert unschedulable.message == "0/1 nodes are available: 1 Insufficient cpu."
     assert format_warnings(PodPlacer(state, []).warnings) == [

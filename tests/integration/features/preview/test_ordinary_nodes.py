@@ -8,23 +8,19 @@ import yaml
 
 from kube32_sim import Cluster
 from kube32_sim.apis.core.node_state import reports_free_resources
-from kube32_sim.cli import main
-from kube32_sim.client import NODES, PODS, Resource
+from kube32_sim.client import NODES, PODS
 from kube32_sim.kubelet.takeover.nodes import resolve_node_type
 from kube32_sim.scheduler.algorithms import load_algorithm
 from kube32_sim.scheduler.cache import SchedulerCache
+from tests.integration.features.preview.helpers import PREVIEWS, machine
 from tests.support import objects
 from tests.support.snapshots import load_files
 
-PREVIEWS = Resource("sim.kube32.io", "v1alpha1", "schedulingpreviews")
 PROFILES = pytest.mark.parametrize("profile", ["kube32", "kestrel"])
 
 
-def make_node(name: str = "linux-0", labels: dict[str, str] | None = None, **resources: str) -> dict[str, Any]:
-    resources = {"cpu": "4", "memory": "15Gi", **resources}
-    ready = {"type": "Ready", "status": "True"}
-    status = {"capacity": resources, "allocatable": dict(resources), "conditions": [ready]}
-    return {"apiVersion": "v1", "kind": "Node", "metadata": {"name": name, "labels": labels or {}}, "status": status}
+def node_with_15_gib(name: str = "linux-0", labels: dict[str, str] | None = None, **resources: str) -> dict[str, Any]:
+    return machine(name, labels, {"cpu": "4", "memory": "15Gi", **resources})
 
 
 def running_pod(name: str, memory: str, node: str) -> dict[str, Any]:
@@ -58,38 +54,36 @@ RUNNING_POD = running_pod("resident", "10Gi", "linux-0")
 def test_only_board_nodes_report_free_resources(
     labels: dict[str, str], resources: dict[str, str], expected: bool
 ) -> None:
-    assert reports_free_resources(make_node("n", labels, **resources)) is expected
+    assert reports_free_resources(node_with_15_gib("n", labels, **resources)) is expected
 
 
 @pytest.mark.sample(3)
 @PROFILES
 @pytest.mark.parametrize(
-    ("name", "memory", "options", "expected"),
+    ("name", "memory", "options", "expected", "exit_code"),
     [
-        ("new", "10Gi", [], "2 Insufficient memory"),
-        ("new", "5Gi", ["-o", "json"], '"node": "linux-0"'),
-        ("new", "10Gi", ["--explain", "new"], "2 Insufficient memory"),
-        ("new", "2Gi", ["--how-many"], "pod/new    4\n"),
-        ("new", "1Gi", ["--survive", "node"], "2 of 2 node failures would leave pods pending"),
+        ("new", "10Gi", [], "2 Insufficient memory", 1),
+        ("new", "5Gi", ["-o", "json"], '"node": "linux-0"', 0),
+        ("new", "10Gi", ["--explain", "new"], "2 Insufficient memory", 1),
+        ("new", "2Gi", ["--how-many"], "pod/new    4\n", 0),
+        ("new", "1Gi", ["--survive", "node"], "2 of 2 node failures would leave pods pending", 1),
     ],
 )
 def test_preview_of_a_file_subtracts_running_pods(
-    tmp_path: Path,
-    capsys: pytest.CaptureFixture[str],
-    profile: str,
-    name: str,
-    memory: str,
-    options: list[str],
-    expected: str,
+    tmp_path: Path, run_cli, profile: str, name: str, memory: str, options: list[str], expected: str, exit_code
 ) -> None:
     nodes = write(
-        tmp_path / "nodes.yaml", make_node(), RUNNING_POD, make_node("other"), running_pod("peer", "10Gi", "other")
+        tmp_path / "nodes.yaml",
+        node_with_15_gib(),
+        RUNNING_POD,
+        node_with_15_gib("other"),
+        running_pod("peer", "10Gi", "other"),
     )
     manifest = write(tmp_path / "pod.yaml", objects.sized_pod(name, memory))
-    code = main.run(["preview", "-f", manifest, "--nodes", nodes, "--profile", profile, *options])
-    out = capsys.readouterr().out
+    result = run_cli("preview", "-f", manifest, "--nodes", nodes, "--profile", profile, *options)
+    out = result.stdout
     assert expected in out
-    assert code == (("<none>" in out and not options) or "does not fit" in out or "would leave pods" in out)
+    assert result.exit_code == exit_code
 
 
 @pytest.mark.sample(2)
@@ -100,12 +94,12 @@ async def test_live_scheduler_and_previews_subtract_running_pods(tmp_path: Path,
     async with Cluster(nodes=count, board="linux", clock="virtual", scheduler_profile=profile) as cluster:
         client = cluster.client
         if source == "imported":
-            await load_files(cluster, write(tmp_path / "state.yaml", make_node(), RUNNING_POD))
+            await load_files(cluster, write(tmp_path / "state.yaml", node_with_15_gib(), RUNNING_POD))
         else:
             await client.create(PODS, "default", RUNNING_POD)
         if source == "hand-written":
             await client.patch(PODS, "default", "resident", {"status": RUNNING_POD["status"]}, subresource="status")
-            await client.create(NODES, "", make_node())
+            await client.create(NODES, "", node_with_15_gib())
         await cluster.advance(12)
         node = await client.get(NODES, "", "linux-0")
         assert node["status"]["allocatable"]["memory"] == "15Gi"
@@ -126,16 +120,16 @@ def test_pods_are_recounted_when_a_board_becomes_an_ordinary_node(
 ) -> None:
     cache = SchedulerCache(load_algorithm(profile).model)
     cache.put_pod(RUNNING_POD, 1)
-    cache.put_node(make_node(**{"esp32.io/gpio": "1"}), 2)
+    cache.put_node(node_with_15_gib(**{"esp32.io/gpio": "1"}), 2)
     assert cache.table.nodes["linux-0"].free[memory_index] == 15 << 30
     if deleted:
         cache.drop_node("linux-0")
-    cache.put_node(make_node(), 3)
+    cache.put_node(node_with_15_gib(), 3)
     assert cache.table.nodes["linux-0"].free[memory_index] == 5 << 30
 
 
 async def test_external_board_does_not_subtract_pods_twice_after_import(tmp_path: Path) -> None:
-    board = make_node("board", memory="300Ki")
+    board = node_with_15_gib("board", memory="300Ki")
     board["status"]["allocatable"]["memory"] = "180Ki"
     async with Cluster(nodes=0, clock="virtual") as cluster:
         await load_files(cluster, write(tmp_path / "state.yaml", board, running_pod("resident", "100Ki", "board")))
@@ -164,11 +158,12 @@ SIDECAR = {"name": "sidecar", "image": "i", "resources": {"requests": {"memory":
 )
 @pytest.mark.parametrize("profile", ["kube32", "kubernetes"])
 def test_preview_counts_sidecars_pod_level_resources_and_overhead(
-    tmp_path: Path, capsys: pytest.CaptureFixture[str], spec: dict[str, Any], used_gib: int, profile: str
+    tmp_path: Path, run_cli, spec: dict[str, Any], used_gib: int, profile: str
 ) -> None:
     resident = running_pod("resident", "1Gi", "linux-0")
     resident["spec"] |= spec
-    nodes = write(tmp_path / "nodes.yaml", make_node(), resident)
+    nodes = write(tmp_path / "nodes.yaml", node_with_15_gib(), resident)
     manifest = write(tmp_path / "pod.yaml", objects.sized_pod("new", "1Gi"))
-    assert main.run(["preview", "-f", manifest, "--nodes", nodes, "--how-many", "--profile", profile]) == 0
-    assert f"pod/new    {15 - used_gib}\n" in capsys.readouterr().out
+    result = run_cli("preview", "-f", manifest, "--nodes", nodes, "--how-many", "--profile", profile)
+    assert result.exit_code == 0
+    assert f"pod/new    {15 - used_gib}\n" in result.stdout

@@ -7,6 +7,6 @@ from tests.integration.features.preview.public_reports import REPORTS
 
 @pytest.mark.parametrize("report", REPORTS.values(), ids=REPORTS)
 def test_answer_names_the_cause_of_the_incident(preview_files, report):
-    code, out, err = preview_files(report.existing, report.manifests, *report.question, output="table")
-    assert code == report.code
-    assert report.text in out + err
+    result = preview_files(report.existing, report.manifests, *report.question, output="table")
+    assert result.exit_code == report.code
+    assert report.text in result.stdout + result.stderr

@@ -8,11 +8,21 @@ from kube32_sim import Cluster
 from kube32_sim.client import DEPLOYMENTS, PODS, Resource
 from kube32_sim.features.preview.source.reading import read_cluster
 from tests.integration.features.preview import exports
-from tests.integration.features.preview.helpers import WEB, machine, nodes_of, preview, requesting, web
+from tests.integration.features.preview.helpers import (
+    WEB,
+    machine,
+    nodes_of,
+    preview,
+    quota,
+    requesting,
+    status_of,
+    web,
+)
 from tests.support import objects
 from tests.support.objects import container, with_kind
 
 MACHINES = [machine(name) for name in "abc"]
+SURGE = {"rollingUpdate": {"maxSurge": 1, "maxUnavailable": 0}}
 
 
 def app(replicas, cpu="3", image="v1", kind="Deployment", memory="16Ki", **spec):
@@ -24,10 +34,6 @@ def app(replicas, cpu="3", image="v1", kind="Deployment", memory="16Ki", **spec)
 
 def rolling(**limits):
     return {"rollingUpdate": limits}
-
-
-def quota(**hard):
-    return objects.manifest("ResourceQuota", "q", spec={"hard": hard})
 
 
 def running(obj):
@@ -46,31 +52,34 @@ def running(obj):
 @pytest.mark.sample(4)
 @pytest.mark.parametrize("profile", ["kubernetes", "kestrel"])
 @pytest.mark.parametrize(
-    ("cpu", "new", "nodes", "deleted", "stuck"),
+    ("cpu", "new", "nodes", "deleted", "stuck", "exit_code"),
     [
-        ("3", app(3), [], 0, False),
-        ("1", app(4, "1"), ["a"], 0, False),
-        ("3", app(4), [None], 0, False),
-        ("3", app(0), [], 3, False),
-        ("3", app(3, image="v2"), [None], 0, True),
-        ("3", app(3, image="v2", paused=True), [], 0, False),
-        ("3", app(3, image="v2", strategy=rolling(maxUnavailable=1)), [*"abc"], 3, False),
-        ("3", app(3, "5", strategy={"type": "Recreate"}), [None] * 3, 3, False),
-        ("3", app(3, image="v2", kind="ReplicaSet"), [], 0, False),
-        ("3", app(2, image="v2", kind="StatefulSet"), [*"ba"], 3, False),
-        ("3", app(5, kind="StatefulSet"), [None], 0, False),
-        ("3", app(3, "5", kind="StatefulSet"), [None], 1, True),
-        ("3", app(3, "2", kind="StatefulSet", updateStrategy=rolling(partition=2)), ["c"], 1, False),
-        ("3", app(None, "2", kind="DaemonSet", updateStrategy={"type": "OnDelete"}), [], 0, False),
-        ("3", app(None, "2", kind="DaemonSet", updateStrategy=rolling(maxSurge=1, maxUnavailable=0)), [None], 0, True),
-        ("1", app(None, kind="DaemonSet", updateStrategy=rolling(maxSurge=1, maxUnavailable=0)), [*"abc"], 3, False),
+        ("3", app(3), [], 0, False, 0),
+        ("1", app(4, "1"), ["a"], 0, False, 0),
+        ("3", app(4), [None], 0, False, 1),
+        ("3", app(0), [], 3, False, 0),
+        ("3", app(3, image="v2"), [None], 0, True, 1),
+        ("3", app(3, image="v2", paused=True), [], 0, False, 0),
+        ("3", app(3, image="v2", strategy=rolling(maxUnavailable=1)), [*"abc"], 3, False, 0),
+        ("3", app(3, "5", strategy={"type": "Recreate"}), [None] * 3, 3, False, 1),
+        ("3", app(3, image="v2", kind="ReplicaSet"), [], 0, False, 0),
+        ("3", app(2, image="v2", kind="StatefulSet"), [*"ba"], 3, False, 0),
+        ("3", app(5, kind="StatefulSet"), [None], 0, False, 1),
+        ("3", app(3, "5", kind="StatefulSet"), [None], 1, True, 1),
+        ("3", app(3, "2", kind="StatefulSet", updateStrategy=rolling(partition=2)), ["c"], 1, False, 0),
+        ("3", app(None, "2", kind="DaemonSet", updateStrategy={"type": "OnDelete"}), [], 0, False, 0),
+        ("3", app(None, "2", kind="DaemonSet", updateStrategy=SURGE), [None], 0, True, 1),
+        ("1", app(None, kind="DaemonSet", updateStrategy=SURGE), [*"abc"], 3, False, 0),
     ],
 )
-def test_previewed_workload_update_respects_rollout_strategy(preview_files, profile, cpu, new, nodes, deleted, stuck):
-    code, status, err = preview_files(running(app(3, cpu, kind=new["kind"])), [new], "--profile", profile)
-    (workload,) = status["workloads"]
-    assert (nodes_of(status), len(workload["deleted"]), workload["stuck"]) == (nodes, deleted, stuck)
-    assert (code, "would be stuck" in err) == (None in nodes, stuck)
+def test_update_respects_rollout_strategy(preview_files, profile, cpu, new, nodes, deleted, stuck, exit_code):
+    result = preview_files(running(app(3, cpu, kind=new["kind"])), [new], "--profile", profile)
+    (workload,) = status_of(result)["workloads"]
+    assert nodes_of(status_of(result)) == nodes
+    assert len(workload["deleted"]) == deleted
+    assert workload["stuck"] == stuck
+    assert result.exit_code == exit_code
+    assert ("would be stuck" in result.stderr) == stuck
 
 
 @pytest.mark.sample(5)
@@ -132,39 +141,45 @@ async def compare_with_controllers(profile, old, new, limit):
 @pytest.mark.slow
 @pytest.mark.parametrize("profile", ["kube32", "kestrel", "kubernetes"])
 def test_quota_limits_new_pods_and_capacity(preview_files, profile):
-    code, status, _ = preview_files(MACHINES, [quota(cpu="1"), app(4, "500m")], "--profile", profile)
-    assert (code, list(map(bool, nodes_of(status)))) == (1, [True, True, False, False])
-    assert "exceeded quota: q, requested: cpu=500m, used: cpu=1, limited: cpu=1" in status["placements"][2]["message"]
-    _, status, _ = preview_files([*MACHINES, quota(cpu="1")], [app(1, "500m")], "--profile", profile, "--how-many")
+    result = preview_files(MACHINES, [quota(cpu="1"), app(4, "500m")], "--profile", profile)
+    assert result.exit_code == 1
+    assert list(map(bool, nodes_of(status_of(result)))) == [True, True, False, False]
+    assert (
+        "exceeded quota: q, requested: cpu=500m, used: cpu=1, limited: cpu=1"
+        in status_of(result)["placements"][2]["message"]
+    )
+    status = status_of(preview_files([*MACHINES, quota(cpu="1")], [app(1, "500m")], "--profile", profile, "--how-many"))
     assert status["capacity"]["rounds"] == 2
 
 
 def test_removed_field_is_detected_from_the_workload(preview_files):
     old = app(3)
     old["spec"]["template"]["spec"]["hostname"] = "h"
-    assert preview_files([*running(old), old], [app(3)])[1]["workloads"][0]["stuck"]
+    assert status_of(preview_files([*running(old), old], [app(3)]))["workloads"][0]["stuck"]
 
 
 def test_unchanged_pod_and_existing_job_cause_no_placements(preview_files):
     job = with_kind("Job", objects.job("j", objects.pod_template("j", restartPolicy="Never")))
-    code, out, _ = preview_files(
+    result = preview_files(
         [*MACHINES, job, objects.pod_manifest(nodeName="b")], [objects.pod_manifest(), job], output="table"
     )
-    assert (code, out) == (0, "Pod/p: 1 kept, 0 placed, 0 deleted\nJob/j: 1 kept, 0 placed, 0 deleted\n")
+    assert result.exit_code == 0
+    assert result.stdout == "Pod/p: 1 kept, 0 placed, 0 deleted\nJob/j: 1 kept, 0 placed, 0 deleted\n"
 
 
 def test_pod_waits_for_later_pod_that_it_has_affinity_to(preview_files):
     follower = objects.pod_manifest(affinity={"podAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [WEB]}})
-    assert nodes_of(preview_files(MACHINES, [follower, app(1)])[1]) == ["a", "a"]
+    assert nodes_of(status_of(preview_files(MACHINES, [follower, app(1)]))) == ["a", "a"]
 
 
 @pytest.mark.slow
 def test_survive_and_explain_options_account_for_workload_update(preview_files):
     existing = running(app(3))
-    assert preview_files(existing, [app(2)], "--survive", "node")[1]["survival"]["survives"]
-    assert not preview_files(existing, [app(3)], "--survive", "node")[1]["survival"]["survives"]
-    assert not preview_files(existing, [app(3, "2")], "--explain", "web-3")[1]["fits"]
-    assert preview_files(existing, [app(3, "2", strategy={"type": "Recreate"})], "--explain", "web-3")[1]["fits"]
+    assert status_of(preview_files(existing, [app(2)], "--survive", "node"))["survival"]["survives"]
+    assert not status_of(preview_files(existing, [app(3)], "--survive", "node"))["survival"]["survives"]
+    assert not status_of(preview_files(existing, [app(3, "2")], "--explain", "web-3"))["fits"]
+    result = preview_files(existing, [app(3, "2", strategy={"type": "Recreate"})], "--explain", "web-3")
+    assert status_of(result)["fits"]
 
 
 async def test_scaling_up_with_new_template_fills_free_capacity_with_old_pods():
@@ -176,38 +191,43 @@ async def test_scaling_up_with_new_template_fills_free_capacity_with_old_pods():
         await cluster.advance(60)
         pods = (await cluster.client.list(PODS, "default")).items
     assert [pod["spec"].get("nodeName") for pod in pods if pod["spec"]["containers"][0]["image"] == "v2"] == [None]
-    assert (nodes_of(status), status["workloads"][0]["stuck"]) == ([None], True)
+    assert nodes_of(status) == [None]
+    assert status["workloads"][0]["stuck"] is True
 
 
 @pytest.mark.parametrize("profile", ["kubernetes", "kestrel"])
 def test_scaling_up_with_new_template_completes_if_capacity_suffices(preview_files, profile):
-    code, status, err = preview_files(running(app(3, "1")), [app(5, "1", "v2")], "--profile", profile)
-    assert (code, len(nodes_of(status)), status["workloads"][0]["kept"]) == (0, 5, []), err
+    result = preview_files(running(app(3, "1")), [app(5, "1", "v2")], "--profile", profile)
+    assert result.exit_code == 0, result.stderr
+    assert len(nodes_of(status_of(result))) == 5, result.stderr
+    assert status_of(result)["workloads"][0]["kept"] == [], result.stderr
 
 
 def test_changed_selector_is_rejected(preview_files):
     old = app(1, selector={"matchLabels": {"app": "old"}})
-    assert "field is immutable" in preview_files([*MACHINES, old], [app(1)])[2]
+    assert "field is immutable" in preview_files([*MACHINES, old], [app(1)]).stderr
 
 
 def test_existing_hook_job_runs_again(preview_files):
     job = with_kind("Job", objects.job("j", objects.pod_template("j", restartPolicy="Never")))
     job["metadata"]["annotations"] = {"helm.sh/hook": "pre-upgrade"}
-    assert nodes_of(preview_files([*MACHINES, job], [job])[1]) == ["a"]
+    assert nodes_of(status_of(preview_files([*MACHINES, job], [job]))) == ["a"]
 
 
 def test_quota_status_counts_if_the_file_has_no_pods(preview_files):
     used = quota(cpu="2") | {"status": {"used": {"cpu": "1"}}}
-    assert nodes_of(preview_files([*MACHINES, used], [app(2, "1")])[1]) == ["a", None]
+    assert nodes_of(status_of(preview_files([*MACHINES, used], [app(2, "1")]))) == ["a", None]
 
 
 def test_pod_security_label_of_existing_namespace_denies_pods(preview_files):
     plain = objects.manifest("Namespace", "default")
     labeled = plain | {"metadata": {"name": "default", "labels": {"pod-security.kubernetes.io/enforce": "baseline"}}}
-    assert preview_files([*MACHINES, labeled], [web(1)])[0] == 0
-    code, status, _ = preview_files([*MACHINES, labeled], [plain, web(1, hostPID=True)])
-    assert (code, "violates PodSecurity" in status["placements"][0]["message"]) == (1, True)
-    assert preview_files([*MACHINES, labeled], [web(1, hostPID=True)], "--how-many")[1]["capacity"]["rounds"] == 0
+    assert preview_files([*MACHINES, labeled], [web(1)]).exit_code == 0
+    result = preview_files([*MACHINES, labeled], [plain, web(1, hostPID=True)])
+    assert result.exit_code == 1
+    assert "violates PodSecurity" in status_of(result)["placements"][0]["message"]
+    result = preview_files([*MACHINES, labeled], [web(1, hostPID=True)], "--how-many")
+    assert status_of(result)["capacity"]["rounds"] == 0
 
 
 WITHOUT_SURGE = [
@@ -218,29 +238,41 @@ WITHOUT_SURGE = [
 
 
 @pytest.mark.parametrize("fields", WITHOUT_SURGE)
-@pytest.mark.parametrize(("cpu", "is_stuck"), [("2", False), ("2500m", True)])
-def test_rollout_that_frees_its_quota_first_finishes_or_is_stuck(preview_files, fields, cpu, is_stuck):
-    existing = [*running(app(cpu="1", **fields)), quota(cpu="6")]
-    code, _, err = preview_files(existing, [app(cpu=cpu, **fields)])
-    assert (code, "would be stuck" in err, "may stall" in err) == (int(is_stuck), is_stuck, False)
+def test_rollout_that_frees_its_quota_first_finishes(preview_files, fields):
+    result = preview_files([*running(app(cpu="1", **fields)), quota(cpu="6")], [app(cpu="2", **fields)])
+    assert result.exit_code == 0
+    assert "would be stuck" not in result.stderr
+    assert "may stall" not in result.stderr
+
+
+@pytest.mark.parametrize("fields", WITHOUT_SURGE)
+def test_rollout_that_frees_its_quota_first_is_stuck_if_the_new_pods_exceed_it(preview_files, fields):
+    result = preview_files([*running(app(cpu="1", **fields)), quota(cpu="6")], [app(cpu="2500m", **fields)])
+    assert result.exit_code == 1
+    assert "would be stuck" in result.stderr
+    assert "may stall" not in result.stderr
 
 
 def test_stateful_set_that_may_wait_for_the_quota_of_another_workload_gets_a_warning(preview_files):
     old, new = (app(3, cpu, kind="StatefulSet") for cpu in "12")
     other = exports.running("other", "a", containers=requesting("3"))
-    code, _, err = preview_files([*running(old), *other, quota(cpu="6")], [new, exports.workload("other", 0)])
-    assert (code, "may stall" in err, "maxSurge" in err) == (0, True, False)
+    result = preview_files([*running(old), *other, quota(cpu="6")], [new, exports.workload("other", 0)])
+    assert result.exit_code == 0
+    assert "may stall" in result.stderr
+    assert "maxSurge" not in result.stderr
 
 
-@pytest.mark.parametrize("surge", [0, 1])
-def test_stalled_rollout_suggests_a_lower_surge_only_if_it_has_one(preview_files, surge):
+@pytest.mark.parametrize(("surge", "is_suggested"), [(0, False), (1, True)])
+def test_stalled_rollout_suggests_a_lower_surge_only_if_it_has_one(preview_files, surge, is_suggested):
     old, new = (app(3, "1", image, strategy=rolling(maxSurge=surge, maxUnavailable=1)) for image in ("v1", "v2"))
-    code, _, err = preview_files([*running(old), quota(pods="3")], [new])
-    assert (code, "may stall" in err, "lower maxSurge" in err) == (1, True, bool(surge))
+    result = preview_files([*running(old), quota(pods="3")], [new])
+    assert result.exit_code == 1
+    assert "may stall" in result.stderr
+    assert ("lower maxSurge" in result.stderr) == is_suggested
 
 
 def test_denied_pods_of_old_and_new_replica_sets_have_different_names(preview_files):
-    table = preview_files([*MACHINES, app(3, "1"), quota(pods="3")], [app(8, "1", "v2")], output="table")[1]
+    table = preview_files([*MACHINES, app(3, "1"), quota(pods="3")], [app(8, "1", "v2")], output="table").stdout
     names = [line.split()[0] for line in table.splitlines() if "exceeded quota" in line]
     assert {"web-3", "web-old-0"} <= set(names)
     assert len(names) == len(set(names))

@@ -7,13 +7,11 @@ import pytest
 
 from kube32_sim import Cluster
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.cli import main
 from kube32_sim.client.http import HttpClient
 from kube32_sim.features.preview.resource import PreviewResource
 from tests.integration.features.preview.exports import (
     build_object,
     failing,
-    node,
     restarted,
     running,
     service,
@@ -21,13 +19,11 @@ from tests.integration.features.preview.exports import (
     workload,
     write_export,
 )
-from tests.integration.features.preview.helpers import requesting
+from tests.integration.features.preview.helpers import DRAIN, SURVIVE, machine, requesting, status_of
 from tests.support import objects
 from tests.support.objects import named_pod
 
-NODES = [node("a"), node("b")]
-DRAIN = ("--drain", "a")
-SURVIVE = ("--survive", "node")
+NODES = [machine("a"), machine("b")]
 ON_A = {"nodeSelector": {"kubernetes.io/hostname": "a"}}
 GATEWAY = "gateway.networking.k8s.io"
 INTERRUPTED = "internal Services would have no endpoints until a new pod is ready: default/api"
@@ -60,8 +56,9 @@ def definition(group, kind, version="v1"):
 @pytest.mark.parametrize(("nodes", "expected"), [("aa", [f"{INTERRUPTED}, default/api-metrics"]), ("ab", [])])
 def test_internal_services_are_named_if_all_their_pods_move(preview_files, question, nodes, expected):
     existing = [*NODES, *running("api", nodes), service("api"), service("api-metrics", "api")]
-    code, _, err = preview_files(existing, [], *question)
-    assert (code, re.findall("Warning: (.*)", err)) == (0, expected)
+    result = preview_files(existing, [], *question)
+    assert result.exit_code == 0
+    assert re.findall("Warning: (.*)", result.stderr) == expected
 
 
 @pytest.mark.parametrize(("strategy", "warnings"), [("Recreate", [INTERRUPTED]), ("RollingUpdate", None)])
@@ -71,19 +68,22 @@ def test_internal_service_is_named_if_a_rollout_interrupts_it(preview_files, str
         updated(service("api"), "metadata", labels={"chart": "2"}),
         updated(restarted(api[0]), "spec", strategy={"type": strategy}),
     ]
-    assert preview_files([*NODES, *api, service("api")], manifests)[1].get("warnings") == warnings
+    assert status_of(preview_files([*NODES, *api, service("api")], manifests)).get("warnings") == warnings
 
 
-@pytest.mark.parametrize(("manifests", "question"), [([workload("api", 0)], ()), ([], DRAIN), ([], SURVIVE)])
-def test_internal_service_is_named_if_its_pods_are_lost(preview_files, manifests, question):
-    code, _, err = preview_files([*NODES, *running("api", "a", **ON_A), service("api")], manifests, *question)
+@pytest.mark.parametrize(
+    ("manifests", "question", "exit_code"), [([workload("api", 0)], (), 0), ([], DRAIN, 1), ([], SURVIVE, 1)]
+)
+def test_internal_service_is_named_if_its_pods_are_lost(preview_files, manifests, question, exit_code):
+    result = preview_files([*NODES, *running("api", "a", **ON_A), service("api")], manifests, *question)
     # Scaling to zero is deliberate, so it does not make the answer no.
-    assert (code, f"Warning: {DOWN}" in err) == (1 if question else 0, True)
+    assert result.exit_code == exit_code
+    assert f"Warning: {DOWN}" in result.stderr
 
 
 def test_service_of_a_daemon_set_on_one_node_is_named_if_that_node_fails(preview_files):
     existing = [*NODES, *running("api", "a", "DaemonSet", **ON_A), service("api")]
-    assert f"{DOWN} after losing a" in preview_files(existing, [], *SURVIVE)[2]
+    assert f"{DOWN} after losing a" in preview_files(existing, [], *SURVIVE).stderr
 
 
 @pytest.mark.parametrize(
@@ -97,23 +97,26 @@ def test_service_of_a_daemon_set_on_one_node_is_named_if_that_node_fails(preview
 )
 def test_changed_selector_fails_unless_it_matches_a_ready_pod(preview_files, app, code, warnings):
     existing = [*NODES, *running("api", "a"), *running("green", "a"), *failing("broken", "a"), service("api")]
-    actual, status, _ = preview_files(existing, [service("api", app), workload("new")])
-    assert (actual, status.get("warnings")) == (code, warnings)
+    result = preview_files(existing, [service("api", app), workload("new")])
+    assert result.exit_code == code
+    assert status_of(result).get("warnings") == warnings
 
 
 @pytest.mark.parametrize("question", [DRAIN, SURVIVE, ("--nodes-needed",), ("--explain", "api-1")])
 def test_selector_typo_fails_with_a_further_question(preview_files, question):
     api = running("api", "a")
-    code, _, err = preview_files([*NODES, *api, service("api")], [service("api", "typo"), restarted(api[0])], *question)
-    assert (code, f"kube32-sim: {DOWN}" in err) == (1, True)
+    result = preview_files([*NODES, *api, service("api")], [service("api", "typo"), restarted(api[0])], *question)
+    assert result.exit_code == 1
+    assert f"kube32-sim: {DOWN}" in result.stderr
 
 
 def test_losing_a_label_that_a_program_has_set_is_only_a_warning(preview_files):
     deployment, pod = running("api", "a")
     pod["metadata"]["labels"] = {"app": "api", "role": "primary"}
     existing = [*NODES, deployment, pod, updated(service("api"), "spec", selector={"role": "primary"})]
-    code, status, _ = preview_files(existing, [restarted(deployment)])
-    assert (code, status["warnings"]) == (0, [DOWN])
+    result = preview_files(existing, [restarted(deployment)])
+    assert result.exit_code == 0
+    assert status_of(result)["warnings"] == [DOWN]
 
 
 @pytest.mark.parametrize("replicas", [1, 2])
@@ -124,8 +127,9 @@ def test_rollout_fails_if_new_pods_lack_the_label_of_their_service(preview_files
     update = updated(deepcopy(api[0]), "spec", replicas=replicas)
     update["spec"]["template"]["metadata"]["labels"]["version"] = "2"
     existing = [*NODES, *api, updated(service("api"), "spec", selector={"version": "1"})]
-    code, status, _ = preview_files(existing, [update])
-    assert (code, status["warnings"]) == (1, [DISCONNECTED.format("version=1")])
+    result = preview_files(existing, [update])
+    assert result.exit_code == 1
+    assert status_of(result)["warnings"] == [DISCONNECTED.format("version=1")]
 
 
 @pytest.mark.parametrize(
@@ -143,13 +147,15 @@ def test_rollout_fails_if_new_pods_lack_the_label_of_their_service(preview_files
 )
 def test_new_selector_is_named_if_it_matches_nothing(preview_files, existing, manifests, question, is_named):
     applied = updated(service("api"), "metadata", labels={"chart": "2"})
-    code, _, err = preview_files([*NODES, *existing], [applied, *manifests], *question)
-    assert (code, "no pod or workload matches the selector of Service default/api" in err) == (0, is_named)
+    result = preview_files([*NODES, *existing], [applied, *manifests], *question)
+    assert result.exit_code == 0
+    assert ("no pod or workload matches the selector of Service default/api" in result.stderr) == is_named
 
 
 def test_explain_may_suggest_deleting_the_last_pod_of_an_internal_service(preview_files):
-    existing = [node("a"), *running("api", "a", containers=requesting("3")), service("api")]
-    changes = preview_files(existing, [named_pod("p", containers=requesting("2"))], "--explain", "p")[1]["changes"]
+    existing = [machine("a"), *running("api", "a", containers=requesting("3")), service("api")]
+    result = preview_files(existing, [named_pod("p", containers=requesting("2"))], "--explain", "p")
+    changes = status_of(result)["changes"]
     assert "delete" in [change["kind"] for change in changes]
 
 
@@ -170,19 +176,20 @@ def test_explain_may_suggest_deleting_the_last_pod_of_an_internal_service(previe
 )
 def test_route_is_named_if_it_sends_traffic_to_a_stopped_service(preview_files, existing, manifests, is_named):
     existing = [*NODES, *running("api", "a"), service("api"), *existing]
-    warnings = preview_files(existing, [workload("api", 0), *manifests])[1].get("warnings")
+    warnings = status_of(preview_files(existing, [workload("api", 0), *manifests])).get("warnings")
     assert warnings == [f"{DOWN} (HTTPRoute shop)" if is_named else DOWN]
 
 
 def test_service_that_is_exposed_and_broken_at_once_is_named(preview_files):
     existing = [*NODES, *running("api", "a"), service("api")]
-    assert f"{DOWN} (external IP)" in preview_files(existing, [service("api", "typo", externalIPs=["192.0.2.1"])])[2]
+    result = preview_files(existing, [service("api", "typo", externalIPs=["192.0.2.1"])])
+    assert f"{DOWN} (external IP)" in result.stderr
 
 
 @pytest.mark.parametrize(("routes", "is_named"), [([], True), ([route()], False)])
 def test_service_without_ready_pods_is_named_if_it_gets_a_route(preview_files, routes, is_named):
     existing = [*NODES, *failing("api", "a"), service("api"), definition(GATEWAY, "HTTPRoute"), *routes]
-    assert ("traffic would be sent where no pod is ready" in preview_files(existing, [route()])[2]) == is_named
+    assert ("traffic would be sent where no pod is ready" in preview_files(existing, [route()]).stderr) == is_named
 
 
 @pytest.mark.parametrize("added", [[], [{"name": "metrics", "containerPort": 9153}]])
@@ -190,8 +197,9 @@ def test_update_keeps_ports_that_differ_only_in_their_protocol(preview_files, ad
     ports = [{"name": "udp", "containerPort": 53, "protocol": "UDP"}, {"name": "tcp", "containerPort": 53}]
     existing = running("dns", "a", containers=[objects.container(ports=ports)])
     update = workload("dns", containers=[objects.container(ports=ports + added)])
-    code, status, _ = preview_files([*NODES, *existing], [update])
-    assert (code, len(status["placements"])) == (0, len(added))
+    result = preview_files([*NODES, *existing], [update])
+    assert result.exit_code == 0
+    assert len(status_of(result)["placements"]) == len(added)
 
 
 def test_workload_of_a_gitops_tool_gets_no_warning(preview_files):
@@ -202,7 +210,7 @@ def test_workload_of_a_gitops_tool_gets_no_warning(preview_files):
         labels={"kustomize.toolkit.fluxcd.io/name": "apps"},
         annotations={"argocd.argoproj.io/tracking-id": "shop:apps/Deployment:default/api"},
     )
-    assert "warnings" not in preview_files([*NODES, tracked, pod], [restarted(deployment)])[1]
+    assert "warnings" not in status_of(preview_files([*NODES, tracked, pod], [restarted(deployment)]))
 
 
 # Running clusters
@@ -225,7 +233,7 @@ def install(cluster, *items):
 
 
 @pytest.fixture(params=["command", "API"])
-def list_warnings(request, cluster, tmp_path, capsys, monkeypatch):
+def list_warnings(request, cluster, tmp_path, run_cli, monkeypatch):
     """Return a function that previews a manifest on the cluster, as a user who may not list the `denied` plurals."""
     original = HttpClient.list
 
@@ -236,8 +244,8 @@ def list_warnings(request, cluster, tmp_path, capsys, monkeypatch):
             return await original(self, resource, *args, **options)
 
         monkeypatch.setattr(HttpClient, "list", list_unless_denied)
-        main.run(["preview", "--server", cluster.url, "-f", write_export(tmp_path / "app.json", [manifest])])
-        return capsys.readouterr().err.splitlines()
+        result = run_cli("preview", "--server", cluster.url, "-f", write_export(tmp_path / "app.json", [manifest]))
+        return result.stderr.splitlines()
 
     def call_api(manifest, denied=""):
         monkeypatch.setattr(
@@ -302,12 +310,14 @@ def test_service_port_is_named_if_a_change_leaves_its_target_port_unmatched(prev
     containers = (objects.container(ports=[{"name": name, "containerPort": 80}]) for name in names)
     old, new = (running("api", "ab", containers=[container]) for container in containers)
     before, after = (updated(service("api"), "spec", ports=[{"port": 80, "targetPort": name}]) for name in targets)
-    code, _, err = preview_files([*NODES, *old, before], [after, new[0]])
-    assert (code, re.findall(r"Service ports would have no endpoints,? (\w+) .* default/api:80", err)) == (0, expected)
+    result = preview_files([*NODES, *old, before], [after, new[0]])
+    assert result.exit_code == 0
+    assert re.findall(r"Service ports would have no endpoints,? (\w+) .* default/api:80", result.stderr) == expected
 
 
-@pytest.mark.parametrize(("app", "is_down"), [("typo", True), ("new", False)])
-def test_how_many_fails_if_a_changed_selector_misses_the_counted_pods_too(preview_files, app, is_down):
+@pytest.mark.parametrize(("app", "is_down", "exit_code"), [("typo", True, 1), ("new", False, 0)])
+def test_how_many_fails_if_a_changed_selector_misses_the_counted_pods_too(preview_files, app, is_down, exit_code):
     existing = [*NODES, *running("api", "a"), service("api")]
-    code, _, err = preview_files(existing, [service("api", app), workload("new")], "--how-many")
-    assert (code, DOWN in err) == (int(is_down), is_down)
+    result = preview_files(existing, [service("api", app), workload("new")], "--how-many")
+    assert result.exit_code == exit_code
+    assert (DOWN in result.stderr) == is_down

@@ -7,7 +7,6 @@ import pytest
 
 from kube32_sim import Cluster
 from kube32_sim.apimachinery.leniency import LAST_APPLIED
-from kube32_sim.cli import main
 from kube32_sim.client import DEPLOYMENTS, JOBS, Resource
 from kube32_sim.cluster.preview import PreviewControlPlane
 from kube32_sim.features.preview.cluster_copy import running as simulator
@@ -17,9 +16,11 @@ from kube32_sim.features.preview.source.state import ClusterState
 from tests.integration.features.preview.helpers import (
     autoscaler,
     machine,
+    names_of,
     nodes_of,
     preview,
     requesting,
+    status_of,
     to_manifests,
     web,
 )
@@ -44,10 +45,6 @@ def job(name, cpu, hook=""):
     return obj
 
 
-def names_of(status):
-    return [placement["pod"] for placement in status["placements"]]
-
-
 def test_admission_policy_of_the_cluster_denies_pods(preview_files):
     spec = {
         "matchConstraints": {"resourceRules": [POD_RULE]},
@@ -57,10 +54,11 @@ def test_admission_policy_of_the_cluster_denies_pods(preview_files):
     binding = named(
         ADMISSION, "ValidatingAdmissionPolicyBinding", "p", spec={"policyName": "p", "validationActions": ["Deny"]}
     )
-    code, status, _ = preview_files([*MACHINES, policy, binding], [web(2)])
-    assert (code, nodes_of(status)) == (1, [None, None])
-    assert "denied request: no" in status["placements"][0]["message"]
-    assert preview_files([*MACHINES, policy, binding], [objects.pod_manifest()])[0] == 1
+    result = preview_files([*MACHINES, policy, binding], [web(2)])
+    assert result.exit_code == 1
+    assert nodes_of(status_of(result)) == [None, None]
+    assert "denied request: no" in status_of(result)["placements"][0]["message"]
+    assert preview_files([*MACHINES, policy, binding], [objects.pod_manifest()]).exit_code == 1
 
 
 @pytest.mark.parametrize("manifest", [web(1), objects.pod_manifest()])
@@ -75,7 +73,8 @@ async def test_matching_webhook_is_named_and_never_called(manifest):
         await cluster.client.create(resource, "", {"metadata": {"name": "inject"}, "webhooks": [hook]})
         await cluster.settle()
         status = await preview(cluster, objects=[manifest])
-    assert (nodes_of(status), connections) == (["linux-0"], [])
+    assert nodes_of(status) == ["linux-0"]
+    assert connections == []
     (warning,) = status["warnings"]
     assert '"inject.example.com" was not called' in warning
     assert f"{manifest['kind']}/{manifest['metadata']['name']}" in warning
@@ -83,22 +82,27 @@ async def test_matching_webhook_is_named_and_never_called(manifest):
 
 def test_custom_resource_with_a_pod_template_is_named(preview_files):
     rollout = {**web(3), "apiVersion": "argoproj.io/v1alpha1", "kind": "Rollout"}
-    code, _, err = preview_files(MACHINES, [rollout])
-    assert (code, "Rollout/web: its controller is not simulated" in err) == (0, True)
+    result = preview_files(MACHINES, [rollout])
+    assert result.exit_code == 0
+    assert "Rollout/web: its controller is not simulated" in result.stderr
 
 
 def test_missing_config_map_fails_only_if_config_maps_are_known(preview_files):
     app = web(1, containers=[objects.container(envFrom=[{"configMapRef": {"name": "settings"}}])])
-    code, _, err = preview_files(MACHINES, [app])
-    assert (code, 'ConfigMap "settings" was not found' in err) == (0, True)
-    code, status, _ = preview_files([*MACHINES, objects.manifest("ConfigMap", "other")], [app])
-    assert (code, 'configmap "settings" not found' in status["placements"][0]["note"]) == (1, True)
+    result = preview_files(MACHINES, [app])
+    assert result.exit_code == 0
+    assert 'ConfigMap "settings" was not found' in result.stderr
+    result = preview_files([*MACHINES, objects.manifest("ConfigMap", "other")], [app])
+    assert result.exit_code == 1
+    assert 'configmap "settings" not found' in status_of(result)["placements"][0]["note"]
 
 
 def test_pending_pod_of_another_workload_takes_its_room_first(preview_files):
     pending = named_pod("earlier", containers=requesting("3"))
-    code, status, err = preview_files([machine("a"), pending], [objects.pod_manifest(containers=requesting("3"))])
-    assert (code, nodes_of(status), "default/earlier" in err) == (1, [None], True)
+    result = preview_files([machine("a"), pending], [objects.pod_manifest(containers=requesting("3"))])
+    assert result.exit_code == 1
+    assert nodes_of(status_of(result)) == [None]
+    assert "default/earlier" in result.stderr
 
 
 async def test_running_job_keeps_its_resources():
@@ -110,32 +114,38 @@ async def test_running_job_keeps_its_resources():
 
 
 def test_new_job_keeps_its_resources(preview_files):
-    code, status, _ = preview_files([machine("a")], [job("one", "3"), job("two", "3")])
-    assert (code, nodes_of(status)) == (1, ["a", None])
+    result = preview_files([machine("a")], [job("one", "3"), job("two", "3")])
+    assert result.exit_code == 1
+    assert nodes_of(status_of(result)) == ["a", None]
 
 
 def test_hooks_run_in_their_phases(preview_files):
     hooks = [job(event, "3", event) for event in ("post-install", "test", "pre-upgrade", "pre-install", "pre-delete")]
-    code, status, _ = preview_files([machine("a")], [*hooks, web(1)])
-    assert (code, names_of(status)) == (0, ["pre-install-0", "web-0", "post-install-0"])
+    result = preview_files([machine("a")], [*hooks, web(1)])
+    assert result.exit_code == 0
+    assert names_of(status_of(result)) == ["pre-install-0", "web-0", "post-install-0"]
 
 
 def test_hook_that_cannot_run_ends_the_release(preview_files):
-    code, status, err = preview_files([machine("a")], [job("big", "5", "pre-install"), web(1)])
-    assert (code, names_of(status), "the hook Job/big would not complete" in err) == (1, ["big-0"], True)
+    result = preview_files([machine("a")], [job("big", "5", "pre-install"), web(1)])
+    assert result.exit_code == 1
+    assert names_of(status_of(result)) == ["big-0"]
+    assert "the hook Job/big would not complete" in result.stderr
 
 
 def test_pod_that_its_kubelet_rejects_is_not_replaced_forever(preview_files):
-    code, status, _ = preview_files(MACHINES, [web(1, nodeName="a", containers=requesting("5"))])
-    assert (code, "OutOfcpu" in status["placements"][0]["note"]) == (1, True)
+    result = preview_files(MACHINES, [web(1, nodeName="a", containers=requesting("5"))])
+    assert result.exit_code == 1
+    assert "OutOfcpu" in status_of(result)["placements"][0]["note"]
 
 
 def test_simulation_that_does_not_settle_says_so(preview_files, monkeypatch):
     monkeypatch.setattr(simulator, "SETTLE_LIMIT", 25.0)
     crashing = web(1)
     crashing["spec"]["template"]["metadata"]["annotations"] = {"sim.kube32.io/run-seconds": "5"}
-    code, _, err = preview_files(MACHINES, [crashing])
-    assert (code, "did not settle" in err) == (1, True)
+    result = preview_files(MACHINES, [crashing])
+    assert result.exit_code == 1
+    assert "did not settle" in result.stderr
 
 
 @pytest.mark.parametrize(("was_applied", "nodes"), [(True, ["linux-0"]), (False, [])])
@@ -153,16 +163,18 @@ async def test_field_is_removed_only_if_it_was_applied_before(was_applied, nodes
     ("options", "node"),
     [(["6"], "esp32-node-0"), (["linux=1"], "linux-0"), (["1", "--profile", "kubernetes"], "linux-0")],
 )
-def test_nodes_option_accepts_counts(tmp_path, capsys, options, node):
+def test_nodes_option_accepts_counts(tmp_path, run_cli, options, node):
     (tmp_path / "app.json").write_text(json.dumps(web(1)))
-    assert main.run(["preview", "-f", str(tmp_path / "app.json"), "--nodes", *options]) == 0
-    assert capsys.readouterr().out.splitlines()[1].split()[1].startswith(node)
+    result = run_cli("preview", "-f", tmp_path / "app.json", "--nodes", *options)
+    assert result.exit_code == 0
+    assert result.stdout.splitlines()[1].split()[1].startswith(node)
 
 
-def test_list_of_operations_points_to_the_operations_option(tmp_path, capsys):
+def test_list_of_operations_points_to_the_operations_option(tmp_path, run_cli):
     (tmp_path / "ops.json").write_text('[["pending"]]')
-    assert main.run(["preview", "-f", str(tmp_path / "ops.json"), "--nodes", "1"]) == 1
-    assert "--operations" in capsys.readouterr().err
+    result = run_cli("preview", "-f", tmp_path / "ops.json", "--nodes", "1")
+    assert result.exit_code == 1
+    assert "--operations" in result.stderr
 
 
 def test_scheduler_config_changes_the_placement(preview_files, tmp_path):
@@ -173,37 +185,38 @@ def test_scheduler_config_changes_the_placement(preview_files, tmp_path):
         json.dumps({**config, "profiles": [{"plugins": plugins, "pluginConfig": [fit]}]})
     )
     app = web(2, containers=requesting("1"))
-    assert nodes_of(preview_files(MACHINES, [app])[1]) == ["a", "b"]
-    assert nodes_of(preview_files(MACHINES, [app], "--scheduler-config", str(tmp_path / "config.json"))[1]) == [
-        "a",
-        "a",
-    ]
+    assert nodes_of(status_of(preview_files(MACHINES, [app]))) == ["a", "b"]
+    result = preview_files(MACHINES, [app], "--scheduler-config", str(tmp_path / "config.json"))
+    assert nodes_of(status_of(result)) == ["a", "a"]
 
 
 def test_controller_that_is_denied_another_object_fails_the_preview(preview_files):
     quota = objects.manifest("ResourceQuota", "q", spec={"hard": {"count/replicasets.apps": "0"}})
-    code, _, err = preview_files([*MACHINES, quota], [web(1)])
-    assert (code, "exceeded quota" in err) == (1, True)
+    result = preview_files([*MACHINES, quota], [web(1)])
+    assert result.exit_code == 1
+    assert "exceeded quota" in result.stderr
 
 
 def test_node_under_pressure_keeps_its_taint(preview_files):
     node = machine("a", taints=[{"key": "node.kubernetes.io/disk-pressure", "effect": "NoSchedule"}])
     node["status"]["conditions"] = [{"type": "Ready", "status": "True"}, {"type": "DiskPressure", "status": "True"}]
     tolerant = objects.pod_manifest(tolerations=[{"operator": "Exists"}])
-    assert nodes_of(preview_files([node], [tolerant, web(1)])[1]) == ["a", None]
+    assert nodes_of(status_of(preview_files([node], [tolerant, web(1)]))) == ["a", None]
 
 
-@pytest.mark.parametrize(("pods", "is_delayed"), [("5", True), ("20", False)])
-def test_rollout_that_a_quota_stalls_fails(preview_files, pods, is_delayed):
+@pytest.mark.parametrize(("pods", "is_delayed", "exit_code"), [("5", True, 1), ("20", False, 0)])
+def test_rollout_that_a_quota_stalls_fails(preview_files, pods, is_delayed, exit_code):
     quota = objects.manifest("ResourceQuota", "q", spec={"hard": {"pods": pods}})
-    code, _, err = preview_files([*MACHINES, quota, web(5)], [web(5, containers=requesting("500m"))])
-    assert (code, "Deployment/web exceeds a quota until other pods are gone" in err) == (int(is_delayed), is_delayed)
+    result = preview_files([*MACHINES, quota, web(5)], [web(5, containers=requesting("500m"))])
+    assert result.exit_code == exit_code
+    assert ("Deployment/web exceeds a quota until other pods are gone" in result.stderr) == is_delayed
 
 
 def test_rollout_whose_old_pods_compete_for_the_quota_fails(preview_files):
     quota = objects.manifest("ResourceQuota", "q", spec={"hard": {"pods": "5"}})
-    code, _, err = preview_files([*MACHINES, quota, web(2)], [web(5, containers=requesting("500m"))])
-    assert (code, "which may use up the quota" in err) == (1, True)
+    result = preview_files([*MACHINES, quota, web(2)], [web(5, containers=requesting("500m"))])
+    assert result.exit_code == 1
+    assert "which may use up the quota" in result.stderr
 
 
 async def predict_last(*changes):
@@ -233,38 +246,40 @@ def test_pod_that_its_owner_would_delete_is_named(preview_files):
     pod = named_pod("extra")
     pod["metadata"]["labels"] = {"app": "web"}
     replica_set = {**web(0), "kind": "ReplicaSet"}
-    assert "Pod/extra: creates no pods: a controller deletes it" in preview_files(MACHINES, [replica_set, pod])[2]
+    assert "Pod/extra: creates no pods: a controller deletes it" in preview_files(MACHINES, [replica_set, pod]).stderr
 
 
 def test_idle_autoscaler_restores_its_minimum(preview_files):
     idle = {**autoscaler(3, 3), "status": {"desiredReplicas": 3}}
-    assert preview_files([*MACHINES, web(3), idle], [web(1, containers=requesting("3"))])[0] == 1
+    assert preview_files([*MACHINES, web(3), idle], [web(1, containers=requesting("3"))]).exit_code == 1
 
 
 def test_job_keeps_running_past_its_deadline(preview_files):
     brief = job("brief", "3")
     brief["spec"]["activeDeadlineSeconds"] = 5
-    assert nodes_of(preview_files([machine("a")], [brief, web(1, containers=requesting("3"))])[1]) == ["a", None]
+    result = preview_files([machine("a")], [brief, web(1, containers=requesting("3"))])
+    assert nodes_of(status_of(result)) == ["a", None]
 
 
 def test_standalone_pod_that_a_taint_evicts_is_named(preview_files):
     tainted = machine("a", taints=[{"key": "retired", "effect": "NoExecute"}])
-    err = preview_files([*MACHINES, named_pod("resident", nodeName="a")], [tainted])[2]
+    err = preview_files([*MACHINES, named_pod("resident", nodeName="a")], [tainted]).stderr
     assert "would be deleted for good: default/resident" in err
 
 
 def test_template_of_a_paused_deployment_is_reported_as_untried(preview_files):
     paused = web(1, containers=requesting("50"))
     paused["spec"]["paused"] = True
-    assert "a new one is not tried" in preview_files([*MACHINES, web(1)], [paused])[2]
+    assert "a new one is not tried" in preview_files([*MACHINES, web(1)], [paused]).stderr
 
 
 def test_pod_with_an_invalid_image_name_does_not_start(preview_files):
     pod = named_pod("p", containers=[objects.container(image="Registry App")])
-    assert "InvalidImageName" in preview_files(MACHINES, [pod])[1]["placements"][0]["note"]
+    assert "InvalidImageName" in status_of(preview_files(MACHINES, [pod]))["placements"][0]["note"]
 
 
 def test_quota_that_a_manifest_raises_only_delays_the_waiting_pods(preview_files):
     low, high = (objects.manifest("ResourceQuota", "q", spec={"hard": {"pods": pods}}) for pods in ("1", "9"))
-    code, _, err = preview_files([*MACHINES, low, web(3)], [high])
-    assert (code, "exceeds a quota" in err) == (0, True)
+    result = preview_files([*MACHINES, low, web(3)], [high])
+    assert result.exit_code == 0
+    assert "exceeds a quota" in result.stderr

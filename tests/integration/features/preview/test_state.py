@@ -15,10 +15,7 @@ from kube32_sim.features.preview.results import PreviewError
 from kube32_sim.features.preview.scheduling.profiles import create_dry_run
 from kube32_sim.features.preview.source.reading import read_cluster, read_file
 from tests.support import objects
-
-
-def node(name: str = "n1", **fields: Any) -> JsonObject:
-    return objects.manifest("Node", name, **fields)
+from tests.support.objects import manifest
 
 
 def write_state(directory: Path, *objects: JsonObject) -> str:
@@ -29,7 +26,9 @@ def write_state(directory: Path, *objects: JsonObject) -> str:
 
 def test_namespace_is_defaulted_and_quantities_are_normalized(tmp_path: Path) -> None:
     state = read_file(
-        write_state(tmp_path, node(status={"allocatable": {"cpu": 2}}), objects.pod_manifest(nodeName="n1"))
+        write_state(
+            tmp_path, manifest("Node", "n1", status={"allocatable": {"cpu": 2}}), objects.pod_manifest(nodeName="n1")
+        )
     )
     assert state.nodes[0]["status"]["allocatable"] == {"cpu": "2"}
     assert state.pods[0]["metadata"]["namespace"] == "default"
@@ -37,7 +36,7 @@ def test_namespace_is_defaulted_and_quantities_are_normalized(tmp_path: Path) ->
 
 
 def test_unknown_suffix_in_state_is_an_error_only_upstream(tmp_path: Path) -> None:
-    state = read_file(write_state(tmp_path, node(status={"allocatable": {"memory": "1Mb"}})))
+    state = read_file(write_state(tmp_path, manifest("Node", "n1", status={"allocatable": {"memory": "1Mb"}})))
     assert state.nodes[0]["status"]["allocatable"] == {"memory": "0"}
     with pytest.raises(PreviewError, match=r'document 1 .*status\.allocatable\.memory: quantity "1Mb"'):
         create_dry_run(state, "kestrel", [])
@@ -46,16 +45,22 @@ def test_unknown_suffix_in_state_is_an_error_only_upstream(tmp_path: Path) -> No
 @pytest.mark.parametrize(
     ("invalid", "expected"),
     [
-        (node(status="text"), "json: cannot unmarshal string into Go struct field Node.status"),
-        ({**node(), "metadata": {"name": "n1", "labels": ["a"]}}, "cannot unmarshal array into Go struct field"),
-        (node(status={"allocatable": {"memory": "lots"}}), "quantities must match the regular expression"),
-        ({**node(), "metadata": {"name": "my node"}}, 'metadata.name: Invalid value: "my node"'),
-        ({**node(), "apiVersion": "v2"}, 'no matches for kind "Node" in version "v2"'),
+        (manifest("Node", "n1", status="text"), "json: cannot unmarshal string into Go struct field Node.status"),
+        (
+            {**manifest("Node", "n1"), "metadata": {"name": "n1", "labels": ["a"]}},
+            "cannot unmarshal array into Go struct field",
+        ),
+        (
+            manifest("Node", "n1", status={"allocatable": {"memory": "lots"}}),
+            "quantities must match the regular expression",
+        ),
+        ({**manifest("Node", "n1"), "metadata": {"name": "my node"}}, 'metadata.name: Invalid value: "my node"'),
+        ({**manifest("Node", "n1"), "apiVersion": "v2"}, 'no matches for kind "Node" in version "v2"'),
     ],
 )
 def test_invalid_objects_are_reported_with_location(tmp_path: Path, invalid: JsonObject, expected: str) -> None:
     with pytest.raises(PreviewError) as caught:
-        read_file(write_state(tmp_path, node("other"), invalid))
+        read_file(write_state(tmp_path, manifest("Node", "other"), invalid))
     (line,) = str(caught.value).splitlines()
     assert line.startswith(f"{tmp_path}/nodes.yaml, document 2 (")
     assert expected in line
@@ -63,11 +68,13 @@ def test_invalid_objects_are_reported_with_location(tmp_path: Path, invalid: Jso
 
 def test_duplicate_object_is_rejected(tmp_path: Path) -> None:
     with pytest.raises(PreviewError, match=r"document 3 \(Node n1\): duplicate of the object in .*document 1"):
-        read_file(write_state(tmp_path, node(), node("n2"), node()))
+        read_file(write_state(tmp_path, manifest("Node", "n1"), manifest("Node", "n2"), manifest("Node", "n1")))
 
 
 def test_unknown_fields_produce_warnings(tmp_path: Path) -> None:
-    (warning,) = format_warnings(read_file(write_state(tmp_path, node(status={"allocateable": {"cpu": 2}}))).warnings)
+    (warning,) = format_warnings(
+        read_file(write_state(tmp_path, manifest("Node", "n1", status={"allocateable": {"cpu": 2}}))).warnings
+    )
     assert warning == f'{tmp_path}/nodes.yaml, document 1 (Node n1): unknown field "status.allocateable"'
 
 

@@ -8,7 +8,7 @@ from kube32_sim import Cluster
 from kube32_sim.client import DAEMONSETS, DEPLOYMENTS, EXPLANATIONS, JOBS, NODES, PODS
 from kube32_sim.features.preview.source.reading import read_cluster
 from tests.conformance.scheduler.results import RECORDED_CASES, cluster_objects, load_case
-from tests.integration.features.preview.helpers import HOSTNAME, WEB, machine, nodes_of, preview, web
+from tests.integration.features.preview.helpers import HOSTNAME, WEB, machine, nodes_of, preview, status_of, web
 from tests.integration.features.preview.preview_objects import workload
 from tests.support import objects
 from tests.support.objects import container, with_kind
@@ -28,9 +28,9 @@ def require_node(name):
 def test_preview_matches_recorded_decision(preview_files, number):
     case = load_case(number)
     expected = case["expected"]
-    _, status, err = preview_files(cluster_objects(case), [with_kind("Pod", case["pod"])])
-    assert err.startswith("Using --profile kubernetes")
-    (placement,) = status["placements"]
+    result = preview_files(cluster_objects(case), [with_kind("Pod", case["pod"])])
+    assert result.stderr.startswith("Using --profile kubernetes")
+    (placement,) = status_of(result)["placements"]
     feasible = [node for node in placement["nodes"] if node["feasible"]]
     top = placement.get("tieBreak", [placement["node"]] if placement["node"] else [])
     actual = {"outcome": "scheduled", "feasible": [node["name"] for node in feasible], "top": top}
@@ -110,20 +110,20 @@ def test_unusual_running_pod_counts_and_other_kinds_are_ignored(preview_files):
     )
     existing = [machine("a"), with_kind("Pod", resident), objects.config_map_manifest()]
     new = with_kind("Pod", objects.pod("new", requests={"memory": "24Gi"}))
-    _, status, _ = preview_files(existing, [new])
+    status = status_of(preview_files(existing, [new]))
     assert status["placements"][0]["nodes"][0]["detail"] == "memory 24Gi requested, 8Gi free of 32Gi"
-    assert preview_files(existing, [web(1, **claims)])[0] == 1, "the claim does not exist"
+    assert preview_files(existing, [web(1, **claims)]).exit_code == 1, "the claim does not exist"
 
 
 def test_wide_output_shows_plugins_and_ties(preview_files):
-    _, out, _ = preview_files(map(machine, "ab"), [web(1)], output="wide")
+    out = preview_files(map(machine, "ab"), [web(1)], output="wide").stdout
     assert "PodTopologySpread" in out
     assert "first by name of 2 tied" in out
 
 
 def test_daemon_set_follows_node_affinity(preview_files):
     daemon = objects.workload("web", template=objects.pod_template("web", affinity=require_node("b")))
-    assert nodes_of(preview_files(map(machine, "abc"), [with_kind("DaemonSet", daemon)])[1]) == ["b"]
+    assert nodes_of(status_of(preview_files(map(machine, "abc"), [with_kind("DaemonSet", daemon)]))) == ["b"]
 
 
 def test_claim_templates_use_volumes_or_default_class(preview_files):
@@ -133,11 +133,12 @@ def test_claim_templates_use_volumes_or_default_class(preview_files):
         "PersistentVolume", "v", spec={"capacity": {"storage": "1Gi"}, "accessModes": ["ReadWriteOnce"]}
     )
     volume["spec"]["hostPath"] = {"path": "/data"}
-    assert nodes_of(preview_files([machine("a")], [stateful, volume])[1]) == ["a", None]
+    assert nodes_of(status_of(preview_files([machine("a")], [stateful, volume]))) == ["a", None]
     metadata = {"name": "fast", "annotations": {"storageclass.kubernetes.io/is-default-class": "true"}}
     default = {"apiVersion": "storage.k8s.io/v1", "kind": "StorageClass", "metadata": metadata, "provisioner": "csi"}
-    code, status, err = preview_files([machine("a"), default], [stateful])
-    assert (code, nodes_of(status)) == (0, ["a", "a"]), err
+    result = preview_files([machine("a"), default], [stateful])
+    assert result.exit_code == 0, result.stderr
+    assert nodes_of(status_of(result)) == ["a", "a"], result.stderr
 
 
 @pytest.mark.parametrize(
@@ -152,17 +153,17 @@ def test_claim_templates_use_volumes_or_default_class(preview_files):
     ],
 )
 def test_explain_suggests_pod_and_node_changes(preview_files, spec, change):
-    _, status, _ = preview_files(
-        [machine("a"), machine("b", unschedulable=True)], [web(2, **spec)], "--explain", "web-1"
-    )
+    result = preview_files([machine("a"), machine("b", unschedulable=True)], [web(2, **spec)], "--explain", "web-1")
+    status = status_of(result)
     assert {change, "uncordon node b"} <= {item["text"] for item in status["changes"]}
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("spec", "fit", "survive", "lacking"), [({}, 30, 20, {"pods": 3}), (HOST_PORT, 3, 2, {})])
 def test_capacity_respects_pod_limit_and_host_ports(preview_files, spec, fit, survive, lacking):
-    _, status, _ = preview_files(map(machine, "abc"), [web(1, **spec)], "--how-many", "--survive", "node")
-    assert (status["capacity"]["rounds"], status["survival"]["rounds"]) == (fit, survive)
+    status = status_of(preview_files(map(machine, "abc"), [web(1, **spec)], "--how-many", "--survive", "node"))
+    assert status["capacity"]["rounds"] == fit
+    assert status["survival"]["rounds"] == survive
     assert status["capacity"]["stop"]["lacking"] == lacking
 
 
@@ -170,27 +171,29 @@ def test_preview_tolerates_duplicate_invalid_and_custom_objects(preview_files):
     node = machine("a")
     node["metadata"]["uid"] = "1"
     flux = {"apiVersion": "kustomize.toolkit.fluxcd.io/v1", "kind": "Kustomization", "metadata": {"name": "f"}}
-    code, _, err = preview_files([node, node, flux, objects.pod_manifest(hostNetwork="yes")], [web(1)])
-    assert (code, err.count("the object is ignored")) == (0, 1)
+    result = preview_files([node, node, flux, objects.pod_manifest(hostNetwork="yes")], [web(1)])
+    assert result.exit_code == 0
+    assert result.stderr.count("the object is ignored") == 1
 
 
 def test_priority_class_is_inferred_from_pods_in_the_file(preview_files):
     existing = objects.pod_manifest(nodeName="a", priorityClassName="high", priority=9)
-    code, _, err = preview_files([machine("a"), existing], [web(1, priorityClassName="high")])
-    assert code == 0, err
+    result = preview_files([machine("a"), existing], [web(1, priorityClassName="high")])
+    assert result.exit_code == 0, result.stderr
 
 
 def test_new_claim_warns_if_the_file_has_no_storage_class(preview_files):
-    assert "no StorageClass was found" in preview_files([machine("a")], [web(1), objects.claim_manifest("data")])[2]
+    assert "no StorageClass was found" in preview_files([machine("a")], [web(1), objects.claim_manifest("data")]).stderr
 
 
 @pytest.mark.parametrize("spec", [HOST_PORT, {"containers": [container(resources={"requests": {"cpu": "3"}})]}])
 def test_kubelet_rejects_preassigned_pod_that_does_not_fit(preview_files, spec):
-    code, _, err = preview_files([machine("a", unschedulable=True)], [web(2, nodeName="a", **spec)])
-    assert (code, "1 of 2 pods would not pass kubelet admission" in err) == (1, True)
+    result = preview_files([machine("a", unschedulable=True)], [web(2, nodeName="a", **spec)])
+    assert result.exit_code == 1
+    assert "1 of 2 pods would not pass kubelet admission" in result.stderr
 
 
 def test_host_network_daemon_set_tolerates_unavailable_network(preview_files):
     node = machine("a", taints=[{"key": "node.kubernetes.io/network-unavailable", "effect": "NoSchedule"}])
     daemon = objects.workload("web", template=objects.pod_template("web", hostNetwork=True))
-    assert nodes_of(preview_files([node], [with_kind("DaemonSet", daemon)])[1]) == ["a"]
+    assert nodes_of(status_of(preview_files([node], [with_kind("DaemonSet", daemon)]))) == ["a"]

@@ -6,11 +6,11 @@ import pytest
 
 from kube32_sim.features.preview.output.warnings import summarize_warnings
 from kube32_sim.features.preview.warnings import Kind, Warnings
-from tests.integration.features.preview.exports import node, running, service, updated, webhook, workload
-from tests.integration.features.preview.helpers import requesting
+from tests.integration.features.preview.exports import running, service, updated, webhook, workload
+from tests.integration.features.preview.helpers import DRAIN, machine, requesting
 from tests.support.objects import named_pod
 
-NODES = [node("a"), node("b")]
+NODES = [machine("a"), machine("b")]
 
 
 def test_summary_shows_the_four_most_serious_kinds_and_describes_the_others():
@@ -64,17 +64,15 @@ def test_line_has_three_names_and_a_count_and_starts_with_system_components():
 def test_dns_is_not_cut_from_a_list_of_services(preview_files):
     others = [service(name, "api", type="LoadBalancer") for name in "abc"]
     dns = updated(service("resolver", "api"), "metadata", labels={"k8s-app": "coredns"})
-    assert (
-        "cluster DNS"
-        in preview_files([*NODES, *running("api", "a"), *others, dns], [], "--drain", "a", output="table")[2]
-    )
+    result = preview_files([*NODES, *running("api", "a"), *others, dns], [], "--drain", "a", output="table")
+    assert "cluster DNS" in result.stderr
 
 
-@pytest.mark.parametrize("output", ["table", "wide", "json"])
-def test_only_the_default_output_abbreviates(preview_files, output):
+def test_only_the_default_output_abbreviates(preview_files):
     existing = [*NODES, *running("api", "a"), *(service(f"s{number}", "api") for number in range(7))]
-    _, result, err = preview_files(existing, [], "--drain", "a", output=output)
-    assert ("default/s6" in (result["warnings"][0] if output == "json" else err)) == (output != "table")
+    assert "default/s6" not in preview_files(existing, [], *DRAIN, output="table").stderr
+    assert "default/s6" in preview_files(existing, [], *DRAIN, output="wide").stderr
+    assert "default/s6" in status_of(preview_files(existing, [], *DRAIN))["warnings"][0]
 
 
 @pytest.mark.parametrize(
@@ -90,5 +88,5 @@ def test_answer_and_its_reasons_come_first(preview_files, monkeypatch, manifests
     existing = [*NODES, *running("api", "ab", containers=requesting("3")), webhook("hook")]
     with monkeypatch.context() as patch:
         patch.setattr(sys, "stderr", sys.stdout)
-        out = preview_files(existing, manifests, "--profile", "kubernetes", *question, output="table")[1]
+        out = preview_files(existing, manifests, "--profile", "kubernetes", *question, output="table").stdout
     assert [line.split()[0] for line in out.splitlines()] == expected

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.integration.features.preview.helpers import machine, nodes_of
+from tests.integration.features.preview.helpers import machine, names_of, nodes_of, status_of
 from tests.integration.features.preview.preview_objects import CONTAINER, manifest, template, workload
 from tests.support import objects
 from tests.support.objects import named_pod, pod_spec
@@ -17,10 +17,6 @@ def run(preview_files):
         return preview_files(state, [item.obj for item in manifests], "--profile", profile)
 
     return preview
-
-
-def names_of(status):
-    return [placement["pod"] for placement in status["placements"]]
 
 
 def limit_range(**limit):
@@ -42,10 +38,11 @@ def limit_range(**limit):
     ],
 )
 def test_pods_are_named_after_their_workload(run, source, expected):
-    code, status, _ = run(source)
-    assert (code, names_of(status)) == (0, expected)
+    result = run(source)
+    assert result.exit_code == 0
+    assert names_of(status_of(result)) == expected
     owner = None if source.kind == "Pod" else f"{source.kind}/web"
-    assert {placement.get("owner") for placement in status["placements"]} == {owner}
+    assert {placement.get("owner") for placement in status_of(result)["placements"]} == {owner}
 
 
 def test_generated_names_skip_names_in_use(run):
@@ -56,7 +53,8 @@ def test_generated_names_skip_names_in_use(run):
         manifest("v1", "Pod", "x-", spec=pod_spec()),
     ]
     existing = [named_pod(name, nodeName="a") for name in ("web-2", "x-0")]
-    assert sorted(names_of(run(*manifests, existing=existing)[1])) == ["web-0", "web-1", "web-3", "web-4", "x-1", "x-2"]
+    result = run(*manifests, existing=existing)
+    assert sorted(names_of(status_of(result))) == ["web-0", "web-1", "web-3", "web-4", "x-1", "x-2"]
 
 
 @pytest.mark.sample(2)
@@ -79,15 +77,17 @@ def test_generated_names_skip_names_in_use(run):
     ],
 )
 def test_manifest_without_pods_is_not_an_error(run, source, warning):
-    code, status, err = run(source)
-    assert (code, status["placements"]) == (0, [])
-    assert warning in err
+    result = run(source)
+    assert result.exit_code == 0
+    assert status_of(result)["placements"] == []
+    assert warning in result.stderr
 
 
 def test_kind_without_a_kube32_controller_fails(run):
-    code, status, err = run(workload("StatefulSet"), profile="kube32")
-    assert (code, status["placements"]) == (1, [])
-    assert "kube32 does not serve statefulsets" in err
+    result = run(workload("StatefulSet"), profile="kube32")
+    assert result.exit_code == 1
+    assert status_of(result)["placements"] == []
+    assert "kube32 does not serve statefulsets" in result.stderr
 
 
 @pytest.mark.sample(4)
@@ -115,57 +115,55 @@ def test_kind_without_a_kube32_controller_fails(run):
     ],
 )
 def test_rejected_manifest_gets_the_api_server_error(run, invalid, message):
-    code, out, err = run(invalid)
-    assert (code, out) == (1, "")
-    assert message in err
+    result = run(invalid)
+    assert result.exit_code == 1
+    assert result.stdout == ""
+    assert message in result.stderr
 
 
 def test_other_manifests_are_applied_after_a_rejection(run):
-    code, status, _ = run(manifest("v1", "Service", spec={}), manifest("v1", "Pod", "a", spec=pod_spec()))
-    assert (code, nodes_of(status)) == (1, ["a"])
-    assert "spec.ports: Required value" in status["warnings"][0]
+    result = run(manifest("v1", "Service", spec={}), manifest("v1", "Pod", "a", spec=pod_spec()))
+    assert result.exit_code == 1
+    assert nodes_of(status_of(result)) == ["a"]
+    assert "spec.ports: Required value" in status_of(result)["warnings"][0]
 
 
 def test_duplicate_workload_is_rejected(run):
-    assert (
-        "duplicate of the object in"
-        in run(manifest("v1", "Pod", "a", spec=pod_spec()), manifest("v1", "Pod", "a", spec=pod_spec()))[2]
-    )
+    result = run(manifest("v1", "Pod", "a", spec=pod_spec()), manifest("v1", "Pod", "a", spec=pod_spec()))
+    assert "duplicate of the object in" in result.stderr
 
 
 def test_limit_range_applies_to_the_pods_of_a_workload(run):
-    assert nodes_of(run(limit_range(defaultRequest={"cpu": "3"}), workload("Deployment", replicas=3))[1]) == [
-        "a",
-        "b",
-        None,
-    ]
+    result = run(limit_range(defaultRequest={"cpu": "3"}), workload("Deployment", replicas=3))
+    assert nodes_of(status_of(result)) == ["a", "b", None]
     small = {**CONTAINER, "resources": {"limits": {"cpu": "1"}}}
-    code, status, _ = run(
-        limit_range(max={"cpu": "500m"}), workload("Deployment", replicas=2, pod={"containers": [small]})
-    )
-    assert (code, names_of(status)) == (1, ["web-0", "web-1"])
-    assert status["placements"][1]["message"].startswith('pods "web-1" is forbidden: maximum cpu usage')
+    result = run(limit_range(max={"cpu": "500m"}), workload("Deployment", replicas=2, pod={"containers": [small]}))
+    assert result.exit_code == 1
+    assert names_of(status_of(result)) == ["web-0", "web-1"]
+    assert status_of(result)["placements"][1]["message"].startswith('pods "web-1" is forbidden: maximum cpu usage')
 
 
 def test_changed_priority_class_value_is_rejected(run):
     existing = manifest("scheduling.k8s.io/v1", "PriorityClass", "high", value=6)
     changed = manifest("scheduling.k8s.io/v1", "PriorityClass", "high", value=7)
-    assert "value: Forbidden: may not be changed in an update" in run(changed, existing=[existing.obj])[2]
+    assert "value: Forbidden: may not be changed in an update" in run(changed, existing=[existing.obj]).stderr
 
 
 def test_missing_namespace_is_rejected_only_if_namespaces_are_known(run):
     elsewhere = manifest("v1", "Pod", "a", spec=pod_spec())
     elsewhere.obj["metadata"]["namespace"] = "mine"
-    code, _, err = run(elsewhere)
-    assert (code, 'Namespace "mine" was not found' in err) == (0, True)
+    result = run(elsewhere)
+    assert result.exit_code == 0
+    assert 'Namespace "mine" was not found' in result.stderr
     default = [objects.manifest("Namespace", "default")]
-    code, _, err = run(elsewhere, existing=default)
-    assert (code, 'namespaces "mine" not found' in err) == (1, True)
-    assert run(manifest("v1", "Namespace", "mine"), elsewhere, existing=default)[0] == 0
+    result = run(elsewhere, existing=default)
+    assert result.exit_code == 1
+    assert 'namespaces "mine" not found' in result.stderr
+    assert run(manifest("v1", "Namespace", "mine"), elsewhere, existing=default).exit_code == 0
 
 
 def test_exported_pod_can_be_previewed(run):
     exported = manifest("v1", "Pod", "a", spec=pod_spec(ephemeralContainers=[CONTAINER]))
     exported.obj["metadata"] |= {"resourceVersion": "7", "uid": "x", "deletionTimestamp": "2026-01-01T00:00:00Z"}
     exported.obj["status"] = {"phase": "Running"}
-    assert nodes_of(run(exported)[1]) == ["a"]
+    assert nodes_of(status_of(run(exported))) == ["a"]
