@@ -197,3 +197,22 @@ def test_namespace_keeps_its_pods_in_its_pool(tmp_path, run_cli, annotation):
     assert result.exit_code == 1
     assert [item["node"] for item in status_of(result)["placements"]] == ["team-0", None]
     assert f"the annotation {annotation} of namespace team" in result.stderr
+
+
+@pytest.mark.parametrize("question", [[], ["--nodes-needed"], ["--how-many"], ["--survive", "node"]])
+def test_preview_of_boards_starts_with_the_servers_warnings(run_cli, question):
+    result = run_cli("preview", "-f", find_case(88), "--nodes", "2", "--profile", "kube32", *question)
+    module, affinity, *_ = result.stderr.splitlines()
+    assert result.exit_code == 0
+    assert module.startswith("Warning: Deployment/alarm: a board fails this pod with ErrImagePull")
+    assert "kube32 ignores spec.template.spec.affinity" in affinity
+
+
+@pytest.mark.parametrize(
+    ("options", "exit_code", "prefix"),
+    [([], 0, "Warning: ServiceAccount/app"), (["--strict"], 1, "(ServiceAccount app)")],
+)
+def test_unserved_kind_is_rejected_only_by_a_strict_preview(run_cli, options, exit_code, prefix):
+    result = run_cli("preview", "-f", find_case(91), "--nodes", "2", *options)
+    assert result.exit_code == exit_code
+    assert f"{prefix}: kube32 does not serve serviceaccounts" in result.stderr

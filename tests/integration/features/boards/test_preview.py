@@ -11,10 +11,10 @@ PREVIEWS = "/apis/sim.kube32.io/v1alpha1/schedulingpreviews"
 ON_WORKER = {"nodeSelector": {"kubernetes.io/hostname": WORKER}}
 
 
-async def preview(api, kind, pod, replicas=1):
+async def preview(api, kind, pod, replicas=1, **spec):
     template = {"metadata": {"labels": {"app": "d"}}, "spec": pod["spec"]}
     obj = pod if kind == "Pod" else objects.deployment("d", replicas, template=template)
-    response = await api("POST", PREVIEWS, {"spec": {"objects": [objects.with_kind(kind, obj)]}})
+    response = await api("POST", PREVIEWS, {"spec": {"objects": [objects.with_kind(kind, obj)], **spec}})
     assert response.status == 201, response
     return response.json()["status"]
 
@@ -31,8 +31,8 @@ async def test_preview_warns_about_size_and_overhead(api, kind, memory, expected
     assert all(text in warning for text, warning in zip(expected, warnings, strict=True))
 
 
-@pytest.mark.parametrize("cluster", [True], indirect=True)
-async def test_strict_preview_sees_pushed_modules(api):
+@pytest.mark.parametrize("cluster", [True, False], indirect=True)
+async def test_preview_sees_pushed_modules(api):
     pod = wasm_pod(container={"image": "wasm://sd/app"}, spec=ON_WORKER)
     assert "ErrImagePull" in str(await preview(api, "Deployment", pod))
     module = b"\0asm\1\0\0\0\7\x0c\1\x08k32_tick\0\0"
@@ -47,3 +47,8 @@ def test_how_many_notes_if_the_overhead_would_lower_the_count(tmp_path, run_cli,
     result = run_cli("preview", "-f", tmp_path / "pod.json", "--nodes", "2", "--how-many")
     assert result.exit_code == 0
     assert ("20Ki more" in result.stderr) == is_noted
+
+
+async def test_request_can_ask_for_a_strict_preview(api):
+    status = await preview(api, "Pod", wasm_pod(requests={"memory": "100Ki"}, spec=ON_WORKER), strict=True)
+    assert "OutOfmemory" in status["placements"][0]["note"]

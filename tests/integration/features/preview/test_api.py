@@ -294,6 +294,7 @@ INVALID_SPECS: list[tuple[JsonObject, str, str]] = [
         "spec.objects[0]",
         "no match",
     ),
+    ({"pods": [pod("p")], "profile": "kestrel", "strict": True}, "spec.strict", "cannot be used with"),
     ({"objects": [sized_deployment("web", 2_000_000_000)]}, "spec.objects[0]", "a preview is limited to 5000"),
     ({"objects": [sized_deployment("web", 1) | {"spec": {}}]}, "spec.objects[0].spec.selector", "Required value"),
     (

@@ -8,7 +8,14 @@ from kube32_sim.features.preview.scheduling.boards import release_pods
 from kube32_sim.features.preview.scheduling.profiles import create_dry_run
 from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.features.preview.warnings import Kind
-from tests.integration.features.preview.helpers import board, create_placer, simulate, simulate_pods, to_manifests
+from tests.integration.features.preview import exports
+from tests.integration.features.preview.helpers import (
+    board,
+    create_placer,
+    simulate,
+    simulate_pods,
+    to_manifests,
+)
 from tests.support import objects
 
 
@@ -175,3 +182,11 @@ async def test_simulation_agrees_when_pod_and_node_have_equal_revisions(revision
 
 async def test_pod_with_unknown_node_name_is_rescheduled() -> None:
     assert await simulate_pods(ClusterState([board("b0")], []), unstored_pod("a", node="nowhere")) == [("b0", "")]
+
+
+@pytest.mark.parametrize(("memory", "exit_code"), [("80Ki", 0), ("81Ki", 1)])
+def test_strict_preview_counts_the_runtime_on_a_real_board_once(preview_files, memory, exit_code):
+    existing = [objects.with_kind("Node", board("b0", memory="100Ki")), *exports.running("old", ["b0"])]
+    echo = objects.container(image="wasm://embedded/echo", resources={"requests": {"memory": memory}})
+    result = preview_files(existing, [objects.named_pod("p", containers=[echo])], "--strict")
+    assert result.exit_code == exit_code

@@ -112,7 +112,12 @@ def test_invalid_operations_file_exits_with_1(tmp_path: Path, content: bytes | N
         (["--operations", "x", "-o", "wide"], "-o wide cannot be used with --operations"),
         (["-f", "x", "--nodes", "y", "--server", "z"], "not allowed with argument"),
         (["-f", "x", "-o", "xml"], 'invalid value "xml" for --output'),
+        (["-f", "x", "--strict", "--profile", "kestrel"], "cannot be used with --profile kestrel"),
+        (["--drain", "x", "--strict", "--nodes", "linux=1"], "cannot be used with --profile kubernetes"),
         (["-f"], "expected at least one argument"),
+        (["-f", "x", "--limit", "-1", "-o", "wide"], '"-1" for --limit: must be positive'),
+        (["-f", "x", "--limit", "3"], "--limit requires -o wide"),
+        (["--operations", "x", "--limit", "3"], "--limit cannot be used with --operations"),
     ],
 )
 def test_invalid_options_exit_with_2(arguments: list[str], message: str, preview) -> None:
@@ -217,20 +222,6 @@ def test_limit_shows_only_best_nodes(files: Path, preview, monkeypatch: pytest.M
     result = preview(*arguments, "-o", "wide")
     assert result.exit_code == 1
     assert "use -o table or --limit" in result.stderr
-
-
-@pytest.mark.parametrize(
-    ("arguments", "message"),
-    [
-        (("-f", "app.yaml", "--limit", "-1", "-o", "wide"), '"-1" for --limit: must be positive'),
-        (("-f", "app.yaml", "--limit", "3"), "--limit requires -o wide"),
-        (("--operations", "ops.json", "--limit", "3"), "--limit cannot be used with --operations"),
-    ],
-)
-def test_invalid_limit_exits_with_2(arguments: tuple[str, ...], message: str, preview) -> None:
-    result = preview(*arguments)
-    assert result.exit_code == 2
-    assert message in result.stderr
 
 
 def test_error_messages_escape_terminal_sequences(files: Path, preview) -> None:

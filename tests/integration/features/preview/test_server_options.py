@@ -3,8 +3,8 @@
 import pytest
 
 from kube32_sim import Cluster
-from tests.integration.features.preview.exports import write_export
-from tests.integration.features.preview.helpers import nodes_of, requesting, status_of, web
+from tests.integration.features.preview.exports import build_object, workload, write_export
+from tests.integration.features.preview.helpers import autoscaler, nodes_of, requesting, status_of, web
 from tests.support import objects
 from tests.support.objects import named_pod
 
@@ -74,3 +74,43 @@ def test_strict_boards_cannot_pull_a_linux_image(preview_server):
 def test_disabled_controllers_are_reported_as_assumed_to_run(preview_server):
     assert "--controllers none, but the preview assumes" in preview_server([web(1)], controllers="none").stderr
     assert "--controllers" not in preview_server([web(1)]).stderr
+
+
+def echo(memory):
+    return [objects.container(image="wasm://embedded/echo", resources={"requests": {"memory": memory}})]
+
+
+AGENT = workload("agent", kind="DaemonSet", containers=echo("32Ki"))
+STRICT_PREVIEW_OR_SERVER = pytest.mark.parametrize(("flags", "strict"), [(["--strict"], False), ([], True)])
+
+
+@STRICT_PREVIEW_OR_SERVER
+def test_strict_count_includes_the_runtime_of_new_and_running_pods(preview_server, flags, strict):
+    manifests = [web(1, containers=echo("64Ki"))]
+    result = preview_server(manifests, "--how-many", "-o", "table", *flags, existing=[AGENT], strict=strict)
+    assert "Deployment/web   17\n" in result.stdout
+    assert " 1543Ki " in result.stdout, "the memory that is free now"
+    assert "Warning" not in result.stderr
+
+
+@STRICT_PREVIEW_OR_SERVER
+def test_strict_preview_rejects_what_kube32_does(preview_server, flags, strict):
+    large = objects.config_map_manifest(text="x" * 40_000)  # kubectl's annotation doubles the size.
+    manifests = [large, autoscaler(1, 2), build_object("example.com/v1", "Widget", "w")]
+    result = preview_server(manifests, *flags, strict=strict)
+    assert result.exit_code == 1
+    assert "(ConfigMap c): kube32 limits an object" in result.stderr
+    assert "(HorizontalPodAutoscaler web): kube32 does not serve" in result.stderr
+    assert "(Widget w): kube32 does not serve" in result.stderr
+
+
+@pytest.mark.parametrize(("flags", "like"), [([], "esp32-node-02"), (["--strict"], "esp32-node-01")])
+def test_added_board_runs_an_existing_daemon_set(preview_server, flags, like):
+    result = preview_server([web(25, containers=echo("64Ki"))], "--nodes-needed", *flags, existing=[AGENT])
+    assert result.exit_code == 0
+    assert status_of(result)["nodesNeeded"]["nodes"] == [{"like": like, "count": 1, "daemonSetPods": 1}]
+
+
+def test_strict_explanation_leaves_room_for_the_runtime(preview_server):
+    result = preview_server([named_pod("p", containers=echo("1530Ki"))], "--strict", "--explain", "p")
+    assert status_of(result)["changes"][0]["to"] == "1520Ki"

@@ -110,6 +110,28 @@ def test_selector_typo_fails_with_a_further_question(preview_files, question):
     assert f"kube32-sim: {DOWN}" in result.stderr
 
 
+@pytest.mark.parametrize(
+    ("profile", "spec", "others", "exit_code", "message"),
+    [
+        ("kube32", {}, [], 1, f"{DOWN}: the manifest removes its selector"),
+        ("kubernetes", {}, [], 1, f"{DOWN}: the manifest removes its selector"),
+        (
+            "kubernetes",
+            {},
+            [objects.manifest("Endpoints", "api")],
+            0,
+            "Warning: Endpoints/api: v1 Endpoints is deprecated",
+        ),
+        ("kubernetes", {"type": "ExternalName", "externalName": "example.com"}, [], 0, ""),
+    ],
+)
+def test_removed_selector_fails_without_another_target(preview_files, profile, spec, others, exit_code, message):
+    manifests = [objects.with_kind("Service", objects.service("api", None, ports=[{"port": 443}], **spec)), *others]
+    result = preview_files([*NODES, *running("api", "a"), service("api")], manifests, "--profile", profile)
+    assert result.exit_code == exit_code
+    assert message in result.stderr
+
+
 def test_losing_a_label_that_a_program_has_set_is_only_a_warning(preview_files):
     deployment, pod = running("api", "a")
     pod["metadata"]["labels"] = {"app": "api", "role": "primary"}

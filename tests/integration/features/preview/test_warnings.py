@@ -6,8 +6,16 @@ import pytest
 
 from kube32_sim.features.preview.output.warnings import summarize_warnings
 from kube32_sim.features.preview.warnings import Kind, Warnings
-from tests.integration.features.preview.exports import running, service, updated, webhook, workload
-from tests.integration.features.preview.helpers import DRAIN, machine, requesting
+from tests.integration.features.preview.exports import (
+    build_object,
+    namespace,
+    running,
+    service,
+    updated,
+    webhook,
+    workload,
+)
+from tests.integration.features.preview.helpers import DRAIN, machine, requesting, status_of
 from tests.support.objects import named_pod
 
 NODES = [machine("a"), machine("b")]
@@ -90,3 +98,14 @@ def test_answer_and_its_reasons_come_first(preview_files, monkeypatch, manifests
         patch.setattr(sys, "stderr", sys.stdout)
         out = preview_files(existing, manifests, "--profile", "kubernetes", *question, output="table").stdout
     assert [line.split()[0] for line in out.splitlines()] == expected
+
+
+@pytest.mark.parametrize("profile", ["kubernetes", "kestrel"])
+def test_warning_of_admission_is_shown(preview_files, profile):
+    labeled = namespace("default", labels={"pod-security.kubernetes.io/warn": "restricted"})
+    result = preview_files([*NODES, labeled], [named_pod("p")], "--profile", profile)
+    assert "Warning: Pod/p: would violate PodSecurity" in result.stderr
+
+
+def test_real_cluster_gets_no_warning_about_what_the_simulator_lacks(preview_files):
+    assert "Warning" not in preview_files(NODES, [build_object("networking.k8s.io/v1", "NetworkPolicy", "n")]).stderr
