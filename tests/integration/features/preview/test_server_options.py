@@ -89,7 +89,7 @@ def test_strict_count_includes_the_runtime_of_new_and_running_pods(preview_serve
     manifests = [web(1, containers=echo("64Ki"))]
     result = preview_server(manifests, "--how-many", "-o", "table", *flags, existing=[AGENT], strict=strict)
     assert "Deployment/web   17\n" in result.stdout
-    assert " 1543Ki " in result.stdout, "the memory that is free now"
+    assert " 1543Ki     115Ki " in result.stdout, "the free memory before and after"
     assert "Warning" not in result.stderr
 
 

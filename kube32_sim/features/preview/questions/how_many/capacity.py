@@ -10,8 +10,10 @@ from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from math import gcd
+from operator import sub
 
 from kube32_sim.apimachinery.meta import get_name
+from kube32_sim.apis.core.node_state import reports_free_resources
 from kube32_sim.features.preview.questions.board_overhead import check_board_overhead
 from kube32_sim.features.preview.results import CandidatePod
 from kube32_sim.features.preview.scheduling.dry_run import BoundPod, DryRunScheduler, count_shortages
@@ -19,6 +21,7 @@ from kube32_sim.features.preview.scheduling.kestrel_input import check_pod_limit
 from kube32_sim.features.preview.scheduling.profiles import create_dry_run
 from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.kestrel.models import Amounts
+from kube32_sim.kubelet.board.admission import RUNTIME_OVERHEAD
 
 MAX_PODS = 50_000  # if this many pods fit, no limit is reported
 # The search stops after this many rounds that consume no resources, because any number of such pods would fit.
@@ -239,8 +242,18 @@ class CapacityPlanner:
         names = sorted({bound_pod.node for bound_pod in bound_pods})
         nodes = {name: tuple(counts[name, index] for index in range(len(self.templates))) for name in names}
         free_after = _compute_free_by_node(self.scheduler)
+        if self.state.is_strict:
+            self._subtract_runtime(bound_pods, free_after)
         by_node = {name: self._compute_usage([name], free_after) for name in sorted(self.scheduler.table.nodes)}
         return nodes, self._compute_usage(list(by_node), free_after), by_node
+
+    def _subtract_runtime(self, bound_pods: Sequence[BoundPod], free: dict[str, Amounts]) -> None:
+        """Lower the free memory of boards by the Wasm runtime of the new pods, which the scheduler does not count."""
+        boards = {name for name, node in self.scheduler.kubelet_nodes.items() if reports_free_resources(node)}
+        overhead = [RUNTIME_OVERHEAD if resource == "memory" else 0 for resource in self.scheduler.resources]
+        for pod in bound_pods:
+            if pod.node in boards:
+                free[pod.node] = tuple(map(sub, free[pod.node], overhead))
 
     def _compute_usage(self, names: Sequence[str], free_after: Mapping[str, Amounts]) -> tuple[ResourceUsage, ...]:
         """Return the total usage of those of the nodes that are schedulable."""
@@ -251,7 +264,7 @@ class CapacityPlanner:
                 resource,
                 capacity=sum(nodes[name].capacity[index] for name in names),
                 free_before=sum(self._free_before[name][index] for name in names),
-                free_after=sum(free_after[name][index] for name in names),
+                free_after=max(0, sum(free_after[name][index] for name in names)),
             )
             for index, resource in enumerate(self.scheduler.resources)
         )
