@@ -121,8 +121,8 @@ def get_lock_file(group: str) -> str:
 
 
 def compute_fingerprint() -> str:
-    """Hash everything that determines the contents of .venv: dependencies, interpreter and location."""
-    files = [os.path.join(CLONE, name) for name in ("pyproject.toml", "setup.py")]
+    """Hash everything that determines the installation: versions, dependencies, interpreter and location."""
+    files = [os.path.join(CLONE, name) for name in ("pyproject.toml", "setup.py", "kube32_sim/version.py")]
     files += [get_lock_file(group) for group in ("runtime", "dev")]
     contents = b"".join(Path(file).read_bytes() for file in files)
     return hashlib.sha256(contents + repr((sys.version, CLONE)).encode()).hexdigest()

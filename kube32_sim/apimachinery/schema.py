@@ -1,4 +1,4 @@
-"""The OpenAPI definitions of Kubernetes 1.36 and of registered API groups, with accessors for their fields.
+"""The OpenAPI definitions of Kubernetes and of registered API groups, with accessors for their fields.
 
 The Kubernetes definitions are read on first use (about 10 ms) from a data file that `setup.py` generates.
 Keys are definition names, such as `io.k8s.api.core.v1.Pod`.

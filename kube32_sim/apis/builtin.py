@@ -1,4 +1,4 @@
-"""Define the built-in resource types: all GA types of Kubernetes 1.36, plus those of kube32 and the simulator.
+"""Define the built-in resource types: all GA types of Kubernetes, plus those of kube32 and the simulator.
 
 Groups are listed in kube-apiserver's discovery order. CONTRIBUTING.md explains how to add a type.
 """

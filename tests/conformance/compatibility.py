@@ -14,6 +14,7 @@ from kube32_sim.apis.unreconciled_kinds import UNRECONCILED_KINDS, get_creation_
 from kube32_sim.apiserver.registry.computed_endpoints import COMPUTED_RESOURCES
 from kube32_sim.cluster.profile import resolve_profile
 from kube32_sim.options import ServeOptions
+from kube32_sim.version import KUBERNETES_RELEASE
 from tests.conformance.evaluation import KNOWN_GAPS, Score, scores
 from tests.conformance.kubectl_player import RELEASE
 from tests.conformance.reconciled_kinds import DATA, RECONCILED, STORED_ONLY, VIRTUAL, Key
@@ -113,9 +114,10 @@ test suite. For behavior that differs, see [Differences from Kubernetes](differe
 
 ## Comparison with a real API server
 
-We recorded how a real Kubernetes 1.36 API server, without controllers, answers a set of HTTP requests and kubectl
-1.{RELEASE} commands. Our tests replay these steps against `serve --profile kubernetes --controllers none`, and compare
-the answers. The cases are our own, not the CNCF conformance suite.
+We recorded how a real Kubernetes {KUBERNETES_RELEASE} API server, without controllers, answers a set of HTTP
+requests and kubectl 1.{RELEASE} commands. Our tests replay these steps against
+`serve --profile kubernetes --controllers none`, and compare the answers. The cases are our own, not the CNCF
+conformance suite.
 
 {describe_score()} The exceptions are:
 

@@ -1,4 +1,4 @@
-"""Replay requests recorded against Kubernetes 1.36 without controllers, and compare the responses.
+"""Replay requests recorded against Kubernetes without controllers, and compare the responses.
 
 A case is `{about, namespace, namespaceLabels, requires, steps}`. Its own namespace `${ns}` and name suffix `${sfx}` let
 it run concurrently with others. A step is a `request` with the response to `expect`, or a `watch` (see

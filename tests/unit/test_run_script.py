@@ -29,6 +29,7 @@ def clone(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     shutil.copy(CLONE / "pyproject.toml", tmp_path)
     shutil.copy(CLONE / "setup.py", tmp_path)
     (tmp_path / run.GENERATED_FILE).parent.mkdir(parents=True)
+    shutil.copy(CLONE / "kube32_sim/version.py", tmp_path / "kube32_sim")
     shutil.copytree(CLONE / "requirements", tmp_path / "requirements")
     return tmp_path
 
@@ -74,7 +75,9 @@ def test_dev_venv_also_serves_runtime_commands(clone: Path, installed: list[str]
     assert installed == ["new", "dev.txt", "project"]
 
 
-@pytest.mark.parametrize("file", ["pyproject.toml", "setup.py", "requirements/runtime.txt", "requirements/dev.txt"])
+@pytest.mark.parametrize(
+    "file", ["pyproject.toml", "setup.py", "kube32_sim/version.py", "requirements/runtime.txt", "requirements/dev.txt"]
+)
 def test_changed_dependencies_rebuild_the_venv_with_test_tools(file: str, clone: Path, installed: list[str]) -> None:
     run.ensure_dependencies("dev")
     (clone / file).write_text("changed")

@@ -16,23 +16,22 @@ from kube32_sim.apimachinery.resources import ResourceTable, ResourceType, Subre
 from kube32_sim.apimachinery.serializer.negotiation import NegotiatedFormat
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.builtin import GROUP_ORDER
-from kube32_sim.version import GIT_VERSION
+from kube32_sim.version import GIT_VERSION, KUBERNETES_MINOR
 
 READ_VERBS = ("get", "list", "watch")
 
 
 def build_version_info() -> JsonObject:
     """Build the response to `GET /version`."""
-    minor = GIT_VERSION.split(".")[1]
     machine = platform.machine().lower()  # Windows reports "AMD64" or "ARM64".
     machine = {"x86_64": "amd64", "aarch64": "arm64"}.get(machine, machine)
     return {
         "major": "1",
-        "minor": minor,
+        "minor": str(KUBERNETES_MINOR),
         "emulationMajor": "1",
-        "emulationMinor": minor,
+        "emulationMinor": str(KUBERNETES_MINOR),
         "minCompatibilityMajor": "1",
-        "minCompatibilityMinor": str(int(minor) - 1),
+        "minCompatibilityMinor": str(KUBERNETES_MINOR - 1),
         "gitVersion": GIT_VERSION,
         "gitCommit": "",
         "gitTreeState": "clean",

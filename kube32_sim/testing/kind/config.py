@@ -12,7 +12,7 @@ from kube32_sim.apimachinery.serializer import yamltext
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.durations import parse_duration
 from kube32_sim.testing.kind.command import KindError
-from kube32_sim.version import KUBERNETES
+from kube32_sim.version import KUBERNETES, KUBERNETES_RELEASE
 
 DEFAULT_NAME = "kind"
 _CONTROL_PLANE = "control-plane"
@@ -68,7 +68,7 @@ def plan_cluster(request: Namespace) -> ClusterPlan:
     for node in nodes:
         ignored += _check_fields(node, "nodes[].", {"role": str, "labels": dict, "image": str}, _IGNORED_NODE_FIELDS)
         image = request.image or node.get("image")
-        if image and f"kindest/node:{KUBERNETES.rpartition('.')[0]}." not in image:
+        if image and f"kindest/node:v{KUBERNETES_RELEASE}." not in image:
             ignored.append(f"the image {image} (the simulator serves Kubernetes {KUBERNETES})")
     if request.retain:
         ignored.append("--retain")

@@ -12,6 +12,7 @@ import orjson
 import pytest
 
 from kube32_sim.cli import main
+from kube32_sim.version import KUBERNETES
 from tests.support.objects import namespaced_config_map
 from tests.support.servers import Server, command_environment, running_server
 from tests.support.snapshots import KIND
@@ -70,7 +71,7 @@ def test_real_cluster_dump_can_be_loaded_and_saved(
     assert {"Oven", "Secret", "Lease", "Pod"} <= {obj["kind"] for obj in objects}
     assert objects[0]["spec"] | {"resourceVersion": "", "time": ""} == {
         "time": "",
-        "server": "v1.36.0+kube32-sim",
+        "server": f"{KUBERNETES}+kube32-sim",
         "resourceVersion": "",
         "profile": "kube32",
         "foreign": False,

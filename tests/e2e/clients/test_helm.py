@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from kube32_sim.version import KUBERNETES
 from tests.support import programs
 from tests.support.helm import Helm, filter_stderr
 from tests.support.kubectl import Kubectl
@@ -41,7 +42,7 @@ def test_release_can_be_installed_upgraded_rolled_back_and_uninstalled(helm, kub
     assert "lamp blinks on 2 boards." in output
     assert kubectl("get", "deploy/lamp", "-o", "jsonpath={.status.readyReplicas}") == "2"
     settings = kubectl.json("get", "configmap/lamp")["data"]
-    assert settings["server"].startswith("v1.36.")
+    assert settings["server"].startswith(KUBERNETES)
     assert (settings["ingress"], settings["nodes"]) == ("true", "2")
     assert kubectl("get", "jobs", "-o", "name") == ""  # the hook Job succeeded and was deleted
 

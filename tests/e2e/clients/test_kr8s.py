@@ -12,6 +12,7 @@ import pytest
 import pytest_asyncio
 from kr8s.asyncio.objects import ConfigMap, Deployment, Pod
 
+from kube32_sim.version import KUBERNETES
 from tests.support.objects import config_map_manifest, with_metadata
 from tests.support.servers import Server
 from tests.support.waiting import WAIT_TIMEOUT, eventually
@@ -28,7 +29,7 @@ async def api(full_server: Server, namespace: str) -> AsyncIterator[Any]:
 
 
 async def test_config_map_can_be_created_patched_listed_and_deleted(api):
-    assert (await api.version())["gitVersion"].startswith("v1.36.")
+    assert (await api.version())["gitVersion"].startswith(KUBERNETES)
     body = with_metadata(config_map_manifest("a", led="1"), namespace=api.namespace, labels={"app": "test"})
     obj = await ConfigMap(body, api=api)
     await obj.create()

@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from kube32_sim.version import KUBERNETES
 from tests.support import programs
 from tests.support.waiting import WAIT_TIMEOUT
 
@@ -28,7 +29,7 @@ def run_client_script(kubeconfig: Path, namespace: str) -> None:
     assert (result.returncode, result.stderr) == (0, ""), result.stdout + result.stderr
     steps = [json.loads(line) for line in result.stdout.splitlines()]
     assert [step["step"] for step in steps] == STEPS
-    assert steps[0]["result"].startswith("v1.36.")
+    assert steps[0]["result"].startswith(KUBERNETES)
 
 
 def test_node_client_completes_all_operations(full_server, namespace):

@@ -9,6 +9,7 @@ import pytest
 from kubernetes import client, config, dynamic, watch
 from kubernetes.informer import ADDED, DELETED, MODIFIED, SharedInformer
 
+from kube32_sim.version import KUBERNETES
 from tests.support.objects import config_map_model
 from tests.support.servers import Server
 from tests.support.waiting import WAIT_TIMEOUT, until
@@ -161,7 +162,7 @@ def test_discovery_responses_deserialize(api):
     }
     assert client.CoreApi(api).get_api_versions().versions == ["v1"]
     assert any(resource.name == "pods/log" for resource in client.CoreV1Api(api).get_api_resources().resources)
-    assert client.VersionApi(api).get_code().git_version.startswith("v1.36.")
+    assert client.VersionApi(api).get_code().git_version.startswith(KUBERNETES)
 
 
 def test_dynamic_client_supports_crud_and_watch(api, namespace):
@@ -188,7 +189,7 @@ def test_dynamic_client_finds_resources_by_name_and_kind(api, namespace):
     assert dynamic_client.resources.get(api_version="apps/v1", name="deployments").kind == "Deployment"
     nodes = dynamic_client.resources.get(api_version="v1", kind="Node").get()
     assert {"linux-0", "linux-1"} <= {node.metadata.name for node in nodes.items}
-    assert nodes.items[0].status.nodeInfo.kubeletVersion.startswith("v1.36.")
+    assert nodes.items[0].status.nodeInfo.kubeletVersion.startswith(KUBERNETES)
 
 
 def test_informer_keeps_cache_in_sync(core, namespace):

@@ -18,6 +18,7 @@ from kube32_sim.features.faults.scenario import decode_scenario, parse_spec
 from kube32_sim.kubelet.runtime.local.rules import parse_rule
 from kube32_sim.scheduler.kubernetes.config import parse_scheduler_config
 from kube32_sim.testing import matching
+from kube32_sim.version import KUBERNETES_RELEASE
 from tests.support.documents import Page, blocks, run, user_environment
 from tests.support.http import Http
 from tests.support.programs import DEFAULT_KUBECTL
@@ -110,6 +111,11 @@ def test_kestrel_specs_are_valid() -> None:
 def test_metrics_upload_is_accepted(http: Http) -> None:
     (upload,) = map(json.loads, blocks(Page("docs/reference/kubelet-protocol.md").text, "json"))
     assert http.request("POST", "/apis/metrics.k8s.io/v1beta1/nodes/desk", upload)[0] < 300
+
+
+@pytest.mark.parametrize("path", ["README.md", "docs/index.md", "docs/reference/profiles.md"])
+def test_page_names_the_served_kubernetes_release(path: str) -> None:
+    assert set(re.findall(r"Kubernetes (1\.\d+)", Page(path).text)) == {KUBERNETES_RELEASE}
 
 
 def test_readme_names_the_kubectl_that_the_tests_download() -> None:

@@ -5,6 +5,7 @@ import re
 
 import pytest
 
+from kube32_sim.version import KUBERNETES
 from tests.support.kubectl import Kubectl
 from tests.support.manifests import POD, start_pod
 from tests.support.text import rows, section
@@ -199,7 +200,7 @@ def test_explain_prints_field_documentation(kubectl):
 
 
 def test_version_and_cluster_info_identify_server(kubectl, full_server):
-    assert "Server Version: v1.36." in kubectl("version")
+    assert f"Server Version: {KUBERNETES}" in kubectl("version")
     assert f"is running at {full_server.url}" in kubectl("cluster-info")
 
 

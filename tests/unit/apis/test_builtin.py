@@ -1,4 +1,4 @@
-"""Check the built-in resource table against the Kubernetes 1.36 schemas."""
+"""Check the built-in resource table against the Kubernetes schemas."""
 
 from __future__ import annotations
 

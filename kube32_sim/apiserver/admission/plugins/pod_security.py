@@ -28,6 +28,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.integers import parse_clamped
 from kube32_sim.apis.core.pod.validation.security import SAFE_SYSCTLS
 from kube32_sim.apiserver.admission.plugins.errors import build_forbidden_error
+from kube32_sim.version import KUBERNETES_MINOR
 
 # A check takes a pod spec and returns `reason (detail)` in upstream's wording, or "" if the pod complies.
 
@@ -298,7 +299,9 @@ def _select_checks(level: str, version: str) -> tuple[Check, ...]:
 
     If a restricted check is a stricter form of a baseline check, it replaces the baseline check.
     """
-    minor = _LATEST_MINOR if version == "latest" else min(parse_clamped(version.removeprefix("v1.")), _LATEST_MINOR)
+    minor = (
+        KUBERNETES_MINOR if version == "latest" else min(parse_clamped(version.removeprefix("v1.")), KUBERNETES_MINOR)
+    )
     sysctls = frozenset(name for name, since in SAFE_SYSCTLS.items() if since <= minor)
     types = (*_SE_LINUX_TYPES, "container_engine_t") if minor >= 31 else _SE_LINUX_TYPES
     restricted = level == "restricted"
@@ -330,9 +333,6 @@ def _select_checks(level: str, version: str) -> tuple[Check, ...]:
 
 def _run_always(check: Check) -> Check:
     return check
-
-
-_LATEST_MINOR = 36
 
 
 MAX_CHECKED_PODS = 3000  # existing pods to check when a namespace's level changes, as upstream

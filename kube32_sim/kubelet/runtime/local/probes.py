@@ -16,7 +16,7 @@ from kube32_sim.apimachinery.util.clock import RealClock
 from kube32_sim.apimachinery.util.dialers import Dialer, open_session
 from kube32_sim.apimachinery.util.hosts import is_loopback
 from kube32_sim.kubelet.runtime.interface import HookKind, ProbeKind, ProbeResult, find_handler_port, get_hook
-from kube32_sim.version import KUBERNETES
+from kube32_sim.version import KUBERNETES_RELEASE
 
 # While a new program refuses connections, a probe or hook tries again at this interval.
 _RETRY_SECONDS = 0.2
@@ -31,7 +31,6 @@ _MAX_HEADER_BYTES = 10 << 20
 _DIAL_SECONDS = 10.0
 _REDIRECTS = (301, 302, 303, 307, 308)
 _HOST = "127.0.0.1"
-_VERSION = KUBERNETES.removeprefix("v").rpartition(".")[0]
 
 
 class _Answer(NamedTuple):
@@ -189,7 +188,7 @@ def _build_url(action: JsonObject, port: int) -> str:
 def _build_headers(action: JsonObject, agent: str) -> list[tuple[str, str]]:
     headers = [(header["name"], header.get("value", "")) for header in action.get("httpHeaders") or ()]
     if all(name.lower() != "user-agent" for name, _ in headers):
-        headers.append(("User-Agent", f"{agent}/{_VERSION}"))
+        headers.append(("User-Agent", f"{agent}/{KUBERNETES_RELEASE}"))
     return headers
 
 

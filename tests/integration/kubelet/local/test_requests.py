@@ -17,6 +17,7 @@ from kube32_sim.kubelet.runtime.local import manager, program
 from kube32_sim.kubelet.runtime.local.host_network import connect_socket
 from kube32_sim.kubelet.runtime.local.probes import Prober
 from kube32_sim.testing import Kube32
+from kube32_sim.version import KUBERNETES_RELEASE
 from tests.support.local_programs import (
     IMAGE,
     OPTIONS,
@@ -58,9 +59,9 @@ def test_probes_and_hooks_are_sent_and_a_jump_sends_no_more(cluster: Kube32, por
     cluster.delete("pod/p")
     assert wait_for_exit(cluster)["exitCode"] == 143
     assert cluster.logs("p").splitlines()[1:] == [
-        "/201 kube-lifecycle/1.36",
-        "/redirect?/204 kube-probe/1.36",
-        "/204 kube-probe/1.36",
+        f"/201 kube-lifecycle/{KUBERNETES_RELEASE}",
+        f"/redirect?/204 kube-probe/{KUBERNETES_RELEASE}",
+        f"/204 kube-probe/{KUBERNETES_RELEASE}",
         "/500 mine",
     ]
     assert [event for event in cluster.events("pod/p") if event["type"] == "Warning"] == []

@@ -13,6 +13,7 @@ from kube32_sim.apimachinery.resources import ResourceTable, ResourceType, Subre
 from kube32_sim.apimachinery.serializer.negotiation import DEFAULT_FORMAT, NegotiatedFormat
 from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.apiserver.endpoints.discovery import DiscoveryHandler, build_version_info, list_sorted_group_versions
+from kube32_sim.version import KUBERNETES_MINOR
 
 AGGREGATED = NegotiatedFormat("discovery", "v2")
 CUSTOM_VERBS = ("delete", "deletecollection", "get", "list", "patch", "create", "update", "watch")
@@ -212,9 +213,10 @@ def test_each_document_has_distinct_etag(table: ResourceTable) -> None:
     assert all(tag.startswith('"') and tag.endswith('"') for tag in tags)
 
 
-def test_version_reports_kubernetes_1_36() -> None:
+def test_version_reports_the_served_release() -> None:
     document = build_version_info()
-    assert document["gitVersion"].startswith("v1.36.")
+    assert document["gitVersion"].startswith(f"v1.{KUBERNETES_MINOR}.")
     assert document["gitVersion"].endswith("+kube32-sim")
-    assert (document["major"], document["minor"], document["minCompatibilityMinor"]) == ("1", "36", "35")
+    assert (document["major"], document["minor"]) == ("1", str(KUBERNETES_MINOR))
+    assert document["minCompatibilityMinor"] == str(KUBERNETES_MINOR - 1)
     assert all(isinstance(value, str) for value in document.values())
