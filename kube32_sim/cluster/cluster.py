@@ -32,11 +32,12 @@ from kube32_sim.client.kubeconfig import Access, write_kubeconfig
 from kube32_sim.client.references import DEFAULT_NAMESPACE
 from kube32_sim.client.runtime.recorder import EventRecorder
 from kube32_sim.cluster.behavior_file import apply_behaviors, read_behavior_file
-from kube32_sim.cluster.components import ClusterCallbacks, Components, build_components
+from kube32_sim.cluster.components import Components, build_components
 from kube32_sim.cluster.controller_manager import ControllerManager, create_recorder
 from kube32_sim.cluster.copy_options import derive_copy_options
 from kube32_sim.cluster.dependencies import ClusterDependencies, build_dependencies, copy_dependencies
 from kube32_sim.cluster.leadership import LeaderCandidate, LocalKubelets
+from kube32_sim.cluster.parts import ClusterCallbacks
 from kube32_sim.cluster.profile import resolve_profile
 from kube32_sim.cluster.quiet import DEFAULT_TIMEOUT, wait_until_quiet
 from kube32_sim.cluster.store_factory import to_startup_error
@@ -157,12 +158,12 @@ class Cluster:
         self.client = components.backend.client
         self.recorder = components.backend.recorder
         self.logs = components.backend.registry.logs
-        self.missing_logs = components.missing_logs
-        self.runtime = components.runtime
-        self.executor = components.executor
-        self.external_kubelets = components.external_kubelets
+        self.missing_logs = components.simulation.missing_logs
+        self.runtime = components.simulation.runtime
+        self.executor = components.simulation.executor
+        self.external_kubelets = components.simulation.external_kubelets
+        self.faults = components.simulation.faults
         self.handler = components.handler
-        self.faults = components.faults
         self._credentials = deps.credentials
         self._components = components
 

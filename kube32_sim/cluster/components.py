@@ -2,10 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from dataclasses import dataclass
-from functools import partial
-from typing import TYPE_CHECKING
 
 from kube32_sim.apimachinery.group_resources import CRDS
 from kube32_sim.apimachinery.types import JsonObject
@@ -21,15 +18,11 @@ from kube32_sim.cluster.backend import ApiBackend, build_backend
 from kube32_sim.cluster.controller_manager import create_scheduler
 from kube32_sim.cluster.dependencies import ClusterDependencies
 from kube32_sim.cluster.handler_factory import build_handlers
+from kube32_sim.cluster.parts import ClusterCallbacks, SimulationParts
 from kube32_sim.cluster.profile import Profile
-from kube32_sim.cluster.wiring import (
-    ExclusiveRunner,
-    Stoppable,
-    load_faults,
-    register_virtual_resources,
-)
+from kube32_sim.cluster.sim_resources import SimResources
+from kube32_sim.cluster.wiring import Stoppable, load_faults
 from kube32_sim.features.external_kubelets import ExternalKubelets
-from kube32_sim.features.faults.resource import FaultScenarioResource
 from kube32_sim.features.missing_logs import MissingLogs
 from kube32_sim.kubelet.runtime.exec import ContainerExecutor
 from kube32_sim.kubelet.runtime.manager import ContainerRuntime
@@ -37,31 +30,13 @@ from kube32_sim.kubelet.runtime.skipped_programs import SkippedPrograms
 from kube32_sim.options import ServeOptions
 from kube32_sim.storage.interface import Store
 
-if TYPE_CHECKING:
-    from kube32_sim.features.preview.cluster_copy.control_plane import ControlPlane, ControlPlaneSpec
-    from kube32_sim.features.why.upcoming import Forecast
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class ClusterCallbacks:
-    """What the components ask of the running cluster. `is_leader` returns None without leader election."""
-
-    run_exclusive: ExclusiveRunner
-    is_ready: Callable[[], bool]
-    is_leader: Callable[[], bool | None]
-    create_forecast: Callable[[], Forecast | None]
-
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Components:
     """The parts that exist for as long as a cluster runs, unlike its controllers and kubelets."""
 
     backend: ApiBackend
-    runtime: ContainerRuntime
-    executor: ContainerExecutor
-    external_kubelets: ExternalKubelets
-    faults: FaultScenarioResource
-    missing_logs: MissingLogs
+    simulation: SimulationParts
     clock_resource: Stoppable
     handler: ApiHandler
     non_resource_handler: NonResourceHandler
@@ -90,43 +65,18 @@ def build_components(
     registry = backend.registry
     faults = load_faults(options, registry)
     runtime = _build_runtime(options, profile, deps, registry)
-    executor = ContainerExecutor(runtime)
-    clock_resource = register_virtual_resources(
-        control_plane_factory=partial(_create_preview_control_plane, options),
-        options=options,
-        registry=registry,
-        scheduler=backend.scheduler,
-        run_exclusive=callbacks.run_exclusive,
-        faults=faults,
-        journal=deps.journal,
+    simulation = SimulationParts(
         runtime=runtime,
+        executor=ContainerExecutor(runtime),
         external_kubelets=external_kubelets,
-        create_forecast=callbacks.create_forecast,
-    )
-    missing_logs = MissingLogs(registry, options.election, callbacks.is_leader)
-    handler, non_resource_handler = build_handlers(
-        options=options,
-        profile=profile,
-        deps=deps,
-        registry=registry,
-        broadcaster=backend.http_broadcaster,
-        commands=executor,
-        runtime=runtime,
-        cluster_metrics=backend.metrics,
         faults=faults,
-        external_kubelets=external_kubelets,
-        missing_logs=missing_logs,
-        record_event=backend.recorder.record,
-        is_ready=callbacks.is_ready,
-        is_leader=callbacks.is_leader,
+        missing_logs=MissingLogs(registry, options.election, callbacks.is_leader),
     )
+    clock_resource = SimResources(options, profile, deps, backend, simulation, callbacks).register()
+    handler, non_resource_handler = build_handlers(options, profile, deps, backend, simulation, callbacks)
     return Components(
         backend=backend,
-        runtime=runtime,
-        executor=executor,
-        external_kubelets=external_kubelets,
-        faults=faults,
-        missing_logs=missing_logs,
+        simulation=simulation,
         clock_resource=clock_resource,
         handler=handler,
         non_resource_handler=non_resource_handler,
@@ -149,13 +99,6 @@ def _build_runtime(
     runtime.follow_store(deps.store)
     runtime.skipped_programs = SkippedPrograms(deps.store, build_rbac_authorizer)
     return runtime
-
-
-def _create_preview_control_plane(options: ServeOptions, spec: ControlPlaneSpec) -> ControlPlane:
-    # A late import saves about 40 ms for clusters that run no preview.
-    from kube32_sim.cluster.preview import PreviewControlPlane
-
-    return PreviewControlPlane(spec, options)
 
 
 def _build_crd_controller(registry: Registry, handler: ApiHandler) -> CRDController:

@@ -3,14 +3,12 @@
 from __future__ import annotations
 
 import ssl
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 from contextlib import suppress
 from functools import partial
 
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.apimachinery.remote_command import RemoteCommands
 from kube32_sim.apimachinery.util.clock import Clock
-from kube32_sim.apimachinery.util.metrics import ClusterMetrics
 from kube32_sim.apiserver.authentication.authenticator import Authenticator
 from kube32_sim.apiserver.authentication.client_certificates import X509Authenticator
 from kube32_sim.apiserver.authentication.credentials import Credentials
@@ -27,47 +25,31 @@ from kube32_sim.apiserver.registry.registry import Registry
 from kube32_sim.apiserver.registry.tokens import BearerTokenAuthenticator
 from kube32_sim.apiserver.server.handler import ApiHandler, Middleware
 from kube32_sim.client import SECRETS
-from kube32_sim.client.runtime.controller import Emit
+from kube32_sim.cluster.backend import ApiBackend
 from kube32_sim.cluster.dependencies import ClusterDependencies
+from kube32_sim.cluster.parts import ClusterCallbacks, SimulationParts
 from kube32_sim.cluster.profile import Profile
 from kube32_sim.cluster.wiring import FaultMiddleware
 from kube32_sim.features.boards.external_faults import wrap_with_node_faults
 from kube32_sim.features.boards.overcommit import OvercommitDetector
-from kube32_sim.features.external_kubelets import ExternalKubelets
-from kube32_sim.features.faults.resource import FaultScenarioResource
 from kube32_sim.features.kubectl_hints import KubectlHints
-from kube32_sim.features.missing_logs import MissingLogs
 from kube32_sim.features.strict.filter import StrictFilter
 from kube32_sim.features.strict.warnings import wrap_with_warnings
-from kube32_sim.kubelet.runtime.manager import ContainerRuntime
 from kube32_sim.options import ServeOptions
-from kube32_sim.storage.interface import Store
 from kube32_sim.storage.watch import WatchBroadcaster
 
 
 def build_handlers(
-    *,
     options: ServeOptions,
     profile: Profile,
     deps: ClusterDependencies,
-    registry: Registry,
-    broadcaster: WatchBroadcaster,
-    commands: RemoteCommands,
-    runtime: ContainerRuntime,
-    cluster_metrics: ClusterMetrics,
-    faults: FaultScenarioResource,
-    missing_logs: MissingLogs,
-    external_kubelets: ExternalKubelets,
-    record_event: Callable[[Emit], None],
-    is_ready: Callable[[], bool],
-    is_leader: Callable[[], bool | None],
+    backend: ApiBackend,
+    simulation: SimulationParts,
+    callbacks: ClusterCallbacks,
 ) -> tuple[ApiHandler, NonResourceHandler]:
-    """Return the handler of all HTTP requests, and the one to which it passes discovery, health and metrics.
-
-    Args:
-        broadcaster: Feeds the watches of HTTP clients.
-        is_leader: Returns None if leader election is disabled.
-    """
+    """Return the handler of all HTTP requests, and the one to which it passes discovery, health and metrics."""
+    registry = backend.registry
+    broadcaster = backend.http_broadcaster
     request_metrics = RequestMetrics(registry.table)
     inflight = InflightLimiter(options.limits)
     rejections = RejectionCounter()
@@ -77,23 +59,22 @@ def build_handlers(
         broadcaster=broadcaster,
         clock=deps.clock,
         request_metrics=request_metrics,
-        cluster_metrics=cluster_metrics,
-        is_leader=is_leader,
+        cluster_metrics=backend.metrics,
+        is_leader=callbacks.is_leader,
         rejections=rejections.counts,
         inflight=inflight.count_requests,
     )
     non_resource_handler = NonResourceHandler(
         table=registry.table,
         metrics=metrics.render_text,
-        ready=is_ready,
+        ready=callbacks.is_ready,
         definitions=partial(get_crd_loaders, deps.store),
         computed=COMPUTED_RESOURCES if profile.api.computed_endpoints else (),
         health_error=lambda: deps.store.health_error,
         liveness_error=lambda: deps.store.connection_error,
         has_crashed=lambda: deps.clock.crashes.has_crashed,
     )
-    fault_middleware = FaultMiddleware(faults, registry.store)
-    hints = KubectlHints(registry, runtime, has_kube32_workloads=profile.api.lenient and profile.has_controllers)
+    fault_middleware = FaultMiddleware(simulation.faults, registry.store)
     handler = ApiHandler(
         registry=registry,
         broadcaster=broadcaster,
@@ -103,9 +84,9 @@ def build_handlers(
         rejections=rejections,
         request_metrics=request_metrics,
         inflight=inflight,
-        commands=commands,
-        middleware=[*_list_middleware(profile, registry, fault_middleware), missing_logs.wrap],
-        inner_middleware=[*_list_inner_middleware(profile, deps.store, external_kubelets, record_event), hints.wrap],
+        commands=simulation.executor,
+        middleware=[*_list_middleware(profile, registry, fault_middleware), simulation.missing_logs.wrap],
+        inner_middleware=_list_inner_middleware(profile, backend, simulation),
         request_filter=StrictFilter(registry, non_resource_handler) if profile.api.strict else None,
         intercept_non_resource=fault_middleware.intercept_non_resource,
     )
@@ -119,13 +100,17 @@ def _list_middleware(profile: Profile, registry: Registry, faults: FaultMiddlewa
     return middleware
 
 
-def _list_inner_middleware(
-    profile: Profile, store: Store, external_kubelets: ExternalKubelets, record_event: Callable[[Emit], None]
-) -> list[Middleware]:
-    middleware: list[Middleware] = [partial(wrap_with_node_faults, store, external_kubelets.note_rejected_request)]
+def _list_inner_middleware(profile: Profile, backend: ApiBackend, simulation: SimulationParts) -> list[Middleware]:
+    store = backend.registry.store
+    middleware: list[Middleware] = [
+        partial(wrap_with_node_faults, store, simulation.external_kubelets.note_rejected_request)
+    ]
     if profile.api.warn_about_boards and "scheduler" in profile.controllers:
-        middleware.append(OvercommitDetector(store, record_event).wrap)
-    return middleware
+        middleware.append(OvercommitDetector(store, backend.recorder.record).wrap)
+    hints = KubectlHints(
+        backend.registry, simulation.runtime, has_kube32_workloads=profile.api.lenient and profile.has_controllers
+    )
+    return [*middleware, hints.wrap]
 
 
 def _label_secret(client: LocalClient, clock: Clock, namespace: str, name: str, labels: Mapping[str, str]) -> None:

@@ -17,12 +17,13 @@ from kube32_sim.apiserver.admission.webhook.configuration import WebhookStandIn
 from kube32_sim.apiserver.admission.webhook.dispatcher import StoreWebhookDispatcher
 from kube32_sim.apiserver.registry.computed_endpoints import ComputedEndpoints
 from kube32_sim.apiserver.registry.dynamic_admission import DynamicAdmission
+from kube32_sim.apiserver.registry.interfaces import WriteRules
 from kube32_sim.apiserver.registry.kinds.inline_images import BlobStore
 from kube32_sim.apiserver.registry.kinds.pods import PodBindingHook
 from kube32_sim.apiserver.registry.kinds.services import ServiceAllocationHook
 from kube32_sim.apiserver.registry.policies import StorePolicyDispatcher, create_status_updater
 from kube32_sim.apiserver.registry.reader import StoreObjectReader
-from kube32_sim.apiserver.registry.registry import Registry
+from kube32_sim.apiserver.registry.registry import Registry, RegistryExtensions
 from kube32_sim.apiserver.registry.resource_metrics import ResourceMetrics
 from kube32_sim.apiserver.registry.service_allocation import ServiceAllocators
 from kube32_sim.apiserver.registry.write import KindHook
@@ -83,12 +84,7 @@ def build_registry(
     def may_exit_by_itself(pod: JsonObject, container: JsonObject, behavior: ContainerBehavior | None) -> bool:
         return runs_locally(pod, container) or config.may_exit_by_itself(pod, container, behavior)
 
-    registry = Registry(
-        table=deps.table,
-        store=store,
-        clock=clock,
-        ids=ids,
-        config=replace(config, may_exit_by_itself=may_exit_by_itself),
+    extensions = RegistryExtensions(
         authorizer=authorizer,
         signing_key=deps.credentials.key,
         dynamic_admission=dynamic_admission,
@@ -99,10 +95,21 @@ def build_registry(
         extra_hooks=[*hooks, *extra_hooks],
         observers=[deps.journal],
         metrics=None if is_bare_api_server else ResourceMetrics(store, clock, simulate_usage),
+    )
+    rules = WriteRules(
         cascade_by_default=api.cascade_by_default,
         force_status_writes=pod_binding is not None,
         moves_evicted_pods=api.kube32_group and has_scheduler,
         without_finalizers=surface.SERVED_RESOURCES if api.strict else (),
+    )
+    registry = Registry(
+        table=deps.table,
+        store=store,
+        clock=clock,
+        ids=ids,
+        config=replace(config, may_exit_by_itself=may_exit_by_itself),
+        extensions=extensions,
+        rules=rules,
     )
     _attach_features(registry, profile)
     return registry

@@ -1,45 +1,26 @@
-"""Connect admission settings, middleware and the `sim.kube32.io` resources to a cluster."""
+"""Connect admission settings, API faults and the metrics API to a cluster."""
 
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
 from dataclasses import replace
-from functools import cache, partial
-from typing import TYPE_CHECKING, Any, Protocol, TypeVar
-
-from kube32_controllers.common.scheduler import Scheduler
+from functools import partial
+from typing import Any, Protocol, TypeVar
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.paths import Endpoint, RequestInfo, RequestTarget
-from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.users import User
 from kube32_sim.apimachinery.util.special_files import read_with_timeout
 from kube32_sim.apis.metrics import NODE_METRICS, POD_METRICS
-from kube32_sim.apis.sim import GROUP
 from kube32_sim.apiserver.admission.plugins import AdmissionConfig
 from kube32_sim.apiserver.endpoints.request_context import HandlerFunc, RequestContext
-from kube32_sim.apiserver.registry.computed_endpoints import COMPUTED_RESOURCES
-from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.apiserver.registry.registry import Registry
 from kube32_sim.apiserver.registry.resource_metrics import ResourceMetrics
-from kube32_sim.client import CLOCKS
 from kube32_sim.cluster.profile import resolve_profile
-from kube32_sim.features.clock import ClockResource
-from kube32_sim.features.external_kubelets import ExternalKubelets
-from kube32_sim.features.faults import resource
 from kube32_sim.features.faults.resource import FaultScenarioResource
-from kube32_sim.features.preview.source.server_options import publish_options
-from kube32_sim.features.why.journal import Journal
-from kube32_sim.kubelet.runtime.manager import ContainerRuntime
 from kube32_sim.kubelet.runtime.sources import may_exit_by_itself
 from kube32_sim.options import OptionError, ServeOptions
 from kube32_sim.storage.interface import Store
-
-if TYPE_CHECKING:
-    from kube32_sim.features.preview.cluster_copy.control_plane import ControlPlaneFactory
-    from kube32_sim.features.preview.resource import PreviewResource
-    from kube32_sim.features.snapshot.importer.resource import SnapshotResource
-    from kube32_sim.features.why.upcoming import Forecast
 
 T = TypeVar("T")
 
@@ -144,93 +125,6 @@ class FaultMiddleware:
             return await handler(context, accept)
         finally:
             self._open_streams.discard(context)
-
-
-def register_virtual_resources(
-    *,
-    options: ServeOptions,
-    registry: Registry,
-    scheduler: Scheduler | None,
-    run_exclusive: ExclusiveRunner,
-    faults: FaultScenarioResource,
-    journal: Journal,
-    control_plane_factory: ControlPlaneFactory,
-    runtime: ContainerRuntime,
-    external_kubelets: ExternalKubelets,
-    create_forecast: Callable[[], Forecast | None],
-) -> ClockResource:
-    """Register the `sim.kube32.io` resources, and return the clock's, which must stop with the server.
-
-    Most clusters never use these resources, so the larger implementations are imported on first use.
-    """
-    profile = resolve_profile(options)
-
-    @cache
-    def load_snapshots() -> SnapshotResource:
-        # A late import saves about 10 ms for clusters that load no snapshot.
-        from kube32_sim.features.snapshot.importer.resource import SnapshotResource
-
-        return SnapshotResource(
-            registry,
-            run_exclusive,
-            computed=COMPUTED_RESOURCES if profile.api.computed_endpoints else (),
-            simulated_nodes=[name for name, _ in options.boards],
-            max_bytes=options.limits.max_object_bytes,
-            profile=profile.name,
-            keep_replica_sets=profile.replica_sets,
-        )
-
-    @cache
-    def load_previews() -> PreviewResource:
-        # A late import saves about 90 ms for clusters that run no preview.
-        from kube32_sim.features.preview.resource import PreviewResource
-
-        return PreviewResource(
-            registry=registry,
-            profile=profile.name,
-            scheduler_profile=profile.scheduler,
-            scheduler_config=options.scheduler_config,
-            strict=options.strict,
-            admission=build_admission_config(options),
-            control_plane_factory=control_plane_factory,
-        )
-
-    async def explain(request: WriteRequest, obj: JsonObject) -> JsonObject:
-        # A late import saves about 10 ms for clusters that are not asked for explanations.
-        from kube32_sim.features.why.resource import ExplanationResource
-
-        explanations = ExplanationResource(
-            registry=registry,
-            journal=journal,
-            scheduler=scheduler,
-            runtime=runtime,
-            profile=options.profile,
-            forecast=create_forecast(),
-        )
-        return await explanations.explain(request, obj)
-
-    clocks = ClockResource(
-        registry.clock,
-        registry.ids,
-        kubelets=external_kubelets,
-        persist=registry.store.persist_time,
-        profile=profile.name,
-        scheduler=profile.scheduler,
-        annotations=publish_options(options),
-    )
-    registry.virtual.register(CLOCKS.group, CLOCKS.plural, clocks)
-    registry.virtual.register_post_handler(
-        GROUP, "snapshots", lambda request, obj: load_snapshots().post(request, obj=obj)
-    )
-    registry.virtual.register_post_handler(
-        GROUP, "schedulingpreviews", lambda request, obj: load_previews().preview(request, obj=obj)
-    )
-    registry.virtual.register_post_handler(GROUP, "explanations", explain)
-    registry.virtual.register_source(
-        GROUP, "nodeforecasts", lambda *_: forecast.iter_node_forecasts() if (forecast := create_forecast()) else ()
-    )
-    registry.virtual.register(GROUP, resource.PLURAL, faults)
-    return clocks
 
 
 def register_metrics_api(registry: Registry, metrics: ResourceMetrics, *, uploads: bool) -> None:

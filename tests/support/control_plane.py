@@ -11,9 +11,10 @@ from kube32_sim.apis.builtin import build_builtin_table, enable_leniency
 from kube32_sim.apiserver.admission.plugins import AdmissionConfig
 from kube32_sim.apiserver.bootstrap import SYSTEM_NAMESPACES
 from kube32_sim.apiserver.loopback import LocalClient
+from kube32_sim.apiserver.registry.interfaces import WriteRules
 from kube32_sim.apiserver.registry.kinds.pods import PodBindingHook
 from kube32_sim.apiserver.registry.kinds.services import ServiceAllocationHook
-from kube32_sim.apiserver.registry.registry import Registry
+from kube32_sim.apiserver.registry.registry import Registry, RegistryExtensions
 from kube32_sim.apiserver.registry.service_allocation import ServiceAllocators
 from kube32_sim.apiserver.registry.subresources import unbind
 from kube32_sim.client import NAMESPACES
@@ -51,15 +52,19 @@ class ControlPlane:
         self.journal = Journal(self.clock)
         addresses = ServiceAllocators(ids, "10.96.0.0/16", (30000, 32767))
         config = AdmissionConfig(plugins=AdmissionConfig().plugins - {"TaintNodesByCondition"})
+        extensions = RegistryExtensions(
+            pod_binding=PodBindingHook(self.store, self.scheduler, self._record_creation_events) if binds else None,
+            service_allocation=ServiceAllocationHook(self.store, self.clock, ids, addresses),
+            observers=[self.journal],
+        )
         registry = Registry(
             table=table,
             store=self.store,
             clock=self.clock,
             ids=ids,
             config=config,
-            pod_binding=PodBindingHook(self.store, self.scheduler, self._record_creation_events) if binds else None,
-            service_allocation=ServiceAllocationHook(self.store, self.clock, ids, addresses),
-            observers=[self.journal],
+            extensions=extensions,
+            rules=WriteRules(),
         )
         self.client = Client(registry, broadcaster)
         self.recorder = EventRecorder(self.client, self.clock)

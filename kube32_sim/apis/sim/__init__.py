@@ -1,6 +1,6 @@
 """Schemas of the simulator's own API group, `sim.kube32.io`, with one module per kind.
 
-The resource types are listed in `apis/builtin.py`, and their handlers are registered in `cluster/wiring.py`.
+The resource types are listed in `apis/builtin.py`, and their handlers are registered in `cluster/sim_resources.py`.
 """
 
 from kube32_sim.apis.sim import (

@@ -6,7 +6,7 @@ address or node capacity. With etcd, `Store.guard` turns such a race into a Tran
 
 from __future__ import annotations
 
-from collections.abc import Container, Sequence
+from collections.abc import Sequence
 from contextlib import suppress
 
 import orjson
@@ -14,14 +14,14 @@ import orjson
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.group_resources import QUOTAS
 from kube32_sim.apimachinery.resources import ResourceType
-from kube32_sim.apimachinery.types import GroupResource, JsonObject
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import Clock
 from kube32_sim.apiserver.admission.plugins import AdmissionConfig, quota
 from kube32_sim.apiserver.admission.request import DELETE
 from kube32_sim.apiserver.registry import identity
 from kube32_sim.apiserver.registry.deletion import ensure_deleted, is_finalized, plan_deletion
 from kube32_sim.apiserver.registry.field_manager import preserve_timestamps
-from kube32_sim.apiserver.registry.interfaces import WriteObserver, WriteRequest, WriteResult
+from kube32_sim.apiserver.registry.interfaces import WriteObserver, WriteRequest, WriteResult, WriteRules
 from kube32_sim.apiserver.registry.reader import read_latest
 from kube32_sim.apiserver.registry.write import KindHook, ObjectChangedError, Write
 from kube32_sim.options import format_flag_name
@@ -37,7 +37,7 @@ from kube32_sim.storage.objects import StoredObject
 
 
 class Committer:
-    """The second half of every write. See `Registry` for the arguments."""
+    """The second half of every write."""
 
     def __init__(
         self,
@@ -46,15 +46,13 @@ class Committer:
         clock: Clock,
         config: AdmissionConfig,
         observers: Sequence[WriteObserver],
-        force_status_writes: bool,
-        without_finalizers: Container[GroupResource],
+        rules: WriteRules,
     ) -> None:
         self._store = store
         self._clock = clock
         self._config = config
         self._observers = observers
-        self._force_status_writes = force_status_writes
-        self._without_finalizers = without_finalizers
+        self._rules = rules
 
     async def commit(self, write: Write) -> WriteResult:
         """Store a prepared write, and set `write.stored` unless it is a dry run.
@@ -171,7 +169,7 @@ class Committer:
             replacement = RemoveMarker()
         # The scheduler relies on seeing every status report, even one that changes nothing.
         is_status_write = request.subresource == "status" or request.with_status
-        force = self._force_status_writes and is_status_write and request.resource_type.strategy.status_is_report
+        force = self._rules.force_status_writes and is_status_write and request.resource_type.strategy.status_is_report
         return await self._compare_and_swap(write, replacement, force=force)
 
     async def _compare_and_swap(
@@ -211,7 +209,7 @@ class Committer:
         if write.may_suspend:  # A snapshot load may have started during admission.
             await self._store.wait_until_writable()
         old = write.current.get_object()
-        finalize = resource_type.group_resource not in self._without_finalizers
+        finalize = resource_type.group_resource not in self._rules.without_finalizers
         obj, removed = plan_deletion(resource_type, old, write.delete_options, self._clock.now(), finalize=finalize)
         is_immediate = removed and obj is old
         replacement: JsonObject | RemoveMarker = RemoveMarker() if is_immediate else obj

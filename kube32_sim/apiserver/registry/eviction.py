@@ -34,7 +34,7 @@ TOO_MANY_DISRUPTED_MESSAGE = "DisruptedPods map too big - too many evictions not
 async def evict(registry: Registry, request: WriteRequest, eviction: JsonObject) -> None:
     """Evict a pod if its PodDisruptionBudget allows it.
 
-    The pod is normally deleted. If `registry.moves_evicted_pods` is set, an eligible Wasm pod is migrated instead.
+    The pod is normally deleted. With the rule `moves_evicted_pods`, an eligible Wasm pod is migrated instead.
 
     Raises:
         ApiError: 429 if the budget allows no disruption, or 500 if several budgets match the pod.
@@ -49,7 +49,7 @@ async def evict(registry: Registry, request: WriteRequest, eviction: JsonObject)
         await _consume_budget(registry, request, pod, options.dry_run)
     if not options.dry_run:
         options = await _mark_disruption_target(registry, request, options)
-        if registry.moves_evicted_pods and await _request_migration(registry, request, pod):
+        if registry.rules.moves_evicted_pods and await _request_migration(registry, request, pod):
             return
     await registry.delete(request, options, admit=False)  # The Eviction has already been admitted.
 

@@ -2,16 +2,32 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Container, Sequence
 from dataclasses import dataclass, replace
 from typing import NamedTuple, Protocol
 
 from kube32_sim.apimachinery.options import DEFAULT_WRITE_OPTIONS, WriteOptions
 from kube32_sim.apimachinery.resources import ResourceType
-from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.users import ADMIN, User
 from kube32_sim.storage.interface import StoreWriteResult
 from kube32_sim.storage.objects import StoredObject
+
+
+class WriteRules(NamedTuple):
+    """The rules for writes in which kube32 and Kubernetes differ.
+
+    Attributes:
+        cascade_by_default: A deletion without a propagation policy deletes the dependents of every kind.
+        force_status_writes: A status report creates a revision even if it changes nothing.
+        moves_evicted_pods: An eviction migrates a Wasm pod if it can, instead of deleting it.
+        without_finalizers: The resources whose deletion ignores finalizers and propagation policies.
+    """
+
+    cascade_by_default: bool = True
+    force_status_writes: bool = False
+    moves_evicted_pods: bool = False
+    without_finalizers: Container[GroupResource] = ()
 
 
 class WriteRequest(NamedTuple):

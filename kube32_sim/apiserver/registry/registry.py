@@ -6,9 +6,9 @@ describes its input as a `Write` and passes it to `Registry._execute`, which run
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Container, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from copy import copy
-from dataclasses import replace
+from dataclasses import dataclass, replace
 
 import orjson
 
@@ -35,7 +35,7 @@ from kube32_sim.apiserver.registry.computed_endpoints import ComputedEndpoints
 from kube32_sim.apiserver.registry.deletion import default_to_background, is_finalized
 from kube32_sim.apiserver.registry.dynamic_admission import DynamicAdmission
 from kube32_sim.apiserver.registry.field_manager import FieldManager, ManagerInfo
-from kube32_sim.apiserver.registry.interfaces import WriteObserver, WriteRequest, WriteResult
+from kube32_sim.apiserver.registry.interfaces import WriteObserver, WriteRequest, WriteResult, WriteRules
 from kube32_sim.apiserver.registry.kinds.custom import CustomResourceHook
 from kube32_sim.apiserver.registry.kinds.inline_images import BlobStore, InlineImageHook
 from kube32_sim.apiserver.registry.kinds.pods import PodBindingHook
@@ -71,10 +71,11 @@ YIELD_EVERY = 100  # deletions between yields to the event loop
 PostWriteHook = Callable[[StoredObject], Awaitable[None]]
 
 
-class Registry:
-    """The get, create, update, patch, apply and delete operations for all resource types.
+@dataclass(frozen=True, slots=True, kw_only=True)
+class RegistryExtensions:
+    """The optional parts of a registry.
 
-    Args:
+    Attributes:
         dynamic_admission: The admission policies and webhooks. By default, there are none.
         webhook_client: Calls conversion webhooks.
         pod_binding: Schedules pods when they are created. None if no scheduler does that.
@@ -82,11 +83,22 @@ class Registry:
         extra_hooks: Hooks of features. They run before the registry's own.
         observers: Notified of every write.
         computed: The resources that are read-only because they are derived from others.
-        cascade_by_default: A deletion without a propagation policy deletes the dependents of every kind.
-        force_status_writes: A status report creates a revision even if it changes nothing.
-        moves_evicted_pods: An eviction migrates a Wasm pod if it can, instead of deleting it.
-        without_finalizers: The resources whose deletion ignores finalizers and propagation policies.
     """
+
+    authorizer: Authorizer = ALWAYS_ALLOW
+    signing_key: SigningKey | None = None
+    dynamic_admission: DynamicAdmission | None = None
+    webhook_client: WebhookClient | None = None
+    pod_binding: PodBindingHook | None = None
+    service_allocation: ServiceAllocationHook | None = None
+    extra_hooks: Sequence[KindHook] = ()
+    observers: Sequence[WriteObserver] = ()
+    computed: ComputedEndpoints | None = None
+    metrics: ResourceMetrics | None = None
+
+
+class Registry:
+    """The get, create, update, patch, apply and delete operations for all resource types."""
 
     def __init__(
         self,
@@ -96,59 +108,47 @@ class Registry:
         clock: Clock,
         ids: IdGenerator,
         config: AdmissionConfig,
-        authorizer: Authorizer = ALWAYS_ALLOW,
-        signing_key: SigningKey | None = None,
-        dynamic_admission: DynamicAdmission | None = None,
-        webhook_client: WebhookClient | None = None,
-        pod_binding: PodBindingHook | None = None,
-        service_allocation: ServiceAllocationHook | None = None,
-        extra_hooks: Sequence[KindHook] = (),
-        observers: Sequence[WriteObserver] = (),
-        computed: ComputedEndpoints | None = None,
-        metrics: ResourceMetrics | None = None,
-        cascade_by_default: bool = True,
-        force_status_writes: bool = False,
-        moves_evicted_pods: bool = False,
-        without_finalizers: Container[GroupResource] = (),
+        extensions: RegistryExtensions,
+        rules: WriteRules,
     ) -> None:
         self.table = table
         self.store = store
         self.clock = clock
         self.ids = ids
-        self.authorizer = authorizer
+        self.authorizer = extensions.authorizer
         self.admission_plugins = config.plugins
-        self.signing_key = signing_key or SigningKey()
+        self.signing_key = extensions.signing_key or SigningKey()
         self.lookup = StoreObjectReader(store)
-        self.dynamic_admission = dynamic_admission or DynamicAdmission(table, self.lookup)
-        self.webhook_client = webhook_client
-        self.pod_binding = pod_binding
-        self.service_allocation = service_allocation
+        self.dynamic_admission = extensions.dynamic_admission or DynamicAdmission(table, self.lookup)
+        self.webhook_client = extensions.webhook_client
+        self.pod_binding = extensions.pod_binding
+        self.service_allocation = extensions.service_allocation
         self.logs = LogStore(store)
-        self.metrics = metrics
-        self.moves_evicted_pods = moves_evicted_pods
+        self.metrics = extensions.metrics
+        self.rules = rules
         self.virtual = VirtualRegistry(store)
         self.fields = FieldManager(table)
         self.blobs = BlobStore(store, clock, ids)
-        self.computed_resources = frozenset() if computed is None else computed.group_resources
-        self._computed = computed
-        self._cascade_by_default = cascade_by_default
+        self.computed_resources = frozenset() if extensions.computed is None else extensions.computed.group_resources
+        self._computed = extensions.computed
         self._update_queue = UpdateQueue()
         self._post_write_hooks: dict[GroupResource, PostWriteHook] = {}
 
         # Hooks that store other objects come last, so that they run only if no other hook rejects the write.
         self._images = InlineImageHook(store, self.blobs, config.max_object_bytes, enabled=table.serves(BLOBS))
-        hooks = [*extra_hooks, CustomResourceHook(table), pod_binding, service_allocation, self._images]
+        hooks = [
+            *extensions.extra_hooks,
+            CustomResourceHook(table),
+            self.pod_binding,
+            self.service_allocation,
+            self._images,
+        ]
         self.planner = Planner(table, store, config, self.dynamic_admission, list(filter(None, hooks)))
         self._preparer = Preparer(
             table=table, store=store, clock=clock, ids=ids, fields=self.fields, dynamic_admission=self.dynamic_admission
         )
         self._committer = Committer(
-            store=store,
-            clock=clock,
-            config=config,
-            observers=observers,
-            force_status_writes=force_status_writes,
-            without_finalizers=without_finalizers,
+            store=store, clock=clock, config=config, observers=extensions.observers, rules=rules
         )
 
     def get(self, request: WriteRequest) -> StoredObject:
@@ -263,7 +263,7 @@ class Registry:
         if not admit and write.plan.may_suspend:
             write.plan = WritePlan(DELETE, write.plan.plugins)
         write.may_suspend = write.plan.may_suspend  # The object's size does not matter, because it is not processed.
-        write.delete_options = default_to_background(options) if self._cascade_by_default else options
+        write.delete_options = default_to_background(options) if self.rules.cascade_by_default else options
         try:
             return await self._execute(write)
         except KeyNotFoundError:
@@ -382,7 +382,7 @@ class Registry:
 
     def _warn_about_orphans(self, request: WriteRequest, options: DeleteOptions) -> None:
         warning = request.resource_type.strategy.orphan_warning
-        if warning and not options.propagation_policy and not self._cascade_by_default:
+        if warning and not options.propagation_policy and not self.rules.cascade_by_default:
             request.warn([warning])
 
     async def update_without_strategy(

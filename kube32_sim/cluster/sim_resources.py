@@ -1,0 +1,115 @@
+"""Serve the `sim.kube32.io` resources that are not stored."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from functools import cached_property
+from typing import TYPE_CHECKING
+
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.sim import GROUP
+from kube32_sim.apiserver.registry.computed_endpoints import COMPUTED_RESOURCES
+from kube32_sim.apiserver.registry.interfaces import WriteRequest
+from kube32_sim.client import CLOCKS
+from kube32_sim.cluster.backend import ApiBackend
+from kube32_sim.cluster.dependencies import ClusterDependencies
+from kube32_sim.cluster.parts import ClusterCallbacks, SimulationParts
+from kube32_sim.cluster.profile import Profile
+from kube32_sim.cluster.wiring import build_admission_config
+from kube32_sim.features.clock import ClockResource
+from kube32_sim.features.faults import resource as fault_resource
+from kube32_sim.features.preview.source.server_options import publish_options
+from kube32_sim.options import ServeOptions
+
+if TYPE_CHECKING:
+    from kube32_sim.features.preview.cluster_copy.control_plane import ControlPlane, ControlPlaneSpec
+    from kube32_sim.features.preview.resource import PreviewResource
+    from kube32_sim.features.snapshot.importer.resource import SnapshotResource
+
+
+@dataclass(frozen=True)
+class SimResources:
+    """The virtual resources of one cluster. Most clusters use none, so the larger ones are imported on first use."""
+
+    options: ServeOptions
+    profile: Profile
+    deps: ClusterDependencies
+    backend: ApiBackend
+    simulation: SimulationParts
+    callbacks: ClusterCallbacks
+
+    def register(self) -> ClockResource:
+        """Register the resources, and return the clock's, which must stop with the server."""
+        clocks = ClockResource(
+            self.deps.clock,
+            self.deps.ids,
+            kubelets=self.simulation.external_kubelets,
+            persist=self.deps.store.persist_time,
+            profile=self.profile.name,
+            scheduler=self.profile.scheduler,
+            annotations=publish_options(self.options),
+        )
+        virtual = self.backend.registry.virtual
+        virtual.register(CLOCKS.group, CLOCKS.plural, clocks)
+        virtual.register_post_handler(GROUP, "snapshots", lambda request, obj: self._snapshots.post(request, obj=obj))
+        virtual.register_post_handler(
+            GROUP, "schedulingpreviews", lambda request, obj: self._previews.preview(request, obj=obj)
+        )
+        virtual.register_post_handler(GROUP, "explanations", self._explain)
+        virtual.register_source(
+            GROUP,
+            "nodeforecasts",
+            lambda *_: forecast.iter_node_forecasts() if (forecast := self.callbacks.create_forecast()) else (),
+        )
+        virtual.register(GROUP, fault_resource.PLURAL, self.simulation.faults)
+        return clocks
+
+    @cached_property
+    def _snapshots(self) -> SnapshotResource:
+        # A late import saves about 10 ms for clusters that load no snapshot.
+        from kube32_sim.features.snapshot.importer.resource import SnapshotResource
+
+        return SnapshotResource(
+            self.backend.registry,
+            self.callbacks.run_exclusive,
+            computed=COMPUTED_RESOURCES if self.profile.api.computed_endpoints else (),
+            simulated_nodes=[name for name, _ in self.options.boards],
+            max_bytes=self.options.limits.max_object_bytes,
+            profile=self.profile.name,
+            keep_replica_sets=self.profile.replica_sets,
+        )
+
+    @cached_property
+    def _previews(self) -> PreviewResource:
+        # A late import saves about 90 ms for clusters that run no preview.
+        from kube32_sim.features.preview.resource import PreviewResource
+
+        return PreviewResource(
+            registry=self.backend.registry,
+            profile=self.profile.name,
+            scheduler_profile=self.profile.scheduler,
+            scheduler_config=self.options.scheduler_config,
+            strict=self.options.strict,
+            admission=build_admission_config(self.options),
+            control_plane_factory=self._create_preview_control_plane,
+        )
+
+    def _create_preview_control_plane(self, spec: ControlPlaneSpec) -> ControlPlane:
+        # A late import saves about 40 ms for clusters that run no preview.
+        from kube32_sim.cluster.preview import PreviewControlPlane
+
+        return PreviewControlPlane(spec, self.options)
+
+    async def _explain(self, request: WriteRequest, obj: JsonObject) -> JsonObject:
+        # A late import saves about 10 ms for clusters that are not asked for explanations.
+        from kube32_sim.features.why.resource import ExplanationResource
+
+        explanations = ExplanationResource(
+            registry=self.backend.registry,
+            journal=self.deps.journal,
+            scheduler=self.backend.scheduler,
+            runtime=self.simulation.runtime,
+            profile=self.options.profile,
+            forecast=self.callbacks.create_forecast(),
+        )
+        return await explanations.explain(request, obj)
