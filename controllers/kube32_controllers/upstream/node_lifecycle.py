@@ -72,6 +72,8 @@ _MANAGED_TAINTS = {
     (UNREACHABLE, NO_EXECUTE),
 }
 
+_Taints = Mapping[tuple[str, str], JsonObject]  # by key and effect
+
 
 def _scale_period(seconds: float, timeouts: NodeTimeouts) -> float:
     """Return `seconds` multiplied by the ratio of the not-ready timeout to `DEFAULT_GRACE_PERIOD`.
@@ -230,51 +232,70 @@ class NodeTaintController(Controller):
         node = lister.get(NODES, "", key)
         if node is None:
             return ReconcileResult()
-        labels = get_labels(node)
-        stale = {
-            beta: labels[name]
-            for name, beta in _BETA_LABELS.items()
-            if name in labels and labels.get(beta) != labels[name]
-        }
-        if stale:  # The write triggers another reconciliation.
-            return ReconcileResult((Patch(NODES, "", key, {"metadata": {"labels": stale}}),))
-        states = {(condition.get("type"), condition.get("status")) for condition in get_conditions(node)}
-        desired = [(taint, NO_SCHEDULE) for state, taint in _CONDITION_TAINTS.items() if state in states]
-        if (node.get("spec") or {}).get("unschedulable"):
-            desired.append((UNSCHEDULABLE, NO_SCHEDULE))
-        ready = find_condition(node, "Ready")
-        requeue_at = None
+        if labels := _compute_beta_label_updates(get_labels(node)):  # The write triggers another reconciliation.
+            return ReconcileResult((Patch(NODES, "", key, {"metadata": {"labels": labels}}),))
         old = {(taint["key"], taint["effect"]): taint for taint in _get_taints(node)}
+        desired = _list_no_schedule_taints(node)
+        ready = find_condition(node, "Ready")
         failure = _CONDITION_TAINTS.get(("Ready", ready.get("status", "")))
+        requeue_at = None
         if failure and self._zones.has_ready_node:
-            due = (parse_optional_time(ready.get("lastTransitionTime")) or 0) + self._delay
-            if self._delay and now < due:
-                requeue_at = due
-            elif (NOT_READY, NO_EXECUTE) not in old and (UNREACHABLE, NO_EXECUTE) not in old:
-                # Only the first NoExecute taint is rate limited. One replaces the other at once.
-                requeue_at = self._zones.acquire(key, now)
+            requeue_at = self._acquire_no_execute_slot(key, ready, old, now)
             if requeue_at is None:
                 desired.append((failure, NO_EXECUTE))
-        new = {pair: taint for pair, taint in old.items() if pair not in _MANAGED_TAINTS or pair in desired}
-        for name, effect in desired:
-            # Upstream keeps its eviction timers when one failure taint replaces the other. Here, tolerations count
-            # from timeAdded so that they survive restarts, and so the new taint takes over that time.
-            replaced = old.get((NOT_READY, effect)) or old.get((UNREACHABLE, effect))
-            since = replaced.get("timeAdded") if replaced and effect == NO_EXECUTE else None
-            new.setdefault((name, effect), {"key": name, "effect": effect, "timeAdded": since or format_rfc3339(now)})
-        if new == old:
-            return ReconcileResult((), requeue_at)
-        added = " and ".join(":".join(pair) for pair in new if pair not in old)
-        reason = "Tainted" if UNREACHABLE in added else "TaintsUpdated"
-        message = f"node {key} was tainted {added}" if added else f"a taint of node {key} no longer applies"
-        # The patch replaces the whole list, so it must fail if a client has changed the taints meanwhile.
-        patch = {
-            "metadata": {"resourceVersion": node["metadata"]["resourceVersion"]},
-            "spec": {"taints": list(new.values()) or None},
-        }
-        return ReconcileResult(
-            (Patch(NODES, "", key, patch, cause=build_node_cause(node, reason, message)),), requeue_at
-        )
+        new = _replace_managed_taints(old, desired, now)
+        return ReconcileResult(() if new == old else (_build_taint_patch(node, old, new),), requeue_at)
+
+    def _acquire_no_execute_slot(self, name: str, ready: JsonObject, taints: _Taints, now: float) -> float | None:
+        """Return None if a failed node may have a NoExecute taint now, or else the Unix time at which to try again."""
+        due = (parse_optional_time(ready.get("lastTransitionTime")) or 0) + self._delay
+        if self._delay and now < due:
+            return due
+        # Only the first NoExecute taint is rate limited. One replaces the other at once.
+        return None if _find_failure_taint(taints) else self._zones.acquire(name, now)
+
+
+def _compute_beta_label_updates(labels: Mapping[str, str]) -> dict[str, str]:
+    return {
+        beta: labels[name] for name, beta in _BETA_LABELS.items() if name in labels and labels.get(beta) != labels[name]
+    }
+
+
+def _list_no_schedule_taints(node: JsonObject) -> list[tuple[str, str]]:
+    """Return the key and effect of each NoSchedule taint that a node should have."""
+    states = {(condition.get("type"), condition.get("status")) for condition in get_conditions(node)}
+    desired = [(taint, NO_SCHEDULE) for state, taint in _CONDITION_TAINTS.items() if state in states]
+    if (node.get("spec") or {}).get("unschedulable"):
+        desired.append((UNSCHEDULABLE, NO_SCHEDULE))
+    return desired
+
+
+def _find_failure_taint(taints: _Taints) -> JsonObject:
+    """Return the not-ready or unreachable NoExecute taint, or `{}`."""
+    return taints.get((NOT_READY, NO_EXECUTE)) or taints.get((UNREACHABLE, NO_EXECUTE), {})
+
+
+def _replace_managed_taints(old: _Taints, desired: Sequence[tuple[str, str]], now: float) -> _Taints:
+    new = {pair: taint for pair, taint in old.items() if pair not in _MANAGED_TAINTS or pair in desired}
+    for name, effect in desired:
+        # Upstream keeps its eviction timers when one failure taint replaces the other. Here, tolerations count
+        # from timeAdded so that they survive restarts, and so the new taint takes over that time.
+        since = _find_failure_taint(old).get("timeAdded") if effect == NO_EXECUTE else None
+        new.setdefault((name, effect), {"key": name, "effect": effect, "timeAdded": since or format_rfc3339(now)})
+    return new
+
+
+def _build_taint_patch(node: JsonObject, old: _Taints, new: _Taints) -> Patch:
+    name = get_name(node)
+    added = " and ".join(":".join(pair) for pair in new if pair not in old)
+    reason = "Tainted" if UNREACHABLE in added else "TaintsUpdated"
+    message = f"node {name} was tainted {added}" if added else f"a taint of node {name} no longer applies"
+    # The patch replaces the whole list, so it must fail if a client has changed the taints meanwhile.
+    patch = {
+        "metadata": {"resourceVersion": node["metadata"]["resourceVersion"]},
+        "spec": {"taints": list(new.values()) or None},
+    }
+    return Patch(NODES, "", name, patch, cause=build_node_cause(node, reason, message))
 
 
 class TaintEvictionController(Controller):
