@@ -254,7 +254,7 @@ class NodeColumns:
         return mask
 
     def _run_static_filters(self, request: Request) -> Iterator[tuple[str, Mask]]:
-        """Yield (reason, mask of rejected nodes) for the node name, node selector and taint filters.
+        """Yield (reason, mask of rejected nodes) for each filter that does not depend on a node's pods.
 
         The order matches `filters.find_static_rejection_reason`. Callers check for unschedulable nodes separately.
         """

@@ -44,7 +44,8 @@ def find_untolerated_taint(taints: Iterable[Taint], tolerations: tuple[Toleratio
 def find_static_rejection_reason(policy: SchedulingPolicy, request: Request, node: Node) -> str:
     """Return the reason why a node rejects the request regardless of its pods, or "" if there is none.
 
-    `NodeColumns` implements the same checks in the same order.
+    Large clusters use `NodeColumns._run_static_filters` instead, so add a filter to both; a test compares them. Add it
+    after the selector, because `NodePicker` counts the nodes that fail the selector without evaluating them.
     """
     if node.unschedulable_reason:
         return node.unschedulable_reason

@@ -1,11 +1,14 @@
 """Check that the scan, ranking and vectorized strategies agree and stay within their limits."""
 
+import ast
+import inspect
 import random
+import textwrap
 from collections import Counter
 
 import pytest
 
-from kube32_sim.kestrel import columns, ranking, selection
+from kube32_sim.kestrel import columns, filters, ranking, selection
 from kube32_sim.kestrel.filters import REASON_NODE_NAME, REASON_NODE_SELECTOR, evaluate_node
 from kube32_sim.kestrel.models import Node, Request, ResourceCheck, Taint, Toleration
 from kube32_sim.kestrel.nodes import NodeTable
@@ -105,6 +108,34 @@ def test_every_strategy_matches_naive_evaluation(seed, policy, strategy, use_str
         nodes.change()
         request = nodes.rng.choice(requests)
         assert picker_results(picker, request) == naive_results(nodes.table, request)
+
+
+def list_results(function, statement):
+    """Return the expressions of a function's `return` or `yield` statements, in source order."""
+    nodes = ast.walk(ast.parse(textwrap.dedent(inspect.getsource(function))))
+    return sorted((node.value for node in nodes if isinstance(node, statement)), key=lambda value: value.lineno)
+
+
+def test_scan_and_columns_have_the_same_filters_in_the_same_order():
+    """Random inputs cannot trigger a filter that they know nothing about, so compare the sources."""
+    scanned = [ast.unparse(reason) for reason in list_results(filters.find_static_rejection_reason, ast.Return)]
+    vectorized = [
+        ast.unparse(pair.elts[0]) for pair in list_results(columns.NodeColumns._run_static_filters, ast.Yield)
+    ]
+    assert scanned == ["node.unschedulable_reason", *vectorized, "''"], "add each filter to filters.py and columns.py"
+
+
+@pytest.mark.parametrize("reason", [name for name in vars(filters) if name.startswith("REASON_")])
+def test_random_inputs_trigger_every_filter_in_the_columns(reason):
+    reasons = Counter()
+    for policy in (KESTREL, KUBE32):
+        nodes = RandomNodes(0, policy)
+        vectorized = columns.NodeColumns(nodes.table)
+        for _ in range(100):
+            nodes.change()
+            vectorized.refresh()
+            reasons += vectorized.count_rejections(nodes.request())
+    assert getattr(filters, reason) in reasons, "add the filter to columns.py, and make RandomNodes trigger it"
 
 
 def table_of(count, policy=KESTREL):

@@ -13,6 +13,7 @@ from kube32_sim.kestrel.filters import (
     REASON_NODE_SELECTOR,
     REASON_TAINT,
     compute_free_percentages,
+    find_static_rejection_reason,
     find_untolerated_taint,
 )
 from kube32_sim.kestrel.models import Node, PodSpec, Request
@@ -55,11 +56,8 @@ class NodeEvaluator:
         for name in changed:
             node = table.nodes[name]
             labels = tuple(node.labels.get(key) for key, _ in request.selector) if request.selector else ()
-            key = (
-                (node.unschedulable_reason, node.capacity, node.allocatable, node.free, node.taints, labels)
-                if reusable
-                else name
-            )
+            reason = find_static_rejection_reason(self._model.policy, request, node)
+            key = (reason, node.capacity, node.allocatable, node.free, node.taints, labels) if reusable else name
             groups.setdefault(key, []).append(node)
         scores, rejected = algorithm.evaluate(spec, [group[0] for group in groups.values()])
         for group in groups.values():
