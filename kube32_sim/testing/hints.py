@@ -14,7 +14,8 @@ _FLAG = r"--[a-z][a-z-]*"
 # Reports also quote the logs and commands of containers, whose flags must stay as they are.
 _QUOTATION = r'^ *\| .*|`.*?`|".*?"'
 _REMEDY = re.compile(
-    rf"{_QUOTATION}|\b(?:use|start the (?:simulator|server) with) (?P<flag>{_FLAG}) (?P<value>[^\s;,]+)", re.MULTILINE
+    rf"{_QUOTATION}|\b(?:use|start the (?:simulator|server) with) (?P<flag>{_FLAG})(?: (?P<value>[^\s;,]+))?",
+    re.MULTILINE,
 )
 _MENTION = re.compile(rf"{_QUOTATION}|(?<![\w/-])(?P<flag>{_FLAG})(?: (?P<value>\w+))?", re.MULTILINE)
 _MARKER = re.compile(rf"@pytest\.mark\.{FIXTURE}\((\w+)=True\)")
@@ -41,6 +42,15 @@ def _reword_remedy(fixture: str, match: re.Match[str]) -> str:
         return match[0]
     name, option = found
     value = match["value"]
+    if isinstance(option.type, Boolean):  # The word after such a flag belongs to the sentence.
+        remedy = (
+            f"the pytest setting {FIXTURE}_{name} = true"
+            if fixture == SESSION_FIXTURE
+            else f"@pytest.mark.{FIXTURE}({name}=True)"
+        )
+        return f"use {remedy} {value or ''}".rstrip()
+    if value is None:
+        return match[0]
     if fixture == SESSION_FIXTURE:
         return f"use the pytest setting {FIXTURE}_{name} = {value}"
     literal = value if value.isdecimal() else f'"{value}"'
