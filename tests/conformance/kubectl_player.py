@@ -100,22 +100,25 @@ class CommandPlayer:
             "apiVersion": "v1",
             "kind": "Config",
             "current-context": "c",
-            "clusters": [{"name": "c", "cluster": {"server": self._url}}],
-            "users": [{"name": "u", "user": {}}],
+            "clusters": [{"name": "c", "cluster": {"server": self._url, "insecure-skip-tls-verify": True}}],
+            "users": [{"name": "u", "user": {"token": self._session.token}}],
             "contexts": [{"name": "c", "context": context}],
         }
 
-    def _command(self, step: Mapping[str, Any], label: str) -> None:
-        result = self._run_with_writes(step) if step.get("during") else self._run(step)
+    def _command(self, step: dict[str, Any], label: str) -> None:
+        result = self.run_with_writes(step) if step.get("during") else self.run(step)
         actual: dict[str, Any] = {"exit": result.returncode}
         for stream, text in (("stdout", result.stdout), ("stderr", result.stderr)):
             if stream not in step.get("ignore", ()):
                 actual[stream] = filter_lines(self._normalize(text), step)
+        self.compare(step, actual, label)
+
+    def compare(self, step: dict[str, Any], actual: dict[str, Any], label: str) -> None:
         expected = step["expect"]
         differing = [line for field in actual for line in differences(field, expected.get(field), actual[field])]
         self._session.report(label, f"kubectl {step['run']}", differing)
 
-    def _run_with_writes(self, step: Mapping[str, Any]) -> subprocess.CompletedProcess[str]:
+    def run_with_writes(self, step: Mapping[str, Any]) -> subprocess.CompletedProcess[str]:
         """Run a command, and make the writes of `during` as soon as kubectl is waiting for them."""
         watches = "apiserver_longrunning_requests"
         until(lambda: self._sum_metric(watches) == 0, "earlier watches are closed")
@@ -123,7 +126,7 @@ class CommandPlayer:
         metric = 'apiserver_request_total.*code="404"' if "--for=create" in step["run"] else watches
         before = self._sum_metric(metric)
         with ThreadPoolExecutor(1) as executor:
-            command = executor.submit(self._run, step)
+            command = executor.submit(self.run, step)
             until(lambda: command.done() or self._sum_metric(metric) > before, "kubectl is waiting")
             for write in step["during"]:
                 self._session.send_unchecked(write["request"])
@@ -133,7 +136,7 @@ class CommandPlayer:
         with closing(Http(self._url)) as client:
             return sum(map(float, re.findall(rf"^{pattern}.* (\S+)$", client.get("/metrics"), re.M)))
 
-    def _run(self, step: Mapping[str, Any]) -> subprocess.CompletedProcess[str]:
+    def run(self, step: Mapping[str, Any]) -> subprocess.CompletedProcess[str]:
         words = substitute(shlex.split(step["run"]), self._session.variables)
         return subprocess.run(
             [str(self._kubectl), *words],

@@ -2,7 +2,13 @@
 
 A case is `{about, namespace, namespaceLabels, requires, steps}`. Its own namespace `${ns}` and name suffix `${sfx}` let
 it run concurrently with others. A step is a `request` with the response to `expect`, or a `watch` (see
-`watch_steps.py`).
+`watch_steps.py`). `tools/record_conformance.py` writes `expect`. A step may also have these keys:
+
+- `capture`: Variables for later requests, each with a JSON pointer into the response.
+- `select`, `ignore`, `managedFields` and `unordered`: What to compare; see `normalization.py` and `shapes.py`.
+- `mask`: Regular expressions by JSON pointer. The recorder replaces their matches with `<any>`.
+- `"only": "status"` or `"unchecked": true`: Compare only the status code, or nothing.
+- `until`: Repeat the request until the response has this `status` or `condition`.
 """
 
 from __future__ import annotations
@@ -11,6 +17,7 @@ import http.client
 import json
 import re
 import secrets
+import ssl
 import urllib.parse
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
@@ -89,26 +96,28 @@ def play(case: Mapping[str, Any], url: str, token: str = "") -> Result:
 class Session:
     """The state of one case during replay."""
 
-    def __init__(self, case: Mapping[str, Any], url: str, token: str) -> None:
+    def __init__(self, case: Mapping[str, Any], url: str, token: str, tls: ssl.SSLContext | None = None) -> None:
         suffix = f"x{secrets.token_hex(3)}x"
         self.result = Result()
         self.variables: dict[str, Any] = {"sfx": suffix, "ns": f"cf-{suffix}"}
         self._case = case
-        self._address = urllib.parse.urlsplit(url)
-        self._token = token
+        self._address = urllib.parse.urlsplit(url).netloc
+        self.token = token
+        self._tls = tls
         self._bindings = Bindings()
         self._cleanup_paths: list[str] = []
         self._connection = self.connect()
 
     def connect(self) -> http.client.HTTPConnection:
-        assert self._address.hostname is not None
-        return http.client.HTTPConnection(self._address.hostname, self._address.port, timeout=WAIT_TIMEOUT)
+        if self._tls:
+            return http.client.HTTPSConnection(self._address, timeout=WAIT_TIMEOUT, context=self._tls)
+        return http.client.HTTPConnection(self._address, timeout=WAIT_TIMEOUT)
 
     def headers(self, overrides: Mapping[str, str | None]) -> dict[str, str]:
         """Merge `overrides` into the default headers. None removes a header."""
         defaults = {"user-agent": "conformance/1.0", "accept": "application/json"}
-        if self._token:
-            defaults["authorization"] = f"Bearer {self._token}"
+        if self.token:
+            defaults["authorization"] = f"Bearer {self.token}"
         merged = defaults | {name.lower(): value for name, value in overrides.items()}
         return {name: value for name, value in merged.items() if value is not None}
 
@@ -131,7 +140,7 @@ class Session:
     def close(self) -> None:
         self._connection.close()
 
-    def step(self, step: Mapping[str, Any], label: str) -> None:
+    def step(self, step: dict[str, Any], label: str) -> None:
         if "sleep" in step:
             return  # The recorded server needed time to update its caches. This server must not.
         if "watch" in step:
@@ -141,7 +150,11 @@ class Session:
         else:
             self._request_step(step, label)
 
-    def _request_step(self, step: Mapping[str, Any], label: str) -> None:
+    def play_inner_steps(self, step: Mapping[str, Any], label: str) -> None:
+        for number, inner in enumerate(step.get("during", ()), 1):
+            self.step(inner, f"{label}.{number}")
+
+    def _request_step(self, step: dict[str, Any], label: str) -> None:
         method, path, headers, body = self._prepare(step["request"])
         responses: list[Response] = []
 
@@ -177,7 +190,7 @@ class Session:
         self._connection.request(method, path, body, self.headers(headers))
         return read_response(self._connection.getresponse())
 
-    def compare(self, step: Mapping[str, Any], response: Response, label: str, request: str) -> None:
+    def compare(self, step: dict[str, Any], response: Response, label: str, request: str) -> None:
         if step.get("unchecked"):
             return
         expected = substitute(step["expect"], self.variables)

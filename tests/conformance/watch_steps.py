@@ -54,27 +54,24 @@ class Stream:
         self._connection.close()
 
 
-def watch_step(session: Session, step: Mapping[str, Any], label: str) -> None:
+def watch_step(session: Session, step: dict[str, Any], label: str) -> None:
     watch = substitute(step["watch"], session.variables)
     path = quote(watch["path"])
     connection = session.connect()
     stopwatch = Stopwatch()
     connection.request("GET", path, headers=session.headers(watch.get("headers") or {}))
     response = connection.getresponse()
-    during = [(inner, f"{label}.{number}") for number, inner in enumerate(step.get("during", ()), 1)]
     if response.status != 200:
         error_response = read_response(response)
         connection.close()
-        for inner, inner_label in during:
-            session.step(inner, inner_label)
+        session.play_inner_steps(step, label)
         session.compare(step, error_response, label, f"WATCH {path}")
         return
     expected = step.get("expect") or {}
     stream = Stream(connection, response)
     try:
         stream.wait_for(expected.get("initial", 0))
-        for inner, inner_label in during:
-            session.step(inner, inner_label)
+        session.play_inner_steps(step, label)
         end_differences = _finish_watch(stream, watch, expected, stopwatch)
     finally:
         stream.close()

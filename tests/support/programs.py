@@ -29,6 +29,8 @@ SINGLE_THREADED = {"GOMAXPROCS": "1"}
 """Environment for Go clients. Their idle threads spin, which adds half to the CPU time of `kubectl get`."""
 REQUIRE_PROGRAMS = "KUBE32_SIM_REQUIRE_PROGRAMS"
 """If this variable is set, a test fails unless the pinned version of its program can be installed."""
+CONTROL_PLANE_DIRECTORY = "KUBE32_SIM_CONTROL_PLANE"
+"""This variable names a directory whose etcd and Kubernetes servers replace the pinned ones."""
 OLDEST_SUITABLE_KUBECTL = 32
 NODE_PROJECT = CLONE / "tests" / "e2e" / "clients" / "node"
 
@@ -57,6 +59,8 @@ class Program:
 
     def path(self) -> str:
         """Return the executable's path, installing it if needed. Otherwise, fail or skip the calling test."""
+        if self.package in (ETCD.package, KUBE_APISERVER.package) and (own := os.environ.get(CONTROL_PLANE_DIRECTORY)):
+            return str(Path(own, self.executable).absolute())
         if not self.stamp.exists() and (error := _install_in_subprocess(self)):
             if self == DEFAULT_KUBECTL and (link := link_own_kubectl()):
                 return str(link)

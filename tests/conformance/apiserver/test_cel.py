@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from pathlib import Path
 
 import pytest
@@ -14,7 +15,8 @@ from tests.conformance.apiserver.pair import Connection, ServerPair
 from tests.support import policies
 from tests.support.waiting import until
 
-RESULTS: dict[str, str] = yaml.safe_load(Path(__file__).with_name("cel_results.yaml").read_bytes())
+RECORDING = Path(__file__).with_name("cel_results.yaml")
+RESULTS: dict[str, str] = yaml.safe_load(RECORDING.read_bytes())
 ADMISSION = "/apis/admissionregistration.k8s.io/v1/validatingadmission"
 RULE = {"operations": ["CREATE"], "apiGroups": [""], "apiVersions": ["v1"], "resources": ["configmaps"]}
 
@@ -66,7 +68,10 @@ def test_kube_apiserver_reproduces_recorded_results(pair: ServerPair) -> None:
                 obj["metadata"]["labels"] = {"cel": ""}
                 response = pair.real.send(Request("POST", ADMISSION + plural, obj, {}))
                 assert response.code == 201, response.body
-        assert {source: evaluate_on_server(pair.real, name, source) for source, name in names.items()} == RESULTS
+        results = {source: evaluate_on_server(pair.real, name, source) for source, name in names.items()}
+        if os.environ.get("UPDATE_CEL_RESULTS") == "1":
+            RECORDING.write_bytes(yaml.safe_dump(results, sort_keys=False, width=1000, allow_unicode=True).encode())
+        assert results == yaml.safe_load(RECORDING.read_bytes())
     finally:
         for plural in ("policybindings", "policies"):
             pair.real.send(Request("DELETE", f"{ADMISSION}{plural}?labelSelector=cel", None, {}))

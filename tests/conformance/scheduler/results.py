@@ -25,12 +25,13 @@ from kube32_sim.scheduler.kubernetes.algorithm import KubernetesAlgorithm
 from kube32_sim.scheduler.kubernetes.profiles import DEFAULT_CONFIG, SchedulerConfig
 from tests.support.objects import with_kind
 
+RECORDING = Path(__file__).with_name("cases.jsonl.gz")
 RECORDED_CASES = 150
 
 
 @cache
 def _read_lines() -> list[bytes]:
-    return gzip.decompress(Path(__file__).with_name("cases.jsonl.gz").read_bytes()).splitlines()
+    return gzip.decompress(RECORDING.read_bytes()).splitlines()
 
 
 def load_case(number: int) -> JsonObject:

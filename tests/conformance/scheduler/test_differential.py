@@ -8,7 +8,6 @@ are created before it starts. The pods use its default profile and three random 
 from __future__ import annotations
 
 import os
-import re
 from collections.abc import Iterator
 from itertools import count
 
@@ -22,6 +21,7 @@ from kube32_sim.scheduler.kubernetes.config import parse_scheduler_config
 from kube32_sim.scheduler.kubernetes.profiles import SchedulerConfig
 from tests.conformance.scheduler.config_generator import RESOURCE_API, ConfiguredGenerator
 from tests.conformance.scheduler.generator import NODE_NAMES, ObjectGenerator, build, namespaces
+from tests.conformance.scheduler.real_scheduler import BACKOFF, FEATURE_GATES, LOG_LEVELS, read_result
 from tests.conformance.scheduler.results import build_algorithm, put_objects, simulate
 from tests.integration.controllers.scheduler_harness import build_scheduler_config
 from tests.support.objects import pod_spec, with_kind
@@ -32,11 +32,8 @@ pytestmark = pytest.mark.slow
 SEEDS = int(os.environ.get("KUBE32_SIM_SCHEDULER_SEEDS", "3"))
 CLUSTERS, PODS_PER_CLUSTER = 10, 10
 
-# These settings do not change decisions. They give each pod one synchronous attempt, and leave volumes unbound.
-FEATURE_GATES = "--feature-gates=SchedulerAsyncPreemption=false,SchedulerPopFromBackoffQ=false"
-BACKOFF = {"podInitialBackoffSeconds": 3600, "podMaxBackoffSeconds": 3600}
+# This does not change decisions, but leaves volumes unbound.
 NO_VOLUME_BINDING = {point: {"disabled": [{"name": "VolumeBinding"}]} for point in ("reserve", "preBind")}
-LOG_LEVELS = "--vmodule=schedule_one=10,eventhandlers=4,preemption=2"
 SENTINEL = build("v1", "Pod", "sentinel", {"namespace": "default"}, spec=pod_spec(nodeName="nowhere"))
 _updates = count()
 
@@ -104,32 +101,6 @@ def create_cluster(plane: RealControlPlane, generator: ObjectGenerator) -> list[
         pod["spec"]["schedulingGates"] = [{"name": "example.com/hold"}]
         plane.create(pod)
     return nodes
-
-
-def read_result(scheduler: Component, key: str) -> JsonObject:
-    """Wait for the end of a pod's scheduling attempt, and parse its result from the log."""
-    endings = ("Successfully bound pod to node", "Updating pod condition and nominated node name")
-    lines = scheduler.read_log_until(*(f'"{message}" pod="{key}"' for message in endings))
-
-    def entries(message: str) -> list[JsonObject]:
-        found = (re.findall(r'(\w+)=("(?:[^"\\]|\\.)*"|\d+)', line) for line in lines if f'"{message}' in line)
-        return [{name: orjson.loads(value) for name, value in fields} for fields in found]
-
-    if not (bound := entries(endings[0])):
-        [failure] = entries("Unable to schedule pod") + entries("Error scheduling pod")
-        result = {"outcome": "unschedulable", "feasible": [], "top": [], "message": failure["err"]}
-        if victims := entries("Preemptor Pod preempted victim Pod"):
-            keys = sorted(entry["victim"] for entry in victims)
-            result |= {"outcome": "preempts", "top": [victims[0]["node"]], "victims": keys}
-        return result
-    totals = dict(sorted((entry["node"], entry["score"]) for entry in entries("Calculated node's final score")))
-    if not totals:
-        return {"outcome": "scheduled", "feasible": [bound[0]["node"]], "top": [bound[0]["node"]]}
-    plugins: dict[str, list[int]] = {}
-    for entry in sorted(entries("Plugin scored node for pod"), key=lambda entry: entry["node"]):
-        plugins.setdefault(entry["plugin"], []).append(entry["score"])
-    top = [name for name, total in totals.items() if total == max(totals.values())]
-    return {"outcome": "scheduled", "feasible": [*totals], "top": top, "totals": [*totals.values()], "plugins": plugins}
 
 
 def run_cluster(

@@ -1,0 +1,1 @@
+"""Regenerate the data files and recordings of the repository. CONTRIBUTING.md says when to run each tool."""
