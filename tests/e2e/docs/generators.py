@@ -53,7 +53,7 @@ GUIDES = {
     "envtest": "envtest",
 }
 """The how-to guide of a command, which the page links to instead of repeating its examples."""
-ARGUMENT_COLUMNS = ("Argument", "Default", "Description")
+ARGUMENT_COLUMNS = ("Argument", "Description")
 
 
 def render_commands() -> str:
@@ -104,8 +104,10 @@ def _arguments(parser: argparse.ArgumentParser) -> Iterator[list[str]]:
         names = list(action.option_strings) or [str(action.metavar or action.dest)]
         if action.option_strings and action.nargs != 0:
             names[-1] += f" {action.metavar or action.dest.upper()}"
-        default = f"`{default.removesuffix(')')}`" if default else ""
-        yield [", ".join(f"`{name}`" for name in names), default, " ".join(description.split())]
+        # The site does not wrap code, so a column of defaults would push the descriptions off the page.
+        if default := default.removesuffix(")"):
+            description += f" Default: {default}." if " " in default else f" Default: `{default}`."
+        yield [", ".join(f"`{name}`" for name in names), " ".join(description.split())]
 
 
 def render_api_types() -> str:
