@@ -96,12 +96,6 @@ def build_registry(
         observers=[deps.journal],
         metrics=None if is_bare_api_server else ResourceMetrics(store, clock, simulate_usage),
     )
-    rules = WriteRules(
-        cascade_by_default=api.cascade_by_default,
-        force_status_writes=pod_binding is not None,
-        moves_evicted_pods=api.kube32_group and has_scheduler,
-        without_finalizers=surface.SERVED_RESOURCES if api.strict else (),
-    )
     registry = Registry(
         table=deps.table,
         store=store,
@@ -109,10 +103,19 @@ def build_registry(
         ids=ids,
         config=replace(config, may_exit_by_itself=may_exit_by_itself),
         extensions=extensions,
-        rules=rules,
+        rules=_select_write_rules(profile, has_scheduler=has_scheduler, binds_on_creation=pod_binding is not None),
     )
     _attach_features(registry, profile)
     return registry
+
+
+def _select_write_rules(profile: Profile, *, has_scheduler: bool, binds_on_creation: bool) -> WriteRules:
+    return WriteRules(
+        cascade_by_default=profile.api.cascade_by_default,
+        force_status_writes=binds_on_creation,
+        moves_evicted_pods=profile.api.kube32_group and has_scheduler,
+        without_finalizers=surface.SERVED_RESOURCES if profile.api.strict else (),
+    )
 
 
 def _build_dynamic_admission(
