@@ -17,17 +17,14 @@ TABLE = Path(__file__).parents[1] / "kube32_sim/apimachinery/serializer/protobuf
 STAGING = "staging/src/k8s.io"
 OTHER_PACKAGES = (
     "apiextensions-apiserver/pkg/apis/apiextensions/v1",
-    "apimachinery/pkg/api/resource",
-    "apimachinery/pkg/apis/meta/v1",
     "apimachinery/pkg/apis/meta/v1beta1",
-    "apimachinery/pkg/runtime",
-    "apimachinery/pkg/util/intstr",
     "kube-aggregator/pkg/apis/apiregistration/v1",
 )
 """The packages that the server needs besides the GA versions in `k8s.io/api`."""
 
 _SCALARS = frozenset({"bool", "bytes", "double", "int32", "int64", "string"})
 _COMMENT = re.compile(r"//[^\n]*|/\*.*?\*/", re.DOTALL)
+_IMPORT = re.compile(r'^import "k8s\.io/(.+)";', re.MULTILINE)
 _FIELD = re.compile(
     r"(?:optional|(?P<repeated>repeated)|map<(?P<key>\w+),) (?P<type>[\w.]+)>? (?P<name>\w+) = (?P<number>\d+);"
 )
@@ -42,6 +39,7 @@ class Field(NamedTuple):
 
 
 def list_proto_files(checkout: Path) -> list[Path]:
+    """Return the files of the served packages and all that they import, which can include alpha versions."""
     staging = checkout / STAGING
     stable = [path for path in staging.glob("api/*/v*") if re.fullmatch(r"v\d+", path.name)]
     if not stable:
@@ -49,7 +47,13 @@ def list_proto_files(checkout: Path) -> list[Path]:
     # Webhooks always exchange their AdmissionReviews as JSON.
     packages = [path for path in stable if path.parent.name != "admission"]
     packages += [staging / name for name in OTHER_PACKAGES]
-    return [package / "generated.proto" for package in packages]
+    pending = {package / "generated.proto" for package in packages}
+    found = set()
+    while pending:
+        path = pending.pop()
+        found.add(path)
+        pending |= {staging / name for name in _IMPORT.findall(path.read_text(encoding="utf-8"))} - found
+    return sorted(found)
 
 
 def read_messages(path: Path) -> dict[str, list[Field]]:
@@ -88,7 +92,7 @@ def build_table(checkout: Path) -> str:
         for field in fields:
             element = re.findall(r"[\w.]+", field.type)[-1]
             if element not in _SCALARS and element not in messages:
-                raise ValueError(f"{name}.{field.name}: unknown type {element}; extend OTHER_PACKAGES or _SCALARS")
+                raise ValueError(f"{name}.{field.name}: unknown type {element}; if it is a scalar, extend _SCALARS")
         lines.append(f' "{name}": {json.dumps(sorted(fields), separators=(",", ":"))}')
     return '{"messages":{\n' + ",\n".join(lines) + "\n}}\n"
 

@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 
+from kube32_sim import Cluster
 from tests.conformance.player import CASES, Response
 from tests.support.programs import DEFAULT_KUBECTL
 from tests.support.servers import Server
@@ -62,3 +63,13 @@ def test_protobuf_body_is_reproduced(bare_server: Server) -> None:
     entry = json.loads(record_protobuf_bodies.BODIES.read_bytes())[1]
     body = record_protobuf_bodies.record_body(Path(DEFAULT_KUBECTL.path()), bare_server.url, entry["command"])
     assert body == b64decode(entry["body"])
+
+
+@pytest.mark.slow
+def test_kubectl_output_is_recorded(tmp_path: Path) -> None:
+    path = tmp_path / "case.json"
+    path.write_text(json.dumps({"steps": [{"run": "get pods"}]}))
+    with Cluster(profile="kubernetes", controllers="none", nodes=0) as cluster:
+        record_file(path, cluster.url)
+    (step,) = json.loads(path.read_bytes())["steps"]
+    assert step["expect"] == {"exit": 0, "stdout": [""], "stderr": ["No resources found in ${ns} namespace."]}

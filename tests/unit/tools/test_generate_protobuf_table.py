@@ -31,6 +31,11 @@ def test_table_lists_the_fields_of_ga_versions_by_number(tmp_path: Path) -> None
     }
 
 
+def test_table_includes_a_beta_version_that_a_ga_version_imports(tmp_path: Path) -> None:
+    table = build_table(write_checkout(tmp_path, 'import "k8s.io/api/apps/v1beta1/generated.proto";'))
+    assert list(json.loads(table)["messages"]) == ["apps.v1.Set", "apps.v1beta1.Set"]
+
+
 @pytest.mark.parametrize(
     ("line", "error"),
     [("message Inner {", "cannot read 'message Inner {'"), ("optional .a.B b = 1;", "Set.b: unknown type a.B")],
