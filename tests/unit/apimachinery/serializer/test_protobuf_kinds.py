@@ -34,7 +34,7 @@ def build_object(key: str, within: tuple[str, ...] = ()) -> Any:
     if key in within:
         return None
     result = {}
-    for name, property_ in schema.get_all_definitions()[key]["properties"].items():
+    for name, property_ in schema.get_all_definitions()[key].get("properties", {}).items():
         value = build_property(name, property_, (*within, key))
         if value is not None and name not in ("apiVersion", "kind"):
             result[name] = value
