@@ -58,7 +58,7 @@ def describe_problems(store: Store, service: JsonObject, pods: Sequence[JsonObje
     if not selects_pods(service):
         return ["the Service has no selector, so no pod becomes its endpoint; set spec.selector"]
     if pods:
-        return ["no EndpointSlice lists the ready pods yet; check that --controllers leaves its controller enabled"]
+        return ["no EndpointSlice lists the ready pods yet; check that its controller is enabled (--controllers)"]
     namespace = service["metadata"]["namespace"]
     selector = service["spec"]["selector"]
     evidence = describe_label_values("pod", store.list(PODS, namespace), selector)
