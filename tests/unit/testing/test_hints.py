@@ -14,6 +14,8 @@ from tests.support.servers import CLONE
 
 COMMAND_LINE_CODE = re.compile(r"kube32_sim/(cli|options|shell|storage|testing|features/(preview|snapshot))/")
 """Packages whose messages are about a command line or a failed start, so that `reword_hints` never gets them."""
+OTHER_TEXTS = re.compile(r"log\.|(Option|Store|Kubeconfig)Error|(\w+\.)?describe_(boolean|string)$")
+"""Calls whose texts it never gets either: log lines, the errors of options and files, and descriptions of fields."""
 
 
 @pytest.mark.parametrize(
@@ -55,11 +57,11 @@ def test_flags_in_an_error_become_keywords(text: str, expected: str) -> None:
 
 
 def iter_messages(node: ast.AST) -> Iterator[str]:
-    """Yield the strings in a syntax tree, except for docstrings, log lines and the errors of options and files."""
+    """Yield the strings in a syntax tree, except for docstrings and the arguments of `OTHER_TEXTS`."""
     match node:
         case ast.Expr(ast.Constant()):
             pass
-        case ast.Call(function) if re.match(r"log\.|(Option|Store|Kubeconfig)Error", ast.unparse(function)):
+        case ast.Call(function) if OTHER_TEXTS.match(ast.unparse(function)):
             pass
         case ast.Constant(str(text)):
             yield text
