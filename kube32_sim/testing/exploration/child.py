@@ -25,6 +25,7 @@ from _pytest.runner import runtestprotocol
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.cluster.sync import BlockingCluster
 from kube32_sim.testing import ApiWarning
+from kube32_sim.testing.exploration.catches import record_catches
 from kube32_sim.testing.exploration.client_time import cap_socket_timeouts, skip_client_time
 from kube32_sim.testing.exploration.cluster import ExploredCluster, PatientFixture, RunPlan
 from kube32_sim.testing.exploration.errors import ErrorRecorder
@@ -245,7 +246,7 @@ class ChildRun:
         if self._plan.spares_fixtures:
             self._send(STARTED)
         try:
-            with self._test.observe_call():
+            with self._test.observe_call(), record_catches(self._test, self._outcome):
                 yield
         except BaseException as error:
             self._note_failure(error)

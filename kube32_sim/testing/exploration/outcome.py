@@ -88,11 +88,13 @@ class DisruptedRequest:
     Attributes:
         is_own: The test itself sent it, so what follows says nothing about the code under test.
         retry_step: When the client sent the request again without being disrupted, or None if it never did.
+        line: The test's line when the fault hit.
     """
 
     resource: str
     is_own: bool = False
     retry_step: int | None = None
+    line: int = BEFORE_TEST
 
 
 class Transition(NamedTuple):
@@ -253,6 +255,7 @@ class Outcome:
         writes: What clients changed until the final state was taken.
         final_state: The objects that the run created, and the others of the resources to which clients wrote.
         periodic_fields: The resource and path of each field that clients kept changing long after the test.
+        caught: The exceptions that reached the test, and that it caught.
         fault_step: When the fault was injected, or None if it was not.
         fault_line: The test's line at that time, or BEFORE_TEST if the test was calling the code under test.
         quiet_step: When the test function had ended and clients had made their last change.
@@ -277,6 +280,7 @@ class Outcome:
     periodic_fields: set[tuple[str, FieldPath]] = field(default_factory=set)
     disrupted: list[DisruptedRequest] = field(default_factory=list)
     errors: list[LoggedError] = field(default_factory=list)
+    caught: list[Failure] = field(default_factory=list)
     failure: Failure | None = None
     fault_step: int | None = None
     fault_line: int = BEFORE_TEST

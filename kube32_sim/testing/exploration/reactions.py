@@ -40,17 +40,40 @@ def find_dead_thread(baseline: Baseline, outcome: Outcome) -> str:
     return next((f"a background thread died of {error.text}" for error in deaths), "")
 
 
-def find_final_report(fault: Fault, baseline: Baseline, outcome: Outcome) -> str:
-    """Describe how the code said, other than by raising an exception, that its work has failed, or return "".
+def find_caught_error(fault: Fault, baseline: Baseline, outcome: Outcome) -> str:
+    """Describe the injected error if the test caught it, as one does that expects a 404, or return "".
 
-    A failure that it has written into an object counts. A log message counts only for a lost pod, because clients also
-    log the API errors that they are about to retry or to drop.
+    The error explains nothing if the test then repeated the request, as its polling loop may do.
+    """
+    if not outcome.disrupted or has_disrupted_test(outcome):
+        return ""
+    usual = {error.text for run in baseline.runs for error in run.caught}
+    last_retry = max(request.retry_step or 0 for request in outcome.disrupted)
+    for error in outcome.caught:
+        if error.text in usual or not outcome.is_after_fault(error.step) or error.step <= last_retry:
+            continue
+        if error.status is None:
+            # An exception of the code's own may not show its cause, so it must come from the call that the fault hit.
+            is_from_same_call = error.kind == "error" and error.line == outcome.disrupted[0].line
+            is_injected = is_from_same_call and is_injected_error(fault, outcome, error)
+        else:
+            is_injected = error.status == KINDS[fault.name].status
+        if is_injected:
+            return f"the test caught {error.text}"
+    return ""
+
+
+def find_final_report(fault: Fault, baseline: Baseline, outcome: Outcome) -> str:
+    """Describe how the code said that its work has failed, other than by failing the test, or return "".
+
+    A failure that it has written into an object counts, and so does an injected error that the test caught. A log
+    message counts only for a lost pod, because clients also log the API errors that they are about to retry or to drop.
     """
     latest = {(write.resource, write.ordinal, write.path): write for write in outcome.writes}
     for write in latest.values():
         if outcome.is_after_fault(write.step) and _states_failure(baseline, write):
             return f"the code set {'.'.join(write.path)} of {write.resource} to {shorten(write.value)}"
-    return find_logged_report(baseline, outcome) if fault.is_pod_fault else ""
+    return find_logged_report(baseline, outcome) if fault.is_pod_fault else find_caught_error(fault, baseline, outcome)
 
 
 def _states_failure(baseline: Baseline, write: Write) -> bool:
@@ -135,7 +158,7 @@ def has_hit_own_request(fault: Fault, baseline: Baseline, outcome: Outcome, fail
     """
     if has_disrupted_test(outcome):
         return True
-    if failure.kind != "own-request" or not outcome.disrupted:
+    if failure.kind != "own-request" or not outcome.disrupted or find_caught_error(fault, baseline, outcome):
         return False
     if failure.status is not None and failure.status == KINDS[fault.name].status:
         return True

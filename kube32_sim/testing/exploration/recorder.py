@@ -230,7 +230,7 @@ class Recorder:
             is_own = record.is_own and (
                 request.verb not in WRITE_VERBS or bool(self._local_senders) or self._is_background_write(request)
             )
-            self._disrupted[key] = DisruptedRequest(request.resource, is_own)
+            self._disrupted[key] = DisruptedRequest(request.resource, is_own, line=self.test.get_line())
             self.outcome.disrupted.append(self._disrupted[key])
 
     def _observe_watch(self) -> WatchFault:

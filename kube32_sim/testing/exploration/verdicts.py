@@ -83,7 +83,7 @@ def _judge_passed_test(fault: Fault, baseline: Baseline, outcome: Outcome) -> De
     if differences and not report:
         return Verdict.WRONG_RESULT, differences
     if leak:
-        return Verdict.LEAK, leak
+        return (Verdict.NOT_RETRIED if reactions.find_caught_error(fault, baseline, outcome) else Verdict.LEAK), leak
     return (Verdict.GAVE_UP, report) if differences else (Verdict.SURVIVED, "")
 
 
@@ -122,7 +122,8 @@ def _judge_failed_test(fault: Fault, baseline: Baseline, outcome: Outcome, failu
     leak = damage.find_leak(baseline.first, outcome)
     if not abandoned and not leak:
         return Verdict.GAVE_UP, report
-    if failure.kind == "error" and reactions.is_injected_error(fault, outcome, failure):
+    has_raised_injected_error = failure.kind == "error" and reactions.is_injected_error(fault, outcome, failure)
+    if has_raised_injected_error or reactions.find_caught_error(fault, baseline, outcome):
         return Verdict.NOT_RETRIED, abandoned or leak
     return (Verdict.ABANDONED_WORK, abandoned) if abandoned else (Verdict.LEAK, leak)
 
