@@ -15,6 +15,7 @@ import unittest
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
 from functools import cache
+from http.client import HTTPConnection
 from itertools import dropwhile, takewhile
 from pathlib import Path
 from types import CodeType, FrameType
@@ -24,7 +25,7 @@ import pytest
 from kube32_sim.cluster.sync import ClientRequest
 from kube32_sim.testing.exploration import errors
 from kube32_sim.testing.exploration.errors import get_package, is_in_client_library
-from kube32_sim.testing.exploration.outcome import AFTER_TEST, BEFORE_TEARDOWN, BEFORE_TEST, Author, Failure
+from kube32_sim.testing.exploration.outcome import AFTER_TEST, BEFORE_TEARDOWN, BEFORE_TEST, Author, Failure, Sender
 
 Frames = Sequence[tuple[FrameType, int]]  # with their line numbers, outermost first
 
@@ -44,13 +45,18 @@ def _is_tool(frame: FrameType) -> bool:
     return is_standard or path.startswith("<") or get_package(frame) in TEST_TOOLS | DECORATORS
 
 
-def _locate(frames: Frames) -> str:
+def _list_callers(frames: Frames) -> Frames:
+    """Return the frames of the test and the code under test, up to where a stack enters a client library."""
     callers = takewhile(lambda entry: not is_in_client_library(entry[0]), frames)
-    for frame, line in reversed(list(callers)):
-        if not _is_tool(frame):
-            path = re.split(r"(?:site|dist)-packages/", os.path.relpath(frame.f_code.co_filename))[-1]
-            return f"{path}:{line} in {frame.f_code.co_name}"
-    return ""
+    return [entry for entry in callers if not _is_tool(entry[0])]
+
+
+def _locate(frames: Frames) -> str:
+    if not (callers := _list_callers(frames)):
+        return ""
+    frame, line = callers[-1]
+    path = re.split(r"(?:site|dist)-packages/", os.path.relpath(frame.f_code.co_filename))[-1]
+    return f"{path}:{line} in {frame.f_code.co_name}"
 
 
 @cache
@@ -69,13 +75,15 @@ def _is_test_file(path: str, test_path: str) -> bool:
     return any(map(_HELPER_MODULE.fullmatch, file.relative_to(directory).with_suffix("").parts))
 
 
-def _is_sending_write(frame: FrameType) -> bool:
+def _get_method(frame: FrameType) -> object:
+    """Return the HTTP method of the request whose response a frame is waiting for, or None."""
     if frame.f_globals.get("__name__") == "http.client":
-        return getattr(frame.f_locals.get("self"), "_method", None) in WRITE_METHODS
+        connection = frame.f_locals.get("self")
+        return getattr(connection, "_method", None) if isinstance(connection, HTTPConnection) else None
     if not is_in_client_library(frame):
-        return False
+        return None
     method = frame.f_locals.get("method") or getattr(frame.f_locals.get("request"), "method", None)
-    return isinstance(method, str) and method.upper() in WRITE_METHODS
+    return method.upper() if isinstance(method, str) else None
 
 
 def _is_command_line_client(process: object) -> bool:
@@ -119,6 +127,7 @@ class TestObserver:
     Attributes:
         code: The test function's code, once the test has been collected.
         task: The asyncio task that runs the test function, if any.
+        disrupted_threads: The `Sender.thread` of each request that the fault has hit.
     """
 
     __test__ = False
@@ -126,6 +135,8 @@ class TestObserver:
     def __init__(self) -> None:
         self.code: CodeType | None = None
         self.task: asyncio.Task[object] | None = None
+        self.disrupted_threads: set[int | None] = set()
+        self._thread_numbers: dict[threading.Thread, int] = {}
         self._frame: FrameType | None = None
         self._thread = threading.get_ident()
         self._line_outside_body: int | None = BEFORE_TEST
@@ -145,11 +156,26 @@ class TestObserver:
         # Catch the function's frame as it starts. It cannot be looked up later, because the frame of a suspended
         # coroutine is on no thread's stack.
         sys.setprofile(self._catch_frame)
+        start = threading.Thread.start
+
+        def note_and_start(thread: threading.Thread) -> None:
+            self._note_new_thread(thread)
+            start(thread)
+
         try:
-            yield
+            with pytest.MonkeyPatch.context() as patch:
+                patch.setattr(threading.Thread, "start", note_and_start)
+                yield
         finally:
             sys.setprofile(None)
             self._line_outside_body = BEFORE_TEARDOWN
+
+    def _note_new_thread(self, thread: threading.Thread) -> None:
+        """Give a new number to a thread that the test is starting. Any other thread gets the number of its parent."""
+        if threading.get_ident() == self._thread and self._list_authors(self._list_current_frames()) == {"test"}:
+            self._thread_numbers[thread] = len(self._thread_numbers) + 1
+        elif number := self._thread_numbers.get(threading.current_thread()):
+            self._thread_numbers[thread] = number
 
     def begin_teardown(self) -> None:
         self._line_outside_body = AFTER_TEST
@@ -189,41 +215,74 @@ class TestObserver:
         return any(_is_command_line_client(frame.f_locals.get("self")) for frame in frames)
 
     def _has_only_test_code(self, frames: Frames) -> bool:
-        callers = takewhile(lambda frame: not is_in_client_library(frame), (frame for frame, _ in frames))
-        callees = [frame.f_code for frame in callers if not _is_tool(frame)][1:]  # The first is a test or fixture.
+        callees = [frame.f_code for frame, _ in _list_callers(frames)][1:]  # The first is a test or fixture.
         test_path = "" if self.code is None else self.code.co_filename
         return all(_is_test_file(code.co_filename, test_path) and code not in self._writers for code in callees)
 
+    def _list_senders(self, methods: Sequence[str]) -> list[tuple[int, Frames]]:
+        """Return the number and the stack of each thread that awaits a response, or whose test task does."""
+        numbers = {thread.ident: self._thread_numbers.get(thread, 0) for thread in threading.enumerate()}
+        stacks = [(self._thread, self._list_current_frames())]
+        stacks += [(thread, list(traceback.walk_stack(top))[::-1]) for thread, top in sys._current_frames().items()]
+        senders: dict[int, Frames] = {}
+        for thread, stack in stacks:
+            # Skip the server's own thread, whose aiohttp frames look like those of a client.
+            if thread != threading.get_ident() and any(_get_method(frame) in methods for frame, _ in stack):
+                senders.setdefault(thread, stack)
+        return [(numbers.get(thread, 0), stack) for thread, stack in senders.items()]
+
     def note_writers(self) -> None:
         """Remember the functions that are sending a write. They are code under test even in the test's own file."""
-        for stack in (*map(traceback.walk_stack, sys._current_frames().values()), _walk_awaits(self.task)):
-            frames = [frame for frame, _ in stack]
-            if any(map(_is_sending_write, frames)):
-                self._writers.update(frame.f_code for frame in frames if frame.f_code is not self.code)
+        for _, stack in self._list_senders(WRITE_METHODS):
+            self._writers.update(frame.f_code for frame, _ in stack if frame.f_code is not self.code)
+
+    def identify_sender(self, *, is_write: bool) -> Sender:
+        """Return where the current request comes from, as far as the stacks of this process show it."""
+        senders = self._list_senders(WRITE_METHODS if is_write else ("GET",))
+        if len(senders) == 1:
+            thread, stack = senders[0]
+            return Sender(self._format_call_site(stack), thread)
+        if not senders and self.is_in_body and not self.is_in_test_code():
+            # The code may have handed the request to kubectl, or to an event loop in another thread, as kr8s does.
+            return Sender(self._format_call_site(self._list_current_frames()))
+        return Sender()
+
+    def _format_call_site(self, stack: Frames) -> str:
+        """Return all calls between the test and the client, because many programs send everything from one function."""
+        callers = _list_callers(stack)
+        below_test = [entry for entry in callers if entry[0].f_code is not self.code]
+        # A direct user of http.client may be in either `request` or `getresponse` by now, so its line is left out.
+        direct_users = [frame.f_back for frame, _ in stack if get_package(frame) == "http"]
+        return " ".join(
+            f"{frame.f_code.co_filename}:{frame.f_code.co_name if frame in direct_users else line}"
+            for frame, line in below_test or callers
+        )
 
     def identify_author(self) -> Author:
         """Return who is sending the current write, judging by the stack of the thread that awaits its response.
 
         A thread that runs only test code may still be the code under test, which can be defined in the test's file. So
-        it counts as the test only if it is a timer, or if the test is meanwhile calling code outside of its own files.
+        it counts as the test if it is a timer, or if the test is meanwhile calling code outside of its own files.
+
+        A thread that the test started may run an operator, or make the change that the code awaits, even with one of
+        the code's functions. It is taken for the latter if the fault hit none of the threads that the test started.
         """
-        # Skip the server's own thread, whose aiohttp frames look like those of a client.
-        tops = (top for thread, top in sys._current_frames().items() if thread != threading.get_ident())
-        stacks = (list(traceback.walk_stack(top))[::-1] for top in tops)
-        senders = [stack for stack in stacks if any(_is_sending_write(frame) for frame, _ in stack)]
+        senders = self._list_senders(WRITE_METHODS)
         if len(senders) != 1:
             return "unknown"
-        authors = self._list_authors(senders[0])
-        if any(frame.f_code is threading.Timer.run.__code__ for frame, _ in senders[0]):
+        thread, stack = senders[0]
+        if thread and self.disrupted_threads == {0}:
+            return "test"
+        authors = self._list_authors(stack)
+        if any(frame.f_code is threading.Timer.run.__code__ for frame, _ in stack):
             return "unknown" if "code" in authors else "test"
         if authors == {"test"} and self.is_in_body and "code" in self._list_authors(self._list_current_frames()):
             return "test"
-        return "code" if authors == {"code"} else "unknown"
+        return "code" if authors == {"code"} and thread in (0, *self.disrupted_threads) else "unknown"
 
     def _list_authors(self, frames: Frames) -> set[Author]:
         """Return whose files a stack runs before it enters a client library."""
-        callers = takewhile(lambda frame: not is_in_client_library(frame), (frame for frame, _ in frames))
-        files = (frame.f_code.co_filename for frame in callers if not _is_tool(frame))
+        files = (frame.f_code.co_filename for frame, _ in _list_callers(frames))
         return {"test" if self.code and _is_test_file(file, self.code.co_filename) else "code" for file in files}
 
     def classify(self, error: BaseException, step: int) -> Failure:

@@ -56,6 +56,19 @@ class Fault(NamedTuple):
         return self.target.startswith("watch-") and self.name in ("close", "close-before")
 
 
+class Sender(NamedTuple):
+    """Where a request came from.
+
+    Attributes:
+        site: Identifies the place in the code across tests, or is "" if that is unknown.
+        thread: A positive number for each thread that the test function started, which the threads that it starts in
+            turn share. It is 0 for all other threads, and None if the thread is unknown.
+    """
+
+    site: str = ""
+    thread: int | None = None
+
+
 @dataclass(slots=True)
 class RequestRecord:
     """A request that can be the target of a fault.
@@ -79,6 +92,7 @@ class RequestRecord:
     is_own: bool = False
     is_restartable: bool = False
     subject: tuple[object, ...] = ()
+    sender: Sender = field(default_factory=Sender)
 
 
 @dataclass(slots=True)
@@ -89,12 +103,14 @@ class DisruptedRequest:
         is_own: The test itself sent it, so what follows says nothing about the code under test.
         retry_step: When the client sent the request again without being disrupted, or None if it never did.
         line: The test's line when the fault hit.
+        site: The request's `Sender.site`.
     """
 
     resource: str
     is_own: bool = False
     retry_step: int | None = None
     line: int = BEFORE_TEST
+    site: str = ""
 
 
 class Transition(NamedTuple):

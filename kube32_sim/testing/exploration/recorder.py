@@ -36,6 +36,7 @@ from kube32_sim.testing.exploration.outcome import (
     ObjectRecord,
     Outcome,
     RequestRecord,
+    Sender,
     TimelineEntry,
 )
 
@@ -200,6 +201,12 @@ class Recorder:
                 self.test.note_writers()
         if self.allows_faults:
             record.target = (self._local_namer if record.is_local else self._test_namer).take_name(request)
+        if sender is None and (record.target or request.verb == "watch"):
+            record.sender = self.test.identify_sender(is_write=request.verb in WRITE_VERBS)
+        elif sender is not None and request.verb == "watch":
+            # The stack of a local program cannot be seen, but a program normally watches a resource in only one place.
+            containers = sender.get_object()["spec"]["containers"]
+            record.sender = Sender(str([(spec.get("image"), spec.get("command")) for spec in containers]))
         if record.target:
             record.is_own = sender is None and self._is_own_request(request)
             self.outcome.requests.append(record)
@@ -222,6 +229,7 @@ class Recorder:
         return request.verb in WRITE_VERBS and self.test.identify_author() == "test"
 
     def _note_disruption(self, request: ClientRequest, record: RequestRecord) -> None:
+        self.test.disrupted_threads.add(record.sender.thread)
         key = _identify_retry(request, record.is_local)
         if key not in self._disrupted:
             # A failed run is inconclusive if the fault hit a request of the test, as opposed to the code under test. If
@@ -230,7 +238,9 @@ class Recorder:
             is_own = record.is_own and (
                 request.verb not in WRITE_VERBS or bool(self._local_senders) or self._is_background_write(request)
             )
-            self._disrupted[key] = DisruptedRequest(request.resource, is_own, line=self.test.get_line())
+            self._disrupted[key] = DisruptedRequest(
+                request.resource, is_own, line=self.test.get_line(), site=record.sender.site
+            )
             self.outcome.disrupted.append(self._disrupted[key])
 
     def _observe_watch(self) -> WatchFault:
