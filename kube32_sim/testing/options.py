@@ -120,6 +120,13 @@ def add_options(parser: pytest.Parser) -> None:
     )
     group.addoption("--kube32-fault", metavar="ID", help="Repeat the run with one fault. Works with -s and --pdb.")
     group.addoption(
+        "--kube32-explore-budget",
+        type=_parse_budget,
+        metavar="DURATION",
+        help="Real time for the whole session, such as 10m. Each test starts faults only during its share of it. "
+        "Suspected failures are still confirmed, and every test runs at least once. Default: no limit.",
+    )
+    group.addoption(
         "--kube32-explore-jobs",
         type=_parse_count,
         metavar="N",
@@ -151,3 +158,9 @@ def _parse_timeout(text: str) -> float:
         return parse_duration(text)
     except ValueError as error:
         raise argparse.ArgumentTypeError(str(error)) from None
+
+
+def _parse_budget(text: str) -> float:
+    if (seconds := _parse_timeout(text)) <= 0:
+        raise argparse.ArgumentTypeError(f"must be a positive duration such as 10m, not {text!r}")
+    return seconds

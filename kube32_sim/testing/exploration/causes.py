@@ -1,28 +1,63 @@
-"""Group the findings that have the same cause, so that each bug is reported once."""
+"""Recognize the findings that have the same cause, so that each bug is confirmed and reported once."""
 
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 
 from kube32_sim.testing.exploration.verdicts import Judgment, Verdict
 
 REQUEST_ERRORS = ("500", "429", "reset", "outage", "conflict")
 _FIELD = re.compile(r"^\S+: (\S+) is ", re.MULTILINE)  # the path in a line that describes a differing field
 
+CauseKey = tuple[object, ...]
+
 
 def group_by_cause(judgments: Sequence[Judgment]) -> list[list[Judgment]]:
-    """Group the findings among `judgments`. Both the groups and their members are in order of seriousness."""
-    resets = {judgment.fault.target: judgment for judgment in judgments if judgment.fault.name == "reset"}
+    """Group the findings of one test. Those with a confirming run come first, and then the more serious ones."""
     findings = [judgment for judgment in judgments if judgment.verdict.is_finding]
-    groups: dict[tuple[object, ...], list[Judgment]] = {}
-    for finding in sorted(findings, key=lambda finding: finding.verdict.rank):
-        groups.setdefault(_identify_cause(finding, resets.get(finding.fault.target)), []).append(finding)
+    groups: dict[int, list[Judgment]] = {}
+    numbers: dict[CauseKey, int] = {}
+    for finding in sorted(findings, key=lambda finding: (bool(finding.confirmed_in), finding.verdict.rank)):
+        keys = list_cause_keys(finding, "", judgments)
+        number = min(numbers.get(key, len(groups)) for key in keys)
+        numbers |= dict.fromkeys(keys, number)
+        groups.setdefault(number, []).append(finding)
     return list(groups.values())
 
 
-def _identify_cause(finding: Judgment, reset: Judgment | None) -> tuple[object, ...]:
-    """Return a key for the cause of a finding. `reset` is the result of resetting the same request."""
+def list_cause_keys(finding: Judgment, test: str, others: Iterable[Judgment]) -> list[CauseKey]:
+    """Return the keys of a finding, given the test's other results. Findings that share a key have the same cause.
+
+    Within a test, the same symptom is enough. Different tests must also have failed, or got the fault, at the same
+    place in the code. Where test code failed does not count, because unrelated bugs often fail in the same helper.
+    """
+    fault = finding.fault
+    failure = finding.outcome.failure
+    reset = next((other for other in others if (other.fault.target, other.fault.name) == (fault.target, "reset")), None)
+    symptom = _identify_symptom(finding, reset)
+    keys: list[CauseKey] = []
+    if finding.outcome.disrupted and (request := finding.outcome.disrupted[0]).site:
+        # This key does not say where the code hung, because a busy loop is caught in a different function each time.
+        keys.append((symptom, request.site, request.resource, fault.target.partition("-")[0]))
+    elif fault.is_pod_fault and fault.site:
+        keys.append((symptom, fault.site))
+    if failure is None:
+        return [*keys, (symptom, test)]
+
+    where = "" if failure.is_in_test_code else failure.where
+    if finding.verdict == Verdict.HANG:
+        # Group hangs by the function that hung, because a test may call it from several lines. If the test's own code
+        # hung, group them by the test's line instead.
+        return [*keys, (symptom, re.sub(r":\d+", "", where) or (test, failure.line))]
+    if where:
+        # Many programs raise all of their deliberate errors in one function, so those also need the same fault.
+        keys.append((symptom, where, failure.text if failure.kind == "crash" else fault.id))
+    return [*keys, (symptom, test)]
+
+
+def _identify_symptom(finding: Judgment, reset: Judgment | None) -> tuple[object, ...]:
+    """Return what went wrong, and after which family of faults. `reset` is the result of resetting the same request."""
     fault = finding.fault
     failure = finding.outcome.failure
     if finding.verdict == Verdict.CRASH:
@@ -44,9 +79,4 @@ def _identify_cause(finding: Judgment, reset: Judgment | None) -> tuple[object, 
         # Give both verdicts the same key, because they have one cause: the code does not clean up after an error. The
         # pod that it leaves behind counts as abandoned work if it is still running, and as a leak if it has finished.
         return (family, "error")
-    if failure is not None and finding.verdict == Verdict.HANG:
-        # Group hangs by the function that hung, because a test may call it from several lines. If the test's own code
-        # hung, group them by the test's line instead.
-        function = "" if failure.is_in_test_code else re.sub(r":\d+", "", failure.where)
-        return (family, finding.verdict, function or failure.line)
     return (family, finding.verdict, *_FIELD.findall(finding.evidence))

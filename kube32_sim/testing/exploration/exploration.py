@@ -3,16 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from dataclasses import dataclass, field
 from fnmatch import fnmatchcase
 from functools import partial
 from math import inf
 from typing import NamedTuple
 
 from kube32_sim.testing.exploration.baseline import Baseline
-from kube32_sim.testing.exploration.causes import group_by_cause
+from kube32_sim.testing.exploration.budget import Budget
+from kube32_sim.testing.exploration.causes import CauseKey, list_cause_keys
 from kube32_sim.testing.exploration.child import RunResult
 from kube32_sim.testing.exploration.cluster import RunPlan
-from kube32_sim.testing.exploration.faults import derive_faults, select_stable_faults
+from kube32_sim.testing.exploration.faults import derive_faults, prioritize, select_stable_faults
 from kube32_sim.testing.exploration.outcome import Fault, Outcome
 from kube32_sim.testing.exploration.pool import RunPool
 from kube32_sim.testing.exploration.verdicts import Judgment, Verdict, confirm, find_variation, judge
@@ -52,6 +54,24 @@ class Accepted(NamedTuple):
         return is_reported and any(fnmatchcase(judgment.fault.id, pattern) for pattern in self.faults)
 
 
+@dataclass(slots=True)
+class Session:
+    """What the explorations in one pytest process share.
+
+    Attributes:
+        timeout: Replaces the derived limits of all runs, and 0 removes them.
+        spares_fixtures: Faults begin and end with the test function.
+        tried: The faults that have been injected.
+        confirmed: The test in which each cause was confirmed.
+    """
+
+    budget: Budget
+    timeout: float | None = None
+    spares_fixtures: bool = False
+    tried: set[Fault] = field(default_factory=set)
+    confirmed: dict[CauseKey, str] = field(default_factory=dict)
+
+
 class Exploration:
     """The runs of one test.
 
@@ -62,10 +82,10 @@ class Exploration:
         limit: The seconds after which a run that confirms or repeats a finding hangs.
         judgments: The final results so far by fault ID.
         suspected: The runs of each fault whose finding has not been confirmed yet.
+        confirming: The suspected faults that have been given a confirming run. The others wait for their results.
     """
 
-    def __init__(self, pool: RunPool, timeout: float | None, accepted: Accepted, *, spares_fixtures: bool) -> None:
-        """Create an exploration. `timeout` replaces the derived limits of all runs, and 0 removes them."""
+    def __init__(self, test: str, pool: RunPool, accepted: Accepted, session: Session) -> None:
         self.accepted = accepted
         self.shown = RunResult(Outcome())
         self.faults: list[Fault] = []
@@ -73,17 +93,21 @@ class Exploration:
         self.limit = BASELINE_LIMIT
         self.judgments: dict[str, Judgment] = {}
         self.suspected: dict[Fault, list[Judgment]] = {}
-        self.baseline_limit = inf if timeout == 0 else max(BASELINE_LIMIT, timeout or 0)
+        self.confirming: set[Fault] = set()
+        self.baseline_limit = inf if session.timeout == 0 else max(BASELINE_LIMIT, session.timeout or 0)
+        self._test = test
+        self._session = session
         self._pool = pool
-        self._timeout = timeout
+        self._timeout = session.timeout
         self._first_limit = BASELINE_LIMIT
-        self._plan = RunPlan(spares_fixtures=spares_fixtures)
+        self._plan = RunPlan(spares_fixtures=session.spares_fixtures)
         self._baseline = Baseline([self.shown.outcome])
         self._has_control_runs = False
-        self._awaiting_control_runs: list[Fault] = []
+        self._awaiting_result: set[Fault] = set()
+        self._refuted: set[CauseKey] = set()
 
     def run_without_faults(self, clock: str) -> bool:
-        """Run the test at least twice, derive its faults, and return whether it passed."""
+        """Run the test, twice if the budget allows it, derive its faults, and return whether it passed."""
         skips_time = clock != "virtual"  # A test that chooses a virtual clock wants to decide when time passes.
         self.shown = self._run_baseline(self._plan._replace(skip_after=0.0 if skips_time else None, is_shown=True))
         if skips_time and any(report["outcome"] == "failed" for report in self.shown.reports):
@@ -92,6 +116,9 @@ class Exploration:
             self.shown = self._run_baseline(self._plan._replace(skip_after=None, is_shown=True))
         if not self.shown.reports or any(report["outcome"] != "passed" for report in self.shown.reports):
             return False
+        self.faults = first_faults = derive_faults(self.shown.outcome)
+        if not self._session.budget.has_share_left():
+            return True
 
         # A test that needs an undisturbed clock gets one for as long as it usually runs. After that, time is skipped
         # anyway, because the pods of a lost node would otherwise be evicted only after five real minutes.
@@ -105,9 +132,8 @@ class Exploration:
         else:
             self._first_limit = self.limit = self._timeout or inf
 
-        first_faults = derive_faults(self.shown.outcome)
         second_faults = derive_faults(second.outcome)
-        self.faults = select_stable_faults(first_faults, second_faults)
+        self.faults = prioritize(select_stable_faults(first_faults, second_faults), self._session.tried)
         self.variation = find_variation(self.shown.outcome, second.outcome)
         if not self.variation and 2 * len(self.faults) < max(len(first_faults), len(second_faults)):
             self.variation = "two runs sent mostly different requests"
@@ -132,50 +158,81 @@ class Exploration:
         return judge(fault, self._baseline, self._pool.run_one(plan._replace(is_shown=True), limit).outcome)
 
     def run_faults(self, faults: Sequence[Fault], on_poll: Callable[[], None]) -> None:
-        """Run the test with each fault, and again to confirm each finding that is not accepted."""
+        """Run the test with each fault until its share of the budget ends, and confirm each new cause."""
         for fault in faults:
-            self._submit(fault, is_confirmation=False)
+            plan, limit = self._prepare_run(fault, is_patient=False)
+            self._pool.submit(
+                plan, limit, partial(self._on_result, fault), may_start=self._session.budget.has_share_left
+            )
         self._pool.drain(on_poll)
 
-    def _submit(self, fault: Fault, *, is_confirmation: bool) -> None:
-        plan, limit = self._prepare_run(fault, is_patient=is_confirmation)
-        # Move a confirming run to the front of the queue only for the first finding with its cause. Confirming a hang
-        # takes over a minute, so further instances of a known bug would delay the search for other bugs.
-        is_urgent = is_confirmation and self._is_first_of_its_cause(fault)
-        self._pool.submit(plan, limit, partial(self._on_result, fault), is_urgent=is_urgent)
-
-    def _is_first_of_its_cause(self, fault: Fault) -> bool:
-        known = [*self.judgments.values(), *(runs[-1] for runs in self.suspected.values())]
-        return any(group[0].fault == fault for group in group_by_cause(known))
-
     def _on_result(self, fault: Fault, result: RunResult) -> None:
-        judgment = judge(fault, self._baseline, result.outcome)
-        if self.accepted.covers(judgment):
-            self.judgments[fault.id] = judgment
-            self.suspected.pop(fault, None)
-            return
-        runs = self.suspected.setdefault(fault, [])
-        runs.append(judgment)
-        if len(runs) > 1 and not self._has_control_results:
-            self._awaiting_control_runs.append(fault)
-        else:
-            self._conclude(fault)
+        self._awaiting_result.discard(fault)
+        if result.outcome.fault_step is not None:
+            self._session.tried.add(fault)
+        self.suspected.setdefault(fault, []).append(judge(fault, self._baseline, result.outcome))
+        self._review_suspects()
 
     @property
     def _has_control_results(self) -> bool:
         return len(self._baseline.runs) == INITIAL_RUNS + CONTROL_RUNS
 
+    def _list_cause_keys(self, finding: Judgment) -> list[CauseKey]:
+        return list_cause_keys(finding, self._test, self.judgments.values())
+
+    def _review_suspects(self) -> None:
+        """Record the judgments that have become final, and start the runs that the other suspects still need."""
+        for fault in filter(self._is_ready_for_review, self.faults):
+            self._conclude(fault)
+        # Go by the order of the faults instead of that of their results, so that a report always shows the same fault.
+        for fault in self.faults:
+            if self.variation or (fault not in self.suspected and fault.id not in self.judgments):
+                break
+            if self._is_ready_for_review(fault):
+                self._request_confirmation(fault)
+
+    def _is_ready_for_review(self, fault: Fault) -> bool:
+        if fault in self.confirming:
+            return self._has_control_results and fault not in self._awaiting_result
+        return fault in self.suspected
+
     def _conclude(self, fault: Fault) -> None:
-        """Record the final judgment of a fault, or start the runs that it still needs."""
+        """Record the final judgment of a fault, if its runs so far or a confirmed cause decide it."""
         runs = self.suspected[fault]
-        if len(runs) > 1:
-            # Judge again, because the control runs may have shown that more fields vary without faults.
-            runs = [judge(fault, self._baseline, run.outcome) for run in runs]
-        if (judgment := confirm(runs)) is not None:
-            self.judgments[fault.id] = judgment
-            del self.suspected[fault]
-        elif not self.variation:
-            self._submit(fault, is_confirmation=True)
+        confirmed = self._session.confirmed
+        keys = self._list_cause_keys(runs[-1])
+        judgment = runs[-1] if self.accepted.covers(runs[-1]) else confirm(runs)
+        if judgment is None:
+            test = next((confirmed[key] for key in keys if key in confirmed), None)
+            if test is None:
+                return
+            judgment = runs[-1]._replace(confirmed_in=test)
+        # A cause from an earlier test gets no keys from this one, where a new bug may have the same symptom.
+        if (
+            judgment.verdict.is_finding
+            and judgment.confirmed_in in ("", self._test)
+            and not self.accepted.covers(judgment)
+        ):
+            for key in keys:
+                confirmed.setdefault(key, self._test)
+        if judgment.verdict != runs[0].verdict:
+            self._refuted.update(self._list_cause_keys(runs[0]))
+        self.judgments[fault.id] = judgment
+        self.confirming.discard(fault)
+        del self.suspected[fault]
+
+    def _request_confirmation(self, fault: Fault) -> None:
+        """Queue another run of a suspect, unless it can wait for that of another suspect with the same cause."""
+        keys = set(self._list_cause_keys(self.suspected[fault][-1]))
+        pending = (key for other in self.confirming for key in self._list_cause_keys(self.suspected[other][0]))
+        # Code that is only slow to recover, as kopf is, makes many suspects, and each needs a minute to clear itself.
+        # So after one false suspicion, similar suspects neither wait for each other nor delay the remaining faults.
+        is_doubtful = not keys.isdisjoint(self._refuted)
+        if fault in self.confirming or is_doubtful or keys.isdisjoint(pending):
+            self.confirming.add(fault)
+            self._awaiting_result.add(fault)
+            plan, limit = self._prepare_run(fault, is_patient=True)
+            self._pool.submit(plan, limit, partial(self._on_result, fault), is_urgent=not is_doubtful)
             self._start_control_runs()
 
     def _start_control_runs(self) -> None:
@@ -191,5 +248,7 @@ class Exploration:
             self._pool.cancel_queued()
             return
         self._baseline = Baseline([*self._baseline.runs, result.outcome], self.accepted.fields)
-        while self._has_control_results and self._awaiting_control_runs:
-            self._conclude(self._awaiting_control_runs.pop())
+        # Judge again, because the control run may have shown that more fields vary without faults.
+        for fault, runs in self.suspected.items():
+            runs[:] = [judge(fault, self._baseline, run.outcome) for run in runs]
+        self._review_suspects()

@@ -9,6 +9,7 @@ import warnings
 from collections.abc import Generator, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
+from math import inf
 from typing import Any
 
 import pytest
@@ -20,14 +21,15 @@ from kube32_sim.options import OptionError
 from kube32_sim.options.platforms import require_posix
 from kube32_sim.testing.clusters import CLUSTERS
 from kube32_sim.testing.exploration import report
+from kube32_sim.testing.exploration.budget import Budget
 from kube32_sim.testing.exploration.causes import group_by_cause
 from kube32_sim.testing.exploration.child import cancel_pytest_timeout
-from kube32_sim.testing.exploration.exploration import Accepted, Exploration
+from kube32_sim.testing.exploration.exploration import Accepted, Exploration, Session
 from kube32_sim.testing.exploration.launchers import ForkLauncher, Launcher, SessionLauncher
 from kube32_sim.testing.exploration.new_session import get_name_in_file
 from kube32_sim.testing.exploration.outcome import Fault
 from kube32_sim.testing.exploration.pool import RunPool
-from kube32_sim.testing.exploration.verdicts import Judgment, Verdict
+from kube32_sim.testing.exploration.verdicts import Verdict
 from kube32_sim.testing.options import ACCEPT_MARKER, FIXTURE, SUITE_PLUGIN
 
 RUNS_PER_CPU = 8
@@ -37,6 +39,10 @@ PROGRESS_INTERVAL = 5.0
 # The exploration's summary is stored in this attribute of a test's report, because reports are what an xdist worker
 # sends to the main pytest process.
 SUMMARY = "kube32_exploration"
+# Likewise, this attribute says how many faults the budget left out, and whether it left out the whole test.
+LEFT_OUT = "kube32_left_out"
+BUDGET_INPUT = "kube32_budget"  # the key under which an xdist worker is told how many seconds remain
+OUT_OF_TIME = "not explored: left out by --kube32-explore-budget"
 DOES_NOT_PASS = "not explored: it does not pass without faults"
 SHARING_ADVICE = "if runs share a port or a database, use --kube32-explore-jobs=1"
 
@@ -50,12 +56,16 @@ class _TestResult:
         summary: Lines for the terminal summary.
         failures: The texts that make the test fail.
         is_complete: The exploration was not interrupted.
+        faults_left_out: The number of faults for which the budget had no time.
+        is_left_out: The budget had no time for even the first fault.
     """
 
     reports: list[pytest.TestReport] = field(default_factory=list)
     summary: list[str] = field(default_factory=list)
     failures: list[str] = field(default_factory=list)
     is_complete: bool = False
+    faults_left_out: int = 0
+    is_left_out: bool = False
 
 
 class Explorer:
@@ -64,6 +74,7 @@ class Explorer:
     Under `--kube32-cluster`, a test first runs in pytest's own process as usual. That shows whether it sends requests,
     and keeps the result of a test that depends on earlier ones. If runs must take turns, the test runs only in other
     processes, because session fixtures in this one would hold on to the port or database that the runs share.
+    Once the budget is spent, the remaining tests run only in pytest's own process.
     """
 
     def __init__(self, config: pytest.Config) -> None:
@@ -73,15 +84,25 @@ class Explorer:
             raise pytest.UsageError(str(error)) from None
         self._config = config
         self._options = config.option
-        workers = getattr(config, "workerinput", {}).get("workercount", 1)
+        worker_input = getattr(config, "workerinput", {})
+        workers = worker_input.get("workercount", 1)
         cpus = len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count() or 1
         self._cpus = max(1, cpus // workers)
         self._jobs = self._options.kube32_explore_jobs or min(RUNS_PER_CPU * self._cpus, MAX_DEFAULT_JOBS)
         self._summaries: dict[str, list[str]] = {}
-        self._reported: dict[tuple[str, ...], str] = {}  # the test for which each finding was first reported
+        self._left_out: dict[str, tuple[int, bool]] = {}
         self._suite = config.pluginmanager.get_plugin(SUITE_PLUGIN)
         self._runs_suite_here = self._suite is not None and self._jobs > 1 and self._options.kube32_fault is None
         self._call_sent_requests = False
+        seconds = self._options.kube32_explore_budget if self._options.kube32_fault is None else None
+        self._budget = Budget(worker_input.get(BUDGET_INPUT, seconds or inf), workers, RealClock().monotonic)
+        self._session = Session(
+            self._budget, self._options.kube32_explore_timeout, spares_fixtures=self._suite is not None
+        )
+
+    @pytest.hookimpl(optionalhook=True)
+    def pytest_configure_node(self, node: Any) -> None:
+        node.workerinput[BUDGET_INPUT] = self._budget.remaining
 
     @cached_property
     def _launcher(self) -> Launcher:
@@ -98,6 +119,7 @@ class Explorer:
             )
         for item in session.items:
             _read_accepted(item)  # Reject an invalid marker now, and not after minutes of exploring other tests.
+        self._budget.plan([item.nodeid for item in session.items if self._is_candidate(item)])
 
     @pytest.hookimpl(wrapper=True, trylast=True)
     def pytest_runtest_teardown(self, item: pytest.Item, nextitem: pytest.Item | None) -> Generator[None, Any, Any]:
@@ -106,7 +128,7 @@ class Explorer:
         finally:
             # Before a test that runs in another process, also tear down the fixtures with a wider scope. That process
             # cannot use their threads and connections, and must set them up again.
-            if self._is_candidate(nextitem) and not self._runs_suite_here:
+            if self._is_candidate(nextitem) and not self._runs_suite_here and self._budget.remaining:
                 item.session._setupstate.teardown_exact(None)
 
     @pytest.hookimpl(wrapper=True)
@@ -126,11 +148,13 @@ class Explorer:
         clock = RealClock()
         started_at = clock.monotonic()
         result = _TestResult()
-        if self._runs_suite_here:
+        self._budget.start_share(item.nodeid, None if nextitem is None else nextitem.nodeid)
+        runs_here = self._runs_suite_here or not self._budget.remaining
+        if runs_here:
             self._call_sent_requests = False
             result.reports = runtestprotocol(item, log=False, nextitem=nextitem)
         try:
-            if not self._runs_suite_here or self._call_sent_requests:
+            if not runs_here or self._call_sent_requests:
                 self._explore(item, result)
             result.is_complete = True
         finally:
@@ -145,8 +169,7 @@ class Explorer:
         if hasattr(self._config, "_tmp_path_factory"):
             self._config._tmp_path_factory.getbasetemp()
         pool = RunPool(item, self._launcher, self._jobs, self._cpus)
-        timeout = self._options.kube32_explore_timeout
-        return Exploration(pool, timeout, _read_accepted(item), spares_fixtures=self._suite is not None)
+        return Exploration(item.nodeid, pool, _read_accepted(item), self._session)
 
     def _run_without_faults(self, item: pytest.Function, exploration: Exploration, result: _TestResult) -> bool:
         """Return whether the test passes in another process, and add the reason to `result` if it does not."""
@@ -171,6 +194,10 @@ class Explorer:
         if not all(test_report.passed for test_report in result.reports):
             result.summary.append(DOES_NOT_PASS)
             return
+        if result.reports and not self._budget.has_share_left():
+            result.is_left_out = True
+            result.summary.append(OUT_OF_TIME)
+            return
         exploration = self._create_exploration(item)
         if not self._run_without_faults(item, exploration, result):
             return
@@ -184,6 +211,7 @@ class Explorer:
             faults = exploration.faults[: self._options.kube32_explore_max_runs]
             try:
                 exploration.run_faults(faults, _Progress(item, exploration, faults).show)
+                faults = [fault for fault in faults if fault.id in exploration.judgments]
             finally:
                 self._summarize(item, exploration, faults, result)
 
@@ -205,6 +233,7 @@ class Explorer:
     def _summarize(
         self, item: pytest.Function, exploration: Exploration, faults: Sequence[Fault], result: _TestResult
     ) -> None:
+        """Add the findings and the summary to `result`. `faults` are those that no option has left out."""
         if exploration.variation:
             result.summary.append(f"not explored: it varies without faults ({SHARING_ADVICE}): {exploration.variation}")
             return
@@ -212,35 +241,31 @@ class Explorer:
         judgments = [exploration.judgments[fault.id] for fault in faults if fault.id in exploration.judgments]
         reported = [judgment for judgment in judgments if not is_accepted(judgment)]
         for group in group_by_cause(reported):
-            result.failures.append(self._format_once(item, group, exploration.limit))
+            result.failures.append(report.format_finding(group, _format_command(item), exploration.limit))
 
         labels = {run.fault.id: "accepted" if is_accepted(run) else run.verdict.lower() for run in judgments}
-        result.summary.append(report.format_counts(labels.get(fault.id, "interrupted") for fault in faults))
+        counts = report.format_counts(labels.get(fault.id, "interrupted") for fault in faults)
+        result.summary.append(counts if faults else OUT_OF_TIME)
         result.summary += report.format_not_retried(reported)
         for first, *_ in exploration.suspected.values():
             result.summary.append(f"interrupted before it was confirmed: {report.format_heading(first)}")
         is_verbose = self._options.verbose > 0
-        if left_out := [fault.id for fault in exploration.faults[len(faults) :]]:
-            names = format_names(left_out, len(left_out) if is_verbose else 5)
-            result.summary.append(f"{pluralize(len(left_out), 'fault')} left out by --kube32-explore-max-runs: {names}")
+        allowed = exploration.faults[: self._options.kube32_explore_max_runs]
+        result.is_left_out = not faults
+        result.faults_left_out = len(allowed) - len(faults)
+        for option, left_out in (("budget", allowed[len(faults) :]), ("max-runs", exploration.faults[len(allowed) :])):
+            if left_out:
+                names = format_names([fault.id for fault in left_out], len(left_out) if is_verbose else 5)
+                result.summary.append(
+                    f"{pluralize(len(left_out), 'fault')} left out by --kube32-explore-{option}: {names}"
+                )
         if is_verbose:
             result.summary += [report.format_verdict(run, is_accepted=is_accepted(run)) for run in judgments]
-
-    def _format_once(self, item: pytest.Item, group: Sequence[Judgment], limit: float) -> str:
-        """Describe a group of findings, or refer to the test that had the same finding in the same function."""
-        finding = group[0]
-        failure = finding.outcome.failure
-        # Do not merge the findings of different tests by a location in test code. Unrelated bugs often fail in the same
-        # helper of the suite, such as its polling loop.
-        where = "" if failure is None or failure.is_in_test_code else failure.where
-        first_test = self._reported.setdefault((finding.verdict, finding.fault.id, where or item.nodeid), item.nodeid)
-        if first_test != item.nodeid:
-            return f"{report.format_heading(finding)}\n  as reported for {first_test}"
-        return report.format_finding(group, _format_command(item), limit)
 
     def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
         if summary := getattr(report, SUMMARY, None):
             self._summaries[report.nodeid] = summary
+            self._left_out[report.nodeid] = getattr(report, LEFT_OUT)
 
     def pytest_terminal_summary(self, terminalreporter: Any) -> None:
         if self._options.collectonly:
@@ -250,6 +275,8 @@ class Explorer:
             terminalreporter.line(f"{test}: {first}")
             for line in "\n".join(rest).splitlines():
                 terminalreporter.line(f"  {line}")
+        if any(map(any, self._left_out.values())):
+            terminalreporter.line(report.format_left_out(self._left_out.values()), yellow=True)
         if not self._summaries and self._suite is not None:
             terminalreporter.line("no test was explored; only tests whose body causes a request are")
         elif not self._summaries:
@@ -267,6 +294,7 @@ def _log_reports(item: pytest.Item, result: _TestResult, duration: float) -> Non
     *_, call, teardown = reports
     if not any(test_report.skipped for test_report in reports):
         setattr(teardown, SUMMARY, result.summary)
+        setattr(teardown, LEFT_OUT, (result.faults_left_out, result.is_left_out))
     call.duration += max(0.0, duration - sum(test_report.duration for test_report in reports))
     if result.failures:
         call.outcome = "failed"
@@ -344,8 +372,9 @@ class _Progress:
 
     def _announce_suspicions(self) -> None:
         """Name the faults whose confirmation will take long, because it has to wait for the code's own timeouts."""
-        for fault, (first, *_) in self._exploration.suspected.items():
-            if fault not in self._suspected and (first.verdict == Verdict.HANG or first.outcome.was_cut_short):
+        for fault in self._exploration.confirming - self._suspected:
+            first = self._exploration.suspected[fault][0]
+            if first.verdict == Verdict.HANG or first.outcome.was_cut_short:
                 self._suspected.add(fault)
                 self._write(
                     f"  suspected in {self._item.name}: {report.format_suspicion(first, self._exploration.limit)}"

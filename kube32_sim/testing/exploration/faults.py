@@ -32,6 +32,9 @@ CHATTER = ("events", "leases")
 # Faults with a higher cost are tried later. The cost is multiplied by this factor if the fault's target, such as a
 # request for Events, seldom reveals a bug that other targets do not.
 MINOR_TARGET_FACTOR = 2
+# These faults found every defect in a trial on eight projects. They come first even if an earlier test has tried them,
+# because often only one of several tests that use the same code shows its bug.
+PRODUCTIVE_KINDS = ("close", "close-before", "expire", "expire-before", "silent", "conflict")
 
 
 class FaultKind(NamedTuple):
@@ -133,7 +136,7 @@ def identify_poll(request: ClientRequest) -> tuple[object, ...]:
 
 
 def derive_faults(outcome: Outcome) -> list[Fault]:
-    """Return the faults that apply to a run, in the order in which to try them.
+    """Return the faults that apply to a run, in the order that `prioritize` starts from.
 
     Each distinct stream is ended first, because in trials on real projects most bugs needed a stream that ends. After
     that, each kind of fault is tried once for each verb and resource before any is repeated. Within such a round the
@@ -151,6 +154,22 @@ def derive_faults(outcome: Outcome) -> list[Fault]:
         ranks[fault] = (round_number, turns[round_number, fault.name] * cost, list(KINDS).index(fault.name))
     ranked = sorted(ranks, key=ranks.__getitem__)
     return list(dict.fromkeys([*_select_stream_endings(ranked, outcome), *ranked]))
+
+
+def prioritize(faults: Iterable[Fault], tried: Iterable[Fault]) -> list[Fault]:
+    """Order faults: stream endings and conflicts, then those not yet `tried` at their call site, and then the rest."""
+
+    def identify(fault: Fault) -> tuple[object, ...]:
+        return fault.is_local, fault.site, _strip_number(fault.target), fault.name
+
+    known = set(map(identify, tried))
+
+    def rank(fault: Fault) -> int:
+        if fault.name in PRODUCTIVE_KINDS:
+            return 0
+        return 2 if identify(fault) in known else 1
+
+    return sorted(faults, key=rank)
 
 
 def _select_stream_endings(faults: Sequence[Fault], outcome: Outcome) -> Iterable[Fault]:
@@ -180,7 +199,10 @@ def _list_faults(outcome: Outcome) -> Iterator[tuple[Fault, bool]]:
         prefix = "test-" if not request.is_local and request.target in local_targets else ""
         is_minor = request.is_own or "-events-" in request.target
         for name in _list_request_faults(request):
-            yield Fault(request.target, name, is_local=request.is_local, prefix=prefix), is_minor
+            yield (
+                Fault(request.target, name, is_local=request.is_local, prefix=prefix, site=request.sender.site),
+                is_minor,
+            )
     for event in _select_events(outcome.watch_events):
         yield Fault(event, "expire-before"), False
         yield Fault(event, "close-before"), False
@@ -221,6 +243,8 @@ def _list_request_faults(request: RequestRecord) -> Iterator[str]:
 
 def _list_pod_faults(pod: ObjectRecord, outcome: Outcome) -> Iterator[Fault]:
     durations = {change.state: following.time - change.time for change, following in pairwise(pod.history)}
+    related = (request for request in outcome.requests if "-pods-" in request.target or "-jobs-" in request.target)
+    site = " ".join(sorted({request.sender.site for request in related}))
     for phase in reversed(ACTIVE):
         start = pod.find(phase)
         duration = durations.get(phase, inf)
@@ -228,7 +252,7 @@ def _list_pod_faults(pod: ObjectRecord, outcome: Outcome) -> Iterator[Fault]:
             continue
         target = f"{pod.target}-{phase.lower()}"
         delay = 1.0 if duration == inf else duration / 2
-        yield from (Fault(target, name, delay) for name in POD_FAULTS if name not in pod.inapplicable)
+        yield from (Fault(target, name, delay, site=site) for name in POD_FAULTS if name not in pod.inapplicable)
 
 
 def select_stable_faults(first: Sequence[Fault], second: Sequence[Fault]) -> list[Fault]:

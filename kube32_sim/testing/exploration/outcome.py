@@ -34,6 +34,7 @@ class Fault(NamedTuple):
         delay: For a pod, the seconds after which to inject the fault if the client has not seen the phase by then.
         is_local: The target is a request of a local program. Those are counted apart from the test's requests.
         prefix: Makes the ID unique if both the test and a local program send a request with the target's name.
+        site: The `Sender.site` of the request. For a pod, it combines those of all requests for pods and Jobs.
     """
 
     target: str
@@ -41,6 +42,7 @@ class Fault(NamedTuple):
     delay: float = 0.0
     is_local: bool = False
     prefix: str = ""
+    site: str = ""
 
     @property
     def id(self) -> str:

@@ -29,6 +29,7 @@ class _Job(NamedTuple):
     plan: RunPlan
     limit: float
     on_result: Callable[[RunResult], None]
+    may_start: Callable[[], bool]
 
 
 class _Run:
@@ -101,10 +102,19 @@ class RunPool:
         self._runs: list[_Run] = []
 
     def submit(
-        self, plan: RunPlan, limit: float, on_result: Callable[[RunResult], None], *, is_urgent: bool = False
+        self,
+        plan: RunPlan,
+        limit: float,
+        on_result: Callable[[RunResult], None],
+        *,
+        is_urgent: bool = False,
+        may_start: Callable[[], bool] = lambda: True,
     ) -> None:
-        """Queue a run that is ended after `limit` seconds. `on_result` may submit further runs."""
-        (self._queue.appendleft if is_urgent else self._queue.append)(_Job(plan, limit, on_result))
+        """Queue a run that is ended after `limit` seconds. `on_result` may submit further runs.
+
+        The run is dropped without a result if `may_start` returns False while it is queued.
+        """
+        (self._queue.appendleft if is_urgent else self._queue.append)(_Job(plan, limit, on_result, may_start))
 
     def cancel_queued(self) -> None:
         self._queue.clear()
@@ -119,6 +129,7 @@ class RunPool:
         """Run all jobs. If this is interrupted, no run is left."""
         try:
             while self._queue or self._runs:
+                self._queue = deque(job for job in self._queue if job.may_start())
                 # There are more runs than CPUs, because runs mostly sleep. Start another only while a CPU is free, or
                 # the runs would slow each other down until the timeouts in the tests expire.
                 computing = sum(run.stopwatch.is_computing for run in self._runs)

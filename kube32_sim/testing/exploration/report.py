@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import textwrap
 from collections import Counter
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from itertools import groupby
 
 from kube32_sim.apimachinery.util.terminal import pluralize
@@ -36,17 +36,31 @@ def format_finding(group: Sequence[Judgment], command: str, limit: float) -> str
     """Describe the first finding of a group, and name the others. `command` runs the test without faults."""
     finding = group[0]
     lines = [format_heading(finding)]
-    evidence = finding.evidence.splitlines()
-    if len(evidence) > MAX_EVIDENCE_LINES:
-        evidence[MAX_EVIDENCE_LINES:] = [f"({len(evidence) - MAX_EVIDENCE_LINES} more)"]
-    lines += _indent(evidence)
-    lines += _indent(format_ending(finding.outcome, limit).splitlines())
-    lines += _indent(["timeline:", *_indent(format_timeline(finding.outcome))])
+    lines += _indent(
+        [f"as reported for {finding.confirmed_in}"] if finding.confirmed_in else _describe_run(finding, limit)
+    )
     lines += _indent([f"repeat: {command} --kube32-fault {finding.fault.id}"])
     for verdict, others in groupby(group[1:], key=lambda other: other.verdict):
         text = f"same cause ({verdict}): {', '.join(other.fault.id for other in others)}"
         lines += _indent(textwrap.wrap(text, WIDTH, subsequent_indent="  ", break_on_hyphens=False))
     return "\n".join(lines)
+
+
+def _describe_run(finding: Judgment, limit: float) -> list[str]:
+    evidence = finding.evidence.splitlines()
+    if len(evidence) > MAX_EVIDENCE_LINES:
+        evidence[MAX_EVIDENCE_LINES:] = [f"({len(evidence) - MAX_EVIDENCE_LINES} more)"]
+    ending = format_ending(finding.outcome, limit).splitlines()
+    return [*evidence, *ending, "timeline:", *_indent(format_timeline(finding.outcome))]
+
+
+def format_left_out(tests: Collection[tuple[int, bool]]) -> str:
+    """Sum up what the budget left out, given for each test the number of such faults and whether it got none."""
+    faults = pluralize(sum(count for count, _ in tests), "fault")
+    text = f"--kube32-explore-budget left out {faults} and {pluralize(sum(is_whole for _, is_whole in tests), 'test')}"
+    if uncounted := sum(is_whole and not count for count, is_whole in tests):
+        text += f"; the faults of {pluralize(uncounted, 'test')} were not counted"
+    return text
 
 
 def format_not_retried(judgments: Iterable[Judgment]) -> list[str]:

@@ -38,12 +38,17 @@ class Verdict(StrEnum):
 
 
 class Judgment(NamedTuple):
-    """A verdict, and the evidence for it, such as what differs from the run without faults."""
+    """A verdict, and the evidence for it, such as what differs from the run without faults.
+
+    Attributes:
+        confirmed_in: For a finding that needed no confirmation, the test in which its cause was confirmed.
+    """
 
     fault: Fault
     outcome: Outcome
     verdict: Verdict
     evidence: str = ""
+    confirmed_in: str = ""
 
 
 Decision = tuple[Verdict, str]
