@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 from kube32_sim.testing.exploration.baseline import Baseline
 from kube32_sim.testing.exploration.budget import Budget
-from kube32_sim.testing.exploration.causes import CauseKey, list_cause_keys
+from kube32_sim.testing.exploration.causes import CauseKey, group_by_cause, list_cause_keys
 from kube32_sim.testing.exploration.child import RunResult
 from kube32_sim.testing.exploration.cluster import RunPlan
 from kube32_sim.testing.exploration.faults import derive_faults, prioritize, select_stable_faults
@@ -165,6 +165,18 @@ class Exploration:
                 plan, limit, partial(self._on_result, fault), may_start=self._session.budget.has_share_left
             )
         self._pool.drain(on_poll)
+        # The cause of a lost response depends on the later result of a reset, so a group may have split since it was
+        # confirmed. Each part gets its own report, and therefore needs its own confirmation.
+        for first, *_ in group_by_cause(self.list_reported()):
+            if first.confirmed_in == self._test:
+                self.suspected[first.fault] = [self.judgments.pop(first.fault.id)._replace(confirmed_in="")]
+                self._request_confirmation(first.fault)
+        self._pool.drain(on_poll)
+
+    def list_reported(self) -> list[Judgment]:
+        """Return the final judgments that no marker accepts, in the order of their faults."""
+        judgments = (self.judgments.get(fault.id) for fault in self.faults)
+        return [judgment for judgment in judgments if judgment is not None and not self.accepted.covers(judgment)]
 
     def _on_result(self, fault: Fault, result: RunResult) -> None:
         self._awaiting_result.discard(fault)

@@ -239,7 +239,7 @@ class Explorer:
             return
         is_accepted = exploration.accepted.covers
         judgments = [exploration.judgments[fault.id] for fault in faults if fault.id in exploration.judgments]
-        reported = [judgment for judgment in judgments if not is_accepted(judgment)]
+        reported = exploration.list_reported()
         for group in group_by_cause(reported):
             result.failures.append(report.format_finding(group, _format_command(item), exploration.limit))
 
@@ -381,10 +381,7 @@ class _Progress:
                 )
 
     def _announce_findings(self) -> None:
-        exploration = self._exploration
-        for group in group_by_cause(
-            [run for run in exploration.judgments.values() if not exploration.accepted.covers(run)]
-        ):
+        for group in group_by_cause(self._exploration.list_reported()):
             if self._announced.isdisjoint(finding.fault.id for finding in group):
                 self._announced.add(group[0].fault.id)
                 self._write(f"  found in {self._item.name}: {report.format_heading(group[0])}")

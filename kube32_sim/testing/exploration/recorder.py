@@ -206,7 +206,9 @@ class Recorder:
         elif sender is not None and request.verb == "watch":
             # The stack of a local program cannot be seen, but a program normally watches a resource in only one place.
             containers = sender.get_object()["spec"]["containers"]
-            record.sender = Sender(str([(spec.get("image"), spec.get("command")) for spec in containers]))
+            record.sender = Sender(
+                str([spec.get(key) for spec in containers for key in ("image", "command", "args", "env")])
+            )
         if record.target:
             record.is_own = sender is None and self._is_own_request(request)
             self.outcome.requests.append(record)
