@@ -170,3 +170,31 @@ async def test_write_is_attributed_by_the_thread_that_sends_it(
         await asyncio.to_thread(run_test)
         assert {write.author for write in recorder.outcome.writes} == {author}
         assert [request.is_own for request in recorder.outcome.disrupted] == [author == "test"]
+
+
+@pytest.mark.parametrize(
+    ("starter_files", "disrupted_thread", "author"),
+    [
+        pytest.param([], 0, "test", id="the fault hit code that the test called"),
+        pytest.param([], 1, "code", id="the fault hit this thread"),
+        pytest.param([], 2, "unknown", id="the fault hit another of the test's threads"),
+        pytest.param(["app.py"], 0, "code", id="the code started this thread"),
+    ],
+)
+async def test_author_of_a_write_depends_on_who_started_its_thread(
+    starter_files: list[str], disrupted_thread: int, author: str
+) -> None:
+    def run_test() -> None:
+        url = f"{recorder.cluster.url}/api/v1/namespaces/default/configmaps"
+        headers = {"Authorization": f"Bearer {recorder.cluster.access.token}"}
+        post = partial(httpx.post, url, json={"metadata": {"name": "a"}}, headers=headers, verify=False, timeout=None)
+        with recorder.test.observe_call():
+            thread = Thread(target=wrap_in_files(post, ["app.py"]))
+            wrap_in_files(thread.start, starter_files)()
+            thread.join()
+
+    async with recording() as recorder:
+        recorder.test.code = run_test.__code__
+        recorder.test.disrupted_threads.add(disrupted_thread)
+        await asyncio.to_thread(run_test)
+        assert {write.author for write in recorder.outcome.writes} == {author}

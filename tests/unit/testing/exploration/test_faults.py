@@ -10,6 +10,7 @@ from kube32_sim.testing.exploration.faults import (
     RequestNamer,
     derive_faults,
     describe,
+    prioritize,
     select_stable_faults,
 )
 from kube32_sim.testing.exploration.outcome import Fault, Outcome, RequestRecord
@@ -152,3 +153,15 @@ def test_productive_kinds_get_more_turns() -> None:
 def test_only_the_conflict_of_a_create_is_about_a_quota() -> None:
     faults = [Fault("create-pods-1", "conflict"), Fault("create-pods-1", "500"), Fault("update-pods-1", "conflict")]
     assert ["ResourceQuota" in describe(fault) for fault in faults] == [True, False, False]
+
+
+def test_streams_and_conflicts_come_first_and_other_tried_faults_last() -> None:
+    repeated = Fault("get-pods-1", "500", site="app.py:1")
+    other_site = Fault("get-pods-2", "500", site="app.py:2")
+    other_kind = Fault("get-pods-1", "429", site="app.py:1")
+    conflict = Fault("create-pods-1", "conflict")
+    stream = Fault("watch-pods-1", "expire")
+    tried = [repeated._replace(target="get-pods-7"), conflict, stream]
+
+    ordered = prioritize([repeated, other_site, conflict, other_kind, stream], tried)
+    assert ordered == [conflict, stream, other_site, other_kind, repeated]
