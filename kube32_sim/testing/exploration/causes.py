@@ -36,12 +36,16 @@ def list_cause_keys(finding: Judgment, test: str, others: Iterable[Judgment]) ->
     failure = finding.outcome.failure
     reset = next((other for other in others if (other.fault.target, other.fault.name) == (fault.target, "reset")), None)
     symptom = _identify_symptom(finding, reset)
+    function = "" if failure is None else re.sub(r":\d+", "", failure.where)
+    # A test that hangs in its own code may have mishandled the response itself. Where the code under test hangs is not
+    # part of a call site's key, because a busy loop is caught in a different function each time.
+    hung_helper = function if failure and failure.kind == "hang" and failure.is_in_test_code else ""
     keys: list[CauseKey] = []
     if finding.outcome.disrupted and (request := finding.outcome.disrupted[0]).site:
-        # This key does not say where the code hung, because a busy loop is caught in a different function each time.
-        keys.append((symptom, request.site, request.resource, fault.target.partition("-")[0]))
+        keys.append((symptom, hung_helper, request.site, request.resource, fault.target.partition("-")[0]))
     elif fault.is_pod_fault and fault.site:
-        keys.append((symptom, fault.site))
+        # All of a test's pod faults have the same site, so it takes the function to tell their bugs apart.
+        keys.append((symptom, function if finding.verdict == Verdict.HANG else "", fault.site))
     if failure is None:
         return [*keys, (symptom, test)]
 
@@ -49,7 +53,7 @@ def list_cause_keys(finding: Judgment, test: str, others: Iterable[Judgment]) ->
     if finding.verdict == Verdict.HANG:
         # Group hangs by the function that hung, because a test may call it from several lines. If the test's own code
         # hung, group them by the test's line instead.
-        return [*keys, (symptom, re.sub(r":\d+", "", where) or (test, failure.line))]
+        return [*keys, (symptom, function if where else (test, failure.line))]
     if where:
         # Many programs raise all of their deliberate errors in one function, so those also need the same fault.
         keys.append((symptom, where, failure.text if failure.kind == "crash" else fault.id))

@@ -328,6 +328,14 @@ def test_blocks_signals(kube32):
 
 @pytest.mark.slow
 def test_hung_runs_end_and_leave_no_process(suite: Suite) -> None:
+    # Each test needs the 500, although an earlier one has tried it.
+    suite.write(
+        conftest="""
+        from kube32_sim.testing.exploration import exploration
+
+        exploration.prioritize = lambda faults, tried: faults
+        """
+    )
     write_tests(
         suite,
         HANGS,
