@@ -36,7 +36,7 @@ COMMAND_LINE_CLIENTS = ("kubectl", "helm")
 WRITE_METHODS = ("POST", "PUT", "PATCH", "DELETE")
 _STANDARD_LIBRARY = sysconfig.get_path("stdlib")
 _TEST_DIRECTORY = re.compile(r"(.*[-_])?tests?|e2e")
-_HELPER_MODULE = re.compile(r"(.*_)?(helpers?|utils?)|test_.*")
+_HELPER_MODULE = re.compile(r"(.*_)?(helpers?|utils?)|test_.*|.*_test")
 
 
 def _is_tool(frame: FrameType) -> bool:

@@ -8,6 +8,7 @@ import sys
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from functools import partial
+from pathlib import Path
 from threading import Thread, Timer
 from typing import Any
 from unittest.mock import ANY, AsyncMock, Mock
@@ -176,6 +177,7 @@ async def test_write_is_attributed_by_the_thread_that_sends_it(
     ("starter_files", "disrupted_thread", "author"),
     [
         pytest.param([], 0, "test", id="the fault hit code that the test called"),
+        pytest.param([str(Path(__file__).with_name("base_test.py"))], 0, "test", id="a base class started this thread"),
         pytest.param([], 1, "code", id="the fault hit this thread"),
         pytest.param([], 2, "unknown", id="the fault hit another of the test's threads"),
         pytest.param(["app.py"], 0, "code", id="the code started this thread"),
