@@ -97,4 +97,4 @@ jobs:
         # The test that is left out needs etcd, whose pinned version conda-forge may not have for macOS.
         run: >-
           python run.py test --all -k "not etcd" tests/integration/kubelet/local/test_{programs,requests}.py
-          tests/unit/testing tests/e2e/pytest_plugin/test_exploration.py
+          tests/unit/testing tests/e2e/testing/test_exploration.py

@@ -35,3 +35,13 @@ def test_sample_marker_moves_the_other_cases_to_the_slow_suite(request: pytest.F
     default = [item for item in items if not item.get_closest_marker("slow")]
     assert len(default) == 3
     assert items[5] in default
+
+
+@pytest.mark.parametrize("level", ["unit", "integration"])
+def test_folders_are_named_after_packages(level: str) -> None:
+    root = CLONE / "tests" / level
+    folders = {path.parent.relative_to(root).as_posix() for path in root.rglob("test_*.py")}
+    product = CLONE / "kube32_sim"
+    others = {name for name in folders if not ((product / name).is_dir() or (product / f"{name}.py").exists())}
+    contributing = (CLONE / "CONTRIBUTING.md").read_text(encoding="utf-8")
+    assert [name for name in others if f"`{name}/`" not in contributing] == [], "rename it, or list it as an exception"

@@ -3,7 +3,7 @@
 import pytest
 
 from kube32_sim import Cluster
-from tests.integration.kube32_api.helpers import CONTROL_PLANE, WORKER, wasm_pod
+from tests.integration.controllers.kube32_api.helpers import CONTROL_PLANE, WORKER, wasm_pod
 from tests.support import objects
 from tests.support.wire import connected
 

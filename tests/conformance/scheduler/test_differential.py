@@ -23,7 +23,7 @@ from tests.conformance.scheduler.config_generator import RESOURCE_API, Configure
 from tests.conformance.scheduler.generator import NODE_NAMES, ObjectGenerator, build, namespaces
 from tests.conformance.scheduler.real_scheduler import BACKOFF, FEATURE_GATES, LOG_LEVELS, read_result
 from tests.conformance.scheduler.results import build_algorithm, put_objects, simulate
-from tests.integration.controllers.scheduler_harness import build_scheduler_config
+from tests.integration.scheduler.harness import build_scheduler_config
 from tests.support.objects import pod_spec, with_kind
 from tests.support.real_control_plane import Component, RealControlPlane, object_path, running_control_plane
 

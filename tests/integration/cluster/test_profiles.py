@@ -18,7 +18,7 @@ from tests.support.snapshots import load_objects, save_all
 
 BARE: dict[str, Any] = {"nodes": 0, "controllers": "none", "clock": "virtual"}
 SLICES = Resource("discovery.k8s.io", "v1", "endpointslices")
-OLD_STORE = Path(__file__).parents[1] / "compatibility/store.sqlite.gz"
+OLD_STORE = Path(__file__).parents[1] / "storage/store.sqlite.gz"
 
 
 async def list_names(cluster: Cluster, resource: Resource, selector: str = "") -> list[str]:

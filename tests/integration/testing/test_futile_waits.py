@@ -20,7 +20,7 @@ PHASE = "jsonpath={.status.phase}"
 
 @pytest.fixture(autouse=True)
 def ignore_other_tests(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Other tests leave threads and servers in this process. tests/e2e/pytest_plugin covers their detection."""
+    """Other tests leave threads and servers in this process. tests/e2e/testing covers their detection."""
     monkeypatch.setattr(operations, "has_concurrent_code", lambda old_threads: False)
 
 

@@ -1,4 +1,4 @@
-"""Node lifecycle decisions, and controller behavior that tests/integration/rules cannot observe."""
+"""Node lifecycle decisions, and controller behavior that tests/integration/controllers/rules cannot observe."""
 
 from math import inf
 

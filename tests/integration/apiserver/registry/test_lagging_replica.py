@@ -18,7 +18,7 @@ from kube32_sim.apiserver.registry.service_addresses import build_ip_address
 from kube32_sim.client import NAMESPACES, PODS, SERVICES, Resource
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.storage.interface import StoreUnavailableError
-from tests.integration.kube32_api.helpers import GROUP, wasm_pod
+from tests.integration.controllers.kube32_api.helpers import GROUP, wasm_pod
 from tests.support.etcd import Etcd, fresh_prefix, stores_on
 from tests.support.objects import MAPS, config_map
 from tests.support.waiting import WAIT_TIMEOUT

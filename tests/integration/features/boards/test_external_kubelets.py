@@ -5,7 +5,7 @@ import pytest
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apis.core.node_state import is_node_ready
 from kube32_sim.client import EVENTS, EXPLANATIONS, NODES
-from tests.integration.kube32_api.helpers import set_fault, wasm_pod
+from tests.integration.controllers.kube32_api.helpers import set_fault, wasm_pod
 from tests.support import objects
 from tests.support.wire import connected
 

@@ -6,7 +6,7 @@ from kube32_sim import Cluster
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.client import DEPLOYMENTS, EXPLANATIONS, NODES, PODS
 from kube32_sim.testing.report import describe_cluster
-from tests.integration.kube32_api.helpers import WORKER, set_fault, wasm_pod
+from tests.integration.controllers.kube32_api.helpers import WORKER, set_fault, wasm_pod
 from tests.support import objects
 
 POD_PATH = "/api/v1/namespaces/default/pods"

@@ -9,7 +9,7 @@ from kube32_sim import Cluster
 from kube32_sim.apis.kube32.modules import find_load_error
 from kube32_sim.apiserver.endpoints import node_storage
 from kube32_sim.client import BLOBS, NODES, PODS
-from tests.integration.kube32_api.helpers import CONTROL_PLANE, WORKER, also_strict, set_fault, wasm_pod
+from tests.integration.controllers.kube32_api.helpers import CONTROL_PLANE, WORKER, also_strict, set_fault, wasm_pod
 from tests.support import objects
 from tests.support.wire import connected
 

@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from tests.integration.kube32_api.helpers import WORKER, wasm_pod
+from tests.integration.controllers.kube32_api.helpers import WORKER, wasm_pod
 from tests.support import objects
 
 PREVIEWS = "/apis/sim.kube32.io/v1alpha1/schedulingpreviews"

@@ -70,7 +70,7 @@ def test_traversing_an_exponentially_large_value_exhausts_the_work_limit(express
 
 
 def test_validations_of_a_policy_share_a_cost_budget() -> None:
-    request = policies.request(policies.deployment())
+    request = policies.request(policies.stored_deployment())
     assert policies.validate(request, policies.policy(*[COSTS_700_000] * 14)) == []
     assert policies.validate(request, policies.policy(*[COSTS_700_000] * 15, failurePolicy="Ignore")) == []
     with pytest.raises(ApiError, match=OUT_OF_BUDGET_MSG):
@@ -78,7 +78,7 @@ def test_validations_of_a_policy_share_a_cost_budget() -> None:
 
 
 def test_match_conditions_exhaust_their_budget_even_after_a_false_condition() -> None:
-    request = policies.request(policies.deployment())
+    request = policies.request(policies.stored_deployment())
     conditions = [{"expression": source} for source in ("false", *[COSTS_700_000] * 4)]
     assert policies.validate(request, policies.policy("false", matchConditions=conditions[:-1])) == []
     with pytest.raises(ApiError, match=OUT_OF_BUDGET_MSG):
@@ -89,4 +89,4 @@ def test_match_conditions_exhaust_their_budget_even_after_a_false_condition() ->
 def test_mutation_with_a_huge_result_is_rejected() -> None:
     patch = "[JSONPatch{op: 'add', path: '/a', value: [lists.range(90000)].map(l, lists.range(99).map(i, l))}]"
     with pytest.raises(ApiError, match=LIMIT_EXCEEDED):
-        policies.mutate(policies.request(policies.deployment()), policies.mutating_policy(patch))
+        policies.mutate(policies.request(policies.stored_deployment()), policies.mutating_policy(patch))

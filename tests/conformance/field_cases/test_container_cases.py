@@ -1,0 +1,111 @@
+"""Test the field cases about containers' commands, with the options that `serve --profile kubernetes` has."""
+
+from collections.abc import Iterator
+from urllib.request import urlopen
+
+import pytest
+
+from kube32_sim import Cluster
+from kube32_sim.cli import main
+from kube32_sim.cluster.sync.handle import BlockingCluster
+from tests.conformance.field_cases.helpers import apply_case
+
+
+@pytest.fixture
+def cluster() -> Iterator[BlockingCluster]:
+    with Cluster(profile="kubernetes", clock="virtual") as started:
+        yield started
+
+
+def list_exit_codes(cluster: BlockingCluster, name: str) -> list[int | None]:
+    statuses = cluster.get(f"pod/{name}")["status"]["containerStatuses"]
+    return [status["state"].get("terminated", {}).get("exitCode") for status in statuses]
+
+
+def is_ready(cluster: BlockingCluster, name: str) -> bool:
+    (status,) = cluster.get(f"pod/{name}")["status"]["containerStatuses"]
+    return status["ready"] and not status["restartCount"]
+
+
+def list_notices(cluster: BlockingCluster, name: str) -> list[str]:
+    return [
+        event["message"] for event in cluster.list("events", fields=f"reason=NotSimulated,involvedObject.name={name}")
+    ]
+
+
+def test_log_keeps_bytes_that_are_not_utf_8(cluster: BlockingCluster) -> None:
+    apply_case(cluster, 35)
+    with urlopen(f"{cluster.url}/api/v1/namespaces/default/pods/latin/log") as response:
+        assert response.read() == b"caf\xe9\n"
+
+
+def test_script_continues_after_its_trap(cluster: BlockingCluster) -> None:
+    apply_case(cluster, 36)
+    cluster.delete("pod/worker")
+    cluster.advance(1)
+    assert (list_exit_codes(cluster, "worker"), cluster.logs("worker")) == ([0], "saved\n")
+
+
+def test_probe_does_not_fail_for_a_variable_that_the_image_may_set(cluster: BlockingCluster) -> None:
+    apply_case(cluster, 50)
+    cluster.advance(60)
+    assert is_ready(cluster, "db")
+    (notice,) = list_notices(cluster, "db")
+    assert "liveness probe" in notice
+    assert "PGDATA" in notice
+
+
+def test_image_may_have_files_in_tmp(cluster: BlockingCluster) -> None:
+    apply_case(cluster, 51)
+    assert is_ready(cluster, "app")
+    (notice,) = list_notices(cluster, "app")
+    assert "/tmp/agent.jar" in notice
+
+
+def test_claim_keeps_its_files_between_the_pods_of_a_job(cluster: BlockingCluster) -> None:
+    apply_case(cluster, 52)
+    cluster.wait_for("job/retry", "condition=Complete", timeout=45)
+    assert sorted(cluster.logs(pod["metadata"]["name"]) for pod in cluster.list("pods")) == [
+        "attempt 1\n",
+        "attempt 2\n",
+    ]
+
+
+def test_sigterm_interrupts_neither_process_1_nor_a_foreground_command(cluster: BlockingCluster) -> None:
+    apply_case(cluster, 53)
+    cluster.delete("pod/worker")
+    cluster.advance(4)
+    assert list_exit_codes(cluster, "worker") == [None, None]
+    cluster.advance(1)
+    assert (list_exit_codes(cluster, "worker"), cluster.logs("worker", container="trap")) == ([137, 137], "")
+
+
+def test_user_cannot_read_or_change_the_files_of_root(cluster: BlockingCluster) -> None:
+    apply_case(cluster, 54)
+    assert list_exit_codes(cluster, "nonroot") == [1, 1]
+    assert "Operation not permitted" in cluster.logs("nonroot", container="chown")
+    assert "Permission denied" in cluster.logs("nonroot", container="read")
+
+
+def test_stock_images_have_only_their_own_shells_and_directories(cluster: BlockingCluster) -> None:
+    apply_case(cluster, 55)
+    assert list_exit_codes(cluster, "stock") == [128, 1, 127]
+    assert not list_notices(cluster, "stock")
+
+
+def test_probe_sees_a_file_in_the_root_directory(cluster: BlockingCluster) -> None:
+    apply_case(cluster, 56)
+    assert not is_ready(cluster, "slow")
+    cluster.advance(70)
+    assert is_ready(cluster, "slow")
+    assert not list_notices(cluster, "slow")
+
+
+def test_event_and_why_say_once_that_an_init_container_is_not_run(
+    cluster: BlockingCluster, capsys: pytest.CaptureFixture[str]
+) -> None:
+    apply_case(cluster, 56)
+    (notice,) = list_notices(cluster, "setup")
+    assert notice.startswith('Container check: its command is not run: the program "df"')
+    assert main.run(["why", "pod/setup", "--server", cluster.url]) == 0
+    assert capsys.readouterr().out.count(notice) == 1

@@ -1,0 +1,140 @@
+"""Test the field cases about the start of a pod, in the kubelet, in previews and in explanations."""
+
+from collections.abc import Iterator
+
+import pytest
+import yaml
+
+from kube32_sim import Cluster
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.cli import main
+from kube32_sim.client import CONFIG_MAPS
+from kube32_sim.cluster.sync.handle import BlockingCluster
+from tests.conformance.field_cases.helpers import apply_case, find_case
+from tests.support.pod_cluster import running_pod_cluster
+from tests.support.scripts import execute
+
+PAYLOAD = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "payload"}, "data": {"PAYLOAD": "x" * 200_000}}
+
+
+@pytest.fixture
+def cluster() -> Iterator[BlockingCluster]:
+    with Cluster(profile="kubernetes", clock="virtual") as started:
+        yield started
+
+
+def get_container(cluster: BlockingCluster, name: str) -> JsonObject:
+    (status,) = cluster.get(f"pod/{name}")["status"]["containerStatuses"]
+    return status
+
+
+def list_warnings(cluster: BlockingCluster) -> list[str]:
+    return [f"{event['reason']}: {event['message']}" for event in cluster.list("events", fields="type=Warning")]
+
+
+def test_status_has_the_complete_image_name_once_the_container_exists(cluster: BlockingCluster) -> None:
+    cluster.apply(find_case(61))
+    cluster.advance(0.1)
+    assert get_container(cluster, "web")["image"] == "nginx:1.27"
+    cluster.advance(3)
+    status = get_container(cluster, "web")
+    assert status["image"] == "docker.io/library/nginx:1.27"
+    assert status["imageID"].startswith("docker.io/library/nginx@sha256:")
+
+
+async def test_mounted_config_map_changes_at_the_next_sync() -> None:
+    settings, pod = yaml.safe_load_all(find_case(62).read_text())
+    async with running_pod_cluster() as pods:
+        await pods.client.create(CONFIG_MAPS, "default", settings)
+        await pods.create(**pod["spec"])
+        await pods.advance(5)
+        await pods.client.patch(CONFIG_MAPS, "default", "settings", {"data": {"mode": "new"}})
+        for seconds, expected in ((1, "old"), (53, "old"), (31, "new")):
+            await pods.advance(seconds)
+            assert (await execute(pods, "cat /etc/app/mode")).output == expected
+
+
+@pytest.mark.parametrize(
+    ("number", "name", "reason", "cause"),
+    [
+        (63, "web", "ContainerCreating", "memory limit too low"),
+        (64, "task", "StartError", "not a directory"),
+        (65, "task", "Error", "argument list too long"),
+    ],
+)
+def test_impossible_start_fails_and_is_explained(
+    cluster, capsys, number: int, name: str, reason: str, cause: str
+) -> None:
+    cluster.apply(PAYLOAD)
+    assert main.run(["preview", "-f", str(find_case(number)), "--server", cluster.url]) == 1
+    assert cause in "".join(capsys.readouterr())
+    apply_case(cluster, number)
+    (state,) = get_container(cluster, name)["state"].values()
+    assert state["reason"] == reason
+    main.run(["why", f"pod/{name}", "--server", cluster.url])
+    assert cause in capsys.readouterr().out
+    with pytest.raises(TimeoutError, match=cause):
+        cluster.wait_for(f"pod/{name}", "condition=Ready", timeout=1)
+
+
+def test_behavior_holds_up_the_creation_of_a_container(cluster: BlockingCluster) -> None:
+    apply_case(cluster, 66)
+    cluster.advance(15)
+    message = "the container name is reserved"
+    assert cluster.get("pod/task")["status"]["phase"] == "Pending"
+    assert get_container(cluster, "task")["state"] == {
+        "waiting": {"reason": "CreateContainerError", "message": message}
+    }
+    assert list_warnings(cluster) == [f"Failed: Error: {message}"]
+    cluster.advance(2)
+    assert cluster.get("pod/task")["status"]["phase"] == "Succeeded"
+    assert get_container(cluster, "task")["restartCount"] == 0
+
+
+def test_assumed_host_path_is_named(cluster: BlockingCluster, capsys) -> None:
+    assumption = "the node has a socket file at the hostPath /var/run/docker.sock"
+    assert main.run(["preview", "-f", str(find_case(67)), "--server", cluster.url]) == 0
+    assert assumption in capsys.readouterr().err
+    apply_case(cluster, 67)
+    (warning,) = list_warnings(cluster)
+    assert warning.startswith(f"NotSimulated: Container main: its start assumes that {assumption};")
+    main.run(["why", "pod/builder", "--server", cluster.url])
+    assert assumption in capsys.readouterr().out
+
+
+def list_notices(cluster: BlockingCluster) -> list[str]:
+    return [event["message"] for event in cluster.list("events", fields="reason=NotSimulated")]
+
+
+def test_pod_that_starts_without_its_secret_names_it(cluster: BlockingCluster, capsys) -> None:
+    assert main.run(["preview", "-f", str(find_case(80)), "--server", cluster.url]) == 0
+    assert 'the missing Secret "databse"' in capsys.readouterr().err
+    cluster.apply(find_case(80))
+    cluster.advance(5)
+    assert get_container(cluster, "web")["ready"]
+    (notice,) = list_notices(cluster)
+    assert 'the missing Secret "databse"' in notice
+
+
+def test_pod_that_waits_for_a_program_says_how_to_let_it_start(cluster: BlockingCluster, capsys) -> None:
+    cluster.apply(find_case(81))
+    cluster.advance(5)
+    assert not get_container(cluster, "agent")["ready"]
+    (notice,) = list_notices(cluster)
+    assert 'ConfigMap "bundle", which pod default/publisher may create' in notice
+    assert "kubectl create" in notice
+    main.run(["why", "pod/agent", "--server", cluster.url])
+    assert capsys.readouterr().out.count(notice.removeprefix("Container main: ")) == 1
+    cluster.client.create(CONFIG_MAPS, "default", {"metadata": {"name": "bundle"}})
+    cluster.advance(5)
+    assert get_container(cluster, "agent")["ready"]
+
+
+def test_events_are_short_and_leave_the_remedy_to_why(cluster: BlockingCluster, capsys) -> None:
+    cluster.apply(find_case(83))
+    cluster.advance(5)
+    notices = list_notices(cluster)
+    assert sorted(notice.split()[1] for notice in notices) == ["first:", "second:", "third:"]
+    assert len("".join(notices)) <= 500
+    main.run(["why", "pod/agent", "--server", cluster.url])
+    assert "use a ContainerBehavior" in capsys.readouterr().out

@@ -1,0 +1,35 @@
+"""Fixtures for in-process clusters that the tests of several packages use."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator
+
+import pytest_asyncio
+
+from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.options import ServeOptions
+from tests.support.loop_time import pace_event_loop
+from tests.support.rules.fixtures import env, make_env, pytest_generate_tests, servers  # noqa: F401 - fixtures and a hook
+from tests.support.webhook import WebhookServer
+from tests.support.wire import RawConnection, connected
+
+
+@pytest_asyncio.fixture
+async def bare() -> AsyncIterator[Cluster]:
+    """A cluster without controllers or nodes."""
+    pace_event_loop()
+    async with Cluster(ServeOptions(port=0, nodes=0, controllers="none", profile="kubernetes", seed=1)) as cluster:
+        yield cluster
+
+
+@pytest_asyncio.fixture
+async def wire(bare: Cluster) -> AsyncIterator[RawConnection]:
+    """A connection to the bare server."""
+    async with connected(bare.port) as connection:
+        yield connection
+
+
+@pytest_asyncio.fixture
+async def hook() -> AsyncIterator[WebhookServer]:
+    async with WebhookServer().serving() as serving:
+        yield serving

@@ -1,0 +1,178 @@
+"""Firmware is uploaded in ranges and rolled out node by node."""
+
+from hashlib import sha256
+
+import pytest
+
+from kube32_sim import Cluster
+from kube32_sim.client import BLOBS, FIRMWARE_ROLLOUTS, NODES, PODS
+from tests.integration.controllers.kube32_api.helpers import (
+    CONTROL_PLANE,
+    GROUP,
+    WORKER,
+    also_strict,
+    event_reasons,
+    first_row,
+    names,
+    set_fault,
+    wasm_pod,
+)
+from tests.support.wire import connected
+
+IMAGE = bytes(range(251)) * 400 + b"kube32-version:v2.0\0"
+DIGEST = sha256(IMAGE).hexdigest()
+FIRMWARE = f"{GROUP}/firmware"
+
+
+async def upload(api, data=IMAGE, offset=0, size=None, digest=DIGEST, **headers):
+    path = f"{FIRMWARE}/image?offset={offset}&size={size or len(IMAGE)}&sha256={digest}"
+    return await api("PUT", path, data, Content_Type="application/octet-stream", **headers)
+
+
+async def staged(api):
+    return (await api("GET", FIRMWARE)).json()["status"]
+
+
+async def roll_out(cluster, name="firmware", **spec):
+    await cluster.client.create(FIRMWARE_ROLLOUTS, "", {"metadata": {"name": name}, "spec": {"sha256": DIGEST, **spec}})
+
+
+async def status_after(cluster, seconds, name="firmware"):
+    await cluster.advance(seconds)
+    return (await cluster.client.get(FIRMWARE_ROLLOUTS, "", name))["status"]
+
+
+async def firmware_of(cluster, name):
+    """Return a node's update step, firmware slot and firmware state."""
+    node = await cluster.client.get(NODES, "", name)
+    (step,) = (item["reason"] for item in node["status"]["conditions"] if item["type"] == "FirmwareUpdate")
+    return step, *(node["metadata"]["annotations"][f"kube32.io/firmware-{key}"] for key in ("slot", "state"))
+
+
+@also_strict
+async def test_image_is_uploaded_and_downloaded_in_ranges(cluster, api):
+    download = f"{FIRMWARE}/image?sha256={DIGEST}&offset="
+    assert (await staged(api))["phase"] == "Empty"
+    status = (await upload(api, IMAGE[:40_000])).json()["status"]
+    assert (status["phase"], status["received"]) == ("Receiving", 40_000)
+    conflict = (await upload(api, b"x", 5)).json()
+    assert (conflict["code"], conflict["message"]) == (409, "unexpected offset; resume the upload at offset 40000")
+    assert (await api("GET", f"{download}0")).status == 409
+    status = (await upload(api, IMAGE[40_000:], 40_000)).json()["status"]
+    assert (status["phase"], status["version"], status["slot"]) == ("Staged", "v2.0", "ota_1")
+    assert (await api("GET", f"{download}0")).body == IMAGE
+    assert (await api("GET", f"{download}33000&length=40000")).body == IMAGE[33_000:73_000]
+    assert (await api("GET", f"{download}{len(IMAGE)}")).status == 416
+    assert (await api("DELETE", FIRMWARE)).json()["status"]["phase"] == "Empty"
+    assert await names(cluster, BLOBS) == []
+
+
+@also_strict
+async def test_image_as_large_as_firmware_slot_is_accepted(api):
+    part = bytes(0x1A0000)
+    for offset in (0, len(part)):
+        await upload(api, part, offset, 0x340000, sha256(part * 2).hexdigest())
+    assert (await staged(api))["phase"] == "Staged"
+    assert (await api("POST", "/api/v1/namespaces/default/pods", wasm_pod())).status == 201
+
+
+async def test_invalid_upload_stores_no_data(cluster, api):
+    for fields, code in (({"offset": -1}, 400), ({"digest": "x"}, 400), ({"size": 5}, 400), ({"size": 0x340001}, 413)):
+        status = (await upload(api, **fields)).json()
+        assert (status["code"], await names(cluster, BLOBS)) == (code, [])
+    assert (await upload(api, digest="0" * 64)).status == 422
+    assert ((await staged(api))["phase"], await names(cluster, BLOBS)) == ("Failed", ["firmware"])
+
+
+async def test_firmware_and_images_require_authorization(tmp_path):
+    tokens = tmp_path / "tokens.csv"
+    tokens.write_text("root,root,1,system:masters\nguest,guest,2\n")
+    options = {"token_file": tokens, "authorization_mode": "RBAC"}
+    async with Cluster(clock="virtual", nodes=0, **options) as cluster, connected(cluster.port) as api:
+        for token, codes in (("unknown", [401, 401]), ("guest", [403, 403]), ("root", [200, 404])):
+            header = {"Authorization": f"Bearer {token}"}
+            responses = await upload(api, b"x", **header), await api("GET", f"{GROUP}/images/{DIGEST}", **header)
+            assert [response.status for response in responses] == codes
+
+
+async def test_rollout_requires_a_valid_and_staged_digest(cluster, api):
+    for spec in ({}, {"sha256": "abc"}):
+        status = (await api("POST", f"{GROUP}/firmwarerollouts", {"metadata": {"name": "f"}, "spec": spec})).json()
+        assert [cause["field"] for cause in status["details"]["causes"]] == ["spec.sha256"]
+    await roll_out(cluster)
+    status = await status_after(cluster, 1)
+    assert (status["phase"], "is not staged" in status["message"]) == ("Failed", True)
+
+
+@also_strict
+async def test_rollout_reboots_the_worker_and_then_the_control_plane(cluster, api):
+    await cluster.client.create(PODS, "default", wasm_pod(spec={"nodeName": WORKER}))
+    await upload(api)
+    await roll_out(cluster)
+    for seconds, step in ((1, "Downloading"), (5, "Rebooting"), (3, "Verifying"), (28.5, "Verifying")):
+        assert (await status_after(cluster, seconds))["node"] == WORKER
+        assert (await firmware_of(cluster, WORKER))[0] == step
+        assert await firmware_of(cluster, CONTROL_PLANE) == ("UpToDate", "ota_0", "Confirmed")
+    status = await status_after(cluster, 1)
+    assert (status["phase"], status["node"], status["updatedNodes"]) == ("Progressing", CONTROL_PLANE, 1)
+    await cluster.advance(40)
+    row = await first_row(api, "firmwarerollouts")
+    assert (row["Phase"], row["Version"], row["Updated"]) == ("Complete", "v2.0", "2/2")
+    for node in (WORKER, CONTROL_PLANE):
+        assert await firmware_of(cluster, node) == ("UpToDate", "ota_1", "Confirmed")
+    pod = (await cluster.client.get(PODS, "default", "p"))["status"]
+    assert pod["containerStatuses"][0]["state"]["running"]["startedAt"].endswith(":08Z")
+    assert {"FirmwareRolloutStarted", "FirmwareUpdated", "FirmwareRolloutComplete"} <= await event_reasons(cluster)
+
+
+@pytest.mark.parametrize(("fault", "seconds"), [("stopped", 2), ("brownout", 5), ("partitioned", 310)])
+async def test_unconfirmed_image_is_rolled_back_and_can_be_retried(cluster, api, fault, seconds):
+    await upload(api)
+    await roll_out(cluster)
+    await cluster.advance(20)
+    await set_fault(cluster, WORKER, fault)
+    await cluster.advance(seconds)
+    await set_fault(cluster, WORKER, None)
+    status = await status_after(cluster, 60)
+    assert (status["phase"], status["node"], status["updatedNodes"]) == ("Failed", WORKER, 0)
+    assert await firmware_of(cluster, WORKER) == ("RolledBack", "ota_0", "Confirmed")
+    await roll_out(cluster, "retry")
+    assert (await status_after(cluster, 80, "retry"))["phase"] == "Complete"
+
+
+async def test_rollout_fails_after_node_timeout(cluster, api):
+    await upload(api)
+    await set_fault(cluster, WORKER, "stopped")
+    await roll_out(cluster, nodeTimeoutSeconds=60)
+    assert [(await status_after(cluster, seconds))["phase"] for seconds in (59, 2)] == ["Progressing", "Failed"]
+
+
+async def test_rollout_fails_at_its_node_timeout(cluster, api):
+    await upload(api)
+    await set_fault(cluster, WORKER, "stopped")
+    await roll_out(cluster, nodeTimeoutSeconds=60)
+    await cluster.advance(30)
+    assert [(await status_after(cluster, seconds))["phase"] for seconds in (29, 2)] == ["Progressing", "Failed"]
+
+
+async def test_active_rollout_blocks_uploads_and_rollouts_until_deleted(cluster, api):
+    await upload(api)
+    await roll_out(cluster)
+    assert (await upload(api)).status == 409
+    await roll_out(cluster, "another")
+    assert (await status_after(cluster, 1, "another"))["phase"] == "Failed"
+    await cluster.client.delete(FIRMWARE_ROLLOUTS, "", "firmware")
+    await cluster.advance(60)
+    assert await firmware_of(cluster, WORKER) == ("UpToDate", "ota_0", "Confirmed")
+    assert (await upload(api)).status == 200
+
+
+async def test_rollout_continues_after_restart_and_in_a_copy(tmp_path):
+    options = {"clock": "virtual", "store": f"sqlite:{tmp_path}/state.db"}
+    async with Cluster(**options) as first, connected(first.port) as api:
+        await upload(api)
+        await roll_out(first)
+        await first.advance(20)
+    async with Cluster(**options) as second, second.copy() as copy:
+        for cluster in (copy, second):
+            assert (await status_after(cluster, 80))["phase"] == "Complete"

@@ -1,0 +1,219 @@
+"""Tests for Deployment pod creation and scale-down order (rules D1 to D3 and D9)."""
+
+from __future__ import annotations
+
+import re
+
+import pytest
+
+from kube32_sim.client import DEPLOYMENTS, NODES, PODS
+from tests.support.objects import REPLICASETS
+from tests.support.rules.deployments import (
+    HASH,
+    TOO_LARGE,
+    create,
+    delete_pod,
+    deployment,
+    get,
+    live,
+    names,
+    new_image,
+    patch,
+    rolled_out,
+)
+from tests.support.rules.environment import ClusterEnv, pods_of
+
+
+@pytest.mark.rule("D1", "D2")
+@pytest.mark.all_environments
+async def test_deleted_pod_is_replaced_within_one_interval(env: ClusterEnv) -> None:
+    await create(env, deployment(2))
+    await rolled_out(env)
+    first, second = await names(env)
+    await delete_pod(env, first)
+
+    async def replaced() -> list[str] | None:
+        current = await names(env)
+        return current if len(current) == 2 else None
+
+    remaining = await env.until(replaced, "there are two pods again", env.timings.reconcile)
+    assert second in remaining
+    assert first not in remaining
+    await rolled_out(env)
+
+
+@pytest.mark.rule("D1")
+async def test_deployment_is_reconciled_every_second(env: ClusterEnv) -> None:
+    await env.wait(0.25)
+    await create(env, deployment(1))
+    await env.wait(0.5)
+    assert await names(env) == []
+    await env.wait(0.25)
+    (name,) = await names(env)
+    await delete_pod(env, name)
+    await env.wait(0.75)
+    assert await names(env) == []
+    await env.wait(0.25)
+    assert len(await names(env)) == 1
+
+
+@pytest.mark.rule("D1")
+async def test_reconcile_interval_is_configurable(make_env) -> None:
+    env = await make_env(reconcile_interval=5)
+    await env.wait(1)
+    await create(env, deployment(1))
+    await env.wait(3.5)
+    assert await names(env) == []
+    await env.wait(0.5)
+    assert len(await names(env)) == 1
+
+
+@pytest.mark.rule("D2", "N13")
+async def test_pods_get_template_metadata_hash_label_and_owner(env: ClusterEnv) -> None:
+    created = await create(env, deployment(3, annotations={"team": "blue"}))
+    await rolled_out(env)
+    pods = await live(env)
+    (value,) = {pod["metadata"]["labels"][HASH] for pod in pods}
+    assert re.fullmatch("[bcdfghjklmnpqrstvwxz2456789]{8}", value)
+    for pod in pods:
+        assert re.fullmatch(f"web-{value}-[0-9a-f]{{5}}", pod["metadata"]["name"])
+        assert pod["metadata"]["generateName"] == f"web-{value}-"
+        assert pod["metadata"]["labels"] == {"app": "web", HASH: value}
+        assert pod["metadata"]["annotations"] == {"team": "blue"}
+        assert pod["metadata"]["ownerReferences"] == [
+            {
+                "apiVersion": "apps/v1",
+                "kind": "Deployment",
+                "name": "web",
+                "uid": created["metadata"]["uid"],
+                "controller": True,
+                "blockOwnerDeletion": True,
+            }
+        ]
+        assert [(item["key"], item["effect"], item["operator"]) for item in pod["spec"]["tolerations"]] == [
+            ("node.kubernetes.io/not-ready", "NoExecute", "Exists"),
+            ("node.kubernetes.io/unreachable", "NoExecute", "Exists"),
+        ]
+
+
+@pytest.mark.rule("N13", "N14")
+async def test_pods_get_default_tolerations_missing_from_template(env) -> None:
+    own = {"key": "node.kubernetes.io/unreachable", "operator": "Exists", "effect": "NoExecute", "tolerationSeconds": 7}
+    obj = deployment(1)
+    obj["spec"]["template"]["spec"]["tolerations"] = [own]
+    await create(env, obj)
+    await env.wait(1)
+    (pod,) = await live(env)
+    added = own | {"key": "node.kubernetes.io/not-ready", "tolerationSeconds": 300}
+    assert pod["spec"]["tolerations"] == [own, added]
+    assert (await get(env))["spec"]["template"]["spec"]["tolerations"] == [own]
+
+
+@pytest.mark.rule("D2")
+async def test_hash_depends_only_on_template(env: ClusterEnv) -> None:
+    async def hashes() -> set[str]:
+        await env.wait(20)
+        return {pod["metadata"]["labels"][HASH] for pod in await live(env)}
+
+    await create(env, deployment(2))
+    first = await hashes()
+    await patch(env, {"spec": {"replicas": 3}, "metadata": {"labels": {"a": "b"}, "annotations": {"a": "b"}}})
+    assert await hashes() == first
+    await patch(env, new_image("i:2"))
+    second = await hashes()
+    assert second != first
+    await patch(env, new_image("i:1"))
+    assert await hashes() == first
+    await env.client.delete(DEPLOYMENTS, "default", "web")
+    await create(env, deployment(1))
+    assert await hashes() == first
+
+
+@pytest.mark.rule("D2")
+async def test_long_name_is_truncated_in_pod_names(env: ClusterEnv) -> None:
+    name = "w" * 63
+    await create(env, deployment(2, name=name))
+    await rolled_out(env, name)
+    first, second = await names(env, name)
+    assert first[:58] == second[:58] == "w" * 58
+    assert len(first) == 63
+    assert first != second
+
+
+@pytest.mark.rule("D2")
+async def test_terminating_deployment_creates_no_pods(env: ClusterEnv) -> None:
+    obj = deployment(2)
+    obj["metadata"]["finalizers"] = ["example.com/wait"]
+    await create(env, obj)
+    await rolled_out(env)
+    await env.client.delete(DEPLOYMENTS, "default", "web")
+    before = await names(env)
+    await delete_pod(env, before[0])
+    await env.wait(5)
+    assert await names(env) == before[1:]
+    status = (await get(env))["status"]
+    assert (status["replicas"], status["observedGeneration"]) == (1, 2)
+    await patch(env, {"metadata": {"finalizers": None}})
+    await env.wait(5)
+    assert await names(env) == []
+
+
+@pytest.mark.upstream
+async def test_terminating_and_finished_pods_are_replaced_but_not_scaled_down(env: ClusterEnv) -> None:
+    await create(env, deployment(2, resources=TOO_LARGE))
+    await env.wait(1)
+    terminating, failed = await names(env)
+    await env.client.patch(PODS, "default", terminating, {"metadata": {"finalizers": ["example.com/wait"]}})
+    await env.client.delete(PODS, "default", terminating)
+    await env.client.patch(PODS, "default", failed, {"status": {"phase": "Failed"}}, subresource="status")
+    await env.wait(5)
+    assert len(await pods_of(env)) == 4
+    current = (await get(env))["status"]
+    assert (current["replicas"], current["terminatingReplicas"]) == (2, 1)
+    await patch(env, {"spec": {"replicas": 0}})
+    await env.wait(5)
+    assert sorted(pod["metadata"]["name"] for pod in await pods_of(env)) == sorted([terminating, failed])
+
+
+@pytest.mark.rule("D3", "N20")
+async def test_evicted_pods_are_not_replaced(env: ClusterEnv) -> None:
+    await create(env, deployment(4))
+    await rolled_out(env)
+    before = {pod["metadata"]["name"]: pod["metadata"]["uid"] for pod in await live(env)}
+    lost, other = env.nodes
+    await env.client.patch(NODES, "", other, {"spec": {"unschedulable": True}})
+    await env.unplug(lost)
+    await env.wait(340)
+    pods = await live(env)
+    assert {pod["metadata"]["name"]: pod["metadata"]["uid"] for pod in pods} == before
+    evicted = [pod for pod in pods if pod["status"].get("reason") == "Evicted"]
+    assert 0 < len(evicted) < 4
+    status = (await get(env))["status"]
+    assert (status["replicas"], status["readyReplicas"]) == (4, 4 - len(evicted))
+    await patch(env, {"spec": {"replicas": 4 - len(evicted)}})
+    await env.wait(1)
+    assert [pod for pod in await live(env) if not pod["spec"].get("nodeName")] == [], "evicted pods are deleted first"
+
+
+@pytest.mark.rule("D9")
+async def test_rollout_creates_no_replica_sets(env: ClusterEnv) -> None:
+    await create(env, deployment(1))
+    await rolled_out(env)
+    await patch(env, new_image("i:2"))
+    await rolled_out(env)
+    assert (await env.client.list(REPLICASETS, env.namespace)).items == []
+    pods = await live(env)
+    assert [pod["metadata"]["ownerReferences"][0]["kind"] for pod in pods] == ["Deployment"]
+
+
+@pytest.mark.rule("D1")
+@pytest.mark.slow
+async def test_huge_replica_count_is_created_in_bursts_and_scales_down(env: ClusterEnv) -> None:
+    await create(env, deployment(2_147_483_647, resources=TOO_LARGE))
+    await env.wait(1)
+    assert len(await live(env)) == 500
+    await env.wait(1)
+    assert (await get(env))["status"]["unavailableReplicas"] == 2_147_483_647
+    await patch(env, {"spec": {"replicas": 3}})
+    await env.wait(3)
+    assert len(await pods_of(env)) == 3

@@ -1,0 +1,317 @@
+"""Tests for Deployment generations, status and conditions (rules D6 and D7)."""
+
+from __future__ import annotations
+
+import re
+
+import pytest
+
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.clock import format_rfc3339, parse_time
+from kube32_sim.client import DEPLOYMENTS, Resource
+from tests.support.rules.deployments import (
+    NEVER,
+    READY_AFTER,
+    TOO_LARGE,
+    create,
+    delete_pod,
+    deployment,
+    get,
+    images,
+    names,
+    new_image,
+    patch,
+    rolled_out,
+)
+from tests.support.rules.environment import ClusterEnv, condition, events_of
+
+SLOW_START = {READY_AFTER: "10"}
+QUOTAS = Resource("", "v1", "resourcequotas")
+AVAILABLE = ("True", "MinimumReplicasAvailable", "Deployment has minimum availability.")
+UNAVAILABLE = ("False", "MinimumReplicasUnavailable", "Deployment does not have minimum availability.")
+PROGRESSED = ("True", "NewReplicaSetAvailable", 'ReplicaSet "web-HASH" has successfully progressed.')
+PROGRESSING = ("True", "ReplicaSetUpdated", 'ReplicaSet "web-HASH" is progressing.')
+TIMED_OUT = ("False", "ProgressDeadlineExceeded", 'ReplicaSet "web-HASH" has timed out progressing.')
+
+
+def condition_state(obj: JsonObject, kind: str) -> tuple[str, str, str]:
+    current = condition(obj, kind)
+    return current["status"], current["reason"], re.sub(r'"web-\w+"', '"web-HASH"', current["message"])
+
+
+@pytest.mark.rule("D6")
+async def test_generation_increments_only_on_spec_or_annotation_change(env: ClusterEnv) -> None:
+    async def generation() -> tuple[int, int]:
+        await env.wait(20)
+        current = await get(env)
+        return current["metadata"]["generation"], current["status"]["observedGeneration"]
+
+    created = await create(env, deployment(2))
+    assert created["metadata"]["generation"] == 1
+    assert await generation() == (1, 1), "status and revision writes do not count"
+    await patch(env, {"metadata": {"labels": {"a": "b"}}})
+    assert await generation() == (1, 1)
+    await patch(env, {"spec": {"replicas": 2}})
+    assert await generation() == (1, 1), "a no-op patch does not count"
+    await patch(env, {"spec": {"replicas": 3}})
+    assert await generation() == (2, 2)
+    await patch(env, new_image("i:2"))
+    assert await generation() == (3, 3)
+    await patch(env, {"metadata": {"annotations": {"a": "b"}}})
+    assert await generation() == (4, 4)
+    await patch(env, {"spec": {"paused": True}, "metadata": {"generation": 99}})
+    assert await generation() == (5, 5)
+    scale = {"spec": {"replicas": 1}}
+    await env.client.patch(DEPLOYMENTS, "default", "web", scale, subresource="scale")
+    assert await generation() == (6, 6)
+    status = {"status": {"replicas": 7, "observedGeneration": 1}, "spec": {"replicas": 7}}
+    await env.client.patch(DEPLOYMENTS, "default", "web", status, subresource="status")
+    assert await generation() == (6, 6)
+    assert (await get(env))["status"]["replicas"] == 1, "the controller corrects the status"
+
+
+@pytest.mark.rule("D6")
+async def test_observed_generation_updates_in_next_pass(env: ClusterEnv) -> None:
+    await create(env, deployment(1))
+    await rolled_out(env)
+    changed = await patch(env, {"spec": {"replicas": 2}})
+
+    async def seen() -> bool:
+        return bool((await get(env))["status"]["observedGeneration"] == changed["metadata"]["generation"])
+
+    await env.until(seen, "the change is seen", env.timings.reconcile)
+
+
+@pytest.mark.upstream
+async def test_conditions_track_creation_rollout_and_pod_loss(env: ClusterEnv) -> None:
+    await create(env, deployment(4, annotations=SLOW_START))
+    await env.wait(0)
+    started = await env.now()
+    replica_set = (await names(env))[0].rpartition("-")[0]
+    assert condition_state(await get(env), "Available") == UNAVAILABLE
+    assert condition_state(await get(env), "Progressing") == PROGRESSING
+    current = await rolled_out(env)
+    finished = await env.now()
+    assert current["status"] == {
+        "observedGeneration": 1,
+        "replicas": 4,
+        "updatedReplicas": 4,
+        "readyReplicas": 4,
+        "availableReplicas": 4,
+        "terminatingReplicas": 0,
+        "conditions": [
+            {
+                "type": "Available",
+                "status": "True",
+                "reason": "MinimumReplicasAvailable",
+                "message": "Deployment has minimum availability.",
+                "lastUpdateTime": format_rfc3339(finished),
+                "lastTransitionTime": format_rfc3339(finished),
+            },
+            {
+                "type": "Progressing",
+                "status": "True",
+                "reason": "NewReplicaSetAvailable",
+                "message": f'ReplicaSet "{replica_set}" has successfully progressed.',
+                "lastUpdateTime": format_rfc3339(finished),
+                "lastTransitionTime": format_rfc3339(started),
+            },
+        ],
+    }
+    await delete_pod(env, (await names(env))[0])
+    await env.wait(1)
+    current = await get(env)
+    assert (condition_state(current, "Available"), condition_state(current, "Progressing")) == (
+        AVAILABLE,
+        PROGRESSED,
+    ), "3 of 4 are enough"
+    await delete_pod(env, (await names(env))[0])
+    await delete_pod(env, (await names(env))[1])
+    await env.wait(1)
+    current = await get(env)
+    assert (condition_state(current, "Available"), condition_state(current, "Progressing")) == (UNAVAILABLE, PROGRESSED)
+    assert condition(current, "Available")["lastTransitionTime"] == format_rfc3339(await env.now() - 1)
+    await rolled_out(env)
+
+
+@pytest.mark.upstream
+async def test_status_counts_replicas_during_rollout(env: ClusterEnv) -> None:
+    await create(env, deployment(4))
+    await rolled_out(env)
+    for node in env.nodes:
+        await env.unplug(node)
+    await patch(env, {"spec": {"strategy": {"rollingUpdate": {"maxUnavailable": 4}}}})
+    await patch(env, new_image("i:2", NEVER))
+    await env.wait(10)
+    status = {key: value for key, value in (await get(env))["status"].items() if key != "conditions"}
+    assert status == {
+        "observedGeneration": 3,
+        "replicas": 4,
+        "updatedReplicas": 4,
+        "unavailableReplicas": 4,
+        "terminatingReplicas": 4,
+    }
+
+
+@pytest.mark.upstream
+async def test_stalled_rollout_exceeds_deadline_and_can_recover(env) -> None:
+    await create(env, deployment(2, resources=TOO_LARGE, progressDeadlineSeconds=30))
+    await env.wait(2)
+    since = parse_time(condition(await get(env), "Progressing")["lastUpdateTime"])
+    await env.wait(since + 30 - await env.now())
+    assert condition_state(await get(env), "Progressing") == PROGRESSING
+    await env.wait(1)
+    current = await get(env)
+    assert condition_state(current, "Progressing") == TIMED_OUT
+    version = current["metadata"]["resourceVersion"]
+    await env.wait(600)
+    assert (await get(env))["metadata"]["resourceVersion"] == version
+    small = {"containers": [{"name": "c", "image": "i:2", "resources": {}}]}
+    await patch(env, {"spec": {"template": {"spec": small}}})
+    current = await rolled_out(env)
+    assert condition_state(current, "Progressing") == PROGRESSED
+
+
+@pytest.mark.upstream
+async def test_progressing_condition_is_absent_without_deadline(env: ClusterEnv) -> None:
+    await create(env, deployment(1, progressDeadlineSeconds=2_147_483_647))
+    current = await rolled_out(env)
+    assert [item["type"] for item in current["status"]["conditions"]] == ["Available"]
+    await patch(env, {"spec": {"progressDeadlineSeconds": 60}})
+    await patch(env, new_image("i:2"))
+    current = await rolled_out(env)
+    assert condition_state(current, "Progressing") == PROGRESSED
+
+
+@pytest.mark.upstream
+async def test_pause_suspends_progress_deadline(env: ClusterEnv) -> None:
+    await create(env, deployment(1, resources=TOO_LARGE, progressDeadlineSeconds=60))
+    await env.wait(5)
+    await patch(env, {"spec": {"paused": True}})
+    await env.wait(1)
+    assert condition_state(await get(env), "Progressing") == ("Unknown", "DeploymentPaused", "Deployment is paused")
+    await env.wait(300)
+    assert condition_state(await get(env), "Progressing") == ("Unknown", "DeploymentPaused", "Deployment is paused")
+    await patch(env, {"spec": {"paused": False}})
+    await env.wait(1)
+    resumed = await get(env)
+    assert condition_state(resumed, "Progressing") == ("Unknown", "DeploymentResumed", "Deployment is resumed")
+    await env.wait(59)
+    assert condition_state(await get(env), "Progressing")[1] == "DeploymentResumed"
+    await env.wait(1)
+    assert condition_state(await get(env), "Progressing") == TIMED_OUT
+
+
+@pytest.mark.sample(2)
+@pytest.mark.rule("D7")
+@pytest.mark.parametrize(
+    ("replicas", "strategy", "needed"),
+    [
+        (4, None, 3),  # 25 % unless set
+        (9, None, 7),
+        (4, {"rollingUpdate": {"maxUnavailable": 3}}, 1),
+        (4, {"rollingUpdate": {"maxUnavailable": "50%"}}, 2),
+        (1, None, 1),
+        (4, {"type": "Recreate"}, 4),
+    ],
+)
+async def test_available_requires_replicas_minus_max_unavailable(env, replicas, strategy, needed) -> None:
+    """A ResourceQuota controls how many pods exist."""
+    quota = {"metadata": {"name": "q"}, "spec": {"hard": {"pods": str(needed - 1)}}}
+    await env.client.create(QUOTAS, "default", quota)
+    await env.wait(1)
+    await create(env, deployment(replicas, **({"strategy": strategy} if strategy else {})))
+    await env.wait(30)
+    current = await get(env)
+    assert (current["status"].get("availableReplicas", 0), condition_state(current, "Available")) == (
+        needed - 1,
+        UNAVAILABLE,
+    )
+    await env.client.patch(QUOTAS, "default", "q", {"spec": {"hard": {"pods": str(needed)}}})
+    await env.wait(100)
+    current = await get(env)
+    assert (current["status"]["availableReplicas"], condition_state(current, "Available")) == (needed, AVAILABLE)
+
+
+@pytest.mark.upstream
+async def test_rejected_pods_set_replica_failure_and_retry_with_backoff(env: ClusterEnv) -> None:
+    quota = {"metadata": {"name": "q"}, "spec": {"hard": {"pods": "1"}}}
+    await env.client.create(QUOTAS, "default", quota)
+    await env.wait(1)
+    await create(env, deployment(3))
+    await env.wait(120)
+    current = await get(env)
+    value, reason, message = condition_state(current, "ReplicaFailure")
+    assert (value, reason) == ("True", "FailedCreate")
+    assert "is forbidden: exceeded quota: q, requested: pods=1, used: pods=1, limited: pods=1" in message
+    failures = await events_of(env, (await names(env))[0].rpartition("-")[0], "FailedCreate")
+    assert 5 < sum(event["count"] for event in failures) < 20
+    assert failures[0]["message"].startswith('Error creating: pods "web-')
+    await env.client.delete(QUOTAS, "default", "q")
+    current = await rolled_out(env)
+    assert condition(current, "ReplicaFailure") == {}
+    assert condition_state(current, "Progressing") == PROGRESSED
+
+
+@pytest.mark.upstream
+async def test_unavailable_replicas_is_capped_when_the_surge_exceeds_int32(env: ClusterEnv) -> None:
+    await env.client.create(QUOTAS, "default", {"metadata": {"name": "q"}, "spec": {"hard": {"pods": "0"}}})
+    await create(env, deployment(2**31 - 1))
+    await env.wait(0)
+    await patch(env, new_image("other"))
+    await env.wait(0)
+    status = (await get(env))["status"]
+    assert (status["observedGeneration"], status["unavailableReplicas"]) == (2, 2**31 - 1)
+
+
+@pytest.mark.upstream
+async def test_zero_replicas_is_available_and_complete(env: ClusterEnv) -> None:
+    await create(env, deployment(0))
+    await env.wait(2)
+    current = await get(env)
+    assert (condition_state(current, "Available"), condition_state(current, "Progressing")) == (AVAILABLE, PROGRESSED)
+    assert {key: value for key, value in current["status"].items() if key != "conditions"} == {
+        "observedGeneration": 1,
+        "terminatingReplicas": 0,
+    }
+
+
+@pytest.mark.upstream
+async def test_deployment_is_unavailable_while_only_node_is_down(make_env) -> None:
+    env = await make_env(nodes=1)
+    await create(env, deployment(2))
+    await rolled_out(env)
+    before = await names(env)
+    await env.unplug(env.nodes[0])
+    await env.wait(340)
+    current = await get(env)
+    assert (condition_state(current, "Available"), condition_state(current, "Progressing")) == (UNAVAILABLE, PROGRESSED)
+    assert await names(env) == before
+    await env.plug_in(env.nodes[0])
+    await rolled_out(env)
+    assert await names(env) == before
+
+
+@pytest.mark.rule("D7")
+async def test_idle_deployment_is_not_written(env: ClusterEnv) -> None:
+    await create(env, deployment(2))
+    await rolled_out(env)
+    await env.wait(5)
+    before = await get(env)
+    await env.wait(3600)
+    assert await get(env) == before
+    assert await images(env) == ["i:1", "i:1"]
+
+
+@pytest.mark.upstream
+async def test_rejected_replica_set_is_reported_and_retried(env: ClusterEnv) -> None:
+    quota = {"metadata": {"name": "q"}, "spec": {"hard": {"count/replicasets.apps": "0"}}}
+    await env.client.create(QUOTAS, "default", quota)
+    await env.wait(1)
+    await create(env, deployment(1))
+    await env.wait(1)
+    value, reason, message = condition_state(await get(env), "Progressing")
+    assert (value, reason) == ("False", "ReplicaSetCreateError")
+    assert "exceeded quota" in message
+    await env.client.delete(QUOTAS, "default", "q")
+    assert condition_state(await rolled_out(env), "Progressing") == PROGRESSED

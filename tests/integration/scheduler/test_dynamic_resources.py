@@ -1,0 +1,216 @@
+"""Dynamic Resource Allocation in a cluster. tests/conformance compares it with the real scheduler and controller."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+import pytest
+from kubernetes import client, config
+
+from kube32_sim import Cluster
+from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.resource.expressions import encode_device, match_device
+from kube32_sim.apis.resource.pod_claims import FINALIZER
+from kube32_sim.client import EXPLANATIONS
+from kube32_sim.cluster.sync.handle import BlockingCluster
+from tests.integration.scheduler.harness import condition, scheduling_message
+from tests.support import objects
+
+DRIVER = "gpu.example.com"
+GPU = f'device.attributes["{DRIVER}"]'
+
+
+def build(kind: str, name: str, **spec: Any) -> JsonObject:
+    return {"apiVersion": "resource.k8s.io/v1", "kind": kind, "metadata": {"name": name}, "spec": spec}
+
+
+def build_slice(count: int, node: str = "linux-1", **device: Any) -> JsonObject:
+    """Build a slice whose GPUs alternate between two NUMA nodes."""
+    devices = [{"name": f"gpu-{n}", "attributes": {"numa": {"int": n % 2}}, **device} for n in range(count)]
+    pool = {"name": node, "generation": 1, "resourceSliceCount": 1}
+    return build("ResourceSlice", node, driver=DRIVER, nodeName=node, pool=pool, devices=devices)
+
+
+def build_request(expression: str = "", **fields: Any) -> JsonObject:
+    selectors = [{"cel": {"expression": expression}}] if expression else []
+    return {"deviceClassName": "gpu", "selectors": selectors, **fields}
+
+
+def exactly(expression: str = "", **fields: Any) -> JsonObject:
+    return {"requests": [{"name": "gpu", "exactly": build_request(expression, **fields)}]}
+
+
+@pytest.fixture
+def cluster(tmp_path: Path) -> Iterator[BlockingCluster]:
+    with Cluster(profile="kubernetes", clock="virtual", kubeconfig=tmp_path / "kubeconfig") as started:
+        started.apply(build("DeviceClass", "gpu"))
+        yield started
+
+
+def start_pod(cluster: BlockingCluster, name: str, *claims: JsonObject, **spec: Any) -> JsonObject:
+    entries = [{"name": f"c{index}", **claim} for index, claim in enumerate(claims or [{"resourceClaimName": "gpu"}])]
+    cluster.apply(objects.with_kind("Pod", objects.pod(name, spec={"resourceClaims": entries, **spec})))
+    cluster.advance(5)
+    return cluster.get(f"pod/{name}")
+
+
+def list_devices(cluster: BlockingCluster) -> list[str]:
+    allocation = cluster.get("resourceclaim/gpu")["status"].get("allocation")
+    return [result["device"] for result in allocation["devices"]["results"]] if allocation else []
+
+
+ALTERNATIVES = [build_request(name="many", count=5), build_request(name="few", count=2)]
+
+
+@pytest.mark.sample(2)
+@pytest.mark.parametrize(
+    ("devices", "expected"),
+    [
+        (exactly(f"{GPU}.numa == 1", count=2), ["gpu-1", "gpu-3"]),
+        (exactly(f"{GPU}.numa == 0", allocationMode="All"), ["gpu-0", "gpu-2"]),
+        (exactly(count=2) | {"constraints": [{"matchAttribute": f"{DRIVER}/numa"}]}, ["gpu-0", "gpu-2"]),
+        ({"requests": [{"name": "gpu", "firstAvailable": ALTERNATIVES}]}, ["gpu-0", "gpu-1"]),
+    ],
+)
+def test_claim_gets_matching_devices(cluster: BlockingCluster, devices: JsonObject, expected: list[str]) -> None:
+    cluster.apply([build_slice(4), build("ResourceClaim", "gpu", devices=devices)])
+    assert start_pod(cluster, "p")["spec"]["nodeName"] == "linux-1"
+    assert list_devices(cluster) == expected
+
+
+def test_shared_claim_is_released_after_its_last_pod(cluster: BlockingCluster) -> None:
+    cluster.apply([build_slice(1), build("ResourceClaim", "gpu", devices=exactly())])
+    pods = [start_pod(cluster, name) for name in ("a", "b")]
+    assert [pod["spec"]["nodeName"] for pod in pods] == ["linux-1", "linux-1"]
+    cluster.delete("pod/a")
+    cluster.advance(60)
+    claim = cluster.get("resourceclaim/gpu")
+    assert [consumer["name"] for consumer in claim["status"]["reservedFor"]] == ["b"]
+    assert claim["metadata"]["finalizers"] == [FINALIZER]
+    cluster.delete("pod/b")
+    cluster.advance(60)
+    claim = cluster.get("resourceclaim/gpu")
+    assert not claim["status"]
+    assert "finalizers" not in claim["metadata"]
+
+
+def test_pod_that_bypasses_the_scheduler_waits_until_its_claim_is_allocated(cluster: BlockingCluster) -> None:
+    cluster.apply([build_slice(1), build("ResourceClaim", "gpu", devices=exactly())])
+    assert start_pod(cluster, "pinned", nodeName="linux-1")["status"]["phase"] == "Pending"
+    explanation = cluster.client.create(EXPLANATIONS, "", {"spec": {"pod": {"name": "pinned"}}})
+    assert "is not allowed to use ResourceClaim gpu" in explanation["status"]["problems"][0]
+    start_pod(cluster, "scheduled")
+    assert cluster.get("pod/pinned")["status"]["phase"] == "Running"
+
+
+def test_pod_waits_for_template_and_official_client_reads_the_results(cluster: BlockingCluster) -> None:
+    cluster.apply(build_slice(1))
+    assert not condition(start_pod(cluster, "p", {"resourceClaimTemplateName": "gpu"}))
+    assert "FailedResourceClaimCreation" in [event["reason"] for event in cluster.list("events")]
+    cluster.apply(build("ResourceClaimTemplate", "gpu", spec={"devices": exactly()}))
+    cluster.advance(5)
+    with config.new_client_from_config(str(cluster.kubeconfig)) as api:
+        [claim] = client.ResourceV1Api(api).list_namespaced_resource_claim("default").items
+        pod = client.CoreV1Api(api).read_namespaced_pod("p", "default")
+        assert client.CoreV1Api(api).list_namespaced_event("default").items
+    assert pod.status.phase == "Running"
+    assert pod.status.resource_claim_statuses[0].resource_claim_name == claim.metadata.name
+    assert claim.status.reserved_for[0].uid == pod.metadata.uid
+    assert claim.status.allocation.node_selector.node_selector_terms[0].match_fields[0].values == ["linux-1"]
+
+
+def test_more_claims_than_devices_fail_without_trying_every_permutation(cluster: BlockingCluster) -> None:
+    cluster.apply([build_slice(8), build("ResourceClaimTemplate", "gpu", spec={"devices": exactly()})])
+    pod = start_pod(cluster, "p", *[{"resourceClaimTemplateName": "gpu"}] * 9)
+    assert "2 cannot allocate all claims. still not schedulable" in scheduling_message(pod)
+
+
+def test_unused_allocation_on_unsuitable_node_is_replaced(cluster: BlockingCluster) -> None:
+    cluster.apply([build_slice(1), build("ResourceClaim", "gpu", devices=exactly())])
+    term = {"matchFields": [{"key": "metadata.name", "operator": "In", "values": ["gone"]}]}
+    status = {"allocation": {"nodeSelector": {"nodeSelectorTerms": [term]}}}
+    with config.new_client_from_config(str(cluster.kubeconfig)) as api:
+        client.ResourceV1Api(api).patch_namespaced_resource_claim_status("gpu", "default", {"status": status})
+    assert start_pod(cluster, "p")["spec"]["nodeName"] == "linux-1"
+
+
+def test_quota_limits_devices_of_class(cluster: BlockingCluster) -> None:
+    hard = {"gpu.deviceclass.resource.k8s.io/devices": "2"}
+    cluster.apply({"apiVersion": "v1", "kind": "ResourceQuota", "metadata": {"name": "q"}, "spec": {"hard": hard}})
+    cluster.advance(1)
+    cluster.apply(build("ResourceClaim", "a", devices=exactly(count=2)))
+    with pytest.raises(ApiError, match="exceeded quota"):
+        cluster.apply(build("ResourceClaim", "b", devices=exactly()))
+
+
+def test_why_explains_missing_claim(cluster: BlockingCluster) -> None:
+    start_pod(cluster, "p")
+    explanation = cluster.client.create(EXPLANATIONS, "", {"spec": {"pod": {"namespace": "default", "name": "p"}}})
+    assert explanation["status"]["nodes"][0]["reason"] == 'could not find ResourceClaim "default/gpu"'
+
+
+def test_why_compares_an_unallocated_claim_with_the_devices(cluster: BlockingCluster) -> None:
+    cluster.apply([build_slice(1), build("ResourceClaim", "gpu", devices=exactly(count=2))])
+    start_pod(cluster, "p")
+    assert cluster.client.create(EXPLANATIONS, "", {"spec": {"pod": {"name": "p"}}})["status"]["notes"] == [
+        "ResourceClaim gpu needs 2 devices of class gpu",
+        "the ResourceSlices list 1 device of all classes, and claims hold 0",
+    ]
+
+
+def test_failing_selector_is_a_scheduler_error(cluster: BlockingCluster) -> None:
+    cluster.apply([build_slice(1), build("ResourceClaim", "gpu", devices=exactly(f"{GPU}.unknown"))])
+    scheduled = condition(start_pod(cluster, "p"))
+    assert scheduled["reason"] == "SchedulerError"
+    assert scheduled["message"].endswith("claim default/gpu: selector #0: CEL runtime error: no such key: unknown")
+
+
+def test_selector_that_fails_during_preemption_replaces_the_other_reasons(cluster: BlockingCluster) -> None:
+    high = {"apiVersion": "scheduling.k8s.io/v1", "kind": "PriorityClass", "metadata": {"name": "high"}, "value": 1}
+    cluster.apply([high, build_slice(1), build("ResourceClaim", "gpu", devices=exactly(f"{GPU}.unknown"))])
+    containers = [{"name": "c", "image": "i", "ports": [{"containerPort": 80, "hostPort": 80}]}]
+    cluster.apply(objects.with_kind("Pod", objects.pod("low", spec={"containers": containers, "nodeName": "linux-1"})))
+    pod = start_pod(cluster, "p", containers=containers, priorityClassName="high")
+    assert 'pod ports. preemption: running "DynamicResources" filter plugin' in scheduling_message(pod)
+
+
+@pytest.mark.parametrize(
+    ("device", "devices", "field"),
+    [
+        ({"taints": [{"key": "broken", "effect": "NoSchedule"}]}, exactly(), "taints"),
+        ({"allowMultipleAllocations": True}, exactly(), "allowMultipleAllocations"),
+        ({}, exactly() | {"constraints": [{"distinctAttribute": f"{DRIVER}/numa"}]}, "distinctAttribute"),
+    ],
+)
+def test_unsupported_feature_is_named_in_warning_and_reason(
+    cluster: BlockingCluster, device: JsonObject, devices: JsonObject, field: str
+) -> None:
+    with config.new_client_from_config(str(cluster.kubeconfig)) as api:
+        resources = client.ResourceV1Api(api)
+        claim = build("ResourceClaim", "gpu", devices=devices)
+        responses = [
+            resources.create_resource_slice_with_http_info(build_slice(1, **device)),
+            resources.create_namespaced_resource_claim_with_http_info("default", claim),
+        ]
+    headers = [response[2] if isinstance(response, tuple) else response.headers for response in responses]
+    [warning] = [entry["Warning"] for entry in headers if "Warning" in entry]
+    assert f"does not support {field}" in warning
+    assert f"does not support {field}" in scheduling_message(start_pod(cluster, "p"))
+
+
+@pytest.mark.parametrize(
+    "expression",
+    [
+        f'cel.bind(gpu, {GPU}, gpu.firmware.isLessThan(semver("1.10.0")))',
+        f'device.capacity["{DRIVER}"].memory == quantity("1024Mi")',
+        'device.attributes["example.com"].healthy',
+        '!("other.com" in device.attributes) && size(device.attributes["other.com"]) == 0',
+    ],
+)
+def test_selector_reads_typed_values_by_domain(expression: str) -> None:
+    attributes = {"firmware": {"version": "1.2.0"}, "example.com/healthy": {"bool": True}}
+    device = {"attributes": attributes, "capacity": {"memory": {"value": "1Gi"}}}
+    assert match_device(expression, encode_device(DRIVER, device))

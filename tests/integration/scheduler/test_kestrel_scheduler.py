@@ -1,0 +1,347 @@
+"""The Kestrel scheduler profile in a cluster: placement, preemption and unsupported features."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator
+from pathlib import Path
+
+import pytest
+
+from kube32_sim import Cluster
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apiserver.registry.interfaces import WriteRequest
+from kube32_sim.client import NODES, PODS
+from kube32_sim.kestrel import selection
+from tests.integration.scheduler.harness import (
+    CLASSES,
+    HOSTNAME,
+    PRIORITIES,
+    REQUIRED,
+    ZONE,
+    SchedulerHarness,
+    affinity_spec,
+    condition,
+    scheduling_message,
+)
+
+SCHEDULER_ONLY = {"nodes": 0, "clock": "virtual", "controllers": "scheduler", "scheduler_profile": "kestrel"}
+
+
+@pytest.fixture
+async def harness() -> AsyncIterator[SchedulerHarness]:
+    async with Cluster(**SCHEDULER_ONLY) as cluster:
+        instance = SchedulerHarness(cluster)
+        await instance.create_priority_classes()
+        yield instance
+
+
+async def test_cpu_requests_limit_placement(harness: SchedulerHarness) -> None:
+    await harness.node("n1", cpu="1500m")
+    assert (await harness.pod("first", cpu="1"))["spec"]["nodeName"] == "n1"
+    assert scheduling_message(await harness.pod("second", cpu="501m")) == "0/1 nodes are available: 1 Insufficient cpu."
+    assert (await harness.pod("third", cpu="500m"))["spec"]["nodeName"] == "n1"
+
+
+async def test_least_allocated_node_is_preferred(harness: SchedulerHarness) -> None:
+    await harness.node("n1")
+    await harness.node("n2", cpu="4")
+    assert [(await harness.pod(f"p{i}"))["spec"]["nodeName"] for i in range(4)] == ["n2", "n1", "n2", "n2"]
+
+
+async def test_taint_blocks_pods_without_toleration(harness: SchedulerHarness) -> None:
+    await harness.node("n1", taints=[{"key": "hw", "value": "gpu", "effect": "NoSchedule"}])
+    assert scheduling_message(await harness.pod("p")) == "0/1 nodes are available: 1 node(s) had untolerated taint(s)."
+    tolerant = await harness.pod("q", tolerations=[{"key": "hw", "operator": "Exists"}])
+    assert tolerant["spec"]["nodeName"] == "n1"
+    await harness.set_node_spec("n1")
+    await harness.cluster.advance("2s")
+    assert await harness.node_of("p") == "n1"
+
+
+@pytest.mark.parametrize("max_scan_nodes", [100, 0], ids=["scan", "vectorized"])
+async def test_anti_affinity_spreads_pods_across_zones(harness: SchedulerHarness, monkeypatch, max_scan_nodes) -> None:
+    monkeypatch.setattr(selection, "MAX_SCAN_NODES", max_scan_nodes)
+    monkeypatch.setattr(selection, "NUMPY_IMPORT_THRESHOLD", 0)
+    await harness.node("n1", zone="a")
+    await harness.node("n2", zone="a")
+    await harness.node("n3", zone="b")
+    placed = [await harness.pod(f"p{i}", labels={"app": "x"}, **affinity_spec(ZONE, app="x")) for i in range(3)]
+    assert [pod["spec"].get("nodeName") for pod in placed] == ["n1", "n3", None]
+    assert scheduling_message(placed[2]) == "0/3 nodes are available: 3 node(s) didn't match pod anti-affinity rules."
+
+
+async def test_pod_affinity_colocates_pods_on_node(harness: SchedulerHarness) -> None:
+    await harness.node("n1")
+    await harness.node("n2")
+    near = affinity_spec(HOSTNAME, "podAffinity", app="db")
+    assert "didn't match pod affinity rules" in scheduling_message(await harness.pod("web", cpu="0", **near))
+    await harness.pod("db", labels={"app": "db"})
+    await harness.cluster.advance("2s")
+    assert await harness.node_of("web") == await harness.node_of("db") == "n1"
+
+
+async def test_zone_relabel_moves_pods_to_new_affinity_domain(harness: SchedulerHarness) -> None:
+    await harness.node("n1", zone="a")
+    await harness.node("n2", zone="b")
+    await harness.pod("one", labels={"app": "x"}, **affinity_spec(ZONE, app="x"))
+    await harness.client.patch(NODES, "", "n1", {"metadata": {"labels": {ZONE: "b"}}})
+    assert not (await harness.pod("two", labels={"app": "x"}, **affinity_spec(ZONE, app="x")))["spec"].get("nodeName")
+
+
+async def test_deleting_pod_releases_resources_and_anti_affinity(harness: SchedulerHarness) -> None:
+    await harness.node("n1")
+    await harness.pod("one", cpu="2", labels={"app": "x"}, **affinity_spec(HOSTNAME, app="x"))
+    await harness.pod("two", cpu="2", labels={"app": "x"})
+    await harness.force_delete("one")
+    await harness.cluster.advance("2s")
+    assert await harness.node_of("two") == "n1"
+
+
+async def test_higher_priority_pod_preempts_lower_priority_pod(harness: SchedulerHarness) -> None:
+    await harness.node("n1")
+    await harness.pod("old", cpu="2", level="low")
+    since = (await harness.client.list(PODS)).resource_version
+    urgent = await harness.pod("urgent", cpu="2", level="high")
+    assert scheduling_message(urgent) == "0/1 nodes are available: 1 Insufficient cpu."
+    assert urgent["status"]["nominatedNodeName"] == "n1"
+    await harness.cluster.advance("1s")
+    old = await harness.get("old")
+    assert old["metadata"]["deletionGracePeriodSeconds"] == 30
+    target = condition(old, "DisruptionTarget")
+    assert (target["status"], target["reason"]) == ("True", "PreemptionByScheduler")
+    assert target["message"] == "default-scheduler: preempting to accommodate a higher priority pod"
+    assert await harness.node_of("urgent") == ""
+    await harness.force_delete("old")
+    await harness.cluster.advance("1s")
+    bound = await harness.get("urgent")
+    assert bound["spec"]["nodeName"] == "n1"
+    assert "nominatedNodeName" not in bound["status"]
+    (event,) = await harness.events("Preempted")
+    assert (event["type"], event["involvedObject"]["name"]) == ("Normal", "old")
+    assert event["message"] == f"Preempted by pod {urgent['metadata']['uid']} on node n1"
+    assert [event["count"] for event in await harness.events("FailedScheduling")] == [1]
+    seen = []
+    async with harness.client.watch(PODS, "default", resource_version=since) as changes:
+        async for change in changes:
+            seen.append((change.type, change.object["metadata"]["name"]))
+            if change.type == "MODIFIED" and change.object["spec"].get("nodeName") and seen[-1][1] == "urgent":
+                break
+    expected = [("ADDED", "urgent"), ("MODIFIED", "old"), ("DELETED", "old"), ("MODIFIED", "urgent")]
+    assert list(dict.fromkeys(seen)) == expected
+
+
+async def test_nomination_reserves_freed_capacity(harness: SchedulerHarness) -> None:
+    await harness.node("n1")
+    await harness.pod("old", cpu="2", level="low")
+    await harness.pod("urgent", cpu="2", level="high")
+    await harness.cluster.advance("1s")
+    await harness.force_delete("old")
+    others = [await harness.pod("thief", cpu="1"), await harness.pod("equal", cpu="1", level="high")]
+    assert [pod["spec"].get("nodeName") for pod in others] == [None, None]
+    assert [pod["status"].get("nominatedNodeName") for pod in others] == [None, None]
+    await harness.cluster.advance("1s")
+    assert await harness.node_of("urgent") == "n1"
+
+
+async def test_higher_priority_pod_takes_over_nomination_without_new_victims(harness: SchedulerHarness) -> None:
+    await harness.node("n1")
+    await harness.pod("old", cpu="2", level="low")
+    await harness.pod("urgent", cpu="2", level="middle")
+    await harness.cluster.advance("1s")
+    await harness.pod("first", cpu="2", level="high")
+    await harness.cluster.advance("2s")
+    assert (await harness.nominated("first"), await harness.nominated("urgent")) == ("n1", "")
+    assert await harness.terminating() == ["old"]
+    await harness.force_delete("old")
+    await harness.cluster.advance("2s")
+    assert (await harness.node_of("first"), await harness.node_of("urgent")) == ("n1", "")
+
+
+async def test_preemption_evicts_only_necessary_victims(harness: SchedulerHarness) -> None:
+    await harness.node("n1", cpu="4")
+    for name, level in (("a", "low"), ("b", ""), ("c", "low"), ("d", "middle")):
+        await harness.pod(name, level=level)
+    await harness.pod("urgent", cpu="2", level="high")
+    await harness.cluster.advance("1s")
+    assert await harness.terminating() == ["b", "c"]  # Among equal priorities, the newest is evicted.
+    await harness.cluster.advance("20s")
+    assert await harness.terminating() == ["b", "c"]
+
+
+async def test_preemption_policy_never_evicts_nothing(harness: SchedulerHarness) -> None:
+    await harness.client.create(
+        CLASSES, "", {"metadata": {"name": "patient"}, "value": 500, "preemptionPolicy": "Never"}
+    )
+    await harness.node("n1")
+    await harness.pod("old", cpu="2")
+    await harness.pod("patient", cpu="2", level="patient")
+    await harness.cluster.advance("5s")
+    assert await harness.terminating() == []
+    assert await harness.nominated("patient") == ""
+
+
+async def test_highest_priority_pending_pod_is_scheduled_first(harness: SchedulerHarness) -> None:
+    await harness.node("n1")
+    await harness.pod("old", cpu="2", level="high")
+    for level in ("low", "high", "middle"):
+        await harness.pod(f"of-{level}", cpu="2", level=level)
+    await harness.force_delete("old")
+    await harness.cluster.advance("2s")
+    assert [await harness.node_of(f"of-{level}") for level in PRIORITIES] == ["", "", "n1"]
+
+
+async def test_nominated_pod_binds_to_another_free_node(harness: SchedulerHarness) -> None:
+    await harness.node("n1")
+    await harness.pod("old", cpu="2")
+    await harness.pod("urgent", cpu="2", level="high")
+    await harness.cluster.advance("1s")
+    await harness.node("n2")
+    await harness.cluster.advance("1s")
+    assert await harness.node_of("urgent") == "n2"
+
+
+async def test_deleting_node_clears_nomination(harness: SchedulerHarness) -> None:
+    await harness.node("n1")
+    await harness.pod("old", cpu="2")
+    await harness.pod("urgent", cpu="2", level="high")
+    await harness.client.delete(NODES, "", "n1")
+    await harness.cluster.advance("2s")
+    assert await harness.nominated("urgent") == ""
+    assert scheduling_message(await harness.get("urgent")) == "no nodes available to schedule pods"
+
+
+async def test_dry_run_does_not_preempt(harness: SchedulerHarness) -> None:
+    await harness.node("n1")
+    await harness.pod("old", cpu="2")
+    containers = [{"name": "c", "image": "i", "resources": {"requests": {"cpu": "2"}}}]
+    body = {"metadata": {"name": "urgent"}, "spec": {"containers": containers, "priorityClassName": "high"}}
+    registry = harness.cluster.registry
+    request = WriteRequest(registry.table.get_by_group_resource(("", "pods")), "default", dry_run=True)
+    created = (await registry.create(request, body)).get_object()
+    assert created["status"]["nominatedNodeName"] == "n1"
+    await harness.cluster.advance("2s")
+    assert await harness.terminating() == []
+    assert await harness.nominated("old") == ""
+
+
+@pytest.mark.parametrize(
+    ("spec", "field"),
+    [
+        (
+            {
+                "topologySpreadConstraints": [
+                    {"maxSkew": 1, "topologyKey": ZONE, "whenUnsatisfiable": "DoNotSchedule", "labelSelector": {}}
+                ]
+            },
+            "spec.topologySpreadConstraints: Kestrel does not support topology spread constraints",
+        ),
+        (
+            {"volumes": [{"name": "v", "persistentVolumeClaim": {"claimName": "v"}}]},
+            "spec.volumes[0].persistentVolumeClaim: Kestrel ignores volumes",
+        ),
+        (
+            affinity_spec("rack", app="x"),
+            f"spec.affinity.podAntiAffinity.{REQUIRED}[0].topologyKey: Kestrel supports only",
+        ),
+    ],
+)
+async def test_unsupported_field_keeps_pod_pending_and_is_named(
+    harness: SchedulerHarness, spec: JsonObject, field: str
+) -> None:
+    await harness.node("n1")
+    pod = await harness.pod("p", **spec)
+    assert condition(pod)["reason"] == "Unschedulable"
+    assert scheduling_message(pod).startswith(field)
+    await harness.cluster.advance("2s")
+    assert await harness.node_of("p") == ""
+    (event,) = await harness.events("FailedScheduling")
+    assert event["message"] == scheduling_message(pod)
+
+
+async def test_zone_affinity_requires_zone_labels(harness: SchedulerHarness) -> None:
+    await harness.node("n1", zone="")
+    assert scheduling_message(await harness.pod("p", **affinity_spec(ZONE, app="x"))) == (
+        f"node n1 has no {ZONE} label, which the pod's affinity terms require"
+    )
+    assert (await harness.pod("q"))["spec"]["nodeName"] == "n1"
+    await harness.client.patch(NODES, "", "n1", {"metadata": {"labels": {ZONE: "a"}}})
+    await harness.cluster.advance("2s")
+    assert await harness.node_of("p") == "n1"
+
+
+async def test_duplicate_hostname_labels_block_hostname_affinity(harness: SchedulerHarness) -> None:
+    await harness.node("n1")
+    await harness.node("n2")
+    await harness.client.patch(NODES, "", "n2", {"metadata": {"labels": {HOSTNAME: "n1"}}})
+    assert scheduling_message(await harness.pod("p", **affinity_spec(HOSTNAME, app="x"))).startswith(
+        "nodes n1, n2 share kubernetes.io/hostname=n1"
+    )
+
+
+async def test_unsupported_anti_affinity_of_bound_pod_blocks_matching_pods(harness: SchedulerHarness) -> None:
+    await harness.node("n1")
+    await harness.pod("odd", nodeName="n1", **affinity_spec("rack", app="x"))
+    assert (await harness.pod("other", labels={"app": "y"}))["spec"]["nodeName"] == "n1"
+    pending = await harness.pod("p", cpu="0", labels={"app": "x"})
+    assert scheduling_message(pending).startswith("pod default/odd on node n1: spec.affinity.podAntiAffinity")
+    await harness.force_delete("odd")
+    await harness.cluster.advance("2s")
+    assert await harness.node_of("p") == "n1"
+
+
+async def test_node_with_uncountable_pod_accepts_no_new_pods(harness: SchedulerHarness) -> None:
+    await harness.node("n1")
+    await harness.pod("odd", nodeName="n1", resources={"requests": {"cpu": "1"}})
+    assert scheduling_message(await harness.pod("p", cpu="0")) == (
+        "0/1 nodes are available: 1 node(s) had a pod whose requests Kestrel cannot count "
+        "(default/odd: spec.resources)."
+    )
+    await harness.force_delete("odd")
+    await harness.cluster.advance("2s")
+    assert await harness.node_of("p") == "n1"
+
+
+async def test_running_pods_are_not_counted_twice_on_boards() -> None:
+    async with Cluster(nodes=1, clock="virtual", scheduler_profile="kestrel") as cluster:
+        client = cluster.client
+        await cluster.advance("5s")
+        total = int(
+            (await client.get(NODES, "", "esp32-node-01"))["status"]["allocatable"]["memory"].removesuffix("Ki")
+        )
+
+        async def pod(name: str, kib: int) -> str:
+            containers = [{"name": "c", "image": "i", "resources": {"requests": {"memory": f"{kib}Ki"}}}]
+            body = {"metadata": {"name": name}, "spec": {"containers": containers}}
+            created = await client.create(PODS, "default", body)
+            return str(created["spec"].get("nodeName", ""))
+
+        assert await pod("runs", 100) == "esp32-node-01"
+        await cluster.advance("30s")
+        remaining = (await client.get(NODES, "", "esp32-node-01"))["status"]["allocatable"]["memory"]
+        assert remaining == f"{total - 100}Ki"
+        assert await pod("too-large", total - 99) == ""
+        assert await pod("exact", total - 100) == "esp32-node-01"
+
+
+async def test_nominations_and_victim_order_survive_restart(tmp_path: Path) -> None:
+    options = {**SCHEDULER_ONLY, "store": f"sqlite:{tmp_path / 'store'}"}
+    async with Cluster(**options) as cluster:
+        harness = SchedulerHarness(cluster)
+        await harness.create_priority_classes()
+        await harness.node("n1", cpu="3")
+        for name in ("c", "a", "b"):
+            await harness.pod(name)
+            await cluster.advance("1s")
+        await harness.pod("urgent", level="high")
+        await cluster.advance("1s")
+        assert await harness.terminating() == ["b"]
+    async with Cluster(**options) as cluster:
+        harness = SchedulerHarness(cluster)
+        await harness.force_delete("b")
+        assert (await harness.pod("thief"))["spec"].get("nodeName") is None
+        await cluster.advance("2s")
+        assert await harness.node_of("urgent") == "n1"
+        await harness.force_delete("thief")
+        await harness.pod("next", level="middle")
+        await cluster.advance("1s")
+        assert await harness.terminating() == ["a"]

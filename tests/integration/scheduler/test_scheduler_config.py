@@ -1,0 +1,142 @@
+"""`--scheduler-config`. tests/conformance/scheduler compares the scores of each setting with kube-scheduler's."""
+
+from __future__ import annotations
+
+import re
+from pathlib import Path
+
+import pytest
+import yaml
+
+from kube32_sim import Cluster
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.options import OptionError, ServeOptions
+from kube32_sim.scheduler.kubernetes.config import parse_scheduler_config
+from tests.integration.scheduler.harness import SchedulerHarness, build_scheduler_config, scheduling_message
+
+OPTIONS = {"profile": "kubernetes", "nodes": 0, "clock": "virtual", "controllers": "scheduler"}
+MOST_ALLOCATED = {"type": "MostAllocated"}
+
+
+def with_args(plugin: str, **args: object) -> JsonObject:
+    return {"pluginConfig": [{"name": plugin, "args": args}]}
+
+
+def with_shape(*points: tuple[int, int]) -> JsonObject:
+    shape = [{"utilization": utilization, "score": score} for utilization, score in points]
+    strategy = {"type": "RequestedToCapacityRatio", "requestedToCapacityRatio": {"shape": shape}}
+    return with_args("NodeResourcesFit", scoringStrategy=strategy)
+
+
+def with_plugins(point: str, enabled: str = "", disabled: str = "") -> JsonObject:
+    lists = {"enabled": enabled.split(), "disabled": disabled.split()}
+    return {"plugins": {point: {key: [{"name": name} for name in names] for key, names in lists.items()}}}
+
+
+async def place_two_pods(cluster: Cluster, scheduler: str = "default-scheduler") -> list[str]:
+    harness = SchedulerHarness(cluster)
+    await harness.node("n1")
+    await harness.node("n2")
+    nodes = []
+    for name in ("a", "b"):
+        await harness.pod(name, cpu="200m", schedulerName=scheduler)
+        await cluster.advance(0)
+        nodes.append(await harness.node_of(name))
+    return nodes
+
+
+@pytest.mark.parametrize(
+    ("scheduler", "expected"),
+    [("default-scheduler", ["n1", "n2"]), ("most", ["n1", "n1"]), ("ratio", ["n1", "n1"]), ("other", ["", ""])],
+)
+async def test_pod_uses_profile_of_its_scheduler_name(scheduler: str, expected: list[str]) -> None:
+    unbalanced = with_plugins("multiPoint", disabled="NodeResourcesBalancedAllocation")
+    config = build_scheduler_config(
+        {"schedulerName": "default-scheduler"},
+        {"schedulerName": "most", **unbalanced, **with_args("NodeResourcesFit", scoringStrategy=MOST_ALLOCATED)},
+        {"schedulerName": "ratio", **unbalanced, **with_shape((0, 0), (100, 10))},
+    )
+    async with Cluster(**OPTIONS, scheduler_config=config) as cluster:
+        assert await place_two_pods(cluster, scheduler) == expected
+        events = await SchedulerHarness(cluster).events("Scheduled")
+        assert [event["source"]["component"] for event in events] == [scheduler for node in expected if node]
+
+
+async def test_copy_keeps_config_after_file_is_deleted(tmp_path: Path) -> None:
+    path = tmp_path / "scheduler.yaml"
+    path.write_text(yaml.safe_dump(build_scheduler_config(with_plugins("score", disabled="*"))))
+    async with Cluster(**OPTIONS, scheduler_config=path) as cluster:
+        path.unlink()
+        async with cluster.copy() as copy:
+            assert await place_two_pods(copy) == ["n1", "n1"]
+
+
+async def test_disabled_plugins_neither_filter_nor_preempt() -> None:
+    config = build_scheduler_config(with_plugins("multiPoint", disabled="TaintToleration DefaultPreemption"))
+    async with Cluster(**OPTIONS, scheduler_config=config) as cluster:
+        harness = SchedulerHarness(cluster)
+        await harness.create_priority_classes()
+        await harness.node("n1", taints=[{"key": "k", "effect": "NoSchedule"}])
+        for level in ("low", "high"):
+            await harness.pod(level, cpu="2", level=level)
+            await cluster.advance(0)
+        assert await harness.node_of("low") == "n1"
+        assert await harness.terminating() == []
+        message = "0/1 nodes are available: 1 Insufficient cpu. no new claims to deallocate"
+        assert scheduling_message(await harness.get("high")) == message
+
+
+def test_score_weight_overrides_multi_point_weight() -> None:
+    plugins = {
+        "multiPoint": {"enabled": [{"name": "ImageLocality", "weight": 5}, {"name": "NodeAffinity", "weight": 7}]},
+        "score": {"enabled": [{"name": "ImageLocality", "weight": 9}, {"name": "TaintToleration"}]},
+    }
+    scores = parse_scheduler_config(build_scheduler_config({"plugins": plugins})).profiles["default-scheduler"].scores
+    expected = {"ImageLocality": 9, "NodeAffinity": 7, "TaintToleration": 1, "PodTopologySpread": 2}
+    assert expected.items() <= scores.items()
+
+
+@pytest.mark.parametrize(
+    ("config", "error"),
+    [
+        ({"kind": "Pod"}, "apiVersion: must be kubescheduler.config.k8s.io/v1"),
+        (build_scheduler_config(extenders=[{"urlPrefix": "http://x"}]), 'extenders[0]: the extender "http://x"'),
+        (build_scheduler_config(parallelism=0), "parallelism: must be between 1 and"),
+        (build_scheduler_config(podInitialBackoffSeconds=20), "podMaxBackoffSeconds: must be at least"),
+        (build_scheduler_config(leaderElection={"leaderElected": True}), "leaderElection.leaderElected: unknown"),
+        (build_scheduler_config(with_args("NodeAffinity", apiVersion="v1")), "args.apiVersion: must be kubesch"),
+        (build_scheduler_config(with_args("NodeResourcesFit", ignoredResources=["a b"])), "ignoredResources[0]: name"),
+        (build_scheduler_config({}, {}), "profiles[0].schedulerName: is required"),
+        (build_scheduler_config({"plugin": {}}), "profiles[0].plugin: unknown field"),
+        (build_scheduler_config({"plugins": []}), "profiles[0].plugins: must be an object"),
+        (build_scheduler_config(with_plugins("score", "Trimaran")), 'enabled[0].name: unknown plugin "Trimaran"'),
+        (build_scheduler_config(with_plugins("score", "NodePorts")), "NodePorts is not a score plugin"),
+        (build_scheduler_config(with_plugins("multiPoint", disabled="*")), "a queueSort plugin is required"),
+        (build_scheduler_config(with_plugins("preFilter", disabled="NodePorts")), "also be enabled at preFilter"),
+        (build_scheduler_config(with_args("NodeResourcesFit", scoringStrategy={})), "Strategy.type: must be one of"),
+        (build_scheduler_config(with_shape((0, 11))), "shape[0].score: must be between 0 and 10, not 11"),
+        (build_scheduler_config(with_shape((5, 1), (5, 2))), "shape[1].utilization: utilization values must be"),
+    ],
+)
+def test_invalid_config_is_rejected_with_file_field_and_reason(tmp_path: Path, config: JsonObject, error: str) -> None:
+    path = tmp_path / "scheduler.yaml"
+    path.write_text(yaml.safe_dump(config))
+    with pytest.raises(OptionError, match=f"--scheduler-config {re.escape(str(path))}: .*{re.escape(error)}"):
+        Cluster(scheduler_config=path)
+
+
+def test_missing_file_and_board_scheduler_are_rejected() -> None:
+    with pytest.raises(OptionError, match=r'"missing\.yaml" for --scheduler-config: No such file'):
+        ServeOptions(scheduler_config="missing.yaml")
+    with pytest.raises(OptionError, match="requires --scheduler-profile kubernetes, not kestrel"):
+        ServeOptions(scheduler_config=build_scheduler_config(), scheduler_profile="kestrel")
+
+
+def test_settings_without_effect_are_named_in_warnings() -> None:
+    profile = with_args("DynamicResources", filterTimeout="1s") | with_plugins("multiPoint", disabled="SchedulingGates")
+    config = parse_scheduler_config(build_scheduler_config(profile, percentageOfNodesToScore=5))
+    assert config.warnings == (
+        "percentageOfNodesToScore has no effect: all nodes are scored",
+        "profiles[0].plugins: pods with scheduling gates wait although SchedulingGates is disabled",
+        "profiles[0].pluginConfig[0].args.filterTimeout of DynamicResources has no effect",
+    )
