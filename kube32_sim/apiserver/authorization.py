@@ -9,12 +9,19 @@ from kube32_sim.apimachinery.authorization import AuthorizationAttributes, Autho
 from kube32_sim.apimachinery.field_selectors import parse_field_selector
 from kube32_sim.apimachinery.paths import Query, RequestInfo
 from kube32_sim.apimachinery.users import User
+from kube32_sim.apis import sim
 from kube32_sim.apiserver.endpoints.request_context import RequestContext
 from kube32_sim.apiserver.registry.registry import Registry
 
 VERBS = frozenset(("create", "get", "list", "watch", "update", "patch", "delete", "deletecollection"))
 POD_CONNECT_SUBRESOURCES = frozenset(("exec", "attach", "portforward"))
 APPLY_PATCH_PREFIX = "application/apply-patch+"
+_LIST_FORECASTS = AuthorizationAttributes("list", sim.GROUP, sim.VERSION, "nodeforecasts")
+_LIST_FORECAST_SOURCES = (
+    AuthorizationAttributes("list", "", "v1", "nodes"),
+    AuthorizationAttributes("list", "", "v1", "pods"),
+    AuthorizationAttributes("list", "coordination.k8s.io", "v1", "leases", namespace="kube-node-lease"),
+)
 
 
 def build_attributes(info: RequestInfo, query: Query) -> AuthorizationAttributes:
@@ -54,6 +61,11 @@ def authorize(authorizer: Authorizer, user: User, attributes: AuthorizationAttri
     """Raise a 403 ApiError with upstream's message unless the user is allowed to perform the action."""
     decision = authorizer.decide(user, attributes)
     if not decision.allowed:
+        # Roles that were written for a real cluster do not name NodeForecasts, which only summarize other objects.
+        if attributes == _LIST_FORECASTS and all(
+            authorizer.decide(user, source).allowed for source in _LIST_FORECAST_SOURCES
+        ):
+            return
         text = format_forbidden_message(user, attributes, decision.reason)
         if attributes.path:
             text = f"forbidden: {text}"

@@ -69,8 +69,16 @@ export class Clock {
     this.draw();
   }
 
+  /** Use the time of another response, or none, for a user who may not read the Clock and so does not know its speed. */
+  fallBackTo(time) {
+    if (this.mode) return;
+    this.speed = 0;
+    this.clusterTime = time ? Date.parse(time) : 0;
+    this.onDraw(this.now());
+  }
+
   draw() {
-    if (!this.clusterTime) return;
+    if (!this.mode) return;
     const time = new Date(this.now()).toISOString();
     setText($("now"), `${time.slice(0, 10)} ${time.slice(11, 19)} UTC`);
     $("now").dateTime = time;

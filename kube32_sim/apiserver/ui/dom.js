@@ -25,13 +25,13 @@ export function set(element, name, value) {
 /** Reconcile an element's children with a list of keys, reusing existing elements. */
 export function sync(parent, keys, create, update) {
   const existing = (parent.childrenByKey ??= new Map());
+  const focused = document.activeElement;
   const desired = new Set(keys);
   for (const [key, element] of existing) {
     if (desired.has(key)) continue;
     element.remove();
     existing.delete(key);
   }
-  const focused = document.activeElement;
   let cursor = parent.firstElementChild;
   for (const key of keys) {
     let element = existing.get(key);
@@ -41,6 +41,8 @@ export function sync(parent, keys, create, update) {
     if (element === cursor || element === cursor?.nextElementSibling) cursor = element.nextElementSibling;
     else parent.insertBefore(element, cursor);
   }
-  // Moving an element takes the focus from it.
-  if (focused !== document.activeElement && focused.isConnected) focused.focus({ preventScroll: true });
+  if (focused === document.activeElement || document.activeElement !== document.body) return;
+  // Moving or removing an element takes the focus from it.
+  const successor = focused.isConnected ? focused : (parent.closest("li") ?? parent).querySelector("a");
+  successor?.focus({ preventScroll: true });
 }

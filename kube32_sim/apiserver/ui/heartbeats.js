@@ -14,9 +14,10 @@ const MAX_DEADLINES = 4;
 const DEADLINE_TITLES = { NotReady: "NotReady", Taint: "NoExecute taint", Online: "Back online" };
 
 export class Heartbeats {
-  constructor(state, api) {
+  constructor(state, api, clock) {
     this.state = state;
     this.api = api;
+    this.clock = clock;
     this.poller = new Poller((signal) => this.load(signal), IDLE_INTERVAL_MS);
   }
 
@@ -31,7 +32,9 @@ export class Heartbeats {
     }
     // No watch reports a renewal, unless it makes a failed node ready again.
     const mayRenew = items.some(({ status }) => status.external || status.deadlines?.[0]?.type === "NotReady");
-    this.poller.intervalMs = mayRenew ? items.length * INTERVAL_PER_FORECAST_MS : IDLE_INTERVAL_MS;
+    const needsTime = items.length > 0 && !this.clock.mode;
+    this.poller.intervalMs = mayRenew || needsTime ? items.length * INTERVAL_PER_FORECAST_MS : IDLE_INTERVAL_MS;
+    this.clock.fallBackTo(items[0]?.metadata.creationTimestamp);
     this.state.listForecasts(items);
   }
 }
@@ -71,8 +74,7 @@ function deadlineRow({ type, time, pods }) {
 }
 
 function formatRelativeTime(time, tense, now) {
-  if (!time) return "";
-  if (!now) return `at ${time.slice(11, 19)}`; // The user may not be allowed to read the cluster's clock.
+  if (!time || !now) return "";
   const seconds = Math.round((Date.parse(time) - now) / 1000);
   if (tense === "past") return `${formatDuration(Math.max(0, -seconds))} ago`;
   return seconds > 0 ? `in ${formatDuration(seconds)}` : "is due";

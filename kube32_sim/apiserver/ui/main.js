@@ -27,7 +27,7 @@ const state = new State(onChange);
 const page = new PageLocation(onNavigate);
 const nodes = new Nodes(state, api, page, clock);
 const detailView = new Details(state, api, page, clock);
-const polled = [new Heartbeats(state, api), createWorkloadList(state, api), createServiceList(state, api)];
+const polled = [new Heartbeats(state, api, clock), createWorkloadList(state, api), createServiceList(state, api)];
 const panels = new Panels(state, clock);
 const hints = new Hints(api);
 new Preview(api);

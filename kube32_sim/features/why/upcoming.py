@@ -122,7 +122,7 @@ class Forecast:
             status["renewTime"] = format_rfc3339_micro(renewed_at)
         if is_late:
             status["deadlines"] = self._list_deadlines(node, list_pods(self._store, "Node", stored), expiry)
-        return {"metadata": {"name": stored.name}, "status": status}
+        return {"metadata": {"name": stored.name, "creationTimestamp": format_rfc3339(self._now)}, "status": status}
 
     def _list_deadlines(self, node: JsonObject, pods: Iterable[JsonObject], expiry: float) -> list[JsonObject]:
         """Return the NodeDeadlines of a late node whose Lease expires or expired at `expiry`."""

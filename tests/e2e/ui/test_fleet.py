@@ -13,6 +13,7 @@ from selenium.webdriver import Keys
 from tests.e2e.ui.helpers import advance, find_violations, open_page, renew_lease, set_fault, wait_for_text
 from tests.support.browser import Browser
 from tests.support.fake_api import FakeApi
+from tests.support.http import Http
 from tests.support.objects import container, deployment, node, pod, service
 from tests.support.servers import Server, running_server
 
@@ -189,7 +190,7 @@ def test_user_without_access_to_services_or_forecasts_sees_the_rest(browser: Bro
     fake.responses["GET", FORECASTS] = FORBIDDEN
     open_page(browser, fake.url)
     wait_for_text(browser, "#services-note", "Access denied: services.")
-    wait_for_text(browser, "#nodes", "permission to list nodeforecasts")
+    wait_for_text(browser, "#nodes", "permission to list nodes, pods and Leases")
     assert browser.texts("#boards h3") == ["a"]
     assert browser.text("#connection") == "Live"
     assert fake.count("/apis/coordination.k8s.io") == 0, "the page does not read Leases"
@@ -200,3 +201,43 @@ def test_service_is_not_shown_as_failing_if_its_endpoints_are_forbidden(browser:
     fake.responses["GET", "/apis/discovery.k8s.io/v1/endpointslices"] = FORBIDDEN
     open_page(browser, fake.url)
     wait_for_texts(browser, "#services [data-tone=done] p", ["Endpoints unknown"])
+
+
+def test_countdowns_need_permission_to_list_nodes_pods_and_leases(browser: Browser, tmp_path: Path) -> None:
+    tokens = tmp_path / "tokens.csv"
+    tokens.write_text('admin,admin,1,"system:masters"\nviewer,viewer,2\n')
+    options = ("--clock", "virtual", "--token-file", str(tokens), "--authorization-mode", "RBAC")
+    with running_server(tmp_path, *options, token="admin") as server, closing(server.http()) as api:
+        rbac = "/apis/rbac.authorization.k8s.io/v1"
+        named = {"metadata": {"name": "viewer"}}
+
+        def grant(resources: set[str]) -> None:
+            rule = {"apiGroups": ["*"], "resources": ["events", *resources], "verbs": ["list", "watch"]}
+            api("PUT", f"{rbac}/clusterroles/viewer", {**named, "rules": [rule]})
+
+        role, user = ({"kind": kind, "name": "viewer"} for kind in ("ClusterRole", "User"))
+        api.post(f"{rbac}/clusterrolebindings", {**named, "roleRef": role, "subjects": [user]})
+        needed = {"nodes", "pods", "leases"}
+        with closing(Http(server.url, "viewer")) as viewer:
+            for missing in needed:
+                grant(needed - {missing})
+                assert viewer.request("GET", FORECASTS)[0] == 403, missing
+            grant(needed)
+            assert viewer.request("GET", FORECASTS)[0] == 200
+        set_fault(api, "esp32-node-02", "stopped")
+        browser.get(f"{server.url}/ui/")
+        browser.run("new (await import('./api.js')).Api().setToken('viewer')")
+        open_page(browser, server.url)
+        wait_for_text(browser, "#boards", "NotReady in 15s")
+        advance(api, "5s")
+        wait_for_text(browser, "#boards", "NotReady in 10s")
+
+
+def test_focus_stays_in_the_tile_when_its_pod_is_deleted(browser: Browser, tmp_path: Path) -> None:
+    with running_server(tmp_path, "--clock", "virtual") as server, closing(server.http()) as api:
+        api.post(f"{CORE}/pods", pod("lamp", spec={"nodeName": "esp32-node-02"}))
+        open_page(browser, server.url, query="view=tiles")
+        browser.run("document.querySelector('#tiles .mark').focus()")
+        api("DELETE", f"{CORE}/pods/lamp?gracePeriodSeconds=0")
+        browser.wait("!document.querySelector('#tiles .mark')")
+        assert browser.focused() == "esp32-node-02"
