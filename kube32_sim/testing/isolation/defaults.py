@@ -22,14 +22,13 @@ from weakref import WeakKeyDictionary
 
 import pytest
 
+from kube32_sim.testing.environment import CLUSTER_SELECTORS
 from kube32_sim.testing.isolation.connections import NOWHERE, split_kubeconfigs
 
 if TYPE_CHECKING:
     from kube32_sim.client.kubeconfig import Access
 
-_SELECTORS = re.compile(r"KUBERNETES_(SERVICE_.*|MASTER)|HELM_KUBE.*|K8S_AUTH_.*|KUBE_(CONFIG_PATHS?|HOST)")
-"""The variables with which in-cluster clients, Helm, Ansible and Terraform select a cluster despite $KUBECONFIG."""
-_VARIABLES = re.compile(f"{_SELECTORS.pattern}|HOME|KUBECONFIG|KUBECACHEDIR|KUBERC")
+_VARIABLES = re.compile(f"{CLUSTER_SELECTORS.pattern}|HOME|KUBECONFIG|KUBECACHEDIR|KUBERC")
 _PACKAGES = ("kubernetes", "kubernetes.aio", "kubernetes_asyncio")
 _LOCATION = "KUBE_CONFIG_DEFAULT_LOCATION"  # the copy of $KUBECONFIG that these packages make at import
 
@@ -195,7 +194,7 @@ class Defaults:
         with suppress(OSError):  # Windows requires a privilege for links.
             new.symlink_to(path)
             new.replace(self._kube_directory / "config")
-        _write_variables(filter(_SELECTORS.fullmatch, _read_variables()), {})
+        _write_variables(filter(CLUSTER_SELECTORS.fullmatch, _read_variables()), {})
         use_kubeconfig(path, pytest.MonkeyPatch())
         self._variables = _read_variables()
         self.configure_clients()

@@ -10,6 +10,7 @@ import sys
 from pathlib import Path
 
 from kube32_sim.client.kubeconfig import Access, write_kubeconfig
+from kube32_sim.testing.environment import CLUSTER_SELECTORS
 
 if sys.platform == "win32":
     from kube32_sim.testing.kubelet_checks.windows import CREATE_SUSPENDED, kill_job, resume_in_job
@@ -22,8 +23,7 @@ MAX_OUTPUT_BYTES = 2000
 
 
 def _build_environment(kubeconfig: Path) -> dict[str, str]:
-    # Inside a pod, as in many CI systems, these variables would lead a client library to the real cluster.
-    inherited = {name: value for name, value in os.environ.items() if not name.startswith("KUBERNETES_SERVICE_")}
+    inherited = {name: value for name, value in os.environ.items() if not CLUSTER_SELECTORS.fullmatch(name)}
     no_proxy = f"127.0.0.1,{inherited.get('no_proxy') or inherited.get('NO_PROXY', '')}".rstrip(",")
     return inherited | {
         "KUBECONFIG": str(kubeconfig),

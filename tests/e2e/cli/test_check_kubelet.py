@@ -132,8 +132,9 @@ async def test_endless_output_is_cut():
 
 
 async def test_script_is_pointed_only_at_its_own_cluster(monkeypatch):
-    monkeypatch.setenv("KUBERNETES_SERVICE_HOST", "production.example")
-    script = 'grep -q {url} "$KUBECONFIG" && echo "{name} ${KUBERNETES_SERVICE_HOST-unset}"'
+    for name in ("KUBERNETES_SERVICE_HOST", "KUBERNETES_MASTER", "HELM_KUBEAPISERVER"):
+        monkeypatch.setenv(name, "production.example")
+    script = 'grep -q {url} "$KUBECONFIG" && echo "{name} $(env | grep production.example || echo unset)"'
     (result,) = await CheckRunner(["sh", "-c", script]).run(["pod"])
     assert result.message.endswith("Last output:\n  desk unset")
 
