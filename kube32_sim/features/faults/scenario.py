@@ -492,6 +492,9 @@ def decode_scenario(data: bytes) -> JsonObject:
 
     resource_type = bodies.build_body_type(GROUP, VERSION, "FaultScenario")
     media = "json" if data.lstrip().startswith(b"{") else "yaml"
+    obj, problems = bodies.decode_body(data, media, resource_type, "Warn")
+    if problems == ['unknown field "nodeFaults"']:  # `faults show` adds this field, which is ignored like the status.
+        return obj
     return bodies.decode_body(data, media, resource_type, STRICT)[0]
 
 
