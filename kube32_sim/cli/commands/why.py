@@ -28,6 +28,7 @@ SHORT_NAMES = {
     "Node": "no",
 }
 MAX_NODES = 10  # above this, nodes are counted by reason instead of listed
+MAX_NODE_HISTORY = 20  # A flapping node adds hundreds of entries per hour.
 
 
 def run(parsed: argparse.Namespace) -> int:
@@ -79,13 +80,25 @@ def _render(explanation: JsonObject, output: str) -> str:
         lines.append(f"Last log lines of container {log['container']} in pod {log['pod']}:")
         lines += [*(f"     {line}" for line in log["lines"]), ""]
     now = parse_time(status["now"])
-    lines += [line for number, cause in enumerate(causes) for line in _format_cause(number, cause, target["uid"], now)]
+    shown = _select_recent(causes) if target.get("kind") == "Node" else range(len(causes))
+    lines += [line for number in shown for line in _format_cause(number, causes[number], target["uid"], now)]
+    if len(shown) < len(causes):
+        lines.append(f"Note: {len(shown)} of {len(causes)} entries are shown; use -o yaml to see the older ones.")
     lines += _format_node_reasons(status)
     if containers := status.get("containers"):
         lines += ["", *(f"Container {container['name']}: {container['message']}." for container in containers)]
     lines += [f"Hint: {hint}." for hint in status.get("hints", [])]
     lines += [f"Note: {note}." for note in status.get("notes", [])]
     return "\n".join(map(escape_unprintable, lines)) + "\n"
+
+
+def _select_recent(causes: list[JsonObject]) -> list[int]:
+    """Return the indexes of the newest entries, and of the older ones that led to them."""
+    selected = set(range(len(causes))[-MAX_NODE_HISTORY:])
+    for number in reversed(range(len(causes))):
+        if number in selected:
+            selected.update(causes[number].get("because", ()))
+    return sorted(selected)
 
 
 def _format_cause(number: int, cause: JsonObject, uid: str, now: float) -> list[str]:

@@ -96,6 +96,23 @@ def test_fixture_selects_nodes_by_label(fleet):
     assert list_faults(fleet) == [None, None, None]
 
 
+def test_shown_scenario_can_be_set_again_while_a_node_has_a_fault(fleet, command, tmp_path):
+    fleet.api_fault("create", "secrets", 503)
+    fleet.fault(WORKER, "stopped")
+    file = tmp_path / "faults.yaml"
+    file.write_text(command("faults show -o yaml").stdout, encoding="utf-8")
+    assert command(f"faults set {file}").exit_code == 0
+
+
+def test_why_shortens_the_history_of_a_flapping_node_but_keeps_its_cause(fleet, command):
+    fleet.fault(WORKER, "flapping")
+    fleet.advance("20m")
+    text = command(f"why {WORKER}").stdout
+    assert len(text.splitlines()) < 70
+    assert "(none) -> flapping" in text
+    assert "use -o yaml to see the older ones" in text
+
+
 def test_commands_select_show_and_clear_node_faults(fleet, command):
     injected = command(f"faults node -l {CARDPUTERS} flapping")
     assert injected.stdout == "node/esp32-node-02 flapping\nnode/esp32-node-03 flapping\n"
