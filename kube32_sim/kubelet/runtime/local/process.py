@@ -40,7 +40,7 @@ class SupervisedProcess:
     def __init__(self, directory: Path, launch: Launch, write: Callable[[bytes, Stream], None]) -> None:
         """Start a program whose own files are in `directory`. The parent of that is removed if this process dies."""
         launch_file = directory / "launch.json"
-        launch_file.write_text(json.dumps(launch))
+        launch_file.write_text(json.dumps(launch), encoding="utf-8")
         self._directory = directory
         self._kill_timer: asyncio.TimerHandle | None = None
         self._loop = asyncio.get_running_loop()
