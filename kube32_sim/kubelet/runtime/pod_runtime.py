@@ -519,8 +519,11 @@ class PodRuntime:
         self._report_skipped_command(record)
 
     def _fail_if_required(self, record: AttemptRecord, time: float) -> None:
-        """Apply `--on-unsimulated fail` to an attempt whose command is not run."""
-        if not self._node.runtime.fails_unsimulated or self.record.is_release_hook:
+        """Apply `--on-unsimulated fail` to an attempt whose command is not run.
+
+        Helm hooks and the init containers of one-off pods are exempt, unless a restart has interrupted them.
+        """
+        if not self._node.runtime.fails_unsimulated or (self.record.is_release_hook and not record.lacks_history):
             return
         pod = self.pod
         # Boards ignore the option, unless a Job would otherwise succeed only because of a restart.
@@ -529,7 +532,8 @@ class PodRuntime:
         ):
             return
         spec, kind = self.cached.find_container(record.attempt.name)
-        if unsimulated.is_task(pod, spec, kind) and not sources.is_end_described(pod, kind, self._get_run(record)):
+        is_task = unsimulated.is_task(pod, spec, "container" if kind == "init" and record.lacks_history else kind)
+        if is_task and not sources.is_end_described(pod, kind, self._get_run(record)):
             notice = unsimulated.format_command_notice(spec, record, unsimulated.FAILURE)
             message = unsimulated.format_message(spec["name"], notice)
             record.exit = ProgramExit(unsimulated.EXIT_CODE, time, unsimulated.REASON, message)

@@ -205,6 +205,26 @@ async def test_job_does_not_succeed_because_it_was_copied(profile: str) -> None:
             assert await PodCluster(copy).get_state(name=name) == "NotSimulated:127"
 
 
+@pytest.mark.parametrize("profile", ["kube32", "kubernetes"])
+async def test_helm_hook_does_not_succeed_because_it_was_copied(profile: str) -> None:
+    async with running_pod_cluster(profile, on_unsimulated="fail") as template:
+        metadata = {"annotations": {"helm.sh/hook": "post-install"}}
+        name = await create_job(template, script("touch /tmp/started; sleep 100; exit 1"), metadata)
+        await template.advance(10)
+        async with template.cluster.copy() as copy:
+            await copy.advance(200)
+            assert await PodCluster(copy).get_state(name=name) == "NotSimulated:127"
+
+
+async def test_init_container_of_a_job_does_not_succeed_because_it_was_copied(pods: PodCluster) -> None:
+    init = script("touch /tmp/started; sleep 100; exit 1", "init")
+    name = await create_job(pods, script("true"), initContainers=[init])
+    await pods.advance(10)
+    async with pods.cluster.copy(on_unsimulated="fail") as copy:
+        await copy.advance(200)
+        assert await PodCluster(copy).get_state("init", name=name) == "NotSimulated:127"
+
+
 READS_FILE = {"exec": {"command": ["cat", "/tmp/ready"]}}
 CONNECTS = {"tcpSocket": {"port": 80}}
 LATER = {"initialDelaySeconds": 20}
