@@ -88,7 +88,8 @@ def read_isolate_setting(config: pytest.Config) -> bool | Literal["auto"]:
 
 def add_warning(config: pytest.Config, text: str) -> None:
     """Show a warning in pytest's summary, for the current test or else the next one."""
-    config.stash.setdefault(WARNINGS, []).append(text)
+    if text not in config.stash.setdefault(WARNINGS, []):
+        config.stash[WARNINGS].append(text)
 
 
 def add_options(parser: pytest.Parser) -> None:

@@ -13,10 +13,9 @@ import inspect
 import logging
 import sys
 import warnings
-from collections.abc import Generator, Iterator, Mapping, Sequence
+from collections.abc import Generator, Iterator, Mapping
 from contextlib import ExitStack, nullcontext
 from functools import partial
-from importlib.machinery import ModuleSpec, PathFinder
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -47,19 +46,6 @@ _FAILURE = pytest.StashKey[str]()  # the text of a failed test's report
 _HAS_USED_MARKERS = pytest.StashKey[bool]()
 
 
-class _PlainImporter:
-    """Finds the simulator's modules before pytest's import hook does.
-
-    Pytest rewrites the assertions in every module of a distribution that has a plugin. For the simulator, that would
-    take several seconds in each new environment.
-    """
-
-    def find_spec(self, name: str, path: Sequence[str] | None, target: object = None) -> ModuleSpec | None:
-        if name.startswith(("kube32_sim.", "kube32_controllers.")):
-            return PathFinder.find_spec(name, path)
-        return None
-
-
 class _ProgressHandler(logging.Handler):
     """Says at once why a test is blocked. Pytest would show captured output only after the test has ended."""
 
@@ -82,9 +68,6 @@ def pytest_sessionstart(session: pytest.Session) -> None:
 
 @pytest.hookimpl(tryfirst=True)  # Run before any conftest.py, which may import the simulator or create a client.
 def pytest_load_initial_conftests(early_config: pytest.Config) -> None:
-    importer = _PlainImporter()
-    sys.meta_path.insert(0, importer)
-    early_config.add_cleanup(partial(sys.meta_path.remove, importer))
     ensure_isolation(early_config)
     if early_config.known_args_namespace.kube32_kind:
         from kube32_sim.testing.kind.plugin import KindStandIn  # This loads the whole simulator.

@@ -42,7 +42,7 @@ class Isolation:
 
     def __init__(self, config: pytest.Config) -> None:
         setting = read_isolate_setting(config)
-        self.guard = ConnectionGuard()
+        self.guard = ConnectionGuard(before_subprocess=self._reclaim_from_other_cluster)
         self._config = config
         self._defaults = Defaults(config.option)
         self._is_enabled = setting is not False
@@ -105,6 +105,10 @@ class Isolation:
 
     pytest_plugin_registered = pytest_collectstart = _reclaim_kubeconfig
 
+    def _reclaim_from_other_cluster(self) -> None:
+        if self.guard.follows_environment and self.guard.has_foreign_servers():
+            self._reclaim_kubeconfig()
+
     @pytest.hookimpl(hookwrapper=True, tryfirst=True)
     def pytest_cmdline_main(self) -> Generator[None, Any, None]:
         if self._has_begun:
@@ -150,16 +154,14 @@ class Isolation:
         yield
 
     @pytest.hookimpl(hookwrapper=True)
-    def pytest_fixture_setup(self, request: pytest.FixtureRequest) -> Generator[None, Any, None]:
-        """Under --kube32-cluster, let a session fixture choose another identity, but not another cluster."""
+    def pytest_fixture_setup(self, fixturedef: Any, request: pytest.FixtureRequest) -> Generator[None, Any, None]:
+        """Under --kube32-cluster, let session and conftest.py fixtures choose an identity, but not a cluster."""
         options = self._config.option
         was_following = self.guard.follows_environment
-        self.guard.follows_environment = (
-            request.scope == "session" and options.kube32_cluster and not options.kube32_kind
-        )
+        is_shared = request.scope == "session" or str(fixturedef.func.__module__).endswith("conftest")
+        self.guard.follows_environment = is_shared and options.kube32_cluster and not options.kube32_kind
         yield
-        if self.guard.follows_environment and self.guard.has_foreign_servers():
-            self._reclaim_kubeconfig()
+        self._reclaim_from_other_cluster()
         self.guard.follows_environment = was_following
 
     def pytest_fixture_post_finalizer(self) -> None:

@@ -55,7 +55,8 @@ class ConnectionGuard:
         has_seen_io: The current test has used the network or started a program.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, before_subprocess: Callable[[], None] = lambda: None) -> None:
+        self._before_subprocess = before_subprocess
         inherited = json.loads(os.environ.get(SOURCES_VARIABLE, '[[], "", []]'))
         self.kubeconfigs, self._service_url, self._own_kubeconfigs = inherited
         self.own_ports: set[int] = set()
@@ -84,7 +85,7 @@ class ConnectionGuard:
 
     def export_sources(self) -> None:
         """Record that $KUBECONFIG now names a file of the plugin, and pass on what is known to subprocesses."""
-        self._own_kubeconfigs.append(os.path.realpath(os.environ["KUBECONFIG"]))
+        self._own_kubeconfigs = sorted({*self._own_kubeconfigs, os.path.realpath(os.environ["KUBECONFIG"])})
         os.environ[SOURCES_VARIABLE] = json.dumps([self.kubeconfigs, self._service_url, self._own_kubeconfigs])
 
     def install(self) -> None:
@@ -97,7 +98,7 @@ class ConnectionGuard:
                 without_password = re.sub("[^/]*@", "", url)
                 self._servers.setdefault(address, f"{without_password}, which is listed in {source}")
 
-        self._patch(Popen, ["__init__"], lambda *_, **__: None)  # This only sets `has_seen_io`.
+        self._patch(Popen, ["__init__"], lambda *_, **__: self._before_subprocess())
         self._patch(socket, ["getaddrinfo"], self._check)
         self._patch(Socket, ["connect", "connect_ex"], self._check_connect)
         self._patch(Socket, ["send", "sendall", "sendmsg"], self._check_send)
@@ -155,7 +156,7 @@ class ConnectionGuard:
         host, port = os.fsdecode(host).lower().rstrip("."), int(port)
         if (host, port) == _parse_address(NOWHERE_ADDRESS):
             raise ConnectionRefusedError(f"this client was configured while no simulated cluster ran. {REMEDIES}")
-        if self.follows_environment:
+        if self.follows_environment and port not in self.own_ports:
             self.note_sources()
             self.install()
         # Resolve names only if the port matches, so that ordinary tests cause no DNS queries for the user's clusters.

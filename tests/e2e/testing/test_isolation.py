@@ -267,12 +267,13 @@ def test_true_isolates_code_that_runs_at_import(suite: Suite) -> None:
 
 
 EARLY_PLUGIN = """
-import os, socket, subprocess, pytest
+import os, socket, subprocess, sys, pytest
 
 def read_state():
     owners = (socket, socket.socket, subprocess.Popen, pytest.FixtureRequest, pytest.FixtureDef)
     variables = {name: value for name, value in os.environ.items() if not name.startswith("PYTEST_")}
-    return [variables, *(dict(vars(owner)) for owner in owners)]
+    finders = [finder for finder in sys.meta_path if finder.__module__.startswith("kube32")]
+    return [variables, finders, *(dict(vars(owner)) for owner in owners)]
 
 STATE = read_state()
 """
@@ -296,10 +297,14 @@ def test_run_without_a_cluster_has_no_patch_or_changed_variable(suite: Suite, op
 
 STAGING = """
 from helpers import *
+import subprocess, sys
 
 def select_staging():
     os.environ["KUBECONFIG"] = os.path.abspath("staging")
     try_to_reach()
+    inherited = subprocess.check_output([sys.executable, "-Sc", "import os; print(os.environ['KUBECONFIG'])"])
+    assert not inherited.strip().endswith(b"staging")
+    os.environ["KUBECONFIG"] = os.path.abspath("staging")
 """
 AFTER_STAGING = """
 from helpers import *
@@ -319,6 +324,7 @@ def test_variable_is_set_back():
     [
         ("--kube32-cluster", "select_staging()"),
         ("--kube32-cluster", "staging = pytest.fixture(select_staging, scope='session', autouse=True)"),
+        ("--kube32-cluster", "staging = pytest.fixture(select_staging, scope='module', autouse=True)"),
         ("-okube32_isolate=true", "select_staging()"),
     ],
 )
