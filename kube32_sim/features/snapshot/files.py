@@ -21,6 +21,7 @@ from kube32_sim.options.stdin import read_stdin
 
 STDIO = "-"
 _GZIP_MAGIC = b"\x1f\x8b"
+_SQLITE_MAGIC = b"SQLite format 3\0"
 _YAML_SUFFIXES = (".yaml", ".yml")
 _COMPRESS_LEVEL = 1  # higher levels are slower and save little space
 # A file may decompress to the base size plus this many times its own size, up to the maximum. Snapshots compress by a
@@ -72,10 +73,19 @@ def open_writer(file: str) -> Iterator[ObjectWriter]:
         return
     open_file = open_for_writing if is_stream(file) else partial(open_atomically, sync=True)
     try:
+        _refuse_database(_resolve_path(file))
         with open_file(_resolve_path(file)) as stream, _compress_if_needed(stream, compress=base_name != file) as sink:
             yield ObjectWriter(sink, as_yaml=as_yaml)
     except OSError as error:
         raise CommandError(f"{file}: {error.strerror or error}") from None
+
+
+def _refuse_database(path: Path) -> None:
+    """Raise CommandError if the file is a SQLite database, such as the store that is being backed up."""
+    if path.is_file():
+        with path.open("rb") as stream:
+            if stream.read(len(_SQLITE_MAGIC)) == _SQLITE_MAGIC:
+                raise CommandError(f"{path} is a SQLite database; save to another file, such as state.jsonl")
 
 
 def is_stream(file: str) -> bool:

@@ -132,3 +132,11 @@ def test_yaml_documents_share_one_alias_limit(tmp_path: Path) -> None:
     file.write_text(document * 4)
     with pytest.raises(CommandError, match=r"document 4: .* aliases expand to more than"):
         read_snapshot([str(file)])
+
+
+def test_snapshot_does_not_replace_a_database(tmp_path: Path) -> None:
+    file = tmp_path / "cluster.db"
+    file.write_bytes(b"SQLite format 3\0pages")
+    with pytest.raises(CommandError, match="is a SQLite database"), open_writer(str(file)):
+        pass
+    assert file.read_bytes() == b"SQLite format 3\0pages"
