@@ -53,13 +53,14 @@ def _explain_error(server: str, error: ApiError) -> str:
 
 def _build_node_fault_call(parsed: argparse.Namespace) -> ClientCall:
     *names, fault = parsed.nodes if parsed.fault is None else [*parsed.nodes, parsed.fault]
-    if names and parsed.selector is not None:
-        raise OptionError("NODE and --selector cannot be combined; use one of them")
+    names = [name.removeprefix("node/") for name in names]
     if not names and not parsed.selector:
         raise OptionError("the following arguments are required: NODE or --selector, and FAULT")
     if fault != NONE and parse_fault(fault) is None:
         problem = explain_invalid_node_fault(fault, f"{NONE}, {NODE_FAULT_SYNTAX}")
         raise OptionError(f'invalid value "{fault}" for FAULT: {problem}')
+    if names and parsed.selector is not None:
+        raise OptionError("NODE and --selector cannot be combined; use one of them")
 
     async def call(client: Client) -> str:
         await client.list(FAULT_SCENARIOS)  # fails on a real cluster, whose nodes would ignore the annotation

@@ -133,6 +133,8 @@ def test_commands_select_show_and_clear_node_faults(fleet, command):
     [
         ("-l room=attic stopped", 1, 'no node matches the selector "room=attic"'),
         (f"-l {CARDPUTERS} esp32-node-01 stopped", 2, "cannot be combined"),
+        ("-l hub=a stopped 1h", 2, 'invalid value "1h" for FAULT'),
+        ("node/absent stopped", 1, "node not found: absent;"),
         ("--selector= stopped", 2, "required: NODE or --selector, and FAULT"),
         ("esp32-node-01 flapping:4s", 2, "from 5s to 24h, as in flapping:20s"),
         ("esp32-node-01 stopped:soon", 2, "from 1s to 720h, as in stopped:2m"),
