@@ -81,7 +81,7 @@ def describe_ignored_fields(group_resource: GroupResource, body: Any) -> list[st
         else:
             for container in list_or_empty(get_nested(get_nested(spec, "template.spec") or spec, "containers")):
                 numbers += _find_unquoted_quantities(get_nested(container, "resources"), "requests", "limits")
-    messages = [f"kube32 ignores {_format_names(fields)}"] if fields else []
+    messages = [f"real kube32 ignores {_format_names(fields)}"] if fields else []
     if numbers:
         messages.append(f"kube32 counts an unquoted number as 0, so you must quote {_format_names(numbers)}")
     return messages

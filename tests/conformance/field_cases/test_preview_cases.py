@@ -205,7 +205,7 @@ def test_preview_of_boards_starts_with_the_servers_warnings(run_cli, question):
     module, affinity, *_ = result.stderr.splitlines()
     assert result.exit_code == 0
     assert module.startswith("Warning: Deployment/alarm: a board fails this pod with ErrImagePull")
-    assert "kube32 ignores spec.template.spec.affinity" in affinity
+    assert "real kube32 ignores spec.template.spec.affinity" in affinity
 
 
 @pytest.mark.parametrize(

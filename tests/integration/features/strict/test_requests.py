@@ -96,7 +96,7 @@ async def test_only_kube32_profile_adds_one_warning(profile: str) -> None:
 @pytest.mark.parametrize(
     ("resource", "body", "expected"),
     [
-        ("pods", pod(spec={"schedulerName": "other"}), "kube32 ignores spec.schedulerName"),
+        ("pods", pod(spec={"schedulerName": "other"}), "real kube32 ignores spec.schedulerName"),
         ("pods", pod(spec={"schedulerName": "default-scheduler", "affinity": {}}), ""),
         ("pods", pod(requests={"esp32.io/gpio": 5, "cpu": 1}), "must quote esp32.io/gpio"),
         ("pods", pod(requests={"esp32.io/gpio": "5"}), ""),
