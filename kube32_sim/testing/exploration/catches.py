@@ -20,10 +20,10 @@ def record_catches(test: TestObserver, outcome: Outcome) -> Iterator[None]:
     A helper's `except` clause does not count, because that helper may be code under test that swallows the error.
     """
 
-    def record(error: BaseException | None) -> None:
+    def record(error: BaseException | None, *, is_expected: bool = False) -> None:
         # Python also traces the exceptions with which each `await` and each iteration ends.
         if isinstance(error, Exception) and not isinstance(error, StopIteration | StopAsyncIteration | AssertionError):
-            outcome.caught.append(test.classify(error, len(outcome.timeline)))
+            outcome.caught.append(test.classify(error, len(outcome.timeline))._replace(is_expected=is_expected))
 
     def trace(frame: FrameType, event: str, argument: Any) -> Any:
         if frame.f_code is test.code:
@@ -33,7 +33,8 @@ def record_catches(test: TestObserver, outcome: Outcome) -> Iterator[None]:
                 record(error.with_traceback(traceback))
             return trace
         if frame.f_code.co_name == "__exit__" and get_package(frame) in ("_pytest", "unittest"):
-            record(sys.exception())  # This is the end of `pytest.raises` or `assertRaises`, possibly in a helper.
+            # This is the end of `pytest.raises` or `assertRaises`, possibly in a helper.
+            record(sys.exception(), is_expected=True)
         return None
 
     # A thread has only one trace function. That of coverage.py can go, because a run is killed before it saves data.

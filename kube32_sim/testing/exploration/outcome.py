@@ -244,6 +244,7 @@ class Failure(NamedTuple):
         status: The HTTP status or `CONNECTION_ERROR` of the exception, or else of the nearest one that it wraps.
         is_in_test_code: Only the test and its helpers were on the stack, and none of the code under test.
         examines_requests: The statement that failed was looking at entries of the request log.
+        is_expected: The exception was raised inside of `pytest.raises` or `assertRaises`.
     """
 
     kind: Literal["error", "crash", "own-request", "check", "timeout", "hang", "skip"]
@@ -254,6 +255,7 @@ class Failure(NamedTuple):
     status: int | None = None
     is_in_test_code: bool = False
     examines_requests: bool = False
+    is_expected: bool = False
 
 
 class TimelineEntry(NamedTuple):

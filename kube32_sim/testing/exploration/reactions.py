@@ -43,14 +43,15 @@ def find_dead_thread(baseline: Baseline, outcome: Outcome) -> str:
 def find_caught_error(fault: Fault, baseline: Baseline, outcome: Outcome) -> str:
     """Describe the injected error if the test caught it, as one does that expects a 404, or return "".
 
-    The error explains nothing if the test then repeated the request, as its polling loop may do.
+    An error that the test ignored before it repeated the request, as its polling loop may do, explains nothing.
     """
     if not outcome.disrupted or has_disrupted_test(outcome):
         return ""
     usual = {error.text for run in baseline.runs for error in run.caught}
     last_retry = max(request.retry_step or 0 for request in outcome.disrupted)
     for error in outcome.caught:
-        if error.text in usual or not outcome.is_after_fault(error.step) or error.step <= last_retry:
+        was_ignored = error.step <= last_retry and not error.is_expected
+        if error.text in usual or not outcome.is_after_fault(error.step) or was_ignored:
             continue
         if error.status is None:
             # An exception of the code's own may not show its cause, so it must come from the call that the fault hit.

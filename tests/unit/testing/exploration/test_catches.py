@@ -84,10 +84,14 @@ def test_only_the_injected_error_excuses_a_failed_check(caught: Failure, verdict
     assert judge(API_FAULT, baseline, run(failure=CHECK, caught=[caught], disrupted=HIT)).verdict == verdict
 
 
-def test_error_after_which_the_test_retries_excuses_nothing() -> None:
+@pytest.mark.parametrize(
+    ("test", "verdict"),
+    [(swallow, Verdict.WRONG_RESULT), (use_raises, Verdict.GAVE_UP), (use_assert_raises, Verdict.GAVE_UP)],
+)
+def test_error_before_a_repeated_request_counts_only_if_expected(test: Callable[[], None], verdict: Verdict) -> None:
     retried = [DisruptedRequest("pods", retry_step=7)]
-    outcome = run(failure=CHECK, caught=[INJECTED._replace(step=7)], disrupted=retried)
-    assert judge(API_FAULT, Baseline([run()]), outcome).verdict == Verdict.WRONG_RESULT
+    outcome = run(failure=CHECK, caught=[error._replace(step=7) for error in list_caught(test)], disrupted=retried)
+    assert judge(API_FAULT, Baseline([run()]), outcome).verdict == verdict
 
 
 @pytest.mark.parametrize("failure", [CHECK, None])
