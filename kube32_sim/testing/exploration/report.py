@@ -36,9 +36,13 @@ def format_finding(group: Sequence[Judgment], command: str, limit: float) -> str
     """Describe the first finding of a group, and name the others. `command` runs the test without faults."""
     finding = group[0]
     lines = [format_heading(finding)]
-    lines += _indent(
-        [f"as reported for {finding.confirmed_in}"] if finding.confirmed_in else _describe_run(finding, limit)
-    )
+    if finding.confirmed_in:
+        lines += _indent([f"as reported for {finding.confirmed_in}"])
+    # Two bugs may look like one cause if all that they show is a failed check or a leak, so keep the evidence of those.
+    if not finding.confirmed_in or finding.verdict not in (Verdict.HANG, Verdict.CRASH):
+        lines += _indent(_describe_run(finding, limit))
+    if not finding.confirmed_in:
+        lines += _indent(["timeline:", *_indent(format_timeline(finding.outcome))])
     lines += _indent([f"repeat: {command} --kube32-fault {finding.fault.id}"])
     for verdict, others in groupby(group[1:], key=lambda other: other.verdict):
         text = f"same cause ({verdict}): {', '.join(other.fault.id for other in others)}"
@@ -50,8 +54,7 @@ def _describe_run(finding: Judgment, limit: float) -> list[str]:
     evidence = finding.evidence.splitlines()
     if len(evidence) > MAX_EVIDENCE_LINES:
         evidence[MAX_EVIDENCE_LINES:] = [f"({len(evidence) - MAX_EVIDENCE_LINES} more)"]
-    ending = format_ending(finding.outcome, limit).splitlines()
-    return [*evidence, *ending, "timeline:", *_indent(format_timeline(finding.outcome))]
+    return [*evidence, *format_ending(finding.outcome, limit).splitlines()]
 
 
 def format_left_out(tests: Collection[tuple[int, bool]]) -> str:

@@ -14,6 +14,7 @@ from kube32_sim.testing.exploration.cluster import RunPlan
 from kube32_sim.testing.exploration.exploration import Accepted, Exploration, Session
 from kube32_sim.testing.exploration.outcome import DisruptedRequest, Outcome, RequestRecord
 from kube32_sim.testing.exploration.pool import RunPool
+from kube32_sim.testing.exploration.report import format_finding
 from kube32_sim.testing.exploration.verdicts import Verdict
 from tests.support.outcomes import CHECK, ERROR, run
 
@@ -120,6 +121,14 @@ def test_known_cause_does_not_hide_a_new_one_with_the_same_symptom(session: Sess
     pool = ScriptedPool({FIRST: [wrong_result("app.py:5")], SECOND: [wrong_result("app.py:9")]})
     explore(session, "b", pool)
     assert pool.confirmations == [[SECOND]]
+
+
+def test_wrong_result_with_a_known_cause_still_shows_its_failed_check(session: Session) -> None:
+    explore(session, "a", ScriptedPool({FIRST: [wrong_result("app.py:5")], SECOND: [wrong_result("app.py:9")]}))
+    exploration = explore(session, "b", ScriptedPool({SECOND: [wrong_result("app.py:9")]}))
+    report = format_finding([exploration.judgments[SECOND]], "pytest", limit=60)
+    assert "as reported for a" in report
+    assert "the test failed at utils.py:1 in check" in report
 
 
 def test_accepted_finding_does_not_confirm_its_cause(session: Session) -> None:
