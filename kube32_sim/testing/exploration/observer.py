@@ -25,7 +25,15 @@ import pytest
 from kube32_sim.cluster.sync import ClientRequest
 from kube32_sim.testing.exploration import errors
 from kube32_sim.testing.exploration.errors import get_package, is_in_client_library
-from kube32_sim.testing.exploration.outcome import AFTER_TEST, BEFORE_TEARDOWN, BEFORE_TEST, Author, Failure, Sender
+from kube32_sim.testing.exploration.outcome import (
+    AFTER_TEST,
+    BEFORE_TEARDOWN,
+    BEFORE_TEST,
+    TEST_THREAD,
+    Author,
+    Failure,
+    Sender,
+)
 
 Frames = Sequence[tuple[FrameType, int]]  # with their line numbers, outermost first
 
@@ -222,6 +230,7 @@ class TestObserver:
     def _list_senders(self, methods: Sequence[str]) -> list[tuple[int, Frames]]:
         """Return the number and the stack of each thread that awaits a response, or whose test task does."""
         numbers = {thread.ident: self._thread_numbers.get(thread, 0) for thread in threading.enumerate()}
+        numbers[self._thread] = TEST_THREAD
         stacks = [(self._thread, self._list_current_frames())]
         stacks += [(thread, list(traceback.walk_stack(top))[::-1]) for thread, top in sys._current_frames().items()]
         senders: dict[int, Frames] = {}
@@ -265,20 +274,22 @@ class TestObserver:
         it counts as the test if it is a timer, or if the test is meanwhile calling code outside of its own files.
 
         A thread that the test started may run an operator, or make the change that the code awaits, even with one of
-        the code's functions. It is taken for the latter if the fault hit none of the threads that the test started.
+        the code's functions. It is taken for the latter if the fault hit only the test's own thread. If the fault hit
+        a thread of the code, such as an informer that feeds the operator, it must also run nothing but test code.
         """
         senders = self._list_senders(WRITE_METHODS)
         if len(senders) != 1:
             return "unknown"
         thread, stack = senders[0]
-        if thread and self.disrupted_threads == {0}:
-            return "test"
         authors = self._list_authors(stack)
+        unrelated_threads = {TEST_THREAD} if "code" in authors else {TEST_THREAD, 0}
+        if thread > 0 and self.disrupted_threads and self.disrupted_threads <= unrelated_threads:
+            return "test"
         if any(frame.f_code is threading.Timer.run.__code__ for frame, _ in stack):
             return "unknown" if "code" in authors else "test"
         if authors == {"test"} and self.is_in_body and "code" in self._list_authors(self._list_current_frames()):
             return "test"
-        return "code" if authors == {"code"} and thread in (0, *self.disrupted_threads) else "unknown"
+        return "code" if authors == {"code"} and thread in (TEST_THREAD, 0, *self.disrupted_threads) else "unknown"
 
     def _list_authors(self, frames: Frames) -> set[Author]:
         """Return whose files a stack runs before it enters a client library."""

@@ -20,6 +20,7 @@ ACTIVE: tuple[State, ...] = ("Pending", "Running")
 POD_FAULTS = ("deleted", "evicted", "node-lost")
 PODS = "pods"
 JOBS = "jobs.batch"
+TEST_THREAD = -1  # the `Sender.thread` of the thread that runs the test function
 CONNECTION_ERROR = 0  # takes the place of the HTTP status of a request that got no response
 
 FieldPath = tuple[str, ...]
@@ -64,7 +65,7 @@ class Sender(NamedTuple):
     Attributes:
         site: Identifies the place in the code across tests, or is "" if that is unknown.
         thread: A positive number for each thread that the test function started, which the threads that it starts in
-            turn share. It is 0 for all other threads, and None if the thread is unknown.
+            turn share. It is TEST_THREAD for the test's own thread, 0 for all others, and None if it is unknown.
     """
 
     site: str = ""

@@ -23,7 +23,7 @@ from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.cluster.sync.operations import ClusterOperations
 from kube32_sim.testing.exploration import observer
 from kube32_sim.testing.exploration.errors import ErrorRecorder
-from kube32_sim.testing.exploration.outcome import LoggedError, Outcome
+from kube32_sim.testing.exploration.outcome import TEST_THREAD, LoggedError, Outcome
 from kube32_sim.testing.exploration.recorder import Recorder
 from tests.support.local_programs import IMAGE, OPTIONS, build_local_pod
 
@@ -176,11 +176,14 @@ async def test_write_is_attributed_by_the_thread_that_sends_it(
 @pytest.mark.parametrize(
     ("starter_files", "disrupted_thread", "author"),
     [
-        pytest.param([], 0, "test", id="the fault hit code that the test called"),
-        pytest.param([str(Path(__file__).with_name("base_test.py"))], 0, "test", id="a base class started this thread"),
+        pytest.param([], TEST_THREAD, "test", id="the fault hit code that the test called"),
+        pytest.param(
+            [str(Path(__file__).with_name("base_test.py"))], TEST_THREAD, "test", id="a base class started this thread"
+        ),
         pytest.param([], 1, "code", id="the fault hit this thread"),
         pytest.param([], 2, "unknown", id="the fault hit another of the test's threads"),
-        pytest.param(["app.py"], 0, "code", id="the code started this thread"),
+        pytest.param([], 0, "unknown", id="the fault hit a thread of the code"),
+        pytest.param(["app.py"], TEST_THREAD, "code", id="the code started this thread"),
     ],
 )
 async def test_author_of_a_write_depends_on_who_started_its_thread(
