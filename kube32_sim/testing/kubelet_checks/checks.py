@@ -9,10 +9,10 @@ from collections.abc import Awaitable, Callable
 from math import inf
 from operator import gt, lt
 
-from kube32_sim.apimachinery.group_resources import JOBS
+from kube32_sim.apimachinery.group_resources import JOBS, LEASES, NODES, PODS
 from kube32_sim.apimachinery.meta import find_condition, get_name, get_nested, is_condition_true
 from kube32_sim.apimachinery.quantity import parse_amount
-from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apis.core.node_state import LEASE_NAMESPACE, MEMORY_FREE_ANNOTATION, is_node_ready
 from kube32_sim.apis.core.taints import NO_EXECUTE, UNREACHABLE
 from kube32_sim.features.faults.scenario import MAX_LATENCY
@@ -23,18 +23,26 @@ OUTAGE_SECONDS = 8
 EXPIRY_MARGIN = 2  # seconds for the node controller to act on an expired Lease
 POD_MEMORY = "4Ki"  # small enough for any board
 LABELS = {"app": "check"}
+WRITE_METHODS = {"create": "POST", "update": "PUT", "patch": "PATCH"}
 
 RENEW_LEASE = (
     "renew the Lease about three times per leaseDurationSeconds, with a new spec.renewTime or a PUT without one"
 )
-REPORT_READY = "report the condition Ready=True in the Node's status after each renewal of the Lease"
-RUN_PODS = "list or watch the node's pods, and report phase Running and the condition Ready=True to each pod's /status"
+REPORT_READY = (
+    "report the condition Ready=True in the Node's status after each Lease renewal, with PATCH /api/v1/nodes/NAME"
+)
+RUN_PODS = (
+    "list or watch the node's pods, and report phase Running and the condition Ready=True with "
+    "PATCH /api/v1/namespaces/default/pods/NAME/status (add containerStatuses, or kubectl shows READY 0/1)"
+)
 
 
 async def join(bench: Bench) -> None:
     """Start, register a Node under any name, and report it Ready."""
     await _start_script(bench)
     if not await bench.expect("a Node is registered", lambda: bench.node):
+        if remedy := _explain_rejection(bench, NODES):
+            raise CheckError("no node registered, so none became Ready", remedy)
         if bench.script.exit_code is not None:
             raise CheckError("no node registered", "fix any error in its output, and keep it running in the foreground")
         if bench.cluster.get_last_request_time() == -inf:
@@ -215,13 +223,15 @@ async def _start_script(bench: Bench) -> None:
 async def _expect_ready_node(bench: Bench) -> None:
     if not await bench.expect("the node is Ready", lambda: is_node_ready(bench.node)):
         status = find_condition(bench.node, "Ready").get("status", "missing")
-        raise CheckError(f"the Ready condition of node {bench.name} is {status}", REPORT_READY)
+        remedy = _explain_rejection(bench, NODES) or REPORT_READY
+        raise CheckError(f"the Ready condition of node {bench.name} is {status}", remedy)
 
 
 async def _expect_lease(bench: Bench) -> None:
     if not await bench.expect("the node has a Lease", lambda: bench.lease):
         path = f"/apis/coordination.k8s.io/v1/namespaces/{LEASE_NAMESPACE}/leases/{bench.name}"
-        raise CheckError(f"node {bench.name} has no Lease", f"create and renew it with PUT {path}")
+        remedy = _explain_rejection(bench, LEASES) or f"create and renew it with PUT {path}"
+        raise CheckError(f"node {bench.name} has no Lease", remedy)
 
 
 async def _expect_renewal(bench: Bench, event: str, remedy: str, seconds: float | None = None) -> None:
@@ -296,7 +306,23 @@ def _explain_pod(bench: Bench, remedy: str) -> CheckError:
     phase = get_nested(pod, "status.phase")
     if pod["spec"].get("nodeName"):
         readiness = "Ready" if is_condition_true(pod, "Ready") else "not Ready"
-        return CheckError(f"pod {get_name(pod)} is {phase} and {readiness}", remedy)
+        return CheckError(f"pod {get_name(pod)} is {phase} and {readiness}", _explain_rejection(bench, PODS) or remedy)
     reason = find_condition(pod, "PodScheduled").get("message", phase)
     remedy = f"keep the node schedulable, with at least {POD_MEMORY} in status.allocatable.memory"
     return CheckError(f"the pod was not scheduled ({reason})", remedy if is_node_ready(bench.node) else REPORT_READY)
+
+
+def _explain_rejection(bench: Bench, resource: GroupResource) -> str:
+    """Return the remedy for a malformed write to a resource, or "". Only the latest try of a request counts."""
+    latest = {
+        f"{WRITE_METHODS[each.verb]} {each.uri}": each
+        for each in bench.requests.list_requests()
+        if (each.group, each.resource) == resource and each.verb in WRITE_METHODS and each.subresource in ("", "status")
+    }
+    for line, request in latest.items():
+        if request.code == 415:
+            media_type = "application/merge-patch+json" if request.verb == "patch" else "application/json"
+            return f"send the header Content-Type: {media_type}, because the server rejected {line} with 415"
+        if request.code in (400, 422):
+            return f"correct {line}, which the server rejected with {request.code}: {request.message}"
+    return ""

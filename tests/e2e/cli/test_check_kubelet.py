@@ -7,13 +7,15 @@ import signal
 import subprocess
 import sys
 from types import SimpleNamespace
+from unittest.mock import AsyncMock
 
+import aiohttp
 import psutil
 import pytest
 
 from kube32_sim import Cluster
 from kube32_sim.testing.kubelet_checks.bench import Bench, CheckError
-from kube32_sim.testing.kubelet_checks.checks import CHECKS
+from kube32_sim.testing.kubelet_checks.checks import CHECKS, join
 from kube32_sim.testing.kubelet_checks.runner import CheckRunner
 from tests.support.documents import Page, blocks
 from tests.support.programs import MICROPYTHON
@@ -94,6 +96,43 @@ async def test_lease_check_refuses_to_wait_for_hours():
         bench = await create_bench_with_lease(cluster, 15000)
         with pytest.raises(CheckError, match=r"lower spec\.leaseDurationSeconds"):
             await CHECKS["lease"](bench)
+
+
+JSON = "application/json"
+DESK = {"metadata": {"name": "desk"}}
+READY = {"status": {"conditions": [{"type": "Ready", "status": "True"}], "allocatable": {"memory": "64Ki"}}}
+REGISTER = ("POST", "/api/v1/nodes", JSON, DESK)
+REGISTER_AS_TEXT = ("POST", "/api/v1/nodes", "text/plain", DESK)
+HEARTBEAT = ("PATCH", "/api/v1/nodes/desk", JSON, READY)
+HEARTBEAT_AS_TEXT = ("PATCH", "/api/v1/nodes/desk", "text/plain", READY)
+LEASE_AS_TEXT = ("PUT", "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases/desk", "text/plain", DESK)
+STATUS_AS_TEXT = ("PATCH", "/api/v1/namespaces/default/pods/check/status", "text/plain", {})
+
+
+@pytest.mark.parametrize(
+    ("check", "requests", "remedy"),
+    [
+        ("pod", [REGISTER_AS_TEXT, HEARTBEAT_AS_TEXT], "Content-Type: application/json.* POST /api/v1/nodes with 415"),
+        ("pod", [("POST", "/api/v1/nodes", JSON, {"metadata": {"name": "A B"}}), HEARTBEAT], "422: .*metadata.name"),
+        ("pod", [HEARTBEAT], "POST a Node"),
+        ("pod", [REGISTER_AS_TEXT, REGISTER], "Ready=True .* PATCH /api/v1/nodes/NAME"),
+        ("pod", [REGISTER, HEARTBEAT_AS_TEXT], "Content-Type: application/merge-patch"),
+        ("lease", [REGISTER, HEARTBEAT, LEASE_AS_TEXT], "leases/desk with 415"),
+        ("pod", [REGISTER, HEARTBEAT, STATUS_AS_TEXT], "check/status with 415"),
+        ("pod", [REGISTER, HEARTBEAT], "PATCH /api/v1/namespaces/default/pods/NAME/status .*containerStatuses"),
+    ],
+)
+async def test_remedy_names_the_rejected_or_missing_request(check, requests, remedy):
+    async def run_check(bench):
+        await join(bench)
+        await CHECKS[check](bench)
+
+    async with Cluster(nodes=0) as cluster, aiohttp.ClientSession(cluster.url) as session:
+        bench = Bench(cluster, AsyncMock(exit_code=None), timeout=0.001)
+        for method, path, content_type, body in requests:
+            (await session.request(method, path, json=body, headers={"Content-Type": content_type})).release()
+        with pytest.raises(CheckError, match=remedy):
+            await run_check(bench)
 
 
 def test_json_lists_the_selected_checks_and_progress_goes_to_stderr():
