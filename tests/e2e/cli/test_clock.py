@@ -12,14 +12,15 @@ import termios
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from functools import partial
 from pathlib import Path
 
 import pytest
 import yaml
 
-from kube32_sim.cli import main
 from kube32_sim.cli.arguments import build_parser
 from kube32_sim.options import ServeOptions
+from tests.support.commands import CommandResult, RunCommand
 from tests.support.objects import restarting_pod
 from tests.support.servers import Server, command_environment, running_server
 from tests.support.waiting import WAIT_TIMEOUT, until
@@ -42,80 +43,73 @@ def now(virtual_server: Server) -> Iterator[Callable[[], str]]:
     http.close()
 
 
-CommandResult = tuple[int, str, str]
-
-
 @pytest.fixture
-def clock(
-    capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch, tmp_path: Path
-) -> Callable[..., CommandResult]:
+def clock(run_cli: RunCommand, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> RunCommand:
     """Return a function that runs `kube32-sim clock` with an empty home directory."""
     monkeypatch.setenv("HOME", str(tmp_path))
     monkeypatch.delenv("KUBECONFIG", raising=False)
-
-    def run(*arguments: str) -> CommandResult:
-        try:
-            code = main.run(["clock", *arguments])
-        except SystemExit as stop:
-            code = int(stop.code or 0)
-        return code, *capsys.readouterr()
-
-    return run
+    return partial(run_cli, "clock")
 
 
-def test_show_and_advance_print_current_time(
-    virtual_server: Server, clock: Callable[..., CommandResult], now: Callable[[], str]
-) -> None:
+def test_show_and_advance_print_current_time(virtual_server: Server, clock: RunCommand, now: Callable[[], str]) -> None:
     server_args = ("--server", virtual_server.url)
-    assert clock("show", *server_args) == (0, f"virtual clock, {now()}\n", "")
-    assert clock("advance", "0", *server_args) == (0, f"virtual clock, {now()}, 0s later\n", "")
+    assert clock("show", *server_args) == CommandResult(0, stdout=f"virtual clock, {now()}\n")
+    assert clock("advance", "0", *server_args) == CommandResult(0, stdout=f"virtual clock, {now()}, 0s later\n")
     before = now()
-    assert clock("advance", "90.5", *server_args) == (0, f"virtual clock, {now()}, 1m30.5s later\n", "")
+    assert clock("advance", "90.5", *server_args) == CommandResult(0, stdout=f"virtual clock, {now()}, 1m30.5s later\n")
     assert now() > before
 
 
 @pytest.mark.slow
-def test_ticking_clock_can_be_shown_and_advanced(tmp_path: Path, clock: Callable[..., CommandResult]) -> None:
+def test_ticking_clock_can_be_shown_and_advanced(tmp_path: Path, clock: RunCommand) -> None:
     flags = ("--clock", "ticking", "--clock-speed", "2.5", "--start-time", "2030-01-01T00:00:00Z")
     with running_server(tmp_path, *flags) as server:
-        assert clock("show", "--server", server.url)[1].startswith("ticking clock at 2.5x speed, 2030-01-01T")
-        assert clock("advance", "48h", "--server", server.url)[1].startswith("ticking clock at 2.5x speed, 2030-01-03T")
+        assert clock("show", "--server", server.url).stdout.startswith("ticking clock at 2.5x speed, 2030-01-01T")
+        assert clock("advance", "48h", "--server", server.url).stdout.startswith(
+            "ticking clock at 2.5x speed, 2030-01-03T"
+        )
 
 
 def test_show_and_advance_support_structured_output(
-    virtual_server: Server, clock: Callable[..., CommandResult], now: Callable[[], str]
+    virtual_server: Server, clock: RunCommand, now: Callable[[], str]
 ) -> None:
     server_args = ("--server", virtual_server.url)
-    code, text, _ = clock("show", *server_args, "-o", "json")
-    obj = json.loads(text)
-    assert (code, obj["kind"], obj["status"]) == (0, "Clock", {"mode": "Virtual", "now": now()})
-    code, text, _ = clock("advance", "1m", "-o", "yaml", *server_args)
-    advance = yaml.safe_load(text)
-    assert (code, advance["kind"], advance["spec"]) == (0, "ClockAdvance", {"duration": "1m0s"})
+    result = clock("show", *server_args, "-o", "json")
+    obj = json.loads(result.stdout)
+    assert result.exit_code == 0
+    assert obj["kind"] == "Clock"
+    assert obj["status"] == {"mode": "Virtual", "now": now()}
+    result = clock("advance", "1m", "-o", "yaml", *server_args)
+    advance = yaml.safe_load(result.stdout)
+    assert result.exit_code == 0
+    assert advance["kind"] == "ClockAdvance"
+    assert advance["spec"] == {"duration": "1m0s"}
     assert advance["status"] == {"mode": "Virtual", "now": now()}
 
 
 def test_kubeconfig_comes_from_flag_environment_or_default_path(
-    virtual_server: Server, clock: Callable[..., CommandResult], monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+    virtual_server: Server, clock: RunCommand, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
-    assert clock("show")[2].startswith(f"kube32-sim: no kubeconfig found at {tmp_path}/.kube/kube32-sim")
+    assert clock("show").stderr.startswith(f"kube32-sim: no kubeconfig found at {tmp_path}/.kube/kube32-sim")
     written = tmp_path / ".kube" / "kube32-sim"
     written.parent.mkdir()
     written.write_bytes(virtual_server.kubeconfig.read_bytes())
-    assert clock("show")[0] == 0
+    assert clock("show").exit_code == 0
     written.unlink()
     monkeypatch.setenv("KUBECONFIG", str(virtual_server.kubeconfig))
-    assert clock("show")[0] == 0
-    assert clock("show", "--kubeconfig", str(tmp_path / "other"))[0] == 1
-    assert clock("show", "--kubeconfig", str(virtual_server.kubeconfig))[0] == 0
+    assert clock("show").exit_code == 0
+    assert clock("show", "--kubeconfig", str(tmp_path / "other")).exit_code == 1
+    assert clock("show", "--kubeconfig", str(virtual_server.kubeconfig)).exit_code == 0
 
 
-def test_real_clock_can_be_shown_but_not_advanced(full_server: Server, clock: Callable[..., CommandResult]) -> None:
-    code, text, _ = clock("show", "--server", full_server.url)
-    assert (code, text.startswith("real clock, 20")) == (0, True)
-    code, text, stderr = clock("advance", "1s", "--server", full_server.url)
-    assert (code, text) == (1, "")
-    (line,) = stderr.splitlines()
+def test_real_clock_can_be_shown_but_not_advanced(full_server: Server, clock: RunCommand) -> None:
+    result = clock("show", "--server", full_server.url)
+    assert result.exit_code == 0
+    assert result.stdout.startswith("real clock, 20")
+    result = clock("advance", "1s", "--server", full_server.url)
+    assert result.exit_code == 1
+    assert result.stdout == ""
+    (line,) = result.stderr.splitlines()
     assert line.startswith(f"kube32-sim: cannot advance the real clock of {full_server.url}")
 
 
@@ -134,17 +128,16 @@ def test_real_clock_can_be_shown_but_not_advanced(full_server: Server, clock: Ca
         ("show --server x --kubeconfig y", "not allowed with argument --server"),
     ],
 )
-def test_invalid_arguments_print_usage_error(arguments: str, message: str, clock: Callable[..., CommandResult]) -> None:
-    code, text, stderr = clock(*arguments.split())
-    assert (code, text) == (2, "")
-    usage, last = stderr.splitlines()
+def test_invalid_arguments_print_usage_error(arguments: str, message: str, clock: RunCommand) -> None:
+    result = clock(*arguments.split())
+    assert result.exit_code == 2
+    assert result.stdout == ""
+    usage, last = result.stderr.splitlines()
     assert usage.startswith("usage: kube32-sim clock")
     assert message in last
 
 
-def test_request_failure_names_the_server(
-    clock: Callable[..., CommandResult], bare_server: Server, virtual_server: Server
-) -> None:
+def test_request_failure_names_the_server(clock: RunCommand, bare_server: Server, virtual_server: Server) -> None:
     for arguments, expected in (
         (("show", "--server", "127.0.0.1:1"), "cannot reach the simulator: GET http://127.0.0.1:1/apis/"),
         (("advance", "1", "--server", "127.0.0.1:1"), "cannot reach the simulator: POST http://127.0.0.1:1/apis/"),
@@ -154,17 +147,17 @@ def test_request_failure_names_the_server(
             f"{virtual_server.url}: ClockAdvance.sim.kube32.io ",
         ),
     ):
-        code, text, line = clock(*arguments)
-        assert (code, text, line.count("\n")) == (1, "", 1)
-        assert line.startswith(f"kube32-sim: {expected}")
+        result = clock(*arguments)
+        assert result.exit_code == 1
+        assert result.stdout == ""
+        assert result.stderr.count("\n") == 1
+        assert result.stderr.startswith(f"kube32-sim: {expected}")
 
 
-def test_server_without_clock_api_is_reported(clock: Callable[..., CommandResult], virtual_server: Server) -> None:
-    code, _, stderr = clock("show", "--server", f"{virtual_server.url}/elsewhere")
-    assert (code, stderr.startswith(f"kube32-sim: {virtual_server.url}/elsewhere does not serve the Clock API")) == (
-        1,
-        True,
-    )
+def test_server_without_clock_api_is_reported(clock: RunCommand, virtual_server: Server) -> None:
+    result = clock("show", "--server", f"{virtual_server.url}/elsewhere")
+    assert result.exit_code == 1
+    assert result.stderr.startswith(f"kube32-sim: {virtual_server.url}/elsewhere does not serve the Clock API")
 
 
 @contextmanager

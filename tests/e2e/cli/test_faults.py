@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import io
 import json
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
@@ -12,6 +12,7 @@ import yaml
 
 from kube32_sim.cli import main
 from kube32_sim.cluster.cluster import Cluster
+from tests.support.commands import CommandResult, RunCommand
 from tests.support.faults import SCENARIO, rule, scenario
 from tests.support.http import Http
 from tests.support.objects import pod
@@ -35,21 +36,10 @@ def http(server: Server) -> Iterator[Http]:
     client.close()
 
 
-CommandResult = tuple[int, str, str]
-
-
 @pytest.fixture
-def faults(server: Server, capsys: pytest.CaptureFixture[str]) -> Callable[..., CommandResult]:
+def faults(server: Server, run_cli: RunCommand) -> RunCommand:
     """Return a function that runs `kube32-sim faults` against the server."""
-
-    def run(*arguments: str) -> CommandResult:
-        try:
-            code = main.run(["faults", *arguments, "--server", server.url])
-        except SystemExit as stop:
-            code = int(stop.code or 0)
-        return code, *capsys.readouterr()
-
-    return run
+    return lambda *arguments: run_cli("faults", *arguments, "--server", server.url)
 
 
 @pytest.fixture
@@ -65,45 +55,44 @@ def get_node_fault(http: Http, number: int) -> str | None:
     return fault
 
 
-def test_board_command_sets_and_clears_node_faults(faults: Callable[..., CommandResult], http: Http) -> None:
-    assert faults("node", "esp32-node-01", "esp32-node-02", "slow:1ms") == (
-        0,
-        "node/esp32-node-01 slow:1ms\nnode/esp32-node-02 slow:1ms\n",
-        "",
+def test_board_command_sets_and_clears_node_faults(faults: RunCommand, http: Http) -> None:
+    assert faults("node", "esp32-node-01", "esp32-node-02", "slow:1ms") == CommandResult(
+        0, stdout="node/esp32-node-01 slow:1ms\nnode/esp32-node-02 slow:1ms\n"
     )
     assert (get_node_fault(http, 0), get_node_fault(http, 1)) == ("slow:1ms", "slow:1ms")
-    assert faults("node", "esp32-node-01", "esp32-node-02", "none") == (
-        0,
-        "node/esp32-node-01 healed\nnode/esp32-node-02 healed\n",
-        "",
+    assert faults("node", "esp32-node-01", "esp32-node-02", "none") == CommandResult(
+        0, stdout="node/esp32-node-01 healed\nnode/esp32-node-02 healed\n"
     )
     assert (get_node_fault(http, 0), get_node_fault(http, 1)) == (None, None)
 
 
-def test_unknown_node_leaves_all_nodes_unchanged(faults: Callable[..., CommandResult], http: Http) -> None:
-    code, _, stderr = faults("node", "esp32-node-01", "esp32-node-08", "stopped")
-    assert (code, stderr) == (1, "kube32-sim: node not found: esp32-node-08; nothing was changed\n")
+def test_unknown_node_leaves_all_nodes_unchanged(faults: RunCommand, http: Http) -> None:
+    result = faults("node", "esp32-node-01", "esp32-node-08", "stopped")
+    assert result.exit_code == 1
+    assert result.stderr == "kube32-sim: node not found: esp32-node-08; nothing was changed\n"
     assert get_node_fault(http, 0) is None
 
 
-def test_pod_command_kills_a_container_of_a_running_pod(faults: Callable[..., CommandResult], http: Http) -> None:
+def test_pod_command_kills_a_container_of_a_running_pod(faults: RunCommand, http: Http) -> None:
     pods = "/api/v1/namespaces/kube-public/pods"
     spec = {"restartPolicy": "Never", "containers": [{"name": "main", "image": "app:1"}]}
     http.request("POST", pods, {"metadata": {"name": "web"}, "spec": spec})
     until(lambda: http.get(f"{pods}/web")["status"]["phase"] == "Running", "the phase Running")
-    code, _, stderr = faults("pod", "web", "evict", "-n", "kube-public")
-    assert (code, "cannot inject evict into pod web: its node esp32-node-0" in stderr) == (1, True)
+    result = faults("pod", "web", "evict", "-n", "kube-public")
+    assert result.exit_code == 1
+    assert "cannot inject evict into pod web: its node esp32-node-0" in result.stderr
     output = "pod/web crash:3 in container main\n"
-    assert faults("pod", "web", "crash:3", "-c", "main", "-n", "kube-public") == (0, output, "")
+    assert faults("pod", "web", "crash:3", "-c", "main", "-n", "kube-public") == CommandResult(0, stdout=output)
     until(lambda: http.get(f"{pods}/web")["status"]["phase"] == "Failed", "the phase Failed")
     assert http.get(f"{pods}/web")["status"]["containerStatuses"][0]["state"]["terminated"]["exitCode"] == 3
     error = "kube32-sim: cannot inject oom into pod web: it is not running: its phase is Failed\n"
-    assert faults("pod", "web", "oom", "-n", "kube-public") == (1, "", error)
+    assert faults("pod", "web", "oom", "-n", "kube-public") == CommandResult(1, stderr=error)
 
 
-def test_boards_refuse_node_pressure(faults: Callable[..., CommandResult], http: Http) -> None:
-    code, _, stderr = faults("node", "esp32-node-01", "disk-pressure")
-    assert (code, "cannot inject disk-pressure into node esp32-node-01: it is a board" in stderr) == (1, True)
+def test_boards_refuse_node_pressure(faults: RunCommand, http: Http) -> None:
+    result = faults("node", "esp32-node-01", "disk-pressure")
+    assert result.exit_code == 1
+    assert "cannot inject disk-pressure into node esp32-node-01: it is a board" in result.stderr
     assert get_node_fault(http, 0) is None
 
 
@@ -139,49 +128,48 @@ def test_pressure_warns_that_kube32_taints_no_node(capsys: pytest.CaptureFixture
         assert ["does not taint" in text for text in warnings.pop_warnings()] == [True]
 
 
-def test_set_warns_about_a_resource_that_is_not_served(
-    faults: Callable[..., CommandResult], http: Http, file: Path
-) -> None:
+def test_set_warns_about_a_resource_that_is_not_served(faults: RunCommand, http: Http, file: Path) -> None:
     file.write_text(json.dumps(scenario(rule(match={"resources": ["podz"]}))))
-    code, _, stderr = faults("set", str(file))
-    assert (code, stderr.startswith('Warning: no resource "podz" is served')) == (0, True)
+    result = faults("set", str(file))
+    assert result.exit_code == 0
+    assert result.stderr.startswith('Warning: no resource "podz" is served')
 
 
-def test_unknown_fault_is_rejected(faults: Callable[..., CommandResult]) -> None:
-    code, _, stderr = faults("board", "esp32-node-01", "broken")
-    assert (code, '"broken" for FAULT: must be one of none, partitioned, partitioned:' in stderr) == (2, True)
+def test_unknown_fault_is_rejected(faults: RunCommand) -> None:
+    result = faults("board", "esp32-node-01", "broken")
+    assert result.exit_code == 2
+    assert '"broken" for FAULT: must be one of none, partitioned, partitioned:' in result.stderr
 
 
-def test_fault_scenario_can_be_set_shown_and_cleared(
-    faults: Callable[..., CommandResult], http: Http, file: Path
-) -> None:
-    assert faults("show") == (0, "no API faults are set\n", "")
-    code, stdout, _ = faults("set", str(file))
-    assert (code, stdout.splitlines()[0].startswith("seed 4, 0 requests since ")) == (0, True)
+def test_fault_scenario_can_be_set_shown_and_cleared(faults: RunCommand, http: Http, file: Path) -> None:
+    assert faults("show") == CommandResult(0, stdout="no API faults are set\n")
+    result = faults("set", str(file))
+    assert result.exit_code == 0
+    assert result.stdout.splitlines()[0].startswith("seed 4, 0 requests since ")
     assert [http.request("GET", f"{NODE}1")[0] for _ in range(4)] == [200, 429, 200, 429]
-    code, stdout, _ = faults("show")
-    assert stdout.splitlines()[1:] == ["RULE   EFFECT   MATCHED   HIT", "busy   429      4         2"]
-    assert json.loads(faults("show", "-o", "json")[1])["status"]["transcript"][0]["n"] == 2
-    assert yaml.safe_load(faults("show", "-o", "yaml")[1])["kind"] == "FaultScenario"
-    assert faults("clear") == (0, "no API faults are set\n", "")
-    assert faults("clear") == (0, "no API faults are set\n", "")
+    result = faults("show")
+    assert result.stdout.splitlines()[1:] == ["RULE   EFFECT   MATCHED   HIT", "busy   429      4         2"]
+    assert json.loads(faults("show", "-o", "json").stdout)["status"]["transcript"][0]["n"] == 2
+    assert yaml.safe_load(faults("show", "-o", "yaml").stdout)["kind"] == "FaultScenario"
+    assert faults("clear") == CommandResult(0, stdout="no API faults are set\n")
+    assert faults("clear") == CommandResult(0, stdout="no API faults are set\n")
     assert http.request("GET", SCENARIO)[0] == 404
-    assert json.loads(faults("show", "-o", "json")[1])["items"] == []
+    assert json.loads(faults("show", "-o", "json").stdout)["items"] == []
 
 
 def test_set_reads_scenario_from_stdin(
-    faults: Callable[..., CommandResult], http: Http, file: Path, monkeypatch: pytest.MonkeyPatch
+    faults: RunCommand, http: Http, file: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("sys.stdin", io.TextIOWrapper(io.BytesIO(file.read_bytes())))
-    assert faults("set", "-")[0] == 0
+    assert faults("set", "-").exit_code == 0
     assert http.get(SCENARIO)["spec"]["seed"] == 4
 
 
-def test_cli_is_exempt_from_scenario_that_fails_all_requests(faults: Callable[..., CommandResult], file: Path) -> None:
+def test_cli_is_exempt_from_scenario_that_fails_all_requests(faults: RunCommand, file: Path) -> None:
     file.write_text(json.dumps(scenario(rule(effect={"reset": True}))))
-    assert faults("set", str(file))[0] == 0
-    assert faults("board", "esp32-node-01", "none")[0] == 0
-    assert faults("clear")[0] == 0
+    assert faults("set", str(file)).exit_code == 0
+    assert faults("board", "esp32-node-01", "none").exit_code == 0
+    assert faults("clear").exit_code == 0
 
 
 @pytest.mark.parametrize(
@@ -198,19 +186,19 @@ def test_cli_is_exempt_from_scenario_that_fails_all_requests(faults: Callable[..
         ("", "spec.rules: Required value: must contain at least one rule"),
     ],
 )
-def test_set_rejects_invalid_scenario(
-    faults: Callable[..., CommandResult], http: Http, file: Path, text: str, problem: str
-) -> None:
+def test_set_rejects_invalid_scenario(faults: RunCommand, http: Http, file: Path, text: str, problem: str) -> None:
     file.write_text(text)
-    code, out, stderr = faults("set", str(file))
-    assert (code, out) == (2, "")
-    assert problem in stderr.splitlines()[-1], stderr
+    result = faults("set", str(file))
+    assert result.exit_code == 2
+    assert result.stdout == ""
+    assert problem in result.stderr.splitlines()[-1], result.stderr
     assert http.request("GET", SCENARIO)[0] == 404
 
 
-def test_set_reports_missing_file(faults: Callable[..., CommandResult], tmp_path: Path) -> None:
-    code, _, stderr = faults("set", str(tmp_path / "missing.yaml"))
-    assert (code, stderr.splitlines()[-1].endswith("missing.yaml: No such file or directory")) == (2, True)
+def test_set_reports_missing_file(faults: RunCommand, tmp_path: Path) -> None:
+    result = faults("set", str(tmp_path / "missing.yaml"))
+    assert result.exit_code == 2
+    assert result.stderr.splitlines()[-1].endswith("missing.yaml: No such file or directory")
 
 
 def test_unreachable_server_is_reported(capsys: pytest.CaptureFixture[str]) -> None:

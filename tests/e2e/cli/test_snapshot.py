@@ -5,19 +5,18 @@ from __future__ import annotations
 import stat
 import subprocess
 import sys
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
+from functools import partial
 from pathlib import Path
 
 import orjson
 import pytest
 
-from kube32_sim.cli import main
 from kube32_sim.version import KUBERNETES
+from tests.support.commands import RunCommand
 from tests.support.objects import namespaced_config_map
 from tests.support.servers import Server, command_environment, running_server
 from tests.support.snapshots import KIND
-
-CommandResult = tuple[int, str, list[str]]
 
 
 @pytest.fixture(scope="module")
@@ -28,44 +27,35 @@ def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Server]:
 
 
 @pytest.fixture
-def snapshot(
-    capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch, tmp_path: Path
-) -> Callable[..., CommandResult]:
+def snapshot(run_cli: RunCommand, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> RunCommand:
     """Return a function that runs `kube32-sim snapshot` with an empty home directory."""
     monkeypatch.setenv("HOME", str(tmp_path))
     monkeypatch.delenv("KUBECONFIG", raising=False)
-
-    def run(*arguments: str) -> CommandResult:
-        try:
-            code = main.run(["snapshot", *arguments])
-        except SystemExit as stop:
-            code = int(stop.code or 0)
-        captured = capsys.readouterr()
-        return code, captured.out, captured.err.splitlines()
-
-    return run
+    return partial(run_cli, "snapshot")
 
 
-def test_real_cluster_dump_can_be_loaded_and_saved(
-    server: Server, snapshot: Callable[..., CommandResult], tmp_path: Path
-) -> None:
+def test_real_cluster_dump_can_be_loaded_and_saved(server: Server, snapshot: RunCommand, tmp_path: Path) -> None:
     server_args = ("--server", server.url)
-    code, out, stderr = snapshot("load", KIND, "--dry-run", *server_args)
-    assert (code, out) == (0, "48 objects would be loaded\n")
-    code, out, stderr = snapshot("load", KIND, *server_args)
-    assert (code, out) == (0, "48 objects loaded, 8 of them replacing existing objects\n")
-    assert "kube32-sim: 5 ReplicaSet pods are now owned by their Deployments" in stderr
-    code, out, stderr = snapshot("load", KIND, *server_args)
-    assert (code, out) == (1, "")
-    assert stderr[0] == f"kube32-sim: {KIND}, document 1, items[4]: Namespace shop already exists"
+    result = snapshot("load", KIND, "--dry-run", *server_args)
+    assert result.exit_code == 0
+    assert result.stdout == "48 objects would be loaded\n"
+    result = snapshot("load", KIND, *server_args)
+    assert result.exit_code == 0
+    assert result.stdout == "48 objects loaded, 8 of them replacing existing objects\n"
+    assert "kube32-sim: 5 ReplicaSet pods are now owned by their Deployments" in result.stderr.splitlines()
+    result = snapshot("load", KIND, *server_args)
+    assert result.exit_code == 1
+    assert result.stdout == ""
+    assert result.stderr.splitlines()[0] == f"kube32-sim: {KIND}, document 1, items[4]: Namespace shop already exists"
     hint = "use --on-conflict skip to keep existing objects, or --on-conflict replace to overwrite them"
-    assert stderr[-1] == f"kube32-sim: nothing was loaded; {hint}"
-    assert snapshot("load", KIND, "--on-conflict", "skip", *server_args)[0] == 0
+    assert result.stderr.splitlines()[-1] == f"kube32-sim: nothing was loaded; {hint}"
+    assert snapshot("load", KIND, "--on-conflict", "skip", *server_args).exit_code == 0
 
     file = tmp_path / "state.jsonl"
-    code, out, stderr = snapshot("save", str(file), *server_args)
-    assert (code, out) == (0, "")
-    assert stderr[0].endswith(f"saved in {file}")
+    result = snapshot("save", str(file), *server_args)
+    assert result.exit_code == 0
+    assert result.stdout == ""
+    assert result.stderr.splitlines()[0].endswith(f"saved in {file}")
     assert stat.S_IMODE(file.stat().st_mode) == 0o600
     objects = [orjson.loads(line) for line in file.read_bytes().splitlines()]
     assert {"Oven", "Secret", "Lease", "Pod"} <= {obj["kind"] for obj in objects}
@@ -77,10 +67,10 @@ def test_real_cluster_dump_can_be_loaded_and_saved(
         "foreign": False,
         "complete": True,
     }
-    assert len(objects) == int(stderr[0].split()[0]) + 1
+    assert len(objects) == int(result.stderr.splitlines()[0].split()[0]) + 1
     assert len({obj["metadata"]["uid"] for obj in objects[1:]}) == len(objects) - 1
 
-    assert snapshot("save", str(file), "--without-secrets", *server_args)[0] == 0
+    assert snapshot("save", str(file), "--without-secrets", *server_args).exit_code == 0
     assert b'"kind":"Secret"' not in file.read_bytes()
     assert b'"complete":false' in file.read_bytes()
 
@@ -94,7 +84,7 @@ def test_save_writes_snapshot_to_stdout_and_summary_to_stderr(server: Server) ->
 
 
 def test_invalid_input_and_unreachable_server_are_reported(
-    snapshot: Callable[..., CommandResult], server: Server, tmp_path: Path
+    snapshot: RunCommand, server: Server, tmp_path: Path
 ) -> None:
     server_args = ("--server", server.url)
     bad = tmp_path / "bad.jsonl"
@@ -106,27 +96,27 @@ def test_invalid_input_and_unreachable_server_are_reported(
         ("load", KIND, "--server", "http://127.0.0.1:9"): "cannot reach the server",
         ("save", "-", "--kubeconfig", str(tmp_path / "none")): "none",
     }.items():
-        code, out, stderr = snapshot(*arguments)
-        assert (code, out) == (1, ""), arguments
-        assert expected in stderr[0], stderr
-    assert snapshot("load", "--server", server.url)[0] == 2
-    assert snapshot("lode")[0] == 2
+        result = snapshot(*arguments)
+        assert result.exit_code == 1, arguments
+        assert result.stdout == "", arguments
+        assert expected in result.stderr.splitlines()[0], result.stderr.splitlines()
+    assert snapshot("load", "--server", server.url).exit_code == 2
+    assert snapshot("lode").exit_code == 2
 
 
-def test_load_fails_if_no_object_is_loadable(
-    server: Server, snapshot: Callable[..., CommandResult], tmp_path: Path
-) -> None:
+def test_load_fails_if_no_object_is_loadable(server: Server, snapshot: RunCommand, tmp_path: Path) -> None:
     server_args = ("--server", server.url)
     unknown_kind_file = tmp_path / "strange.jsonl"
     unknown_kind_file.write_bytes(
         orjson.dumps(namespaced_config_map("x") | {"apiVersion": "nowhere.example.com/v1", "kind": "Thing"})
     )
     for flags in ((), ("--dry-run",)):
-        code, out, stderr = snapshot("load", str(unknown_kind_file), *flags, *server_args)
-        assert (code, out.split()[0]) == (1, "0")
-        assert "Thing" in stderr[0]
-        assert stderr[-1] == "kube32-sim: no object in the snapshot can be loaded (1 skipped)"
-    assert snapshot("load", str(unknown_kind_file), "--on-conflict", "skip", *server_args)[0] == 0
+        result = snapshot("load", str(unknown_kind_file), *flags, *server_args)
+        assert result.exit_code == 1
+        assert result.stdout.split()[0] == "0"
+        assert "Thing" in result.stderr.splitlines()[0]
+        assert result.stderr.splitlines()[-1] == "kube32-sim: no object in the snapshot can be loaded (1 skipped)"
+    assert snapshot("load", str(unknown_kind_file), "--on-conflict", "skip", *server_args).exit_code == 0
 
 
 @pytest.mark.slow

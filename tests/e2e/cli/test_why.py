@@ -3,17 +3,17 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
+from functools import partial
 from pathlib import Path
 
 import pytest
 import yaml
 
-from kube32_sim.cli import main
 from kube32_sim.cli.commands.why import MAX_NODES, _format_node_reasons
+from tests.support.commands import RunCommand
 from tests.support.servers import Server, running_server
 
-CommandResult = tuple[int, str, str]
 PODS = "/api/v1/namespaces/default/pods"
 
 
@@ -29,27 +29,18 @@ def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Server]:
 
 
 @pytest.fixture
-def why(
-    capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch, tmp_path: Path
-) -> Callable[..., CommandResult]:
+def why(run_cli: RunCommand, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> RunCommand:
     """Return a function that runs `kube32-sim why` with an empty home directory."""
     monkeypatch.setenv("HOME", str(tmp_path))
     monkeypatch.delenv("KUBECONFIG", raising=False)
-
-    def run(*arguments: str) -> CommandResult:
-        try:
-            code = main.run(["why", *arguments])
-        except SystemExit as stop:
-            code = int(stop.code or 0)
-        return code, *capsys.readouterr()
-
-    return run
+    return partial(run_cli, "why")
 
 
-def test_why_command_prints_causal_chain(server: Server, why: Callable[..., CommandResult]) -> None:
-    code, out, err = why("pod/one", "--server", server.url)
-    assert (code, err) == (0, "")
-    head, _, created, creator, scheduled, binding, _, container, hint = out.splitlines()
+def test_why_command_prints_causal_chain(server: Server, why: RunCommand) -> None:
+    result = why("pod/one", "--server", server.url)
+    assert result.exit_code == 0
+    assert result.stderr == ""
+    head, _, created, creator, scheduled, binding, _, container, hint = result.stdout.splitlines()
     assert hint.startswith("Hint: real boards run only WebAssembly")
     assert container.startswith("Container c: its command is not run: the image's entrypoint is unknown")
     assert head.startswith("pod/one in default: ")
@@ -60,24 +51,24 @@ def test_why_command_prints_causal_chain(server: Server, why: Callable[..., Comm
 
 
 @pytest.mark.parametrize("name", ["one", "pods/one", "po/one", "Pod/one", "pod one"])
-def test_why_command_accepts_kubectl_style_pod_references(
-    server: Server, why: Callable[..., CommandResult], name: str
-) -> None:
-    assert why(*name.split(), "--server", server.url)[0] == 0
+def test_why_command_accepts_kubectl_style_pod_references(server: Server, why: RunCommand, name: str) -> None:
+    assert why(*name.split(), "--server", server.url).exit_code == 0
 
 
-def test_json_and_yaml_output_agree(server: Server, why: Callable[..., CommandResult]) -> None:
-    _, text, _ = why("one", "-o", "json", "--server", server.url)
-    _, yaml_text, _ = why("one", "-o", "yaml", "-n", "default", "--server", server.url)
+def test_json_and_yaml_output_agree(server: Server, why: RunCommand) -> None:
+    text = why("one", "-o", "json", "--server", server.url).stdout
+    yaml_text = why("one", "-o", "yaml", "-n", "default", "--server", server.url).stdout
     explanation = json.loads(text)
     assert (explanation["kind"], explanation["spec"]["pod"]["name"]) == ("Explanation", "one")
     assert yaml.safe_load(yaml_text)["status"]["causes"] == explanation["status"]["causes"]
 
 
-def test_unknown_pod_gets_suggestion(server: Server, why: Callable[..., CommandResult]) -> None:
-    code, out, err = why("onne", "--server", server.url)
+def test_unknown_pod_gets_suggestion(server: Server, why: RunCommand) -> None:
+    result = why("onne", "--server", server.url)
     message = "not found in namespace default or in the recorded history"
-    assert (code, out, err) == (1, "", f'kube32-sim: pods "onne" {message}; did you mean one?\n')
+    assert result.exit_code == 1
+    assert result.stdout == ""
+    assert result.stderr == f'kube32-sim: pods "onne" {message}; did you mean one?\n'
 
 
 @pytest.mark.parametrize(
@@ -90,17 +81,18 @@ def test_unknown_pod_gets_suggestion(server: Server, why: Callable[..., CommandR
         ("pod/", "'pod/' is missing a pod name; use pod/NAME"),
     ],
 )
-def test_why_command_rejects_reference_that_is_not_a_pod(
-    why: Callable[..., CommandResult], reference: str, message: str
-) -> None:
-    code, out, err = why(reference)
-    assert (code, out, err.splitlines()[-1]) == (2, "", f"kube32-sim why: error: {message}")
+def test_why_command_rejects_reference_that_is_not_a_pod(why: RunCommand, reference: str, message: str) -> None:
+    result = why(reference)
+    assert result.exit_code == 2
+    assert result.stdout == ""
+    assert result.stderr.splitlines()[-1] == f"kube32-sim why: error: {message}"
 
 
-def test_unreachable_server_is_reported(why: Callable[..., CommandResult]) -> None:
-    code, _, err = why("one", "--server", "http://127.0.0.1:9")
-    assert (code, err.count("\n")) == (1, 1)
-    assert err.startswith("kube32-sim: cannot reach the simulator: ")
+def test_unreachable_server_is_reported(why: RunCommand) -> None:
+    result = why("one", "--server", "http://127.0.0.1:9")
+    assert result.exit_code == 1
+    assert result.stderr.count("\n") == 1
+    assert result.stderr.startswith("kube32-sim: cannot reach the simulator: ")
 
 
 def test_reasons_are_aggregated_for_many_nodes() -> None:
@@ -110,14 +102,12 @@ def test_reasons_are_aggregated_for_many_nodes() -> None:
     assert more.strip() == "and 5 more"
 
 
-def test_namespace_defaults_to_kubeconfig_context(
-    server: Server, why: Callable[..., CommandResult], tmp_path: Path
-) -> None:
+def test_namespace_defaults_to_kubeconfig_context(server: Server, why: RunCommand, tmp_path: Path) -> None:
     config = yaml.safe_load(server.kubeconfig.read_text("utf-8"))
     config["contexts"][0]["context"]["namespace"] = "lab"
     file = tmp_path / "config"
     file.write_text(yaml.safe_dump(config), "utf-8")
-    code, _, err = why("one", "--kubeconfig", str(file))
-    assert code == 1
-    assert "not found in namespace lab" in err
-    assert why("one", "-n", "default", "--kubeconfig", str(file))[0] == 0
+    result = why("one", "--kubeconfig", str(file))
+    assert result.exit_code == 1
+    assert "not found in namespace lab" in result.stderr
+    assert why("one", "-n", "default", "--kubeconfig", str(file)).exit_code == 0
