@@ -151,18 +151,18 @@ class Isolation:
             # The suite may have imported more libraries since the last test.
             self.guard.install()
             self._defaults.configure_clients(keep_loaded=True)
+        self._pin_cluster(is_shared=True)  # A conftest.py may implement this hook too.
         yield
+        self._pin_cluster(is_shared=False)
 
-    @pytest.hookimpl(hookwrapper=True)
-    def pytest_fixture_setup(self, fixturedef: Any, request: pytest.FixtureRequest) -> Generator[None, Any, None]:
-        """Under --kube32-cluster, let session and conftest.py fixtures choose an identity, but not a cluster."""
-        options = self._config.option
-        was_following = self.guard.follows_environment
-        is_shared = request.scope == "session" or str(fixturedef.func.__module__).endswith("conftest")
-        self.guard.follows_environment = is_shared and options.kube32_cluster and not options.kube32_kind
-        yield
+    def pytest_fixture_setup(self, fixturedef: Any) -> None:
+        self._pin_cluster(fixturedef.scope != "function" or str(fixturedef.func.__module__).endswith("conftest"))
+
+    def _pin_cluster(self, is_shared: bool) -> None:
+        """Under --kube32-cluster, let the next step of a shared set-up choose an identity, but not a cluster."""
         self._reclaim_from_other_cluster()
-        self.guard.follows_environment = was_following
+        options = self._config.option
+        self.guard.follows_environment = is_shared and options.kube32_cluster and not options.kube32_kind
 
     def pytest_fixture_post_finalizer(self) -> None:
         if self._has_begun:

@@ -325,6 +325,7 @@ def test_variable_is_set_back():
         ("--kube32-cluster", "select_staging()"),
         ("--kube32-cluster", "staging = pytest.fixture(select_staging, scope='session', autouse=True)"),
         ("--kube32-cluster", "staging = pytest.fixture(select_staging, scope='module', autouse=True)"),
+        ("--kube32-cluster", "def pytest_runtest_setup(item):\n    if 'attempt' in item.name: select_staging()"),
         ("-okube32_isolate=true", "select_staging()"),
     ],
 )
