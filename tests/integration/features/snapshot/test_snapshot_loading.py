@@ -299,7 +299,7 @@ async def test_idle_staged_load_expires(cluster: Cluster, monkeypatch: pytest.Mo
     monkeypatch.setattr(resource, "SESSION_TIMEOUT", 0.05)
     await post(cluster, "one", part=0, more=True, lines=LINE % "a")
     handler = cluster.registry.virtual._post_handlers[GROUP, "snapshots"]
-    staged = getclosurevars(handler).nonlocals["load_snapshots"]()
+    staged = getclosurevars(handler).nonlocals["self"]._snapshots
     await eventually(lambda: not staged._sessions, "the staged load expires")
     with pytest.raises(ApiError, match="restart from part 0"):
         await post(cluster, "one", part=1, lines=LINE % "b")
