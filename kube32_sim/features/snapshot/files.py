@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import gzip
+import re
 import sys
 import zlib
 from collections.abc import Iterator
@@ -81,11 +82,14 @@ def open_writer(file: str) -> Iterator[ObjectWriter]:
 
 
 def _refuse_database(path: Path) -> None:
-    """Raise CommandError if the file is a SQLite database, such as the store that is being backed up."""
-    if path.is_file():
-        with path.open("rb") as stream:
+    """Raise CommandError if the file is a SQLite database, or one that SQLite keeps next to a database."""
+    database = Path(re.sub(r"-(wal|shm|journal)$", "", str(path)))
+    for candidate, relation in ((path, "is"), (database, "is part of")):
+        if not candidate.is_file():
+            continue
+        with candidate.open("rb") as stream:
             if stream.read(len(_SQLITE_MAGIC)) == _SQLITE_MAGIC:
-                raise CommandError(f"{path} is a SQLite database; save to another file, such as state.jsonl")
+                raise CommandError(f"{path} {relation} a SQLite database; save to another file, such as state.jsonl")
 
 
 def is_stream(file: str) -> bool:

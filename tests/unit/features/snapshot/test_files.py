@@ -140,3 +140,13 @@ def test_snapshot_does_not_replace_a_database(tmp_path: Path) -> None:
     with pytest.raises(CommandError, match="is a SQLite database"), open_writer(str(file)):
         pass
     assert file.read_bytes() == b"SQLite format 3\0pages"
+
+
+@pytest.mark.parametrize("name", ["cluster.db-wal", "cluster.db-shm", "cluster.db-journal"])
+def test_snapshot_does_not_replace_a_companion_file_of_a_database(tmp_path: Path, name: str) -> None:
+    (tmp_path / "cluster.db").write_bytes(b"SQLite format 3\0pages")
+    file = tmp_path / name
+    file.write_bytes(b"recent writes")
+    with pytest.raises(CommandError, match="is part of a SQLite database"), open_writer(str(file)):
+        pass
+    assert file.read_bytes() == b"recent writes"
