@@ -93,6 +93,8 @@ class _StatusCondition:
             if (phase := self._kind.capitalize()) in _PHASES and get_nested(obj, "status.phase"):
                 text += f"; {phase} is a phase, so use jsonpath={{.status.phase}}={phase}"
             return text
+        if (self._kind, self._value) == ("ready", "false") and condition.get("reason") == "NodeStatusUnknown":
+            return f"{format_condition(condition)}; for an unreachable node, use condition=Ready=Unknown"
         return "; ".join(filter(None, (format_condition(condition), _describe_staleness(obj, condition))))
 
 

@@ -447,3 +447,9 @@ def test_usage_error_has_no_internal_traceback(
         getattr(cluster, method)(*arguments)
     assert type(caught.value) is kind
     assert list_frames(caught.value)[1:] == ["method"]
+
+
+def test_wait_for_an_unreachable_node_to_be_unready_suggests_unknown(cluster: BlockingCluster) -> None:
+    cluster.fault("node/esp32-node-02", "partitioned")
+    with pytest.raises(TimeoutError, match="for an unreachable node, use condition=Ready=Unknown"):
+        cluster.wait_for("node/esp32-node-02", "condition=Ready=False", timeout="1m")
