@@ -249,6 +249,7 @@ def test_nothing_is_imported():
         "kube32_sim.apimachinery.util.usage_errors",
         "kube32_sim.testing",
         "kube32_sim.testing.clusters",
+        "kube32_sim.testing.environment",
         "kube32_sim.testing.isolation",
         "kube32_sim.testing.isolation.connections",
         "kube32_sim.testing.isolation.defaults",
