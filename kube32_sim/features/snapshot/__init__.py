@@ -4,7 +4,4 @@ Loading must hide a partial load from controllers. With etcd, the server holds t
 load. Other stores use `Store.bulk_write`.
 """
 
-CONFLICT_HINT = (
-    "use --on-conflict skip to keep existing objects, or --on-conflict replace to overwrite them; "
-    "the objects that the server created by itself, such as its Nodes, are replaced either way"
-)
+CONFLICT_HINT = "use --on-conflict skip to keep existing objects, or --on-conflict replace to overwrite them"

@@ -47,10 +47,7 @@ def test_real_cluster_dump_can_be_loaded_and_saved(server: Server, snapshot: Run
     assert result.exit_code == 1
     assert result.stdout == ""
     assert result.stderr.splitlines()[0] == f"kube32-sim: {KIND}, document 1, items[4]: Namespace shop already exists"
-    hint = (
-        "use --on-conflict skip to keep existing objects, or --on-conflict replace to overwrite them; "
-        "the objects that the server created by itself, such as its Nodes, are replaced either way"
-    )
+    hint = "use --on-conflict skip to keep existing objects, or --on-conflict replace to overwrite them"
     assert result.stderr.splitlines()[-1] == f"kube32-sim: nothing was loaded; {hint}"
     assert snapshot("load", KIND, "--on-conflict", "skip", *server_args).exit_code == 0
 

@@ -1,6 +1,7 @@
 """Resolve conflicts between a snapshot's objects and existing objects with the same key.
 
-Bootstrap objects, Events, and the Nodes and Leases of running simulated kubelets are always replaced.
+Bootstrap objects, Events, and the Nodes and Leases of running simulated kubelets are replaced under any policy,
+except that `Skip` keeps those from which the snapshot was saved.
 """
 
 from __future__ import annotations
@@ -80,6 +81,8 @@ def resolve_conflict(
         return ConflictResolution.SAME
     if existing.group_resource == BLOBS and is_sha256(existing.name):
         return ConflictResolution.SAME
+    if policy is ConflictPolicy.SKIP and new.uid == existing.uid:
+        return ConflictResolution.SKIP  # The user may have changed even a bootstrap object since the snapshot.
     if _is_replaceable(existing, simulated_nodes):
         return ConflictResolution.REPLACE
     return ConflictResolution(policy.value.lower())

@@ -116,8 +116,7 @@ async def test_interrupted_load_explains_how_to_resume(
         assert raised.value.message == (
             'Operation cannot be fulfilled on configmaps "default/a": ConfigMap default/a was written by another '
             "client during the import; 2 objects were loaded; to load the rest, retry and use --on-conflict skip "
-            "to keep existing objects, or --on-conflict replace to overwrite them; "
-            "the objects that the server created by itself, such as its Nodes, are replaced either way"
+            "to keep existing objects, or --on-conflict replace to overwrite them"
         )
         assert uid(cluster, MAPS, "default/b") == "b"
         await load_objects(cluster, objects, on_conflict=policy)

@@ -211,3 +211,11 @@ async def test_crd_does_not_take_uid_of_object_that_is_replaced_later() -> None:
         namespace = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "default", "uid": "other"}}
         await load_objects(cluster, [crd, namespace])
         check_consistency(cluster.store)  # type: ignore[attr-defined]
+
+
+async def test_skip_keeps_later_changes_to_the_servers_own_nodes() -> None:
+    async with Cluster(clock="virtual") as cluster:
+        header, *objects = await save_all(cluster)
+        await cluster.client.patch(NODES, "", "esp32-node-02", {"metadata": {"labels": {"site": "barn"}}})
+        await load_objects(cluster, objects, header["spec"], on_conflict="Skip")
+        assert (await cluster.client.get(NODES, "", "esp32-node-02"))["metadata"]["labels"].get("site") == "barn"
