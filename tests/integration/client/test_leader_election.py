@@ -481,3 +481,11 @@ async def test_renewal_failure_is_logged_once_per_outage(election: Election, cap
         assert logged == ["failed to acquire or renew the lease kube32-sim: etcd does not answer"] * outage
         election.clients["first"].failing = False
         await election.cluster.advance(CONFIG.renew_deadline * 5)
+
+
+async def test_leader_stops_as_soon_as_it_sees_another_holder(election: Election) -> None:
+    first = await election.candidate("first")
+    takeover = {"spec": {"holderIdentity": "second"}}
+    first.handle_lease_update(await election.cluster.client.patch(LEASES, CONFIG.namespace, CONFIG.name, takeover))
+    await election.cluster.settle()
+    assert election.events == ["first became leader", "first stopped leading"]

@@ -203,3 +203,10 @@ def test_fit_error_matches_kube_scheduler_format():
         "0/12 nodes are available: 10 Insufficient memory, 2 node(s) were unschedulable."
     )
     assert format_fit_error(Counter(), 0) == "no nodes available to schedule pods"
+
+
+def test_node_capacity_includes_memory_that_is_not_allocatable():
+    status = {"capacity": {"memory": "300"}, "allocatable": {"memory": "200"}}
+    node = read_node({"metadata": {"name": "n"}, "status": status})
+    memory = KUBE32.fitted.index("memory")
+    assert (node.capacity[memory], node.allocatable[memory]) == (300, 200)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.client import NODES, PODS, SERVICES
+from kube32_sim.client import ENDPOINT_SLICES, NODES, PODS, SERVICES
 from kube32_sim.cluster.cluster import Cluster
 from tests.support.commands import RunCommand
 from tests.support.explanations import explain
@@ -81,3 +81,15 @@ def test_command_shows_the_change_that_broke_the_selector(fleet: Cluster, run_cl
     output = run_cli("why", "svc/web", "--server", fleet.url).stdout
     assert output.startswith("service/web in default: no ready endpoints")
     assert "spec.selector.app web -> api" in output
+
+
+def test_endpoint_without_conditions_counts_as_ready() -> None:
+    endpoint_slice = {
+        "metadata": {"name": "manual", "labels": {"kubernetes.io/service-name": "web"}},
+        "addressType": "IPv4",
+        "ports": [{"port": 80}],
+        "endpoints": [{"addresses": ["192.0.2.2"]}],
+    }
+    with Cluster(clock="virtual", profile="kubernetes", nodes=0) as cluster:
+        cluster.client.create(ENDPOINT_SLICES, "default", endpoint_slice)
+        assert explain_service(cluster, service("web", None))["summary"] == "1 ready endpoint"

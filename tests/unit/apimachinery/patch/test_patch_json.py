@@ -45,6 +45,7 @@ OBJECT = {
             {"notes": {"ex.io/slash": "S", "ti~x": "t"}},
         ),
         ({"op": "remove", "path": "/meta/notes/ti~0x"}, "meta", {"notes": {"ex.io/slash": "s"}}),
+        ({"op": "add", "path": "/~01", "value": "x"}, "~1", "x"),
         ({"op": "test", "path": "/data/two", "value": "2"}, "data", OBJECT["data"]),
         ({"op": "test", "path": "/data/none", "value": None}, "data", OBJECT["data"]),
         ({"op": "test", "path": "", "value": OBJECT}, "data", OBJECT["data"]),

@@ -232,3 +232,10 @@ def test_flow_schema_rules_are_validated(rule: JsonObject, expected: list[str]) 
 )
 def test_priority_level_spec_is_validated(spec: JsonObject, expected: list[str]) -> None:
     assert create_errors(flow("PriorityLevelConfiguration", **spec)) == expected
+
+
+@pytest.mark.parametrize("spec", [{"minAvailable": 0, "maxUnavailable": 1}, {"minAvailable": 1, "maxUnavailable": 0}])
+def test_disruption_budget_rejects_both_limits_even_if_one_is_zero(spec: JsonObject) -> None:
+    budget = {"apiVersion": "policy/v1", "kind": "PodDisruptionBudget", "metadata": {"name": "b"}, "spec": spec}
+    [error] = create_errors(budget)
+    assert error.endswith("minAvailable and maxUnavailable cannot be both set")
