@@ -16,14 +16,12 @@ from kube32_sim.apimachinery.meta import get_conditions, get_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.users import User
 from kube32_sim.apis.certificates import KUBELET_CLIENT_SIGNER, KUBELET_SERVING_SIGNER
-from kube32_sim.client import PODS, SIGNING_REQUESTS, Client, Resource
+from kube32_sim.client import CLUSTER_ROLE_BINDINGS, CLUSTER_ROLES, PODS, SIGNING_REQUESTS, Client
 from kube32_sim.client.http import HttpClient
 from tests.support import rbac
 from tests.support.certificates import REQUEST_KEY_PEM, signing_request
 from tests.support.webhook import expect_api_error
 
-CLUSTER_ROLES = Resource("rbac.authorization.k8s.io", "v1", "clusterroles")
-CLUSTER_ROLE_BINDINGS = Resource("rbac.authorization.k8s.io", "v1", "clusterrolebindings")
 NODE = "CN=system:node:a,O=system:nodes"
 
 

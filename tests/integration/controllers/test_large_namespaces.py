@@ -8,7 +8,21 @@ from kube32_controllers.common import namespace as namespace_controller
 from kube32_sim import Cluster
 from kube32_sim.apiserver.admission.plugins import pod_security
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
-from kube32_sim.client import AUTOSCALERS, DEPLOYMENTS, NAMESPACES, PODS, REPLICA_SETS, SERVICES, Resource
+from kube32_sim.client import (
+    AUTOSCALERS,
+    BUDGETS,
+    CONFIG_MAPS,
+    DEPLOYMENTS,
+    ENDPOINTS,
+    NAMESPACES,
+    PODS,
+    QUOTAS,
+    REPLICA_SETS,
+    ROLE_BINDINGS,
+    ROLES,
+    SERVICES,
+    Resource,
+)
 from kube32_sim.client.http import HttpClient
 from tests.support import objects
 from tests.support.batches import run_in_small_steps
@@ -16,9 +30,6 @@ from tests.support.objects import namespaced_config_map
 from tests.support.snapshots import load_objects, owner_reference
 
 COUNT = 700
-CONFIG_MAPS, QUOTAS = Resource("", "v1", "configmaps"), Resource("", "v1", "resourcequotas")
-BUDGETS, ENDPOINTS = Resource("policy", "v1", "poddisruptionbudgets"), Resource("", "v1", "endpoints")
-ROLES, BINDINGS = (Resource("rbac.authorization.k8s.io", "v1", plural) for plural in ("roles", "rolebindings"))
 LABELS = {"app": "web"}
 TERMINATING = {"deletionTimestamp": "2026-01-01T00:00:00Z", "deletionGracePeriodSeconds": 30}
 
@@ -91,7 +102,7 @@ async def test_role_that_creates_secrets_reads_pods_in_batches():
     async with large_namespace() as cluster:
         await create(cluster, ROLES, rules=[{"apiGroups": [""], "resources": ["secrets"], "verbs": ["create"]}])
         role = {"apiGroup": "rbac.authorization.k8s.io", "kind": "Role", "name": "web"}
-        await create(cluster, BINDINGS, roleRef=role, subjects=[{"kind": "ServiceAccount", "name": "web"}])
+        await create(cluster, ROLE_BINDINGS, roleRef=role, subjects=[{"kind": "ServiceAccount", "name": "web"}])
 
 
 async def test_requests_about_all_pods_decode_few_at_a_time(monkeypatch):

@@ -5,14 +5,13 @@ from collections import Counter
 import pytest
 
 from kube32_sim import Cluster
-from kube32_sim.client import DEVICES, EVENTS, FIRMWARE_ROLLOUTS, NODES, PODS, SERVICES, Resource
+from kube32_sim.client import DEVICES, ENDPOINT_SLICES, EVENTS, FIRMWARE_ROLLOUTS, NODES, PODS, SERVICES
 from kube32_sim.scheduler.cache import ZONE_LABEL
 from tests.support.batches import run_in_small_steps
 from tests.support.firmware import stage_firmware
 from tests.support.objects import pod
 
 COUNT = 450
-ENDPOINT_SLICES = Resource("discovery.k8s.io", "v1", "endpointslices")
 
 
 async def create(cluster, resource, namespace, spec, **metadata):

@@ -8,15 +8,25 @@ import pytest
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.client import DAEMONSETS, DEPLOYMENTS, EVENTS, JOBS, NAMESPACES, NODES, PODS, SERVICES, Client, Resource
+from kube32_sim.client import (
+    BUDGETS,
+    DAEMONSETS,
+    DEPLOYMENTS,
+    EVENTS,
+    IP_ADDRESSES,
+    JOBS,
+    NAMESPACES,
+    NODES,
+    PODS,
+    QUOTAS,
+    SERVICES,
+    Client,
+    Resource,
+)
 from kube32_sim.cluster.cluster import Cluster
 from tests.support.objects import MAPS, config_map, pod, service
 from tests.support.restart import RestartableCluster, contents
 from tests.support.scenario import create_workloads, fail_and_recover_nodes, template, workload
-
-QUOTAS = Resource("", "v1", "resourcequotas")
-ADDRESSES = Resource("networking.k8s.io", "v1", "ipaddresses")
-BUDGETS = Resource("policy", "v1", "poddisruptionbudgets")
 
 
 async def pods_of(client: Client, app: str) -> list[JsonObject]:
@@ -162,7 +172,7 @@ async def test_startup_reconciles_ip_addresses_with_services(tmp_path: Path) -> 
         await store.delete(("", "services"), "default/lost", lambda _: None)
         cluster = await server.restart()
         await cluster.settle()
-        addresses = {item["metadata"]["name"] for item in (await cluster.client.list(ADDRESSES)).items}
+        addresses = {item["metadata"]["name"] for item in (await cluster.client.list(IP_ADDRESSES)).items}
         assert live_ip in addresses
         assert orphaned_ip not in addresses
 

@@ -10,15 +10,13 @@ from kube32_controllers.common.util import pod_control
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.filters.idle import BUSY_WARNING
-from kube32_sim.client import EVENTS, PODS, Resource
+from kube32_sim.client import DEPLOYMENTS, EVENTS, JOBS, PODS, REPLICATION_CONTROLLERS, STATEFUL_SETS, Resource
 from kube32_sim.client.runtime import runner
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import Limits
 
 MAX_INT32 = 2**31 - 1
 LIMIT = 10
-DEPLOYMENTS = Resource("apps", "v1", "deployments")
-JOBS = Resource("batch", "v1", "jobs")
 SELECTOR = {"matchLabels": {"app": "huge"}}
 REPLICAS = {"replicas": MAX_INT32, "selector": SELECTOR}
 PARALLELISM = {"parallelism": MAX_INT32, "completions": MAX_INT32}
@@ -55,10 +53,10 @@ async def count_pods(cluster: Cluster) -> int:
         ),
         (
             "kubernetes",
-            Resource("apps", "v1", "statefulsets"),
+            STATEFUL_SETS,
             build_workload({**REPLICAS, "podManagementPolicy": "Parallel"}),
         ),
-        ("kubernetes", Resource("", "v1", "replicationcontrollers"), build_workload({"replicas": MAX_INT32})),
+        ("kubernetes", REPLICATION_CONTROLLERS, build_workload({"replicas": MAX_INT32})),
     ],
 )
 async def test_workload_stops_at_unscheduled_pod_limit(

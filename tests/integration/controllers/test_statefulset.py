@@ -3,7 +3,7 @@
 import pytest
 from kube32_controllers.upstream.statefulset.controller import STATEFUL_SETS as SETS
 
-from kube32_sim.client import CLAIMS, DAEMONSETS, PODS, VOLUMES, Resource
+from kube32_sim.client import CLAIMS, DAEMONSETS, EXPLANATIONS, PODS, QUOTAS, VOLUMES
 from kube32_sim.client import CONTROLLER_REVISIONS as REVISIONS
 from tests.integration.controllers.upstream_cluster import upstream_cluster
 from tests.support import objects
@@ -128,7 +128,7 @@ async def test_claims_follow_retention_policy(sim, deleting, scaled, deleted):
 
 async def test_rejected_claim_blocks_its_pod(sim):
     quota = objects.manifest("ResourceQuota", "q", spec={"hard": {"persistentvolumeclaims": "1"}})
-    await sim.create(Resource("", "v1", "resourcequotas"), quota)
+    await sim.create(QUOTAS, quota)
     await sim.create(SETS, cache(**STORAGE, podManagementPolicy="Parallel"))
     assert await sim.phases(PODS) == {"cache-0": "Running"}
     assert "FailedCreate" in await sim.reasons()
@@ -138,8 +138,7 @@ async def test_explanation_links_pod_to_predecessor_with_same_ordinal(sim):
     await sim.create(SETS, cache())
     await sim.client.delete(PODS, "default", "cache-1")
     await sim.delete(PODS, "cache-0")
-    explanations = Resource("sim.kube32.io", "v1alpha1", "explanations")
-    explanation = await sim.client.create(explanations, "", {"spec": {"pod": {"name": "cache-0"}}})
+    explanation = await sim.client.create(EXPLANATIONS, "", {"spec": {"pod": {"name": "cache-0"}}})
     assert "has no pod with ordinal 0" in str(explanation["status"])
     assert "cache-1" not in str(explanation["status"])
 

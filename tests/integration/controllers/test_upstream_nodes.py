@@ -12,14 +12,17 @@ from kube32_controllers.upstream.node_zones import ZoneRateLimiter
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.sim.annotations import ASSUME_SECRETS, FAULT, RUNS_AS
 from kube32_sim.client import (
+    CLAIMS,
     CLUSTER_ROLE_BINDINGS,
     CLUSTER_ROLES,
+    CONFIG_MAPS,
     DEPLOYMENTS,
     EVENTS,
     JOBS,
     NAMESPACES,
     NODES,
     PODS,
+    QUOTAS,
     ROLE_BINDINGS,
     ROLES,
     SERVICE_ACCOUNTS,
@@ -120,7 +123,7 @@ async def test_pod_of_lost_node_is_replaced_and_terminates_until_out_of_service(
 
 async def test_pod_that_is_stuck_on_a_lost_node_leaves_its_quota_to_a_replacement(cluster: Cluster) -> None:
     quota = {"metadata": {"name": "q"}, "spec": {"hard": {"pods": "1"}}}
-    await cluster.client.create(Resource("", "v1", "resourcequotas"), "default", quota)
+    await cluster.client.create(QUOTAS, "default", quota)
     await cluster.client.create(DEPLOYMENTS, "default", deployment("web", 1))
     await cluster.advance(5)
     await patch_node(cluster, metadata={"annotations": {FAULT: "stopped"}})
@@ -166,7 +169,7 @@ async def test_pod_waits_for_required_volume_sources(cluster: Cluster) -> None:
     await start_with_volume(cluster, {"secret": {"secretName": "s", "optional": True}}, "optional")
     async with cluster.copy() as copy:
         await copy.advance(1)
-        await copy.client.create(Resource("", "v1", "configmaps"), "default", config_map("c"))
+        await copy.client.create(CONFIG_MAPS, "default", config_map("c"))
         await copy.client.delete(PODS, "default", "p3")
         await copy.advance(2)
         assert set(await pods(copy, "status.phase=Running")) == {"optional", "p0"}
@@ -231,11 +234,11 @@ async def test_certificate_secret_is_assumed_to_exist_unless_namespace_opts_out(
 
 
 async def test_pod_waits_for_its_own_bound_ephemeral_claim(cluster: Cluster) -> None:
-    claims, claim = Resource("", "v1", "persistentvolumeclaims"), claim_manifest("foreign-v", storageClassName="none")
-    await cluster.client.create(claims, "default", claim)
+    claim = claim_manifest("foreign-v", storageClassName="none")
+    await cluster.client.create(CLAIMS, "default", claim)
     held = {"name": "deleted-v", "finalizers": ["example.com/hold"]}
-    await cluster.client.create(claims, "default", claim | {"metadata": held})
-    await cluster.client.delete(claims, "default", "deleted-v")
+    await cluster.client.create(CLAIMS, "default", claim | {"metadata": held})
+    await cluster.client.delete(CLAIMS, "default", "deleted-v")
     for name, message in {"own": "is not bound", "foreign": "(pod is not owner)", "deleted": "being deleted"}.items():
         status = await start_with_volume(cluster, {"ephemeral": {"volumeClaimTemplate": {"spec": claim["spec"]}}}, name)
         assert (status["phase"], "hostIP" in status, "podIP" in status) == ("Pending", True, False)

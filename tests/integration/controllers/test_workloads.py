@@ -15,7 +15,17 @@ from kube32_controllers.upstream.ttl_after_finished import TTLAfterFinishedContr
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apis.builtin import build_builtin_table
-from kube32_sim.client import DAEMONSETS, DEPLOYMENTS, EVENTS, JOBS, NAMESPACES, NODES, PODS, REPLICA_SETS, Resource
+from kube32_sim.client import (
+    DAEMONSETS,
+    DEPLOYMENTS,
+    EVENTS,
+    JOBS,
+    NAMESPACES,
+    NODES,
+    PODS,
+    QUOTAS,
+    REPLICA_SETS,
+)
 from kube32_sim.client.runtime.runner import ControllerRunner
 from tests.support.control_plane import control_plane
 from tests.support.objects import deployment, job
@@ -280,9 +290,6 @@ async def test_finalizing_a_namespace_does_not_modify_the_callers_object():
         original = deepcopy(namespace)
         await env.client.update(NAMESPACES, "", namespace, subresource="finalize")
         assert namespace == original
-
-
-QUOTAS = Resource("", "v1", "resourcequotas")
 
 
 async def limit_pods(env, number):

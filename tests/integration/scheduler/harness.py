@@ -6,9 +6,8 @@ from typing import Any
 
 from kube32_sim import Cluster
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.client import EVENTS, NODES, PODS, Resource
+from kube32_sim.client import EVENTS, NODES, PODS, PRIORITY_CLASSES
 
-CLASSES = Resource("scheduling.k8s.io", "v1", "priorityclasses")
 ZONE, HOSTNAME = "topology.kubernetes.io/zone", "kubernetes.io/hostname"
 REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
 PRIORITIES = {"low": 10, "middle": 50, "high": 100}
@@ -22,7 +21,7 @@ class SchedulerHarness:
 
     async def create_priority_classes(self) -> None:
         for name, value in PRIORITIES.items():
-            await self.client.create(CLASSES, "", {"metadata": {"name": name}, "value": value})
+            await self.client.create(PRIORITY_CLASSES, "", {"metadata": {"name": name}, "value": value})
 
     async def node(self, name: str, cpu: str = "2", memory: str = "4Gi", zone: str = "a", **spec: Any) -> None:
         labels = {HOSTNAME: name, **({ZONE: zone} if zone else {})}

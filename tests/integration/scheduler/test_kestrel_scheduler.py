@@ -10,10 +10,9 @@ import pytest
 from kube32_sim import Cluster
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
-from kube32_sim.client import NODES, PODS
+from kube32_sim.client import NODES, PODS, PRIORITY_CLASSES
 from kube32_sim.kestrel import selection
 from tests.integration.scheduler.harness import (
-    CLASSES,
     HOSTNAME,
     PRIORITIES,
     REQUIRED,
@@ -170,7 +169,7 @@ async def test_preemption_evicts_only_necessary_victims(harness: SchedulerHarnes
 
 async def test_preemption_policy_never_evicts_nothing(harness: SchedulerHarness) -> None:
     await harness.client.create(
-        CLASSES, "", {"metadata": {"name": "patient"}, "value": 500, "preemptionPolicy": "Never"}
+        PRIORITY_CLASSES, "", {"metadata": {"name": "patient"}, "value": 500, "preemptionPolicy": "Never"}
     )
     await harness.node("n1")
     await harness.pod("old", cpu="2")

@@ -8,7 +8,16 @@ from pathlib import Path
 import pytest
 
 from kube32_sim import Cluster
-from kube32_sim.client import CLAIMS, EXPLANATIONS, NAMESPACES, PODS, SERVICES, VOLUMES, Resource
+from kube32_sim.client import (
+    BUDGETS,
+    CLAIMS,
+    EXPLANATIONS,
+    NAMESPACES,
+    PODS,
+    SERVICES,
+    STORAGE_CLASSES,
+    VOLUMES,
+)
 from tests.integration.scheduler.harness import (
     HOSTNAME,
     REQUIRED,
@@ -21,8 +30,6 @@ from tests.integration.scheduler.harness import (
 from tests.support import objects
 
 OPTIONS = {"profile": "kubernetes", "nodes": 0, "clock": "virtual", "controllers": "scheduler"}
-BUDGETS = Resource("policy", "v1", "poddisruptionbudgets")
-STORAGE_CLASSES = Resource("storage.k8s.io", "v1", "storageclasses")
 
 
 @pytest.fixture

@@ -7,12 +7,11 @@ from kube32_controllers.common.util.pod_control import BURST
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.util.clock import VirtualClock
 from kube32_sim.apis.builtin import build_builtin_table
-from kube32_sim.client import Resource
+from kube32_sim.client import CONFIG_MAPS
 from kube32_sim.client.runtime.controller import Delete, Emit, Patch
 from kube32_sim.storage.memory import MemoryStore
 from tests.support.control_plane import control_plane
 
-MAPS = Resource("", "v1", "configmaps")
 CONFIG, NODES, WIDGETS = ("", "configmaps"), ("", "nodes"), ("example.com", "widgets")
 
 
@@ -72,7 +71,7 @@ def owner(name, *, uid=None, kind="ConfigMap", block=False, api_version="v1"):
 
 
 def delete(name, propagation="Background"):
-    return Delete(Resource("", "v1", "configmaps"), "default", name, f"uid-{name}", propagation=propagation)
+    return Delete(CONFIG_MAPS, "default", name, f"uid-{name}", propagation=propagation)
 
 
 DELETING = {"deletionTimestamp": "2026-01-01T00:00:00Z"}
@@ -320,13 +319,13 @@ async def test_ownership_cycle_is_fully_deleted(members, at_once):
         plane.run(collector, None)
         uids = {}
         for name in members:
-            created = await plane.client.create(MAPS, "default", {"metadata": {"name": name}})
+            created = await plane.client.create(CONFIG_MAPS, "default", {"metadata": {"name": name}})
             uids[name] = created["metadata"]["uid"]
         for name, before in zip(members, members[-1] + members, strict=False):
             reference = owner(before, uid=uids[before], block=True)
-            await plane.client.patch(MAPS, "default", name, {"metadata": {"ownerReferences": [reference]}})
+            await plane.client.patch(CONFIG_MAPS, "default", name, {"metadata": {"ownerReferences": [reference]}})
         for name in members if at_once else members[:1]:
-            await plane.client.delete(MAPS, "default", name, options={"propagationPolicy": "Foreground"})
+            await plane.client.delete(CONFIG_MAPS, "default", name, options={"propagationPolicy": "Foreground"})
         await plane.clock.advance(2.0)
         assert plane.store.list(CONFIG, "default") == []
 

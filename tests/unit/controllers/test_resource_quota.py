@@ -10,7 +10,7 @@ from kube32_controllers.common.resource_quota import ResourceQuotaController, re
 from kube32_sim.apimachinery.util.clock import VirtualClock
 from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.apis.core.quota_usage import get_usage_summarizer
-from kube32_sim.client import DEPLOYMENTS, PODS, QUOTAS, SERVICES, Resource
+from kube32_sim.client import DEPLOYMENTS, PODS, QUOTAS, SERVICES
 from kube32_sim.client.runtime.controller import ReconcileResult
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import ServeOptions
@@ -184,4 +184,4 @@ async def test_controller_runs_unless_all_controllers_are_disabled(controllers, 
         await cluster.clock.advance(60)
         stored_quota = await cluster.client.get(QUOTAS, "default", "q")
         assert bool(stored_quota.get("status")) is filled
-        assert not (await cluster.client.get(Resource("", "v1", "resourcequotas"), "default", "empty")).get("status")
+        assert not (await cluster.client.get(QUOTAS, "default", "empty")).get("status")

@@ -4,7 +4,7 @@ import pytest
 
 from kube32_sim import Cluster
 from kube32_sim.apis.kube32.migration import find_blockers, find_entry_point
-from kube32_sim.client import CHECKPOINTS, DEPLOYMENTS, EXPLANATIONS, NODES, PODS, Resource
+from kube32_sim.client import BUDGETS, CHECKPOINTS, DEPLOYMENTS, EXPLANATIONS, NODES, PODS
 from tests.integration.controllers.kube32_api.helpers import (
     CONTROL_PLANE,
     GROUP,
@@ -141,7 +141,7 @@ async def test_drain_moves_deployment_pods_within_their_budget(cluster, api):
     template = wasm_pod("", labels={"app": "web"})
     await cluster.client.create(DEPLOYMENTS, "default", objects.deployment("web", 2, template=template))
     budget = {"metadata": {"name": "web"}, "spec": {"minAvailable": 1, "selector": {}}}
-    await cluster.client.create(Resource("policy", "v1", "poddisruptionbudgets"), "default", budget)
+    await cluster.client.create(BUDGETS, "default", budget)
     await cluster.advance(5)
     await cluster.client.patch(NODES, "", CONTROL_PLANE, {"spec": {"unschedulable": True}})
     before = await names(cluster, PODS)

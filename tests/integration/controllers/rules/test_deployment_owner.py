@@ -8,7 +8,7 @@ import pytest
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.client import DEPLOYMENTS, NAMESPACES, PODS, Resource
+from kube32_sim.client import DEPLOYMENTS, NAMESPACES, PODS, SERVICE_ACCOUNTS
 from tests.support.objects import pod
 from tests.support.rules.deployments import create, deployment, get, live, names, patch, rolled_out
 from tests.support.rules.environment import ClusterEnv, pods_of
@@ -135,7 +135,7 @@ async def test_pods_with_matching_labels_are_not_adopted(env: ClusterEnv) -> Non
 
 
 async def service_account_uid(env: ClusterEnv) -> str:
-    current = await env.client.get(Resource("", "v1", "serviceaccounts"), "default", "default")
+    current = await env.client.get(SERVICE_ACCOUNTS, "default", "default")
     uid: str = current["metadata"]["uid"]
     return uid
 

@@ -8,7 +8,7 @@ import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import format_rfc3339, parse_time
-from kube32_sim.client import DEPLOYMENTS, Resource
+from kube32_sim.client import DEPLOYMENTS, QUOTAS
 from tests.support.rules.deployments import (
     NEVER,
     READY_AFTER,
@@ -26,7 +26,6 @@ from tests.support.rules.deployments import (
 from tests.support.rules.environment import ClusterEnv, condition, events_of
 
 SLOW_START = {READY_AFTER: "10"}
-QUOTAS = Resource("", "v1", "resourcequotas")
 AVAILABLE = ("True", "MinimumReplicasAvailable", "Deployment has minimum availability.")
 UNAVAILABLE = ("False", "MinimumReplicasUnavailable", "Deployment does not have minimum availability.")
 PROGRESSED = ("True", "NewReplicaSetAvailable", 'ReplicaSet "web-HASH" has successfully progressed.')

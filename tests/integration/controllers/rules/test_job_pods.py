@@ -5,12 +5,10 @@ from __future__ import annotations
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.client import JOBS, NODES, PODS, Resource
+from kube32_sim.client import JOBS, NODES, PODS, QUOTAS
 from tests.support.rules.environment import ClusterEnv, condition, events_of, is_ready, pods_of
 from tests.support.rules.jobs import BACKOFF, active, conditions, create, wait_until_finished
 from tests.support.rules.workloads import EXIT_CODE, RUN_SECONDS, get_job, names, owned_pods, template
-
-QUOTAS = Resource("", "v1", "resourcequotas")
 
 
 async def only_pod(env: ClusterEnv, owner: JsonObject) -> JsonObject:
