@@ -13,7 +13,6 @@ from kube32_sim.client import EVENTS, NODES, PODS
 from kube32_sim.client.runtime.controller import Create, Emit, Patch, Update
 from kube32_sim.scheduler.kube32.algorithm import Kube32Algorithm
 from tests.support import objects
-from tests.support.control_plane import control_plane
 from tests.support.scheduling_objects import defaulted_pod, stored_node
 
 NODE_RESOURCES = {"memory": "100Ki", "esp32.io/gpio": "10"}
@@ -177,75 +176,69 @@ async def failures(plane, name):
     return [(event["message"], event["count"]) for event in listed.items]
 
 
-async def test_retry_binds_pod_when_node_is_added():
-    async with control_plane() as plane:
-        created = await plane.client.create(PODS, "default", objects.sized_pod("p"))
-        assert condition(created)["message"] == "no nodes available to schedule pods"
-        plane.run(plane.scheduler, 1.0)
-        await plane.clock.advance(3.0)
-        await add_node(plane, "a")
-        await plane.clock.advance(1.0)
-        bound = await plane.client.get(PODS, "default", "p")
-        assert bound["spec"]["nodeName"] == "a"
-        assert condition(bound)["status"] == "True"
-        assert condition(bound)["lastTransitionTime"] == "2026-01-01T00:00:04Z"
-        assert await failures(plane, "p") == [("no nodes available to schedule pods", 5)]
+async def test_retry_binds_pod_when_node_is_added(plane):
+    created = await plane.client.create(PODS, "default", objects.sized_pod("p"))
+    assert condition(created)["message"] == "no nodes available to schedule pods"
+    plane.run(plane.scheduler, 1.0)
+    await plane.clock.advance(3.0)
+    await add_node(plane, "a")
+    await plane.clock.advance(1.0)
+    bound = await plane.client.get(PODS, "default", "p")
+    assert bound["spec"]["nodeName"] == "a"
+    assert condition(bound)["status"] == "True"
+    assert condition(bound)["lastTransitionTime"] == "2026-01-01T00:00:04Z"
+    assert await failures(plane, "p") == [("no nodes available to schedule pods", 5)]
 
 
-async def test_failure_events_aggregate_by_message_and_keep_transition_time():
-    async with control_plane() as plane:
-        await add_node(plane, "a")
-        await plane.client.create(PODS, "default", objects.sized_pod("p", "1Mi"))
-        plane.run(plane.scheduler, 1.0)
-        await plane.clock.advance(5.5)
-        assert await failures(plane, "p") == [(TOO_BIG, 7)]
-        await add_node(plane, "b", ready=False)
-        await plane.clock.advance(2.0)
-        counted = dict(await failures(plane, "p"))
-        assert counted[TOO_BIG] == 7
-        assert counted["0/2 nodes are available: 1 Insufficient memory, 1 node(s) were not ready."] == 2
-        waiting = await plane.client.get(PODS, "default", "p")
-        assert condition(waiting)["message"].startswith("0/2")
-        assert condition(waiting)["lastTransitionTime"] == "2026-01-01T00:00:00Z"
+async def test_failure_events_aggregate_by_message_and_keep_transition_time(plane):
+    await add_node(plane, "a")
+    await plane.client.create(PODS, "default", objects.sized_pod("p", "1Mi"))
+    plane.run(plane.scheduler, 1.0)
+    await plane.clock.advance(5.5)
+    assert await failures(plane, "p") == [(TOO_BIG, 7)]
+    await add_node(plane, "b", ready=False)
+    await plane.clock.advance(2.0)
+    counted = dict(await failures(plane, "p"))
+    assert counted[TOO_BIG] == 7
+    assert counted["0/2 nodes are available: 1 Insufficient memory, 1 node(s) were not ready."] == 2
+    waiting = await plane.client.get(PODS, "default", "p")
+    assert condition(waiting)["message"].startswith("0/2")
+    assert condition(waiting)["lastTransitionTime"] == "2026-01-01T00:00:00Z"
 
 
-async def test_older_pod_is_scheduled_first_when_capacity_appears():
-    async with control_plane() as plane:
-        await plane.client.create(PODS, "default", objects.sized_pod("z", "60Ki"))
-        await plane.clock.advance(1.0)
-        await plane.client.create(PODS, "default", objects.sized_pod("a", "60Ki"))
-        plane.run(plane.scheduler, 1.0)
-        await plane.clock.advance(1.0)
-        await add_node(plane, "n")
-        await plane.clock.advance(1.0)
-        assert (await plane.client.get(PODS, "default", "z"))["spec"].get("nodeName") == "n"
-        assert "nodeName" not in (await plane.client.get(PODS, "default", "a"))["spec"]
+async def test_older_pod_is_scheduled_first_when_capacity_appears(plane):
+    await plane.client.create(PODS, "default", objects.sized_pod("z", "60Ki"))
+    await plane.clock.advance(1.0)
+    await plane.client.create(PODS, "default", objects.sized_pod("a", "60Ki"))
+    plane.run(plane.scheduler, 1.0)
+    await plane.clock.advance(1.0)
+    await add_node(plane, "n")
+    await plane.clock.advance(1.0)
+    assert (await plane.client.get(PODS, "default", "z"))["spec"].get("nodeName") == "n"
+    assert "nodeName" not in (await plane.client.get(PODS, "default", "a"))["spec"]
 
 
-async def test_pods_created_at_once_do_not_overbook_a_node():
-    async with control_plane() as plane:
-        await add_node(plane, "a")
-        for number in range(12):
-            await plane.client.create(PODS, "default", objects.sized_pod(f"p{number}", "10Ki"))
-        listed = (await plane.client.list(PODS, "default", field_selector="spec.nodeName=a")).items
-        assert len(listed) == 10
+async def test_pods_created_at_once_do_not_overbook_a_node(plane):
+    await add_node(plane, "a")
+    for number in range(12):
+        await plane.client.create(PODS, "default", objects.sized_pod(f"p{number}", "10Ki"))
+    listed = (await plane.client.list(PODS, "default", field_selector="spec.nodeName=a")).items
+    assert len(listed) == 10
 
 
-async def test_unstored_binding_reserves_no_resources():
-    async with control_plane() as plane:
-        await add_node(plane, "a")
-        free = plane.scheduler.cache.table.nodes["a"].free
-        obj = defaulted_pod("p", {"memory": "10Ki"})
-        plane.scheduler.bind_on_create(obj, NOW)
-        assert plane.scheduler.cache.table.nodes["a"].free == free
+async def test_unstored_binding_reserves_no_resources(plane):
+    await add_node(plane, "a")
+    free = plane.scheduler.cache.table.nodes["a"].free
+    obj = defaulted_pod("p", {"memory": "10Ki"})
+    plane.scheduler.bind_on_create(obj, NOW)
+    assert plane.scheduler.cache.table.nodes["a"].free == free
 
 
-async def test_an_idle_scheduler_writes_nothing():
-    async with control_plane() as plane:
-        await add_node(plane, "a")
-        await plane.client.create(PODS, "default", objects.sized_pod("p"))
-        plane.run(plane.scheduler, 1.0)
-        await plane.clock.advance(2.0)
-        before = plane.store.revision
-        await plane.clock.advance(100.0)
-        assert plane.store.revision == before
+async def test_an_idle_scheduler_writes_nothing(plane):
+    await add_node(plane, "a")
+    await plane.client.create(PODS, "default", objects.sized_pod("p"))
+    plane.run(plane.scheduler, 1.0)
+    await plane.clock.advance(2.0)
+    before = plane.store.revision
+    await plane.clock.advance(100.0)
+    assert plane.store.revision == before

@@ -9,7 +9,6 @@ from kube32_controllers.common.scheduler import BATCH_SIZE, MAX_FAILURES_PER_PAS
 
 from kube32_sim.apimachinery.util.clock import yield_to_loop
 from kube32_sim.client import EVENTS, NODES, PODS
-from tests.support.control_plane import control_plane
 from tests.support.scheduling_objects import container, defaulted_pod, stored_node
 
 
@@ -67,54 +66,50 @@ async def messages(plane):
 
 
 @pytest.mark.slow
-async def test_5000_unschedulable_pods_do_not_block_event_loop(monkeypatch):
-    async with control_plane() as plane:
-        await add_node(plane, "small", "100Ki")
-        await create_pending_pods(plane, 5000, distinct=True)
-        counter = WorkCounter(plane, monkeypatch)
-        plane.run(plane.scheduler, 1.0)
-        total, peak = await counter.during(plane.clock.advance(1.0))
-        assert total["decided"] > 2 * 5000
-        assert total["written"] >= 2 * 2 * MAX_FAILURES_PER_PASS
-        assert peak["decided"] <= 2 * BATCH_SIZE
-        assert peak["written"] <= BATCH_SIZE
-        assert await messages(plane) == {"0/1 nodes are available: 1 Insufficient memory.": 2 * MAX_FAILURES_PER_PASS}
+async def test_5000_unschedulable_pods_do_not_block_event_loop(plane, monkeypatch):
+    await add_node(plane, "small", "100Ki")
+    await create_pending_pods(plane, 5000, distinct=True)
+    counter = WorkCounter(plane, monkeypatch)
+    plane.run(plane.scheduler, 1.0)
+    total, peak = await counter.during(plane.clock.advance(1.0))
+    assert total["decided"] > 2 * 5000
+    assert total["written"] >= 2 * 2 * MAX_FAILURES_PER_PASS
+    assert peak["decided"] <= 2 * BATCH_SIZE
+    assert peak["written"] <= BATCH_SIZE
+    assert await messages(plane) == {"0/1 nodes are available: 1 Insufficient memory.": 2 * MAX_FAILURES_PER_PASS}
 
 
 @pytest.mark.slow
-async def test_new_failure_message_reaches_pending_pods_in_batches(monkeypatch):
+async def test_new_failure_message_reaches_pending_pods_in_batches(plane, monkeypatch):
     monkeypatch.setattr(scheduler, "MAX_FAILURES_PER_PASS", 50)
-    async with control_plane() as plane:
-        await create_pending_pods(plane, 160)
-        plane.run(plane.scheduler, 1.0)
-        await plane.clock.advance(10.5)
-        await add_node(plane, "cordoned", "1Gi", unschedulable=True)
-        message = "0/1 nodes are available: 1 node(s) were unschedulable."
-        await plane.clock.advance(1.0)
-        assert 50 <= (await messages(plane))[message] < 160  # one batch, plus pods already due for a retry
-        await plane.clock.advance(3.0)
-        assert (await messages(plane))[message] == 160
+    await create_pending_pods(plane, 160)
+    plane.run(plane.scheduler, 1.0)
+    await plane.clock.advance(10.5)
+    await add_node(plane, "cordoned", "1Gi", unschedulable=True)
+    message = "0/1 nodes are available: 1 node(s) were unschedulable."
+    await plane.clock.advance(1.0)
+    assert 50 <= (await messages(plane))[message] < 160  # one batch, plus pods already due for a retry
+    await plane.clock.advance(3.0)
+    assert (await messages(plane))[message] == 160
 
 
-async def test_every_pending_pod_gets_event_even_if_status_is_unchanged(monkeypatch):
+async def test_every_pending_pod_gets_event_even_if_status_is_unchanged(plane, monkeypatch):
     monkeypatch.setattr(scheduler, "MAX_FAILURES_PER_PASS", 50)
-    async with control_plane() as plane:
-        await create_pending_pods(plane, 160, message="no nodes available to schedule pods")
-        plane.run(plane.scheduler, 1.0)
-        before = await messages(plane)
-        await plane.clock.advance(3.0)
-        assert await messages(plane) == before
-        events = (await plane.client.list(EVENTS, "default")).items
-        assert len(events) == len({event["involvedObject"]["name"] for event in events}) == 160
+    await create_pending_pods(plane, 160, message="no nodes available to schedule pods")
+    plane.run(plane.scheduler, 1.0)
+    before = await messages(plane)
+    await plane.clock.advance(3.0)
+    assert await messages(plane) == before
+    events = (await plane.client.list(EVENTS, "default")).items
+    assert len(events) == len({event["involvedObject"]["name"] for event in events}) == 160
 
 
-async def test_oldest_pending_pod_gets_new_capacity_in_next_pass(monkeypatch):
+async def test_oldest_pending_pod_gets_new_capacity_in_next_pass(plane, monkeypatch):
     monkeypatch.setattr(scheduler, "MAX_FAILURES_PER_PASS", 50)
-    async with control_plane() as plane:
-        await create_pending_pods(plane, 160)
-        plane.run(plane.scheduler, 1.0)
-        await plane.clock.advance(12.0)
-        await add_node(plane, "new", "1000Ki")
-        await plane.clock.advance(1.0)
-        bound = (await plane.client.list(PODS, "default", field_selector="spec.nodeName=new")).items
-        assert [item["metadata"]["name"] for item in bound] == ["p0"]
+    await create_pending_pods(plane, 160)
+    plane.run(plane.scheduler, 1.0)
+    await plane.clock.advance(12.0)
+    await add_node(plane, "new", "1000Ki")
+    await plane.clock.advance(1.0)
+    bound = (await plane.client.list(PODS, "default", field_selector="spec.nodeName=new")).items
+    assert [item["metadata"]["name"] for item in bound] == ["p0"]

@@ -10,7 +10,6 @@ from kube32_controllers.upstream.volume.binder import ScheduledPodVolumeBinder
 from kube32_sim.client import CLAIMS, DAEMONSETS, PODS
 from kube32_sim.client.runtime.lister import StoreLister
 from kube32_sim.storage.objects import StoredObject
-from tests.integration.controllers.upstream_cluster import upstream_cluster
 from tests.support import objects
 
 
@@ -25,23 +24,22 @@ from tests.support import objects
         (lambda: PodGarbageCollector(terminated_threshold=1), "finished", {"done-1"}),
     ],
 )
-async def test_reconcile_decodes_only_the_pods_and_nodes_it_needs(monkeypatch, create_controller, key, expected):
-    async with upstream_cluster() as sim:
-        volumes = [{"name": "data", "persistentVolumeClaim": {"claimName": "files"}}]
-        template = objects.pod_template("agent", nodeSelector={"matches": "nothing"})
-        await sim.create(DAEMONSETS, objects.workload("agent", template=template))
-        await sim.create(CLAIMS, objects.claim_manifest("files", storageClassName="manual"))
-        await sim.create(PODS, objects.pod_manifest(volumes=volumes, nodeName="linux-0"))
-        await sim.delete(CLAIMS, "files")
-        for name in ("done-1", "done-2"):
-            await sim.create(PODS, objects.pod(name))
-            await sim.client.patch(PODS, "default", name, {"status": {"phase": "Succeeded"}}, subresource="status")
-        controller, lister = create_controller(), StoreLister(sim.cluster.store)
-        for resource in controller.watches:
-            for obj in lister.list(resource):
-                list(controller.map_to_keys(resource, obj, lister))
+async def test_reconcile_decodes_only_the_pods_and_nodes_it_needs(sim, monkeypatch, create_controller, key, expected):
+    volumes = [{"name": "data", "persistentVolumeClaim": {"claimName": "files"}}]
+    template = objects.pod_template("agent", nodeSelector={"matches": "nothing"})
+    await sim.create(DAEMONSETS, objects.workload("agent", template=template))
+    await sim.create(CLAIMS, objects.claim_manifest("files", storageClassName="manual"))
+    await sim.create(PODS, objects.pod_manifest(volumes=volumes, nodeName="linux-0"))
+    await sim.delete(CLAIMS, "files")
+    for name in ("done-1", "done-2"):
+        await sim.create(PODS, objects.pod(name))
+        await sim.client.patch(PODS, "default", name, {"status": {"phase": "Succeeded"}}, subresource="status")
+    controller, lister = create_controller(), StoreLister(sim.cluster.store)
+    for resource in controller.watches:
+        for obj in lister.list(resource):
+            list(controller.map_to_keys(resource, obj, lister))
 
-        decoded, decode = [], StoredObject.get_object
-        monkeypatch.setattr(StoredObject, "get_object", lambda stored: decoded.append(stored) or decode(stored))
-        controller.reconcile(key, lister, sim.cluster.clock.now())
-        assert {stored.name for stored in decoded if stored.group_resource[1] in ("pods", "nodes")} == expected
+    decoded, decode = [], StoredObject.get_object
+    monkeypatch.setattr(StoredObject, "get_object", lambda stored: decoded.append(stored) or decode(stored))
+    controller.reconcile(key, lister, sim.cluster.clock.now())
+    assert {stored.name for stored in decoded if stored.group_resource[1] in ("pods", "nodes")} == expected

@@ -361,14 +361,13 @@ async def test_toleration_of_late_pod_counts_from_its_binding(cluster: Cluster) 
     assert not await pods(cluster)
 
 
-async def test_disruption_target_is_reset_if_pod_is_not_deleted() -> None:
-    async with Cluster(profile="kubernetes", clock="virtual") as cluster:
-        await cluster.client.create(PODS, "default", pod("p"))
-        await cluster.advance(5)
-        target = {"type": "DisruptionTarget", "status": "True", "lastTransitionTime": cluster.clock.now_rfc3339()}
-        patch = {"status": {"conditions": [target]}}
-        await cluster.client.patch(PODS, "default", "p", patch, subresource="status", kind="strategic")
-        for seconds, expected in ((119, "True"), (2, "False")):
-            await cluster.advance(seconds)
-            conditions = (await cluster.client.get(PODS, "default", "p"))["status"]["conditions"]
-            assert [item["status"] for item in conditions if item["type"] == "DisruptionTarget"] == [expected]
+async def test_disruption_target_is_reset_if_pod_is_not_deleted(cluster: Cluster) -> None:
+    await cluster.client.create(PODS, "default", pod("p"))
+    await cluster.advance(5)
+    target = {"type": "DisruptionTarget", "status": "True", "lastTransitionTime": cluster.clock.now_rfc3339()}
+    patch = {"status": {"conditions": [target]}}
+    await cluster.client.patch(PODS, "default", "p", patch, subresource="status", kind="strategic")
+    for seconds, expected in ((119, "True"), (2, "False")):
+        await cluster.advance(seconds)
+        conditions = (await cluster.client.get(PODS, "default", "p"))["status"]["conditions"]
+        assert [item["status"] for item in conditions if item["type"] == "DisruptionTarget"] == [expected]

@@ -6,7 +6,6 @@ from collections.abc import Mapping
 from typing import Any
 
 import pytest
-import pytest_asyncio
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
@@ -30,12 +29,6 @@ from tests.support.rules.scheduling import (
 )
 
 MISMATCH = "node(s) didn't match Pod's node affinity/selector"
-
-
-@pytest_asyncio.fixture
-async def empty_env(make_env: MakeEnv) -> ClusterEnv:
-    """Provide an environment with only the scheduler and no nodes."""
-    return await make_env(nodes=0, controllers="scheduler")
 
 
 # Quantities

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-from typing import Any
 
 import pytest
 
@@ -19,13 +18,6 @@ from tests.support.wire import WAIT_TIMEOUT, connected
 START = "2026-01-01T00:00:00Z"
 NO_NODES = "no nodes available to schedule pods"
 NO_MEMORY = "0/1 nodes are available: 1 Insufficient memory."
-
-
-async def scheduler_only(make_env: MakeEnv, **options: Any) -> VirtualEnv:
-    """Create an environment with only the scheduler and no nodes."""
-    env = await make_env(**{"nodes": 0, "controllers": "scheduler", **options})
-    assert isinstance(env, VirtualEnv)
-    return env
 
 
 def timestamp_at(seconds: float) -> str:
@@ -69,45 +61,41 @@ async def test_pods_of_a_deployment_are_bound_when_they_first_appear(env: Cluste
 
 
 @pytest.mark.rule("S1")
-async def test_pod_is_created_and_bound_in_one_write(make_env: MakeEnv) -> None:
-    env = await scheduler_only(make_env)
-    await add_node(env, "n")
-    created = await env.client.create(PODS, "default", pod("p"))
-    assert await get_pod(env, "p") == created
+async def test_pod_is_created_and_bound_in_one_write(empty_env: ClusterEnv) -> None:
+    await add_node(empty_env, "n")
+    created = await empty_env.client.create(PODS, "default", pod("p"))
+    assert await get_pod(empty_env, "p") == created
     assert created["status"]["conditions"] == [{"type": "PodScheduled", "status": "True", "lastTransitionTime": START}]
 
 
 @pytest.mark.rule("S1")
-async def test_dry_run_returns_node_without_reserving_resources(make_env: MakeEnv) -> None:
-    env = await scheduler_only(make_env)
-    await add_node(env, "n")
-    async with connected(env.cluster.port) as wire:
+async def test_dry_run_returns_node_without_reserving_resources(empty_env: VirtualEnv) -> None:
+    await add_node(empty_env, "n")
+    async with connected(empty_env.cluster.port) as wire:
         path = "/api/v1/namespaces/default/pods?dryRun=All"
         for _ in range(3):
             response = await wire("POST", path, pod_requesting("p", {"memory": "60Ki"}))
             assert (response.status, response.json()["spec"].get("nodeName")) == (201, "n")
-    await env.wait(5)
-    assert await pods_of(env) == []
-    assert await events_of(env, "p") == []
-    assert await place(env, pod_requesting("p", {"memory": "60Ki"})) == "n"
+    await empty_env.wait(5)
+    assert await pods_of(empty_env) == []
+    assert await events_of(empty_env, "p") == []
+    assert await place(empty_env, pod_requesting("p", {"memory": "60Ki"})) == "n"
 
 
 @pytest.mark.rule("S1")
-async def test_rejected_create_reserves_no_resources(make_env: MakeEnv) -> None:
-    env = await scheduler_only(make_env)
-    await add_node(env, "n")
-    async with connected(env.cluster.port) as wire:
+async def test_rejected_create_reserves_no_resources(empty_env: VirtualEnv) -> None:
+    await add_node(empty_env, "n")
+    async with connected(empty_env.cluster.port) as wire:
         path = "/api/v1/namespaces/default/pods"
         assert (await wire("POST", path, pod_requesting("p", {"memory": "60Ki"}))).status == 201
         assert (await wire("POST", path, pod_requesting("p", {"memory": "30Ki"}))).status == 409
-    assert await place(env, pod_requesting("q", {"memory": "40Ki"})) == "n"
+    assert await place(empty_env, pod_requesting("q", {"memory": "40Ki"})) == "n"
 
 
 @pytest.mark.rule("S1")
-async def test_consecutive_creates_do_not_overcommit_memory(make_env: MakeEnv) -> None:
-    env = await scheduler_only(make_env)
-    await add_node(env, "n")
-    placements = [await place(env, pod_requesting(f"p{number}", {"memory": "30Ki"})) for number in range(5)]
+async def test_consecutive_creates_do_not_overcommit_memory(empty_env: ClusterEnv) -> None:
+    await add_node(empty_env, "n")
+    placements = [await place(empty_env, pod_requesting(f"p{number}", {"memory": "30Ki"})) for number in range(5)]
     assert placements == ["n", "n", "n", NO_MEMORY, NO_MEMORY]
 
 
@@ -116,54 +104,50 @@ async def test_consecutive_creates_do_not_overcommit_memory(make_env: MakeEnv) -
 
 @pytest.mark.rule("S3")
 @pytest.mark.parametrize("target", ["cordoned", "unready", "full"])
-async def test_pod_with_node_name_bypasses_scheduler(make_env: MakeEnv, target: str) -> None:
-    env = await scheduler_only(make_env)
-    await add_node(env, "free")
-    await add_node(env, "cordoned", spec={"unschedulable": True})
-    await add_node(env, "unready", ready="False")
-    await add_node(env, "full", {"memory": "0"})
-    created = await env.client.create(
+async def test_pod_with_node_name_bypasses_scheduler(empty_env: ClusterEnv, target: str) -> None:
+    await add_node(empty_env, "free")
+    await add_node(empty_env, "cordoned", spec={"unschedulable": True})
+    await add_node(empty_env, "unready", ready="False")
+    await add_node(empty_env, "full", {"memory": "0"})
+    created = await empty_env.client.create(
         PODS, "default", pod_requesting("p", nodeName=target, nodeSelector={"no": "such"})
     )
-    await env.wait(10)
+    await empty_env.wait(10)
     assert created["spec"]["nodeName"] == target
     assert created["status"] == {"phase": "Pending", "qosClass": "BestEffort"}
-    assert await get_pod(env, "p") == created
-    assert await events_of(env, "p") == []
+    assert await get_pod(empty_env, "p") == created
+    assert await events_of(empty_env, "p") == []
 
 
 @pytest.mark.rule("S25")
-async def test_scheduler_name_is_ignored(make_env: MakeEnv) -> None:
-    env = await scheduler_only(make_env)
-    assert await place(env, pod_requesting("p", schedulerName="other")) == NO_NODES
-    await add_node(env, "n")
-    assert await place(env, pod_requesting("q", schedulerName="other")) == "n"
-    await env.wait(1)
-    assert await node_of(env, "p") == "n"
+async def test_scheduler_name_is_ignored(empty_env: ClusterEnv) -> None:
+    assert await place(empty_env, pod_requesting("p", schedulerName="other")) == NO_NODES
+    await add_node(empty_env, "n")
+    assert await place(empty_env, pod_requesting("q", schedulerName="other")) == "n"
+    await empty_env.wait(1)
+    assert await node_of(empty_env, "p") == "n"
 
 
 @pytest.mark.rule("S26")
 @pytest.mark.parametrize("phase", ["Running", "Succeeded"])
-async def test_pod_of_deleted_node_is_unbound_and_then_bound(make_env: MakeEnv, phase: str) -> None:
-    env = await scheduler_only(make_env)
-    await add_node(env, "a")
-    await place(env, pod("p"))
-    await patch_pod_status(env, "p", phase=phase)
-    await add_node(env, "b")
-    await env.wait(1)
-    await env.client.delete(NODES, "", "a")
-    await env.wait(1)
-    unbound = await get_pod(env, "p")
+async def test_pod_of_deleted_node_is_unbound_and_then_bound(empty_env: ClusterEnv, phase: str) -> None:
+    await add_node(empty_env, "a")
+    await place(empty_env, pod("p"))
+    await patch_pod_status(empty_env, "p", phase=phase)
+    await add_node(empty_env, "b")
+    await empty_env.wait(1)
+    await empty_env.client.delete(NODES, "", "a")
+    await empty_env.wait(1)
+    unbound = await get_pod(empty_env, "p")
     assert (unbound["spec"].get("nodeName"), unbound["status"]["phase"]) == (None, "Pending")
     assert "1 node(s) didn't match the requested node name" in condition(unbound, "PodScheduled")["message"]
-    await env.wait(1)
-    assert await node_of(env, "p") == "b"
+    await empty_env.wait(1)
+    assert await node_of(empty_env, "p") == "b"
 
 
 @pytest.mark.rule("S26")
-async def test_daemon_and_terminating_pods_stay_on_missing_node(make_env: MakeEnv) -> None:
-    env = await scheduler_only(make_env)
-    await add_node(env, "n")
+async def test_daemon_and_terminating_pods_stay_on_missing_node(empty_env: ClusterEnv) -> None:
+    await add_node(empty_env, "n")
     owner = {"apiVersion": "apps/v1", "kind": "DaemonSet", "name": "d", "uid": "u", "controller": True}
     pods = {
         "daemon": {"ownerReferences": [owner]},
@@ -172,10 +156,10 @@ async def test_daemon_and_terminating_pods_stay_on_missing_node(make_env: MakeEn
         "plain": {},
     }
     for name, metadata in pods.items():
-        await place(env, pod(name, spec={"nodeName": "missing"}, **metadata))
-    await env.client.delete(PODS, "default", "terminating")
-    await env.wait(2)
-    assert [await node_of(env, name) for name in pods] == ["missing", "missing", "missing", "n"]
+        await place(empty_env, pod(name, spec={"nodeName": "missing"}, **metadata))
+    await empty_env.client.delete(PODS, "default", "terminating")
+    await empty_env.wait(2)
+    assert [await node_of(empty_env, name) for name in pods] == ["missing", "missing", "missing", "n"]
 
 
 @pytest.mark.rule("S2")
@@ -183,7 +167,7 @@ async def test_first_retry_comes_one_interval_after_start(make_env: MakeEnv, tmp
     store = f"sqlite:{tmp_path}/state"
     async with Cluster(clock="virtual", nodes=1, controllers="none", store=store) as cluster:
         await cluster.client.create(PODS, "default", pod("p"))
-    env = await scheduler_only(make_env, store=store)
+    env = await make_env(nodes=0, controllers="scheduler", store=store)
     await env.wait(0.5)
     assert await node_of(env, "p") == ""
     await env.wait(0.5)
@@ -191,25 +175,25 @@ async def test_first_retry_comes_one_interval_after_start(make_env: MakeEnv, tmp
 
 
 @pytest.mark.rule("S28")
-async def test_gates_are_ignored_on_creation_and_on_retry(make_env: MakeEnv) -> None:
-    env, gates = await scheduler_only(make_env), [{"name": "a"}]
-    early = await env.client.create(PODS, "default", pod_requesting("early", schedulingGates=gates))
+async def test_gates_are_ignored_on_creation_and_on_retry(empty_env: ClusterEnv) -> None:
+    gates = [{"name": "a"}]
+    early = await empty_env.client.create(PODS, "default", pod_requesting("early", schedulingGates=gates))
     assert condition(early, "PodScheduled")["reason"] == "Unschedulable"
-    await add_node(env, "n")
+    await add_node(empty_env, "n")
     for name, node_name in (("late", ""), ("pinned", "n")):
-        bound = await env.client.create(
+        bound = await empty_env.client.create(
             PODS, "default", pod_requesting(name, schedulingGates=gates, nodeName=node_name)
         )
         assert (bound["spec"]["nodeName"], bound["spec"]["schedulingGates"]) == ("n", gates)
         assert "SchedulingGated" not in str(bound["status"])
-    await env.wait(1)
-    assert await node_of(env, "early") == "n"
-    await env.client.patch(PODS, "default", "early", {"metadata": {"labels": {"still": "valid"}}})
+    await empty_env.wait(1)
+    assert await node_of(empty_env, "early") == "n"
+    await empty_env.client.patch(PODS, "default", "early", {"metadata": {"labels": {"still": "valid"}}})
 
 
 @pytest.mark.rule("S2", "S28")
 async def test_kestrel_binds_gated_pod_after_gates_are_removed(make_env: MakeEnv) -> None:
-    env = await scheduler_only(make_env, scheduler_profile="kestrel")
+    env = await make_env(nodes=0, controllers="scheduler", scheduler_profile="kestrel")
     await add_node(env, "n")
     await env.client.create(PODS, "default", pod_requesting("p", schedulingGates=[{"name": "a"}]))
     await env.wait(2.5)
@@ -229,27 +213,25 @@ async def test_kestrel_binds_gated_pod_after_gates_are_removed(make_env: MakeEnv
 
 
 @pytest.mark.rule("S2")
-async def test_manual_binding_is_not_overridden(make_env: MakeEnv) -> None:
-    env = await scheduler_only(make_env)
-    await add_node(env, "n", {"memory": "0"})
-    assert await place(env, pod_requesting("p")) == NO_MEMORY
+async def test_manual_binding_is_not_overridden(empty_env: ClusterEnv) -> None:
+    await add_node(empty_env, "n", {"memory": "0"})
+    assert await place(empty_env, pod_requesting("p")) == NO_MEMORY
     binding = {"metadata": {"name": "p"}, "target": {"kind": "Node", "name": "n"}}
-    await env.client.create(PODS, "default", binding, subresource="binding", name="p")
-    await add_node(env, "free")
-    await env.wait(5)
-    assert await node_of(env, "p") == "n"
+    await empty_env.client.create(PODS, "default", binding, subresource="binding", name="p")
+    await add_node(empty_env, "free")
+    await empty_env.wait(5)
+    assert await node_of(empty_env, "p") == "n"
 
 
 @pytest.mark.rule("S4")
-async def test_bound_pod_stays_when_node_is_cordoned(make_env: MakeEnv) -> None:
-    env = await scheduler_only(make_env)
-    await add_node(env, "a")
-    assert await place(env, pod_requesting("p")) == "a"
-    await add_node(env, "b")
-    await env.client.patch(NODES, "", "a", {"spec": {"unschedulable": True}})
-    await env.wait(5)
-    assert await node_of(env, "p") == "a"
-    assert await place(env, pod_requesting("q")) == "b"
+async def test_bound_pod_stays_when_node_is_cordoned(empty_env: ClusterEnv) -> None:
+    await add_node(empty_env, "a")
+    assert await place(empty_env, pod_requesting("p")) == "a"
+    await add_node(empty_env, "b")
+    await empty_env.client.patch(NODES, "", "a", {"spec": {"unschedulable": True}})
+    await empty_env.wait(5)
+    assert await node_of(empty_env, "p") == "a"
+    assert await place(empty_env, pod_requesting("q")) == "b"
 
 
 # Retries
@@ -275,7 +257,7 @@ async def test_pending_pod_is_bound_once_a_node_fits(env: ClusterEnv) -> None:
 async def test_pending_pods_are_retried_every_reconcile_interval(
     make_env: MakeEnv, interval: float, bound_after: float
 ) -> None:
-    env = await scheduler_only(make_env, reconcile_interval=interval)
+    env = await make_env(nodes=0, controllers="scheduler", reconcile_interval=interval)
     await env.client.create(PODS, "default", pod("p"))
     await env.wait(4.5)
     await add_node(env, "n")
@@ -288,65 +270,60 @@ async def test_pending_pods_are_retried_every_reconcile_interval(
 
 
 @pytest.mark.rule("S2", "S23")
-async def test_each_retry_increments_event_count(make_env: MakeEnv) -> None:
-    env = await scheduler_only(make_env)
-    await env.client.create(PODS, "default", pod("p"))
+async def test_each_retry_increments_event_count(empty_env: ClusterEnv) -> None:
+    await empty_env.client.create(PODS, "default", pod("p"))
     for seconds in range(1, 20):
-        await env.wait(1)
-        (event,) = await events_of(env, "p", "FailedScheduling")
+        await empty_env.wait(1)
+        (event,) = await events_of(empty_env, "p", "FailedScheduling")
         assert event["lastTimestamp"] == timestamp_at(seconds)
         assert event["firstTimestamp"] == START
         assert event["count"] in (seconds + 1, seconds + 2)
 
 
 @pytest.mark.rule("S2")
-async def test_oldest_pending_pod_is_scheduled_first(make_env: MakeEnv) -> None:
-    env = await scheduler_only(make_env)
+async def test_oldest_pending_pod_is_scheduled_first(empty_env: ClusterEnv) -> None:
     for name in ("z", "y", "x"):
-        await env.client.create(PODS, "default", pod_requesting(name, {"memory": "60Ki"}))
-        await env.wait(1)
-    await add_node(env, "n")
-    await env.wait(1)
-    assert [await node_of(env, name) for name in ("x", "y", "z")] == ["", "", "n"]
-    await env.client.delete(PODS, "default", "z", options={"gracePeriodSeconds": 0})
-    await env.wait(1)
-    assert [await node_of(env, name) for name in ("x", "y")] == ["", "n"]
+        await empty_env.client.create(PODS, "default", pod_requesting(name, {"memory": "60Ki"}))
+        await empty_env.wait(1)
+    await add_node(empty_env, "n")
+    await empty_env.wait(1)
+    assert [await node_of(empty_env, name) for name in ("x", "y", "z")] == ["", "", "n"]
+    await empty_env.client.delete(PODS, "default", "z", options={"gracePeriodSeconds": 0})
+    await empty_env.wait(1)
+    assert [await node_of(empty_env, name) for name in ("x", "y")] == ["", "n"]
 
 
 @pytest.mark.rule("S2")
-async def test_recreated_pod_gets_new_condition_and_event(make_env: MakeEnv) -> None:
-    env = await scheduler_only(make_env)
-    await add_node(env, "n")
-    assert await place(env, pod_requesting("p", {"memory": "200Ki"})) == NO_MEMORY
-    await env.wait(3)
-    await env.client.delete(PODS, "default", "p")
-    recreated = await env.client.create(PODS, "default", pod_requesting("p", {"memory": "300Ki"}))
-    await env.wait(3)
-    assert condition(await get_pod(env, "p"), "PodScheduled")["lastTransitionTime"] == timestamp_at(3)
-    by_uid = {event["involvedObject"]["uid"]: event["lastTimestamp"] for event in await events_of(env, "p")}
+async def test_recreated_pod_gets_new_condition_and_event(empty_env: ClusterEnv) -> None:
+    await add_node(empty_env, "n")
+    assert await place(empty_env, pod_requesting("p", {"memory": "200Ki"})) == NO_MEMORY
+    await empty_env.wait(3)
+    await empty_env.client.delete(PODS, "default", "p")
+    recreated = await empty_env.client.create(PODS, "default", pod_requesting("p", {"memory": "300Ki"}))
+    await empty_env.wait(3)
+    assert condition(await get_pod(empty_env, "p"), "PodScheduled")["lastTransitionTime"] == timestamp_at(3)
+    by_uid = {event["involvedObject"]["uid"]: event["lastTimestamp"] for event in await events_of(empty_env, "p")}
     assert len(by_uid) == 2
     assert by_uid[recreated["metadata"]["uid"]] == timestamp_at(6)
 
 
 @pytest.mark.rule("S2")
-async def test_bound_pods_cause_no_further_writes(make_env: MakeEnv) -> None:
-    env = await scheduler_only(make_env)
-    await add_node(env, "n")
-    await place(env, pod_requesting("p"))
-    await env.wait(2)
-    before = (await env.client.list(PODS)).resource_version
-    await env.wait(100)
-    assert (await env.client.list(PODS)).resource_version == before
+async def test_bound_pods_cause_no_further_writes(empty_env: ClusterEnv) -> None:
+    await add_node(empty_env, "n")
+    await place(empty_env, pod_requesting("p"))
+    await empty_env.wait(2)
+    before = (await empty_env.client.list(PODS)).resource_version
+    await empty_env.wait(100)
+    assert (await empty_env.client.list(PODS)).resource_version == before
 
 
 # Unschedulable pods
 
 
 @pytest.mark.rule("S22")
-async def test_a_pod_that_fits_nowhere_stays_pending_and_unschedulable(make_env: MakeEnv) -> None:
-    env = await scheduler_only(make_env)
-    await add_node(env, "n")
-    created = await env.client.create(PODS, "default", pod_requesting("p", {"memory": "200Ki"}))
+async def test_a_pod_that_fits_nowhere_stays_pending_and_unschedulable(empty_env: ClusterEnv) -> None:
+    await add_node(empty_env, "n")
+    created = await empty_env.client.create(PODS, "default", pod_requesting("p", {"memory": "200Ki"}))
     assert "nodeName" not in created["spec"]
     assert created["status"] == {
         "phase": "Pending",
@@ -362,23 +339,22 @@ async def test_a_pod_that_fits_nowhere_stays_pending_and_unschedulable(make_env:
             }
         ],
     }
-    await env.wait(10)
-    assert await get_pod(env, "p") == created
+    await empty_env.wait(10)
+    assert await get_pod(empty_env, "p") == created
 
 
 @pytest.mark.rule("S22")
-async def test_transition_time_changes_only_with_status(make_env: MakeEnv) -> None:
-    env = await scheduler_only(make_env)
-    await place(env, pod("p"))
-    await env.wait(3)
-    await add_node(env, "a", ready="Unknown")
-    await env.wait(3)
-    waiting = condition(await get_pod(env, "p"), "PodScheduled")
+async def test_transition_time_changes_only_with_status(empty_env: ClusterEnv) -> None:
+    await place(empty_env, pod("p"))
+    await empty_env.wait(3)
+    await add_node(empty_env, "a", ready="Unknown")
+    await empty_env.wait(3)
+    waiting = condition(await get_pod(empty_env, "p"), "PodScheduled")
     assert waiting["message"] == "0/1 nodes are available: 1 node(s) were not ready."
     assert waiting["lastTransitionTime"] == START
-    await add_node(env, "b")
-    await env.wait(3)
-    assert condition(await get_pod(env, "p"), "PodScheduled") == {
+    await add_node(empty_env, "b")
+    await empty_env.wait(3)
+    assert condition(await get_pod(empty_env, "p"), "PodScheduled") == {
         "type": "PodScheduled",
         "status": "True",
         "lastProbeTime": None,
@@ -387,19 +363,18 @@ async def test_transition_time_changes_only_with_status(make_env: MakeEnv) -> No
 
 
 @pytest.mark.rule("S23")
-async def test_failed_scheduling_event_matches_kube_scheduler(make_env: MakeEnv) -> None:
-    env = await scheduler_only(make_env)
+async def test_failed_scheduling_event_matches_kube_scheduler(empty_env: VirtualEnv) -> None:
     psram = {"memory": "300Ki", "esp32.io/psram": "2Mi"}
-    await add_node(env, "small", psram, labels={"board": "s3"})
-    await add_node(env, "other", labels={"board": "c3"})
+    await add_node(empty_env, "small", psram, labels={"board": "s3"})
+    await add_node(empty_env, "other", labels={"board": "c3"})
     manifest = pod_requesting("oversized-pod", {"esp32.io/psram": "8Mi"}, nodeSelector={"board": "s3"})
     message = (
         "0/2 nodes are available: 1 Insufficient esp32.io/psram, 1 node(s) didn't match Pod's node affinity/selector."
     )
-    created = await env.client.create(PODS, "default", manifest)
+    created = await empty_env.client.create(PODS, "default", manifest)
     assert condition(created, "PodScheduled")["message"] == message
-    await env.cluster.settle()
-    (event,) = await events_of(env, "oversized-pod")
+    await empty_env.cluster.settle()
+    (event,) = await events_of(empty_env, "oversized-pod")
     involved = {"kind": "Pod", "apiVersion": "v1", "namespace": "default", "name": "oversized-pod"}
     assert involved.items() <= event["involvedObject"].items()
     assert event["involvedObject"]["uid"] == created["metadata"]["uid"]
@@ -415,15 +390,14 @@ async def test_failed_scheduling_event_matches_kube_scheduler(make_env: MakeEnv)
 
 
 @pytest.mark.rule("S23")
-async def test_events_are_aggregated_by_message(make_env: MakeEnv) -> None:
-    env = await scheduler_only(make_env)
-    await place(env, pod("p"))
-    await env.wait(5)
-    await add_node(env, "n", {"memory": "0"})
-    await env.wait(5)
-    await env.client.delete(NODES, "", "n")
-    await env.wait(5)
-    events = {event["message"]: event for event in (await env.client.list(EVENTS)).items}
+async def test_events_are_aggregated_by_message(empty_env: ClusterEnv) -> None:
+    await place(empty_env, pod("p"))
+    await empty_env.wait(5)
+    await add_node(empty_env, "n", {"memory": "0"})
+    await empty_env.wait(5)
+    await empty_env.client.delete(NODES, "", "n")
+    await empty_env.wait(5)
+    events = {event["message"]: event for event in (await empty_env.client.list(EVENTS)).items}
     assert sorted(events) == [NO_MEMORY, NO_NODES]
     assert (events[NO_MEMORY]["firstTimestamp"], events[NO_MEMORY]["lastTimestamp"]) == (
         timestamp_at(6),
@@ -434,15 +408,14 @@ async def test_events_are_aggregated_by_message(make_env: MakeEnv) -> None:
 
 
 @pytest.mark.rule("S23")
-async def test_reasons_are_sorted_with_their_counts(make_env: MakeEnv) -> None:
-    env = await scheduler_only(make_env)
+async def test_reasons_are_sorted_with_their_counts(empty_env: ClusterEnv) -> None:
     for number in range(10):
-        await add_node(env, f"full-{number}", {"memory": "0"}, labels={"kind": "mine"})
+        await add_node(empty_env, f"full-{number}", {"memory": "0"}, labels={"kind": "mine"})
     for number in range(2):
-        await add_node(env, f"cordoned-{number}", spec={"unschedulable": True})
-    await add_node(env, "unready", ready="Unknown")
-    await add_node(env, "wrong", labels={"kind": "other"})
-    assert await place(env, pod_requesting("p", nodeSelector={"kind": "mine"})) == (
+        await add_node(empty_env, f"cordoned-{number}", spec={"unschedulable": True})
+    await add_node(empty_env, "unready", ready="Unknown")
+    await add_node(empty_env, "wrong", labels={"kind": "other"})
+    assert await place(empty_env, pod_requesting("p", nodeSelector={"kind": "mine"})) == (
         "0/14 nodes are available: 1 node(s) didn't match Pod's node affinity/selector, 1 node(s) were not ready, "
         "10 Insufficient memory, 2 node(s) were unschedulable."
     )

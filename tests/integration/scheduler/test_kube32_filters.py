@@ -5,14 +5,13 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
-import pytest_asyncio
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import NODES
 from kube32_sim.kestrel.filters import evaluate_node
 from kube32_sim.scheduler.kube32.model import KUBE32, compute_pod_request, read_node
 from tests.support.objects import AMPLE_RESOURCES, node, pod
-from tests.support.rules.environment import ClusterEnv, MakeEnv
+from tests.support.rules.environment import ClusterEnv
 from tests.support.rules.scheduling import (
     add_node,
     assert_free,
@@ -27,12 +26,6 @@ from tests.support.rules.scheduling import (
 MISMATCH = "node(s) didn't match Pod's node affinity/selector"
 UNREADY = "node(s) were not ready"
 CORDONED = "node(s) were unschedulable"
-
-
-@pytest_asyncio.fixture
-async def empty_env(make_env: MakeEnv) -> ClusterEnv:
-    """Provide an environment with only the scheduler and no nodes."""
-    return await make_env(nodes=0, controllers="scheduler")
 
 
 @pytest.mark.sample(3)

@@ -126,8 +126,12 @@ def test_decisions_match_reference_after_every_change(seed, mode, monkeypatch):
             assert format_fit_error(Counter(rejected.values()), len(rejected)) == expected.message
 
 
-def test_only_unbound_schedulable_pods_are_waiting():
-    cache = SchedulerCache(Kube32Algorithm.model)
+@pytest.fixture
+def cache():
+    return SchedulerCache(Kube32Algorithm.model)
+
+
+def test_only_unbound_schedulable_pods_are_waiting(cache):
     cache.put_pod(defaulted_pod("a", schedulingGates=[{"name": "ignored"}]), 1)
     cache.put_pod(defaulted_pod("bound", node_name="n"), 4)
     cache.put_pod(defaulted_pod("done", phase="Failed"), 5)
@@ -139,8 +143,7 @@ def test_only_unbound_schedulable_pods_are_waiting():
     assert not cache.waiting
 
 
-def test_recreated_pod_replaces_old_requests():
-    cache = SchedulerCache(Kube32Algorithm.model)
+def test_recreated_pod_replaces_old_requests(cache):
     cache.put_node(stored_node("n", allocatable=NODE_RESOURCES), 1)
     cache.put_pod(defaulted_pod("a", {"memory": "20Ki"}, node_name="n"), 2)
     recreated = defaulted_pod("a", {"memory": "50Ki"}, node_name="n")
@@ -149,8 +152,7 @@ def test_recreated_pod_replaces_old_requests():
     assert cache.table.nodes["n"].free[0] == 50 * 1024
 
 
-def test_known_limitation_any_node_write_stops_subtracting_running_pods():
-    cache = SchedulerCache(Kube32Algorithm.model)
+def test_known_limitation_any_node_write_stops_subtracting_running_pods(cache):
     cache.put_node(stored_node("n", allocatable=NODE_RESOURCES), 1)
     cache.put_pod(defaulted_pod("a", {"memory": "20Ki"}, node_name="n", phase="Running"), 2)
     assert cache.table.nodes["n"].free[0] == 80 * 1024
@@ -158,8 +160,7 @@ def test_known_limitation_any_node_write_stops_subtracting_running_pods():
     assert cache.table.nodes["n"].free[0] == 100 * 1024
 
 
-def test_unchanged_node_does_not_advance_cache_position():
-    cache = SchedulerCache(Kube32Algorithm.model)
+def test_unchanged_node_does_not_advance_cache_position(cache):
     cache.put_node(stored_node("n", allocatable=NODE_RESOURCES), 1)
     before = cache.position
     cache.put_node(stored_node("n", allocatable=NODE_RESOURCES), 2)
@@ -167,7 +168,7 @@ def test_unchanged_node_does_not_advance_cache_position():
     assert cache._nodes["n"].revision == 2
 
 
-def record_evaluations(cache, monkeypatch):
+def record_evaluations(monkeypatch):
     """Return a list that collects the names of individually evaluated nodes."""
     evaluated = []
     for module in (selection, ranking):
@@ -180,7 +181,7 @@ def test_identical_pods_reevaluate_only_changed_nodes(monkeypatch):
     cache = algorithm.cache
     for number in range(300):
         cache.put_node(stored_node(f"n{number:03}", allocatable=NODE_RESOURCES), number + 1)
-    evaluated, placements = record_evaluations(cache, monkeypatch), []
+    evaluated, placements = record_evaluations(monkeypatch), []
     for number in range(100):
         new = defaulted_pod(f"p{number:03}", {"memory": "3Ki"})
         placements.append(algorithm.decide(PodSpec(compute_pod_request(new["spec"]))).node)
