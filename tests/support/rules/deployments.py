@@ -77,6 +77,12 @@ async def rolled_out(env: ClusterEnv, name: str = "web") -> JsonObject:
     return current
 
 
+async def deploy(env: ClusterEnv, obj: JsonObject) -> JsonObject:
+    """Create a Deployment, and return it once it is rolled out."""
+    await create(env, obj)
+    return await rolled_out(env, obj["metadata"]["name"])
+
+
 async def live(env: ClusterEnv, name: str = "web") -> list[JsonObject]:
     """Return the pods labeled `app=<name>` that are not terminating."""
     pods = [pod for pod in await pods_of(env) if pod["metadata"].get("labels", {}).get("app") == name]

@@ -41,6 +41,17 @@ def job(
     return objects.job(name, pod_template, **spec)
 
 
+def slow_to_stop(seconds: int) -> JsonObject:
+    """Build the fields of a pod spec whose preStop hook takes `seconds`."""
+    return {"containers": [objects.container(image="i:1", lifecycle={"preStop": {"sleep": {"seconds": seconds}}})]}
+
+
+def controller_reference(api_version: str, kind: str, owner: JsonObject) -> JsonObject:
+    """Build the owner reference that a controller must give the pods of `owner`."""
+    identity = {key: owner["metadata"][key] for key in ("name", "uid")}
+    return {"apiVersion": api_version, "kind": kind, **identity, "controller": True, "blockOwnerDeletion": True}
+
+
 async def get_daemonset(env: ClusterEnv, name: str = "agent") -> JsonObject:
     return await env.client.get(DAEMONSETS, env.namespace, name)
 

@@ -8,12 +8,13 @@ from kube32_controllers.kube32.daemonset import compute_revision_hash
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import DAEMONSETS, DEPLOYMENTS, NODES, PODS
-from tests.support.objects import node
+from tests.support import objects
 from tests.support.rules.environment import ClusterEnv, MakeEnv, condition, events_of, is_ready, pods_of
 from tests.support.rules.workloads import (
     HASH,
     HOSTNAME,
     by_node,
+    controller_reference,
     daemonset,
     get_daemonset,
     names,
@@ -61,7 +62,7 @@ async def test_pods_track_nodes_that_match_selector(make_env: MakeEnv):
 async def test_new_node_gets_pod_in_next_pass(env: ClusterEnv):
     owner = await create(env)
     await running_on(env, owner, *env.nodes)
-    await env.client.create(NODES, "", node("esp32-node-10", metadata={"labels": {HOSTNAME: "esp32-node-10"}}))
+    await env.client.create(NODES, "", objects.node("esp32-node-10", metadata={"labels": {HOSTNAME: "esp32-node-10"}}))
     await env.wait(env.timings.reconcile)
     (pod,) = [pod for pod in await owned_pods(env, owner) if pod["spec"]["nodeSelector"][HOSTNAME] == "esp32-node-10"]
     await env.wait(env.timings.reconcile)
@@ -159,16 +160,12 @@ async def test_extra_owned_pod_is_deleted(env: ClusterEnv):
 
 @pytest.mark.rule("W2")
 async def test_pod_matching_selector_is_not_adopted(env: ClusterEnv):
-    await env.client.create(PODS, env.namespace, {"metadata": {"name": "mine", "labels": {"app": "it"}}, **spec()})
+    await env.client.create(PODS, env.namespace, objects.pod("mine", labels={"app": "it"}))
     owner = await create(env)
     await running_on(env, owner, *env.nodes)
     await env.client.delete(DAEMONSETS, env.namespace, "agent")
     await env.wait(2)
     assert names(await pods_of(env)) == ["mine"]
-
-
-def spec() -> JsonObject:
-    return {"spec": template()["spec"]}
 
 
 @pytest.mark.rule("DS2", "W2", "N18")
@@ -184,16 +181,7 @@ async def test_pod_has_hostname_selector_owner_and_tolerations(env: ClusterEnv):
     assert metadata["generateName"] == "agent-"
     assert metadata["name"].startswith("agent-")
     assert len(metadata["name"]) == len("agent-") + 5
-    assert metadata["ownerReferences"] == [
-        {
-            "apiVersion": "apps/v1",
-            "kind": "DaemonSet",
-            "name": "agent",
-            "uid": owner["metadata"]["uid"],
-            "controller": True,
-            "blockOwnerDeletion": True,
-        }
-    ]
+    assert metadata["ownerReferences"] == [controller_reference("apps/v1", "DaemonSet", owner)]
     assert pod["spec"]["tolerations"] == [
         {"key": "node.kubernetes.io/not-ready", "operator": "Exists", "effect": "NoExecute"},
         {"key": "node.kubernetes.io/unreachable", "operator": "Exists", "effect": "NoExecute"},
@@ -230,9 +218,7 @@ async def test_unreachable_node_keeps_daemon_pod_but_loses_deployment_pod(env: C
     lost, other = env.nodes
     owner = await create(env)
     before = await running_on(env, owner, *env.nodes)
-    body = {"replicas": 2, "selector": {"matchLabels": {"app": "web"}}, "template": template()}
-    body["template"]["metadata"]["labels"] = {"app": "web"}
-    deployment = await env.client.create(DEPLOYMENTS, env.namespace, {"metadata": {"name": "web"}, "spec": body})
+    deployment = await env.client.create(DEPLOYMENTS, env.namespace, objects.deployment("web", 2))
 
     async def spread() -> bool:
         pods = await owned_pods(env, deployment)

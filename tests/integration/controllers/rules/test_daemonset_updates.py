@@ -10,6 +10,7 @@ import pytest
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import parse_time
 from kube32_sim.client import CONTROLLER_REVISIONS, DAEMONSETS, PODS
+from tests.support.rules.deployments import image_of
 from tests.support.rules.environment import ClusterEnv, MakeEnv, count_available, is_ready, pods_of, record
 from tests.support.rules.workloads import HASH, READY_AFTER, by_node, daemonset, get_daemonset, names, owned_pods
 
@@ -33,10 +34,6 @@ async def wait_for_rollout(env: ClusterEnv, owner: JsonObject, image: str, withi
         return current if current.keys() == set(env.nodes) else None
 
     return await env.until(all_ready, f"{image} runs on every node", within)
-
-
-def image_of(pod: JsonObject) -> str:
-    return str(pod["spec"]["containers"][0]["image"])
 
 
 async def update(env: ClusterEnv, image: str = "i:2", **spec: Any) -> JsonObject:
@@ -69,12 +66,7 @@ async def test_update_replaces_one_node_at_a_time(make_env: MakeEnv):
     owner = await start(env, pod={"annotations": {READY_AFTER: "1"}})
     history = await record(env, PODS)
     await update(env)
-
-    async def is_complete() -> bool:
-        pods = await by_node(env, owner)
-        return len(pods) == 3 and all(image_of(pod) == "i:2" and is_ready(pod) for pod in pods.values())
-
-    await env.until(is_complete, "the update completes", 30)
+    await wait_for_rollout(env, owner, "i:2", 30)
     assert min(map(count_available, await history())) == 2
 
 
@@ -107,18 +99,12 @@ async def test_max_unavailable_limits_concurrent_replacements(make_env: MakeEnv,
     env = await make_env(nodes=5)
     strategy = {"type": "RollingUpdate", "rollingUpdate": rolling}
     owner = await start(env, updateStrategy=strategy, pod={"annotations": {READY_AFTER: "2"}})
+    history = await record(env, PODS)
     await update(env)
-    fewest, peak = 5, 0
-
-    async def is_complete() -> bool:
-        nonlocal fewest, peak
-        pods = await owned_pods(env, owner)
-        fewest = min(fewest, sum(map(is_ready, pods)))
-        peak = max(peak, len(pods))
-        return len(pods) == 5 and all(image_of(pod) == "i:2" and is_ready(pod) for pod in pods)
-
-    await env.until(is_complete, "the update completes", 60)
-    assert (5 - fewest, peak) == (concurrent, 5)
+    await wait_for_rollout(env, owner, "i:2", 60)
+    states = await history()
+    assert min(map(count_available, states)) == 5 - concurrent
+    assert max(map(len, states)) == 5
 
 
 @pytest.mark.rule("DS5")
@@ -253,28 +239,18 @@ async def test_on_delete_replaces_only_deleted_pods(env: ClusterEnv):
     owner = await start(env, updateStrategy={"type": "OnDelete"})
     before = await by_node(env, owner)
     await update(env)
-
-    async def change_observed() -> bool:
-        return bool((await get_daemonset(env))["status"]["observedGeneration"] == 2)
-
-    await env.until(change_observed, "the controller has seen the change", 5)
+    await env.wait(5)
+    assert (await get_daemonset(env))["status"]["observedGeneration"] == 2
     await env.wait(5 * env.timings.reconcile)
     assert names(await owned_pods(env, owner)) == names(before.values())
     first, second = env.nodes
     await env.client.delete(PODS, env.namespace, before[first]["metadata"]["name"])
-
-    async def replaced() -> dict[str, JsonObject] | None:
-        pods = await by_node(env, owner)
-        updated = first in pods and image_of(pods[first]) == "i:2" and is_ready(pods[first])
-        return pods if updated else None
-
-    after = await env.until(replaced, "the deleted pod is replaced", 10)
+    await env.wait(10)
+    after = await by_node(env, owner)
+    assert image_of(after[first]) == "i:2"
+    assert is_ready(after[first])
     assert after[second]["metadata"]["uid"] == before[second]["metadata"]["uid"]
-
-    async def counted() -> bool:
-        return (await get_daemonset(env))["status"].get("updatedNumberScheduled") == 1
-
-    await env.until(counted, "one pod is up to date", 10)
+    assert (await get_daemonset(env))["status"]["updatedNumberScheduled"] == 1
 
 
 @pytest.mark.upstream

@@ -13,6 +13,7 @@ from tests.support.rules.deployments import (
     TOO_LARGE,
     create,
     delete_pod,
+    deploy,
     deployment,
     get,
     live,
@@ -22,13 +23,13 @@ from tests.support.rules.deployments import (
     rolled_out,
 )
 from tests.support.rules.environment import ClusterEnv, pods_of
+from tests.support.rules.workloads import controller_reference
 
 
 @pytest.mark.rule("D1", "D2")
 @pytest.mark.all_environments
 async def test_deleted_pod_is_replaced_within_one_interval(env: ClusterEnv) -> None:
-    await create(env, deployment(2))
-    await rolled_out(env)
+    await deploy(env, deployment(2))
     first, second = await names(env)
     await delete_pod(env, first)
 
@@ -70,8 +71,7 @@ async def test_reconcile_interval_is_configurable(make_env) -> None:
 
 @pytest.mark.rule("D2", "N13")
 async def test_pods_get_template_metadata_hash_label_and_owner(env: ClusterEnv) -> None:
-    created = await create(env, deployment(3, annotations={"team": "blue"}))
-    await rolled_out(env)
+    created = await deploy(env, deployment(3, annotations={"team": "blue"}))
     pods = await live(env)
     (value,) = {pod["metadata"]["labels"][HASH] for pod in pods}
     assert re.fullmatch("[bcdfghjklmnpqrstvwxz2456789]{8}", value)
@@ -80,16 +80,7 @@ async def test_pods_get_template_metadata_hash_label_and_owner(env: ClusterEnv) 
         assert pod["metadata"]["generateName"] == f"web-{value}-"
         assert pod["metadata"]["labels"] == {"app": "web", HASH: value}
         assert pod["metadata"]["annotations"] == {"team": "blue"}
-        assert pod["metadata"]["ownerReferences"] == [
-            {
-                "apiVersion": "apps/v1",
-                "kind": "Deployment",
-                "name": "web",
-                "uid": created["metadata"]["uid"],
-                "controller": True,
-                "blockOwnerDeletion": True,
-            }
-        ]
+        assert pod["metadata"]["ownerReferences"] == [controller_reference("apps/v1", "Deployment", created)]
         assert [(item["key"], item["effect"], item["operator"]) for item in pod["spec"]["tolerations"]] == [
             ("node.kubernetes.io/not-ready", "NoExecute", "Exists"),
             ("node.kubernetes.io/unreachable", "NoExecute", "Exists"),
@@ -132,8 +123,7 @@ async def test_hash_depends_only_on_template(env: ClusterEnv) -> None:
 @pytest.mark.rule("D2")
 async def test_long_name_is_truncated_in_pod_names(env: ClusterEnv) -> None:
     name = "w" * 63
-    await create(env, deployment(2, name=name))
-    await rolled_out(env, name)
+    await deploy(env, deployment(2, name=name))
     first, second = await names(env, name)
     assert first[:58] == second[:58] == "w" * 58
     assert len(first) == 63
@@ -144,8 +134,7 @@ async def test_long_name_is_truncated_in_pod_names(env: ClusterEnv) -> None:
 async def test_terminating_deployment_creates_no_pods(env: ClusterEnv) -> None:
     obj = deployment(2)
     obj["metadata"]["finalizers"] = ["example.com/wait"]
-    await create(env, obj)
-    await rolled_out(env)
+    await deploy(env, obj)
     await env.client.delete(DEPLOYMENTS, "default", "web")
     before = await names(env)
     await delete_pod(env, before[0])
@@ -177,8 +166,7 @@ async def test_terminating_and_finished_pods_are_replaced_but_not_scaled_down(en
 
 @pytest.mark.rule("D3", "N20")
 async def test_evicted_pods_are_not_replaced(env: ClusterEnv) -> None:
-    await create(env, deployment(4))
-    await rolled_out(env)
+    await deploy(env, deployment(4))
     before = {pod["metadata"]["name"]: pod["metadata"]["uid"] for pod in await live(env)}
     lost, other = env.nodes
     await env.client.patch(NODES, "", other, {"spec": {"unschedulable": True}})
@@ -197,8 +185,7 @@ async def test_evicted_pods_are_not_replaced(env: ClusterEnv) -> None:
 
 @pytest.mark.rule("D9")
 async def test_rollout_creates_no_replica_sets(env: ClusterEnv) -> None:
-    await create(env, deployment(1))
-    await rolled_out(env)
+    await deploy(env, deployment(1))
     await patch(env, new_image("i:2"))
     await rolled_out(env)
     assert (await env.client.list(REPLICASETS, env.namespace)).items == []

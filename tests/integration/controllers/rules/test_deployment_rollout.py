@@ -12,6 +12,7 @@ from tests.support.rules.deployments import (
     TOO_LARGE,
     create,
     delete_pod,
+    deploy,
     deployment,
     get,
     images,
@@ -29,8 +30,7 @@ RECREATE = {"type": "Recreate", "rollingUpdate": None}
 
 @pytest.mark.upstream
 async def test_rollout_replaces_all_pods_within_max_unavailable(env: ClusterEnv) -> None:
-    await create(env, deployment(4, annotations={READY_AFTER: "0.5"}))
-    await rolled_out(env)
+    await deploy(env, deployment(4, annotations={READY_AFTER: "0.5"}))
     old = await names(env)
     history = await record(env, PODS)
     await patch(env, new_image("i:2"))
@@ -57,8 +57,7 @@ async def test_unready_stale_pods_do_not_block_a_rollout(env: ClusterEnv) -> Non
 
 @pytest.mark.upstream
 async def test_unready_stale_pod_is_replaced_first(env: ClusterEnv) -> None:
-    await create(env, deployment(3, strategy=rolling(1)))
-    await rolled_out(env)
+    await deploy(env, deployment(3, strategy=rolling(1)))
     await patch(env, new_image("i:2", NEVER))
     await env.wait(30)
     assert await images(env) == ["i:1", "i:1", "i:2", "i:2"], "at most 1 of 3 may be unavailable"
@@ -84,8 +83,7 @@ async def test_rollout_honors_min_ready_seconds(env: ClusterEnv) -> None:
 
 @pytest.mark.upstream
 async def test_rollback_reuses_pods_of_original_template(env: ClusterEnv) -> None:
-    await create(env, deployment(4))
-    await rolled_out(env)
+    await deploy(env, deployment(4))
     old = await names(env)
     await patch(env, new_image("i:2", NEVER))
     await env.wait(5)
@@ -98,8 +96,7 @@ async def test_rollback_reuses_pods_of_original_template(env: ClusterEnv) -> Non
 
 @pytest.mark.rule("D5")
 async def test_pod_without_hash_label_is_replaced(env: ClusterEnv) -> None:
-    await create(env, deployment(2))
-    await rolled_out(env)
+    await deploy(env, deployment(2))
     first, second = await names(env)
     await env.client.patch(PODS, "default", first, {"metadata": {"labels": {"pod-template-hash": None}}})
     await env.wait(20)
@@ -111,37 +108,24 @@ async def test_pod_without_hash_label_is_replaced(env: ClusterEnv) -> None:
 
 @pytest.mark.upstream
 async def test_paused_deployment_defers_rollout_until_resumed(env: ClusterEnv) -> None:
-    await create(env, deployment(2))
-    await rolled_out(env)
+    await deploy(env, deployment(2))
     await patch(env, {"spec": {"paused": True, **new_image("i:2")["spec"]}})
-
-    async def seen() -> bool:
-        current = await get(env)
-        return bool(current["status"]["observedGeneration"] == current["metadata"]["generation"])
-
-    await env.until(seen, "the pause is seen", 5 * env.timings.reconcile)
-    await env.wait(3 * env.timings.reconcile)
+    await env.wait(5)
+    assert (await get(env))["status"]["observedGeneration"] == 2
     assert await images(env) == ["i:1", "i:1"]
     assert (await get(env))["metadata"]["annotations"][REVISION] == "1"
     await patch(env, {"spec": {"replicas": 3}})
-
-    async def grown() -> bool:
-        return await images(env, ready=True) == ["i:1"] * 3
-
-    await env.until(grown, "a third pod of the old template", 60)
+    await env.wait(60)
+    assert await images(env, ready=True) == ["i:1"] * 3
     await patch(env, {"spec": {"paused": False}})
-
-    async def rolled() -> bool:
-        return await images(env, ready=True) == ["i:2"] * 3
-
-    await env.until(rolled, "all pods are new", 100 * env.timings.reconcile)
+    await rolled_out(env)
+    assert await images(env, ready=True) == ["i:2"] * 3
     assert (await get(env))["metadata"]["annotations"][REVISION] == "2"
 
 
 @pytest.mark.upstream
 async def test_paused_rollout_scales_and_maintains_both_replica_sets(env: ClusterEnv) -> None:
-    await create(env, deployment(4))
-    await rolled_out(env)
+    await deploy(env, deployment(4))
     await patch(env, new_image("i:2", NEVER))
     await env.wait(5)
     await patch(env, {"spec": {"paused": True, "replicas": 5}})
@@ -165,8 +149,7 @@ async def test_deployment_created_paused_has_no_pods_until_resumed(env: ClusterE
 
 @pytest.mark.upstream
 async def test_paused_deployment_scales_its_latest_replica_set_up_from_zero(env: ClusterEnv) -> None:
-    await create(env, deployment(2))
-    await rolled_out(env)
+    await deploy(env, deployment(2))
     await patch(env, {"spec": {"paused": True, "replicas": 0, **new_image("i:2")["spec"]}})
     await env.wait(20)
     await patch(env, {"spec": {"replicas": 2}})
@@ -203,8 +186,7 @@ async def test_revision_increments_only_on_template_change(env: ClusterEnv) -> N
 
 @pytest.mark.upstream
 async def test_deployment_replaced_while_paused_scales_old_template(env: ClusterEnv) -> None:
-    await create(env, deployment(1))
-    await rolled_out(env)
+    await deploy(env, deployment(1))
     await env.client.update(DEPLOYMENTS, env.namespace, deployment(3, image="i:2", paused=True))
     await env.wait(5)
     assert await images(env, ready=True) == ["i:1"] * 3
@@ -232,8 +214,7 @@ async def sizes(env: ClusterEnv) -> list[int]:
     [(7, "25%", "25%", [6, 3]), (1, "25%", "25%", [1, 1]), (3, 0, "10%", [2, 1]), (2, 3, 0, [2, 2]), (2, 0, 5, [0, 2])],
 )
 async def test_surge_and_unavailability_limit_a_stalled_rollout(env, replicas, surge, unavailable, expected) -> None:
-    await create(env, deployment(replicas, strategy=limits(surge, unavailable)))
-    await rolled_out(env)
+    await deploy(env, deployment(replicas, strategy=limits(surge, unavailable)))
     await patch(env, new_image("i:2", NEVER))
     assert await sizes(env) == expected
 
@@ -241,8 +222,7 @@ async def test_surge_and_unavailability_limit_a_stalled_rollout(env, replicas, s
 @pytest.mark.upstream
 async def test_scaling_during_a_rollout_is_proportional(make_env) -> None:
     env = await make_env(board="linux")
-    await create(env, deployment(10, strategy=limits(3, 2)))
-    await rolled_out(env)
+    await deploy(env, deployment(10, strategy=limits(3, 2)))
     await patch(env, new_image("i:2", NEVER))
     assert await sizes(env) == [8, 5]
     for replicas, expected in ((15, [11, 7]), (10, [8, 5]), (0, [0, 0])):
@@ -252,8 +232,7 @@ async def test_scaling_during_a_rollout_is_proportional(make_env) -> None:
 
 @pytest.mark.upstream
 async def test_recreate_waits_until_old_pods_have_terminated(env: ClusterEnv) -> None:
-    await create(env, deployment(3, strategy=RECREATE))
-    await rolled_out(env)
+    await deploy(env, deployment(3, strategy=RECREATE))
     node = (await live(env))[0]["spec"]["nodeName"]
     await env.unplug(node)
     await patch(env, new_image("i:2"))
@@ -284,8 +263,7 @@ async def test_history_records_rollbacks_and_is_pruned_by_revision(env: ClusterE
 @pytest.mark.upstream
 @pytest.mark.parametrize(("revision", "expected"), [(str(2**63 - 2), str(2**63 - 1)), ("+7", "8"), (str(2**63), "1")])
 async def test_revision_is_parsed_as_int64(env: ClusterEnv, revision: str, expected: str) -> None:
-    await create(env, deployment(1))
-    await rolled_out(env)
+    await deploy(env, deployment(1))
     await patch(env, {"spec": {"paused": True}})
     await patch(env, new_image("i:2"))
     metadata = (await replica_sets(env))[1]["metadata"]
@@ -298,8 +276,7 @@ async def test_revision_is_parsed_as_int64(env: ClusterEnv, revision: str, expec
 
 @pytest.mark.upstream
 async def test_rollout_emits_scaling_event_per_step(env: ClusterEnv) -> None:
-    await create(env, deployment(2))
-    await rolled_out(env)
+    await deploy(env, deployment(2))
     await patch(env, new_image("i:2"))
     await rolled_out(env)
     old, new = (item["metadata"]["name"] for item in (await replica_sets(env)).values())

@@ -9,7 +9,7 @@ import pytest
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import DEPLOYMENTS
-from tests.support.rules.deployments import create, deployment, get, live, names, patch, rolled_out
+from tests.support.rules.deployments import create, deploy, deployment, get, live, names, patch, rolled_out
 from tests.support.rules.environment import ClusterEnv
 
 UNAVAILABLE = "spec.strategy.rollingUpdate.maxUnavailable"
@@ -24,8 +24,7 @@ async def scale(env: ClusterEnv, change: JsonObject) -> JsonObject:
 @pytest.mark.rule("D8")
 @pytest.mark.all_environments
 async def test_scale_gets_and_sets_replicas(env: ClusterEnv) -> None:
-    await create(env, deployment(2))
-    created = await rolled_out(env)
+    created = await deploy(env, deployment(2))
     result = await scale(env, {})
     assert (result["kind"], result["apiVersion"]) == ("Scale", "autoscaling/v1")
     copied = ("name", "namespace", "uid", "resourceVersion", "creationTimestamp")
@@ -42,8 +41,7 @@ async def test_scale_gets_and_sets_replicas(env: ClusterEnv) -> None:
 
 @pytest.mark.rule("D8")
 async def test_scale_rejects_stale_version_and_invalid_replicas(env: ClusterEnv) -> None:
-    await create(env, deployment(2))
-    await rolled_out(env)
+    await deploy(env, deployment(2))
     old = await scale(env, {})
     await scale(env, {"spec": {"replicas": 3}})
     for version in (old["metadata"]["resourceVersion"], "1"):
@@ -66,8 +64,7 @@ async def test_scale_rejects_stale_version_and_invalid_replicas(env: ClusterEnv)
 
 @pytest.mark.rule("D8")
 async def test_scaling_does_not_start_rollout(env: ClusterEnv) -> None:
-    await create(env, deployment(2))
-    await rolled_out(env)
+    await deploy(env, deployment(2))
     before = await names(env)
     await scale(env, {"spec": {"replicas": 4}})
     current = await rolled_out(env)
@@ -87,13 +84,9 @@ def causes(error: ApiError) -> list[tuple[str, str]]:
 
 @pytest.mark.rule("D2")
 async def test_selector_must_match_template_and_is_immutable(env: ClusterEnv) -> None:
-    invalid = deployment(1)
-    invalid["spec"]["selector"] = {"matchLabels": {"app": "other"}}
-    code, errors = await create_invalid(env, invalid)
-    assert (code, errors) == (
-        422,
-        [("spec.template.metadata.labels", f'Invalid value: {{"app":"web"}}: {MISMATCH}')],
-    )
+    code, errors = await create_invalid(env, deployment(1, selector={"matchLabels": {"app": "other"}}))
+    assert code == 422
+    assert errors == [("spec.template.metadata.labels", f'Invalid value: {{"app":"web"}}: {MISMATCH}')]
     await create(env, deployment(1))
     with pytest.raises(ApiError) as raised:
         await patch(env, {"spec": {"template": {"metadata": {"labels": {"app": "other"}}}}})
@@ -116,14 +109,8 @@ def without(*path: str) -> JsonObject:
     return obj
 
 
-def with_spec(**spec: Any) -> JsonObject:
-    obj = deployment(1)
-    obj["spec"] |= spec
-    return obj
-
-
 def rolling_with(**numbers: Any) -> JsonObject:
-    return with_spec(strategy={"rollingUpdate": numbers})
+    return deployment(1, strategy={"rollingUpdate": numbers})
 
 
 def with_pod_spec(**spec: Any) -> JsonObject:
@@ -140,11 +127,11 @@ def with_pod_spec(**spec: Any) -> JsonObject:
         (without("selector"), ["spec.selector", "spec.template.metadata.labels"]),
         (without("template", "metadata"), ["spec.template.metadata.labels"]),
         (without("template"), ["spec.template.metadata.labels", "spec.template.spec.containers"]),
-        (with_spec(replicas=-1), ["spec.replicas"]),
-        (with_spec(minReadySeconds=-1), ["spec.minReadySeconds"]),
-        (with_spec(progressDeadlineSeconds=5, minReadySeconds=5), ["spec.progressDeadlineSeconds"]),
-        (with_spec(strategy={"type": "Blue"}), ["spec.strategy"]),
-        (with_spec(strategy={"type": "Recreate", "rollingUpdate": {}}), ["spec.strategy.rollingUpdate"]),
+        (deployment(-1), ["spec.replicas"]),
+        (deployment(1, minReadySeconds=-1), ["spec.minReadySeconds"]),
+        (deployment(1, progressDeadlineSeconds=5, minReadySeconds=5), ["spec.progressDeadlineSeconds"]),
+        (deployment(1, strategy={"type": "Blue"}), ["spec.strategy"]),
+        (deployment(1, strategy={"type": "Recreate", "rollingUpdate": {}}), ["spec.strategy.rollingUpdate"]),
         (
             rolling_with(maxUnavailable="110%"),
             [UNAVAILABLE],

@@ -15,6 +15,7 @@ from tests.support.rules.deployments import (
     TOO_LARGE,
     create,
     delete_pod,
+    deploy,
     deployment,
     get,
     images,
@@ -71,14 +72,10 @@ async def test_generation_increments_only_on_spec_or_annotation_change(env: Clus
 
 @pytest.mark.rule("D6")
 async def test_observed_generation_updates_in_next_pass(env: ClusterEnv) -> None:
-    await create(env, deployment(1))
-    await rolled_out(env)
-    changed = await patch(env, {"spec": {"replicas": 2}})
-
-    async def seen() -> bool:
-        return bool((await get(env))["status"]["observedGeneration"] == changed["metadata"]["generation"])
-
-    await env.until(seen, "the change is seen", env.timings.reconcile)
+    await deploy(env, deployment(1))
+    await patch(env, {"spec": {"replicas": 2}})
+    await env.wait(env.timings.reconcile)
+    assert (await get(env))["status"]["observedGeneration"] == 2
 
 
 @pytest.mark.upstream
@@ -120,10 +117,8 @@ async def test_conditions_track_creation_rollout_and_pod_loss(env: ClusterEnv) -
     await delete_pod(env, (await names(env))[0])
     await env.wait(1)
     current = await get(env)
-    assert (condition_state(current, "Available"), condition_state(current, "Progressing")) == (
-        AVAILABLE,
-        PROGRESSED,
-    ), "3 of 4 are enough"
+    assert condition_state(current, "Available") == AVAILABLE, "3 of 4 are enough"
+    assert condition_state(current, "Progressing") == PROGRESSED
     await delete_pod(env, (await names(env))[0])
     await delete_pod(env, (await names(env))[1])
     await env.wait(1)
@@ -135,8 +130,7 @@ async def test_conditions_track_creation_rollout_and_pod_loss(env: ClusterEnv) -
 
 @pytest.mark.upstream
 async def test_status_counts_replicas_during_rollout(env: ClusterEnv) -> None:
-    await create(env, deployment(4))
-    await rolled_out(env)
+    await deploy(env, deployment(4))
     for node in env.nodes:
         await env.unplug(node)
     await patch(env, {"spec": {"strategy": {"rollingUpdate": {"maxUnavailable": 4}}}})
@@ -173,8 +167,7 @@ async def test_stalled_rollout_exceeds_deadline_and_can_recover(env) -> None:
 
 @pytest.mark.upstream
 async def test_progressing_condition_is_absent_without_deadline(env: ClusterEnv) -> None:
-    await create(env, deployment(1, progressDeadlineSeconds=2_147_483_647))
-    current = await rolled_out(env)
+    current = await deploy(env, deployment(1, progressDeadlineSeconds=2_147_483_647))
     assert [item["type"] for item in current["status"]["conditions"]] == ["Available"]
     await patch(env, {"spec": {"progressDeadlineSeconds": 60}})
     await patch(env, new_image("i:2"))
@@ -222,10 +215,8 @@ async def test_available_requires_replicas_minus_max_unavailable(env, replicas, 
     await create(env, deployment(replicas, **({"strategy": strategy} if strategy else {})))
     await env.wait(30)
     current = await get(env)
-    assert (current["status"].get("availableReplicas", 0), condition_state(current, "Available")) == (
-        needed - 1,
-        UNAVAILABLE,
-    )
+    assert current["status"].get("availableReplicas", 0) == needed - 1
+    assert condition_state(current, "Available") == UNAVAILABLE
     await env.client.patch(QUOTAS, "default", "q", {"spec": {"hard": {"pods": str(needed)}}})
     await env.wait(100)
     current = await get(env)
@@ -278,8 +269,7 @@ async def test_zero_replicas_is_available_and_complete(env: ClusterEnv) -> None:
 @pytest.mark.upstream
 async def test_deployment_is_unavailable_while_only_node_is_down(make_env) -> None:
     env = await make_env(nodes=1)
-    await create(env, deployment(2))
-    await rolled_out(env)
+    await deploy(env, deployment(2))
     before = await names(env)
     await env.unplug(env.nodes[0])
     await env.wait(340)
@@ -293,8 +283,7 @@ async def test_deployment_is_unavailable_while_only_node_is_down(make_env) -> No
 
 @pytest.mark.rule("D7")
 async def test_idle_deployment_is_not_written(env: ClusterEnv) -> None:
-    await create(env, deployment(2))
-    await rolled_out(env)
+    await deploy(env, deployment(2))
     await env.wait(5)
     before = await get(env)
     await env.wait(3600)

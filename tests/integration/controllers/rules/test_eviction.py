@@ -6,11 +6,11 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.meta import get_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import parse_time
 from kube32_sim.client import DAEMONSETS, DEPLOYMENTS, JOBS, NODES, PODS
-from tests.support.objects import pod, pod_spec
+from tests.support.objects import pod, pod_spec, pod_template, workload
 from tests.support.rules.environment import (
     ClusterEnv,
     MakeEnv,
@@ -22,6 +22,7 @@ from tests.support.rules.environment import (
     taints,
 )
 from tests.support.rules.nodes import UNREACHABLE, evicted, node_of, unplug_node, wait_until
+from tests.support.rules.scheduling import get_pod
 
 NOT_READY = "node.kubernetes.io/not-ready"
 LOST_NODE = "esp32-node-01"
@@ -37,16 +38,8 @@ async def create_bound_pod(env: ClusterEnv, name: str, *, node: str = LOST_NODE,
     return await env.client.create(PODS, env.namespace, pod(name, spec={"nodeName": node, **spec}))
 
 
-async def get_pod(env: ClusterEnv, name: str) -> JsonObject:
-    return await env.client.get(PODS, env.namespace, name)
-
-
 async def is_deleted(env: ClusterEnv, name: str) -> bool:
-    try:
-        await get_pod(env, name)
-    except ApiError as error:
-        return error.code == 404
-    return False
+    return name not in map(get_name, await pods_of(env))
 
 
 async def disconnect_until_tainted(env: ClusterEnv, node: str = LOST_NODE) -> float:
@@ -87,9 +80,8 @@ async def test_default_toleration_seconds_is_configurable(make_env: MakeEnv, sec
 @pytest.mark.rule("N13")
 async def test_controller_pods_get_default_tolerations(env: ClusterEnv) -> None:
     custom = {"key": "mine", "operator": "Exists"}
-    template = {"metadata": {"labels": {"app": "w"}}, "spec": pod_spec(tolerations=[custom])}
-    deployment = {"selector": {"matchLabels": {"app": "w"}}, "template": template}
-    await env.client.create(DEPLOYMENTS, "default", {"metadata": {"name": "w"}, "spec": deployment})
+    template = pod_template("w", tolerations=[custom])
+    await env.client.create(DEPLOYMENTS, "default", workload("w", template=template))
     job = {"template": {"spec": pod_spec(restartPolicy="Never", tolerations=[custom])}}
     await env.client.create(JOBS, "default", {"metadata": {"name": "j"}, "spec": job})
     await env.wait(3)
@@ -127,14 +119,8 @@ async def test_update_preserves_tolerations(env: ClusterEnv) -> None:
     created = await create_bound_pod(env, "p", tolerations=[no_execute_toleration(UNREACHABLE, 5)])
     patch = {"metadata": {"labels": {"a": "b"}}}
     changed = await env.client.patch(PODS, "default", "p", patch)
-    assert (
-        changed["spec"]["tolerations"]
-        == created["spec"]["tolerations"]
-        == [
-            no_execute_toleration(UNREACHABLE, 5),
-            no_execute_toleration(NOT_READY),
-        ]
-    )
+    assert created["spec"]["tolerations"] == [no_execute_toleration(UNREACHABLE, 5), no_execute_toleration(NOT_READY)]
+    assert changed["spec"]["tolerations"] == created["spec"]["tolerations"]
 
 
 NO_SCHEDULE = {"key": UNREACHABLE, "operator": "Exists", "effect": "NoSchedule"}
@@ -227,25 +213,14 @@ async def test_updating_toleration_changes_eviction_time(
 
 @pytest.mark.rule("N18", "N22")
 async def test_daemonset_pods_are_never_evicted(env: ClusterEnv) -> None:
-    template = {
-        "metadata": {"labels": {"app": "d"}},
-        "spec": pod_spec(tolerations=[no_execute_toleration(UNREACHABLE, 5), {"key": "mine", "operator": "Exists"}]),
-    }
-    spec = {"selector": {"matchLabels": {"app": "d"}}, "template": template}
-    await env.client.create(DAEMONSETS, "default", {"metadata": {"name": "d"}, "spec": spec})
+    custom = {"key": "mine", "operator": "Exists"}
+    template = pod_template("d", tolerations=[no_execute_toleration(UNREACHABLE, 5), custom])
+    await env.client.create(DAEMONSETS, "default", workload("d", template=template))
     await env.wait(5)
     before = {item["spec"]["nodeName"]: item["metadata"]["uid"] for item in await pods_of(env)}
     assert sorted(before) == sorted(env.nodes)
     for item in await pods_of(env):
-        tolerations = item["spec"]["tolerations"]
-        assert [
-            entry
-            for entry in tolerations
-            if entry["key"] in (NOT_READY, UNREACHABLE) and entry["effect"] == "NoExecute"
-        ] == [
-            no_execute_toleration(NOT_READY, None),
-            no_execute_toleration(UNREACHABLE, None),
-        ]
+        assert item["spec"]["tolerations"] == [custom, no_execute_toleration(NOT_READY, None), FOREVER]
     await disconnect_until_tainted(env)
     await env.wait(10_000)
     assert {item["spec"]["nodeName"]: item["metadata"]["uid"] for item in await pods_of(env)} == before

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections import Counter
+
 import pytest
 
 from kube32_sim.apimachinery.errors import ApiError
@@ -10,7 +12,7 @@ from kube32_sim.apimachinery.util.clock import format_rfc3339, parse_time
 from kube32_sim.client import JOBS, PODS
 from tests.support.rules.environment import ClusterEnv, MakeEnv, condition, events_of, pods_of, record
 from tests.support.rules.jobs import BACKOFF, REACHED, active, conditions, create, wait_until_finished
-from tests.support.rules.workloads import get_job, job, names, owned_pods
+from tests.support.rules.workloads import controller_reference, get_job, job, names, owned_pods, slow_to_stop
 
 
 async def phases(env: ClusterEnv, owner: JsonObject) -> list[str]:
@@ -22,12 +24,7 @@ async def phases(env: ClusterEnv, owner: JsonObject) -> list[str]:
 async def test_job_runs_pods_until_completions_are_reached(env: ClusterEnv):
     history = await record(env, PODS)
     owner = await create(env, seconds=1, completions=5, parallelism=2)
-
-    async def complete() -> JsonObject | None:
-        current = await get_job(env)
-        return current if condition(current, "Complete").get("status") == "True" else None
-
-    current = await env.until(complete, "the Job is complete", 30)
+    current = await wait_until_finished(env, 30)
     assert max(sum(pod["status"]["phase"] != "Succeeded" for pod in pods.values()) for pods in await history()) == 2
     assert current["status"]["succeeded"] == 5
     assert conditions(current) == [("Complete", "True", *REACHED)]
@@ -86,16 +83,7 @@ async def test_pod_has_job_labels_owner_and_finalizer(env: ClusterEnv):
         "controller-uid": uid,
         "job-name": "sum",
     }
-    assert metadata["ownerReferences"] == [
-        {
-            "apiVersion": "batch/v1",
-            "kind": "Job",
-            "name": "sum",
-            "uid": uid,
-            "controller": True,
-            "blockOwnerDeletion": True,
-        }
-    ]
+    assert metadata["ownerReferences"] == [controller_reference("batch/v1", "Job", owner)]
     assert metadata["finalizers"] == ["batch.kubernetes.io/job-tracking"]
     assert {(entry["key"], entry["tolerationSeconds"]) for entry in pod["spec"]["tolerations"]} == {
         ("node.kubernetes.io/not-ready", 300),
@@ -115,10 +103,7 @@ async def test_active_pods_are_limited_by_parallelism_and_remaining_completions(
     env = await make_env(nodes=3)
     owner = await create(env, seconds=5, completions=completions, parallelism=parallelism)
     await wait_until_finished(env, 60)
-    created: dict[str, int] = {}
-    for pod in await owned_pods(env, owner):
-        timestamp = pod["metadata"]["creationTimestamp"]
-        created[timestamp] = created.get(timestamp, 0) + 1
+    created = Counter(pod["metadata"]["creationTimestamp"] for pod in await owned_pods(env, owner))
     assert [created[timestamp] for timestamp in sorted(created)] == waves
 
 
@@ -185,8 +170,7 @@ async def test_repeated_failures_back_off_with_high_limit(env: ClusterEnv):
 @pytest.mark.upstream
 async def test_active_pods_are_deleted_before_job_is_marked_failed(make_env: MakeEnv):
     env = await make_env(nodes=3)
-    pod = {"containers": [{"name": "c", "image": "i", "lifecycle": {"preStop": {"sleep": {"seconds": 10}}}}]}
-    owner = await create(env, seconds=1000, completions=3, parallelism=3, backoffLimit=0, pod=pod)
+    owner = await create(env, seconds=1000, completions=3, parallelism=3, backoffLimit=0, pod=slow_to_stop(10))
     await env.wait(2)
     bad, *others = await owned_pods(env, owner)
     annotations = {"sim.kube32.io/run-seconds": "3", "sim.kube32.io/exit-code": "1"}
@@ -277,8 +261,7 @@ async def test_orphaned_pods_lose_owner_and_finalizer(env: ClusterEnv):
 @pytest.mark.rule("W2", "J1")
 async def test_recreated_job_ignores_old_pods(make_env: MakeEnv):
     env = await make_env(board="linux")  # Boards do not run preStop hooks.
-    slow = {"containers": [{"name": "c", "image": "i", "lifecycle": {"preStop": {"sleep": {"seconds": 25}}}}]}
-    old = await create(env, seconds=1000, pod=slow)
+    old = await create(env, seconds=1000, pod=slow_to_stop(25))
     await env.wait(2)
     await env.client.delete(JOBS, env.namespace, "sum")
     new = await create(env, seconds=5)

@@ -12,7 +12,7 @@ from kube32_sim.apimachinery.util.clock import format_rfc3339, parse_time
 from kube32_sim.client import JOBS, PODS
 from tests.support.rules.environment import ClusterEnv, MakeEnv, condition, events_of, pods_of
 from tests.support.rules.jobs import REACHED, active, conditions, create, wait_until_finished
-from tests.support.rules.workloads import EXIT_CODE, RUN_SECONDS, get_job, names, owned_pods
+from tests.support.rules.workloads import EXIT_CODE, RUN_SECONDS, get_job, names, owned_pods, slow_to_stop
 
 pytestmark = pytest.mark.upstream
 
@@ -217,8 +217,7 @@ async def test_success_policy_completes_job_without_counting_stopped_pods_as_fai
     env = await make_env(nodes=3)
     policy = {"rules": [{"succeededIndexes": "3"}, {"succeededIndexes": "0-1", "succeededCount": 1}]}
     indexed = {"completionMode": "Indexed", "completions": 4, "parallelism": 4, "successPolicy": policy}
-    slow = {"containers": [{"name": "c", "image": "i", "lifecycle": {"preStop": {"sleep": {"seconds": 10}}}}]}
-    owner = await create(env, seconds=1000, pod=slow, **indexed)
+    owner = await create(env, seconds=1000, pod=slow_to_stop(10), **indexed)
     await env.wait(2)
     await exit_pod(env, (await pods_by_index(env, owner))[2])
     await env.wait(3)

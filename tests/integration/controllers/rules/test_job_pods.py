@@ -8,7 +8,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import JOBS, NODES, PODS, QUOTAS
 from tests.support.rules.environment import ClusterEnv, condition, events_of, is_ready, pods_of
 from tests.support.rules.jobs import BACKOFF, active, conditions, create, wait_until_finished
-from tests.support.rules.workloads import EXIT_CODE, RUN_SECONDS, get_job, names, owned_pods, template
+from tests.support.rules.workloads import EXIT_CODE, RUN_SECONDS, get_job, names, owned_pods, slow_to_stop, template
 
 
 async def only_pod(env: ClusterEnv, owner: JsonObject) -> JsonObject:
@@ -186,8 +186,7 @@ async def test_deleted_running_pod_counts_as_failure_and_is_replaced(env: Cluste
 
 @pytest.mark.upstream
 async def test_replacement_policy_failed_waits_for_pod_termination(env: ClusterEnv):
-    slow = {"containers": [{"name": "c", "image": "i", "lifecycle": {"preStop": {"sleep": {"seconds": 20}}}}]}
-    owner = await create(env, seconds=100_000, podReplacementPolicy="Failed", pod=slow)
+    owner = await create(env, seconds=100_000, podReplacementPolicy="Failed", pod=slow_to_stop(20))
     before = await wait_for_ready_pod(env, owner)
     await env.client.delete(PODS, env.namespace, before["metadata"]["name"])
     await env.wait(15)

@@ -16,6 +16,7 @@ from tests.support.rules.deployments import (
     TOO_LARGE,
     create,
     delete_pod,
+    deploy,
     deployment,
     get,
     images,
@@ -43,23 +44,20 @@ async def pod_names(env: ClusterEnv) -> list[str]:
     "spec", [{}, {"strategy": {"type": "Recreate"}}, {"strategy": rolling(0)}, {"paused": True, "minReadySeconds": 500}]
 )
 async def test_rollout_deletes_first_stale_pod_per_pass_regardless_of_availability(env: ClusterEnv, spec) -> None:
-    await create(env, deployment(4, **spec))
-    await rolled_out(env)
+    await deploy(env, deployment(4, **spec))
     old = await names(env)
     await patch(env, {"spec": {"template": {"spec": {"containers": [container(image="i:2", resources=TOO_LARGE)]}}}})
     for passes in range(1, 6):
         await env.wait(1)
-        assert [item["metadata"]["name"] for item in await live(env) if item["status"]["phase"] == "Running"] == old[
-            passes:
-        ]
+        running = [item for item in await live(env) if item["status"]["phase"] == "Running"]
+        assert workloads.names(running) == old[passes:]
         assert (await images(env)).count("i:2") == passes - 1
 
 
 @pytest.mark.rule("D5")
 @pytest.mark.all_environments
 async def test_rollout_replaces_all_pods(env: ClusterEnv) -> None:
-    await create(env, deployment(2))
-    await rolled_out(env)
+    await deploy(env, deployment(2))
     await patch(env, new_image("i:2"))
     assert condition(await rolled_out(env), "Progressing")["reason"] == "NewReplicaSetAvailable"
     assert await images(env, ready=True) == ["i:2", "i:2"]
@@ -115,8 +113,7 @@ async def test_failed_deployment_and_daemonset_pods_are_not_replaced(make_env: M
 
 
 async def test_pod_with_full_length_hash_is_up_to_date(env: ClusterEnv) -> None:
-    created = await create(env, deployment(1))
-    await rolled_out(env)
+    created = await deploy(env, deployment(1))
     (name,), full = await names(env), compute_template_hash(created["spec"]["template"])
     assert len(full) > 8
     await env.client.patch(PODS, "default", name, {"metadata": {"labels": {HASH: full}}})

@@ -10,7 +10,7 @@ import pytest
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import EPOCH, format_rfc3339, parse_time
 from kube32_sim.client import DEPLOYMENTS, EVENTS, LEASES, NODES, PODS, SERVICES
-from tests.support.objects import ENDPOINTS, pod, pod_spec, service
+from tests.support.objects import ENDPOINTS, deployment, pod, service
 from tests.support.rules.environment import (
     ClusterEnv,
     MakeEnv,
@@ -284,12 +284,7 @@ async def test_pods_on_lost_node_are_not_ready_until_recovery(env: ClusterEnv) -
 
 @pytest.mark.upstream
 async def test_available_replicas_track_node_failure_and_recovery(env: ClusterEnv) -> None:
-    spec = {
-        "replicas": 2,
-        "selector": {"matchLabels": {"app": "w"}},
-        "template": {"metadata": {"labels": {"app": "w"}}, "spec": pod_spec()},
-    }
-    await env.client.create(DEPLOYMENTS, "default", {"metadata": {"name": "w"}, "spec": spec})
+    await env.client.create(DEPLOYMENTS, "default", deployment("w", 2))
     node, renewed = await unplug_node(env)
     placed = [item["metadata"]["name"] for item in await pods_of(env)]
 

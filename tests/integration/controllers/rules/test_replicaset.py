@@ -9,6 +9,7 @@ from tests.support.objects import BUDGETS, pod, replica_set
 from tests.support.rules.deployments import (
     create,
     delete_pod,
+    deploy,
     deployment,
     live,
     names,
@@ -65,19 +66,16 @@ async def test_pods_that_the_kubelet_rejects_are_replaced_with_backoff(make_env)
 
 
 async def test_recreated_deployment_adopts_its_replica_set(env):
-    await create(env, deployment(2))
-    await rolled_out(env)
+    await deploy(env, deployment(2))
     before = await names(env)
     await env.client.delete(DEPLOYMENTS, "default", "web", options={"propagationPolicy": "Orphan"})
     await env.wait(1)
-    await create(env, deployment(2))
-    await rolled_out(env)
+    await deploy(env, deployment(2))
     assert await names(env) == before
 
 
 async def test_released_replica_set_causes_a_hash_collision(env):
-    await create(env, deployment(1))
-    await rolled_out(env)
+    await deploy(env, deployment(1))
     (name,) = await owners(env, *await names(env))
     await env.client.patch(REPLICA_SETS, "default", name, {"metadata": {"labels": None}})
     await env.wait(2)
@@ -88,8 +86,7 @@ async def test_released_replica_set_causes_a_hash_collision(env):
 async def test_disruption_budget_expects_the_deployment_replicas_during_a_surge(env):
     budget = {"metadata": {"name": "b"}, "spec": {"maxUnavailable": 1, "selector": {"matchLabels": WEB}}}
     await env.client.create(BUDGETS, "default", budget)
-    await create(env, deployment(2))
-    await rolled_out(env)
+    await deploy(env, deployment(2))
     await patch(env, {"spec": {"minReadySeconds": 60, **new_image("i:2")["spec"]}})
     await env.wait(10)
     status = (await env.client.get(BUDGETS, "default", "b"))["status"]
@@ -101,8 +98,7 @@ async def test_explanation_traces_pod_through_replica_set_to_deployment(env):
         chain = build_causal_chain(JournalIndex(env.cluster.journal), obj["metadata"]["uid"])
         return ", ".join(f"{link.about.kind} {link.reason}" for link in chain)
 
-    await create(env, deployment(1))
-    await rolled_out(env)
+    await deploy(env, deployment(1))
     (old,) = await live(env)
     await patch(env, new_image("i:2"))
     await rolled_out(env)
