@@ -185,12 +185,7 @@ async def test_quota_usage_survives_restart(tmp_path: Path, controllers: str) ->
         await client.create(QUOTAS, "default", {"metadata": {"name": "q"}, "spec": {"hard": {"configmaps": "3"}}})
         if controllers == "none":
             status = {"hard": {"configmaps": "3"}, "used": {"configmaps": "0"}}
-            await client.update(
-                QUOTAS,
-                "default",
-                {"metadata": {"name": "q"}, "spec": {"hard": {"configmaps": "3"}}, "status": status},
-                subresource="status",
-            )
+            await client.patch(QUOTAS, "default", "q", {"status": status}, subresource="status")
         await server.cluster.advance("5s")
         await client.create(MAPS, "default", config_map("a"))
         await client.create(MAPS, "default", config_map("b"))

@@ -1,5 +1,6 @@
 """Binding during pod creation, the Unschedulable condition and scheduling retries."""
 
+import pytest
 from kube32_controllers.common.scheduler import (
     Scheduler,
     build_bind_actions,
@@ -9,31 +10,29 @@ from kube32_controllers.common.scheduler import (
 )
 from kube32_controllers.common.util.pod_conditions import with_condition
 
-from kube32_sim.client import EVENTS, NODES, PODS
+from kube32_sim.client import EVENTS, PODS
 from kube32_sim.client.runtime.controller import Create, Emit, Patch, Update
+from kube32_sim.scheduler.cache import get_scheduled_condition
 from kube32_sim.scheduler.kube32.algorithm import Kube32Algorithm
 from tests.support import objects
+from tests.support.rules.scheduling import NODE_RESOURCES, add_node
 from tests.support.scheduling_objects import defaulted_pod, stored_node
 
-NODE_RESOURCES = {"memory": "100Ki", "esp32.io/gpio": "10"}
 NOW = "2026-01-01T00:00:10Z"
 TOO_BIG = "0/1 nodes are available: 1 Insufficient memory."
 
 
-def condition(obj, kind="PodScheduled"):
-    return next((c for c in obj["status"].get("conditions", ()) if c["type"] == kind), None)
-
-
-def scheduler_with(*nodes):
+@pytest.fixture
+def scheduler():
+    """A scheduler that knows one node, `a`."""
     scheduler = Scheduler(Kube32Algorithm())
-    for revision, obj in enumerate(nodes, 1):
-        scheduler.cache.put_node(obj, revision)
+    scheduler.cache.put_node(stored_node("a", allocatable=NODE_RESOURCES), 1)
     return scheduler
 
 
-def test_create_binds_pod_and_emits_scheduled_event():
+def test_create_binds_pod_and_emits_scheduled_event(scheduler):
     obj = defaulted_pod("p", {"memory": "10Ki"})
-    events = scheduler_with(stored_node("a", allocatable=NODE_RESOURCES)).bind_on_create(obj, NOW)
+    events = scheduler.bind_on_create(obj, NOW)
     assert obj["spec"]["nodeName"] == "a"
     assert obj["status"] == {
         "phase": "Pending",
@@ -45,11 +44,11 @@ def test_create_binds_pod_and_emits_scheduled_event():
     ]
 
 
-def test_create_marks_oversized_pod_unschedulable():
+def test_create_marks_oversized_pod_unschedulable(scheduler):
     obj = defaulted_pod("p", {"memory": "1Mi"})
-    (event,) = scheduler_with(stored_node("a", allocatable=NODE_RESOURCES)).bind_on_create(obj, NOW)
+    (event,) = scheduler.bind_on_create(obj, NOW)
     assert "nodeName" not in obj["spec"]
-    assert condition(obj) == {
+    assert get_scheduled_condition(obj) == {
         "type": "PodScheduled",
         "status": "False",
         "reason": "Unschedulable",
@@ -60,10 +59,10 @@ def test_create_marks_oversized_pod_unschedulable():
     assert (event.type, event.reason, event.message) == ("Warning", "FailedScheduling", TOO_BIG)
 
 
-def test_bound_pod_skips_scheduling():
+def test_bound_pod_skips_scheduling(scheduler):
     obj = defaulted_pod("p", nodeName="elsewhere")
     before = {**obj["spec"]}, {**obj["status"]}
-    assert scheduler_with(stored_node("a", allocatable=NODE_RESOURCES)).bind_on_create(obj, NOW) == []
+    assert scheduler.bind_on_create(obj, NOW) == []
     assert (obj["spec"], obj["status"]) == before
 
 
@@ -81,7 +80,7 @@ def test_unschedulable_condition_is_written_only_when_changed():
     update, event = build_unschedulable_actions(obj, "new", NOW)
     assert isinstance(update, Update)
     assert update.subresource == "status"
-    assert condition(update.obj) == build_unschedulable_condition("new", "2026-01-01T00:00:00Z", 1)
+    assert get_scheduled_condition(update.obj) == build_unschedulable_condition("new", "2026-01-01T00:00:00Z", 1)
     assert obj["status"]["conditions"][0]["message"] == "old"
     obj["status"]["conditions"] = [build_unschedulable_condition("old", "2026-01-01T00:00:00Z", 1)]
     assert build_unschedulable_actions(obj, "old", NOW) == (
@@ -116,8 +115,7 @@ def sweep_keys(scheduler):
     return [key for key in scheduler.sweep(None, 0.0) if key]
 
 
-def test_sweep_returns_pods_with_changed_outcome_in_creation_order():
-    scheduler = scheduler_with(stored_node("a", allocatable=NODE_RESOURCES))
+def test_sweep_returns_pods_with_changed_outcome_in_creation_order(scheduler):
     pods = [
         defaulted_pod("z", {"memory": "1Mi"}, created="2026-01-01T00:00:00Z"),
         defaulted_pod("a", {"memory": "1Mi"}, created=NOW),
@@ -142,9 +140,8 @@ def test_sweep_returns_pods_with_changed_outcome_in_creation_order():
     assert sweep_keys(scheduler) == ["default/a"]
 
 
-def test_sweep_limits_failures_per_pass_and_resumes(monkeypatch):
+def test_sweep_limits_failures_per_pass_and_resumes(scheduler, monkeypatch):
     monkeypatch.setattr("kube32_controllers.common.scheduler.MAX_FAILURES_PER_PASS", 4)
-    scheduler = scheduler_with(stored_node("a", allocatable=NODE_RESOURCES))
     for number in range(10):
         scheduler.cache.put_pod(defaulted_pod(f"p{number}", {"memory": "1Mi"}), 10 + number)
     reported = []
@@ -162,14 +159,6 @@ def test_sweep_limits_failures_per_pass_and_resumes(monkeypatch):
     assert sweep_keys(scheduler) == []
 
 
-async def add_node(plane, name, **args):
-    obj = stored_node(name, allocatable=NODE_RESOURCES, capacity=NODE_RESOURCES, **args)
-    status = obj.pop("status")
-    del obj["metadata"]["uid"]
-    created = await plane.client.create(NODES, "", obj)
-    await plane.client.update(NODES, "", {**created, "status": status}, subresource="status")
-
-
 async def failures(plane, name):
     selector = f"involvedObject.name={name},reason=FailedScheduling"
     listed = await plane.client.list(EVENTS, "default", field_selector=selector)
@@ -178,15 +167,15 @@ async def failures(plane, name):
 
 async def test_retry_binds_pod_when_node_is_added(plane):
     created = await plane.client.create(PODS, "default", objects.sized_pod("p"))
-    assert condition(created)["message"] == "no nodes available to schedule pods"
+    assert get_scheduled_condition(created)["message"] == "no nodes available to schedule pods"
     plane.run(plane.scheduler, 1.0)
     await plane.clock.advance(3.0)
     await add_node(plane, "a")
     await plane.clock.advance(1.0)
     bound = await plane.client.get(PODS, "default", "p")
     assert bound["spec"]["nodeName"] == "a"
-    assert condition(bound)["status"] == "True"
-    assert condition(bound)["lastTransitionTime"] == "2026-01-01T00:00:04Z"
+    assert get_scheduled_condition(bound)["status"] == "True"
+    assert get_scheduled_condition(bound)["lastTransitionTime"] == "2026-01-01T00:00:04Z"
     assert await failures(plane, "p") == [("no nodes available to schedule pods", 5)]
 
 
@@ -196,14 +185,14 @@ async def test_failure_events_aggregate_by_message_and_keep_transition_time(plan
     plane.run(plane.scheduler, 1.0)
     await plane.clock.advance(5.5)
     assert await failures(plane, "p") == [(TOO_BIG, 7)]
-    await add_node(plane, "b", ready=False)
+    await add_node(plane, "b", ready="False")
     await plane.clock.advance(2.0)
     counted = dict(await failures(plane, "p"))
     assert counted[TOO_BIG] == 7
     assert counted["0/2 nodes are available: 1 Insufficient memory, 1 node(s) were not ready."] == 2
     waiting = await plane.client.get(PODS, "default", "p")
-    assert condition(waiting)["message"].startswith("0/2")
-    assert condition(waiting)["lastTransitionTime"] == "2026-01-01T00:00:00Z"
+    assert get_scheduled_condition(waiting)["message"].startswith("0/2")
+    assert get_scheduled_condition(waiting)["lastTransitionTime"] == "2026-01-01T00:00:00Z"
 
 
 async def test_older_pod_is_scheduled_first_when_capacity_appears(plane):

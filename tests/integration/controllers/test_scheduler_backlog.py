@@ -8,8 +8,9 @@ from kube32_controllers.common import scheduler
 from kube32_controllers.common.scheduler import BATCH_SIZE, MAX_FAILURES_PER_PASS, build_unschedulable_condition
 
 from kube32_sim.apimachinery.util.clock import yield_to_loop
-from kube32_sim.client import EVENTS, NODES, PODS
-from tests.support.scheduling_objects import container, defaulted_pod, stored_node
+from kube32_sim.client import EVENTS, PODS
+from tests.support.rules.scheduling import add_node
+from tests.support.scheduling_objects import container, defaulted_pod
 
 
 class WorkCounter:
@@ -53,12 +54,6 @@ async def create_pending_pods(plane, count, *, distinct=False, message=""):
         await plane.store.create(("", "pods"), f"default/p{number}", obj)
 
 
-async def add_node(plane, name, memory, **args):
-    obj = stored_node(name, allocatable={"memory": memory}, capacity={"memory": memory}, **args)
-    del obj["metadata"]["uid"]
-    await plane.client.create(NODES, "", obj)
-
-
 async def messages(plane):
     """Count the pods by scheduling message."""
     pods = (await plane.client.list(PODS, "default")).items
@@ -67,7 +62,7 @@ async def messages(plane):
 
 @pytest.mark.slow
 async def test_5000_unschedulable_pods_do_not_block_event_loop(plane, monkeypatch):
-    await add_node(plane, "small", "100Ki")
+    await add_node(plane, "small", {"memory": "100Ki"})
     await create_pending_pods(plane, 5000, distinct=True)
     counter = WorkCounter(plane, monkeypatch)
     plane.run(plane.scheduler, 1.0)
@@ -85,7 +80,7 @@ async def test_new_failure_message_reaches_pending_pods_in_batches(plane, monkey
     await create_pending_pods(plane, 160)
     plane.run(plane.scheduler, 1.0)
     await plane.clock.advance(10.5)
-    await add_node(plane, "cordoned", "1Gi", unschedulable=True)
+    await add_node(plane, "cordoned", {"memory": "1Gi"}, spec={"unschedulable": True})
     message = "0/1 nodes are available: 1 node(s) were unschedulable."
     await plane.clock.advance(1.0)
     assert 50 <= (await messages(plane))[message] < 160  # one batch, plus pods already due for a retry
@@ -109,7 +104,7 @@ async def test_oldest_pending_pod_gets_new_capacity_in_next_pass(plane, monkeypa
     await create_pending_pods(plane, 160)
     plane.run(plane.scheduler, 1.0)
     await plane.clock.advance(12.0)
-    await add_node(plane, "new", "1000Ki")
+    await add_node(plane, "new", {"memory": "1000Ki"})
     await plane.clock.advance(1.0)
     bound = (await plane.client.list(PODS, "default", field_selector="spec.nodeName=new")).items
     assert [item["metadata"]["name"] for item in bound] == ["p0"]

@@ -22,6 +22,7 @@ from tests.integration.scheduler.harness import (
     condition,
     scheduling_message,
 )
+from tests.support import objects
 
 SCHEDULER_ONLY = {"nodes": 0, "clock": "virtual", "controllers": "scheduler", "scheduler_profile": "kestrel"}
 
@@ -212,8 +213,7 @@ async def test_deleting_node_clears_nomination(harness: SchedulerHarness) -> Non
 async def test_dry_run_does_not_preempt(harness: SchedulerHarness) -> None:
     await harness.node("n1")
     await harness.pod("old", cpu="2")
-    containers = [{"name": "c", "image": "i", "resources": {"requests": {"cpu": "2"}}}]
-    body = {"metadata": {"name": "urgent"}, "spec": {"containers": containers, "priorityClassName": "high"}}
+    body = objects.pod("urgent", requests={"cpu": "2"}, spec={"priorityClassName": "high"})
     registry = harness.cluster.registry
     request = WriteRequest(registry.table.get_by_group_resource(("", "pods")), "default", dry_run=True)
     created = (await registry.create(request, body)).get_object()
@@ -309,9 +309,7 @@ async def test_running_pods_are_not_counted_twice_on_boards() -> None:
         )
 
         async def pod(name: str, kib: int) -> str:
-            containers = [{"name": "c", "image": "i", "resources": {"requests": {"memory": f"{kib}Ki"}}}]
-            body = {"metadata": {"name": name}, "spec": {"containers": containers}}
-            created = await client.create(PODS, "default", body)
+            created = await client.create(PODS, "default", objects.sized_pod(name, f"{kib}Ki"))
             return str(created["spec"].get("nodeName", ""))
 
         assert await pod("runs", 100) == "esp32-node-01"

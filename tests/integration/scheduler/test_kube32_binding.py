@@ -7,10 +7,9 @@ import asyncio
 import pytest
 
 from kube32_sim import Cluster
-from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import format_rfc3339
 from kube32_sim.client import DEPLOYMENTS, EVENTS, NODES, PODS
-from tests.support.objects import pod
+from tests.support.objects import deployment, pod
 from tests.support.rules.environment import ClusterEnv, MakeEnv, VirtualEnv, condition, events_of, pods_of
 from tests.support.rules.scheduling import add_node, get_pod, node_of, patch_pod_status, place, pod_requesting
 from tests.support.wire import WAIT_TIMEOUT, connected
@@ -38,10 +37,9 @@ async def test_create_response_includes_node(env: ClusterEnv) -> None:
         created["metadata"]["creationTimestamp"] <= scheduled["lastTransitionTime"] <= format_rfc3339(await env.now())
     )
 
-    async def scheduled_events() -> list[JsonObject]:
-        return await events_of(env, "p", "Scheduled")
-
-    (event,) = await env.until(scheduled_events, "a Scheduled event is recorded", env.timings.reconcile)
+    (event,) = await env.until(
+        lambda: events_of(env, "p", "Scheduled"), "a Scheduled event is recorded", env.timings.reconcile
+    )
     target = f"{env.namespace}/p to {created['spec']['nodeName']}"
     assert (event["type"], event["message"]) == ("Normal", f"Successfully assigned {target}")
     assert event["source"] == {"component": "default-scheduler"}
@@ -49,10 +47,8 @@ async def test_create_response_includes_node(env: ClusterEnv) -> None:
 
 @pytest.mark.rule("S1")
 async def test_pods_of_a_deployment_are_bound_when_they_first_appear(env: ClusterEnv) -> None:
-    template = {"metadata": {"labels": {"app": "x"}}, "spec": {"containers": [{"name": "c", "image": "i"}]}}
-    spec = {"replicas": 4, "selector": {"matchLabels": {"app": "x"}}, "template": template}
     async with env.client.watch(PODS, env.namespace) as events:
-        await env.client.create(DEPLOYMENTS, env.namespace, {"metadata": {"name": "d"}, "spec": spec})
+        await env.client.create(DEPLOYMENTS, env.namespace, deployment("d", 4))
         await env.wait(env.timings.reconcile)
         async with asyncio.timeout(WAIT_TIMEOUT):
             first = [await anext(events) for _ in range(4)]
@@ -245,11 +241,7 @@ async def test_pending_pod_is_bound_once_a_node_fits(env: ClusterEnv) -> None:
     await env.wait(2 * env.timings.reconcile)
     assert await node_of(env, "p") == ""
     await env.client.patch(NODES, "", env.nodes[1], {"metadata": {"labels": {"wanted": label}}})
-
-    async def bound() -> str:
-        return await node_of(env, "p")
-
-    assert await env.until(bound, "the pod is bound", env.timings.reconcile) == env.nodes[1]
+    assert await env.until(lambda: node_of(env, "p"), "the pod is bound", env.timings.reconcile) == env.nodes[1]
 
 
 @pytest.mark.rule("S2")
@@ -399,10 +391,8 @@ async def test_events_are_aggregated_by_message(empty_env: ClusterEnv) -> None:
     await empty_env.wait(5)
     events = {event["message"]: event for event in (await empty_env.client.list(EVENTS)).items}
     assert sorted(events) == [NO_MEMORY, NO_NODES]
-    assert (events[NO_MEMORY]["firstTimestamp"], events[NO_MEMORY]["lastTimestamp"]) == (
-        timestamp_at(6),
-        timestamp_at(10),
-    )
+    assert events[NO_MEMORY]["firstTimestamp"] == timestamp_at(6)
+    assert events[NO_MEMORY]["lastTimestamp"] == timestamp_at(10)
     assert (events[NO_NODES]["firstTimestamp"], events[NO_NODES]["lastTimestamp"]) == (START, timestamp_at(15))
     assert events[NO_MEMORY]["count"] == 5
 

@@ -18,8 +18,13 @@ from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.client import PODS
 from kube32_sim.client.runtime.controller import Create, Delete, Update
 from tests.support.scheduling_objects import defaulted_pod, stored_node
-from tests.support.workload_objects import NOW, make_deployment, make_node, owned_pod, reconcile_daemonset
-from tests.unit.controllers.job_helpers import job_pod
+from tests.support.workload_objects import (
+    NOW,
+    make_daemonset,
+    make_node,
+    reconcile_daemonset,
+)
+from tests.unit.controllers.job_helpers import job_pod, make_job
 
 
 def causes(result, kind):
@@ -38,57 +43,18 @@ def test_cause_does_not_affect_action_equality():
 # DaemonSets and Jobs
 
 
-def daemonset():
-    obj = make_deployment()
-    del obj["spec"]["replicas"], obj["spec"]["strategy"]
-    return obj
-
-
 def test_daemon_pod_creation_cause_references_node():
-    (cause,) = causes(reconcile_daemonset(daemonset(), [], [make_node("n0")], NOW), Create)
+    (cause,) = causes(reconcile_daemonset(make_daemonset(), [], [make_node("n0")], NOW), Create)
     assert (cause.reason, cause.related) == ("Missing", (ObjectRef("Node", "", "n0"),))
     assert cause.message == "DaemonSet web is missing a pod on node n0"
 
 
-def daemon_pod(owner, image, **options):
-    from kube32_controllers.common.util.pod_control import compute_template_hash
-
-    from tests.support.workload_objects import template
-
-    labels = {"controller-revision-hash": compute_template_hash(template(image))}
-    return owned_pod(owner, "DaemonSet", labels=labels, **options)
-
-
-def test_daemon_pod_deletions_have_specific_causes():
-    owner = daemonset()
-    pods = [
-        daemon_pod(owner, "app:0", ready=True, nodeName="n0"),
-        daemon_pod(owner, "app:1", ready=True, nodeName="n1"),
-        daemon_pod(owner, "app:1", nodeName="n1"),
-        daemon_pod(owner, "app:1"),
-        daemon_pod(owner, "app:1", phase="Failed", age=500, nodeName="n2"),
-    ]
-    result = reconcile_daemonset(owner, pods, [make_node(f"n{number}") for number in range(3)], NOW)
-    by_name = {action.name: action.cause.reason for action in result.actions if isinstance(action, Delete)}
-    names = [pod["metadata"]["name"] for pod in pods]
-    assert by_name == {names[2]: "TooMany", names[3]: "NotWanted", names[4]: "Finished"} | (
-        {names[0]: "OldTemplate"} if names[0] in by_name else {}
-    )
-
-
-def job(**spec):
-    obj = make_deployment()
-    del obj["spec"]["replicas"], obj["spec"]["strategy"]
-    obj["spec"] |= {"completions": 3, "parallelism": 2, "backoffLimit": 0, **spec}
-    return obj
-
-
 def test_job_pod_creation_is_attributed_to_missing_pod():
-    owner = job()
+    owner = make_job(completions=3, parallelism=2)
     first, second = causes(reconcile_job(owner, [], NOW), Create)
     assert first == second
     assert (first.reason, first.trigger.kind) == ("Missing", "Job")
-    assert first.message == "Job web wants 2 pods to run and has 0 (0 succeeded, 0 failed)"
+    assert first.message == "Job sum wants 2 pods to run and has 0 (0 succeeded, 0 failed)"
 
 
 @pytest.mark.parametrize(
@@ -100,7 +66,7 @@ def test_job_pod_creation_is_attributed_to_missing_pod():
     ],
 )
 def test_job_pod_deletions_have_specific_causes(spec, phases, reason):
-    owner = job(**spec)
+    owner = make_job(**{"completions": 3, "parallelism": 2, "backoffLimit": 0} | spec)
     result = reconcile_job(owner, [job_pod(owner, phase, node="", ready=phase == "Running") for phase in phases], NOW)
     assert reasons(result, Delete) == [reason]
 

@@ -266,3 +266,17 @@ def test_creations_on_a_node_are_limited_per_second():
     results = [reconcile_daemonset(make_daemonset(), [], nodes("a"), NOW + n // 11, backoff=backoff) for n in range(12)]
     assert [created_on(result) for result in results[9:]] == [["a"], [], ["a"]]
     assert results[10].requeue_at == NOW + 1
+
+
+@pytest.mark.parametrize(
+    ("pods", "reason"),
+    [
+        ([daemon_pod("a", "app:0", ready=True)], "OldTemplate"),
+        ([daemon_pod("a", ready=True), daemon_pod("a")], "TooMany"),
+        ([owned_pod(make_daemonset(), "DaemonSet")], "NotWanted"),
+        ([daemon_pod("a", phase="Failed")], "Finished"),
+    ],
+)
+def test_daemon_pod_deletions_have_specific_causes(pods, reason):
+    (deletion,) = actions_of(reconcile_daemonset(make_daemonset(), pods, nodes("a"), NOW), Delete)
+    assert deletion.cause.reason == reason

@@ -218,13 +218,9 @@ def test_changes_enqueue_only_matching_budgets():
     assert controller.map_to_keys(PODS, pods(1)[0], FakeLister({})) == ()
 
 
-def create_evictor(cluster):
-    async def evict(pod):
-        name = pod["metadata"]["name"]
-        body = {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": name}}
-        await cluster.client.create(PODS, "default", body, subresource="eviction", name=name)
-
-    return evict
+async def evict(client, pod):
+    name = pod["metadata"]["name"]
+    await client.create(PODS, "default", {"metadata": {"name": name}}, subresource="eviction", name=name)
 
 
 async def status_of(cluster):
@@ -233,22 +229,21 @@ async def status_of(cluster):
 
 async def test_eviction_consumes_budget_until_pod_is_replaced(virtual_cluster):
     client, clock = virtual_cluster.client, virtual_cluster.clock
-    evict = create_evictor(virtual_cluster)
     await client.create(DEPLOYMENTS, "default", deployment("web", 3))
     spec = {"maxUnavailable": 1, "selector": {"matchLabels": {"app": "web"}}}
     await client.create(BUDGETS, "default", {"metadata": {"name": "web"}, "spec": spec})
     await clock.advance(60)
     assert counts(await status_of(virtual_cluster)) == (3, 3, 2, 1)
     first, second, _ = (await client.list(PODS, "default")).items
-    await evict(first)
+    await evict(client, first)
     with pytest.raises(ApiError) as caught:
-        await evict(second)
+        await evict(client, second)
     assert caught.value.code == 429
     await clock.settle()
     assert counts(await status_of(virtual_cluster)) == (3, 2, 2, 0)
     await clock.advance(60)
     assert counts(await status_of(virtual_cluster)) == (3, 3, 2, 1)
-    await evict(second)
+    await evict(client, second)
     await client.patch(DEPLOYMENTS, "default", "web", {"spec": {"replicas": 5}})
     await clock.settle()
     assert counts(await status_of(virtual_cluster))[0] == 5, "scaling is reflected immediately"

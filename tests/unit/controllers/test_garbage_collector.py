@@ -13,6 +13,9 @@ from kube32_sim.storage.memory import MemoryStore
 from tests.support.control_plane import control_plane
 
 CONFIG, NODES, WIDGETS = ("", "configmaps"), ("", "nodes"), ("example.com", "widgets")
+WIDGET_TYPE = ResourceType(
+    "example.com", "v1", "Widget", "widgets", "widget", namespaced=True, schema="", group_resource=WIDGETS
+)
 
 
 class CollectorHarness:
@@ -123,32 +126,24 @@ async def test_owner_of_unserved_kind_is_assumed_to_exist(harness):
     ("uid", "name", "collected"), [("uid-x", "x", True), ("uid-y", "y", False), ("uid-x", "y", False)]
 )
 async def test_deleted_owner_stays_absent_after_its_kind_is_removed(harness, uid, name, collected):
-    resource_type = ResourceType(
-        "example.com", "v1", "Widget", "widgets", "widget", namespaced=True, schema="", group_resource=WIDGETS
-    )
-    harness.table.add(resource_type)
-    widget = await harness.add("x", group_resource=resource_type.group_resource)
+    harness.table.add(WIDGET_TYPE)
+    widget = await harness.add("x", group_resource=WIDGETS)
     await harness.add("d", owner("x", kind="Widget", api_version="example.com/v1"))
     await harness.add("e", owner(name, uid=uid, kind="Widget", api_version="example.com/v1"))
     harness.pop_keys()
     await harness.remove(widget)
-    harness.table.remove(resource_type)
+    harness.table.remove(WIDGET_TYPE)
     assert harness.pop_keys()[:1] == ["uid-d"]
-    assert (harness.reconcile("uid-d"), harness.reconcile("uid-e")) == (
-        (delete("d"),),
-        (delete("e"),) if collected else (),
-    )
+    assert harness.reconcile("uid-d") == (delete("d"),)
+    assert harness.reconcile("uid-e") == ((delete("e"),) if collected else ())
 
 
 async def test_absent_owner_cache_keeps_entries_with_dependents(harness):
-    resource_type = ResourceType(
-        "example.com", "v1", "Widget", "widgets", "widget", namespaced=True, schema="", group_resource=WIDGETS
-    )
-    harness.table.add(resource_type)
-    widget = await harness.add("x", group_resource=resource_type.group_resource)
+    harness.table.add(WIDGET_TYPE)
+    widget = await harness.add("x", group_resource=WIDGETS)
     await harness.add("left", owner("x", kind="Widget", api_version="example.com/v1"))
     await harness.remove(widget)
-    harness.table.remove(resource_type)
+    harness.table.remove(WIDGET_TYPE)
     for number in range(PRUNE_THRESHOLD + 100):
         parent = await harness.add(f"o{number}")
         dependent = await harness.add(f"d{number}", owner(f"o{number}"))
@@ -332,11 +327,10 @@ async def test_ownership_cycle_is_fully_deleted(members, at_once):
 
 @pytest.mark.parametrize("blocks", [True, False])
 async def test_foreground_deletion_waits_only_for_dependents_that_block_this_owner(harness, blocks):
-    deleting = {"deletionTimestamp": "2026-01-01T00:00:00Z"}
     await harness.add("other")
     await harness.add(
-        "child", owner("parent", block=blocks), owner("other", block=True), finalizers=["a/b"], **deleting
+        "child", owner("parent", block=blocks), owner("other", block=True), finalizers=["a/b"], **DELETING
     )
-    parent = await harness.add("parent", finalizers=["foregroundDeletion"], **deleting)
+    parent = await harness.add("parent", finalizers=["foregroundDeletion"], **DELETING)
     actions = [action for key in harness.pop_keys() for action in harness.reconcile(key)]
     assert any(isinstance(action, Patch) and action.name == parent.name for action in actions) is not blocks

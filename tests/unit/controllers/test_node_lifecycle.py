@@ -1,6 +1,7 @@
 """Node lifecycle decisions, and controller behavior that tests/integration/controllers/rules cannot observe."""
 
 from math import inf
+from unittest.mock import Mock
 
 import pytest
 from kube32_controllers.common.node_monitor import NodeObservation, NodeTimeouts, build_unknown_status_update
@@ -12,8 +13,10 @@ from kube32_sim.apimachinery.util.clock import EPOCH, format_rfc3339, format_rfc
 from kube32_sim.apis.core.taints import UNREACHABLE, compute_tolerated_seconds
 from kube32_sim.client import LEASES, NODES, PODS
 from kube32_sim.client.runtime.controller import Delete, Emit, Patch, ReconcileResult, Update
+from tests.support import objects
 from tests.support.control_plane import control_plane
 from tests.support.scheduling_objects import defaulted_pod, stored_node
+from tests.support.workload_objects import actions_of
 
 NOW = EPOCH + 100
 NO_SCHEDULE = {"key": UNREACHABLE, "effect": "NoSchedule"}
@@ -106,10 +109,7 @@ def test_pods_are_evicted_as_their_tolerations_expire():
     )
     obj = unreachable_node(NO_SCHEDULE, no_execute(NOW))
     result = reconcile_node(NodeObservation(obj, NOW, NOW, pods), 15.0, NOW + 300)
-    assert [action.obj["metadata"]["name"] for action in result.actions if isinstance(action, Update)] == [
-        "none",
-        "now",
-    ]
+    assert [update.obj["metadata"]["name"] for update in actions_of(result, Update)] == ["none", "now"]
     assert event_reasons(result) == ["Evicted", "Evicted"]
     assert result.requeue_at == NOW + 400
 
@@ -150,9 +150,8 @@ def test_only_kubelet_conditions_become_unknown():
     obj["status"]["conditions"] = [
         {"type": kind, "status": "False"} for kind in ("DiskPressure", "NetworkUnavailable", "Mine")
     ]
-    conditions = build_unknown_status_update(NodeObservation(obj, NOW, None), NOW, ("Ready", "DiskPressure")).obj[
-        "status"
-    ]["conditions"]
+    update = build_unknown_status_update(NodeObservation(obj, NOW, None), NOW, ("Ready", "DiskPressure"))
+    conditions = update.obj["status"]["conditions"]
     assert [(condition["type"], condition["status"]) for condition in conditions] == [
         ("DiskPressure", "Unknown"),
         ("NetworkUnavailable", "False"),
@@ -275,9 +274,7 @@ def ready_pod(name="p", since=NOW - 50, status="True", containers="True", **cond
 
 def readiness_updates(result):
     """Return the pod name, status and transition time of each updated Ready condition."""
-    updates = [
-        action.obj for action in result.actions if isinstance(action, Update) and "phase" in action.obj["status"]
-    ]
+    updates = [action.obj for action in actions_of(result, Update) if "phase" in action.obj["status"]]
     conditions = [(item["metadata"]["name"], item["status"]["conditions"][0]) for item in updates]
     return [(name, condition["status"], condition["lastTransitionTime"]) for name, condition in conditions]
 
@@ -304,15 +301,8 @@ def test_later_pass_marks_pod_unready_only_if_ready_before_outage():
 def test_pod_held_by_finalizers_is_not_deleted_again():
     held = defaulted_pod("p", node_name="n", phase="Running")
     held["metadata"] |= {"deletionTimestamp": format_rfc3339(NOW), "deletionGracePeriodSeconds": 0}
-    assert (
-        reconcile_node(
-            NodeObservation(unreachable_node(NO_SCHEDULE, no_execute(NOW)), NOW, NOW, (held,)), 15.0, NOW + 1
-        )
-        == ReconcileResult()
-    )
-
-
-SPEC = {"containers": [{"name": "c", "image": "i", "resources": {"requests": {"memory": "0"}}}]}
+    observation = NodeObservation(unreachable_node(NO_SCHEDULE, no_execute(NOW)), NOW, NOW, (held,))
+    assert reconcile_node(observation, 15.0, NOW + 1) == ReconcileResult()
 
 
 class FakeKubelet:
@@ -322,11 +312,7 @@ class FakeKubelet:
         self.plane, self.name = plane, name
 
     async def register(self, **spec):
-        obj = stored_node(self.name)
-        status = obj.pop("status")
-        del obj["metadata"]["uid"]
-        created = await self.plane.client.create(NODES, "", obj)
-        await self.plane.client.update(NODES, "", {**created, "status": status}, subresource="status")
+        await self.plane.client.create(NODES, "", objects.node(self.name))
         spec = {"holderIdentity": self.name, "leaseDurationSeconds": 15, "renewTime": self.timestamp(), **spec}
         await self.plane.client.create(LEASES, "kube-node-lease", {"metadata": {"name": self.name}, "spec": spec})
 
@@ -353,103 +339,98 @@ class FakeKubelet:
         return [taint["effect"] for taint in (await self.node())["spec"].get("taints", ())]
 
 
+@pytest.fixture
+async def plane():
+    """A control plane that runs only the controllers that the test starts."""
+    async with control_plane() as plane:
+        yield plane
+
+
 def start_controller(plane, **timeouts):
     return plane.run(NodeLifecycleController(plane.clock.now, NodeTimeouts(**timeouts)), 0.5)
 
 
-async def test_shortened_lease_duration_takes_effect():
-    async with control_plane() as plane:
-        kubelet = FakeKubelet(plane)
-        start_controller(plane)
-        await kubelet.register(leaseDurationSeconds=3600)
-        await plane.clock.advance(10.0)
-        await kubelet.renew(leaseDurationSeconds=2)
-        await plane.clock.advance(2.5)
-        assert await kubelet.ready() == "Unknown"
+async def test_shortened_lease_duration_takes_effect(plane):
+    kubelet = FakeKubelet(plane)
+    start_controller(plane)
+    await kubelet.register(leaseDurationSeconds=3600)
+    await plane.clock.advance(10.0)
+    await kubelet.renew(leaseDurationSeconds=2)
+    await plane.clock.advance(2.5)
+    assert await kubelet.ready() == "Unknown"
 
 
-async def test_host_suspend_does_not_mark_nodes_unknown():
-    async with control_plane() as plane:
-        kubelet = FakeKubelet(plane)
-        start_controller(plane)
-        await kubelet.register()
-        await plane.clock.advance(5.0)
-        plane.clock._now += 3600.0
+async def test_host_suspend_does_not_mark_nodes_unknown(plane):
+    kubelet = FakeKubelet(plane)
+    start_controller(plane)
+    await kubelet.register()
+    await plane.clock.advance(5.0)
+    plane.clock._now += 3600.0
+    await plane.clock.advance(1.0)
+    assert await kubelet.ready() == "True"
+    await plane.clock.advance(14.0)
+    assert await kubelet.ready() == "Unknown"
+
+
+async def test_clock_set_back_does_not_change_node_health(plane):
+    lost, alive = FakeKubelet(plane, "lost"), FakeKubelet(plane, "alive")
+    await plane.clock.advance(7200.0)
+    start_controller(plane)
+    await lost.register()
+    await plane.clock.advance(20.0)
+    await alive.register()
+    plane.clock._now -= 3600.0
+    await plane.client.patch(NODES, "", "alive", {"metadata": {"labels": {"wake": "up"}}})
+    await plane.client.patch(NODES, "", "lost", {"metadata": {"labels": {"wake": "up"}}})
+    await plane.clock.advance(10.0)
+    assert (await lost.ready(), await alive.ready()) == ("Unknown", "True")
+    await plane.clock.advance(10.0)
+    assert (await lost.ready(), await alive.ready()) == ("Unknown", "Unknown")
+
+
+async def test_clock_set_back_does_not_delay_taints_or_eviction(plane):
+    kubelet = FakeKubelet(plane)
+    await plane.clock.advance(7200.0)
+    start_controller(plane)
+    await kubelet.register()
+    await plane.client.create(PODS, "default", objects.named_pod("p", nodeName="n"))
+    for seconds, effects in ((16.0, ["NoSchedule"]), (15.0, ["NoSchedule", "NoExecute"])):
+        await plane.clock.advance(seconds)
+        assert await kubelet.taints() == effects
+        plane.clock._now -= 1800.0
+        await plane.client.patch(NODES, "", "n", {"metadata": {"labels": {"wake": effects[-1]}}})
         await plane.clock.advance(1.0)
-        assert await kubelet.ready() == "True"
-        await plane.clock.advance(14.0)
-        assert await kubelet.ready() == "Unknown"
+    await plane.clock.advance(298.0)
+    assert (await plane.client.get(PODS, "default", "p"))["spec"]["nodeName"] == "n"
+    await plane.clock.advance(3.0)
+    assert "nodeName" not in (await plane.client.get(PODS, "default", "p"))["spec"]
 
 
-async def test_clock_set_back_does_not_change_node_health():
-    async with control_plane() as plane:
-        lost, alive = FakeKubelet(plane, "lost"), FakeKubelet(plane, "alive")
-        await plane.clock.advance(7200.0)
-        start_controller(plane)
-        await lost.register()
-        await plane.clock.advance(20.0)
-        await alive.register()
-        plane.clock._now -= 3600.0
-        await plane.client.patch(NODES, "", "alive", {"metadata": {"labels": {"wake": "up"}}})
-        await plane.client.patch(NODES, "", "lost", {"metadata": {"labels": {"wake": "up"}}})
-        await plane.clock.advance(10.0)
-        assert (await lost.ready(), await alive.ready()) == ("Unknown", "True")
-        await plane.clock.advance(10.0)
-        assert (await lost.ready(), await alive.ready()) == ("Unknown", "Unknown")
+async def test_healthy_node_is_not_reconciled_on_every_renewal(plane, monkeypatch):
+    reconcile = Mock(wraps=reconcile_node)
+    monkeypatch.setattr("kube32_controllers.kube32.node_lifecycle.reconcile_node", reconcile)
+    kubelet = FakeKubelet(plane)
+    start_controller(plane)
+    await kubelet.register()
+    await kubelet.renew_for(600)
+    assert await kubelet.ready() == "True"
+    assert 0 < reconcile.call_count < 65
 
 
-async def test_clock_set_back_does_not_delay_taints_or_eviction():
-    async with control_plane() as plane:
-        kubelet = FakeKubelet(plane)
-        await plane.clock.advance(7200.0)
-        start_controller(plane)
-        await kubelet.register()
-        await plane.client.create(PODS, "default", {"metadata": {"name": "p"}, "spec": {"nodeName": "n", **SPEC}})
-        for seconds, effects in ((16.0, ["NoSchedule"]), (15.0, ["NoSchedule", "NoExecute"])):
-            await plane.clock.advance(seconds)
-            assert await kubelet.taints() == effects
-            plane.clock._now -= 1800.0
-            await plane.client.patch(NODES, "", "n", {"metadata": {"labels": {"wake": effects[-1]}}})
-            await plane.clock.advance(1.0)
-        await plane.clock.advance(298.0)
-        assert (await plane.client.get(PODS, "default", "p"))["spec"]["nodeName"] == "n"
-        await plane.clock.advance(3.0)
-        assert "nodeName" not in (await plane.client.get(PODS, "default", "p"))["spec"]
-
-
-async def test_healthy_node_is_not_reconciled_on_every_renewal(monkeypatch):
-    calls = []
-    original = NodeLifecycleController.reconcile
-    monkeypatch.setattr(
-        NodeLifecycleController,
-        "reconcile",
-        lambda self, key, view, now: calls.append(now) or original(self, key, view, now),
-    )
-    async with control_plane() as plane:
-        kubelet = FakeKubelet(plane)
-        start_controller(plane)
-        await kubelet.register()
-        await kubelet.renew_for(600)
-        assert await kubelet.ready() == "True"
-        assert len(calls) < 65
-
-
-async def test_concurrent_pod_deletion_does_not_block_other_evictions():
+async def test_concurrent_pod_deletion_does_not_block_other_evictions(plane):
     names = [f"p{number:02}" for number in range(20)]
-    async with control_plane() as plane:
-        start_controller(plane, eviction=0.0)
-        await FakeKubelet(plane).register()
-        for name in names:
-            spec = {"nodeName": "n", "tolerations": [tolerates(0)], **SPEC}
-            await plane.client.create(PODS, "default", {"metadata": {"name": name}, "spec": spec})
+    start_controller(plane, eviction=0.0)
+    await FakeKubelet(plane).register()
+    for name in names:
+        await plane.client.create(PODS, "default", objects.named_pod(name, nodeName="n", tolerations=[tolerates(0)]))
 
-        def evicted_first(event):
-            if event.stored.name == "p00" and "nodeName" not in event.stored.get_object()["spec"]:
-                deletion = plane.client.delete(PODS, "default", "p10", options={"gracePeriodSeconds": 0})
-                plane.clock.spawn(deletion, "delete p10")
+    def evicted_first(event):
+        if event.stored.name == "p00" and "nodeName" not in event.stored.get_object()["spec"]:
+            deletion = plane.client.delete(PODS, "default", "p10", options={"gracePeriodSeconds": 0})
+            plane.clock.spawn(deletion, "delete p10")
 
-        plane.store.subscribe(evicted_first, [("", "pods")])
-        await plane.clock.advance(17.0)
-        remaining = (await plane.client.list(PODS, "default")).items
-        assert [item["metadata"]["name"] for item in remaining] == [name for name in names if name != "p10"]
-        assert all("nodeName" not in item["spec"] for item in remaining)
+    plane.store.subscribe(evicted_first, [("", "pods")])
+    await plane.clock.advance(17.0)
+    remaining = (await plane.client.list(PODS, "default")).items
+    assert [item["metadata"]["name"] for item in remaining] == [name for name in names if name != "p10"]
+    assert all("nodeName" not in item["spec"] for item in remaining)

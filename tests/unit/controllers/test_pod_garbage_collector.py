@@ -132,9 +132,7 @@ async def pod_names(cluster):
 
 async def test_deployment_replaces_pods_of_deleted_node(cluster):
     client = cluster.client
-    template = {"metadata": {"labels": {"a": "b"}}, "spec": {"containers": [{"name": "c", "image": "i"}]}}
-    spec = {"replicas": 2, "selector": {"matchLabels": {"a": "b"}}, "template": template}
-    await client.create(DEPLOYMENTS, "default", {"metadata": {"name": "w"}, "spec": spec})
+    await client.create(DEPLOYMENTS, "default", objects.deployment("w", 2))
     await cluster.advance(10)
     before = await pod_names(cluster)
     await client.delete(NODES, "", "linux-0")

@@ -131,10 +131,8 @@ async def test_status_tracks_created_and_deleted_objects(virtual_cluster):
         "hard": hard,
         "used": {"pods": "0", "services": "1", "count/deployments.apps": "0", "limits.cpu": "0"},
     }
-    labels, container = {"app": "web"}, {"name": "c", "image": "i", "resources": {"limits": {"cpu": "250m"}}}
-    template = {"metadata": {"labels": labels}, "spec": {"containers": [container]}}
-    spec = {"replicas": 3, "selector": {"matchLabels": labels}, "template": template}
-    await client.create(DEPLOYMENTS, "default", {"metadata": {"name": "web"}, "spec": spec})
+    template = objects.pod_template("web", containers=[objects.container(resources={"limits": {"cpu": "250m"}})])
+    await client.create(DEPLOYMENTS, "default", objects.deployment("web", 3, template=template))
     await clock.advance(30)
     expected = {"pods": "3", "services": "1", "count/deployments.apps": "1", "limits.cpu": "750m"}
     assert (await get_status())["used"] == expected

@@ -95,8 +95,4 @@ async def test_token_authenticates_only_while_stored_in_secret(virtual_cluster: 
     assert (tokens.authenticate_token(token) or [None])[0] == result.user
     await client.delete(SERVICE_ACCOUNTS, "default", "robot")
     await virtual_cluster.settle()
-    assert not await secret_exists(virtual_cluster, "kept")
-
-
-async def secret_exists(cluster: Cluster, name: str) -> bool:
-    return name in {item["metadata"]["name"] for item in (await cluster.client.list(SECRETS, "default")).items}
+    assert (await client.list(SECRETS, "default")).items == []

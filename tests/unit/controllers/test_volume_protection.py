@@ -72,15 +72,10 @@ def test_late_event_for_replaced_pod_does_not_release_its_claim():
 
 def test_pod_deletion_enqueues_its_claims():
     controller = ClaimProtectionController()
-    assert (
-        list(controller.map_to_keys(PODS, pod_with_volumes(MOUNTED), FakeLister({PODS: [pod_with_volumes(MOUNTED)]})))
-        == []
-    )
-    ephemeral = [{"name": "cache", "ephemeral": {}}]
-    assert list(controller.map_to_keys(PODS, pod_with_volumes(MOUNTED + ephemeral), FakeLister({}))) == [
-        "default/disk",
-        "default/web-cache",
-    ]
+    existing = pod_with_volumes(MOUNTED)
+    assert list(controller.map_to_keys(PODS, existing, FakeLister({PODS: [existing]}))) == []
+    deleted = pod_with_volumes([*MOUNTED, {"name": "cache", "ephemeral": {}}])
+    assert list(controller.map_to_keys(PODS, deleted, FakeLister({}))) == ["default/disk", "default/web-cache"]
 
 
 def test_non_terminating_claim_keeps_finalizer():
@@ -101,15 +96,11 @@ def test_attributes_class_keeps_finalizer_while_referenced():
     user = claim(deleting=False, volumeAttributesClassName="fast")
     controller = AttributesClassProtectionController()
     assert list(controller.map_to_keys(CLAIMS, user, FakeLister({}))) == ["fast"]
-    assert (
-        controller.reconcile(
-            "fast", FakeLister({VOLUME_ATTRIBUTES_CLASSES: [attributes_class], CLAIMS: [user]}), NOW
-        ).actions
-        == ()
-    )
-    assert controller.reconcile(
-        "fast", FakeLister({VOLUME_ATTRIBUTES_CLASSES: [attributes_class]}), NOW
-    ).actions == release_actions(VOLUME_ATTRIBUTES_CLASSES, attributes_class)
+    lister = FakeLister({VOLUME_ATTRIBUTES_CLASSES: [attributes_class], CLAIMS: [user]})
+    assert controller.reconcile("fast", lister, NOW).actions == ()
+    del lister.objects[CLAIMS]
+    released = release_actions(VOLUME_ATTRIBUTES_CLASSES, attributes_class)
+    assert controller.reconcile("fast", lister, NOW).actions == released
 
 
 @pytest.mark.parametrize(("grace_period", "is_released"), [(30, False), (0, True)])

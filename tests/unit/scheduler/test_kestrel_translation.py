@@ -78,15 +78,8 @@ def test_cordoned_node_gets_unschedulable_taint():
     taints = [{"key": taint.key, "effect": taint.effect}]
     assert translate_valid_node(node_to_translate(unschedulable=True, taints=taints)).taints == (taint,)
     tolerating = pod_to_translate(tolerations=[{"key": taint.key, "operator": "Exists"}])
-    assert [
-        result.node
-        for result in placements(
-            ClusterState([node_to_translate(unschedulable=True)], []), pod_to_translate(), tolerating
-        )
-    ] == [
-        "",
-        "n",
-    ]
+    state = ClusterState([node_to_translate(unschedulable=True)], [])
+    assert [result.node for result in placements(state, pod_to_translate(), tolerating)] == ["", "n"]
 
 
 def test_nodes_without_zone_label_get_distinct_zones():
@@ -189,12 +182,10 @@ def test_pod_translation_keeps_selector_tolerations_and_priority():
     assert result.spec.priority == 7
     assert not result.spec.preempts
     assert ("app", "web") in result.spec.labels
-    assert (result.accounting_problems, result.placement_problems, result.unsupported_terms, result.notes) == (
-        (),
-        (),
-        (),
-        (),
-    )
+    assert result.accounting_problems == ()
+    assert result.placement_problems == ()
+    assert result.unsupported_terms == ()
+    assert result.notes == ()
 
 
 def test_translated_pod_defaults_to_zero_priority_and_may_preempt():

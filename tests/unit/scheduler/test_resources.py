@@ -80,17 +80,10 @@ def test_reason_uses_resource_name_with_esp32_prefix(requested, expected):
 
 
 def test_psram_alias_applies_to_nodes():
-    assert isinstance(
-        score_or_reason(
-            {"esp32.io/psram": "1Mi"}, allocatable={**AMPLE_RESOURCES, "esp.io/psram": "1Mi", "esp32.io/psram": "0"}
-        ),
-        int,
-    )
-    nodes = {name: value for name, value in AMPLE_RESOURCES.items() if name != "esp32.io/psram"} | {
-        "esp.io/psram": "8Mi"
-    }
-    assert isinstance(score_or_reason({"esp.io/psram": "8Mi"}, allocatable=nodes), int)
-    assert score_or_reason({"esp.io/psram": "9Mi"}, allocatable=nodes) == "Insufficient esp32.io/psram"
+    aliased = {"memory": "16Ki", "esp.io/psram": "8Mi"}
+    assert score_or_reason({"esp32.io/psram": "8Mi"}, allocatable=aliased | {"esp32.io/psram": "0"}) == 50
+    assert score_or_reason({"esp.io/psram": "8Mi"}, allocatable=aliased) == 50
+    assert score_or_reason({"esp.io/psram": "9Mi"}, allocatable=aliased) == "Insufficient esp32.io/psram"
 
 
 def test_psram_aliases_count_as_one_resource():
@@ -113,20 +106,19 @@ def test_each_named_bus_consumes_one_unit():
     assert requested_amounts(containers=[container({"esp32.io/i2c-bus-0": "1", "esp32.io/i2c-bus-1": "1"})])["i2c"] == 2
     assert requested_amounts(containers=[container({"esp32.io/uart-1": "5"})])["uart"] == 1
     assert requested_amounts(containers=[container({"esp32.io/uart-1": "0"})])["uart"] == 1
-    one_bus = {**AMPLE_RESOURCES, "esp32.io/i2c": "1"}
-    assert isinstance(score_or_reason({"esp32.io/i2c-bus-0": "1"}, allocatable=one_bus), int)
-    assert (
-        score_or_reason({"esp32.io/i2c-bus-10": "1", "esp32.io/i2c-bus-2": "1"}, allocatable=one_bus)
-        == "Insufficient esp32.io/i2c"
-    )
-    assert (
-        score_or_reason({"esp32.io/i2c": "1", "esp32.io/i2c-bus-0": "1"}, allocatable=one_bus)
-        == "Insufficient esp32.io/i2c"
-    )
-    assert (
-        score_or_reason({"esp32.io/i2c": "2", "esp32.io/i2c-bus-0": "1"}, allocatable=one_bus)
-        == "Insufficient esp32.io/i2c"
-    )
+
+
+@pytest.mark.parametrize(
+    ("requests", "expected"),
+    [
+        ({"esp32.io/i2c-bus-0": "1"}, 97),
+        ({"esp32.io/i2c-bus-10": "1", "esp32.io/i2c-bus-2": "1"}, "Insufficient esp32.io/i2c"),
+        ({"esp32.io/i2c": "1", "esp32.io/i2c-bus-0": "1"}, "Insufficient esp32.io/i2c"),
+        ({"esp32.io/i2c": "2", "esp32.io/i2c-bus-0": "1"}, "Insufficient esp32.io/i2c"),
+    ],
+)
+def test_named_and_unnamed_requests_compete_for_the_only_bus(requests, expected):
+    assert score_or_reason(requests, allocatable=AMPLE_RESOURCES | {"esp32.io/i2c": "1"}) == expected
 
 
 def test_named_bus_counts_once_per_container():
@@ -182,11 +174,8 @@ def test_score_is_the_mean_of_memory_and_gpio_after_binding():
 def test_capacity_is_used_only_if_allocatable_is_missing():
     only = {"memory": "100Ki", "esp32.io/gpio": "10"}
     requested = {"memory": "50Ki", "esp32.io/gpio": "5"}
-    assert (
-        score_or_reason(requested, allocatable=only)
-        == score_or_reason(requested, allocatable=None, capacity=only)
-        == 50
-    )
+    assert score_or_reason(requested, allocatable=only) == 50
+    assert score_or_reason(requested, allocatable=None, capacity=only) == 50
     assert score_or_reason(requested, allocatable={"memory": "100Ki"}, capacity=only) == "Insufficient esp32.io/gpio"
 
 
