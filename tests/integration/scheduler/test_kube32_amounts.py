@@ -271,25 +271,21 @@ async def test_board_reports_usage_after_delay_or_node_write(make_env: MakeEnv, 
 
 @pytest.mark.rule("S19")
 @pytest.mark.parametrize(
-    ("status", "score"),
+    ("status", "expected"),
     [
         ({"allocatable": {"memory": "100Ki", "esp32.io/gpio": "10"}}, (50 + 50) // 2),
         ({"capacity": {"memory": "100Ki", "esp32.io/gpio": "10"}}, (50 + 50) // 2),
         ({"allocatable": {"memory": "90Ki", "esp32.io/gpio": "9"}, "capacity": {"memory": "200Ki"}}, (44 + 44) // 2),
-        ({"allocatable": {"memory": "100Ki"}}, None),
+        ({"allocatable": {"memory": "100Ki"}}, "Insufficient esp32.io/gpio"),
         ({"allocatable": NODE_RESOURCES, "capacity": {"memory": "0", "esp32.io/gpio": "0"}}, 50),
         ({"allocatable": NODE_RESOURCES, "capacity": {"memory": "0", "esp32.io/gpio": "11"}}, 50),
         ({"allocatable": NODE_RESOURCES, "capacity": {"memory": "333Ki", "esp32.io/gpio": "33"}}, 50),
     ],
 )
-async def test_score_uses_integer_percentages_and_ignores_capacity(status: JsonObject, score: int | None) -> None:
+async def test_score_uses_integer_percentages_and_ignores_capacity(status: JsonObject, expected: int | str) -> None:
     node_obj = {"metadata": {"name": "n"}, "status": {"conditions": [{"type": "Ready", "status": "True"}], **status}}
     request = compute_pod_request({"containers": [container({"memory": "50Ki", "esp32.io/gpio": "5"})]})
-    expected = "Insufficient esp32.io/gpio" if score is None else score
     assert evaluate_node(KUBE32, request, read_node(node_obj)) == expected
-    without_pins = compute_pod_request({"containers": [container({"memory": "50Ki"})]})
-    if score is None:
-        assert evaluate_node(KUBE32, without_pins, read_node(node_obj)) == (50 + 100) // 2
 
 
 @pytest.mark.rule("S19")

@@ -98,8 +98,8 @@ async def test_consecutive_creates_do_not_overcommit_memory(empty_env: ClusterEn
 # Pods that the scheduler ignores
 
 
-@pytest.mark.rule("S3")
-@pytest.mark.parametrize("target", ["cordoned", "unready", "full"])
+@pytest.mark.rule("S3", "S5")
+@pytest.mark.parametrize("target", ["free", "cordoned", "unready", "full"])
 async def test_pod_with_node_name_bypasses_scheduler(empty_env: ClusterEnv, target: str) -> None:
     await add_node(empty_env, "free")
     await add_node(empty_env, "cordoned", spec={"unschedulable": True})

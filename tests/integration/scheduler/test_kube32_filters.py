@@ -72,13 +72,6 @@ async def test_node_name_filter_rejects_other_nodes() -> None:
     assert evaluate_node(KUBE32, compute_pod_request({}, node_name="other"), resources) == CORDONED
 
 
-@pytest.mark.rule("S5")
-async def test_pod_is_placed_on_requested_node(empty_env: ClusterEnv) -> None:
-    for name in ("a", "b"):
-        await add_node(empty_env, name)
-    assert await place(empty_env, pod_requesting("p", nodeName="b")) == "b"
-
-
 @pytest.mark.sample(2)
 @pytest.mark.rule("S6")
 @pytest.mark.parametrize(

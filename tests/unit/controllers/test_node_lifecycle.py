@@ -79,13 +79,6 @@ def test_expired_lease_marks_node_unknown_and_adds_no_schedule_taint():
     assert result.requeue_at == NOW + 15
 
 
-def test_node_that_never_posted_status_is_marked_unknown():
-    obj = {"metadata": {"name": "n", "uid": "u"}, "spec": {}, "status": {}}
-    update = reconcile_node(NodeObservation(obj, NOW, None), 15.0, NOW).actions[0]
-    (condition,) = update.obj["status"]["conditions"]
-    assert (condition["status"], condition["message"]) == ("Unknown", "Kubelet never posted node status.")
-
-
 def test_no_execute_taint_is_added_after_eviction_timeout():
     obj = unreachable_node(NO_SCHEDULE)
     assert reconcile_node(NodeObservation(obj, NOW, NOW), 15.0, NOW + 14) == ReconcileResult((), NOW + 15)

@@ -20,6 +20,7 @@ def test_orphaned_pods_are_failed_and_deleted_after_40_seconds():
     assert (result.actions, result.requeue_at) == ((), NOW + 40)
     fail, delete = collector.reconcile(key, lister, NOW + 40).actions
     assert isinstance(fail, Patch)
+    assert fail.patch["metadata"] == {"uid": bound["metadata"]["uid"]}, "a recreated pod must not fail"
     assert fail.patch["status"]["phase"] == "Failed"
     ready, target = fail.patch["status"]["conditions"]
     assert ready["type"] == "Ready"
@@ -46,14 +47,6 @@ def test_pod_held_by_finalizers_is_not_deleted_again():
     collector, lister = PodGarbageCollector(), FakeLister({PODS: [held]})
     collector.reconcile("node/gone", lister, NOW)
     assert [type(action) for action in collector.reconcile("node/gone", lister, NOW + 40).actions] == [Patch]
-
-
-def test_failure_patch_has_uid_precondition():
-    bound = deployment_pod(OWNER, ready=True, nodeName="gone")
-    collector, lister = PodGarbageCollector(), FakeLister({PODS: [bound]})
-    collector.reconcile("node/gone", lister, NOW)
-    fail, _ = collector.reconcile("node/gone", lister, NOW + 40).actions
-    assert fail.patch["metadata"] == {"uid": bound["metadata"]["uid"]}
 
 
 def test_finished_orphaned_pods_are_only_deleted():

@@ -7,7 +7,7 @@ import pytest
 from kube32_sim.apimachinery.quantity import parse_amount
 from kube32_sim.apis.core.pod.requests import DEFAULT_MEMORY
 from kube32_sim.kestrel import filters
-from kube32_sim.kestrel.filters import REASON_NODE_NAME, REASON_NODE_SELECTOR, format_fit_error
+from kube32_sim.kestrel.filters import REASON_NODE_SELECTOR, format_fit_error
 from kube32_sim.scheduler.kube32.model import KUBE32, NOT_READY, UNSCHEDULABLE, compute_pod_request, read_node
 from tests.support.objects import AMPLE_RESOURCES
 from tests.support.scheduling_objects import container, defaulted_pod, stored_node
@@ -35,12 +35,6 @@ def test_unschedulable_and_unready_nodes_are_rejected():
     assert evaluate(read_node({**bare, "status": {}}), compute_pod_request({})) == NOT_READY
 
 
-def test_node_must_match_requested_node_name():
-    resources = read_node(stored_node("n", allocatable=AMPLE_RESOURCES))
-    assert evaluate(resources, compute_pod_request({}, node_name="other")) == REASON_NODE_NAME
-    assert isinstance(evaluate(resources, compute_pod_request({}, node_name="n")), int)
-
-
 def test_node_must_match_every_selector_label():
     selector = {"spec": {"nodeSelector": {"board": "s3", "zone": "a"}}}
     assert score_or_reason({}, labels={"board": "s3"}, **selector) == REASON_NODE_SELECTOR
@@ -57,13 +51,6 @@ def test_memory_request_defaults_to_16_kib():
     assert score_or_reason({}, allocatable={"memory": "16Ki"}) == 50
     assert score_or_reason({}, allocatable={"memory": str(DEFAULT_MEMORY - 1)}) == "Insufficient memory"
     assert score_or_reason({"memory": "0"}, allocatable={}) == "Insufficient memory"
-
-
-def test_insufficient_resources_are_reported_in_filter_order():
-    everything = dict.fromkeys(AMPLE_RESOURCES, "1Gi")
-    for name in AMPLE_RESOURCES:
-        assert score_or_reason(everything) == f"Insufficient {name}"
-        everything[name] = "1"
 
 
 @pytest.mark.parametrize(

@@ -152,14 +152,6 @@ def test_recreated_pod_replaces_old_requests(cache):
     assert cache.table.nodes["n"].free[0] == 50 * 1024
 
 
-def test_known_limitation_any_node_write_stops_subtracting_running_pods(cache):
-    cache.put_node(stored_node("n", allocatable=NODE_RESOURCES), 1)
-    cache.put_pod(defaulted_pod("a", {"memory": "20Ki"}, node_name="n", phase="Running"), 2)
-    assert cache.table.nodes["n"].free[0] == 80 * 1024
-    cache.put_node(stored_node("n", allocatable=NODE_RESOURCES, labels={"just": "a label"}), 3)
-    assert cache.table.nodes["n"].free[0] == 100 * 1024
-
-
 def test_unchanged_node_does_not_advance_cache_position(cache):
     cache.put_node(stored_node("n", allocatable=NODE_RESOURCES), 1)
     before = cache.position

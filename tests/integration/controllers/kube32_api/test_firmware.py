@@ -140,13 +140,6 @@ async def test_unconfirmed_image_is_rolled_back_and_can_be_retried(cluster, api,
     assert (await status_after(cluster, 80, "retry"))["phase"] == "Complete"
 
 
-async def test_rollout_fails_after_node_timeout(cluster, api):
-    await upload(api)
-    await set_fault(cluster, WORKER, "stopped")
-    await roll_out(cluster, nodeTimeoutSeconds=60)
-    assert [(await status_after(cluster, seconds))["phase"] for seconds in (59, 2)] == ["Progressing", "Failed"]
-
-
 async def test_rollout_fails_at_its_node_timeout(cluster, api):
     await upload(api)
     await set_fault(cluster, WORKER, "stopped")
