@@ -323,6 +323,18 @@ def test_large_unhealthy_zone_is_tainted_ten_times_more_slowly() -> None:
     assert [limiter.acquire("n0", 0), limiter.acquire("n1", 99), limiter.acquire("n1", 100)] == [None, 100, None]
 
 
+@pytest.mark.parametrize(
+    ("size", "failed", "expected"), [(1, 0, False), (3, 1, True), (20, 9, True), (20, 10, False), (50, 40, False)]
+)
+def test_next_failed_node_is_tainted_unless_its_small_zone_becomes_unhealthy(
+    size: int, failed: int, expected: bool
+) -> None:
+    limiter = ZoneRateLimiter(10)
+    for number in range(size):
+        limiter.observe(f"n{number}", node(f"n{number}"), ready=number >= failed)
+    assert limiter.would_taint(f"n{failed}") is expected
+
+
 async def test_node_without_status_has_a_minute_to_start(cluster: Cluster) -> None:
     await cluster.client.create(NODES, "", {"metadata": {"name": "n"}})
     await cluster.advance(59)

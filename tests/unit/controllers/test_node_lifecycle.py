@@ -16,7 +16,7 @@ from kube32_sim.client.runtime.controller import Delete, Emit, Patch, ReconcileR
 from tests.support import objects
 from tests.support.control_plane import control_plane
 from tests.support.scheduling_objects import defaulted_pod, stored_node
-from tests.support.workload_objects import actions_of
+from tests.support.workload_objects import FakeLister, actions_of
 
 NOW = EPOCH + 100
 NO_SCHEDULE = {"key": UNREACHABLE, "effect": "NoSchedule"}
@@ -194,9 +194,9 @@ def test_first_matching_toleration_sets_tolerated_seconds(tolerations, seconds):
     assert compute_tolerated_seconds(defaulted_pod("p", tolerations=tolerations)) == seconds
 
 
-def owned_by(kind, group="apps"):
+def owned_by(kind, group="apps", controller=True):
     obj = defaulted_pod("p")
-    owner = {"apiVersion": f"{group}/v1", "kind": kind, "name": "o", "uid": "o", "controller": True}
+    owner = {"apiVersion": f"{group}/v1", "kind": kind, "name": "o", "uid": "o", "controller": controller}
     obj["metadata"]["ownerReferences"] = [owner]
     return obj
 
@@ -206,6 +206,7 @@ def test_finished_and_daemonset_pods_are_never_evicted():
     assert compute_eviction_time(defaulted_pod("p", phase="Failed"), NOW) == inf
     assert compute_eviction_time(owned_by("DaemonSet"), NOW) == inf
     assert compute_eviction_time(owned_by("Job", "batch"), NOW) == NOW
+    assert compute_eviction_time(owned_by("DaemonSet", controller=False), NOW) == NOW
     assert compute_eviction_time(owned_by("DaemonSet", "example.com"), NOW) == NOW
 
 
@@ -296,6 +297,61 @@ def test_pod_held_by_finalizers_is_not_deleted_again():
     held["metadata"] |= {"deletionTimestamp": format_rfc3339(NOW), "deletionGracePeriodSeconds": 0}
     observation = NodeObservation(unreachable_node(NO_SCHEDULE, no_execute(NOW)), NOW, NOW, (held,))
     assert reconcile_node(observation, 15.0, NOW + 1) == ReconcileResult()
+
+
+@pytest.mark.parametrize(
+    ("node", "expected"),
+    [
+        pytest.param(stored_node("n"), NOW + 35, id="ready"),
+        pytest.param(unreachable_node(NO_SCHEDULE, since=NOW - 5), NOW + 15, id="unknown"),
+        pytest.param(unreachable_node(NO_SCHEDULE, no_execute(NOW - 7)), NOW - 7, id="tainted"),
+    ],
+)
+def test_taint_forecast_adds_only_the_remaining_timeouts(node, expected):
+    controller = NodeLifecycleController(lambda: NOW, NodeTimeouts(not_ready=15, eviction=20))
+    assert controller.forecast_taint_time(node, NOW) == expected
+
+
+def test_taint_forecast_of_overdue_node_counts_from_now():
+    assert NodeLifecycleController(lambda: NOW).forecast_taint_time(stored_node("n"), NOW + 100) == NOW + 115
+
+
+def observe_renewal(controller, renew_time):
+    spec = {"renewTime": format_rfc3339_micro(renew_time)}
+    lease = {"metadata": {"name": "n", "namespace": "kube-node-lease"}, "spec": spec}
+    controller.map_to_keys(LEASES, lease, FakeLister({LEASES: [lease]}))
+
+
+@pytest.mark.parametrize(
+    ("renew_time", "expected"), [(NOW - 1.5, NOW + 28.5), (NOW - 2, NOW + 30), (NOW + 1, NOW + 30)]
+)
+def test_renewal_postpones_taint_of_unknown_node_and_only_a_recent_renew_time_is_trusted(renew_time, expected):
+    node = unreachable_node(NO_SCHEDULE, since=NOW - 5)
+    controller = NodeLifecycleController(lambda: NOW)
+    controller.reconcile("n", FakeLister({NODES: [node]}), NOW)
+    observe_renewal(controller, renew_time)
+    assert controller.forecast_taint_time(node, NOW) == expected
+
+
+@pytest.mark.parametrize(("renew_time", "expected"), [(EPOCH, EPOCH), (EPOCH - 1, NOW), (NOW + 1, NOW)])
+def test_renewal_from_before_startup_is_trusted_only_within_the_nodes_lifetime(renew_time, expected):
+    controller = NodeLifecycleController(lambda: NOW)
+    observe_renewal(controller, renew_time)
+    assert controller.get_last_renewal_time(stored_node("n", creationTimestamp=format_rfc3339(EPOCH))) == expected
+
+
+def test_node_gets_a_full_lease_duration_after_a_store_outage():
+    controller = NodeLifecycleController(lambda: NOW, NodeTimeouts(get_last_outage_time=lambda: NOW + 50))
+    assert controller.reconcile("n", FakeLister({NODES: [stored_node("n")]}), NOW + 60) == ReconcileResult((), NOW + 65)
+
+
+@pytest.mark.parametrize(("is_alive", "reasons"), [(True, []), (False, ["NodeNotReady"])])
+def test_expired_node_stays_ready_while_its_external_kubelet_is_alive(is_alive, reasons):
+    external = Mock(is_alive=lambda node: is_alive, get_credited_time=lambda name: NOW + 5)
+    controller = NodeLifecycleController(lambda: NOW, NodeTimeouts(external=external))
+    lister = FakeLister({NODES: [stored_node("n")]})
+    assert controller.reconcile("n", lister, NOW).requeue_at == NOW + 20
+    assert event_reasons(controller.reconcile("n", lister, NOW + 20)) == reasons
 
 
 class FakeKubelet:
