@@ -66,6 +66,14 @@ def test_bound_pod_skips_scheduling(scheduler):
     assert (obj["spec"], obj["status"]) == before
 
 
+@pytest.mark.parametrize(
+    ("memory", "node", "reason"),
+    [("100Ki", "a", ""), ("101Ki", "a", "Insufficient memory"), ("1Ki", "b", "the node does not exist")],
+)
+def test_fit_check_gives_the_reason_of_one_node(scheduler, memory, node, reason):
+    assert scheduler.check_fit(defaulted_pod("p", {"memory": memory}), node) == reason
+
+
 def test_condition_keeps_transition_time_until_status_changes():
     old = with_condition({}, build_unschedulable_condition("one", "2026-01-01T00:00:00Z"))
     assert with_condition(old, build_unschedulable_condition("two", NOW))["conditions"] == [
@@ -106,6 +114,8 @@ def test_binding_of_an_evicted_pod_clears_reason_and_message_first():
 
 def test_retry_period_grows_with_attempts_and_backlog():
     assert get_retry_period(1, 1, 1.0) == 1.0
+    assert get_retry_period(29, 1, 1.0) == 1.0
+    assert get_retry_period(30, 1, 1.0) == 10.0
     assert get_retry_period(100, 1, 1.0) == 10.0
     assert get_retry_period(1, 5000, 1.0) == 50.0
     assert get_retry_period(100, 1, 30.0) == 30.0

@@ -3,7 +3,7 @@
 import pytest
 
 from kube32_sim import Cluster
-from kube32_sim.apis.kube32.migration import find_blockers, find_entry_point
+from kube32_sim.apis.kube32.migration import EVICTION, TRIGGER_LABEL, find_blockers, find_entry_point
 from kube32_sim.client import BUDGETS, CHECKPOINTS, DEPLOYMENTS, EXPLANATIONS, NODES, PODS
 from tests.integration.controllers.kube32_api.helpers import (
     CONTROL_PLANE,
@@ -162,6 +162,17 @@ async def test_eviction_deletes_pods_that_cannot_move(cluster, api):
         await run_pod(cluster, pod)
         await evict(cluster, api, pod["metadata"]["name"])
     assert await names(cluster, PODS) == ["movable"]
+
+
+async def test_forged_eviction_checkpoint_does_not_delete_its_pod(cluster):
+    await run_pod(cluster, wasm_pod(annotations={"kube32.io/migration": "Never"}))
+    forged = {
+        "metadata": {"name": "c", "labels": {TRIGGER_LABEL: EVICTION}},
+        "spec": {"podName": "p", "action": "Move"},
+    }
+    await cluster.client.create(CHECKPOINTS, "default", forged)
+    await cluster.advance(5)
+    assert await names(cluster, PODS) == ["p"]
 
 
 async def test_pod_is_unmarked_if_server_stopped_right_after_completing_its_move(cluster):
