@@ -9,13 +9,13 @@ from collections import Counter
 import pytest
 
 from kube32_sim.kestrel import columns, filters, ranking, selection
-from kube32_sim.kestrel.filters import REASON_NODE_NAME, REASON_NODE_SELECTOR, evaluate_node
+from kube32_sim.kestrel.filters import REASON_NODE_NAME, REASON_NODE_SELECTOR, evaluate_node, format_fit_error
 from kube32_sim.kestrel.models import Node, Request, ResourceCheck, Taint, Toleration
 from kube32_sim.kestrel.nodes import NodeTable
 from kube32_sim.kestrel.policies import KESTREL
 from kube32_sim.kestrel.score import build_rank_key
 from kube32_sim.kestrel.selection import NodePicker
-from kube32_sim.scheduler.kube32.model import KUBE32
+from kube32_sim.scheduler.kube32.model import KUBE32, NOT_READY, UNSCHEDULABLE
 from tests.support.seeds import seeds
 
 SCAN, RANKED, VECTORIZED = (10**9, 10**9), (0, 10**9), (0, 0)
@@ -243,3 +243,14 @@ def test_node_name_is_checked_before_the_selector(strategy, use_strategy):
     use_strategy(strategy)
     request = request_for(1, 1)._replace(node_name="n0001", selector=(("disk", "ssd"),))
     assert NodePicker(table_of(200)).count_rejections(request) == {REASON_NODE_NAME: 199, REASON_NODE_SELECTOR: 1}
+
+
+def test_fit_error_matches_kube_scheduler_format():
+    reasons = Counter({REASON_NODE_SELECTOR: 1, "Insufficient esp32.io/psram": 1, NOT_READY: 0})
+    assert format_fit_error(reasons, 2) == (
+        "0/2 nodes are available: 1 Insufficient esp32.io/psram, 1 node(s) didn't match Pod's node affinity/selector."
+    )
+    assert format_fit_error(Counter({UNSCHEDULABLE: 2, "Insufficient memory": 10}), 12) == (
+        "0/12 nodes are available: 10 Insufficient memory, 2 node(s) were unschedulable."
+    )
+    assert format_fit_error(Counter(), 0) == "no nodes available to schedule pods"

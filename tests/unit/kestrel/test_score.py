@@ -3,7 +3,12 @@
 import pytest
 
 from kube32_sim.kestrel.policies import KESTREL
-from kube32_sim.kestrel.score import build_rank_key, compute_mean, compute_percent_or_zero
+from kube32_sim.kestrel.score import (
+    build_rank_key,
+    compute_mean,
+    compute_percent_of_allocatable,
+    compute_percent_or_zero,
+)
 from kube32_sim.scheduler.kube32.model import KUBE32
 
 
@@ -13,6 +18,11 @@ from kube32_sim.scheduler.kube32.model import KUBE32
 )
 def test_percent_is_floored_and_zero_without_capacity(free, capacity, expected):
     assert compute_percent_or_zero(free, capacity) == expected
+
+
+@pytest.mark.parametrize(("free", "allocatable", "expected"), [(2, 3, 66), (1, 1, 100), (-1, 1, 0), (0, 0, 100)])
+def test_kube32_percent_is_floored_never_negative_and_full_without_allocatable(free, allocatable, expected):
+    assert compute_percent_of_allocatable(free, allocatable) == expected
 
 
 def test_the_score_is_the_floored_mean_of_floored_percentages():

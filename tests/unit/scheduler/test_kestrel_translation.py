@@ -9,6 +9,7 @@ from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.kestrel.models import NODE, ZONE, Taint, Term, Toleration
 from kube32_sim.scheduler.kestrel.translation.affinity import NAMESPACE
 from kube32_sim.scheduler.kestrel.translation.objects import translate_node, translate_pod
+from kube32_sim.scheduler.kestrel.translation.unsupported import check_pod_spec
 from tests.integration.features.preview.translated import (
     REQUIRED,
     TOPOLOGY_KEYS,
@@ -196,11 +197,32 @@ def test_translated_pod_defaults_to_zero_priority_and_may_preempt():
 
 
 def test_daemonset_style_node_affinity_pins_pod():
-    only = [{"matchFields": [{"key": "metadata.name", "operator": "In", "values": ["n2"]}]}]
-    bound_to = pod_to_translate(affinity={"nodeAffinity": {REQUIRED: {"nodeSelectorTerms": only}}})
+    bound_to = pod_to_translate(affinity=node_name_affinity("In", "n2"))
     assert translate_pod(bound_to).placement_problems == ()
     state = ClusterState([node_object(name, NODE_SPEC) for name in ("n1", "n2")], [])
     assert [result.node for result in placements(state, bound_to, bound_to)] == ["n2", "n2"]
+
+
+def node_name_affinity(operator, *names):
+    terms = [{"matchFields": [{"key": "metadata.name", "operator": operator, "values": list(names)}]}]
+    return {"nodeAffinity": {REQUIRED: {"nodeSelectorTerms": terms}}}
+
+
+@pytest.mark.parametrize(
+    ("pod", "field"),
+    [
+        (pod_to_translate(affinity=node_name_affinity("NotIn", "a")), "affinity.nodeAffinity"),
+        (pod_to_translate(affinity=node_name_affinity("In", "a", "b")), "affinity.nodeAffinity"),
+        (pod_to_translate(schedulerName="other"), "schedulerName"),
+        (pod_to_translate(tolerations=[{"key": "k", "operator": "Gt"}]), "tolerations[0].operator"),
+        (pod_to_translate(tolerations=[{"value": "v"}]), "tolerations[0].key"),
+        (pod_to_translate(container({"a.io/x": "0", "a.io/y": "1"})), "containers[0].resources.requests[a.io/y]"),
+        (pod_to_translate(container(ports=[{}, {"hostPort": 80}])), "containers[0].ports[1].hostPort"),
+        (pod_to_translate(container(ports=[{}]), hostNetwork=True), "containers[0].ports[0].containerPort"),
+    ],
+)
+def test_field_that_kestrel_cannot_schedule_by_is_reported(pod, field):
+    assert [problem.field for problem in check_pod_spec(pod["spec"])] == [f"spec.{field}"]
 
 
 def test_affinity_terms_are_translated_with_namespace():

@@ -1,13 +1,11 @@
 """Pod requests, node resources, and the order and messages of the kube32 scheduler filters."""
 
-from collections import Counter
-
 import pytest
 
 from kube32_sim.apimachinery.quantity import parse_amount
 from kube32_sim.apis.core.pod.requests import DEFAULT_MEMORY
 from kube32_sim.kestrel import filters
-from kube32_sim.kestrel.filters import REASON_NODE_SELECTOR, format_fit_error
+from kube32_sim.kestrel.filters import REASON_NODE_SELECTOR
 from kube32_sim.scheduler.kube32.model import KUBE32, NOT_READY, UNSCHEDULABLE, compute_pod_request, read_node
 from tests.support.objects import AMPLE_RESOURCES
 from tests.support.scheduling_objects import container, defaulted_pod, stored_node
@@ -53,6 +51,10 @@ def test_memory_request_defaults_to_16_kib():
     assert score_or_reason({"memory": "0"}, allocatable={}) == "Insufficient memory"
 
 
+def test_overhead_is_added_to_the_default_memory_request():
+    assert requested_amounts(overhead={"memory": "1Ki"})["memory"] == 17 * 1024
+
+
 @pytest.mark.parametrize(
     ("requested", "expected"),
     [
@@ -93,6 +95,7 @@ def test_each_named_bus_consumes_one_unit():
     assert requested_amounts(containers=[container({"esp32.io/i2c-bus-0": "1", "esp32.io/i2c-bus-1": "1"})])["i2c"] == 2
     assert requested_amounts(containers=[container({"esp32.io/uart-1": "5"})])["uart"] == 1
     assert requested_amounts(containers=[container({"esp32.io/uart-1": "0"})])["uart"] == 1
+    assert requested_amounts(containers=[container({"esp.io/uart-1": "1"})])["uart"] == 1
 
 
 @pytest.mark.parametrize(
@@ -168,17 +171,6 @@ def test_capacity_is_used_only_if_allocatable_is_missing():
 
 def test_missing_gpio_scores_100():
     assert score_or_reason({"memory": "50Ki"}, allocatable={"memory": "100Ki"}) == 75
-
-
-def test_fit_error_matches_kube_scheduler_format():
-    reasons = Counter({REASON_NODE_SELECTOR: 1, "Insufficient esp32.io/psram": 1, NOT_READY: 0})
-    assert format_fit_error(reasons, 2) == (
-        "0/2 nodes are available: 1 Insufficient esp32.io/psram, 1 node(s) didn't match Pod's node affinity/selector."
-    )
-    assert format_fit_error(Counter({UNSCHEDULABLE: 2, "Insufficient memory": 10}), 12) == (
-        "0/12 nodes are available: 10 Insufficient memory, 2 node(s) were unschedulable."
-    )
-    assert format_fit_error(Counter(), 0) == "no nodes available to schedule pods"
 
 
 def test_node_capacity_includes_memory_that_is_not_allocatable():

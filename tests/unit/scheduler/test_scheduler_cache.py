@@ -152,6 +152,27 @@ def test_recreated_pod_replaces_old_requests(cache):
     assert cache.table.nodes["n"].free[0] == 50 * 1024
 
 
+@pytest.mark.parametrize(
+    ("labels", "free_kib"), [({}, 80), ({"kubernetes.io/os": "linux"}, 50)], ids=["board", "linux"]
+)
+def test_only_linux_node_reserves_memory_for_init_containers(cache, labels, free_kib):
+    cache.put_node(stored_node("n", allocatable=NODE_RESOURCES, labels=labels), 1)
+    init = container({"memory": "50Ki"})
+    cache.put_pod(defaulted_pod("a", {"memory": "20Ki"}, node_name="n", initContainers=[init]), 2)
+    assert cache.table.nodes["n"].free[0] == free_kib * 1024
+
+
+def test_assumed_pod_holds_its_memory_across_updates_until_it_is_unassumed(cache):
+    cache.put_node(stored_node("n", allocatable=NODE_RESOURCES), 1)
+    cache.put_pod(defaulted_pod("a"), 2)
+    cache.assume_pod("default/a", "n")
+    cache.put_pod(defaulted_pod("a"), 3)
+    assert cache.table.nodes["n"].free[0] == 84 * 1024
+    cache.unassume_pod("default/a")
+    assert cache.table.nodes["n"].free[0] == 100 * 1024
+    assert list(cache.waiting) == ["default/a"]
+
+
 def test_unchanged_node_does_not_advance_cache_position(cache):
     cache.put_node(stored_node("n", allocatable=NODE_RESOURCES), 1)
     before = cache.position
