@@ -1,4 +1,8 @@
-"""Tests that the OpenAPI v2 operations match the generated source of the kubernetes_asyncio client."""
+"""Test that the OpenAPI v2 operations match those of Kubernetes.
+
+They are read from the copy of swagger.json that setup.py describes. Without one, they are read from the source of the
+kubernetes_asyncio client, which is generated from that file.
+"""
 
 from __future__ import annotations
 
@@ -7,14 +11,17 @@ import re
 from collections.abc import Iterator
 from importlib.util import find_spec
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 import pytest
 
 from kube32_sim.apimachinery.paths import parse
 from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.apiserver.endpoints.openapi import OpenAPIHandler
+from kube32_sim.version import KUBERNETES
+from tests.support.servers import CLONE
 
+SWAGGER = CLONE / f"kube32_sim/apimachinery/swagger-{KUBERNETES}.json"
 ALPHA = {"ignoreStoreReadErrorWithClusterBreakingPotential", "shardSelector"}  # feature-gated, so not published
 _OPERATION = re.compile(r"\n    def (\w+)_with_http_info")
 _CALL = re.compile(r"call_api\(\s*'([^']+)', '([A-Z]+)'")
@@ -27,7 +34,7 @@ class Operation(NamedTuple):
     responses: dict[str, str]
 
 
-def generated() -> Iterator[tuple[tuple[str, str], Operation]]:
+def read_client_operations() -> Iterator[tuple[tuple[str, str], Operation]]:
     spec = find_spec("kubernetes_asyncio")
     assert spec is not None
     assert spec.submodule_search_locations is not None
@@ -40,14 +47,14 @@ def generated() -> Iterator[tuple[tuple[str, str], Operation]]:
             yield (call[1], call[2]), Operation({*_PARAMETERS.findall(part), *body}, responses)
 
 
-def served() -> Iterator[tuple[tuple[str, str], Operation]]:
-    document: Any = json.loads(OpenAPIHandler(build_builtin_table()).handle(parse("GET", "/openapi/v2"), {}).body)
+def read_operations(swagger: bytes) -> Iterator[tuple[tuple[str, str], Operation]]:
+    document = json.loads(swagger)
+    shared = {f"#/parameters/{key}": value["name"] for key, value in document.get("parameters", {}).items()}
     for path, item in document["paths"].items():
         for method, operation in item.items():
             if method != "parameters":
-                parameters = {
-                    param["name"] for param in (*item.get("parameters", ()), *operation.get("parameters", ()))
-                }
+                declared = (*item.get("parameters", ()), *operation.get("parameters", ()))
+                parameters = {parameter.get("name") or shared[parameter["$ref"]] for parameter in declared}
                 responses = {
                     code: _model(response.get("schema", {})) for code, response in operation["responses"].items()
                 }
@@ -62,7 +69,9 @@ def _model(schema: dict[str, str]) -> str:
     return "VersionInfo" if kind == "Info" else f"{version.capitalize()}{kind}"
 
 
-CLIENT_OPERATIONS, SERVED_OPERATIONS = dict(generated()), dict(served())
+UPSTREAM_OPERATIONS = dict(read_operations(SWAGGER.read_bytes()) if SWAGGER.exists() else read_client_operations())
+SERVED_SWAGGER = OpenAPIHandler(build_builtin_table()).handle(parse("GET", "/openapi/v2"), {}).body
+SERVED_OPERATIONS = dict(read_operations(SERVED_SWAGGER))
 VERSIONS = {row.api_version for row in build_builtin_table()}
 
 
@@ -71,21 +80,21 @@ def is_served_version(path: str) -> bool:
     return f"{info.group}/{info.version}".lstrip("/") in VERSIONS
 
 
-def test_all_client_operations_of_served_versions_are_published() -> None:
-    assert len(CLIENT_OPERATIONS) > 900
-    assert {call for call in CLIENT_OPERATIONS if is_served_version(call[0])} - SERVED_OPERATIONS.keys() == set()
+def test_all_upstream_operations_of_served_versions_are_published() -> None:
+    assert len(UPSTREAM_OPERATIONS) > 900
+    assert {call for call in UPSTREAM_OPERATIONS if is_served_version(call[0])} - SERVED_OPERATIONS.keys() == set()
 
 
 def test_extra_operations_are_only_watches_and_kube32_apis() -> None:
-    others = {path for path, method in SERVED_OPERATIONS.keys() - CLIENT_OPERATIONS.keys()}
+    others = {path for path, method in SERVED_OPERATIONS.keys() - UPSTREAM_OPERATIONS.keys()}
     assert {path for path in others if "/watch/" not in path and "kube32.io/" not in path} == set()
 
 
 @pytest.mark.parametrize("method", ["GET", "POST", "PUT", "PATCH", "DELETE", "HEAD", "OPTIONS"])
-def test_parameters_and_responses_match_client(method: str) -> None:
-    for call in CLIENT_OPERATIONS.keys() & SERVED_OPERATIONS.keys():
+def test_parameters_and_responses_match_upstream(method: str) -> None:
+    for call in UPSTREAM_OPERATIONS.keys() & SERVED_OPERATIONS.keys():
         if call[1] == method:
-            expected, actual = CLIENT_OPERATIONS[call], SERVED_OPERATIONS[call]
+            expected, actual = UPSTREAM_OPERATIONS[call], SERVED_OPERATIONS[call]
             assert expected.parameters - ALPHA == actual.parameters, call
             assert expected.responses.keys() == actual.responses.keys(), call
             for code, kind in expected.responses.items():
