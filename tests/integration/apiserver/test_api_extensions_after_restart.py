@@ -8,7 +8,7 @@ import pytest
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.client import API_SERVICES, NAMESPACES, Resource
+from kube32_sim.client import API_SERVICES, CLUSTER_ROLES, NAMESPACES, Resource
 from kube32_sim.client.http import HttpClient
 from kube32_sim.client.kubeconfig import Access
 from kube32_sim.cluster.cluster import Cluster
@@ -22,7 +22,6 @@ WIDGETS = crd_resource()
 BARE: JsonObject = {"nodes": 0, "clock": "real"}
 POLICIES = Resource("admissionregistration.k8s.io", "v1", "validatingadmissionpolicies")
 BINDINGS = Resource("admissionregistration.k8s.io", "v1", "validatingadmissionpolicybindings")
-ROLES = Resource("rbac.authorization.k8s.io", "v1", "clusterroles")
 
 
 async def names(cluster: Cluster, resource: Resource, namespace: str = "") -> list[str]:
@@ -171,10 +170,10 @@ async def test_startup_repairs_policy_status_and_aggregated_roles(tmp_path: Path
         type_checking = (await client.get(POLICIES, "", "p"))["status"]["typeChecking"]
         assert "undefined field 'sizes'" in type_checking["expressionWarnings"][0]["warning"]
         rules = [{"apiGroups": [""], "resources": ["pods"], "verbs": ["get"]}]
-        await client.create(ROLES, "", {"metadata": {"name": "part", "labels": {"in": "all"}}, "rules": rules})
+        await client.create(CLUSTER_ROLES, "", {"metadata": {"name": "part", "labels": {"in": "all"}}, "rules": rules})
         aggregated = {"aggregationRule": {"clusterRoleSelectors": [{"matchLabels": {"in": "all"}}]}, "rules": []}
-        await client.create(ROLES, "", {"metadata": {"name": "whole"}, **aggregated})
-        assert (await client.get(ROLES, "", "whole"))["rules"] == rules
+        await client.create(CLUSTER_ROLES, "", {"metadata": {"name": "whole"}, **aggregated})
+        assert (await client.get(CLUSTER_ROLES, "", "whole"))["rules"] == rules
         policies = ("admissionregistration.k8s.io", "validatingadmissionpolicies")
         await store.update(policies, "p", lambda stored: without(stored, "status"))
         await store.update(
@@ -182,7 +181,7 @@ async def test_startup_repairs_policy_status_and_aggregated_roles(tmp_path: Path
         )
         cluster = await server.restart()
         assert (await cluster.client.get(POLICIES, "", "p"))["status"]["typeChecking"] == type_checking
-        assert (await cluster.client.get(ROLES, "", "whole"))["rules"] == rules
+        assert (await cluster.client.get(CLUSTER_ROLES, "", "whole"))["rules"] == rules
         assert policy["metadata"]["uid"] == (await cluster.client.get(POLICIES, "", "p"))["metadata"]["uid"]
 
 

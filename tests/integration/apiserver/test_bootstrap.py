@@ -3,10 +3,8 @@
 from __future__ import annotations
 
 import json
-from typing import Any
 
 import pytest
-import pytest_asyncio
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.rbac.bootstrap import load_bootstrap_objects
@@ -16,58 +14,52 @@ from kube32_sim.apiserver.registry.custom_types import API_SERVER_MANAGER
 from kube32_sim.client import (
     API_SERVICES,
     DEPLOYMENTS,
+    ENDPOINT_SLICES,
     EVENTS,
     FLOW_SCHEMAS,
+    IP_ADDRESSES,
     NAMESPACES,
+    PRIORITY_CLASSES,
     PRIORITY_LEVELS,
+    SERVICE_CIDRS,
     SERVICES,
     Resource,
 )
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import ServeOptions
+from tests.support.apiserver import bare_cluster
 from tests.support.objects import DEPLOYMENT, ENDPOINTS
-
-SLICES = Resource("discovery.k8s.io", "v1", "endpointslices")
-ADDRESSES = Resource("networking.k8s.io", "v1", "ipaddresses")
 
 
 def managers(obj: JsonObject) -> set[str]:
     return {entry["manager"] for entry in obj["metadata"]["managedFields"]}
 
 
-@pytest_asyncio.fixture
-async def bare() -> Any:
-    async with Cluster(ServeOptions(port=0, nodes=0, controllers="none", profile="kubernetes", seed=1)) as cluster:
-        yield cluster
-
-
 async def test_bootstrap_objects_are_managed_by_kube_apiserver(bare: Cluster) -> None:
     everything = [
         *(await bare.client.list(NAMESPACES)).items,
         *(await bare.client.list(SERVICES)).items,
-        *(await bare.client.list(ADDRESSES)).items,
-        *(await bare.client.list(Resource("networking.k8s.io", "v1", "servicecidrs"))).items,
-        *(await bare.client.list(Resource("scheduling.k8s.io", "v1", "priorityclasses"))).items,
+        *(await bare.client.list(IP_ADDRESSES)).items,
+        *(await bare.client.list(SERVICE_CIDRS)).items,
+        *(await bare.client.list(PRIORITY_CLASSES)).items,
     ]
     assert len(everything) == 9
     assert {name for obj in everything for name in managers(obj)} == {"kube-apiserver"}
 
 
 async def test_bootstrap_ip_address_has_same_managed_fields_as_client_create(bare: Cluster) -> None:
-    bootstrapped = await bare.client.get(ADDRESSES, "", "10.96.0.1")
+    bootstrapped = await bare.client.get(IP_ADDRESSES, "", "10.96.0.1")
     body = {
         "metadata": {"name": "10.96.0.9", "labels": bootstrapped["metadata"]["labels"]},
         "spec": bootstrapped["spec"],
     }
-    created = await bare.client.create(ADDRESSES, "", body)
+    created = await bare.client.create(IP_ADDRESSES, "", body)
     (entry,), entries = bootstrapped["metadata"]["managedFields"], created["metadata"]["managedFields"]
     assert [entry | {"manager": "", "time": ""}] == [item | {"manager": "", "time": ""} for item in entries]
 
 
 async def test_bootstrap_roles_are_byte_identical_to_client_creates(bare: Cluster) -> None:
-    async with Cluster(
-        ServeOptions(port=0, nodes=0, controllers="none", profile="kubernetes", authorization_mode="AlwaysAllow")
-    ) as empty_cluster:
+    async with bare_cluster(authorization_mode="AlwaysAllow") as empty_cluster:
         client = empty_cluster.client.with_identity(API_SERVER_MANAGER)
         for policy in load_bootstrap_objects():
             resource = Resource("rbac.authorization.k8s.io", "v1", policy.plural)
@@ -81,7 +73,7 @@ async def test_bootstrap_roles_are_byte_identical_to_client_creates(bare: Cluste
 
 
 async def test_bootstrap_apiservices_equal_client_creates() -> None:
-    async with Cluster(nodes=0, controllers="none", profile="kubernetes", clock="virtual") as cluster:
+    async with bare_cluster(clock="virtual") as cluster:
         client = cluster.client.with_identity(API_SERVER_MANAGER)
         for template in bootstrapping.build_api_services():
             name = template["metadata"]["name"]
@@ -130,7 +122,7 @@ async def test_kubernetes_service_points_to_api_server(controllers: str) -> None
             "ports": [{"name": "https", "port": cluster.port, "protocol": "TCP"}],
         }
         assert endpoints["subsets"] == [subset]
-        slices = (await cluster.client.list(SLICES, "default")).items
+        slices = (await cluster.client.list(ENDPOINT_SLICES, "default")).items
         assert [(item["metadata"]["name"], item["endpoints"][0]["addresses"]) for item in slices] == [
             ("kubernetes", ["127.0.0.1"])
         ]
@@ -171,14 +163,14 @@ async def test_managed_fields_cache_produces_identical_roles(monkeypatch: pytest
     monkeypatch.setattr(bootstrapping, "_managed_fields", {})
     stored = []
     for _ in range(2):
-        async with Cluster(nodes=0, controllers="none", profile="kubernetes", clock="virtual") as cluster:
+        async with bare_cluster(clock="virtual") as cluster:
             roles = [
                 cluster.store.list(("rbac.authorization.k8s.io", kind)) for kind in ("clusterroles", "rolebindings")
             ]
             stored.append([item.raw for group in roles for item in group])
         assert bootstrapping._managed_fields
     assert stored[0] == stored[1]
-    async with Cluster(nodes=0, controllers="none", profile="kubernetes") as cluster:
+    async with bare_cluster() as cluster:
         (role, *_) = cluster.store.list(("rbac.authorization.k8s.io", "clusterroles"))
         metadata = role.get_object()["metadata"]
         assert metadata["managedFields"][0]["time"] == metadata["creationTimestamp"]

@@ -8,13 +8,11 @@ from pathlib import Path
 import orjson
 import pytest
 
-from kube32_sim.client import API_SERVICES, SERVICES, Resource
-from tests.support.objects import ENDPOINTS, SLICES, config_map, service
+from kube32_sim.client import API_SERVICES, FLOW_SCHEMAS, SERVICE_CIDRS, SERVICES
+from tests.support.objects import ENDPOINTS, MAPS, SLICES, config_map, service
 from tests.support.restart import RestartableCluster, RestartMode, contents
 from tests.support.webhook import VALIDATING, rule
 
-MAPS = Resource("", "v1", "configmaps")
-RANGES = Resource("networking.k8s.io", "v1", "servicecidrs")
 BARE = {"nodes": 0, "controllers": "none", "clock": "real"}
 
 
@@ -99,12 +97,12 @@ async def test_interrupted_bootstrap_is_completed(tmp_path: Path, lost_writes: i
         keys = sorted(complete, key=lambda key: int(orjson.loads(complete[key])["metadata"]["resourceVersion"]))
         for group, plural, key in keys[-lost_writes:]:  # Simulate losing the last writes.
             await server.cluster.store.delete((group, plural), key, lambda _: None)
-        ranges = await server.cluster.client.get(RANGES, "", "kubernetes") if lost_writes < len(keys) else None
+        ranges = await server.cluster.client.get(SERVICE_CIDRS, "", "kubernetes") if lost_writes < len(keys) else None
         if ranges is not None:
-            await server.cluster.client.update(RANGES, "", {**ranges, "status": {}}, subresource="status")
+            await server.cluster.client.update(SERVICE_CIDRS, "", {**ranges, "status": {}}, subresource="status")
         cluster = await server.restart()
         assert contents(cluster).keys() == complete.keys()
-        (ready,) = (await cluster.client.get(RANGES, "", "kubernetes"))["status"]["conditions"]
+        (ready,) = (await cluster.client.get(SERVICE_CIDRS, "", "kubernetes"))["status"]["conditions"]
         assert (ready["type"], ready["status"]) == ("Ready", "True")
 
 
@@ -119,7 +117,7 @@ async def test_unreachable_webhook_does_not_block_startup(tmp_path: Path, caplog
             "sideEffects": "None",
             "admissionReviewVersions": ["v1"],
         }
-        await client.delete(Resource("flowcontrol.apiserver.k8s.io", "v1", "flowschemas"), "", "catch-all")
+        await client.delete(FLOW_SCHEMAS, "", "catch-all")
         await client.create(VALIDATING, "", {"metadata": {"name": "all"}, "webhooks": [hook]})
         caplog.set_level(logging.WARNING)
         cluster = await server.restart(port=server.cluster.port)

@@ -17,7 +17,6 @@ from kube32_sim.apimachinery.util.clock import VirtualClock
 from kube32_sim.apiserver.registry import computed_endpoints
 from kube32_sim.client import NAMESPACES, PODS, SERVICES, WatchEvent
 from kube32_sim.cluster.cluster import Cluster
-from kube32_sim.options import ServeOptions
 from tests.support.endpoints import compute_endpoints, compute_slices
 from tests.support.objects import ENDPOINTS, SLICES, pod, service
 from tests.support.seeds import seeds
@@ -26,7 +25,7 @@ from tests.support.stores import check_consistency
 
 @pytest_asyncio.fixture
 async def cluster() -> AsyncIterator[Cluster]:
-    async with Cluster(ServeOptions(port=0, nodes=0, controllers="endpoints", clock="virtual")) as started:
+    async with Cluster(nodes=0, controllers="endpoints", clock="virtual") as started:
         for resource in (ENDPOINTS, SLICES):  # Remove the API server's static endpoints.
             await started.store.delete((resource.group, resource.plural), "default/kubernetes", lambda _: None)
         yield started
@@ -335,7 +334,7 @@ async def test_writes_to_computed_endpoints_return_405(cluster: Cluster, resourc
 @pytest.mark.parametrize("resource", [ENDPOINTS, SLICES], ids=["endpoints", "slices"])
 async def test_endpoints_are_writable_when_controller_is_disabled(resource: Any) -> None:
     async with Cluster(
-        ServeOptions(port=0, nodes=0, controllers="*,-endpoints,-endpointslice", profile="kubernetes", clock="virtual")
+        nodes=0, controllers="*,-endpoints,-endpointslice", profile="kubernetes", clock="virtual"
     ) as cluster:
         client = cluster.client
         await client.create(SERVICES, "default", service("s", {"app": "x"}))

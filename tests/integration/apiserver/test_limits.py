@@ -9,9 +9,9 @@ import pytest
 from kube32_sim.cli import main
 from kube32_sim.cli.arguments import build_parser
 from kube32_sim.cli.arguments.serve import build_serve_options
-from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import DEFAULT_LIMITS, Limits, format_flag_name
 from kube32_sim.storage.interface import CompactedError
+from tests.support.apiserver import bare_cluster
 from tests.support.objects import MAPS
 
 NAMES = [limit.name for limit in dataclasses.fields(Limits)]
@@ -35,9 +35,7 @@ def test_invalid_limit_flag_prints_error(capsys: pytest.CaptureFixture[str]) -> 
 
 async def test_watch_history_respects_count_and_age_limits() -> None:
     limits = Limits(watch_history_events=5, watch_history_bytes=1 << 20, watch_history_duration=60)
-    async with Cluster(
-        port=0, nodes=0, controllers="none", profile="kubernetes", clock="virtual", limits=limits
-    ) as cluster:
+    async with bare_cluster(clock="virtual", limits=limits) as cluster:
         for number in range(10):
             await cluster.client.create(MAPS, "default", {"metadata": {"name": f"c{number}"}})
         retained = cluster.store.list_events_since(

@@ -30,14 +30,13 @@ from kube32_sim.apis.cel.environment import Environment
 from kube32_sim.apiserver.endpoints import bodies
 from kube32_sim.apiserver.endpoints.openapi.documents import DocumentCache
 from kube32_sim.apiserver.registry import prepare
-from kube32_sim.client import Resource
+from kube32_sim.client import NAMESPACES, Resource
 from kube32_sim.features.preview import resource as previews
 from kube32_sim.features.snapshot.importer.validation import ImportValidator
 from tests.support import crds, policies
-from tests.support.objects import config_map, config_map_manifest, deployment_manifest, manifest
+from tests.support.objects import MAPS, config_map, config_map_manifest, deployment_manifest, manifest
 from tests.support.waiting import WAIT_TIMEOUT
 
-MAPS, NAMESPACES = Resource("", "v1", "configmaps"), Resource("", "v1", "namespaces")
 MAPS_PATH, SIM = "/api/v1/namespaces/default/configmaps", "/apis/sim.kube32.io/v1alpha1"
 LARGE = "x" * LARGE_INPUT_BYTES
 Interleave = Callable[[Any, str, Callable[[], Awaitable[Any]]], None]

@@ -25,7 +25,6 @@ from kube32_sim.client import (
 )
 from kube32_sim.client.http import HttpClient
 from kube32_sim.cluster.cluster import Cluster
-from kube32_sim.options import ServeOptions
 from tests.support.objects import ENDPOINTS, MAPS, REPLICASETS, config_map, node, pod, replica_set, service
 from tests.support.stores import check_consistency
 from tests.support.waiting import WAIT_TIMEOUT, eventually
@@ -40,8 +39,7 @@ GENERATED_FIELDS = ("uid", "creationTimestamp", "resourceVersion")
 @pytest_asyncio.fixture
 async def cluster() -> AsyncIterator[Cluster]:
     """A cluster that runs only the Endpoints controller."""
-    options = ServeOptions(port=0, nodes=0, controllers="endpoints", clock="virtual")
-    async with Cluster(options) as started:
+    async with Cluster(nodes=0, controllers="endpoints", clock="virtual") as started:
         yield started
         check_consistency(started.store)
 

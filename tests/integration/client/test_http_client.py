@@ -16,8 +16,7 @@ from kube32_sim.client import DEPLOYMENTS, LEASES, NODES, PODS, Resource, Unreac
 from kube32_sim.client.http import HttpClient, build_path
 from kube32_sim.client.kubeconfig import Access
 from kube32_sim.cluster.cluster import Cluster
-from kube32_sim.options import ServeOptions
-from tests.support.objects import manifest
+from tests.support.objects import MAPS, manifest
 
 Handler = Callable[[web.Request], Awaitable[web.StreamResponse]]
 Serve = Callable[[Handler], Awaitable[HttpClient]]
@@ -195,24 +194,21 @@ def test_build_path_joins_and_escapes_segments() -> None:
     assert build_path(Resource("", "v1", "pods")) == "/api/v1/pods"
 
 
-CONFIG_MAPS = Resource("", "v1", "configmaps")
-
-
 async def test_http_writes_produce_same_watch_events_in_both_clients(virtual_cluster: Cluster) -> None:
     async with HttpClient(virtual_cluster.access) as client:
-        revision = (await client.list(CONFIG_MAPS, "default")).resource_version
-        created = await client.create(CONFIG_MAPS, "default", manifest("ConfigMap", "a"))
+        revision = (await client.list(MAPS, "default")).resource_version
+        created = await client.create(MAPS, "default", manifest("ConfigMap", "a"))
         created["data"] = {"k": "v"}
-        await client.update(CONFIG_MAPS, "default", created)
-        await client.patch(CONFIG_MAPS, "default", "a", {"data": {"k": None, "l": "w"}})
-        assert (await client.get(CONFIG_MAPS, "default", "a"))["data"] == {"l": "w"}
+        await client.update(MAPS, "default", created)
+        await client.patch(MAPS, "default", "a", {"data": {"k": None, "l": "w"}})
+        assert (await client.get(MAPS, "default", "a"))["data"] == {"l": "w"}
         with pytest.raises(ApiError) as caught:
-            await client.update(CONFIG_MAPS, "default", created)
+            await client.update(MAPS, "default", created)
         assert caught.value.reason == "Conflict"
-        await client.delete(CONFIG_MAPS, "default", "a")
+        await client.delete(MAPS, "default", "a")
         for watcher in (client, virtual_cluster.client):
             kinds = []
-            async with watcher.watch(CONFIG_MAPS, "default", resource_version=revision) as events:
+            async with watcher.watch(MAPS, "default", resource_version=revision) as events:
                 async for event in events:
                     kinds.append((event.type, event.object.get("data")))
                     if event.type == "DELETED":
@@ -226,7 +222,7 @@ async def test_http_writes_produce_same_watch_events_in_both_clients(virtual_clu
 
 
 async def test_tls_requires_trusted_ca_and_valid_token() -> None:
-    async with Cluster(ServeOptions(port=0, nodes=0, clock="virtual", tls_self_signed=True)) as cluster:
+    async with Cluster(nodes=0, clock="virtual", tls_self_signed=True) as cluster:
         async with HttpClient(cluster.access) as client:
             assert (await client.list(NODES)).items == []
         async with HttpClient(Access(cluster.url, token=cluster.access.token)) as client:

@@ -21,7 +21,6 @@ from kube32_sim.client.runtime.leader_election import (
     LeaderElector,
 )
 from kube32_sim.cluster.cluster import Cluster
-from kube32_sim.options import ServeOptions
 from kube32_sim.storage.fencing import CURRENT_TERM
 from tests.support.waiting import eventually
 
@@ -113,7 +112,7 @@ class Election:
 
 @pytest_asyncio.fixture
 async def election() -> AsyncIterator[Election]:
-    async with Cluster(ServeOptions(port=0, nodes=0, controllers="none", clock="virtual")) as cluster:
+    async with Cluster(nodes=0, controllers="none", clock="virtual") as cluster:
         election = Election(cluster)
         yield election
         await election.close()

@@ -4,18 +4,11 @@ from __future__ import annotations
 
 import sqlite3
 import threading
-from collections.abc import Awaitable
-from typing import Any
 
-import pytest
-
-from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.client import Resource
 from kube32_sim.storage.sqlite.store import SqliteStore
 from tests.support.waiting import WAIT_TIMEOUT, eventually
 
-ENDPOINTS = Resource("", "v1", "endpoints")
 SERVICE: JsonObject = {"metadata": {"name": "web"}, "spec": {"selector": {"app": "web"}, "ports": [{"port": 80}]}}
 
 
@@ -50,9 +43,3 @@ class Disk:
     async def free_space(self) -> None:
         self.full = False
         await eventually(lambda: not self._store.journal.health_error, "the store can be written again")
-
-
-async def expect_error(call: Awaitable[Any]) -> ApiError:
-    with pytest.raises(ApiError) as caught:
-        await call
-    return caught.value

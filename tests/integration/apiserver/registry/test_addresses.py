@@ -10,12 +10,9 @@ import pytest
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
-from kube32_sim.client import SERVICES, Resource
+from kube32_sim.client import IP_ADDRESSES, SERVICE_CIDRS, SERVICES
 from kube32_sim.cluster.cluster import Cluster
 from tests.support import objects
-
-ADDRESSES = Resource("networking.k8s.io", "v1", "ipaddresses")
-RANGES = Resource("networking.k8s.io", "v1", "servicecidrs")
 
 
 def service(name: str, **spec: Any) -> JsonObject:
@@ -23,7 +20,7 @@ def service(name: str, **spec: Any) -> JsonObject:
 
 
 async def address_names(cluster: Cluster) -> list[str]:
-    return [item["metadata"]["name"] for item in (await cluster.client.list(ADDRESSES, "")).items]
+    return [item["metadata"]["name"] for item in (await cluster.client.list(IP_ADDRESSES, "")).items]
 
 
 async def expect_invalid(request: Awaitable[Any]) -> str:
@@ -34,13 +31,13 @@ async def expect_invalid(request: Awaitable[Any]) -> str:
 
 
 async def test_bootstrap_creates_default_ipaddress_and_servicecidr(cluster: Cluster) -> None:
-    ip_address = await cluster.client.get(ADDRESSES, "", "10.96.0.1")
+    ip_address = await cluster.client.get(IP_ADDRESSES, "", "10.96.0.1")
     assert ip_address["spec"] == {"parentRef": {"resource": "services", "namespace": "default", "name": "kubernetes"}}
     assert ip_address["metadata"]["labels"] == {
         "ipaddress.kubernetes.io/ip-family": "IPv4",
         "ipaddress.kubernetes.io/managed-by": "ipallocator.k8s.io",
     }
-    cidr = await cluster.client.get(RANGES, "", "kubernetes")
+    cidr = await cluster.client.get(SERVICE_CIDRS, "", "kubernetes")
     assert cidr["spec"] == {"cidrs": ["10.96.0.0/16"]}
     condition = cidr["status"]["conditions"][0]
     assert (condition["type"], condition["status"], condition["message"]) == (
@@ -53,7 +50,7 @@ async def test_bootstrap_creates_default_ipaddress_and_servicecidr(cluster: Clus
 async def test_ipaddress_is_created_before_service_and_deleted_with_it(cluster: Cluster) -> None:
     created = await cluster.client.create(SERVICES, "default", service("a"))
     address = created["spec"]["clusterIP"]
-    ip_address = await cluster.client.get(ADDRESSES, "", address)
+    ip_address = await cluster.client.get(IP_ADDRESSES, "", address)
     assert int(ip_address["metadata"]["resourceVersion"]) < int(created["metadata"]["resourceVersion"])
     assert cluster.store.revision == int(created["metadata"]["resourceVersion"])
     await cluster.client.delete(SERVICES, "default", "a")
@@ -92,13 +89,13 @@ async def test_dry_run_and_rejected_create_allocate_no_address(cluster: Cluster)
 
 async def test_existing_ipaddress_blocks_allocation(cluster: Cluster) -> None:
     spec = {"parentRef": {"resource": "gateways", "group": "example.com", "name": "g"}}
-    await cluster.client.create(ADDRESSES, "", {"metadata": {"name": "10.96.0.50"}, "spec": spec})
+    await cluster.client.create(IP_ADDRESSES, "", {"metadata": {"name": "10.96.0.50"}, "spec": spec})
     manifest = service("a", clusterIP="10.96.0.50")
     assert await expect_invalid(cluster.client.create(SERVICES, "default", manifest)) == (
         'Service "a" is invalid: spec.clusterIPs: Invalid value: ["10.96.0.50"]: failed to allocate IP 10.96.0.50: '
         "provided IP is already allocated"
     )
-    await cluster.client.delete(ADDRESSES, "", "10.96.0.50")
+    await cluster.client.delete(IP_ADDRESSES, "", "10.96.0.50")
     await cluster.client.create(SERVICES, "default", manifest)
 
 
@@ -106,13 +103,13 @@ async def test_additional_servicecidr_provides_addresses_until_deleted(cluster: 
     manifest = service("a", clusterIP="10.200.0.7")
     out_of_range = "the provided network does not match the current range"
     assert out_of_range in await expect_invalid(cluster.client.create(SERVICES, "default", manifest))
-    await cluster.client.create(RANGES, "", {"metadata": {"name": "more"}, "spec": {"cidrs": ["10.200.0.0/24"]}})
+    await cluster.client.create(SERVICE_CIDRS, "", {"metadata": {"name": "more"}, "spec": {"cidrs": ["10.200.0.0/24"]}})
     created = await cluster.client.create(SERVICES, "default", manifest)
     assert created["spec"]["clusterIPs"] == ["10.200.0.7"]
     assert "already allocated" in await expect_invalid(
         cluster.client.create(SERVICES, "default", service("b", clusterIP="10.200.0.7"))
     )
-    await cluster.client.delete(RANGES, "", "more")
+    await cluster.client.delete(SERVICE_CIDRS, "", "more")
     assert out_of_range in await expect_invalid(
         cluster.client.create(SERVICES, "default", service("b", clusterIP="10.200.0.8"))
     )
@@ -124,7 +121,7 @@ async def test_ipaddress_survives_immediate_reuse_by_another_service(cluster: Cl
     await client.delete(SERVICES, "default", "one")
     await client.create(SERVICES, "default", service("two", clusterIP="10.96.0.77"))
     await cluster.settle()
-    assert (await client.get(ADDRESSES, "", "10.96.0.77"))["spec"]["parentRef"]["name"] == "two"
+    assert (await client.get(IP_ADDRESSES, "", "10.96.0.77"))["spec"]["parentRef"]["name"] == "two"
     await client.delete(SERVICES, "default", "two")
     await cluster.settle()
     assert "10.96.0.77" not in await address_names(cluster)

@@ -5,20 +5,13 @@ from __future__ import annotations
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.client import Resource
+from kube32_sim.client import CLUSTER_ROLES
 from kube32_sim.cluster.cluster import Cluster
-from kube32_sim.options import ServeOptions
 from tests.support.rbac import rule
-
-CLUSTER_ROLES = Resource("rbac.authorization.k8s.io", "v1", "clusterroles")
 
 
 def make_cluster(controllers: str = "job", mode: str = "AlwaysAllow") -> Cluster:
-    return Cluster(
-        ServeOptions(
-            port=0, nodes=0, controllers=controllers, profile="kubernetes", clock="virtual", authorization_mode=mode
-        )
-    )
+    return Cluster(nodes=0, controllers=controllers, profile="kubernetes", clock="virtual", authorization_mode=mode)
 
 
 def role(name: str, *rules: JsonObject, source: str = "") -> JsonObject:

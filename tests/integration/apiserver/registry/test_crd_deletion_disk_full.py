@@ -22,7 +22,7 @@ NAME = "widgets.example.com"
 async def test_crd_deletion_is_retried_after_rollback(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(journal, "RETRY_INTERVAL", 0.02)
     monkeypatch.setattr(custom_types, "CHECK_INTERVAL", 0.3)
-    async with Cluster(port=0, nodes=0, store=f"sqlite:{tmp_path / 'store'}") as cluster:
+    async with Cluster(nodes=0, store=f"sqlite:{tmp_path / 'store'}") as cluster:
         store = cluster.store
         assert isinstance(store, SqliteStore)
         disk, controller = Disk(store), cluster._components.crd_controller

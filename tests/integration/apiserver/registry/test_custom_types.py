@@ -10,17 +10,16 @@ import pytest
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.offload import LARGE_INPUT_BYTES
 from kube32_sim.apiserver.admission.policy.typechecking import collect_type_warnings
-from kube32_sim.client import NAMESPACES, Resource
+from kube32_sim.client import API_SERVICES, NAMESPACES, Resource
 from kube32_sim.cluster.cluster import Cluster
-from tests.integration.apiserver.registry.helpers import expect_error
 from tests.support.crds import CRDS, crd_resource, custom_object, definition, object_schema, version
 from tests.support.objects import MAPS, config_map
 from tests.support.policies import policy
 from tests.support.stores import check_consistency
+from tests.support.webhook import expect_api_error
 from tests.support.wire import connected
 
 WIDGETS = crd_resource()
-API_SERVICES = Resource("apiregistration.k8s.io", "v1", "apiservices")
 
 
 async def create_crd(cluster: Cluster, *versions: JsonObject, **kwargs: Any) -> JsonObject:
@@ -33,7 +32,7 @@ async def conditions(cluster: Cluster, name: str = "widgets.example.com") -> dic
 
 
 async def test_custom_resource_is_served_once_crd_create_returns(cluster: Cluster) -> None:
-    assert (await expect_error(cluster.client.create(WIDGETS, "default", custom_object("a")))).code == 404
+    assert (await expect_api_error(cluster.client.create(WIDGETS, "default", custom_object("a")))).code == 404
     await create_crd(cluster)
     created = await cluster.client.create(WIDGETS, "default", custom_object("a", spec={"n": 1}))
     assert created["spec"] == {"n": 1}
@@ -54,16 +53,16 @@ async def test_terminating_crd_is_removed_with_its_last_object(cluster: Cluster)
     assert (await conditions(cluster))["Terminating"] == "True InstanceDeletionInProgress"
     assert [item["metadata"]["name"] for item in (await cluster.client.list(WIDGETS)).items] == ["held"]
 
-    error = await expect_error(cluster.client.create(WIDGETS, "default", custom_object("late")))
+    error = await expect_api_error(cluster.client.create(WIDGETS, "default", custom_object("late")))
     assert (error.code, error.message) == (
         403,
         'widgets.example.com "late" is forbidden: create not allowed while custom resource definition is terminating',
     )
     await cluster.client.patch(WIDGETS, "default", "held", {"metadata": {"finalizers": None}})
     await cluster.settle()
-    assert (await expect_error(cluster.client.get(CRDS, "", "widgets.example.com"))).code == 404
-    assert (await expect_error(cluster.client.list(WIDGETS))).code == 404
-    assert (await expect_error(cluster.client.get(API_SERVICES, "", "v1.example.com"))).code == 404
+    assert (await expect_api_error(cluster.client.get(CRDS, "", "widgets.example.com"))).code == 404
+    assert (await expect_api_error(cluster.client.list(WIDGETS))).code == 404
+    assert (await expect_api_error(cluster.client.get(API_SERVICES, "", "v1.example.com"))).code == 404
 
     assert cluster.registry.table.get_by_group_resource(("example.com", "widgets")).custom is None, (
         "the schema is released"
@@ -80,7 +79,7 @@ async def test_removing_crd_finalizers_stops_serving_the_type(cluster: Cluster) 
     await cluster.client.create(WIDGETS, "default", held)
     await cluster.client.delete(CRDS, "", "widgets.example.com")
     await cluster.client.patch(CRDS, "", "widgets.example.com", {"metadata": {"finalizers": None}})
-    assert (await expect_error(cluster.client.list(WIDGETS))).code == 404
+    assert (await expect_api_error(cluster.client.list(WIDGETS))).code == 404
 
 
 @pytest.mark.parametrize(("plural", "kind"), [("leases", "Rent"), ("rents", "Lease")])
@@ -93,7 +92,7 @@ async def test_crd_does_not_shadow_builtin_resource(cluster: Cluster, plural: st
     assert (await conditions(cluster, f"{plural}.{group}"))["Established"] == "True InitialNamesAccepted"
     assert (await cluster.client.get(leases, "default", "a"))["spec"] == {"holderIdentity": "me"}
     await cluster.client.delete(CRDS, "", f"{plural}.{group}")
-    assert (await expect_error(cluster.client.get(CRDS, "", f"{plural}.{group}"))).code == 404
+    assert (await expect_api_error(cluster.client.get(CRDS, "", f"{plural}.{group}"))).code == 404
     assert (await cluster.client.get(leases, "default", "a"))["kind"] == "Lease"
     lease = cluster.registry.table.get_by_kind(group, "v1", "Lease")
     assert lease is not None
@@ -116,7 +115,7 @@ async def test_conflicting_name_is_accepted_once_released(cluster: Cluster) -> N
     other = definition("gizmos", "Widget")
     await cluster.client.create(CRDS, "", other)
     assert (await conditions(cluster, "gizmos.example.com"))["NamesAccepted"] == "False ListKindConflict"
-    assert (await expect_error(cluster.client.list(crd_resource("gizmos")))).code == 404
+    assert (await expect_api_error(cluster.client.list(crd_resource("gizmos")))).code == 404
     await cluster.client.delete(CRDS, "", "widgets.example.com")
     assert (await conditions(cluster, "gizmos.example.com"))["Established"] == "True InitialNamesAccepted"
     assert (await cluster.client.list(crd_resource("gizmos"))).items == []
@@ -153,9 +152,9 @@ async def test_unserved_version_returns_404(cluster: Cluster) -> None:
     crd = await cluster.client.get(CRDS, "", "widgets.example.com")
     crd["spec"]["versions"][0]["served"] = False
     await cluster.client.update(CRDS, "", crd)
-    assert (await expect_error(cluster.client.get(WIDGETS, "default", "a"))).code == 404
+    assert (await expect_api_error(cluster.client.get(WIDGETS, "default", "a"))).code == 404
     assert (await cluster.client.get(crd_resource(name="v2"), "default", "a"))["apiVersion"] == "example.com/v2"
-    assert (await expect_error(cluster.client.get(API_SERVICES, "", "v1.example.com"))).code == 404
+    assert (await expect_api_error(cluster.client.get(API_SERVICES, "", "v1.example.com"))).code == 404
 
 
 async def test_schema_change_applies_to_stored_objects(cluster: Cluster) -> None:
@@ -177,7 +176,7 @@ async def test_new_selectable_field_matches_existing_objects(cluster: Cluster) -
     await create_crd(cluster, version(schema=object_schema(spec=SPEC)))
     for name, color in (("a", "red"), ("b", "blue")):
         await cluster.client.create(WIDGETS, "default", custom_object(name, spec={"color": color}))
-    error = await expect_error(cluster.client.list(WIDGETS, field_selector="spec.color=red"))
+    error = await expect_api_error(cluster.client.list(WIDGETS, field_selector="spec.color=red"))
     assert error.message == "field label not supported: spec.color"
     crd = await cluster.client.get(CRDS, "", "widgets.example.com")
     crd["spec"]["versions"][0]["selectableFields"] = [{"jsonPath": ".spec.color"}]
@@ -219,8 +218,8 @@ async def test_custom_resources_are_deleted_with_namespace_or_owner() -> None:
         await cluster.client.delete(WIDGETS, "default", "owner")
         await cluster.advance("5s")
         assert (await cluster.client.list(WIDGETS)).items == []
-        assert (await expect_error(cluster.client.get(NAMESPACES, "", "ns"))).code == 404
-        assert (await expect_error(cluster.client.get(MAPS, "default", "owned"))).code == 404
+        assert (await expect_api_error(cluster.client.get(NAMESPACES, "", "ns"))).code == 404
+        assert (await expect_api_error(cluster.client.get(MAPS, "default", "owned"))).code == 404
         check_consistency(cluster.store)
 
 
@@ -282,7 +281,7 @@ async def test_apply_fails_if_stored_object_does_not_match_new_schema(cluster: C
 
 async def test_large_float_is_reported_as_go_prints_it(cluster: Cluster) -> None:
     await create_crd(cluster, version(schema=object_schema(spec={"type": "number", "maximum": 1})))
-    error = await expect_error(cluster.client.create(WIDGETS, "default", custom_object("a", spec=1e19)))
+    error = await expect_api_error(cluster.client.create(WIDGETS, "default", custom_object("a", spec=1e19)))
     assert "spec: Invalid value: 1e+19: " in error.message
 
 
@@ -290,7 +289,7 @@ async def test_object_in_error_is_encoded_as_go_encodes_it(cluster: Cluster) -> 
     keyed = {"x-kubernetes-list-type": "map", "x-kubernetes-list-map-keys": ["k"]}
     spec = {"type": "array", "items": object_schema(k={"type": "string"}) | {"required": ["k"]}, **keyed}
     await create_crd(cluster, version(schema=object_schema(spec=spec)))
-    error = await expect_error(cluster.client.create(WIDGETS, "default", custom_object("a", spec=[{"k": "<"}] * 2)))
+    error = await expect_api_error(cluster.client.create(WIDGETS, "default", custom_object("a", spec=[{"k": "<"}] * 2)))
     assert error.message.endswith(r'Duplicate value: {"k":"\u003c"}')
 
 
@@ -306,32 +305,32 @@ async def test_policy_type_checking_knows_metadata_of_custom_resource(cluster: C
 
 async def test_cel_rules_run_unless_schema_validation_fails(cluster: Cluster) -> None:
     await create_crd(cluster, version(schema=object_schema(spec=SPEC_WITH_RULES)))
-    error = await expect_error(cluster.client.create(WIDGETS, "default", custom_object("a", spec={"size": 7})))
+    error = await expect_api_error(cluster.client.create(WIDGETS, "default", custom_object("a", spec={"size": 7})))
     assert error.message == 'Widget.example.com "a" is invalid: spec: Invalid value: too big'
-    error = await expect_error(cluster.client.create(WIDGETS, "default", custom_object("a", spec={"color": "red"})))
+    error = await expect_api_error(cluster.client.create(WIDGETS, "default", custom_object("a", spec={"color": "red"})))
     assert "spec.size: Required value" in error.message
     assert "some validation rules were not checked because the object was invalid" in error.message
     await cluster.client.create(WIDGETS, "default", custom_object("a", spec={"size": 3}))
-    error = await expect_error(cluster.client.patch(WIDGETS, "default", "a", {"spec": {"size": 2}}))
+    error = await expect_api_error(cluster.client.patch(WIDGETS, "default", "a", {"spec": {"size": 2}}))
     assert error.message.endswith("failed rule: self.size >= oldSelf.size")
     await cluster.client.patch(WIDGETS, "default", "a", {"spec": {"size": 4}})
 
 
 async def test_crd_with_uncompilable_rule_is_rejected(cluster: Cluster) -> None:
     rules = [{"rule": "self.nothing == 1"}]
-    error = await expect_error(
+    error = await expect_api_error(
         create_crd(cluster, version(schema=object_schema(spec=SPEC | {"x-kubernetes-validations": rules})))
     )
     assert error.code == 422
     assert "compilation failed: ERROR: <input>:1:5: undefined field 'nothing'" in error.message
-    assert (await expect_error(cluster.client.list(WIDGETS))).code == 404
+    assert (await expect_api_error(cluster.client.list(WIDGETS))).code == 404
 
 
 async def test_object_with_excessive_defaults_is_rejected(cluster: Cluster) -> None:
     fields = {f"f{number}": {"type": "string", "default": "x"} for number in range(100)}
     items = {"type": "array", "items": {"type": "object", "properties": fields}}
     await create_crd(cluster, version(schema=object_schema(items=items)))
-    error = await expect_error(cluster.client.create(WIDGETS, "default", custom_object("a", items=[{}] * 50_000)))
+    error = await expect_api_error(cluster.client.create(WIDGETS, "default", custom_object("a", items=[{}] * 50_000)))
     assert (error.code, error.message) == (
         413,
         "the object would be too large after applying the defaults in its CRD schema",
@@ -343,7 +342,7 @@ async def test_malformed_embedded_resource_is_rejected(cluster: Cluster) -> None
     inner = {"type": "object", "x-kubernetes-embedded-resource": True, "x-kubernetes-preserve-unknown-fields": True}
     await create_crd(cluster, version(schema=object_schema(spec=object_schema(inner=inner))))
     bad = custom_object("a", spec={"inner": {"apiVersion": "v1", "kind": "Pod", "metadata": {"labels": 5}}})
-    assert (await expect_error(cluster.client.create(WIDGETS, "default", bad))).code == 400
+    assert (await expect_api_error(cluster.client.create(WIDGETS, "default", bad))).code == 400
 
 
 async def test_only_one_concurrent_large_crd_with_same_kind_is_accepted() -> None:

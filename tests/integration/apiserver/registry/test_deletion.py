@@ -13,9 +13,9 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.client import NODES, PODS, Client
 from kube32_sim.cluster.cluster import Cluster
-from tests.integration.apiserver.registry.helpers import expect_error
 from tests.support.objects import MAPS, config_map, node, pod
 from tests.support.stores import check_consistency
+from tests.support.webhook import expect_api_error
 
 
 async def is_deleted(client: Client, name: str, resource: Any = MAPS) -> bool:
@@ -53,7 +53,7 @@ async def test_adding_finalizer_to_terminating_object_is_rejected(cluster: Clust
     await cluster.client.create(MAPS, "default", obj)
     await cluster.client.delete(MAPS, "default", "a")
     patch = {"metadata": {"finalizers": ["x.example/one", "x.example/late"]}}
-    error = await expect_error(cluster.client.patch(MAPS, "default", "a", patch))
+    error = await expect_api_error(cluster.client.patch(MAPS, "default", "a", patch))
     assert error.code == 422
     assert "no new finalizers can be added if the object is being deleted" in error.message
     changed = await cluster.client.patch(MAPS, "default", "a", {"data": {"still": "writable"}})
@@ -65,7 +65,7 @@ async def test_create_conflicts_with_terminating_object(cluster: Cluster) -> Non
     obj["metadata"]["finalizers"] = ["x.example/one"]
     await cluster.client.create(MAPS, "default", obj)
     await cluster.client.delete(MAPS, "default", "a")
-    error = await expect_error(cluster.client.create(MAPS, "default", config_map("a")))
+    error = await expect_api_error(cluster.client.create(MAPS, "default", config_map("a")))
     assert (error.reason, error.message.partition(":")[0]) == ("AlreadyExists", "object is being deleted")
 
 
@@ -173,7 +173,7 @@ async def test_deletecollection_enforces_preconditions(cluster: Cluster) -> None
     listed = cluster.store.list(("", "configmaps"), "default")
     for options in (DeleteOptions(uid="other"), DeleteOptions(resource_version="1")):
         delete = cluster.registry.delete_collection(collection_request(cluster, ("", "configmaps")), listed, options)
-        assert (await expect_error(delete)).reason == "Conflict"
+        assert (await expect_api_error(delete)).reason == "Conflict"
     assert not await is_deleted(cluster.client, "a")
 
 
@@ -224,6 +224,6 @@ async def test_concurrent_writes_and_deletes_produce_consistent_events(cluster: 
 async def test_empty_precondition_never_matches(cluster: Cluster, condition: DeleteOptions) -> None:
     await cluster.client.create(MAPS, "default", config_map("a"))
     request = WriteRequest(cluster.registry.table.get_by_group_resource(("", "configmaps")), "default", "a")
-    error = await expect_error(cluster.registry.delete(request, condition))
+    error = await expect_api_error(cluster.registry.delete(request, condition))
     assert error.code == 409
     assert "in the precondition ()" in error.message

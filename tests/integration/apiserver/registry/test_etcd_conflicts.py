@@ -12,13 +12,12 @@ from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.users import User
 from kube32_sim.apiserver.registry import registry
 from kube32_sim.apiserver.registry.binding import SCHEDULER_USER
-from kube32_sim.client import NODES, PODS, Resource
+from kube32_sim.client import NODES, PODS, SERVICES
 from kube32_sim.cluster.cluster import Cluster
 from tests.support.etcd import Etcd, fresh_prefix
 from tests.support.objects import MAPS, config_map, pod
 from tests.support.waiting import eventually
 
-SERVICES = Resource("", "v1", "services")
 NAMES = ("board-0", "board-1")
 PODS_PER_NODE = 4
 

@@ -13,8 +13,8 @@ from kube32_sim.apiserver.registry import eviction
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.client import NODES, PODS
 from kube32_sim.cluster.cluster import Cluster
-from tests.integration.apiserver.registry.helpers import expect_error
 from tests.support.objects import BUDGETS, node, pod
+from tests.support.webhook import expect_api_error
 
 
 async def create_pods_with_budget(cluster: Cluster, allowed: int, count: int = 3) -> None:
@@ -65,7 +65,7 @@ async def test_eviction_enforces_preconditions(cluster: Cluster) -> None:
     seen = (await cluster.client.get(PODS, "default", "p0"))["metadata"]
     before = cluster.store.get(("", "pods"), "default/p0")
     for mismatched in ({"uid": "other"}, {"resourceVersion": "1"}, {"uid": seen["uid"], "resourceVersion": "1"}):
-        error = await expect_error(evict(cluster, "p0", preconditions=mismatched))
+        error = await expect_api_error(evict(cluster, "p0", preconditions=mismatched))
         assert (error.code, error.reason) == (409, "Conflict")
         assert cluster.store.get(("", "pods"), "default/p0") is before
     matching = {"uid": seen["uid"], "resourceVersion": seen["resourceVersion"]}
@@ -80,8 +80,8 @@ async def test_pending_finished_and_terminating_pods_bypass_budget(cluster: Clus
     await cluster.client.delete(PODS, "default", "p2")
     for name in ("pending", "p1", "p2"):
         await evict(cluster, name)
-    assert (await expect_error(evict(cluster, "p0"))).code == 429
-    assert (await expect_error(evict(cluster, "nobody"))).code == 404
+    assert (await expect_api_error(evict(cluster, "p0"))).code == 429
+    assert (await expect_api_error(evict(cluster, "nobody"))).code == 404
 
 
 async def patch_budget_status(cluster: Cluster, **status: Any) -> None:
@@ -110,7 +110,7 @@ async def test_exhausted_budget_returns_429_with_cause(cluster: Cluster, healthy
     timestamp = {"lastTransitionTime": "2026-01-01T00:00:00Z"}
     condition = {"type": "DisruptionAllowed", "status": "False", "reason": reason, "message": message, **timestamp}
     await patch_budget_status(cluster, currentHealthy=healthy, desiredHealthy=2, conditions=[condition])
-    error = await expect_error(evict(cluster, "p0"))
+    error = await expect_api_error(evict(cluster, "p0"))
     assert (error.code, error.reason) == (429, "TooManyRequests")
     assert error.message == "Cannot evict pod as it would violate the pod's disruption budget."
     assert error.details == {"causes": [{"reason": "DisruptionBudget", "message": f"The disruption budget b {detail}"}]}
@@ -120,7 +120,7 @@ async def test_exhausted_budget_returns_429_with_cause(cluster: Cluster, healthy
 async def test_stale_budget_returns_retry_after(cluster: Cluster) -> None:
     await create_pods_with_budget(cluster, allowed=3)
     await cluster.client.patch(BUDGETS, "default", "b", {"spec": {"minAvailable": 2}})
-    error = await expect_error(evict(cluster, "p0"))
+    error = await expect_api_error(evict(cluster, "p0"))
     assert error.code == 429
     detail = "The disruption budget b is still being processed by the server."
     assert error.details == {"causes": [{"reason": "DisruptionBudget", "message": detail}], "retryAfterSeconds": 10}
@@ -158,9 +158,9 @@ async def test_unready_pod_eviction_follows_unhealthy_pod_policy(cluster: Cluste
     assert "disruptedPods" not in status
 
     await patch_budget_status(cluster, currentHealthy=0)
-    assert (await expect_error(evict(cluster, "p1"))).code == 429
+    assert (await expect_api_error(evict(cluster, "p1"))).code == 429
     await patch_budget_status(cluster, currentHealthy=0, desiredHealthy=0)
-    assert (await expect_error(evict(cluster, "p1"))).code == 429
+    assert (await expect_api_error(evict(cluster, "p1"))).code == 429
     await cluster.client.patch(BUDGETS, "default", "b", {"spec": {"unhealthyPodEvictionPolicy": "AlwaysAllow"}})
     await evict(cluster, "p1")  # allowed even though the budget's status is stale
 
@@ -170,7 +170,7 @@ async def test_eviction_is_rejected_when_disrupted_pods_map_is_too_big(cluster: 
     now = cluster.clock.now_rfc3339()
     await patch_budget_status(cluster, disruptedPods={f"gone-{number}": now for number in range(2000)})
     await evict(cluster, "p0")
-    error = await expect_error(evict(cluster, "p1"))
+    error = await expect_api_error(evict(cluster, "p1"))
     assert (error.code, error.reason) == (403, "Forbidden")
     assert "DisruptedPods map too big" in error.message
 
@@ -179,7 +179,7 @@ async def test_pod_with_two_budgets_returns_500(cluster: Cluster) -> None:
     await create_pods_with_budget(cluster, allowed=3)
     select_all: JsonObject = {"metadata": {"name": "all"}, "spec": {"selector": {}, "minAvailable": 0}}
     await cluster.client.create(BUDGETS, "default", select_all)
-    error = await expect_error(evict(cluster, "p0"))
+    error = await expect_api_error(evict(cluster, "p0"))
     assert (error.code, error.reason) == (500, "")
     assert "more than one PodDisruptionBudget" in error.message
     await cluster.client.delete(BUDGETS, "default", "all")
@@ -198,7 +198,7 @@ async def test_dry_run_checks_budget_without_writing(cluster: Cluster) -> None:
     await eviction.evict(cluster.registry, in_query, {"metadata": {"name": "p2"}})
     assert cluster.store.revision == before
     await evict(cluster, "p0")
-    assert (await expect_error(evict(cluster, "p1", dryRun=["All"]))).code == 429
+    assert (await expect_api_error(evict(cluster, "p1", dryRun=["All"]))).code == 429
 
 
 @pytest.mark.parametrize(
@@ -215,7 +215,7 @@ async def test_invalid_delete_options_are_rejected(
 ) -> None:
     await create_pods_with_budget(cluster, allowed=3)
     before = cluster.store.revision
-    error = await expect_error(evict(cluster, "p0", **options))
+    error = await expect_api_error(evict(cluster, "p0", **options))
     assert error.code == code
     assert fragment in error.message
     assert cluster.store.revision == before
@@ -224,7 +224,7 @@ async def test_invalid_delete_options_are_rejected(
 async def test_unscheduled_pod_is_evicted_immediately(cluster: Cluster) -> None:
     await cluster.client.create(PODS, "default", pod("waits"))
     await evict(cluster, "waits")
-    assert (await expect_error(cluster.client.get(PODS, "default", "waits"))).code == 404
+    assert (await expect_api_error(cluster.client.get(PODS, "default", "waits"))).code == 404
 
 
 async def test_evicting_terminating_pod_adds_condition_once_and_keeps_deadline(cluster: Cluster) -> None:

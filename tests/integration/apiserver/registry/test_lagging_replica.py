@@ -15,10 +15,11 @@ from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.group_resources import IP_ADDRESSES
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.registry.service_addresses import build_ip_address
-from kube32_sim.client import NAMESPACES, PODS, SERVICES, Resource
+from kube32_sim.client import NAMESPACES, PODS, SERVICES
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.storage.interface import StoreUnavailableError
 from tests.integration.controllers.kube32_api.helpers import GROUP, wasm_pod
+from tests.support.crds import CRDS
 from tests.support.etcd import Etcd, fresh_prefix, stores_on
 from tests.support.objects import MAPS, config_map
 from tests.support.waiting import WAIT_TIMEOUT
@@ -81,7 +82,7 @@ async def test_crd_of_another_replica_is_served(writer: Cluster, replica: Cluste
     version = {"name": "v1", "served": True, "storage": True, "schema": {"openAPIV3Schema": {"type": "object"}}}
     spec = {"group": "example.com", "scope": "Cluster", "names": {"plural": "lamps", "kind": "Lamp"}}
     crd = {"metadata": {"name": "lamps.example.com"}, "spec": {**spec, "versions": [version]}}
-    await writer.client.create(Resource("apiextensions.k8s.io", "v1", "customresourcedefinitions"), "", crd)
+    await writer.client.create(CRDS, "", crd)
     assert (await await_after_resume(paused, send(replica, path)))[0] == 200
 
 

@@ -12,21 +12,17 @@ import pytest_asyncio
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
-from kube32_sim.client import PODS, SERVICES, Resource
+from kube32_sim.client import CLAIMS, PODS, QUOTAS, SERVICES, STORAGE_CLASSES, Resource
 from kube32_sim.cluster.cluster import Cluster
-from kube32_sim.options import ServeOptions
 from tests.support import objects
 
-QUOTAS = Resource("", "v1", "resourcequotas")
-CLAIMS = Resource("", "v1", "persistentvolumeclaims")
-CLASSES = Resource("storage.k8s.io", "v1", "storageclasses")
 RANGES = Resource("", "v1", "limitranges")
 
 
 @pytest_asyncio.fixture
 async def quota_cluster() -> AsyncIterator[Cluster]:
     """A cluster with a controller enabled, so that quota usage is computed from stored objects."""
-    async with Cluster(ServeOptions(port=0, nodes=0, controllers="job", clock="virtual")) as started:
+    async with Cluster(nodes=0, controllers="job", clock="virtual") as started:
         yield started
 
 
@@ -131,7 +127,7 @@ async def test_quota_with_unknown_usage_rejects_create(cluster: Cluster) -> None
 async def test_claim_expansion_requires_storage_class_support(cluster: Cluster) -> None:
     for name, expandable in (("fixed", False), ("growing", True)):
         body = {"metadata": {"name": name}, "provisioner": "p", "allowVolumeExpansion": expandable}
-        await cluster.client.create(CLASSES, "", body)
+        await cluster.client.create(STORAGE_CLASSES, "", body)
         created = await create(
             cluster,
             CLAIMS,

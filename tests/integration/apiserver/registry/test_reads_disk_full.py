@@ -11,10 +11,10 @@ import pytest
 import pytest_asyncio
 
 from kube32_sim import Cluster
-from kube32_sim.client import NODES, SERVICES
+from kube32_sim.client import ENDPOINTS, NODES, SERVICES
 from kube32_sim.storage.sqlite import journal
 from kube32_sim.storage.sqlite.store import SqliteStore
-from tests.integration.apiserver.registry.helpers import ENDPOINTS, SERVICE, Disk
+from tests.integration.apiserver.registry.helpers import SERVICE, Disk
 from tests.support.waiting import eventually
 
 Request = Callable[[str, str], Awaitable[tuple[int, str, list[str]]]]
@@ -24,7 +24,7 @@ SERVICES_PATH, ENDPOINTS_PATH = "/api/v1/namespaces/default/services", "/api/v1/
 @pytest_asyncio.fixture
 async def cluster(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Cluster]:
     monkeypatch.setattr(journal, "RETRY_INTERVAL", 0.02)
-    async with Cluster(port=0, nodes=0, store=f"sqlite:{tmp_path / 'store'}") as cluster:
+    async with Cluster(nodes=0, store=f"sqlite:{tmp_path / 'store'}") as cluster:
         await cluster.client.create(SERVICES, "default", SERVICE)
         await cluster.client.get(ENDPOINTS, "default", "web")
         await cluster.store.wait_until_durable(cluster.store.revision)

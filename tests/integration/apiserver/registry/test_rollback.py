@@ -11,22 +11,23 @@ import pytest
 
 from kube32_sim import Cluster
 from kube32_sim.apis.sim.annotations import FAULT
-from kube32_sim.client import DEPLOYMENTS, EXPLANATIONS, NODES, PODS, SERVICES, Resource
+from kube32_sim.client import DEPLOYMENTS, ENDPOINT_SLICES, ENDPOINTS, EXPLANATIONS, NODES, PODS, SERVICES
 from kube32_sim.cluster.leadership import LocalKubelets
 from kube32_sim.storage.sqlite import journal
 from kube32_sim.storage.sqlite.store import SqliteStore
-from tests.integration.apiserver.registry.helpers import ENDPOINTS, SERVICE, Disk
+from tests.integration.apiserver.registry.helpers import SERVICE, Disk
+from tests.support.apiserver import bare_cluster
 from tests.support.objects import pod
 from tests.support.scenario import template, workload
 from tests.support.waiting import eventually
-
-SLICES = Resource("discovery.k8s.io", "v1", "endpointslices")
 
 
 async def count_addresses(cluster: Cluster) -> tuple[int, int]:
     """Count the addresses in the Endpoints and in the EndpointSlices."""
     subsets = (await cluster.client.get(ENDPOINTS, "default", "web")).get("subsets") or ()
-    slices = (await cluster.client.list(SLICES, "default", label_selector="kubernetes.io/service-name=web")).items
+    slices = (
+        await cluster.client.list(ENDPOINT_SLICES, "default", label_selector="kubernetes.io/service-name=web")
+    ).items
     groups = [
         *(item.get("addresses") or () for item in subsets),
         *(item.get("notReadyAddresses") or () for item in subsets),
@@ -39,7 +40,7 @@ async def test_rolled_back_endpoints_are_recomputed(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, read_before: bool
 ) -> None:
     monkeypatch.setattr(journal, "RETRY_INTERVAL", 0.02)
-    async with Cluster(port=0, nodes=1, store=f"sqlite:{tmp_path / 'store'}") as cluster:
+    async with Cluster(nodes=1, store=f"sqlite:{tmp_path / 'store'}") as cluster:
         store = cluster.store
         assert isinstance(store, SqliteStore)
         disk = Disk(store)
@@ -63,7 +64,7 @@ async def test_rolled_back_endpoints_are_recomputed(
 
 async def test_kubelet_clears_rolled_back_fault(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(journal, "RETRY_INTERVAL", 0.02)
-    async with Cluster(port=0, nodes=1, store=f"sqlite:{tmp_path / 'store'}") as cluster:
+    async with Cluster(nodes=1, store=f"sqlite:{tmp_path / 'store'}") as cluster:
         store = cluster.store
         assert isinstance(store, SqliteStore)
         (local,) = (part for part in cluster._stop_stack if isinstance(part, LocalKubelets))
@@ -106,9 +107,7 @@ async def test_rolled_back_writes_are_excluded_from_explanations(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(journal, "RETRY_INTERVAL", 0.02)
-    async with Cluster(
-        port=0, nodes=0, controllers="none", profile="kubernetes", store=f"sqlite:{tmp_path / 'store'}"
-    ) as cluster:
+    async with bare_cluster(store=f"sqlite:{tmp_path / 'store'}") as cluster:
         await cluster.client.create(PODS, "default", pod("one", labels={"app": "web"}))
         before = await cause_reasons(cluster, "one")
         async with rolled_back(cluster):

@@ -5,27 +5,22 @@ from __future__ import annotations
 import pytest
 
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
-from kube32_sim.client import ApiError, Resource
+from kube32_sim.client import NAMESPACES, SERVICES, ApiError
 from kube32_sim.cluster.cluster import Cluster
 
-NAMESPACES = Resource("", "v1", "namespaces")
-SERVICES = Resource("", "v1", "services")
 
-
-async def test_duplicate_node_port_error_takes_precedence_on_create() -> None:
+async def test_duplicate_node_port_error_takes_precedence_on_create(cluster: Cluster) -> None:
     ports = [{"name": name, "port": port, "nodePort": 30001} for name, port in (("a", 80), ("b", 81))]
     service = {"metadata": {"name": "web"}, "spec": {"type": "NodePort", "ports": ports, "sessionAffinity": "x"}}
-    async with Cluster(profile="kubernetes", controllers="none", nodes=0) as cluster:
-        with pytest.raises(ApiError, match="provided port is already allocated") as raised:
-            await cluster.client.create(SERVICES, "default", service)
+    with pytest.raises(ApiError, match="provided port is already allocated") as raised:
+        await cluster.client.create(SERVICES, "default", service)
     assert "sessionAffinity" not in raised.value.message
 
 
-async def test_terminating_namespace_has_no_deletion_grace_period() -> None:
-    async with Cluster(profile="kubernetes", controllers="none", nodes=0) as cluster:
-        await cluster.client.create(NAMESPACES, "", {"metadata": {"name": "old"}})
-        await cluster.client.delete(NAMESPACES, "", "old")
-        metadata = (await cluster.client.get(NAMESPACES, "", "old"))["metadata"]
+async def test_terminating_namespace_has_no_deletion_grace_period(cluster: Cluster) -> None:
+    await cluster.client.create(NAMESPACES, "", {"metadata": {"name": "old"}})
+    await cluster.client.delete(NAMESPACES, "", "old")
+    metadata = (await cluster.client.get(NAMESPACES, "", "old"))["metadata"]
     assert "deletionTimestamp" in metadata
     assert "deletionGracePeriodSeconds" not in metadata
 

@@ -14,8 +14,8 @@ from kube32_sim.apiserver.registry import subresources
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.client import NODES, PODS, Resource
 from kube32_sim.cluster.cluster import Cluster
-from tests.integration.apiserver.registry.helpers import expect_error
 from tests.support.objects import REPLICASETS, pod, replica_set
+from tests.support.webhook import expect_api_error
 
 
 def write_request(
@@ -83,24 +83,24 @@ async def test_invalid_bindings_are_rejected(cluster: Cluster) -> None:
     await client.delete(PODS, "default", "going")
     await client.create(PODS, "default", pod("p"))
     for name, metadata in (("gated", {}), ("going", {}), ("p", {"uid": "other"})):
-        assert (await expect_error(bind(cluster, name, "n1", **metadata))).code == 409, name
-    assert (await expect_error(bind(cluster, "none", "n1"))).code == 404
-    error = await expect_error(bind(cluster, "p", ""))
+        assert (await expect_api_error(bind(cluster, name, "n1", **metadata))).code == 409, name
+    assert (await expect_api_error(bind(cluster, "none", "n1"))).code == 404
+    error = await expect_api_error(bind(cluster, "p", ""))
     assert (error.code, error.message) == (422, 'Binding "p" is invalid: target.name: Required value')
     neither = {"metadata": {"name": "p"}, "target": {"kind": "Pod"}}
-    error = await expect_error(client.create(PODS, "default", neither, subresource="binding", name="p"))
+    error = await expect_api_error(client.create(PODS, "default", neither, subresource="binding", name="p"))
     assert [cause["field"] for cause in error.details["causes"]] == ["target.kind", "target.name"]
     for metadata in ({"name": "q"}, {}, {"name": "p", "namespace": "other"}):
         body = {**binding("p", "n1"), "metadata": metadata}
         mismatched = cluster.client.create(PODS, "default", body, subresource="binding", name="p")
-        assert (await expect_error(mismatched)).code == 400, metadata
+        assert (await expect_api_error(mismatched)).code == 400, metadata
     assert [p.name for p in cluster.store.list_by_field(("", "pods"), "spec.nodeName", "n1")] == []
 
 
 @pytest.mark.parametrize(("key", "label"), [("uid", "UID"), ("resourceVersion", "ResourceVersion")])
 async def test_binding_checks_preconditions(cluster: Cluster, key: str, label: str) -> None:
     created = (await cluster.client.create(PODS, "default", pod("p")))["metadata"]
-    assert (await expect_error(bind(cluster, "p", "n1", **{key: "7777"}))).message == (
+    assert (await expect_api_error(bind(cluster, "p", "n1", **{key: "7777"}))).message == (
         'Operation cannot be fulfilled on pods "p": StorageError: invalid object, Code: 4, Key: /registry/pods/default/'
         f"p, ResourceVersion: 0, AdditionalErrorMsg: Precondition failed: {label} in precondition: 7777, {label} in "
         f"object meta: {created[key]}"
@@ -134,9 +134,9 @@ async def test_scale_reads_and_updates_replicas(cluster: Cluster) -> None:
     assert scaled["spec"] == {"replicas": 5}
     stored = await cluster.client.get(REPLICASETS, "default", "web")
     assert (stored["spec"]["replicas"], stored["metadata"]["generation"]) == (5, 2)
-    error = await expect_error(subresources.put_scale(cluster.registry, request, lambda _: scale))
+    error = await expect_api_error(subresources.put_scale(cluster.registry, request, lambda _: scale))
     assert (error.code, error.reason) == (409, "Conflict")
-    error = await expect_error(
+    error = await expect_api_error(
         subresources.put_scale(cluster.registry, request, lambda s: {**s, "spec": {"replicas": -1}})
     )
     assert error.code == 422

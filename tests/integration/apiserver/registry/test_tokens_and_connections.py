@@ -15,13 +15,9 @@ from kube32_sim.apiserver.endpoints import reviews
 from kube32_sim.apiserver.registry import connections, subresources
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.apiserver.registry.tokens import BearerTokenAuthenticator
-from kube32_sim.client import NODES, PODS, SERVICES, Resource
+from kube32_sim.client import ENDPOINTS, NODES, PODS, SECRETS, SERVICE_ACCOUNTS, SERVICES
 from kube32_sim.cluster.cluster import Cluster
 from tests.support.objects import node, pod
-
-ACCOUNTS = Resource("", "v1", "serviceaccounts")
-SECRETS = Resource("", "v1", "secrets")
-ENDPOINTS = Resource("", "v1", "endpoints")
 
 
 def write_request(cluster: Cluster, plural: str, name: str, subresource: str) -> WriteRequest:
@@ -38,7 +34,7 @@ async def request_token(cluster: Cluster, reference: JsonObject | None = None, *
 
 async def create_objects(cluster: Cluster) -> None:
     client = cluster.client
-    await client.create(ACCOUNTS, "default", {"metadata": {"name": "sa"}})
+    await client.create(SERVICE_ACCOUNTS, "default", {"metadata": {"name": "sa"}})
     await client.create(SECRETS, "default", {"metadata": {"name": "s"}})
     await client.create(NODES, "", node("n"))
     await client.create(PODS, "default", pod("mine", spec={"serviceAccountName": "sa"}))

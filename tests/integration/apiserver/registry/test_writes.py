@@ -18,8 +18,8 @@ from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.apiserver.registry.write import KindHook
 from kube32_sim.client import NAMESPACES, NODES, PODS, SERVICES, Resource
 from kube32_sim.cluster.cluster import Cluster
-from tests.integration.apiserver.registry.helpers import expect_error
 from tests.support.objects import BUDGETS, MAPS, config_map, node, pod, service
+from tests.support.webhook import expect_api_error
 
 
 def write_request(
@@ -152,7 +152,7 @@ async def test_dry_run_has_no_side_effects(scheduling: Cluster) -> None:
     binding = {"metadata": {"name": "unbound"}, "target": {"name": "n1"}}
     await subresources.create(registry, dry(PODS, "unbound", "binding"), binding)
     binding = binding | {"metadata": {"name": "there"}}
-    error = await expect_error(subresources.create(registry, dry(PODS, "there", "binding"), binding))
+    error = await expect_api_error(subresources.create(registry, dry(PODS, "there", "binding"), binding))
     assert error.code == 409
     assert capture_state(cluster) == before
     await scheduling.clock.advance(5)  # type: ignore[attr-defined]
@@ -163,14 +163,14 @@ async def test_dry_run_returns_same_errors_as_real_write(cluster: Cluster) -> No
     await cluster.client.create(MAPS, "default", config_map("a"))
     registry = cluster.registry
     dry = write_request(cluster, MAPS, dry_run=True)
-    assert (await expect_error(registry.create(dry, config_map("a")))).reason == "AlreadyExists"
-    assert (await expect_error(registry.create(dry, config_map("A!")))).reason == "Invalid"
+    assert (await expect_api_error(registry.create(dry, config_map("a")))).reason == "AlreadyExists"
+    assert (await expect_api_error(registry.create(dry, config_map("A!")))).reason == "Invalid"
     stale = config_map("a") | {"metadata": {"name": "a", "resourceVersion": "1"}}
     assert (
-        await expect_error(registry.update(write_request(cluster, MAPS, "a", dry_run=True), stale))
+        await expect_api_error(registry.update(write_request(cluster, MAPS, "a", dry_run=True), stale))
     ).reason == "Conflict"
     missing = write_request(cluster, MAPS, "b", dry_run=True)
-    assert (await expect_error(registry.delete(missing, DeleteOptions(dry_run=True)))).reason == "NotFound"
+    assert (await expect_api_error(registry.delete(missing, DeleteOptions(dry_run=True)))).reason == "NotFound"
 
 
 async def test_only_one_concurrent_update_succeeds(cluster: Cluster) -> None:
@@ -200,7 +200,7 @@ async def test_patch_with_stale_resource_version_conflicts(cluster: Cluster) -> 
     version = created["metadata"]["resourceVersion"]
     patch = {"metadata": {"resourceVersion": version}, "data": {"k": "1"}}
     await cluster.client.patch(MAPS, "default", "a", patch)
-    error = await expect_error(cluster.client.patch(MAPS, "default", "a", patch))
+    error = await expect_api_error(cluster.client.patch(MAPS, "default", "a", patch))
     assert (error.code, error.reason) == (409, "Conflict")
 
 
@@ -209,8 +209,8 @@ async def test_write_with_stale_uid_is_rejected(cluster: Cluster) -> None:
     await cluster.client.delete(MAPS, "default", "a")
     await cluster.client.create(MAPS, "default", config_map("a"))
     stale = {"metadata": {"name": "a", "uid": first["metadata"]["uid"]}}
-    assert (await expect_error(cluster.client.update(MAPS, "default", stale))).reason == "Conflict"
-    assert (await expect_error(cluster.client.patch(MAPS, "default", "a", stale))).reason in ("Conflict", "Invalid")
+    assert (await expect_api_error(cluster.client.update(MAPS, "default", stale))).reason == "Conflict"
+    assert (await expect_api_error(cluster.client.patch(MAPS, "default", "a", stale))).reason in ("Conflict", "Invalid")
 
 
 async def test_noop_write_creates_no_revision(cluster: Cluster) -> None:
@@ -262,7 +262,7 @@ async def test_generate_name_fails_after_eight_collisions(cluster: Cluster, monk
     script_suffixes(cluster, monkeypatch, *["aaaaa"] * 9)
     await cluster.client.create(PODS, "default", pod(generateName="p-"))
     before = cluster.store.revision
-    error = await expect_error(cluster.client.create(PODS, "default", pod(generateName="p-")))
+    error = await expect_api_error(cluster.client.create(PODS, "default", pod(generateName="p-")))
     assert (error.code, error.reason) == (409, "AlreadyExists")
     assert cluster.store.revision == before
 
@@ -276,18 +276,18 @@ async def test_generated_name_is_truncated_to_63_characters(cluster: Cluster) ->
 async def test_delete_checks_preconditions(cluster: Cluster, key: str) -> None:
     created = await cluster.client.create(MAPS, "default", config_map("a"))
     wrong = {"preconditions": {key: "12345"}}
-    error = await expect_error(cluster.client.delete(MAPS, "default", "a", options=wrong))
+    error = await expect_api_error(cluster.client.delete(MAPS, "default", "a", options=wrong))
     assert (error.code, error.reason) == (409, "Conflict")
     assert "in the precondition (12345)" in error.message
     right = {"preconditions": {key: created["metadata"][key]}}
     await cluster.client.delete(MAPS, "default", "a", options=right)
-    assert (await expect_error(cluster.client.get(MAPS, "default", "a"))).reason == "NotFound"
+    assert (await expect_api_error(cluster.client.get(MAPS, "default", "a"))).reason == "NotFound"
 
 
 async def test_validation_error_message_is_size_limited(cluster: Cluster) -> None:
     owners = [{"apiVersion": "v1", "kind": "Pod", "name": "p", "uid": str(n), "controller": True} for n in range(3000)]
     obj = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "many", "ownerReferences": owners}}
-    error = await expect_error(cluster.client.create(MAPS, "default", obj))
+    error = await expect_api_error(cluster.client.create(MAPS, "default", obj))
     assert error.code == 422
     assert len(error.message) < 4 * MAX_ERROR_TEXT_LENGTH
 
@@ -303,17 +303,17 @@ async def test_update_of_missing_object_with_uid_conflicts_only_if_it_could_crea
     cluster: Cluster, resource: Resource, namespace: str, key: str
 ) -> None:
     body = {"metadata": {"name": "x", "uid": "old"}}
-    error = await expect_error(cluster.registry.update(write_request(cluster, resource, "x"), body))
+    error = await expect_api_error(cluster.registry.update(write_request(cluster, resource, "x"), body))
     assert error.code == 409
     assert f"Code: 4, Key: /registry/{key}, ResourceVersion: 0, AdditionalErrorMsg" in error.message
     assert error.message.endswith("Precondition failed: UID in precondition: old, UID in object meta: ")
-    assert (await expect_error(cluster.registry.update(write_request(cluster, MAPS, "x"), body))).code == 404
+    assert (await expect_api_error(cluster.registry.update(write_request(cluster, MAPS, "x"), body))).code == 404
 
 
 @pytest.mark.parametrize("name", ["", None])
 async def test_patch_cannot_remove_name(cluster: Cluster, name: str | None) -> None:
     await cluster.client.create(MAPS, "default", config_map("a"))
-    error = await expect_error(cluster.client.patch(MAPS, "default", "a", {"metadata": {"name": name}}))
+    error = await expect_api_error(cluster.client.patch(MAPS, "default", "a", {"metadata": {"name": name}}))
     message = "the name of the object (a based on URL) was undeterminable: name must be provided"
     assert (error.code, error.message) == (400, message)
 
@@ -325,7 +325,7 @@ async def test_namespace_mismatch_is_reported_before_name_mismatch(cluster: Clus
         cluster.client.patch(MAPS, "default", "a", wrong),
         cluster.registry.update(write_request(cluster, MAPS, "a"), wrong),
     ):
-        assert "the namespace of the provided object does not match" in (await expect_error(call)).message
+        assert "the namespace of the provided object does not match" in (await expect_api_error(call)).message
 
 
 async def test_status_patch_defaults_the_tolerations_of_an_allocation(cluster: Cluster) -> None:
@@ -348,5 +348,5 @@ async def test_uid_conflict_names_the_upstream_storage_key(
 ) -> None:
     created = await cluster.client.create(resource, namespace, obj)
     created["metadata"]["uid"] = "other"
-    error = await expect_error(cluster.client.update(resource, namespace, created))
+    error = await expect_api_error(cluster.client.update(resource, namespace, created))
     assert f"Key: /registry/{key}," in error.message

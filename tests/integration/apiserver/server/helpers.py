@@ -11,6 +11,7 @@ from kube32_sim.apiserver.server.app import ApiServer
 from kube32_sim.apiserver.server.handler import ApiHandler
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import Limits
+from tests.support.apiserver import bare_cluster
 from tests.support.loop_time import pace_event_loop
 from tests.support.waiting import NEVER
 from tests.support.wire import RawConnection, RawResponse, connected
@@ -25,16 +26,8 @@ def handler_of(cluster: Cluster) -> ApiHandler:
 @asynccontextmanager
 async def limited_server(**limits: Any) -> AsyncIterator[tuple[Cluster, RawConnection]]:
     pace_event_loop()
-    async with (
-        Cluster(
-            port=0,
-            nodes=0,
-            controllers="none",
-            profile="kubernetes",
-            limits=Limits(**{"request_timeout": NEVER, "read_header_timeout": NEVER, **limits}),
-        ) as cluster,
-        connected(cluster.port) as wire,
-    ):
+    limits = {"request_timeout": NEVER, "read_header_timeout": NEVER, **limits}
+    async with bare_cluster(limits=Limits(**limits)) as cluster, connected(cluster.port) as wire:
         yield cluster, wire
 
 

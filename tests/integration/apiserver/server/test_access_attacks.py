@@ -13,7 +13,6 @@ import pytest_asyncio
 
 from kube32_sim.client import Resource
 from kube32_sim.cluster.cluster import Cluster
-from kube32_sim.options import ServeOptions
 from tests.support.wire import RawResponse, connected, encode_head
 
 SECRETS = "/api/v1/namespaces/default/secrets"
@@ -28,8 +27,7 @@ async def rbac_cluster(tmp_path: Path) -> AsyncIterator[Cluster]:
     """Start an RBAC cluster with an admin, an unprivileged user and a Secret."""
     tokens = tmp_path / "tokens.csv"
     tokens.write_text(f'{ADMIN_TOKEN},admin,1,"system:masters"\n{USER_TOKEN},ann,2\n')
-    options = ServeOptions(port=0, nodes=0, controllers="none", token_file=tokens, authorization_mode="RBAC")
-    async with Cluster(options) as cluster:
+    async with Cluster(nodes=0, controllers="none", token_file=tokens, authorization_mode="RBAC") as cluster:
         await cluster.client.create(
             Resource("", "v1", "secrets"), "default", {"metadata": {"name": "s"}, "stringData": {"k": "treasure"}}
         )

@@ -159,8 +159,7 @@ async def test_certificate_expiry_is_checked_after_handshake(
 async def test_certificate_grants_full_access_without_rbac(
     authority: CertificateAuthority,
 ) -> None:
-    options = ServeOptions(port=0, nodes=0, controllers="none", tls_self_signed=True, client_ca_file=authority.file)
-    async with Cluster(options) as cluster:
+    async with Cluster(nodes=0, controllers="none", tls_self_signed=True, client_ca_file=authority.file) as cluster:
         ann = authority.client("ann")
         assert (await asyncio.to_thread(send_request, cluster, ann, "/api/v1/namespaces"))[0] == 200
         assert (await asyncio.to_thread(send_request, cluster, None, "/api/v1/namespaces"))[0] == 403
@@ -168,8 +167,7 @@ async def test_certificate_grants_full_access_without_rbac(
 
 
 async def test_certificate_is_ignored_without_client_ca(authority: CertificateAuthority) -> None:
-    options = ServeOptions(port=0, nodes=0, controllers="none", tls_self_signed=True)
-    async with Cluster(options) as cluster:
+    async with Cluster(nodes=0, controllers="none", tls_self_signed=True) as cluster:
         assert await whoami(cluster, authority.client("eve", ["system:masters"])) == 403
 
 
@@ -199,7 +197,7 @@ async def test_self_signed_server_applies_tls_settings(monkeypatch: pytest.Monke
     monkeypatch.setattr(
         "kube32_sim.cluster.dependencies.configure_tls", lambda context, authorities: seen.append(authorities)
     )
-    async with Cluster(ServeOptions(port=0, nodes=0, controllers="none", tls_self_signed=True)):
+    async with Cluster(nodes=0, controllers="none", tls_self_signed=True):
         assert seen == [None]
 
 

@@ -21,8 +21,7 @@ NAMESPACES = "/api/v1/namespaces"
 @pytest_asyncio.fixture
 async def aliased_cluster() -> AsyncIterator[Cluster]:
     """Start a cluster with two additional allowed hosts."""
-    options = ServeOptions(port=0, nodes=0, controllers="none", allowed_hosts=("Sim.Example.com", "fd00::1"))
-    async with Cluster(options) as cluster:
+    async with Cluster(nodes=0, controllers="none", allowed_hosts=("Sim.Example.com", "fd00::1")) as cluster:
         yield cluster
 
 
@@ -200,7 +199,7 @@ async def test_websocket_from_other_origin_needs_bearer_token_that_no_page_can_s
         BEARER | {"Connection": "keep-alive", "Upgrade": ""},
     ]
     for token_file, wrong_token_status in ((tokens, 401), (None, 101)):
-        async with Cluster(ServeOptions(port=0, nodes=0, controllers="none", token_file=token_file)) as cluster:
+        async with Cluster(nodes=0, controllers="none", token_file=token_file) as cluster:
             assert await send_handshake(cluster, BEARER) == 101
             assert await send_handshake(cluster, {"Authorization": "bearer wrong"}) == wrong_token_status
             for headers in from_pages:
@@ -276,8 +275,7 @@ def test_empty_host_option_is_rejected(host: str) -> None:
 
 
 async def test_allowed_host_localhost_permits_origins_on_other_ports() -> None:
-    options = ServeOptions(port=0, nodes=0, controllers="none", allowed_hosts=["localhost"])
-    async with Cluster(options) as cluster:
+    async with Cluster(nodes=0, controllers="none", allowed_hosts=["localhost"]) as cluster:
         for origin, code in (("http://localhost:3000", 200), ("http://127.0.0.1:3000", 403), ("null", 403)):
             assert (await send_request(cluster, Host="localhost:6443", Origin=origin)).status == code
 
@@ -290,10 +288,9 @@ def test_accepted_host_cache_is_bounded() -> None:
 
 
 async def test_self_signed_certificate_covers_allowed_hosts() -> None:
-    options = ServeOptions(
-        port=0, nodes=0, controllers="none", tls_self_signed=True, allowed_hosts=["Sim.Example.com", "fd00::1"]
-    )
-    async with Cluster(options) as cluster:
+    async with Cluster(
+        nodes=0, controllers="none", tls_self_signed=True, allowed_hosts=["Sim.Example.com", "fd00::1"]
+    ) as cluster:
         context = ssl.create_default_context(cadata=(cluster.access.ca or b"").decode())
         names = ("127.0.0.1", "::1", "localhost", "kubernetes.default.svc", "sim.example.com", "fd00::1")
         for name in names:

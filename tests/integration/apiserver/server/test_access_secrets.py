@@ -14,9 +14,8 @@ import pytest_asyncio
 from aiohttp import web
 
 from kube32_sim.apiserver.registry.registry import Registry
-from kube32_sim.client import Resource
+from kube32_sim.client import EVENTS
 from kube32_sim.cluster.cluster import Cluster
-from kube32_sim.options import ServeOptions
 from tests.support import objects
 from tests.support.webhook import MUTATING, VALIDATING, WebhookServer, rule
 from tests.support.wire import RawResponse, connected
@@ -144,10 +143,9 @@ async def rbac_cluster(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> Asyn
     tokens = tmp_path / "tokens.csv"
     tokens.write_text(f'{MARKER}-root,admin,1,"system:masters"\n{MARKER}-ann,ann,2\n')
     tokens.chmod(0o600)
-    options = ServeOptions(
-        port=0, nodes=0, token_file=tokens, authorization_mode="RBAC", clock="virtual", controllers="*,-scheduler"
-    )
-    async with Cluster(options) as cluster:
+    async with Cluster(
+        nodes=0, token_file=tokens, authorization_mode="RBAC", clock="virtual", controllers="*,-scheduler"
+    ) as cluster:
         for obj in (
             secret("kept", data={"k": base64.b64encode(f"x{MARKER}".encode()).decode()}),
             secret("locked", stringData={"k": MARKER}, immutable=True),
@@ -310,7 +308,7 @@ async def test_service_account_tokens_are_not_in_logs_events_or_metrics(
         await send_request(rbac_cluster, "GET", SECRETS, Authorization=f"Bearer {variant}")
         await send_request(rbac_cluster, "POST", REVIEWS, {"spec": {"token": variant}})
     await rbac_cluster.advance("1h")
-    events = (await rbac_cluster.client.list(Resource("", "v1", "events"), "")).items
+    events = (await rbac_cluster.client.list(EVENTS, "")).items
     metrics = (await send_request(rbac_cluster, "GET", "/metrics")).body.decode()
     for part in token.split("."):
         assert part not in dump_logs(caplog) + json.dumps(events) + metrics

@@ -7,26 +7,18 @@ from pathlib import Path
 
 import pytest
 
-from kube32_sim import Cluster
 from kube32_sim.apimachinery.users import User
-from kube32_sim.client import NAMESPACES, NODES, PODS, SERVICES, Resource
+from kube32_sim.client import CLUSTER_ROLE_BINDINGS, CLUSTER_ROLES, NAMESPACES, NODES, PODS, SERVICES
 from kube32_sim.options import OptionError, ServeOptions
 from tests.support import rbac
-from tests.support.objects import node, pod
+from tests.support.apiserver import bare_cluster
+from tests.support.objects import MAPS, node, pod
 from tests.support.webhook import MUTATING, VALIDATING, WebhookServer, expect_api_error, rule
-
-CONFIG_MAPS = Resource("", "v1", "configmaps")
-CLUSTER_ROLES = Resource("rbac.authorization.k8s.io", "v1", "clusterroles")
-CLUSTER_ROLE_BINDINGS = Resource("rbac.authorization.k8s.io", "v1", "clusterrolebindings")
-
-
-def bare_cluster(**options) -> Cluster:
-    return Cluster(profile="kubernetes", controllers="none", nodes=0, clock="virtual", **options)
 
 
 async def test_disabled_plugins_neither_mutate_nor_reject() -> None:
     disabled = "NamespaceLifecycle,Priority,DefaultTolerationSeconds,TaintNodesByCondition"
-    async with bare_cluster(disable_admission_plugins=disabled) as cluster:
+    async with bare_cluster(clock="virtual", disable_admission_plugins=disabled) as cluster:
         spec = {**pod("web")["spec"], "priorityClassName": "missing"}
         created = await cluster.client.create(PODS, "missing", {"metadata": {"name": "web"}, "spec": spec})
         assert not created["spec"].keys() & {"priority", "tolerations"}
@@ -34,7 +26,7 @@ async def test_disabled_plugins_neither_mutate_nor_reject() -> None:
 
 
 async def test_webhook_plugins_are_disabled_separately() -> None:
-    cluster = bare_cluster(disable_admission_plugins="MutatingAdmissionWebhook")
+    cluster = bare_cluster(clock="virtual", disable_admission_plugins="MutatingAdmissionWebhook")
     async with cluster, WebhookServer().serving() as server:
         await server.configure(cluster, MUTATING, "mutate", rule(["pods"], ["CREATE"]))
         await server.configure(cluster, VALIDATING, "validate", rule(["pods"], ["CREATE"]))
@@ -43,14 +35,14 @@ async def test_webhook_plugins_are_disabled_separately() -> None:
 
 
 async def test_service_account_plugin_needs_the_default_account_without_controllers() -> None:
-    async with bare_cluster(enable_admission_plugins="ServiceAccount") as cluster:
+    async with bare_cluster(clock="virtual", enable_admission_plugins="ServiceAccount") as cluster:
         error = await expect_api_error(cluster.client.create(PODS, "default", pod("web")))
         assert 'serviceaccount "default" not found' in error.message
 
 
 async def test_optional_plugins_run_if_enabled(caplog: pytest.LogCaptureFixture) -> None:
     enabled = "AlwaysPullImages,DenyServiceExternalIPs,NodeRestriction"
-    async with bare_cluster(enable_admission_plugins=enabled) as cluster:
+    async with bare_cluster(clock="virtual", enable_admission_plugins=enabled) as cluster:
         spec = {"containers": [{"name": "c", "image": "web:1", "imagePullPolicy": "Never"}]}
         created = await cluster.client.create(PODS, "default", {"metadata": {"name": "web"}, "spec": spec})
         assert created["spec"]["containers"][0]["imagePullPolicy"] == "Always"
@@ -63,7 +55,7 @@ async def test_optional_plugins_run_if_enabled(caplog: pytest.LogCaptureFixture)
 async def create_in_annotated_namespace(plugin: str, annotations: dict[str, str], **spec) -> dict:
     """Return the spec of a pod that was created with this plugin, in a namespace with these annotations."""
     async with bare_cluster(
-        enable_admission_plugins=plugin, disable_admission_plugins="DefaultTolerationSeconds"
+        clock="virtual", enable_admission_plugins=plugin, disable_admission_plugins="DefaultTolerationSeconds"
     ) as cluster:
         prefixed = {f"scheduler.alpha.kubernetes.io/{name}": value for name, value in annotations.items()}
         await cluster.client.create(NAMESPACES, "", {"metadata": {"name": "team", "annotations": prefixed}})
@@ -106,20 +98,22 @@ async def test_extended_resource_toleration_tolerates_only_extended_resources() 
 
 
 async def test_owner_references_need_permissions() -> None:
-    async with bare_cluster(enable_admission_plugins="OwnerReferencesPermissionEnforcement") as cluster:
+    async with bare_cluster(
+        clock="virtual", enable_admission_plugins="OwnerReferencesPermissionEnforcement"
+    ) as cluster:
         jane = cluster.client.with_identity("test", User("jane", "", ("system:authenticated",)))
         owner = {"apiVersion": "apps/v1", "kind": "Deployment", "name": "web", "uid": "1", "blockOwnerDeletion": True}
         owned = {"metadata": {"name": "owned", "ownerReferences": [owner]}}
-        error = await expect_api_error(jane.create(CONFIG_MAPS, "default", owned))
+        error = await expect_api_error(jane.create(MAPS, "default", owned))
         assert "cannot set blockOwnerDeletion" in error.message
 
         role = {"metadata": {"name": "owner"}, "rules": [rbac.rule("update", "deployments/finalizers", "apps")]}
         await cluster.client.create(CLUSTER_ROLES, "", role)
         binding = {**rbac.binding("owner", "owner"), "subjects": [{"kind": "User", "name": "jane"}]}
         await cluster.client.create(CLUSTER_ROLE_BINDINGS, "", binding)
-        await jane.create(CONFIG_MAPS, "default", owned)
+        await jane.create(MAPS, "default", owned)
         orphan = {"metadata": {"ownerReferences": None}}
-        error = await expect_api_error(jane.patch(CONFIG_MAPS, "default", "owned", orphan))
+        error = await expect_api_error(jane.patch(MAPS, "default", "owned", orphan))
         assert "cannot set an ownerRef on a resource you can't delete" in error.message
 
 
@@ -134,6 +128,6 @@ async def test_unusable_key_files_stop_the_start(tmp_path: Path) -> None:
     path = tmp_path / "key.pem"
     path.write_text("no key")
     with pytest.raises(OptionError, match=r"--service-account-signing-key-file .*key.pem: no PEM"):
-        await bare_cluster(service_account_signing_key_file=path).start()
+        await bare_cluster(clock="virtual", service_account_signing_key_file=path).start()
     with pytest.raises(OptionError, match=r"--service-account-key-file .*key.pem: no PEM"):
-        await bare_cluster(service_account_key_files=[str(path)]).start()
+        await bare_cluster(clock="virtual", service_account_key_files=[str(path)]).start()

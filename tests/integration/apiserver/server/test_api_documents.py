@@ -8,12 +8,10 @@ from datetime import UTC, datetime, timedelta
 from email.utils import parsedate_to_datetime
 from typing import Any
 
-from kube32_sim.client import Resource
 from kube32_sim.cluster.cluster import Cluster
-from kube32_sim.options import ServeOptions
+from tests.support.crds import CRDS
 from tests.support.wire import RawConnection, connected
 
-CRDS = Resource("apiextensions.k8s.io", "v1", "customresourcedefinitions")
 SCHEMA = {"type": "object", "properties": {"spec": {"type": "object", "properties": {"size": {"type": "integer"}}}}}
 
 
@@ -99,7 +97,7 @@ async def test_openapi_schemas_track_served_crd_versions(bare: Cluster, wire: Ra
 
 
 async def test_discovery_lists_computed_resources_as_read_only() -> None:
-    async with Cluster(ServeOptions(port=0, nodes=0, clock="virtual")) as cluster, connected(cluster.port) as wire:
+    async with Cluster(nodes=0, clock="virtual") as cluster, connected(cluster.port) as wire:
         resources = (await wire("GET", "/apis/discovery.k8s.io/v1")).json()["resources"]
         assert [entry["verbs"] for entry in resources] == [["get", "list", "watch"]]
 

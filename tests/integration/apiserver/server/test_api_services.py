@@ -6,11 +6,10 @@ import json
 
 import pytest
 
-from kube32_sim.client import Resource
+from kube32_sim.client import API_SERVICES
 from kube32_sim.cluster.cluster import Cluster
 from tests.support.wire import RawConnection
 
-API_SERVICES = Resource("apiregistration.k8s.io", "v1", "apiservices")
 METRICS = {
     "metadata": {"name": "v1beta1.metrics.k8s.io"},
     "spec": {

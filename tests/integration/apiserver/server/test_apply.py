@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.client import Resource
+from kube32_sim.client import NODES, PODS, Resource
 from kube32_sim.cluster.cluster import Cluster
 from tests.support.objects import config_map_manifest, deployment_manifest
 from tests.support.wire import RawConnection, RawResponse
@@ -227,7 +227,7 @@ async def test_builtin_components_use_upstream_manager_names() -> None:
         await cluster.client.with_identity("me").create(deployments, "default", deployment_manifest("d"))
         await cluster.advance("30s")
         managers = {}
-        for resource in (Resource("", "v1", "pods"), deployments, Resource("", "v1", "nodes")):
+        for resource in (PODS, deployments, NODES):
             for obj in (await cluster.client.list(resource)).items:
                 owners = {
                     (entry["manager"], entry.get("subresource", "")) for entry in obj["metadata"]["managedFields"]

@@ -14,12 +14,12 @@ from kube32_sim.apiserver.authentication.authenticator import (
     parse_records,
     read_tokens,
 )
-from kube32_sim.client import Resource
+from kube32_sim.client import SECRETS, SERVICE_ACCOUNTS
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import OptionError, ServeOptions
+from tests.support.apiserver import bare_cluster
 from tests.support.wire import RawResponse, connected
 
-ACCOUNTS = Resource("", "v1", "serviceaccounts")
 TOKENS = """# who may call
 root,admin,1,"system:masters"
 
@@ -34,22 +34,11 @@ def write_token_file(directory: Path, text: str | bytes) -> Path:
     return path
 
 
-def options(tokens: Path) -> ServeOptions:
-    return ServeOptions(
-        port=0,
-        nodes=0,
-        controllers="none",
-        profile="kubernetes",
-        authorization_mode="AlwaysAllow",
-        token_file=tokens,
-        clock="virtual",
-    )
-
-
 @pytest_asyncio.fixture
 async def secured(tmp_path: Path) -> AsyncIterator[Cluster]:
     """Start a cluster that requires tokens and has a virtual clock."""
-    async with Cluster(options(write_token_file(tmp_path, TOKENS))) as cluster:
+    tokens = write_token_file(tmp_path, TOKENS)
+    async with bare_cluster(authorization_mode="AlwaysAllow", token_file=tokens, clock="virtual") as cluster:
         yield cluster
 
 
@@ -183,7 +172,7 @@ async def test_anonymous_user_can_read_only_health_and_version(secured: Cluster,
 
 
 async def test_service_account_token_is_valid_until_it_expires(secured: Cluster) -> None:
-    await secured.client.create(ACCOUNTS, "default", {"metadata": {"name": "robot"}})
+    await secured.client.create(SERVICE_ACCOUNTS, "default", {"metadata": {"name": "robot"}})
     path = "/api/v1/namespaces/default/serviceaccounts/robot/token"
     created = await send(secured, path, "Bearer root", "POST", {"spec": {"expirationSeconds": 600}})
     token = created.json()["status"]["token"]
@@ -201,25 +190,25 @@ async def test_service_account_token_is_valid_until_it_expires(secured: Cluster)
 
 async def test_deleting_service_account_invalidates_its_token(secured: Cluster) -> None:
     path = "/api/v1/namespaces/default/serviceaccounts/robot/token"
-    await secured.client.create(ACCOUNTS, "default", {"metadata": {"name": "robot"}})
+    await secured.client.create(SERVICE_ACCOUNTS, "default", {"metadata": {"name": "robot"}})
     token = (await send(secured, path, "Bearer root", "POST", {})).json()["status"]["token"]
     assert (await send(secured, "/api/v1/nodes", f"Bearer {token}")).status == 200
-    await secured.client.delete(ACCOUNTS, "default", "robot")
+    await secured.client.delete(SERVICE_ACCOUNTS, "default", "robot")
     assert (await send(secured, "/api/v1/nodes", f"Bearer {token}")).status == 401
-    await secured.client.create(ACCOUNTS, "default", {"metadata": {"name": "robot"}})
+    await secured.client.create(SERVICE_ACCOUNTS, "default", {"metadata": {"name": "robot"}})
     assert (await send(secured, "/api/v1/nodes", f"Bearer {token}")).status == 401
 
 
 @pytest.mark.parametrize("kind", ["ServiceAccount", "Namespace", ""])
 async def test_token_cannot_be_bound_to_unsupported_kind(secured: Cluster, kind: str) -> None:
     path = "/api/v1/namespaces/default/serviceaccounts/robot/token"
-    await secured.client.create(ACCOUNTS, "default", {"metadata": {"name": "robot"}})
+    await secured.client.create(SERVICE_ACCOUNTS, "default", {"metadata": {"name": "robot"}})
     reference = {"apiVersion": "v1", "kind": kind, "name": "x", "uid": "y"}
     spec = {"boundObjectRef": reference}
     denied = await send(secured, path, "Bearer root", "POST", {"spec": spec})
     assert (denied.status, denied.json()["message"]) == (400, f"cannot bind token to object of type /v1, Kind={kind}")
     reference |= {"kind": "Secret", "uid": ""}
-    await secured.client.create(Resource("", "v1", "secrets"), "default", {"metadata": {"name": "x"}})
+    await secured.client.create(SECRETS, "default", {"metadata": {"name": "x"}})
     token = (await send(secured, path, "Bearer root", "POST", {"spec": spec})).json()["status"]["token"]
     assert (await send(secured, "/api/v1/nodes", f"Bearer {token}")).status == 200
 

@@ -13,16 +13,15 @@ from kube32_sim.apimachinery import paths
 from kube32_sim.apimachinery.authorization import AuthorizationAttributes
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.authorization import build_attributes
-from kube32_sim.client import PODS, Resource
+from kube32_sim.client import PODS, SECRETS, SERVICE_ACCOUNTS, Resource
 from kube32_sim.cluster.cluster import Cluster
-from kube32_sim.options import ServeOptions
+from tests.support.apiserver import bare_cluster
 from tests.support.objects import pod
 from tests.support.rbac import binding, rule
 from tests.support.wire import RawResponse, connected
 
 GROUP = "rbac.authorization.k8s.io"
 TOKENS = 'root,admin,1,"system:masters"\nann-token,ann,2,"devs"\nbob-token,bob,3\n'
-ACCOUNTS, SECRETS = Resource("", "v1", "serviceaccounts"), Resource("", "v1", "secrets")
 SERVICE = "https://kubernetes.default.svc"
 CONFIG_MAPS = "/api/v1/namespaces/default/configmaps"
 ROLES = f"/apis/{GROUP}/v1/namespaces/default/roles"
@@ -31,11 +30,16 @@ CLUSTER_ROLES = f"/apis/{GROUP}/v1/clusterroles"
 
 def new_rbac_cluster(folder: Path, controllers: str = "none") -> Cluster:
     """Create a cluster with RBAC and the users admin, ann and bob."""
-    (folder / "tokens.csv").write_text(TOKENS)
-    options = ServeOptions(
-        port=0, nodes=0, controllers=controllers, profile="kubernetes", clock="virtual", authorization_mode="RBAC"
+    path = folder / "tokens.csv"
+    path.write_text(TOKENS)
+    return Cluster(
+        nodes=0,
+        controllers=controllers,
+        profile="kubernetes",
+        clock="virtual",
+        authorization_mode="RBAC",
+        token_file=path,
     )
-    return Cluster(options, token_file=folder / "tokens.csv")
 
 
 @pytest_asyncio.fixture
@@ -342,7 +346,7 @@ async def account_token(cluster: Cluster, **spec: Any) -> str:
 
 
 async def test_service_account_token_is_valid_only_for_its_audience(rbac: Cluster) -> None:
-    await rbac.client.create(ACCOUNTS, "default", {"metadata": {"name": "robot"}})
+    await rbac.client.create(SERVICE_ACCOUNTS, "default", {"metadata": {"name": "robot"}})
     await allow(rbac, "robot", "ServiceAccount:robot", rule("list", "pods"), namespace="default")
     token, other = await account_token(rbac), await account_token(rbac, audiences=["vault"])
     assert (await send(rbac, token, "GET", "/api/v1/namespaces/default/pods")).status == 200
@@ -388,7 +392,7 @@ async def test_openid_discovery_publishes_signing_key(rbac: Cluster) -> None:
 
 async def test_deleting_bound_object_invalidates_token(rbac: Cluster) -> None:
     client = rbac.client
-    await client.create(ACCOUNTS, "default", {"metadata": {"name": "robot"}})
+    await client.create(SERVICE_ACCOUNTS, "default", {"metadata": {"name": "robot"}})
     await client.create(PODS, "default", pod("p", spec={"serviceAccountName": "robot"}))
     await client.create(SECRETS, "default", {"metadata": {"name": "s"}})
     for resource, kind, name in ((PODS, "Pod", "p"), (SECRETS, "Secret", "s")):
@@ -399,11 +403,8 @@ async def test_deleting_bound_object_invalidates_token(rbac: Cluster) -> None:
 
 
 async def test_invalid_service_account_token_does_not_fall_back_to_admin() -> None:
-    options = ServeOptions(
-        port=0, nodes=0, controllers="none", profile="kubernetes", clock="virtual", authorization_mode="RBAC"
-    )
-    async with Cluster(options) as cluster:
-        await cluster.client.create(ACCOUNTS, "default", {"metadata": {"name": "robot"}})
+    async with bare_cluster(clock="virtual", authorization_mode="RBAC") as cluster:
+        await cluster.client.create(SERVICE_ACCOUNTS, "default", {"metadata": {"name": "robot"}})
         token = await account_token(cluster, expirationSeconds=600)
         assert (await send(cluster, "", "GET", "/api/v1/nodes")).status == 200
         assert (await send(cluster, "whatever", "GET", "/api/v1/nodes")).status == 200
@@ -414,15 +415,8 @@ async def test_invalid_service_account_token_does_not_fall_back_to_admin() -> No
 
 
 async def test_always_deny_exempts_administrators() -> None:
-    options = ServeOptions(
-        port=0, nodes=0, controllers="none", profile="kubernetes", clock="virtual", authorization_mode="AlwaysDeny"
-    )
-    async with Cluster(options) as cluster:
+    async with bare_cluster(clock="virtual", authorization_mode="AlwaysDeny") as cluster:
         assert (await send(cluster, "", "GET", "/api/v1/nodes")).status == 200
         denied = await send(cluster, "", "GET", "/api/v1/nodes", Impersonate_User="ann")
         assert denied.json()["message"].endswith("at the cluster scope: Everything is forbidden.")
-        assert count_cluster_roles(cluster) == 0
-
-
-def count_cluster_roles(cluster: Cluster) -> int:
-    return cluster.store.count((GROUP, "clusterroles"))
+        assert cluster.store.count((GROUP, "clusterroles")) == 0

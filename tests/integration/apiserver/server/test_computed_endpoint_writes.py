@@ -9,7 +9,6 @@ import pytest
 import pytest_asyncio
 
 from kube32_sim.cluster.cluster import Cluster
-from kube32_sim.options import ServeOptions
 from tests.support.wire import RawConnection, connected
 
 COLLECTIONS = (
@@ -21,7 +20,7 @@ APPLY = "application/apply-patch+yaml"
 
 @pytest_asyncio.fixture
 async def wire() -> AsyncIterator[RawConnection]:
-    async with Cluster(ServeOptions(port=0, nodes=0, clock="virtual")) as cluster, connected(cluster.port) as opened:
+    async with Cluster(nodes=0, clock="virtual") as cluster, connected(cluster.port) as opened:
         yield opened
 
 

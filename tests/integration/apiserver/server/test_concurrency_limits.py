@@ -153,7 +153,7 @@ async def test_watches_are_exempt_from_request_timeout() -> None:
 
 async def test_clock_advance_is_exempt_from_request_timeout() -> None:
     pace_event_loop()
-    async with Cluster(port=0, nodes=1, clock="virtual", limits=Limits(request_timeout=0.1)) as cluster:
+    async with Cluster(nodes=1, clock="virtual", limits=Limits(request_timeout=0.1)) as cluster:
         await cluster.client.create(PODS, "default", restarting_pod())
         start = cluster.clock.now()
         async with connected(cluster.port) as wire:

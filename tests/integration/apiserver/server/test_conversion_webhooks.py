@@ -13,12 +13,13 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import Resource
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import ServeOptions
+from tests.support.apiserver import bare_cluster
+from tests.support.crds import CRDS
 from tests.support.etcd import fresh_prefix
 from tests.support.snapshots import load_objects, save_all
 from tests.support.webhook import MUTATING, WebhookServer, expect_api_error, patch_response, rule
 from tests.support.wire import connected
 
-CRDS = Resource("apiextensions.k8s.io", "v1", "customresourcedefinitions")
 NAME = "gadgets.example.com"
 FIELDS = {"v1": "size", "v2": "count"}
 V1, V2 = (Resource("example.com", version, "gadgets") for version in FIELDS)
@@ -78,7 +79,7 @@ def store(request: pytest.FixtureRequest, tmp_path) -> str:
 @pytest_asyncio.fixture
 async def bare(store: str) -> AsyncIterator[Cluster]:
     """A cluster without controllers or nodes, on each kind of store."""
-    async with Cluster(nodes=0, controllers="none", profile="kubernetes", store=store) as cluster:
+    async with bare_cluster(store=store) as cluster:
         yield cluster
 
 
@@ -232,6 +233,6 @@ async def test_mixed_stored_versions_survive_restart_and_copy(hook, tmp_path) ->
 
 async def test_snapshot_preserves_objects_saved_in_another_version(bare, hook) -> None:
     header, *objects = await save_all(bare)
-    async with Cluster(nodes=0, controllers="none", profile="kubernetes") as other:
+    async with bare_cluster() as other:
         await load_objects(other, [obj for obj in objects if obj["metadata"]["name"] in (NAME, "a")], header)
         assert (await other.client.get(V1, "", "a"))["spec"] == {"size": 1}

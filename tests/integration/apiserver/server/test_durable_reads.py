@@ -14,6 +14,7 @@ from kube32_sim import Cluster
 from kube32_sim.apiserver.endpoints.watch import BOOKMARK_SECONDS
 from kube32_sim.storage.sqlite import journal
 from kube32_sim.storage.sqlite.store import SqliteStore
+from tests.support.apiserver import bare_cluster
 from tests.support.loop_time import skip_time
 from tests.support.waiting import NEVER, WAIT_TIMEOUT, eventually
 from tests.support.wire import connected
@@ -44,9 +45,7 @@ class BlockedDisk:
 @pytest.fixture
 async def pending_write(tmp_path: Path) -> AsyncIterator[tuple[Cluster, SqliteStore, BlockedDisk]]:
     """Start a cluster in which the creation of ConfigMap `a` is not yet durable."""
-    async with Cluster(
-        port=0, nodes=0, controllers="none", profile="kubernetes", store=f"sqlite:{tmp_path / 'store'}"
-    ) as cluster:
+    async with bare_cluster(store=f"sqlite:{tmp_path / 'store'}") as cluster:
         store = cluster.store
         assert isinstance(store, SqliteStore)
         await store.wait_until_durable(store.revision)

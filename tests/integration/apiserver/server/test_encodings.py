@@ -14,12 +14,11 @@ from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.serializer import protobuf, yamltext
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.endpoints.responses import to_yaml
-from kube32_sim.client import Resource
+from kube32_sim.client import DEPLOYMENTS
 from kube32_sim.cluster.cluster import Cluster
-from tests.support.objects import config_map_manifest
+from tests.support.objects import MAPS, config_map_manifest
 from tests.support.wire import RawConnection, connected
 
-MAPS = Resource("", "v1", "configmaps")
 PATH = "/api/v1/namespaces/default/configmaps"
 PROTOBUF = "application/vnd.kubernetes.protobuf"
 PARTIAL = ";as=PartialObjectMetadata;v=v1;g=meta.k8s.io"
@@ -359,9 +358,7 @@ REVIEW = {
 async def test_scale_supports_table_and_partial_metadata(bare: Cluster, wire: RawConnection) -> None:
     pods = {"metadata": {"labels": {"a": "b"}}, "spec": {"containers": [{"name": "c", "image": "i"}]}}
     spec = {"replicas": 2, "selector": {"matchLabels": {"a": "b"}}, "template": pods}
-    created = await bare.client.create(
-        Resource("apps", "v1", "deployments"), "default", {"metadata": {"name": "d"}, "spec": spec}
-    )
+    created = await bare.client.create(DEPLOYMENTS, "default", {"metadata": {"name": "d"}, "spec": spec})
     path = "/apis/apps/v1/namespaces/default/deployments/d/scale"
     table = (await wire("GET", path, Accept=f"application/json{TABLE}")).json()
     assert table["metadata"] == {"resourceVersion": created["metadata"]["resourceVersion"]}

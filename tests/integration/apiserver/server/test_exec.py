@@ -24,6 +24,7 @@ from kube32_sim.client import NODES, PODS
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.cluster.sync.operations import ClusterOperations
 from kube32_sim.testing import ExecResult
+from tests.support.apiserver import bare_cluster
 from tests.support.loop_time import skip_time
 from tests.support.objects import container, node, pod
 from tests.support.waiting import NEVER, WAIT_TIMEOUT, eventually
@@ -431,7 +432,7 @@ async def test_websocket_needs_the_create_permission(verbs, agent, problem) -> N
     role = {**api, "kind": "Role", "rules": [{"apiGroups": [""], "resources": ["pods/exec"], "verbs": verbs}]}
     binding = {**api, "kind": "RoleBinding", "roleRef": {"kind": "Role", "name": "exec"}}
     binding["subjects"] = [{"kind": "User", "name": "jo"}]
-    async with Cluster(nodes=0, controllers="none", profile="kubernetes", authorization_mode="RBAC") as cluster:
+    async with bare_cluster(authorization_mode="RBAC") as cluster:
         await ClusterOperations(cluster).apply([role, binding])
         headers = {"Impersonate-User": "jo", "User-Agent": agent}
         assert problem in (await get_error(cluster, build_path("a"), **headers))[1]

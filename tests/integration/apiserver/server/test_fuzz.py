@@ -14,7 +14,6 @@ import pytest
 from kube32_sim.apimachinery.util.clock import VirtualClock
 from kube32_sim.client import NAMESPACES as NAMESPACE_TYPE
 from kube32_sim.cluster.cluster import Cluster
-from kube32_sim.options import ServeOptions
 from tests.integration.apiserver.server.helpers import handler_of
 from tests.support.fuzzing import NAMESPACES, Fuzzer, FuzzRequest
 from tests.support.objects import MAPS, config_map
@@ -118,8 +117,10 @@ async def drain(wire: RawConnection, counts: dict[str, int]) -> None:
 async def fuzz(seed: int, count: int, controllers: str, caplog: Any, profile: str = "kube32") -> None:
     caplog.set_level(logging.ERROR)
     nodes = 0 if controllers == "none" else 1
-    options = ServeOptions(port=0, nodes=nodes, controllers=controllers, clock="virtual", seed=seed, profile=profile)
-    async with Cluster(options) as cluster, watch_all_resources(cluster) as wires:
+    async with (
+        Cluster(nodes=nodes, controllers=controllers, clock="virtual", seed=seed, profile=profile) as cluster,
+        watch_all_resources(cluster) as wires,
+    ):
         assert isinstance(cluster.clock, VirtualClock)
         for name in NAMESPACES:
             await cluster.client.create(NAMESPACE_TYPE, "", {"metadata": {"name": name}})

@@ -19,11 +19,10 @@ from kube32_sim.apiserver.endpoints.list_stream import (
     compute_joined_size,
     join_in_chunks,
 )
-from kube32_sim.client import Resource
 from kube32_sim.cluster.cluster import Cluster
+from tests.support.objects import MAPS
 from tests.support.wire import RawConnection
 
-MAPS = Resource("", "v1", "configmaps")
 LIST = "/api/v1/namespaces/default/configmaps"
 
 

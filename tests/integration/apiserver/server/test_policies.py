@@ -7,7 +7,6 @@ import pytest
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import DEPLOYMENTS, NAMESPACES, PODS, Resource
 from kube32_sim.cluster.cluster import Cluster
-from kube32_sim.options import ServeOptions
 from tests.support.crds import CRDS, crd_resource, custom_object, definition, object_schema, version
 from tests.support.objects import MAPS, config_map
 from tests.support.policies import binding, mutating_policy, params_of, policy, stored_deployment
@@ -205,7 +204,7 @@ async def test_deny_all_policy_can_still_be_updated(bare: Cluster, wire: RawConn
 
 
 async def test_policy_blocks_controller_writes_until_unbound() -> None:
-    async with Cluster(ServeOptions(port=0, nodes=1, clock="virtual")) as cluster:
+    async with Cluster(nodes=1, clock="virtual") as cluster:
         manifest = policy("request.userInfo.username == 'nobody'", rules=rules("pods", "", "CREATE"))
         await install_policy(cluster, manifest, binding(), kind=VALIDATING)
         status = (await cluster.client.get(VALIDATING[0], "", "p"))["status"]
@@ -219,7 +218,7 @@ async def test_policy_blocks_controller_writes_until_unbound() -> None:
 
 
 async def test_policy_status_reports_type_errors() -> None:
-    async with Cluster(ServeOptions(port=0, nodes=0, clock="virtual")) as cluster:
+    async with Cluster(nodes=0, clock="virtual") as cluster:
         sized = version(schema=object_schema(spec=object_schema(size={"type": "integer"})))
         await cluster.client.create(CRDS, "", definition("widgets", "Widget", sized))
         manifest = policy("object.spec.size > 1", "object.spec.sise > 1", rules=rules("widgets", "example.com"))

@@ -13,12 +13,10 @@ import yaml
 from kube32_sim.apimachinery import paths
 from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.apiserver.endpoints.non_resource import NonResourceHandler
-from kube32_sim.client import Resource
 from kube32_sim.cluster.cluster import Cluster
-from tests.support.objects import REPLICASETS, config_map_manifest, replica_set
+from tests.support.objects import MAPS, REPLICASETS, config_map_manifest, replica_set
 from tests.support.wire import RawConnection, connected, encode_head
 
-MAPS = Resource("", "v1", "configmaps")
 PATH = "/api/v1/namespaces/default/configmaps"
 TABLE = "application/json;as=Table;v=v1;g=meta.k8s.io"
 

@@ -9,14 +9,13 @@ from pathlib import Path
 import pytest
 
 from kube32_sim.apiserver.server import app
-from kube32_sim.client import Resource
 from kube32_sim.cluster.cluster import Cluster
 from tests.integration.apiserver.server.helpers import handler_of
+from tests.support.objects import MAPS
 from tests.support.servers import start_command
 from tests.support.waiting import NEVER, WAIT_TIMEOUT, eventually
 from tests.support.wire import connected
 
-MAPS = Resource("", "v1", "configmaps")
 PATH = "/api/v1/namespaces/default/configmaps"
 LARGE = '{"metadata":{"generateName":"m-"},"data":{"x":"%s"}}' % ("x" * 900_000)
 

@@ -12,15 +12,15 @@ import pytest
 from kube32_sim.apimachinery.util.clock import yield_to_loop
 from kube32_sim.apiserver.endpoints import watch
 from kube32_sim.apiserver.server import app
-from kube32_sim.client import NAMESPACES, PODS, Resource
+from kube32_sim.client import NAMESPACES, PODS
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import Limits
+from tests.support.apiserver import bare_cluster
 from tests.support.loop_time import skip_time
-from tests.support.objects import config_map, with_metadata
+from tests.support.objects import MAPS, config_map, with_metadata
 from tests.support.waiting import NEVER, WAIT_TIMEOUT, eventually
 from tests.support.wire import RawConnection, connected
 
-MAPS = Resource("", "v1", "configmaps")
 PATH = "/api/v1/namespaces/default/configmaps"
 TABLE = "application/json;as=Table;v=v1;g=meta.k8s.io"
 METADATA = "application/json;as=PartialObjectMetadata;v=v1;g=meta.k8s.io"
@@ -256,7 +256,7 @@ async def test_stalled_watcher_is_disconnected_without_affecting_others(
     monkeypatch.setattr(watch, "WRITE_TIMEOUT", NEVER)
     limits = Limits(max_watch_backlog_bytes=1 << 20)
     async with (
-        Cluster(port=0, nodes=0, controllers="none", profile="kubernetes", limits=limits) as cluster,
+        bare_cluster(limits=limits) as cluster,
         connected(cluster.port) as wire,
     ):
         await assert_only_stalled_watcher_is_dropped(cluster, wire, reading)

@@ -76,7 +76,7 @@ def test_a_self_signed_server_is_trusted_by_its_kubeconfig(
 
 async def test_client_with_wrong_ca_cannot_connect(tmp_path: Path) -> None:
     _, _, other = certificate_files(tmp_path)
-    async with Cluster(ServeOptions(port=0, nodes=0, controllers="none", tls_self_signed=True)) as cluster:
+    async with Cluster(nodes=0, controllers="none", tls_self_signed=True) as cluster:
         for authority in (other, None):
             access = Access(cluster.url, cluster.access.token, authority)
             async with HttpClient(access) as client:
@@ -87,8 +87,10 @@ async def test_client_with_wrong_ca_cannot_connect(tmp_path: Path) -> None:
 
 
 async def test_certificate_validity_uses_real_time() -> None:
-    options = ServeOptions(port=0, nodes=0, controllers="none", tls_self_signed=True, clock="virtual")
-    async with Cluster(options) as cluster, HttpClient(cluster.access) as client:
+    async with (
+        Cluster(nodes=0, controllers="none", tls_self_signed=True, clock="virtual") as cluster,
+        HttpClient(cluster.access) as client,
+    ):
         assert (await client.list(NODES)).items == []
         ca = cluster.access.ca
     assert ca is not None
@@ -113,8 +115,7 @@ async def test_client_accepts_a_ca_without_key_usage(tmp_path: Path, monkeypatch
 
 async def test_server_uses_provided_certificate_and_key(tmp_path: Path) -> None:
     cert, key, authority = certificate_files(tmp_path)
-    options = ServeOptions(port=0, nodes=0, controllers="none", tls_cert=cert, tls_key=key)
-    async with Cluster(options) as cluster:
+    async with Cluster(nodes=0, controllers="none", tls_cert=cert, tls_key=key) as cluster:
         assert (await asyncio.to_thread(fetch, f"{cluster.url}/version", authority))["major"] == "1"
         async with HttpClient(Access(cluster.url, cluster.access.token, authority)) as client:
             assert (await client.list(NODES)).items == []
@@ -155,8 +156,7 @@ async def test_invalid_certificate_or_key_error_names_the_file(
 
 async def test_cluster_writes_private_kubeconfig_to_requested_path(tmp_path: Path) -> None:
     path = tmp_path / "deep" / "kubeconfig"
-    options = ServeOptions(port=0, nodes=0, controllers="none", tls_self_signed=True, kubeconfig=path)
-    async with Cluster(options):
+    async with Cluster(nodes=0, controllers="none", tls_self_signed=True, kubeconfig=path):
         assert stat.S_IMODE(path.stat().st_mode) == 0o600
         async with HttpClient(read_access([path])) as client:
             assert (await client.list(NODES)).items == []
@@ -174,7 +174,7 @@ def no_handshake_timeout(monkeypatch: pytest.MonkeyPatch) -> None:
 @pytest.mark.parametrize("loop", LOOPS, ids=["asyncio", "uvloop"])
 def test_plain_http_on_tls_port_returns_explanation(loop: Any, caplog: Any) -> None:
     async def run() -> None:
-        async with Cluster(ServeOptions(port=0, nodes=0, controllers="none", tls_self_signed=True)) as cluster:
+        async with Cluster(nodes=0, controllers="none", tls_self_signed=True) as cluster:
             for _ in range(2):
                 reader, writer = await asyncio.open_connection("127.0.0.1", cluster.port)
                 writer.write(b"GET /api HTTP/1.1\r\nHost: localhost\r\n\r\n")
@@ -198,7 +198,7 @@ def test_failed_handshakes_are_logged(loop: Any, caplog: Any, tmp_path: Path) ->
     _, _, other = certificate_files(tmp_path)
 
     async def run() -> None:
-        async with Cluster(ServeOptions(port=0, nodes=0, controllers="none", tls_self_signed=True)) as cluster:
+        async with Cluster(nodes=0, controllers="none", tls_self_signed=True) as cluster:
             reader, writer = await asyncio.open_connection("127.0.0.1", cluster.port)
             writer.close()
             with pytest.raises(urllib.error.URLError, match="certificate verify failed"):
@@ -225,7 +225,7 @@ def test_failed_handshakes_are_logged(loop: Any, caplog: Any, tmp_path: Path) ->
 
 
 async def test_plain_http_on_tls_port_logs_no_error(caplog: Any) -> None:
-    async with Cluster(ServeOptions(port=0, nodes=0, controllers="none", tls_self_signed=True)) as cluster:
+    async with Cluster(nodes=0, controllers="none", tls_self_signed=True) as cluster:
         reader, writer = await asyncio.open_connection("127.0.0.1", cluster.port)
         writer.write(b"GET /api HTTP/1.1\r\nHost: localhost\r\n\r\n")
         async with asyncio.timeout(WAIT_TIMEOUT):

@@ -9,7 +9,6 @@ import pytest
 
 from kube32_sim.apiserver import ui
 from kube32_sim.cluster.cluster import Cluster
-from kube32_sim.options import ServeOptions
 from tests.support.servers import admin_token_file
 from tests.support.wire import RawConnection, connected
 
@@ -66,8 +65,10 @@ async def test_unknown_and_traversal_paths_return_404(wire: RawConnection, path:
 
 
 async def test_assets_require_no_authentication(tmp_path: Path) -> None:
-    options = ServeOptions(port=0, nodes=0, controllers="none", token_file=admin_token_file(tmp_path))
-    async with Cluster(options) as cluster, connected(cluster.port) as wire:
+    async with (
+        Cluster(nodes=0, controllers="none", token_file=admin_token_file(tmp_path)) as cluster,
+        connected(cluster.port) as wire,
+    ):
         assert (await wire("GET", "/ui/")).status == 200
         assert (await wire("GET", "/ui/main.js")).status == 200
         assert (await wire("GET", "/api/v1/nodes")).status == 403

@@ -6,14 +6,15 @@ import asyncio
 
 import pytest
 
-from kube32_sim.client import DEPLOYMENTS, NAMESPACES, NODES, PODS, Resource
+from kube32_sim.client import DEPLOYMENTS, NAMESPACES, NODES, PODS, QUOTAS, Resource
 from kube32_sim.cluster.cluster import Cluster
 from tests.support import crds
+from tests.support.apiserver import bare_cluster
 from tests.support.loop_time import skip_time
-from tests.support.objects import container, deployment, node, pod_manifest
+from tests.support.objects import MAPS, container, deployment, node, pod_manifest
 from tests.support.webhook import VALIDATING, WebhookServer, rule
 
-QUOTAS, LIMIT_RANGES, MAPS = (Resource("", "v1", name) for name in ("resourcequotas", "limitranges", "configmaps"))
+LIMIT_RANGES = Resource("", "v1", "limitranges")
 CORE, APPS = "/api/v1/namespaces/default", "/apis/apps/v1/namespaces/default"
 WIDGETS = "/apis/example.com/v1/namespaces/default/widgets"
 MERGE = {"Content_Type": "application/merge-patch+json"}
@@ -169,7 +170,7 @@ async def test_status_patch_fills_in_pod_ips(bare, wire) -> None:
 
 
 async def test_update_that_changes_only_a_manager_timestamp_stores_nothing() -> None:
-    async with Cluster(profile="kubernetes", nodes=0, clock="virtual", controllers="none") as cluster:
+    async with bare_cluster(clock="virtual") as cluster:
         discarded = {"spec": {"finalizers": ["example.com/a"]}}
         first = await cluster.client.patch(NAMESPACES, "", "default", discarded)
         await cluster.advance(5)

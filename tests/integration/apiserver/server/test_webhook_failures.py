@@ -18,7 +18,6 @@ from kube32_sim.apiserver.registry.registry import MAX_ATTEMPTS
 from kube32_sim.client import DEPLOYMENTS, NAMESPACES, SERVICES, Resource
 from kube32_sim.client.http import HttpClient
 from kube32_sim.cluster.cluster import Cluster
-from kube32_sim.options import ServeOptions
 from tests.support.loop_time import pace_event_loop
 from tests.support.objects import MAPS, config_map
 from tests.support.ports import reserve_port
@@ -219,8 +218,10 @@ async def test_validating_webhooks_are_called_concurrently(bare: Cluster, hook: 
 async def test_webhook_can_call_api_server_on_virtual_clock(hook: WebhookServer) -> None:
     """This must not deadlock, even if a controller made the original request."""
     pace_event_loop()
-    options = ServeOptions(port=0, nodes=0, controllers="deployment", clock="virtual")
-    async with Cluster(options) as cluster, HttpClient(cluster.access) as client:
+    async with (
+        Cluster(nodes=0, controllers="deployment", clock="virtual") as cluster,
+        HttpClient(cluster.access) as client,
+    ):
 
         async def handle(request: JsonObject) -> JsonObject:
             name = request["object"]["metadata"].get("generateName") or request["name"]

@@ -7,6 +7,7 @@ import pytest
 from kube32_sim.client import PODS, SERVICES
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import OptionError, ServeOptions, parse_webhook_routes
+from tests.support.apiserver import bare_cluster
 from tests.support.objects import MAPS, config_map, pod, service
 from tests.support.webhook import MUTATING, VALIDATING, WebhookServer, expect_api_error, rule
 from tests.support.wire import RawConnection
@@ -44,7 +45,7 @@ async def test_webhook_is_skipped_only_while_a_ready_pod_backs_it(
 
 
 async def test_kube32_profile_does_not_skip_webhooks() -> None:
-    async with Cluster(ServeOptions(port=0, nodes=0, controllers="none")) as cluster:
+    async with Cluster(nodes=0, controllers="none") as cluster:
         await install(cluster, WebhookServer())
         assert (await expect_api_error(cluster.client.create(MAPS, "default", config_map("a")))).code == 500
 
@@ -53,8 +54,7 @@ async def test_kube32_profile_does_not_skip_webhooks() -> None:
 async def test_routed_service_port_is_called(port: str, called: list[str]) -> None:
     async with WebhookServer("hook.default.svc").serving() as hook:
         routes = [f"default/hook{port}=127.0.0.1:{hook.port}"]
-        options = ServeOptions(port=0, nodes=0, controllers="none", profile="kubernetes", webhook_routes=routes)
-        async with Cluster(options) as cluster:
+        async with bare_cluster(webhook_routes=routes) as cluster:
             await install(cluster, hook)
             await cluster.client.create(MAPS, "default", config_map("a"))
     assert hook.called == called

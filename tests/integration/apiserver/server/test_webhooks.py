@@ -5,9 +5,8 @@ from __future__ import annotations
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.client import DEPLOYMENTS, LEASES, NODES, PODS, Resource
+from kube32_sim.client import AUTOSCALERS, DEPLOYMENTS, LEASES, NAMESPACES, NODES, PODS, Resource
 from kube32_sim.cluster.cluster import Cluster
-from kube32_sim.options import ServeOptions
 from tests.support.objects import MAPS, config_map, node, pod
 from tests.support.webhook import (
     MUTATING,
@@ -187,7 +186,7 @@ async def test_webhooks_match_by_rules_selectors_and_conditions(bare: Cluster, h
     await create_config_map(bare)
     await create_config_map(bare, "m")
     assert hook.called == ["conditions"]
-    await bare.client.patch(Resource("", "v1", "namespaces"), "", "default", {"metadata": {"labels": {"x": "y"}}})
+    await bare.client.patch(NAMESPACES, "", "default", {"metadata": {"labels": {"x": "y"}}})
     hook.reviews.clear()
     await create_config_map(bare, "b", app="a")
     await bare.client.update(MAPS, "default", config_map("b"))  # The old object matches the selector.
@@ -217,9 +216,7 @@ async def test_equivalent_match_policy_converts_versions(bare: Cluster, hook: We
         "resource": {"name": "cpu", "target": {"type": "Utilization", "averageUtilization": 50}},
     }
     spec = {"scaleTargetRef": target, "maxReplicas": 3, "metrics": [metric]}
-    created = await bare.client.create(
-        Resource("autoscaling", "v2", "horizontalpodautoscalers"), "default", {"metadata": {"name": "h"}, "spec": spec}
-    )
+    created = await bare.client.create(AUTOSCALERS, "default", {"metadata": {"name": "h"}, "spec": spec})
     assert created["spec"]["metrics"][0]["resource"]["target"]["averageUtilization"] == 70
     [review] = hook.reviews
     assert (review["resource"]["version"], review["requestResource"]["version"]) == ("v1", "v2")
@@ -304,7 +301,7 @@ async def test_dry_run_requires_webhook_without_side_effects(
 
 
 async def test_lease_renewals_pass_through_webhooks(hook: WebhookServer) -> None:
-    async with Cluster(ServeOptions(port=0, nodes=1, clock="virtual")) as cluster:
+    async with Cluster(nodes=1, clock="virtual") as cluster:
         await cluster.advance("60s")
         await hook.configure(cluster, VALIDATING, "v", rule(["leases"], ["UPDATE"], "coordination.k8s.io"))
         [before] = (await cluster.client.list(LEASES, "kube-node-lease")).items
@@ -395,8 +392,7 @@ async def test_namespace_review_uses_its_name_as_namespace(bare: Cluster, hook: 
 
 
 async def test_controllers_and_kubelets_use_upstream_identities(hook: WebhookServer) -> None:
-    options = ServeOptions(port=0, nodes=1, clock="virtual")
-    async with Cluster(options) as cluster:
+    async with Cluster(nodes=1, clock="virtual") as cluster:
         named = [("pods", ["CREATE", "DELETE"]), ("pods/status", ["*"]), ("serviceaccounts", ["CREATE"])]
         rules = [rule([resource], verbs) for resource, verbs in named]
         roles = Resource("rbac.authorization.k8s.io", "v1", "clusterroles")
@@ -409,7 +405,7 @@ async def test_controllers_and_kubelets_use_upstream_identities(hook: WebhookSer
         template = {"metadata": {"labels": {"app": "d"}}, "spec": {"containers": [{"name": "c", "image": "i"}]}}
         spec = {"selector": {"matchLabels": {"app": "d"}}, "template": template}
         await cluster.client.create(DEPLOYMENTS, "default", {"metadata": {"name": "d"}, "spec": spec})
-        await cluster.client.create(Resource("", "v1", "namespaces"), "", {"metadata": {"name": "n"}})
+        await cluster.client.create(NAMESPACES, "", {"metadata": {"name": "n"}})
         await cluster.advance("10s")
         await cluster.client.delete(DEPLOYMENTS, "default", "d")
         await cluster.advance("60s")

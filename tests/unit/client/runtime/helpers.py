@@ -6,13 +6,12 @@ from contextlib import asynccontextmanager
 
 from kube32_sim.apimachinery.util.clock import EPOCH, VirtualClock
 from kube32_sim.apis.builtin import build_builtin_table
-from kube32_sim.client import Resource
 from kube32_sim.client.runtime.controller import Controller, ReconcileResult
 from kube32_sim.client.runtime.lister import StoreLister
 from kube32_sim.client.runtime.runner import ControllerRunner
 from kube32_sim.storage.memory import MemoryStore
+from tests.support.objects import MAPS
 
-MAPS = Resource("", "v1", "configmaps")
 GROUP_RESOURCE = ("", "configmaps")
 
 

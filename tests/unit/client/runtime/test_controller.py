@@ -19,7 +19,8 @@ from kube32_sim.client.runtime.controller import (
 )
 from kube32_sim.client.runtime.runner import DelayingQueue
 from kube32_sim.storage.interface import StoreUnavailableError
-from tests.unit.client.runtime.helpers import MAPS, FakeClient, FakeController, runner_environment
+from tests.support.objects import MAPS
+from tests.unit.client.runtime.helpers import FakeClient, FakeController, runner_environment
 
 
 async def test_runner_reconciles_at_start_and_then_on_interval():

@@ -13,7 +13,8 @@ from kube32_sim.client.runtime.apply import apply
 from kube32_sim.client.runtime.controller import Delete, ReconcileResult, Update
 from kube32_sim.client.runtime.lister import StoreLister
 from kube32_sim.storage.objects import StoredObject
-from tests.unit.client.runtime.helpers import GROUP_RESOURCE, MAPS, FakeClient, FakeController, runner_environment
+from tests.support.objects import MAPS
+from tests.unit.client.runtime.helpers import GROUP_RESOURCE, FakeClient, FakeController, runner_environment
 
 
 async def test_long_action_list_yields_and_can_be_cancelled():
