@@ -17,6 +17,7 @@ from kube32_sim.apimachinery.util.clock import VirtualClock
 from kube32_sim.apiserver.registry import computed_endpoints
 from kube32_sim.client import NAMESPACES, PODS, SERVICES, WatchEvent
 from kube32_sim.cluster.cluster import Cluster
+from tests.support.apiserver import list_names, patch_pod_status
 from tests.support.endpoints import compute_endpoints, compute_slices
 from tests.support.objects import ENDPOINTS, SLICES, pod, service
 from tests.support.seeds import seeds
@@ -34,17 +35,13 @@ async def cluster() -> AsyncIterator[Cluster]:
 
 async def run_pod(cluster: Cluster, name: str, address: str, *, ready: bool = True, **labels: str) -> None:
     await cluster.client.create(PODS, "default", pod(name, labels=labels or {"app": "x"}, spec={"nodeName": "n1"}))
-    await patch_status(cluster, name, podIP=address, podIPs=[{"ip": address}], phase="Running")
+    await patch_pod_status(cluster, name, podIP=address, podIPs=[{"ip": address}], phase="Running")
     if ready:
         await make_ready(cluster, name)
 
 
-async def patch_status(cluster: Cluster, name: str, **status: Any) -> None:
-    await cluster.client.patch(PODS, "default", name, {"status": status}, subresource="status")
-
-
 async def make_ready(cluster: Cluster, name: str, status: str = "True") -> None:
-    await patch_status(cluster, name, conditions=[{"type": "Ready", "status": status}])
+    await patch_pod_status(cluster, name, conditions=[{"type": "Ready", "status": status}])
 
 
 async def endpoints(cluster: Cluster, name: str) -> tuple[list[str], list[str]]:
@@ -104,7 +101,7 @@ async def test_endpoints_track_pod_readiness_and_deletion(cluster: Cluster) -> N
     assert [s["endpoints"] for s in await slices(cluster, "s")] == [[]]
     await cluster.client.create(PODS, "default", pod("p", labels={"app": "x"}, spec={"nodeName": "n1"}))
     assert await endpoints(cluster, "s") == ([], [])
-    await patch_status(cluster, "p", phase="Running", podIP="10.0.0.1", podIPs=[{"ip": "10.0.0.1"}])
+    await patch_pod_status(cluster, "p", phase="Running", podIP="10.0.0.1", podIPs=[{"ip": "10.0.0.1"}])
     assert await endpoints(cluster, "s") == ([], ["10.0.0.1"])
     assert await slice_readiness(cluster, "s") == {"10.0.0.1": False}
     await make_ready(cluster, "p")
@@ -120,7 +117,7 @@ async def test_endpoints_track_pod_readiness_and_deletion(cluster: Cluster) -> N
 async def test_finished_pod_is_an_unready_address(cluster: Cluster) -> None:
     await cluster.client.create(SERVICES, "default", service("s", {"app": "x"}))
     await run_pod(cluster, "p", "10.0.0.1")
-    await patch_status(cluster, "p", phase="Succeeded")
+    await patch_pod_status(cluster, "p", phase="Succeeded")
     assert await endpoints(cluster, "s") == ([], ["10.0.0.1"])
 
 
@@ -157,8 +154,7 @@ async def test_selectorless_and_external_name_services_have_no_endpoints(cluster
     await cluster.client.create(SERVICES, "default", service("s", None))
     await cluster.client.create(SERVICES, "default", service("t", {"app": "x"}))
     await run_pod(cluster, "p", "10.0.0.1")
-    result = (await cluster.client.list(ENDPOINTS, "default")).items
-    assert [e["metadata"]["name"] for e in result] == ["t"]
+    assert await list_names(cluster, ENDPOINTS, "default") == ["t"]
     await cluster.client.patch(SERVICES, "default", "t", {"spec": {"type": "ExternalName", "externalName": "x.y"}})
     assert (await cluster.client.list(ENDPOINTS, "default")).items == []
     assert (await cluster.client.list(SLICES, "default")).items == []
@@ -230,7 +226,7 @@ async def apply_random_change(cluster: Cluster, rng: random.Random) -> None:
     number = rng.randrange(200)
     labels = {"app": rng.choice("xy"), "tier": rng.choice("ab")}
     selector = rng.choice([{"app": "x"}, {"app": "y", "tier": "a"}, {"tier": "b"}])
-    ports = rng.choice([[{"port": 80}], [{"port": 80, "targetPort": "web"}, {"port": 81, "name": "b"}][:1]])
+    ports = rng.choice([[{"port": 80}], [{"port": 80, "targetPort": "web"}]])
     container = {"name": "c", "image": "i", "ports": [{"name": "web", "containerPort": 8000 + number % 2}]}
     try:
         match rng.randrange(9):
@@ -242,7 +238,7 @@ async def apply_random_change(cluster: Cluster, rng: random.Random) -> None:
                 await client.delete(PODS, "default", name, options=options)
             case 3 | 4:
                 address = f"10.0.0.{number}"
-                await patch_status(cluster, name, phase="Running", podIP=address, podIPs=[{"ip": address}])
+                await patch_pod_status(cluster, name, phase="Running", podIP=address, podIPs=[{"ip": address}])
             case 5:
                 await make_ready(cluster, name, rng.choice(["True", "False"]))
             case 6:
@@ -283,10 +279,10 @@ async def test_watch_emits_only_relevant_changes(cluster: Cluster, start_watch: 
         name = f"p-{resource.plural}"
         await cluster.client.create(PODS, "default", pod(name, labels={"app": "x"}, spec={"nodeName": "n1"}))
         assert await watcher.drain() == []  # The pod has no IP yet.
-        await patch_status(cluster, name, phase="Running", podIP="10.0.0.1", podIPs=[{"ip": "10.0.0.1"}])
+        await patch_pod_status(cluster, name, phase="Running", podIP="10.0.0.1", podIPs=[{"ip": "10.0.0.1"}])
         (event,) = await watcher.drain()
         assert (event.type, event.object["metadata"]["name"].partition("-")[0]) == ("MODIFIED", "s")
-        await patch_status(cluster, name, message="what nobody needs to know")
+        await patch_pod_status(cluster, name, message="what nobody needs to know")
         await cluster.client.patch(PODS, "default", name, {"metadata": {"annotations": {"a": "b"}}})
         await cluster.client.patch(SERVICES, "default", "s", {"metadata": {"annotations": {"a": resource.plural}}})
         assert await watcher.drain() == []
@@ -424,7 +420,7 @@ async def test_pod_change_in_large_service_recomputes_one_endpoint(
         0,
     )
     for number in range(10):
-        await patch_status(cluster, f"p{number}", message="nothing that matters")
+        await patch_pod_status(cluster, f"p{number}", message="nothing that matters")
     assert await watcher.drain() == []
     counts = counter.pop_counts()
     assert (counts["resolve_active_pod_endpoints"], counts["build_numbered_slices"], counts["bytes"]) == (10, 0, 0)

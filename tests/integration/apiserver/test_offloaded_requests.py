@@ -34,8 +34,10 @@ from kube32_sim.client import NAMESPACES, Resource
 from kube32_sim.features.preview import resource as previews
 from kube32_sim.features.snapshot.importer.validation import ImportValidator
 from tests.support import crds, policies
-from tests.support.objects import MAPS, config_map, config_map_manifest, deployment_manifest, manifest
+from tests.support.apiserver import create_widget_crd, enforce_policy
+from tests.support.objects import MAPS, config_map, config_map_manifest, deployment_manifest, manifest, pod
 from tests.support.waiting import WAIT_TIMEOUT
+from tests.support.webhook import rule
 
 MAPS_PATH, SIM = "/api/v1/namespaces/default/configmaps", "/apis/sim.kube32.io/v1alpha1"
 LARGE = "x" * LARGE_INPUT_BYTES
@@ -109,8 +111,7 @@ async def test_validation_of_a_pod_with_large_defaults_is_offloaded(cluster: Clu
     limit_range = {"metadata": {"name": "large"}, "spec": {"limits": limits}}
     await cluster.client.create(Resource("", "v1", "limitranges"), "default", limit_range)
     interleave(prepare, "_validate_create", lambda: cluster.client.create(MAPS, "default", config_map("other")))
-    pod = {"metadata": {"name": "small"}, "spec": {"containers": [{"name": "c", "image": "i"}]}}
-    await send(cluster, "POST", "/api/v1/namespaces/default/pods", pod)
+    await send(cluster, "POST", "/api/v1/namespaces/default/pods", pod("small"))
     assert await cluster.client.get(MAPS, "default", "other")
 
 
@@ -141,10 +142,7 @@ async def test_concurrent_patches_of_a_large_object_all_succeed(
     cluster: Cluster, monkeypatch: pytest.MonkeyPatch, with_policy: bool
 ) -> None:
     if with_policy:
-        path = "/apis/admissionregistration.k8s.io/v1/validatingadmission"
-        rule = {"operations": ["UPDATE"], "apiGroups": [""], "apiVersions": ["v1"], "resources": ["configmaps"]}
-        await send(cluster, "POST", f"{path}policies", policies.policy({"expression": "true"}, name="p", rules=[rule]))
-        await send(cluster, "POST", f"{path}policybindings", policies.binding("p", "p"))
+        await enforce_policy(cluster, policies.policy("true", rules=[rule(["configmaps"], ["UPDATE"])]))
     monkeypatch.setattr("kube32_sim.apiserver.registry.registry.MAX_ATTEMPTS", 1)
     await cluster.client.create(MAPS, "default", config_map("c", a=LARGE))
     await asyncio.gather(*(cluster.client.patch(MAPS, "default", "c", {"data": {key: "1"}}) for key in "bcd"))
@@ -190,7 +188,7 @@ async def test_expensive_schema_validation_of_a_small_object_is_offloaded(
     cluster: Cluster, monkeypatch: pytest.MonkeyPatch, constraint: dict[str, Any]
 ) -> None:
     schema = crds.object_schema(texts={"type": "array", "items": {"type": "string", **constraint}})
-    await cluster.client.create(crds.CRDS, "", crds.definition("widgets", "Widget", crds.version(schema=schema)))
+    await create_widget_crd(cluster, crds.version(schema=schema))
     threads, validate = [], CustomResourceStrategy.validate_update
     await cluster.client.create(crds.crd_resource(), "default", crds.custom_object("w"))
     monkeypatch.setattr(

@@ -25,7 +25,7 @@ from kube32_sim.client import (
 )
 from kube32_sim.client.http import HttpClient
 from kube32_sim.cluster.cluster import Cluster
-from tests.support.objects import ENDPOINTS, MAPS, REPLICASETS, config_map, node, pod, replica_set, service
+from tests.support.objects import ENDPOINTS, MAPS, REPLICASETS, config_map, deployment, node, pod, replica_set, service
 from tests.support.stores import check_consistency
 from tests.support.waiting import WAIT_TIMEOUT, eventually
 
@@ -340,9 +340,7 @@ async def test_endpoints_watch_starts_with_current_state(client: Client) -> None
 
 
 async def test_modifying_returned_objects_does_not_affect_store(client: Client) -> None:
-    spec = {"replicas": 1, "selector": {"matchLabels": {"a": "b"}}}
-    template = {"metadata": {"labels": {"a": "b"}}, "spec": {"containers": [{"name": "c", "image": "i"}]}}
-    manifest: JsonObject = {"metadata": {"name": "d"}, "spec": {**spec, "template": template}}
+    manifest = deployment("d")
     created = await client.create(DEPLOYMENTS, "default", manifest)
     got = await client.get(DEPLOYMENTS, "default", "d")
     listed = (await client.list(DEPLOYMENTS, "default")).items[0]

@@ -3,10 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterator
+from pathlib import Path
 
+import pytest
 import pytest_asyncio
 
 from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.storage.sqlite import journal
 from tests.support.apiserver import bare_cluster
 from tests.support.stores import check_consistency
 
@@ -25,3 +28,10 @@ async def scheduling() -> AsyncIterator[Cluster]:
     async with Cluster(nodes=0, controllers="scheduler", clock="virtual") as started:
         yield started
         check_consistency(started.store)
+
+
+@pytest.fixture
+def sqlite_url(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> str:
+    """The `store` option for a SQLite file that is retried soon after a failed write."""
+    monkeypatch.setattr(journal, "RETRY_INTERVAL", 0.02)
+    return f"sqlite:{tmp_path / 'store'}"

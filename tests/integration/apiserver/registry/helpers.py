@@ -1,4 +1,4 @@
-"""A disk that can fail, and objects for the tests of failed writes."""
+"""Requests for the registry, and a disk that can fail."""
 
 from __future__ import annotations
 
@@ -6,10 +6,22 @@ import sqlite3
 import threading
 
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apiserver.registry.interfaces import WriteRequest
+from kube32_sim.client import Resource
+from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.storage.sqlite.store import SqliteStore
 from tests.support.waiting import WAIT_TIMEOUT, eventually
 
 SERVICE: JsonObject = {"metadata": {"name": "web"}, "spec": {"selector": {"app": "web"}, "ports": [{"port": 80}]}}
+
+
+def write_request(
+    cluster: Cluster, resource: Resource, name: str = "", subresource: str = "", *, dry_run: bool = False
+) -> WriteRequest:
+    """Build a request in the namespace `default`, unless the resource is cluster-scoped."""
+    resource_type = cluster.registry.table.get_by_path(*resource)
+    assert resource_type is not None
+    return WriteRequest(resource_type, "default" if resource_type.namespaced else "", name, subresource, dry_run)
 
 
 class Disk:

@@ -9,18 +9,15 @@ import pytest
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.client import IP_ADDRESSES, SERVICE_CIDRS, SERVICES
 from kube32_sim.cluster.cluster import Cluster
+from tests.integration.apiserver.registry.helpers import write_request
 from tests.support import objects
+from tests.support.apiserver import list_names
 
 
 def service(name: str, **spec: Any) -> JsonObject:
     return objects.service(name, None, **{"ports": [{"port": 80}], **spec})
-
-
-async def address_names(cluster: Cluster) -> list[str]:
-    return [item["metadata"]["name"] for item in (await cluster.client.list(IP_ADDRESSES, "")).items]
 
 
 async def expect_invalid(request: Awaitable[Any]) -> str:
@@ -40,11 +37,9 @@ async def test_bootstrap_creates_default_ipaddress_and_servicecidr(cluster: Clus
     cidr = await cluster.client.get(SERVICE_CIDRS, "", "kubernetes")
     assert cidr["spec"] == {"cidrs": ["10.96.0.0/16"]}
     condition = cidr["status"]["conditions"][0]
-    assert (condition["type"], condition["status"], condition["message"]) == (
-        "Ready",
-        "True",
-        "Kubernetes default Service CIDR is ready",
-    )
+    assert condition["type"] == "Ready"
+    assert condition["status"] == "True"
+    assert condition["message"] == "Kubernetes default Service CIDR is ready"
 
 
 async def test_ipaddress_is_created_before_service_and_deleted_with_it(cluster: Cluster) -> None:
@@ -55,30 +50,28 @@ async def test_ipaddress_is_created_before_service_and_deleted_with_it(cluster: 
     assert cluster.store.revision == int(created["metadata"]["resourceVersion"])
     await cluster.client.delete(SERVICES, "default", "a")
     await cluster.clock.wait_until_idle()
-    assert await address_names(cluster) == ["10.96.0.1"]
+    assert await list_names(cluster, IP_ADDRESSES) == ["10.96.0.1"]
 
 
 async def test_headless_and_externalname_services_have_no_ipaddress(cluster: Cluster) -> None:
     await cluster.client.create(SERVICES, "default", service("headless", clusterIP="None"))
     named = service("named", type="ExternalName", externalName="a.example.com")
     created = await cluster.client.create(SERVICES, "default", named)
-    assert await address_names(cluster) == ["10.96.0.1"]
+    assert await list_names(cluster, IP_ADDRESSES) == ["10.96.0.1"]
     changed = {
         **created,
         "spec": {**created["spec"], "type": "ClusterIP", "clusterIP": "10.96.0.77", "ports": [{"port": 80}]},
     }
     created = await cluster.client.update(SERVICES, "default", changed)
-    assert await address_names(cluster) == ["10.96.0.1", "10.96.0.77"]
+    assert await list_names(cluster, IP_ADDRESSES) == ["10.96.0.1", "10.96.0.77"]
     await cluster.client.update(SERVICES, "default", {**created, "spec": {**created["spec"], "type": "ExternalName"}})
     await cluster.clock.wait_until_idle()
-    assert await address_names(cluster) == ["10.96.0.1"]
+    assert await list_names(cluster, IP_ADDRESSES) == ["10.96.0.1"]
 
 
 async def test_dry_run_and_rejected_create_allocate_no_address(cluster: Cluster) -> None:
-    resource_type = cluster.registry.table.get_by_path("", "v1", "services")
-    assert resource_type is not None
     before = cluster.store.revision
-    await cluster.registry.create(WriteRequest(resource_type, "default", "", dry_run=True), service("a"))
+    await cluster.registry.create(write_request(cluster, SERVICES, dry_run=True), service("a"))
     assert "already allocated" in await expect_invalid(
         cluster.client.create(SERVICES, "default", service("a", clusterIP="10.96.0.1"))
     )
@@ -124,4 +117,4 @@ async def test_ipaddress_survives_immediate_reuse_by_another_service(cluster: Cl
     assert (await client.get(IP_ADDRESSES, "", "10.96.0.77"))["spec"]["parentRef"]["name"] == "two"
     await client.delete(SERVICES, "default", "two")
     await cluster.settle()
-    assert "10.96.0.77" not in await address_names(cluster)
+    assert "10.96.0.77" not in await list_names(cluster, IP_ADDRESSES)

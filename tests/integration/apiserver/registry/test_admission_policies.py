@@ -11,15 +11,14 @@ from kube32_sim.apiserver.admission.policy import validating
 from kube32_sim.apiserver.registry import policies
 from kube32_sim.apiserver.registry.prepare import Preparer
 from kube32_sim.apiserver.registry.write import Write
-from kube32_sim.client import Resource
 from kube32_sim.cluster.cluster import Cluster
+from tests.support.apiserver import POLICIES, POLICY_BINDINGS, enforce_policy
 from tests.support.objects import MAPS, config_map
 from tests.support.policies import binding, policy
+from tests.support.webhook import rule
 
 GROUP = "admissionregistration.k8s.io"
-POLICIES = Resource(GROUP, "v1", "validatingadmissionpolicies")
-BINDINGS = Resource(GROUP, "v1", "validatingadmissionpolicybindings")
-MAP_RULES = [{"operations": ["CREATE"], "apiGroups": [""], "apiVersions": ["v1"], "resources": ["configmaps"]}]
+MAP_RULES = [rule(["configmaps"], ["CREATE"])]
 
 
 def get_resource_type(cluster: Cluster, plural: str, group: str = "") -> ResourceType:
@@ -32,7 +31,7 @@ async def test_admission_is_active_only_with_policy_and_binding(cluster: Cluster
     admission = policies.StorePolicyDispatcher(cluster.store, cluster.registry.table, cluster.registry.authorizer)
     maps = get_resource_type(cluster, "configmaps")
     assert not admission.is_active
-    await cluster.client.create(BINDINGS, "", binding())
+    await cluster.client.create(POLICY_BINDINGS, "", binding())
     assert not admission.is_active
     assert not admission.handles(maps, "", "CREATE")
     await cluster.client.create(POLICIES, "", policy("true", rules=MAP_RULES))
@@ -40,14 +39,13 @@ async def test_admission_is_active_only_with_policy_and_binding(cluster: Cluster
     assert admission.handles(maps, "", "CREATE")
     assert not admission.handles(maps, "", "DELETE")
     assert not admission.handles(get_resource_type(cluster, "pods"), "", "CREATE")
-    await cluster.client.delete(BINDINGS, "", "b")
+    await cluster.client.delete(POLICY_BINDINGS, "", "b")
     assert not admission.is_active
     assert not admission.handles(maps, "", "CREATE")
 
 
 async def test_policies_do_not_apply_to_policies_or_access_reviews(cluster: Cluster) -> None:
-    await cluster.client.create(BINDINGS, "", binding())
-    await cluster.client.create(POLICIES, "", policy("false"))
+    await enforce_policy(cluster, policy("false"))
     handles = cluster.registry.dynamic_admission.handles
     for plural in ("policies", "policybindings"):
         assert not handles(get_resource_type(cluster, f"validatingadmission{plural}", GROUP), "", "DELETE")
@@ -65,12 +63,11 @@ async def test_policy_is_compiled_once_per_revision(cluster: Cluster, monkeypatc
         return original(obj)
 
     monkeypatch.setattr(validating, "compile_validating", counting_compile)
-    await cluster.client.create(BINDINGS, "", binding())
-    await cluster.client.create(POLICIES, "", policy("true", rules=MAP_RULES))
+    await enforce_policy(cluster, policy("true", rules=MAP_RULES))
     for name in "abc":
         await cluster.client.create(MAPS, "default", config_map(name))
     assert len(seen) == 1
-    await cluster.client.create(BINDINGS, "", binding(name="c"))
+    await cluster.client.create(POLICY_BINDINGS, "", binding(name="c"))
     await cluster.client.create(MAPS, "default", config_map("d"))
     assert len(seen) == 1
     stored = await cluster.client.get(POLICIES, "", "p")
@@ -81,7 +78,7 @@ async def test_policy_is_compiled_once_per_revision(cluster: Cluster, monkeypatc
 
 
 async def test_recreated_policy_is_recompiled(cluster: Cluster) -> None:
-    await cluster.client.create(BINDINGS, "", binding(actions=["Deny"]))
+    await cluster.client.create(POLICY_BINDINGS, "", binding(actions=["Deny"]))
     for expression, allowed in (("false", False), ("true", True), ("false", False)):
         await cluster.client.create(POLICIES, "", policy(expression, rules=MAP_RULES))
         manifest = config_map(f"a{allowed}".lower())
@@ -105,8 +102,7 @@ async def test_retry_after_a_conflict_runs_a_policy_that_was_added_meanwhile(
         monkeypatch.setattr(Preparer, "prepare", prepare)
         await prepare(preparer, write)
         await client.patch(MAPS, "default", "a", {"data": {"winner": "1"}})
-        await client.create(POLICIES, "", policy("false", rules=[{**MAP_RULES[0], "operations": [operation]}]))
-        await client.create(BINDINGS, "", binding(actions=["Deny"]))
+        await enforce_policy(cluster, policy("false", rules=[rule(["configmaps"], [operation])]))
 
     monkeypatch.setattr(Preparer, "prepare", prepare_and_lose_race)
     if operation == "UPDATE":

@@ -2,27 +2,24 @@
 
 from __future__ import annotations
 
-from pathlib import Path
-
 import pytest
 
 from kube32_sim import Cluster
 from kube32_sim.apiserver.registry import custom_types
 from kube32_sim.storage.interface import StoreUnavailableError
-from kube32_sim.storage.sqlite import journal
 from kube32_sim.storage.sqlite.store import SqliteStore
 from tests.integration.apiserver.registry.helpers import Disk
-from tests.support.crds import CRDS, definition
+from tests.support.apiserver import create_widget_crd
+from tests.support.crds import CRDS
 from tests.support.waiting import eventually
 
 CRD_RESOURCE = ("apiextensions.k8s.io", "customresourcedefinitions")
 NAME = "widgets.example.com"
 
 
-async def test_crd_deletion_is_retried_after_rollback(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(journal, "RETRY_INTERVAL", 0.02)
+async def test_crd_deletion_is_retried_after_rollback(sqlite_url: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(custom_types, "CHECK_INTERVAL", 0.3)
-    async with Cluster(nodes=0, store=f"sqlite:{tmp_path / 'store'}") as cluster:
+    async with Cluster(nodes=0, store=sqlite_url) as cluster:
         store = cluster.store
         assert isinstance(store, SqliteStore)
         disk, controller = Disk(store), cluster._components.crd_controller
@@ -34,7 +31,7 @@ async def test_crd_deletion_is_retried_after_rollback(tmp_path: Path, monkeypatc
             disk.full = True
             await release(name)
 
-        await cluster.client.create(CRDS, "", definition())
+        await create_widget_crd(cluster)
         await eventually(lambda: _is_recovery_done(cluster), "recovery finishes")
         monkeypatch.setattr(controller, "_remove_finalizer", release_on_full_disk)
         with pytest.raises(StoreUnavailableError):

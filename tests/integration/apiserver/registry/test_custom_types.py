@@ -12,8 +12,9 @@ from kube32_sim.apimachinery.util.offload import LARGE_INPUT_BYTES
 from kube32_sim.apiserver.admission.policy.typechecking import collect_type_warnings
 from kube32_sim.client import API_SERVICES, NAMESPACES, Resource
 from kube32_sim.cluster.cluster import Cluster
+from tests.support.apiserver import create_widget_crd, list_names
 from tests.support.crds import CRDS, crd_resource, custom_object, definition, object_schema, version
-from tests.support.objects import MAPS, config_map
+from tests.support.objects import MAPS, config_map, with_metadata
 from tests.support.policies import policy
 from tests.support.stores import check_consistency
 from tests.support.webhook import expect_api_error
@@ -22,8 +23,10 @@ from tests.support.wire import connected
 WIDGETS = crd_resource()
 
 
-async def create_crd(cluster: Cluster, *versions: JsonObject, **kwargs: Any) -> JsonObject:
-    return await cluster.client.create(CRDS, "", definition("widgets", "Widget", *versions, **kwargs))
+async def update_first_version(cluster: Cluster, **fields: Any) -> None:
+    crd = await cluster.client.get(CRDS, "", "widgets.example.com")
+    crd["spec"]["versions"][0] |= fields
+    await cluster.client.update(CRDS, "", crd)
 
 
 async def conditions(cluster: Cluster, name: str = "widgets.example.com") -> dict[str, str]:
@@ -33,7 +36,7 @@ async def conditions(cluster: Cluster, name: str = "widgets.example.com") -> dic
 
 async def test_custom_resource_is_served_once_crd_create_returns(cluster: Cluster) -> None:
     assert (await expect_api_error(cluster.client.create(WIDGETS, "default", custom_object("a")))).code == 404
-    await create_crd(cluster)
+    await create_widget_crd(cluster)
     created = await cluster.client.create(WIDGETS, "default", custom_object("a", spec={"n": 1}))
     assert created["spec"] == {"n": 1}
     assert created["metadata"]["generation"] == 1
@@ -45,13 +48,13 @@ async def test_custom_resource_is_served_once_crd_create_returns(cluster: Cluste
 
 
 async def test_terminating_crd_is_removed_with_its_last_object(cluster: Cluster) -> None:
-    await create_crd(cluster)
+    await create_widget_crd(cluster)
     held = custom_object("held", metadata={"finalizers": ["example.com/wait"]})
     await cluster.client.create(WIDGETS, "default", held)
     await cluster.client.create(WIDGETS, "default", custom_object("free"))
     await cluster.client.delete(CRDS, "", "widgets.example.com")
     assert (await conditions(cluster))["Terminating"] == "True InstanceDeletionInProgress"
-    assert [item["metadata"]["name"] for item in (await cluster.client.list(WIDGETS)).items] == ["held"]
+    assert await list_names(cluster, WIDGETS) == ["held"]
 
     error = await expect_api_error(cluster.client.create(WIDGETS, "default", custom_object("late")))
     assert (error.code, error.message) == (
@@ -68,13 +71,13 @@ async def test_terminating_crd_is_removed_with_its_last_object(cluster: Cluster)
         "the schema is released"
     )
 
-    await create_crd(cluster, scope="Cluster")
+    await create_widget_crd(cluster, scope="Cluster")
     assert (await cluster.client.list(WIDGETS)).items == []
     await cluster.client.create(WIDGETS, "", custom_object("again"))
 
 
 async def test_removing_crd_finalizers_stops_serving_the_type(cluster: Cluster) -> None:
-    await create_crd(cluster)
+    await create_widget_crd(cluster)
     held = custom_object("held", metadata={"finalizers": ["example.com/wait"]})
     await cluster.client.create(WIDGETS, "default", held)
     await cluster.client.delete(CRDS, "", "widgets.example.com")
@@ -100,9 +103,7 @@ async def test_crd_does_not_shadow_builtin_resource(cluster: Cluster, plural: st
 
 
 async def test_crd_with_foreign_finalizer_is_still_served_after_cleanup(cluster: Cluster) -> None:
-    crd = definition()
-    crd["metadata"]["finalizers"] = ["example.com/mine"]
-    await cluster.client.create(CRDS, "", crd)
+    await cluster.client.create(CRDS, "", with_metadata(definition(), finalizers=["example.com/mine"]))
     await cluster.client.create(WIDGETS, "default", custom_object("a"))
     await cluster.client.delete(CRDS, "", "widgets.example.com")
     assert (await conditions(cluster))["Terminating"] == "False InstanceDeletionCompleted"
@@ -111,7 +112,7 @@ async def test_crd_with_foreign_finalizer_is_still_served_after_cleanup(cluster:
 
 
 async def test_conflicting_name_is_accepted_once_released(cluster: Cluster) -> None:
-    await create_crd(cluster, names={"shortNames": ["x"]})
+    await create_widget_crd(cluster, names={"shortNames": ["x"]})
     other = definition("gizmos", "Widget")
     await cluster.client.create(CRDS, "", other)
     assert (await conditions(cluster, "gizmos.example.com"))["NamesAccepted"] == "False ListKindConflict"
@@ -128,7 +129,7 @@ NARROW = {"type": "object", "properties": {"size": {"type": "integer"}}}
 async def test_write_applies_defaults_of_request_and_storage_versions(cluster: Cluster) -> None:
     both, text = {"type": "string", "default": "new"}, {"type": "string", "default": "added"}
     old = version("v1beta1", schema=object_schema(spec=object_schema(both={**both, "default": "old"})), stored=False)
-    await create_crd(cluster, old, version(schema=object_schema(spec=object_schema(both=both, more=text))))
+    await create_widget_crd(cluster, old, version(schema=object_schema(spec=object_schema(both=both, more=text))))
     written = custom_object("a", api_version="example.com/v1beta1", spec={})
     assert (await cluster.client.create(crd_resource(name="v1beta1"), "default", written))["spec"] == {"both": "old"}
     assert (await cluster.client.get(WIDGETS, "default", "a"))["spec"] == {"both": "old", "more": "added"}
@@ -136,7 +137,7 @@ async def test_write_applies_defaults_of_request_and_storage_versions(cluster: C
 
 async def test_versions_serve_the_same_objects(cluster: Cluster) -> None:
     old = version("v1beta1", schema=object_schema(spec=NARROW), stored=False, deprecated=True)
-    await create_crd(cluster, version(schema=object_schema(spec=SPEC)), old)
+    await create_widget_crd(cluster, version(schema=object_schema(spec=SPEC)), old)
     await cluster.client.create(WIDGETS, "default", custom_object("a", spec={"size": 1, "color": "red"}))
     older = await cluster.client.get(crd_resource(name="v1beta1"), "default", "a")
     assert (older["apiVersion"], older["spec"]) == ("example.com/v1beta1", {"size": 1})
@@ -147,51 +148,42 @@ async def test_versions_serve_the_same_objects(cluster: Cluster) -> None:
 
 
 async def test_unserved_version_returns_404(cluster: Cluster) -> None:
-    await create_crd(cluster, version(), version("v2", stored=False))
+    await create_widget_crd(cluster, version(), version("v2", stored=False))
     await cluster.client.create(crd_resource(name="v2"), "default", custom_object("a", api_version="example.com/v2"))
-    crd = await cluster.client.get(CRDS, "", "widgets.example.com")
-    crd["spec"]["versions"][0]["served"] = False
-    await cluster.client.update(CRDS, "", crd)
+    await update_first_version(cluster, served=False)
     assert (await expect_api_error(cluster.client.get(WIDGETS, "default", "a"))).code == 404
     assert (await cluster.client.get(crd_resource(name="v2"), "default", "a"))["apiVersion"] == "example.com/v2"
     assert (await expect_api_error(cluster.client.get(API_SERVICES, "", "v1.example.com"))).code == 404
 
 
 async def test_schema_change_applies_to_stored_objects(cluster: Cluster) -> None:
-    await create_crd(cluster, version(schema=object_schema(spec=SPEC)))
+    await create_widget_crd(cluster, version(schema=object_schema(spec=SPEC)))
     before = await cluster.client.create(WIDGETS, "default", custom_object("a", spec={"size": 1, "color": "red"}))
-    crd = await cluster.client.get(CRDS, "", "widgets.example.com")
-    schema = crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"]
-    schema["properties"]["spec"]["properties"] = {
-        "size": {"type": "integer"},
-        "more": {"type": "string", "default": "d"},
-    }
-    await cluster.client.update(CRDS, "", crd)
+    spec = object_schema(size={"type": "integer"}, more={"type": "string", "default": "d"})
+    await update_first_version(cluster, schema={"openAPIV3Schema": object_schema(spec=spec)})
     after = await cluster.client.get(WIDGETS, "default", "a")
     assert after["spec"] == {"size": 1, "more": "d"}
     assert after["metadata"]["resourceVersion"] == before["metadata"]["resourceVersion"], "it was not rewritten"
 
 
 async def test_new_selectable_field_matches_existing_objects(cluster: Cluster) -> None:
-    await create_crd(cluster, version(schema=object_schema(spec=SPEC)))
+    await create_widget_crd(cluster, version(schema=object_schema(spec=SPEC)))
     for name, color in (("a", "red"), ("b", "blue")):
         await cluster.client.create(WIDGETS, "default", custom_object(name, spec={"color": color}))
     error = await expect_api_error(cluster.client.list(WIDGETS, field_selector="spec.color=red"))
     assert error.message == "field label not supported: spec.color"
-    crd = await cluster.client.get(CRDS, "", "widgets.example.com")
-    crd["spec"]["versions"][0]["selectableFields"] = [{"jsonPath": ".spec.color"}]
-    await cluster.client.update(CRDS, "", crd)
+    await update_first_version(cluster, selectableFields=[{"jsonPath": ".spec.color"}])
     listed = await cluster.client.list(WIDGETS, field_selector="spec.color=red")
     assert [item["metadata"]["name"] for item in listed.items] == ["a"]
 
 
 async def test_status_increments_generation_only_without_subresource(cluster: Cluster) -> None:
-    await create_crd(cluster)
+    await create_widget_crd(cluster)
     await cluster.client.create(WIDGETS, "default", custom_object("a", spec={"n": 1}, status={"s": 1}))
     changed = await cluster.client.patch(WIDGETS, "default", "a", {"status": {"s": 2}})
     assert changed["metadata"]["generation"] == 2, "without a subresource the status is a field like any other"
     await cluster.client.delete(CRDS, "", "widgets.example.com")
-    await create_crd(cluster, version(subresources={"status": {}}))
+    await create_widget_crd(cluster, version(subresources={"status": {}}))
     created = await cluster.client.create(WIDGETS, "default", custom_object("a", spec={"n": 1}, status={"s": 1}))
     assert "status" not in created
     patch = {"metadata": {"labels": {"by": "status"}}, "spec": {"n": 9}, "status": {"s": 2}}
@@ -204,13 +196,12 @@ async def test_status_increments_generation_only_without_subresource(cluster: Cl
 
 async def test_custom_resources_are_deleted_with_namespace_or_owner() -> None:
     async with Cluster(nodes=0, clock="virtual") as cluster:
-        await create_crd(cluster)
+        await create_widget_crd(cluster)
         await cluster.client.create(NAMESPACES, "", {"metadata": {"name": "ns"}})
         await cluster.client.create(WIDGETS, "ns", custom_object("inside"))
         owner = await cluster.client.create(WIDGETS, "default", custom_object("owner"))
         reference = {"apiVersion": "example.com/v1", "kind": "Widget", "name": "owner", "uid": owner["metadata"]["uid"]}
-        owned = config_map("owned")
-        owned["metadata"]["ownerReferences"] = [reference]
+        owned = with_metadata(config_map("owned"), ownerReferences=[reference])
         await cluster.client.create(MAPS, "default", owned)
         dependent = custom_object("below", metadata={"ownerReferences": [reference]})
         await cluster.client.create(WIDGETS, "default", dependent)
@@ -235,7 +226,7 @@ SPEC_WITH_RULES = {
 
 async def test_status_default_survives_create(cluster: Cluster) -> None:
     status = object_schema(phase={"type": "string"}) | {"default": {"phase": "Pending"}}
-    await create_crd(cluster, version(schema=object_schema(status=status), subresources={"status": {}}))
+    await create_widget_crd(cluster, version(schema=object_schema(status=status), subresources={"status": {}}))
     created = await cluster.client.create(WIDGETS, "default", custom_object("a", status={"phase": "Done"}))
     assert created["status"] == (await cluster.client.get(WIDGETS, "default", "a"))["status"] == {"phase": "Pending"}
 
@@ -252,7 +243,7 @@ async def apply_spec(cluster: Cluster, spec: JsonObject) -> JsonObject:
 async def test_apply_prunes_unknown_fields_below_object_that_preserves_them(cluster: Cluster) -> None:
     inner = object_schema(n={"type": "integer"})
     spec = object_schema(open=object_schema(inner=inner) | {"x-kubernetes-preserve-unknown-fields": True}, closed=inner)
-    await create_crd(cluster, version(schema=object_schema(spec=spec)))
+    await create_widget_crd(cluster, version(schema=object_schema(spec=spec)))
     applied = await apply_spec(cluster, {"open": {"inner": {"n": 1, "extra": 2}}})
     assert applied["spec"] == {"open": {"inner": {"n": 1}}}
     assert "field not declared in schema" in (await apply_spec(cluster, {"closed": {"extra": 2}}))["message"]
@@ -261,13 +252,13 @@ async def test_apply_prunes_unknown_fields_below_object_that_preserves_them(clus
 async def test_apply_checks_scalars_by_declared_type_and_format(cluster: Cluster) -> None:
     size = {"type": "string", "x-kubernetes-int-or-string": True}
     spec = object_schema(size=size, when={"type": "string", "format": "date-time"})
-    await create_crd(cluster, version(schema=object_schema(spec=spec)))
+    await create_widget_crd(cluster, version(schema=object_schema(spec=spec)))
     assert ".spec.size: expected string" in (await apply_spec(cluster, {"size": 1}))["message"]
     assert (await apply_spec(cluster, {"when": 1}))["code"] == 422
 
 
 async def test_apply_fails_if_stored_object_does_not_match_new_schema(cluster: Cluster) -> None:
-    await create_crd(cluster)
+    await create_widget_crd(cluster)
     await apply_spec(cluster, {"size": "large"})
     versions = [version(schema=object_schema(spec=object_schema(size={"type": "integer"})))]
     await cluster.client.patch(CRDS, "", "widgets.example.com", {"spec": {"versions": versions}})
@@ -280,7 +271,7 @@ async def test_apply_fails_if_stored_object_does_not_match_new_schema(cluster: C
 
 
 async def test_large_float_is_reported_as_go_prints_it(cluster: Cluster) -> None:
-    await create_crd(cluster, version(schema=object_schema(spec={"type": "number", "maximum": 1})))
+    await create_widget_crd(cluster, version(schema=object_schema(spec={"type": "number", "maximum": 1})))
     error = await expect_api_error(cluster.client.create(WIDGETS, "default", custom_object("a", spec=1e19)))
     assert "spec: Invalid value: 1e+19: " in error.message
 
@@ -288,13 +279,13 @@ async def test_large_float_is_reported_as_go_prints_it(cluster: Cluster) -> None
 async def test_object_in_error_is_encoded_as_go_encodes_it(cluster: Cluster) -> None:
     keyed = {"x-kubernetes-list-type": "map", "x-kubernetes-list-map-keys": ["k"]}
     spec = {"type": "array", "items": object_schema(k={"type": "string"}) | {"required": ["k"]}, **keyed}
-    await create_crd(cluster, version(schema=object_schema(spec=spec)))
+    await create_widget_crd(cluster, version(schema=object_schema(spec=spec)))
     error = await expect_api_error(cluster.client.create(WIDGETS, "default", custom_object("a", spec=[{"k": "<"}] * 2)))
     assert error.message.endswith(r'Duplicate value: {"k":"\u003c"}')
 
 
 async def test_policy_type_checking_knows_metadata_of_custom_resource(cluster: Cluster) -> None:
-    await create_crd(cluster)
+    await create_widget_crd(cluster)
     rules = [{"operations": ["*"], "apiGroups": ["example.com"], "apiVersions": ["v1"], "resources": ["widgets"]}]
     checked = policy(
         "object.metadata.labels.a == object.metadata.namespace + object.kind", "object.metadata.nope", rules=rules
@@ -304,7 +295,7 @@ async def test_policy_type_checking_knows_metadata_of_custom_resource(cluster: C
 
 
 async def test_cel_rules_run_unless_schema_validation_fails(cluster: Cluster) -> None:
-    await create_crd(cluster, version(schema=object_schema(spec=SPEC_WITH_RULES)))
+    await create_widget_crd(cluster, version(schema=object_schema(spec=SPEC_WITH_RULES)))
     error = await expect_api_error(cluster.client.create(WIDGETS, "default", custom_object("a", spec={"size": 7})))
     assert error.message == 'Widget.example.com "a" is invalid: spec: Invalid value: too big'
     error = await expect_api_error(cluster.client.create(WIDGETS, "default", custom_object("a", spec={"color": "red"})))
@@ -319,7 +310,7 @@ async def test_cel_rules_run_unless_schema_validation_fails(cluster: Cluster) ->
 async def test_crd_with_uncompilable_rule_is_rejected(cluster: Cluster) -> None:
     rules = [{"rule": "self.nothing == 1"}]
     error = await expect_api_error(
-        create_crd(cluster, version(schema=object_schema(spec=SPEC | {"x-kubernetes-validations": rules})))
+        create_widget_crd(cluster, version(schema=object_schema(spec=SPEC | {"x-kubernetes-validations": rules})))
     )
     assert error.code == 422
     assert "compilation failed: ERROR: <input>:1:5: undefined field 'nothing'" in error.message
@@ -329,7 +320,7 @@ async def test_crd_with_uncompilable_rule_is_rejected(cluster: Cluster) -> None:
 async def test_object_with_excessive_defaults_is_rejected(cluster: Cluster) -> None:
     fields = {f"f{number}": {"type": "string", "default": "x"} for number in range(100)}
     items = {"type": "array", "items": {"type": "object", "properties": fields}}
-    await create_crd(cluster, version(schema=object_schema(items=items)))
+    await create_widget_crd(cluster, version(schema=object_schema(items=items)))
     error = await expect_api_error(cluster.client.create(WIDGETS, "default", custom_object("a", items=[{}] * 50_000)))
     assert (error.code, error.message) == (
         413,
@@ -340,17 +331,16 @@ async def test_object_with_excessive_defaults_is_rejected(cluster: Cluster) -> N
 
 async def test_malformed_embedded_resource_is_rejected(cluster: Cluster) -> None:
     inner = {"type": "object", "x-kubernetes-embedded-resource": True, "x-kubernetes-preserve-unknown-fields": True}
-    await create_crd(cluster, version(schema=object_schema(spec=object_schema(inner=inner))))
+    await create_widget_crd(cluster, version(schema=object_schema(spec=object_schema(inner=inner))))
     bad = custom_object("a", spec={"inner": {"apiVersion": "v1", "kind": "Pod", "metadata": {"labels": 5}}})
     assert (await expect_api_error(cluster.client.create(WIDGETS, "default", bad))).code == 400
 
 
 async def test_only_one_concurrent_large_crd_with_same_kind_is_accepted() -> None:
-    resource = Resource("apiextensions.k8s.io", "v1", "customresourcedefinitions")
     crds = [definition(f"{letter}s") for letter in "abcdefgh"]
     for crd in crds:
         crd["metadata"]["annotations"] = {"padding": "x" * LARGE_INPUT_BYTES}
     async with Cluster(nodes=0, controllers="none") as cluster:
-        await asyncio.gather(*(cluster.client.create(resource, "", crd) for crd in crds))
-        stored = (await cluster.client.list(resource, "")).items
+        await asyncio.gather(*(cluster.client.create(CRDS, "", crd) for crd in crds))
+        stored = (await cluster.client.list(CRDS, "")).items
     assert [crd["status"]["acceptedNames"]["kind"] for crd in stored].count("Widget") == 1

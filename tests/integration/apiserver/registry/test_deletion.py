@@ -10,10 +10,11 @@ import pytest
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.options import DeleteOptions
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.client import NODES, PODS, Client
 from kube32_sim.cluster.cluster import Cluster
-from tests.support.objects import MAPS, config_map, node, pod
+from tests.integration.apiserver.registry.helpers import write_request
+from tests.support.apiserver import list_names, patch_pod_status
+from tests.support.objects import MAPS, config_map, node, pod, with_metadata
 from tests.support.stores import check_consistency
 from tests.support.webhook import expect_api_error
 
@@ -23,15 +24,9 @@ async def is_deleted(client: Client, name: str, resource: Any = MAPS) -> bool:
     return not listed.items
 
 
-def event_types(cluster: Cluster, since: int, plural: str) -> list[str]:
-    return [event.type for event in cluster.store.list_events_since(("", plural), since)]
-
-
 async def test_object_remains_until_last_finalizer_is_removed(cluster: Cluster) -> None:
     client = cluster.client
-    obj = config_map("a")
-    obj["metadata"]["finalizers"] = ["x.example/one", "x.example/two"]
-    await client.create(MAPS, "default", obj)
+    await client.create(MAPS, "default", with_metadata(config_map("a"), finalizers=["x.example/one", "x.example/two"]))
     start = cluster.store.revision
     await client.delete(MAPS, "default", "a")
     marked = await client.get(MAPS, "default", "a")
@@ -44,13 +39,12 @@ async def test_object_remains_until_last_finalizer_is_removed(cluster: Cluster) 
     last = await client.patch(MAPS, "default", "a", {"metadata": {"finalizers": None}})
     assert "finalizers" not in last["metadata"]
     assert await is_deleted(client, "a")
-    assert event_types(cluster, start, "configmaps") == ["MODIFIED", "MODIFIED", "DELETED"]
+    events = cluster.store.list_events_since(MAPS.group_resource, start)
+    assert [event.type for event in events] == ["MODIFIED", "MODIFIED", "DELETED"]
 
 
 async def test_adding_finalizer_to_terminating_object_is_rejected(cluster: Cluster) -> None:
-    obj = config_map("a")
-    obj["metadata"]["finalizers"] = ["x.example/one"]
-    await cluster.client.create(MAPS, "default", obj)
+    await cluster.client.create(MAPS, "default", with_metadata(config_map("a"), finalizers=["x.example/one"]))
     await cluster.client.delete(MAPS, "default", "a")
     patch = {"metadata": {"finalizers": ["x.example/one", "x.example/late"]}}
     error = await expect_api_error(cluster.client.patch(MAPS, "default", "a", patch))
@@ -61,9 +55,7 @@ async def test_adding_finalizer_to_terminating_object_is_rejected(cluster: Clust
 
 
 async def test_create_conflicts_with_terminating_object(cluster: Cluster) -> None:
-    obj = config_map("a")
-    obj["metadata"]["finalizers"] = ["x.example/one"]
-    await cluster.client.create(MAPS, "default", obj)
+    await cluster.client.create(MAPS, "default", with_metadata(config_map("a"), finalizers=["x.example/one"]))
     await cluster.client.delete(MAPS, "default", "a")
     error = await expect_api_error(cluster.client.create(MAPS, "default", config_map("a")))
     assert (error.reason, error.message.partition(":")[0]) == ("AlreadyExists", "object is being deleted")
@@ -125,7 +117,7 @@ async def test_negative_grace_period_becomes_one_second(cluster: Cluster, grace:
 
 async def test_succeeded_pod_is_deleted_immediately(cluster: Cluster) -> None:
     await bound_pod(cluster)
-    await cluster.client.patch(PODS, "default", "p", {"status": {"phase": "Succeeded"}}, subresource="status")
+    await patch_pod_status(cluster, "p", phase="Succeeded")
     await cluster.client.delete(PODS, "default", "p")
     assert await is_deleted(cluster.client, "p", PODS)
 
@@ -149,10 +141,6 @@ async def test_deletion_timestamp_is_capped_at_year_9999(cluster: Cluster) -> No
     assert shorter["metadata"]["deletionTimestamp"] == "2026-01-01T00:00:15Z"
 
 
-def collection_request(cluster: Cluster, group_resource: tuple[str, str]) -> WriteRequest:
-    return WriteRequest(cluster.registry.table.get_by_group_resource(group_resource), "default")
-
-
 async def test_deletecollection_skips_objects_deleted_or_created_after_listing(cluster: Cluster) -> None:
     client, group_resource = cluster.client, ("", "configmaps")
     for name in "abc":
@@ -163,16 +151,15 @@ async def test_deletecollection_skips_objects_deleted_or_created_after_listing(c
     await client.create(MAPS, "default", config_map("b", new="yes"))
     await client.create(MAPS, "default", config_map("d"))
     await client.patch(MAPS, "default", "c", {"data": {"changed": "meanwhile"}})
-    await cluster.registry.delete_collection(collection_request(cluster, group_resource), listed, DeleteOptions())
-    remaining = await client.list(MAPS, "default")
-    assert [obj["metadata"]["name"] for obj in remaining.items] == ["b", "d"]
+    await cluster.registry.delete_collection(write_request(cluster, MAPS), listed, DeleteOptions())
+    assert await list_names(cluster, MAPS, "default") == ["b", "d"]
 
 
 async def test_deletecollection_enforces_preconditions(cluster: Cluster) -> None:
     await cluster.client.create(MAPS, "default", config_map("a"))
     listed = cluster.store.list(("", "configmaps"), "default")
     for options in (DeleteOptions(uid="other"), DeleteOptions(resource_version="1")):
-        delete = cluster.registry.delete_collection(collection_request(cluster, ("", "configmaps")), listed, options)
+        delete = cluster.registry.delete_collection(write_request(cluster, MAPS), listed, options)
         assert (await expect_api_error(delete)).reason == "Conflict"
     assert not await is_deleted(cluster.client, "a")
 
@@ -182,7 +169,7 @@ async def test_deletecollection_deletes_bound_pods_gracefully(cluster: Cluster) 
     await cluster.client.create(PODS, "default", pod("unbound"))
     listed = cluster.store.list(("", "pods"), "default")
     await cluster.registry.delete_collection(
-        collection_request(cluster, ("", "pods")), listed, DeleteOptions(grace_period_seconds=7)
+        write_request(cluster, PODS), listed, DeleteOptions(grace_period_seconds=7)
     )
     remaining = (await cluster.client.list(PODS, "default")).items
     assert [(p["metadata"]["name"], p["metadata"]["deletionGracePeriodSeconds"]) for p in remaining] == [("p", 7)]
@@ -223,7 +210,6 @@ async def test_concurrent_writes_and_deletes_produce_consistent_events(cluster: 
 @pytest.mark.parametrize("condition", [DeleteOptions(uid=""), DeleteOptions(resource_version="")])
 async def test_empty_precondition_never_matches(cluster: Cluster, condition: DeleteOptions) -> None:
     await cluster.client.create(MAPS, "default", config_map("a"))
-    request = WriteRequest(cluster.registry.table.get_by_group_resource(("", "configmaps")), "default", "a")
-    error = await expect_api_error(cluster.registry.delete(request, condition))
+    error = await expect_api_error(cluster.registry.delete(write_request(cluster, MAPS, "a"), condition))
     assert error.code == 409
     assert "in the precondition ()" in error.message

@@ -15,7 +15,7 @@ from kube32_sim.apiserver.registry.binding import SCHEDULER_USER
 from kube32_sim.client import NODES, PODS, SERVICES
 from kube32_sim.cluster.cluster import Cluster
 from tests.support.etcd import Etcd, fresh_prefix
-from tests.support.objects import MAPS, config_map, pod
+from tests.support.objects import MAPS, config_map, sized_pod
 from tests.support.waiting import eventually
 
 NAMES = ("board-0", "board-1")
@@ -67,9 +67,7 @@ async def test_concurrent_schedulers_do_not_overcommit_nodes(clusters: list[Clus
     await eventually(lambda: clusters[1].store.count(("", "nodes")) == 1, "the second server sees the node")
     await asyncio.gather(
         *(
-            cluster.client.create(
-                PODS, "default", pod(f"p{index}-{n}", namespace="default", requests={"memory": "100Ki"})
-            )
+            cluster.client.create(PODS, "default", sized_pod(f"p{index}-{n}", "100Ki"))
             for n in range(8)
             for index, cluster in enumerate(clusters)
         )
@@ -86,9 +84,7 @@ async def test_concurrent_schedulers_do_not_overcommit_nodes(clusters: list[Clus
 async def test_binding_rechecks_fit_only_for_scheduler_user(clusters: list[Cluster]) -> None:
     await add_node(clusters[0], NAMES[0])
     for number in range(PODS_PER_NODE + 1):
-        await clusters[0].client.create(
-            PODS, "default", pod(f"p{number}", namespace="default", requests={"memory": "100Ki"})
-        )
+        await clusters[0].client.create(PODS, "default", sized_pod(f"p{number}", "100Ki"))
     last = f"p{PODS_PER_NODE}"
     binding = {"metadata": {"name": last}, "target": {"kind": "Node", "name": NAMES[0]}}
     scheduler = clusters[0].client.with_identity("kube-scheduler", User(SCHEDULER_USER, "", ("system:authenticated",)))

@@ -10,11 +10,16 @@ import pytest
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.registry import eviction
-from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.client import NODES, PODS
 from kube32_sim.cluster.cluster import Cluster
+from tests.integration.apiserver.registry.helpers import write_request
+from tests.support.apiserver import patch_pod_status
 from tests.support.objects import BUDGETS, node, pod
 from tests.support.webhook import expect_api_error
+
+
+async def patch_budget_status(cluster: Cluster, **status: Any) -> None:
+    await cluster.client.patch(BUDGETS, "default", "b", {"status": status}, subresource="status")
 
 
 async def create_pods_with_budget(cluster: Cluster, allowed: int, count: int = 3) -> None:
@@ -22,12 +27,12 @@ async def create_pods_with_budget(cluster: Cluster, allowed: int, count: int = 3
     await client.create(NODES, "", node("n1"))
     for number in range(count):
         await client.create(PODS, "default", pod(f"p{number}", labels={"app": "x"}, spec={"nodeName": "n1"}))
-        ready = {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]}
-        await client.patch(PODS, "default", f"p{number}", {"status": ready}, subresource="status")
+        await patch_pod_status(cluster, f"p{number}", phase="Running", conditions=[{"type": "Ready", "status": "True"}])
     budget = {"metadata": {"name": "b"}, "spec": {"selector": {"matchLabels": {"app": "x"}}, "minAvailable": 1}}
     await client.create(BUDGETS, "default", budget)
-    status = {"disruptionsAllowed": allowed, "observedGeneration": 1, "currentHealthy": count, "desiredHealthy": 1}
-    await client.patch(BUDGETS, "default", "b", {"status": status}, subresource="status")
+    await patch_budget_status(
+        cluster, disruptionsAllowed=allowed, observedGeneration=1, currentHealthy=count, desiredHealthy=1
+    )
 
 
 async def evict(cluster: Cluster, name: str, **options: Any) -> JsonObject:
@@ -76,21 +81,12 @@ async def test_eviction_enforces_preconditions(cluster: Cluster) -> None:
 async def test_pending_finished_and_terminating_pods_bypass_budget(cluster: Cluster) -> None:
     await create_pods_with_budget(cluster, allowed=0)
     await cluster.client.create(PODS, "default", pod("pending", labels={"app": "x"}))
-    await cluster.client.patch(PODS, "default", "p1", {"status": {"phase": "Failed"}}, subresource="status")
+    await patch_pod_status(cluster, "p1", phase="Failed")
     await cluster.client.delete(PODS, "default", "p2")
     for name in ("pending", "p1", "p2"):
         await evict(cluster, name)
     assert (await expect_api_error(evict(cluster, "p0"))).code == 429
     assert (await expect_api_error(evict(cluster, "nobody"))).code == 404
-
-
-async def patch_budget_status(cluster: Cluster, **status: Any) -> None:
-    await cluster.client.patch(BUDGETS, "default", "b", {"status": status}, subresource="status")
-
-
-async def mark_unready(cluster: Cluster, name: str) -> None:
-    status = {"conditions": [{"type": "Ready", "status": "False"}]}
-    await cluster.client.patch(PODS, "default", name, {"status": status}, subresource="status")
 
 
 @pytest.mark.sample(2)
@@ -151,7 +147,7 @@ async def test_eviction_updates_budget_status(cluster: Cluster) -> None:
 async def test_unready_pod_eviction_follows_unhealthy_pod_policy(cluster: Cluster) -> None:
     await create_pods_with_budget(cluster, allowed=0)
     for name in ("p0", "p1", "p2"):
-        await mark_unready(cluster, name)
+        await patch_pod_status(cluster, name, conditions=[{"type": "Ready", "status": "False"}])
     await patch_budget_status(cluster, currentHealthy=1, desiredHealthy=1)
     await evict(cluster, "p0")
     status = (await cluster.client.get(BUDGETS, "default", "b"))["status"]
@@ -192,9 +188,7 @@ async def test_dry_run_checks_budget_without_writing(cluster: Cluster) -> None:
     before = cluster.store.revision
     await evict(cluster, "p0", dryRun=["All"])
     await evict(cluster, "p1", dryRun=["All"])
-    resource_type = cluster.registry.table.get_by_path("", "v1", "pods")
-    assert resource_type is not None
-    in_query = WriteRequest(resource_type, "default", "p2", "eviction", dry_run=True)
+    in_query = write_request(cluster, PODS, "p2", "eviction", dry_run=True)
     await eviction.evict(cluster.registry, in_query, {"metadata": {"name": "p2"}})
     assert cluster.store.revision == before
     await evict(cluster, "p0")

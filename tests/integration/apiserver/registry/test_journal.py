@@ -2,40 +2,34 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
-
 import pytest
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apiserver.registry.interfaces import WriteRequest
-from kube32_sim.client import DEPLOYMENTS, LEASES, NODES, PODS, Client
+from kube32_sim.client import DEPLOYMENTS, LEASES, NODES, PODS
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.features.why.journal import CHANGED, CREATED, DELETED, REMOVED, Journal, JournalEntry
+from tests.integration.apiserver.registry.helpers import write_request
 from tests.support.objects import MAPS, config_map, node, pod
 from tests.support.scenario import template, workload
 
 
-@pytest.fixture
-def pop_entries(cluster: Cluster) -> Callable[[], list[JournalEntry]]:
-    """A function that returns and clears the journal's entries."""
-    journal = cluster.journal
-
-    def drain() -> list[JournalEntry]:
-        entries = list(journal)
-        journal.clear()
-        return entries
-
-    drain()
-    return drain
+@pytest.fixture(autouse=True)
+def forget_bootstrap_writes(cluster: Cluster) -> None:
+    cluster.journal.clear()
 
 
-async def test_journal_records_pod_create_delete_and_removal(
-    cluster: Cluster, pop_entries: Callable[[], list[JournalEntry]]
-) -> None:
+def pop_entries(cluster: Cluster) -> list[JournalEntry]:
+    """Return and clear the journal's entries."""
+    entries = list(cluster.journal)
+    cluster.journal.clear()
+    return entries
+
+
+async def test_journal_records_pod_create_delete_and_removal(cluster: Cluster) -> None:
     client = cluster.client.with_identity("kubectl-create")
     created = await client.create(PODS, "default", pod("p", spec={"nodeName": "n"}))
-    (entry,) = pop_entries()
+    (entry,) = pop_entries(cluster)
     assert (entry.action, entry.uid, entry.manager, entry.node) == (
         CREATED,
         created["metadata"]["uid"],
@@ -46,26 +40,27 @@ async def test_journal_records_pod_create_delete_and_removal(
     await client.delete(PODS, "default", "p")
     await client.delete(PODS, "default", "p")
     await client.delete(PODS, "default", "p", options={"gracePeriodSeconds": 0})
-    deleted, removed = pop_entries()
+    deleted, removed = pop_entries(cluster)
     assert [(entry.action, entry.starts_deletion) for entry in (deleted, removed)] == [
         (DELETED, True),
         (REMOVED, False),
     ]
 
 
-async def test_immediate_deletion_is_one_entry(cluster: Cluster, pop_entries: Callable[[], list[JournalEntry]]) -> None:
+async def test_immediate_deletion_is_one_entry(cluster: Cluster) -> None:
     await cluster.client.create(PODS, "default", pod("p"))
     await cluster.client.delete(PODS, "default", "p", options={"gracePeriodSeconds": 0})
-    assert [(entry.action, entry.starts_deletion) for entry in pop_entries()] == [(CREATED, False), (REMOVED, True)]
+    assert [(entry.action, entry.starts_deletion) for entry in pop_entries(cluster)] == [
+        (CREATED, False),
+        (REMOVED, True),
+    ]
 
 
-async def test_journal_ignores_status_labels_leases_and_other_kinds(
-    cluster: Cluster, pop_entries: Callable[[], list[JournalEntry]]
-) -> None:
+async def test_journal_ignores_status_labels_leases_and_other_kinds(cluster: Cluster) -> None:
     client = cluster.client
     await client.create(PODS, "default", pod("p"))
     await client.create(NODES, "", node("n"))
-    pop_entries()
+    pop_entries(cluster)
     await client.patch(PODS, "default", "p", {"status": {"phase": "Running"}}, subresource="status")
     await client.patch(PODS, "default", "p", {"metadata": {"labels": {"a": "b"}}})
     await client.patch(
@@ -76,23 +71,20 @@ async def test_journal_ignores_status_labels_leases_and_other_kinds(
     lease = {"metadata": {"name": "n"}, "spec": {"holderIdentity": "n"}}
     await client.create(LEASES, "kube-node-lease", lease)
     await client.patch(LEASES, "kube-node-lease", "n", {"spec": {"leaseDurationSeconds": 7}})
-    assert pop_entries() == []
+    assert pop_entries(cluster) == []
 
 
-async def test_journal_ignores_rejected_and_dry_run_requests(
-    cluster: Cluster, pop_entries: Callable[[], list[JournalEntry]]
-) -> None:
+async def test_journal_ignores_rejected_and_dry_run_requests(cluster: Cluster) -> None:
     client = cluster.client
     await client.create(PODS, "default", pod("p"))
-    pop_entries()
+    pop_entries(cluster)
     with pytest.raises(ApiError):
         await client.create(PODS, "default", pod("p"))
     with pytest.raises(ApiError):
         await client.delete(PODS, "default", "p", options={"preconditions": {"uid": "other"}})
     await client.delete(PODS, "default", "p", options={"dryRun": ["All"]})
-    resource_type = cluster.registry.table.get_by_group_resource(("", "pods"))
-    await cluster.registry.create(WriteRequest(resource_type, "default", "q", dry_run=True), pod("q"))
-    assert pop_entries() == []
+    await cluster.registry.create(write_request(cluster, PODS, "q", dry_run=True), pod("q"))
+    assert pop_entries(cluster) == []
 
 
 @pytest.mark.parametrize(
@@ -106,51 +98,44 @@ async def test_journal_ignores_rejected_and_dry_run_requests(
         ),
     ],
 )
-async def test_journal_records_node_changes(
-    cluster: Cluster, pop_entries: Callable[[], list[JournalEntry]], change: JsonObject, expected: str
-) -> None:
+async def test_journal_records_node_changes(cluster: Cluster, change: JsonObject, expected: str) -> None:
     await cluster.client.create(NODES, "", node("n"))
     await cluster.client.patch(NODES, "", "n", change)
-    (detail,) = pop_entries()[-1].details
+    (detail,) = pop_entries(cluster)[-1].details
     assert f"{detail.field}: {detail.before!r} -> {detail.after!r}" == expected
 
 
-async def patch_deployment(
-    client: Client, change: JsonObject, pop_entries: Callable[[], list[JournalEntry]]
-) -> list[tuple[str, str, str]]:
-    await client.create(DEPLOYMENTS, "default", workload("web", template("web"), replicas=1))
-    pop_entries()
-    await client.patch(DEPLOYMENTS, "default", "web", change)
-    (entry,) = pop_entries()
+async def patch_deployment(cluster: Cluster, change: JsonObject) -> list[tuple[str, str, str]]:
+    await cluster.client.create(DEPLOYMENTS, "default", workload("web", template("web"), replicas=1))
+    pop_entries(cluster)
+    await cluster.client.patch(DEPLOYMENTS, "default", "web", change)
+    (entry,) = pop_entries(cluster)
     assert entry.action == CHANGED
     return [tuple(detail) for detail in entry.details]
 
 
-async def test_journal_records_changed_workload_fields(
-    cluster: Cluster, pop_entries: Callable[[], list[JournalEntry]]
-) -> None:
+async def test_journal_records_changed_workload_fields(cluster: Cluster) -> None:
     change = {"spec": {"replicas": 2, "template": template("web", "j" * 100)}}
-    replicas, image = await patch_deployment(cluster.client, change, pop_entries)
+    replicas, image = await patch_deployment(cluster, change)
     assert replicas == ("spec.replicas", "1", "2")
     assert image == ("spec.template.spec.containers[c].image", "i", "j" * 59 + "…")
 
 
-async def test_journal_truncates_large_changes(cluster: Cluster, pop_entries: Callable[[], list[JournalEntry]]) -> None:
+async def test_journal_truncates_large_changes(cluster: Cluster) -> None:
     change = {"spec": {"template": {"metadata": {"labels": {f"l{number}": "x" for number in range(50)}}}}}
-    details = await patch_deployment(cluster.client, change, pop_entries)
+    details = await patch_deployment(cluster, change)
     assert details[0] == ("spec.template.metadata.labels.l0", "", "x")
     assert len(details) == 6
 
 
 async def test_journal_keeps_newest_entries_and_updates_since(cluster: Cluster) -> None:
     journal = Journal(cluster.clock, max_entries=3)
-    resource_type = cluster.registry.table.get_by_group_resource(("", "pods"))
     assert journal.complete_since == cluster.clock.now()
     for number in range(5):
         created = await cluster.client.create(PODS, "default", pod(f"p{number}"))
         stored = cluster.store.get(("", "pods"), f"default/{created['metadata']['name']}")
         assert stored is not None
-        journal.after_create(WriteRequest(resource_type, "default", stored.name), stored)
+        journal.after_create(write_request(cluster, PODS, stored.name), stored)
         await cluster.advance("1s")
     assert [entry.name for entry in journal] == ["p2", "p3", "p4"]
     assert journal.complete_since == cluster.clock.now() - 3

@@ -19,7 +19,7 @@ from kube32_sim.client import NAMESPACES, PODS, SERVICES
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.storage.interface import StoreUnavailableError
 from tests.integration.controllers.kube32_api.helpers import GROUP, wasm_pod
-from tests.support.crds import CRDS
+from tests.support.crds import CRDS, definition
 from tests.support.etcd import Etcd, fresh_prefix, stores_on
 from tests.support.objects import MAPS, config_map
 from tests.support.waiting import WAIT_TIMEOUT
@@ -79,10 +79,7 @@ async def test_new_watch_starts_at_the_latest_state(writer: Cluster, replica: Cl
 @pytest.mark.parametrize("path", ["/apis/example.com/v1/lamps", "/apis/example.com/v1"])
 async def test_crd_of_another_replica_is_served(writer: Cluster, replica: Cluster, path: str) -> None:
     paused = PausedWatch(replica.store)
-    version = {"name": "v1", "served": True, "storage": True, "schema": {"openAPIV3Schema": {"type": "object"}}}
-    spec = {"group": "example.com", "scope": "Cluster", "names": {"plural": "lamps", "kind": "Lamp"}}
-    crd = {"metadata": {"name": "lamps.example.com"}, "spec": {**spec, "versions": [version]}}
-    await writer.client.create(CRDS, "", crd)
+    await writer.client.create(CRDS, "", definition("lamps", "Lamp", scope="Cluster"))
     assert (await await_after_resume(paused, send(replica, path)))[0] == 200
 
 

@@ -11,9 +11,10 @@ from kube32_sim.apimachinery.options import LogOptions
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import VirtualClock
 from kube32_sim.apiserver.registry import logs
-from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.client import NODES, PODS
 from kube32_sim.cluster.cluster import Cluster
+from tests.integration.apiserver.registry.helpers import write_request
+from tests.support.apiserver import set_container_state
 from tests.support.objects import node, pod
 
 RUNNING = {"running": {"startedAt": "2026-01-01T00:00:30Z"}}
@@ -30,18 +31,8 @@ async def create_pod(cluster: Cluster, *states: JsonObject, text: str = "on\noff
         await set_container_state(cluster, *states)
 
 
-async def set_container_state(
-    cluster: Cluster, state: JsonObject, last: JsonObject | None = None, restarts: int = 0
-) -> None:
-    status = {"name": "c", "image": "i", "imageID": "", "ready": True, "restartCount": restarts}
-    status |= {"state": state, "lastState": last or {}}
-    await cluster.client.patch(PODS, "default", "p", {"status": {"containerStatuses": [status]}}, subresource="status")
-
-
 def read_log(cluster: Cluster, **options: Any) -> logs.LogContents | None:
-    resource_type = cluster.registry.table.get_by_path("", "v1", "pods")
-    assert resource_type is not None
-    return logs.read(cluster.registry, WriteRequest(resource_type, "default", "p", "log"), LogOptions(**options))
+    return logs.read(cluster.registry, write_request(cluster, PODS, "p", "log"), LogOptions(**options))
 
 
 def log_text(cluster: Cluster, **options: Any) -> str:

@@ -8,15 +8,14 @@ import pytest
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apiserver.loopback import LocalClient
-from kube32_sim.client import DEPLOYMENTS, EVENTS, PODS, Resource
+from kube32_sim.client import DEPLOYMENTS, EVENTS, PODS
 from kube32_sim.client.runtime.controller import Emit
 from kube32_sim.client.runtime.recorder import build_event
 from kube32_sim.cluster.cluster import Cluster
+from tests.support.apiserver import enforce_policy
 from tests.support.objects import deployment, pod
-from tests.support.policies import binding, policy
-
-POLICIES = Resource("admissionregistration.k8s.io", "v1", "validatingadmissionpolicies")
-BINDINGS = Resource("admissionregistration.k8s.io", "v1", "validatingadmissionpolicybindings")
+from tests.support.policies import policy
+from tests.support.webhook import rule
 
 
 async def record_events(profile: str) -> list[bytes]:
@@ -46,9 +45,7 @@ async def test_own_event_is_rejected_like_any_other(obstacle: str) -> None:
         emit = Emit({"kind": "Pod", "namespace": namespace, "name": "p"}, "Normal", "Reason", "message", "test")
         event = build_event(emit, "p.1", 0, 0, 1)
         if obstacle == "policy":
-            rules = [{"apiGroups": [""], "apiVersions": ["*"], "operations": ["*"], "resources": ["events"]}]
-            await cluster.client.create(POLICIES, "", policy("false", rules=rules))
-            await cluster.client.create(BINDINGS, "", binding())
+            await enforce_policy(cluster, policy("false", rules=[rule(["events"], ["*"], version="*")]))
         elif obstacle == "name":
             await cluster.client.create_event(deepcopy(event))
         with pytest.raises(ApiError) as own:

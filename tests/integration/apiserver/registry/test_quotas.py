@@ -11,9 +11,9 @@ import pytest_asyncio
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.client import CLAIMS, PODS, QUOTAS, SERVICES, STORAGE_CLASSES, Resource
 from kube32_sim.cluster.cluster import Cluster
+from tests.integration.apiserver.registry.helpers import write_request
 from tests.support import objects
 
 RANGES = Resource("", "v1", "limitranges")
@@ -59,9 +59,7 @@ async def test_concurrent_creates_do_not_exceed_quota(quota_cluster: Cluster) ->
 
 async def test_dry_run_checks_quota_without_consuming_it(quota_cluster: Cluster) -> None:
     await create_quota(quota_cluster, pods="1")
-    resource_type = quota_cluster.registry.table.get_by_path("", "v1", "pods")
-    assert resource_type is not None
-    request = WriteRequest(resource_type, "default", "", dry_run=True)
+    request = write_request(quota_cluster, PODS, dry_run=True)
 
     await quota_cluster.registry.create(request, objects.pod("p"))
     await quota_cluster.client.create(PODS, "default", objects.pod("p"))
@@ -128,24 +126,15 @@ async def test_claim_expansion_requires_storage_class_support(cluster: Cluster) 
     for name, expandable in (("fixed", False), ("growing", True)):
         body = {"metadata": {"name": name}, "provisioner": "p", "allowVolumeExpansion": expandable}
         await cluster.client.create(STORAGE_CLASSES, "", body)
-        created = await create(
-            cluster,
-            CLAIMS,
-            name,
-            accessModes=["ReadWriteOnce"],
-            storageClassName=name,
-            resources={"requests": {"storage": "1Gi"}},
-        )
-        bound = {**created, "status": {"phase": "Bound", "capacity": {"storage": "1Gi"}}}
-        created = await cluster.client.update(CLAIMS, "default", bound, subresource="status")
-        larger = {**created, "spec": {**created["spec"], "resources": {"requests": {"storage": "2Gi"}}}}
-        if expandable:
-            await cluster.client.update(CLAIMS, "default", larger)
-        else:
-            assert await forbidden_message(cluster.client.update(CLAIMS, "default", larger)) == (
-                f'persistentvolumeclaims "{name}" is forbidden: only dynamically provisioned pvc can be resized and '
-                "the storageclass that provisions the pvc must support resize"
-            )
+        await cluster.client.create(CLAIMS, "default", objects.claim_manifest(name, storageClassName=name))
+        bound = {"status": {"phase": "Bound", "capacity": {"storage": "1Gi"}}}
+        await cluster.client.patch(CLAIMS, "default", name, bound, subresource="status")
+    larger = {"spec": {"resources": {"requests": {"storage": "2Gi"}}}}
+    await cluster.client.patch(CLAIMS, "default", "growing", larger)
+    assert await forbidden_message(cluster.client.patch(CLAIMS, "default", "fixed", larger)) == (
+        'persistentvolumeclaims "fixed" is forbidden: only dynamically provisioned pvc can be resized and '
+        "the storageclass that provisions the pvc must support resize"
+    )
 
 
 async def test_only_first_violated_limit_range_is_reported(cluster: Cluster) -> None:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable
-from pathlib import Path
 
 import aiohttp
 import pytest
@@ -12,7 +11,6 @@ import pytest_asyncio
 
 from kube32_sim import Cluster
 from kube32_sim.client import ENDPOINTS, NODES, SERVICES
-from kube32_sim.storage.sqlite import journal
 from kube32_sim.storage.sqlite.store import SqliteStore
 from tests.integration.apiserver.registry.helpers import SERVICE, Disk
 from tests.support.waiting import eventually
@@ -22,9 +20,8 @@ SERVICES_PATH, ENDPOINTS_PATH = "/api/v1/namespaces/default/services", "/api/v1/
 
 
 @pytest_asyncio.fixture
-async def cluster(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Cluster]:
-    monkeypatch.setattr(journal, "RETRY_INTERVAL", 0.02)
-    async with Cluster(nodes=0, store=f"sqlite:{tmp_path / 'store'}") as cluster:
+async def cluster(sqlite_url: str) -> AsyncIterator[Cluster]:
+    async with Cluster(nodes=0, store=sqlite_url) as cluster:
         await cluster.client.create(SERVICES, "default", SERVICE)
         await cluster.client.get(ENDPOINTS, "default", "web")
         await cluster.store.wait_until_durable(cluster.store.revision)
@@ -84,11 +81,8 @@ async def test_read_does_not_observe_rolled_back_delete(cluster: Cluster, disk: 
 
 
 @pytest.mark.parametrize(("profile", "timeout"), [("kube32", 15), ("kubernetes", 50)])
-async def test_nodes_get_a_full_timeout_after_an_outage(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, profile: str, timeout: int
-) -> None:
-    monkeypatch.setattr(journal, "RETRY_INTERVAL", 0.02)
-    async with Cluster(profile=profile, clock="virtual", store=f"sqlite:{tmp_path / 'store'}") as cluster:
+async def test_nodes_get_a_full_timeout_after_an_outage(sqlite_url: str, profile: str, timeout: int) -> None:
+    async with Cluster(profile=profile, clock="virtual", store=sqlite_url) as cluster:
         failed: set[str] = set()
 
         def record_failure(event) -> None:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
-from pathlib import Path
 from typing import Any
 
 import pytest
@@ -13,7 +12,6 @@ from kube32_sim import Cluster
 from kube32_sim.apis.sim.annotations import FAULT
 from kube32_sim.client import DEPLOYMENTS, ENDPOINT_SLICES, ENDPOINTS, EXPLANATIONS, NODES, PODS, SERVICES
 from kube32_sim.cluster.leadership import LocalKubelets
-from kube32_sim.storage.sqlite import journal
 from kube32_sim.storage.sqlite.store import SqliteStore
 from tests.integration.apiserver.registry.helpers import SERVICE, Disk
 from tests.support.apiserver import bare_cluster
@@ -36,11 +34,8 @@ async def count_addresses(cluster: Cluster) -> tuple[int, int]:
 
 
 @pytest.mark.parametrize("read_before", [False, True])
-async def test_rolled_back_endpoints_are_recomputed(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, read_before: bool
-) -> None:
-    monkeypatch.setattr(journal, "RETRY_INTERVAL", 0.02)
-    async with Cluster(nodes=1, store=f"sqlite:{tmp_path / 'store'}") as cluster:
+async def test_rolled_back_endpoints_are_recomputed(sqlite_url: str, read_before: bool) -> None:
+    async with Cluster(nodes=1, store=sqlite_url) as cluster:
         store = cluster.store
         assert isinstance(store, SqliteStore)
         disk = Disk(store)
@@ -62,26 +57,6 @@ async def test_rolled_back_endpoints_are_recomputed(
         assert await count_addresses(cluster) == (1, 1)
 
 
-async def test_kubelet_clears_rolled_back_fault(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(journal, "RETRY_INTERVAL", 0.02)
-    async with Cluster(nodes=1, store=f"sqlite:{tmp_path / 'store'}") as cluster:
-        store = cluster.store
-        assert isinstance(store, SqliteStore)
-        (local,) = (part for part in cluster._stop_stack if isinstance(part, LocalKubelets))
-        assert local._kubelets is not None
-        (kubelet,) = local._kubelets._kubelets.values()
-        await store.wait_until_durable(store.revision)
-        disk = Disk(store)
-        disk.full = True
-        disk.responsive.clear()
-        await cluster.client.patch(NODES, "", "esp32-node-01", {"metadata": {"annotations": {FAULT: "stopped"}}})
-        await eventually(lambda: kubelet._node.fault.kind == "stopped", "the kubelet sees the fault")
-        disk.responsive.set()
-        await disk.wait_for_failure()
-        await disk.free_space()
-        await eventually(lambda: not kubelet._node.fault.kind, "the kubelet clears the fault")
-
-
 @asynccontextmanager
 async def rolled_back(cluster: Cluster) -> AsyncIterator[None]:
     """Roll back all writes made in the block."""
@@ -97,17 +72,25 @@ async def rolled_back(cluster: Cluster) -> AsyncIterator[None]:
     await disk.free_space()
 
 
+async def test_kubelet_clears_rolled_back_fault(sqlite_url: str) -> None:
+    async with Cluster(nodes=1, store=sqlite_url) as cluster:
+        (local,) = (part for part in cluster._stop_stack if isinstance(part, LocalKubelets))
+        assert local._kubelets is not None
+        (kubelet,) = local._kubelets._kubelets.values()
+        async with rolled_back(cluster):
+            await cluster.client.patch(NODES, "", "esp32-node-01", {"metadata": {"annotations": {FAULT: "stopped"}}})
+            await eventually(lambda: kubelet._node.fault.kind == "stopped", "the kubelet sees the fault")
+        await eventually(lambda: not kubelet._node.fault.kind, "the kubelet clears the fault")
+
+
 async def cause_reasons(cluster: Cluster, pod: str) -> list[str]:
     body = {"spec": {"pod": {"name": pod}}}
     status: dict[str, Any] = (await cluster.client.create(EXPLANATIONS, "", body))["status"]
     return [cause["reason"] for cause in status["causes"]]
 
 
-async def test_rolled_back_writes_are_excluded_from_explanations(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(journal, "RETRY_INTERVAL", 0.02)
-    async with bare_cluster(store=f"sqlite:{tmp_path / 'store'}") as cluster:
+async def test_rolled_back_writes_are_excluded_from_explanations(sqlite_url: str) -> None:
+    async with bare_cluster(store=sqlite_url) as cluster:
         await cluster.client.create(PODS, "default", pod("one", labels={"app": "web"}))
         before = await cause_reasons(cluster, "one")
         async with rolled_back(cluster):

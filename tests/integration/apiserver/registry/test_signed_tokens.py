@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import base64
+from typing import Any
 
 import orjson
 import pytest
@@ -12,7 +13,9 @@ from cryptography.hazmat.primitives.hashes import SHA256
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.users import User
 from kube32_sim.apis.core import service_account_tokens
+from kube32_sim.apiserver.registry.reviews import AuthenticationResult
 from kube32_sim.apiserver.registry.tokens import LEEWAY, BearerTokenAuthenticator
+from tests.support.objects import with_metadata
 
 ACCOUNT = {"metadata": {"name": "sa", "namespace": "ns", "uid": "u1"}}
 NOW = 1_800_000_000
@@ -44,8 +47,15 @@ class FakeObjectReader:
 
 def build_authenticator(now: float = NOW, **objects: JsonObject) -> BearerTokenAuthenticator:
     """Build an authenticator over objects keyed as `plural__namespace__name`."""
-    by_key = {(key.split("__")[0], key.split("__")[1], key.split("__")[2]): obj for key, obj in objects.items()}
+    by_key = {tuple(key.split("__")): obj for key, obj in objects.items()}
     return BearerTokenAuthenticator({b"static": User("ann")}, lambda: now, FakeObjectReader(by_key), KEY)
+
+
+def authenticate(payload: JsonObject, now: float = NOW, **objects: Any) -> AuthenticationResult:
+    """Sign a token with these claims, and authenticate it."""
+    result = build_authenticator(now, **objects).authenticate_token(service_account_tokens.sign_token(payload, KEY))
+    assert result is not None
+    return result
 
 
 def decode_segment(part: str) -> bytes:
@@ -117,9 +127,7 @@ def test_static_token_is_rejected_for_other_audiences() -> None:
 
 
 POD: JsonObject = {"metadata": {"name": "p", "uid": "p1"}}
-TERMINATING_POD = {
-    "metadata": {**POD["metadata"], "deletionTimestamp": "2027-01-15T07:58:00Z"}
-}  # two minutes before NOW
+TERMINATING_POD = with_metadata(POD, deletionTimestamp="2027-01-15T07:58:00Z")  # two minutes before NOW
 
 
 @pytest.mark.parametrize(
@@ -138,22 +146,17 @@ TERMINATING_POD = {
     ],
 )
 def test_bound_token_requires_its_object(details: JsonObject, objects: dict[str, JsonObject], valid: bool) -> None:
-    result = build_authenticator(**objects).authenticate_token(
-        service_account_tokens.sign_token(claims(**details), KEY)
-    )
-    assert result is not None
+    result = authenticate(claims(**details), **objects)
     assert (result.user is not None) is valid
     if not valid:
         assert result.failure == "service account token has been invalidated"
 
 
 def test_token_of_terminating_pod_is_valid_within_leeway() -> None:
-    token = service_account_tokens.sign_token({**claims(pod={"name": "p", "uid": "p1"}), "exp": NOW * 2}, KEY)
+    payload = claims(pod={"name": "p", "uid": "p1"}) | {"exp": NOW * 2}
     deleted_at = NOW - 120
-    for now, valid in ((deleted_at + LEEWAY, True), (deleted_at + LEEWAY + 1, False)):
-        result = build_authenticator(now, pods__ns__p=TERMINATING_POD).authenticate_token(token)
-        assert result is not None
-        assert (result.user is not None) is valid
+    assert authenticate(payload, deleted_at + LEEWAY, pods__ns__p=TERMINATING_POD).user is not None
+    assert authenticate(payload, deleted_at + LEEWAY + 1, pods__ns__p=TERMINATING_POD).user is None
 
 
 def test_user_extra_identifies_pod_and_node() -> None:
@@ -168,19 +171,10 @@ def test_user_extra_identifies_pod_and_node() -> None:
 
 
 def test_rejected_token_reports_reason() -> None:
-    expired = build_authenticator(NOW + 100).authenticate_token(service_account_tokens.sign_token(claims(), KEY))
-    assert expired is not None
-    assert expired.failure == "service account token has expired"
+    assert authenticate(claims(), NOW + 100).failure == "service account token has expired"
     for account, failure in (
         (None, 'serviceaccounts "sa" not found'),
         ({"metadata": {**ACCOUNT["metadata"], "uid": "u2"}}, "service account UID (u2) does not match claim (u1)"),
-        (
-            {"metadata": {**ACCOUNT["metadata"], **TERMINATING_POD["metadata"]}},
-            "service account ns/sa has been deleted",
-        ),
+        (with_metadata(ACCOUNT, **TERMINATING_POD["metadata"]), "service account ns/sa has been deleted"),
     ):
-        result = build_authenticator(serviceaccounts__ns__sa=account).authenticate_token(
-            service_account_tokens.sign_token(claims(), KEY)
-        )  # type: ignore[arg-type]
-        assert result is not None
-        assert result.failure == failure
+        assert authenticate(claims(), serviceaccounts__ns__sa=account).failure == failure

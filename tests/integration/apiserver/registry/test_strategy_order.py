@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.client import NAMESPACES, SERVICES, ApiError
 from kube32_sim.cluster.cluster import Cluster
+from tests.integration.apiserver.registry.helpers import write_request
 
 
 async def test_duplicate_node_port_error_takes_precedence_on_create(cluster: Cluster) -> None:
@@ -27,7 +27,7 @@ async def test_terminating_namespace_has_no_deletion_grace_period(cluster: Clust
 
 async def test_warnings_about_a_service_accompany_only_errors_that_follow_validation(cluster: Cluster) -> None:
     warnings: list[str] = []
-    request = WriteRequest(cluster.registry.table.get_by_group_resource(("", "services")), "default")
+    request = write_request(cluster, SERVICES)
 
     async def create(name: str, **spec: str) -> None:
         warnings.clear()

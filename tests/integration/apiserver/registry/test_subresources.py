@@ -11,19 +11,12 @@ import pytest
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.registry import subresources
-from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.client import NODES, PODS, Resource
 from kube32_sim.cluster.cluster import Cluster
-from tests.support.objects import REPLICASETS, pod, replica_set
+from tests.integration.apiserver.registry.helpers import write_request
+from tests.support.crds import definition
+from tests.support.objects import REPLICASETS, claim_manifest, pod, replica_set
 from tests.support.webhook import expect_api_error
-
-
-def write_request(
-    cluster: Cluster, resource: Resource, name: str, subresource: str = "", namespace: str = "default"
-) -> WriteRequest:
-    resource_type = cluster.registry.table.get_by_path(resource.group, resource.version, resource.plural)
-    assert resource_type is not None
-    return WriteRequest(resource_type, namespace if resource_type.namespaced else "", name, subresource)
 
 
 def binding(name: str, node_name: str, **metadata: Any) -> JsonObject:
@@ -116,9 +109,7 @@ async def test_binding_copies_labels_and_annotations_to_pod(cluster: Cluster) ->
 
 
 async def test_binding_does_not_modify_the_previous_revision(cluster: Cluster) -> None:
-    obj = pod("p", labels={"a": "1"})
-    obj["metadata"]["annotations"] = {"b": "2"}
-    await cluster.client.create(PODS, "default", obj)
+    await cluster.client.create(PODS, "default", pod("p", labels={"a": "1"}, annotations={"b": "2"}))
     previous = cluster.registry.get(write_request(cluster, PODS, "p"))
     shared = previous.get_object()
     await bind(cluster, "p", "n1", labels={"zone": "z"}, annotations={"why": "so"})
@@ -145,14 +136,7 @@ async def test_scale_reads_and_updates_replicas(cluster: Cluster) -> None:
 TEMPLATE = {"metadata": {"labels": {"a": "b"}}, "spec": {"containers": [{"name": "c", "image": "i"}]}}
 JOB_TEMPLATE = {"spec": {**TEMPLATE["spec"], "restartPolicy": "Never"}}  # type: ignore[dict-item]
 SELECTOR = {"matchLabels": {"a": "b"}}
-CLAIM = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
 HPA = {"scaleTargetRef": {"apiVersion": "x/v1", "kind": "X", "name": "x"}, "maxReplicas": 3}
-CRD = {
-    "group": "x.example",
-    "names": {"plural": "things", "kind": "Thing"},
-    "scope": "Namespaced",
-    "versions": [{"name": "v1", "served": True, "storage": True, "schema": {"openAPIV3Schema": {"type": "object"}}}],
-}
 CONDITION = {"type": "T", "status": "True", "reason": "R", "message": "m", "lastTransitionTime": "2026-01-01T00:00:00Z"}
 CONDITIONS = {"conditions": [CONDITION]}
 REPLICAS = {"replicas": 1, "observedGeneration": 1}
@@ -165,7 +149,7 @@ KINDS: list[tuple[str, str, JsonObject, JsonObject]] = [
         {"spec": {"capacity": {"storage": "1Gi"}, "accessModes": ["ReadWriteOnce"], "hostPath": {"path": "/x"}}},
         {"phase": "Available"},
     ),
-    ("/v1", "persistentvolumeclaims", {"spec": CLAIM}, {"phase": "Bound"}),
+    ("/v1", "persistentvolumeclaims", {"spec": claim_manifest("it")["spec"]}, {"phase": "Bound"}),
     ("/v1", "pods", {"spec": TEMPLATE["spec"]}, {"phase": "Running", "podIP": "10.0.0.1"}),
     ("/v1", "replicationcontrollers", {"spec": {"selector": {"a": "b"}, "template": TEMPLATE}}, REPLICAS),
     ("/v1", "resourcequotas", {"spec": {"hard": {"pods": "3"}}}, {"used": {"pods": "1"}}),
@@ -217,7 +201,12 @@ KINDS: list[tuple[str, str, JsonObject, JsonObject]] = [
         {"spec": {"attacher": "x.example", "nodeName": "n", "source": {"persistentVolumeName": "v"}}},
         {"attached": True},
     ),
-    ("apiextensions.k8s.io/v1", "customresourcedefinitions", {"spec": CRD}, {"storedVersions": ["v1"], **CONDITIONS}),
+    (
+        "apiextensions.k8s.io/v1",
+        "customresourcedefinitions",
+        {"spec": definition()["spec"]},
+        {"storedVersions": ["v1"], **CONDITIONS},
+    ),
     (
         "flowcontrol.apiserver.k8s.io/v1",
         "flowschemas",
@@ -253,7 +242,7 @@ async def test_status_and_spec_are_updated_independently(
     resource = Resource(*version.rpartition("/")[::2], plural)
     resource_type = write_request(cluster, resource, "").resource_type
     namespace = "default" if resource_type.namespaced else ""
-    name = {"customresourcedefinitions": "things.x.example", "apiservices": "v1.x.example"}.get(plural, "it")
+    name = {"customresourcedefinitions": "widgets.example.com", "apiservices": "v1.x.example"}.get(plural, "it")
     given = {
         "metadata": {"name": name, "annotations": {"a": "1"}},
         **copy.deepcopy(obj),
@@ -279,9 +268,8 @@ async def test_status_and_spec_are_updated_independently(
 
     # Writes to the status leave the spec unchanged.
     changed = copy.deepcopy(updated)
-    changed.pop("spec", None)
     changed["status"] = {**(created.get("status") or {}), **copy.deepcopy(status)}
-    changed["spec"] = alter_spec(resource_type.kind, created["spec"])
+    changed["spec"] = alter_spec(created["spec"])
     after_status = await client.update(resource, namespace, changed, subresource="status")
     assert after_status["spec"] == created["spec"]
     assert after_status["metadata"].get("generation") == updated["metadata"].get("generation")
@@ -305,6 +293,6 @@ def assert_status_ignored(actual: JsonObject, given: JsonObject) -> None:
             assert actual.get(key) in (None, 0, {}, False) or actual[key] != value, key
 
 
-def alter_spec(kind: str, spec: JsonObject) -> JsonObject:
+def alter_spec(spec: JsonObject) -> JsonObject:
     """Return a different spec that still decodes."""
     return {key: value for number, (key, value) in enumerate(sorted(spec.items())) if number % 2}

@@ -4,32 +4,24 @@ from __future__ import annotations
 
 from typing import Any
 
-import orjson
 import pytest
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.users import User
 from kube32_sim.apis.core.service_account_tokens import verify_token
-from kube32_sim.apiserver.endpoints import reviews
 from kube32_sim.apiserver.registry import connections, subresources
-from kube32_sim.apiserver.registry.interfaces import WriteRequest
-from kube32_sim.apiserver.registry.tokens import BearerTokenAuthenticator
 from kube32_sim.client import ENDPOINTS, NODES, PODS, SECRETS, SERVICE_ACCOUNTS, SERVICES
 from kube32_sim.cluster.cluster import Cluster
+from tests.integration.apiserver.registry.helpers import write_request
+from tests.support.apiserver import patch_pod_status
 from tests.support.objects import node, pod
-
-
-def write_request(cluster: Cluster, plural: str, name: str, subresource: str) -> WriteRequest:
-    resource_type = cluster.registry.table.get_by_path("", "v1", plural)
-    assert resource_type is not None
-    return WriteRequest(resource_type, "default" if resource_type.namespaced else "", name, subresource)
+from tests.support.wire import RawConnection
 
 
 async def request_token(cluster: Cluster, reference: JsonObject | None = None, **metadata: Any) -> JsonObject:
     spec = {} if reference is None else {"boundObjectRef": {"apiVersion": "v1", **reference}}
     body: JsonObject = {"metadata": metadata, "spec": spec}
-    return await subresources.create(cluster.registry, write_request(cluster, "serviceaccounts", "sa", "token"), body)
+    return await subresources.create(cluster.registry, write_request(cluster, SERVICE_ACCOUNTS, "sa", "token"), body)
 
 
 async def create_objects(cluster: Cluster) -> None:
@@ -120,7 +112,7 @@ async def test_invalid_pod_connection_returns_400(cluster: Cluster, name: str, s
     for object_name, spec in SPECS.items():
         await cluster.client.create(PODS, "default", pod(object_name, spec=spec))
     with pytest.raises(ApiError) as caught:
-        await connections.build_connect_error(cluster.registry, write_request(cluster, "pods", name, subresource))
+        await connections.build_connect_error(cluster.registry, write_request(cluster, PODS, name, subresource))
     assert (caught.value.code, caught.value.message) == (400, message)
 
 
@@ -145,56 +137,37 @@ async def test_service_proxy_resolves_target_before_returning_501(
         await client.create(SERVICES, "default", {"metadata": {"name": object_name}, "spec": {"ports": [{"port": 80}]}})
     await client.create(ENDPOINTS, "default", {"metadata": {"name": "s"}})
     try:
-        error = await connections.build_connect_error(
-            cluster.registry, write_request(cluster, "services", name, "proxy")
-        )
+        error = await connections.build_connect_error(cluster.registry, write_request(cluster, SERVICES, name, "proxy"))
     except ApiError as raised:
         error = raised
     assert (error.code, error.message) == (code, message)
 
 
 async def test_valid_pod_connection_returns_501(cluster: Cluster) -> None:
-    created = await cluster.client.create(PODS, "default", pod("p", spec={"nodeName": "n"}))
+    await cluster.client.create(PODS, "default", pod("p", spec={"nodeName": "n"}))
     with pytest.raises(ApiError, match=r'^pods "n" not found$'):
-        await connections.build_connect_error(cluster.registry, write_request(cluster, "pods", "p", "portforward"))
+        await connections.build_connect_error(cluster.registry, write_request(cluster, PODS, "p", "portforward"))
     await cluster.client.create(NODES, "", node("n"))
-    ip = {"status": {"podIP": "10.0.0.1", "podIPs": [{"ip": "10.0.0.1"}]}}
-    await cluster.client.patch(PODS, "default", created["metadata"]["name"], ip, subresource="status")
+    await patch_pod_status(cluster, "p", podIP="10.0.0.1", podIPs=[{"ip": "10.0.0.1"}])
     for subresource in ("portforward", "proxy"):
-        error = await connections.build_connect_error(
-            cluster.registry, write_request(cluster, "pods", "p", subresource)
-        )
+        error = await connections.build_connect_error(cluster.registry, write_request(cluster, PODS, "p", subresource))
         assert (error.code, error.reason) == (501, "NotImplemented"), subresource
 
 
-async def test_legacy_bindings_resource_binds_pod(cluster: Cluster) -> None:
-    await cluster.client.create(PODS, "default", pod("p"))
-    user, tokens = (
-        User("system:admin"),
-        BearerTokenAuthenticator(None, cluster.clock.now, cluster.registry.lookup, cluster.registry.signing_key),
-    )
+async def test_legacy_bindings_resource_binds_pod(bare: Cluster, wire: RawConnection) -> None:
+    await bare.client.create(PODS, "default", pod("p"))
+    path = "/api/v1/namespaces/default/bindings"
     body = {"metadata": {"name": "p"}, "target": {"kind": "Node", "name": "n1"}}
-    posted = write_request(cluster, "bindings", "", "")
-    assert (await reviews.handle_review(cluster.registry, posted, orjson.loads(orjson.dumps(body)), user, tokens))[
-        "code"
-    ] == 201
-    assert (await cluster.client.get(PODS, "default", "p"))["spec"]["nodeName"] == "n1"
-    with pytest.raises(ApiError, match="already assigned"):
-        await reviews.handle_review(cluster.registry, posted, body, user, tokens)
+    assert (await wire("POST", path, body)).json()["code"] == 201
+    assert (await bare.client.get(PODS, "default", "p"))["spec"]["nodeName"] == "n1"
+    assert "already assigned" in (await wire("POST", path, body)).json()["message"]
 
 
-async def test_local_access_review_uses_path_namespace(cluster: Cluster) -> None:
-    resource_type = cluster.registry.table.get_by_path("authorization.k8s.io", "v1", "localsubjectaccessreviews")
-    assert resource_type is not None
-    tokens = BearerTokenAuthenticator(None, cluster.clock.now, cluster.registry.lookup, cluster.registry.signing_key)
+async def test_local_access_review_uses_path_namespace(wire: RawConnection) -> None:
+    path = "/apis/authorization.k8s.io/v1/namespaces/default/localsubjectaccessreviews"
     spec = {"user": "u", "resourceAttributes": {"verb": "get", "resource": "pods", "namespace": "default"}}
-    response = await reviews.handle_review(
-        cluster.registry, WriteRequest(resource_type, "default"), {"spec": spec}, User("system:admin"), tokens
-    )
+    response = (await wire("POST", path, {"spec": spec})).json()
     assert response["metadata"] == {"namespace": "default"}
     assert not response["status"]["allowed"]
     body = {"metadata": {"namespace": "other"}, "spec": spec}
-    with pytest.raises(ApiError, match="does not match the namespace sent on the request"):
-        await reviews.handle_review(
-            cluster.registry, WriteRequest(resource_type, "default"), body, User("system:admin"), tokens
-        )
+    assert "does not match the namespace sent on the request" in (await wire("POST", path, body)).json()["message"]

@@ -16,18 +16,14 @@ from kube32_sim.apiserver.admission.plugins import PluginChain
 from kube32_sim.apiserver.registry import prepare, subresources
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.apiserver.registry.write import KindHook
-from kube32_sim.client import NAMESPACES, NODES, PODS, SERVICES, Resource
+from kube32_sim.client import NAMESPACES, NODES, PODS, RESOURCE_CLAIMS, SERVICES, Resource
 from kube32_sim.cluster.cluster import Cluster
-from tests.support.objects import BUDGETS, MAPS, config_map, node, pod, service
+from tests.integration.apiserver.registry.helpers import write_request
+from tests.support.apiserver import create_widget_crd, patch_pod_status
+from tests.support.crds import ANY_OBJECT_SCHEMA, CRDS, object_schema, version
+from tests.support.objects import BUDGETS, MAPS, config_map, node, pod, service, with_metadata
+from tests.support.restart import contents
 from tests.support.webhook import expect_api_error
-
-
-def write_request(
-    cluster: Cluster, resource: Resource, name: str = "", subresource: str = "", *, dry_run: bool = False
-) -> WriteRequest:
-    resource_type = cluster.registry.table.get_by_path(resource.group, resource.version, resource.plural)
-    assert resource_type is not None
-    return WriteRequest(resource_type, "default" if resource_type.namespaced else "", name, subresource, dry_run)
 
 
 async def test_write_steps_run_in_order(cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -90,11 +86,7 @@ def capture_state(cluster: Cluster) -> tuple[Any, ...]:
     scheduler = registry.pod_binding.binder._scheduler
     return (
         cluster.store.revision,
-        [
-            stored.raw
-            for group_resource in cluster.store.list_group_resources()
-            for stored in cluster.store.list(group_resource)
-        ],
+        contents(cluster),
         dict(allocators._taken),
         dict(allocators._node_ports._allocated),
         scheduler.cache.position,
@@ -113,8 +105,7 @@ async def test_dry_run_has_no_side_effects(scheduling: Cluster) -> None:
     await client.create(NAMESPACES, "", {"metadata": {"name": "there"}})
     budget = {"metadata": {"name": "b"}, "spec": {"selector": {"matchLabels": {"app": "x"}}, "minAvailable": 0}}
     await client.create(BUDGETS, "default", budget)
-    ready = {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]}
-    await client.patch(PODS, "default", "there", {"status": ready}, subresource="status")
+    await patch_pod_status(cluster, "there", phase="Running", conditions=[{"type": "Ready", "status": "True"}])
     await scheduling.clock.advance(5)  # type: ignore[attr-defined]
     assert (await client.get(BUDGETS, "default", "b"))["status"]["disruptionsAllowed"] == 1
     before = capture_state(cluster)
@@ -123,9 +114,7 @@ async def test_dry_run_has_no_side_effects(scheduling: Cluster) -> None:
         return write_request(cluster, resource, name, subresource, dry_run=True)
 
     def changed(current: JsonObject) -> JsonObject:
-        result: JsonObject = copy.deepcopy(current)
-        result["metadata"]["labels"] = {"changed": "yes"}
-        return result
+        return with_metadata(copy.deepcopy(current), labels={"changed": "yes"})
 
     result = await registry.create(dry(PODS), pod("new"))
     assert result.stored is None
@@ -225,18 +214,13 @@ async def test_noop_write_creates_no_revision(cluster: Cluster) -> None:
 @pytest.mark.parametrize(("old", "new"), [(True, 1), (False, 0), (1, 1.5), ([True], [1]), ({"a": 0}, {"a": False})])
 async def test_change_detection_distinguishes_json_types(cluster: Cluster, old: Any, new: Any) -> None:
     """Python treats some distinct JSON values as equal, such as true and 1."""
-    definition = Resource("apiextensions.k8s.io", "v1", "customresourcedefinitions")
-    schema = {"type": "object", "x-kubernetes-preserve-unknown-fields": True, "properties": {"f": {"default": old}}}
-    schema["properties"]["f"]["x-kubernetes-preserve-unknown-fields"] = True  # type: ignore[index]
-    names = {"plural": "things", "singular": "thing", "kind": "Thing"}
-    version = {"name": "v1", "served": True, "storage": True, "schema": {"openAPIV3Schema": schema}}
-    spec = {"group": "x.example", "names": names, "scope": "Namespaced", "versions": [version]}
-    await cluster.client.create(definition, "", {"metadata": {"name": "things.x.example"}, "spec": spec})
+    field = {"default": old, "x-kubernetes-preserve-unknown-fields": True}
+    await create_widget_crd(cluster, version(schema=ANY_OBJECT_SCHEMA | object_schema(f=field)))
     before = cluster.store.revision
-    current = await cluster.client.get(definition, "", "things.x.example")
+    current = await cluster.client.get(CRDS, "", "widgets.example.com")
     field = current["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["f"]
     field["default"] = new
-    changed = await cluster.client.update(definition, "", current)
+    changed = await cluster.client.update(CRDS, "", current)
     assert cluster.store.revision == before + 1
     stored = changed["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["f"]["default"]
     assert type(stored) is type(new)
@@ -293,14 +277,11 @@ async def test_validation_error_message_is_size_limited(cluster: Cluster) -> Non
 
 
 @pytest.mark.parametrize(
-    ("resource", "namespace", "key"),
-    [
-        (SERVICES, "default", "services/specs/default/x"),
-        (Resource("", "v1", "limitranges"), "default", "limitranges/default/x"),
-    ],
+    ("resource", "key"),
+    [(SERVICES, "services/specs/default/x"), (Resource("", "v1", "limitranges"), "limitranges/default/x")],
 )
 async def test_update_of_missing_object_with_uid_conflicts_only_if_it_could_create(
-    cluster: Cluster, resource: Resource, namespace: str, key: str
+    cluster: Cluster, resource: Resource, key: str
 ) -> None:
     body = {"metadata": {"name": "x", "uid": "old"}}
     error = await expect_api_error(cluster.registry.update(write_request(cluster, resource, "x"), body))
@@ -329,13 +310,12 @@ async def test_namespace_mismatch_is_reported_before_name_mismatch(cluster: Clus
 
 
 async def test_status_patch_defaults_the_tolerations_of_an_allocation(cluster: Cluster) -> None:
-    claims = Resource("resource.k8s.io", "v1", "resourceclaims")
     spec = {"devices": {"requests": [{"name": "r", "exactly": {"deviceClassName": "c"}}]}}
-    await cluster.client.create(claims, "default", {"metadata": {"name": "c"}, "spec": spec})
+    await cluster.client.create(RESOURCE_CLAIMS, "default", {"metadata": {"name": "c"}, "spec": spec})
     result = {"request": "r", "driver": "d.io", "pool": "p", "device": "d", "tolerations": [{"key": "k"}]}
     patch = {"status": {"allocation": {"devices": {"results": [result]}}}}
-    claim = await cluster.client.patch(claims, "default", "c", patch, subresource="status")
-    assert await cluster.client.update(claims, "default", claim, subresource="status") == claim
+    claim = await cluster.client.patch(RESOURCE_CLAIMS, "default", "c", patch, subresource="status")
+    assert await cluster.client.update(RESOURCE_CLAIMS, "default", claim, subresource="status") == claim
     assert claim["status"]["allocation"]["devices"]["results"][0]["tolerations"] == [{"key": "k", "operator": "Equal"}]
 
 

@@ -6,28 +6,13 @@ import gzip
 import json
 from datetime import UTC, datetime, timedelta
 from email.utils import parsedate_to_datetime
-from typing import Any
 
 from kube32_sim.cluster.cluster import Cluster
-from tests.support.crds import CRDS
+from tests.support.apiserver import create_widget_crd
+from tests.support.crds import CRDS, version
 from tests.support.wire import RawConnection, connected
 
 SCHEMA = {"type": "object", "properties": {"spec": {"type": "object", "properties": {"size": {"type": "integer"}}}}}
-
-
-def widget_crd() -> dict[str, Any]:
-    version = {"name": "v1", "served": True, "storage": True, "schema": {"openAPIV3Schema": SCHEMA}}
-    return {
-        "apiVersion": "apiextensions.k8s.io/v1",
-        "kind": "CustomResourceDefinition",
-        "metadata": {"name": "widgets.example.com"},
-        "spec": {
-            "group": "example.com",
-            "names": {"kind": "Widget", "plural": "widgets"},
-            "scope": "Namespaced",
-            "versions": [version],
-        },
-    }
 
 
 async def get_openapi_index(wire: RawConnection) -> dict[str, str]:
@@ -79,19 +64,15 @@ async def test_head_returns_same_etag_as_get(wire: RawConnection) -> None:
 
 async def test_openapi_schemas_track_served_crd_versions(bare: Cluster, wire: RawConnection) -> None:
     before = await get_openapi_index(wire)
-    await bare.client.create(CRDS, "", widget_crd())
+    await create_widget_crd(bare, version(schema=SCHEMA))
     after = await get_openapi_index(wire)
     assert after.keys() - before.keys() == {"apis/example.com/v1"}
     document = json.loads((await wire("GET", after["apis/example.com/v1"])).body)
     spec = document["components"]["schemas"]["com.example.v1.Widget"]["properties"]["spec"]
     assert spec == SCHEMA["properties"]["spec"]  # type: ignore[index]
     assert b"com.example.v1.WidgetList" in (await wire("GET", "/openapi/v2")).body
-    await bare.client.patch(
-        CRDS,
-        "",
-        "widgets.example.com",
-        {"spec": {"versions": [{**widget_crd()["spec"]["versions"][0], "served": False}]}},
-    )
+    unserved = version(schema=SCHEMA, served=False)
+    await bare.client.patch(CRDS, "", "widgets.example.com", {"spec": {"versions": [unserved]}})
     assert await get_openapi_index(wire) == before
     assert b"com.example.v1.Widget" not in (await wire("GET", "/openapi/v2")).body
 

@@ -6,6 +6,7 @@ import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.cluster.cluster import Cluster
+from tests.support.apiserver import create_widget_crd
 from tests.support.crds import CRDS, crd_resource, custom_object, definition, object_schema, version
 from tests.support.webhook import MUTATING, VALIDATING, WebhookServer, expect_api_error, patch_response, rule
 
@@ -23,7 +24,7 @@ async def test_create_fails_if_crd_is_deleted_during_admission(
     bare: Cluster, hook: WebhookServer, recreated_scope: str | None
 ) -> None:
     """Otherwise the orphaned object would reappear under the next CRD with the same name."""
-    await bare.client.create(CRDS, "", definition())
+    await create_widget_crd(bare)
 
     async def admit(_: JsonObject) -> JsonObject:
         await bare.client.delete(CRDS, "", NAME)
@@ -40,7 +41,7 @@ async def test_create_fails_if_crd_is_deleted_during_admission(
 async def test_stored_object_uses_schema_updated_during_admission(
     bare: Cluster, hook: WebhookServer, verb: str
 ) -> None:
-    await bare.client.create(CRDS, "", definition("widgets", "Widget", ORIGINAL_VERSION))
+    await create_widget_crd(bare, ORIGINAL_VERSION)
     await bare.client.create(WIDGETS, "default", custom_object("old", spec={"a": 1, "b": 1}))
 
     async def admit(_: JsonObject) -> JsonObject:
@@ -63,7 +64,7 @@ async def test_webhook_that_resets_crd_status_does_not_cause_endless_retries(
     reset_status = patch_response({"op": "add", "path": "/status", "value": status})
     definitions = rule(["customresourcedefinitions/status"], ["*"], "apiextensions.k8s.io")
     await hook.configure(bare, MUTATING, "m", definitions, handler=lambda _: reset_status)
-    await bare.client.create(CRDS, "", definition())
+    await create_widget_crd(bare)
     assert len(hook.reviews) < 20
     await bare.client.delete(MUTATING, "", "m")
     await bare.client.patch(CRDS, "", NAME, {"metadata": {"labels": {"a": "b"}}})

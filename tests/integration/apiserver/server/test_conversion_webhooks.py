@@ -13,9 +13,10 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import Resource
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import ServeOptions
-from tests.support.apiserver import bare_cluster
+from tests.support.apiserver import bare_cluster, enforce_policy
 from tests.support.crds import CRDS
 from tests.support.etcd import fresh_prefix
+from tests.support.policies import policy
 from tests.support.snapshots import load_objects, save_all
 from tests.support.webhook import MUTATING, WebhookServer, expect_api_error, patch_response, rule
 from tests.support.wire import connected
@@ -208,10 +209,7 @@ async def test_admission_receives_object_in_matched_version(bare, hook) -> None:
     gadgets = rule(["gadgets"], ["CREATE"], "example.com")
     conditions = [{"name": "c", "expression": "has(object.spec.size)"}]
     await hook.configure(bare, MUTATING, "double", gadgets, handler=double, matchConditions=conditions)
-    policy = {"matchConstraints": {"resourceRules": [gadgets]}, "validations": [{"expression": "object.spec.size < 5"}]}
-    for suffix, spec in (("ies", policy), ("ybindings", {"policyName": "p", "validationActions": ["Deny"]})):
-        resource = Resource(MUTATING.group, "v1", f"validatingadmissionpolic{suffix}")
-        await bare.client.create(resource, "", {"metadata": {"name": "p"}, "spec": spec})
+    await enforce_policy(bare, policy("object.spec.size < 5", rules=[gadgets]))
     assert (await bare.client.create(V2, "", gadget("b", 2)))["spec"] == {"count": 4}
     assert hook.called.count("double") == 1
     assert "failed expression" in (await expect_api_error(bare.client.create(V2, "", gadget("c", 3)))).message

@@ -6,7 +6,8 @@ import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.cluster.cluster import Cluster
-from tests.support.crds import CRDS, custom_object, definition, object_schema, version
+from tests.support.apiserver import create_widget_crd
+from tests.support.crds import custom_object, object_schema, version
 from tests.support.wire import RawConnection
 
 SPEC = {"type": "object", "properties": {"size": {"type": "integer"}}}
@@ -26,7 +27,7 @@ async def test_unknown_field_warnings_use_schema_of_body_version(
         version(schema=object_schema(spec=SPEC)),
         version("v1beta1", schema=object_schema(spec=SPEC), stored=False),
     ]
-    await bare.client.create(CRDS, "", definition("widgets", "Widget", *versions))
+    await create_widget_crd(bare, *versions)
     body = custom_object("a", api_version=api_version, spec={"size": 1, "more": 2})
     response = await wire("POST", "/apis/example.com/v1/namespaces/default/widgets", body)
     assert response.status == 400
@@ -47,7 +48,7 @@ async def two_versions(bare: Cluster) -> None:
         version("v2", schema=object_schema(spec=new | {"required": ["color"]}), stored=False),
     ]
     versions[1]["selectableFields"] = [{"jsonPath": ".spec.size"}]
-    await bare.client.create(CRDS, "", definition("widgets", "Widget", *versions))
+    await create_widget_crd(bare, *versions)
 
 
 @pytest.mark.usefixtures("two_versions")
@@ -79,7 +80,7 @@ async def test_field_is_selectable_only_in_version_that_declares_it(wire: RawCon
 
 async def test_applied_list_in_int_or_string_field_fails_schema_validation(bare: Cluster, wire: RawConnection) -> None:
     schema = object_schema(spec=object_schema(port={"x-kubernetes-int-or-string": True}))
-    await bare.client.create(CRDS, "", definition("widgets", "Widget", version(schema=schema)))
+    await create_widget_crd(bare, version(schema=schema))
     body = custom_object("a", spec={"port": []})
     response = await wire("PATCH", f"{V1}/a?fieldManager=m", body, Content_Type="application/apply-patch+yaml")
     assert response.status == 422

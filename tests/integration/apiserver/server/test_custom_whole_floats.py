@@ -6,7 +6,8 @@ import orjson
 import pytest
 
 from kube32_sim.client import ApiError
-from tests.support.crds import ANY_OBJECT_SCHEMA, CRDS, crd_resource, custom_object, definition, object_schema, version
+from tests.support.apiserver import create_widget_crd
+from tests.support.crds import ANY_OBJECT_SCHEMA, crd_resource, custom_object, object_schema, version
 from tests.support.webhook import ALLOWED, MUTATING, VALIDATING, WebhookServer, label_response, patch_response, rule
 
 WIDGETS = crd_resource()
@@ -25,7 +26,7 @@ SPEC = object_schema(
 async def widgets(bare) -> None:
     scale = {"specReplicasPath": ".spec.replicas", "statusReplicasPath": ".status.replicas"}
     served = version(schema=object_schema(spec=SPEC), subresources={"scale": scale})
-    await bare.client.create(CRDS, "", definition("widgets", "Widget", served))
+    await create_widget_crd(bare, served)
 
 
 @pytest.mark.parametrize(

@@ -10,10 +10,10 @@ import pytest_asyncio
 
 from kube32_sim.apimachinery.util.clock import EPOCH, RealClock
 from kube32_sim.cluster.cluster import Cluster
+from tests.support.objects import pod
 from tests.support.wire import connected
 
 PODS = "/api/v1/namespaces/default/pods"
-POD = {"metadata": {"name": "p"}, "spec": {"containers": [{"name": "c", "image": "i"}]}}
 
 
 @pytest_asyncio.fixture
@@ -30,7 +30,7 @@ async def advanced_cluster() -> AsyncIterator[Cluster]:
     [
         ("GET", PODS, None, 200),
         ("HEAD", "/healthz", None, 200),
-        ("POST", PODS, POD, 201),
+        ("POST", PODS, pod("p"), 201),
         ("POST", PODS, {"kind": "Service"}, 400),
         ("POST", PODS, {"metadata": {"name": "p"}}, 422),
         ("GET", f"{PODS}/none", None, 404),

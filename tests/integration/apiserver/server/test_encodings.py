@@ -16,7 +16,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.endpoints.responses import to_yaml
 from kube32_sim.client import DEPLOYMENTS
 from kube32_sim.cluster.cluster import Cluster
-from tests.support.objects import MAPS, config_map_manifest
+from tests.support.objects import MAPS, config_map_manifest, deployment, manifest
 from tests.support.wire import RawConnection, connected
 
 PATH = "/api/v1/namespaces/default/configmaps"
@@ -356,9 +356,7 @@ REVIEW = {
 
 
 async def test_scale_supports_table_and_partial_metadata(bare: Cluster, wire: RawConnection) -> None:
-    pods = {"metadata": {"labels": {"a": "b"}}, "spec": {"containers": [{"name": "c", "image": "i"}]}}
-    spec = {"replicas": 2, "selector": {"matchLabels": {"a": "b"}}, "template": pods}
-    created = await bare.client.create(DEPLOYMENTS, "default", {"metadata": {"name": "d"}, "spec": spec})
+    created = await bare.client.create(DEPLOYMENTS, "default", deployment("d", 2))
     path = "/apis/apps/v1/namespaces/default/deployments/d/scale"
     table = (await wire("GET", path, Accept=f"application/json{TABLE}")).json()
     assert table["metadata"] == {"resourceVersion": created["metadata"]["resourceVersion"]}
@@ -378,12 +376,7 @@ async def test_create_only_resources_do_not_support_tables(bare: Cluster, wire: 
     assert (either.status, either.json()["kind"]) == (201, "SelfSubjectAccessReview")
     metadata = await wire("POST", review, REVIEW, Accept=f"application/json{PARTIAL}")
     assert (metadata.status, metadata.json()["kind"]) == (201, "PartialObjectMetadata")
-    binding = {
-        "apiVersion": "v1",
-        "kind": "Binding",
-        "metadata": {"name": "p"},
-        "target": {"kind": "Node", "name": "n"},
-    }
+    binding = manifest("Binding", "p", target={"kind": "Node", "name": "n"})
     path = "/api/v1/namespaces/default/pods/p/binding"
     assert (await wire("POST", path, binding, Accept=f"application/json{TABLE}")).status == 406
 

@@ -9,7 +9,6 @@ import tarfile
 import threading
 from collections.abc import AsyncIterator
 from dataclasses import dataclass
-from textwrap import dedent
 from typing import Any
 from urllib.parse import urlencode
 
@@ -24,10 +23,12 @@ from kube32_sim.client import NODES, PODS
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.cluster.sync.operations import ClusterOperations
 from kube32_sim.testing import ExecResult
-from tests.support.apiserver import bare_cluster
+from tests.support.apiserver import bare_cluster, enforce_policy, set_container_state
 from tests.support.loop_time import skip_time
 from tests.support.objects import container, node, pod
+from tests.support.policies import policy
 from tests.support.waiting import NEVER, WAIT_TIMEOUT, eventually
+from tests.support.webhook import rule
 from tests.support.wire import connected
 
 V4 = "v4.channel.k8s.io"
@@ -397,21 +398,8 @@ async def test_pod_must_have_a_node(cluster) -> None:
 
 
 async def test_admission_policy_sees_the_command(cluster, http) -> None:
-    manifests = dedent("""
-        apiVersion: admissionregistration.k8s.io/v1
-        kind: ValidatingAdmissionPolicy
-        metadata: {name: no-rm}
-        spec:
-          matchConstraints:
-            resourceRules: [{apiGroups: [""], apiVersions: [v1], operations: [CONNECT], resources: [pods/exec]}]
-          validations: [{expression: "object.command[0] != 'rm'", message: do not remove files}]
-        ---
-        apiVersion: admissionregistration.k8s.io/v1
-        kind: ValidatingAdmissionPolicyBinding
-        metadata: {name: no-rm}
-        spec: {policyName: no-rm, validationActions: [Deny]}
-    """)
-    await ClusterOperations(cluster).apply(manifests)
+    validation = {"expression": "object.command[0] != 'rm'", "message": "do not remove files"}
+    await enforce_policy(cluster, policy(validation, rules=[rule(["pods/exec"], ["CONNECT"])]))
     cluster.executor.functions.append(lambda request: "ok")
     assert (await run(http, "ls")).stdout == b"ok"
     assert "do not remove files" in (await get_error(cluster, build_path("rm")))[1]
@@ -590,12 +578,10 @@ async def test_unreachable_node_fails_the_request(cluster) -> None:
 
 
 async def test_pod_of_external_kubelet_is_rejected() -> None:
-    running = {"name": "c", "image": "i", "imageID": "", "ready": True, "restartCount": 0, "state": {"running": {}}}
     async with Cluster(nodes=0, clock="virtual") as cluster:
         await cluster.client.create(NODES, "", node("desk"))
         await cluster.client.create(PODS, "default", pod("p", spec={"nodeName": "desk"}))
-        patch = {"status": {"containerStatuses": [running]}}
-        await cluster.client.patch(PODS, "default", "p", patch, subresource="status")
+        await set_container_state(cluster, {"running": {}})
         code, message = await get_error(cluster, build_path("ls"))
     assert code == 501
     assert "this server does not simulate the node desk" in message

@@ -10,6 +10,7 @@ import pytest
 
 from kube32_sim.client import NODES, PODS
 from kube32_sim.cluster.cluster import Cluster
+from tests.support.apiserver import set_container_state
 from tests.support.objects import node, pod
 from tests.support.waiting import eventually
 from tests.support.wire import RawConnection, connected
@@ -19,11 +20,6 @@ RUNNING = {"running": {"startedAt": "2026-01-01T00:00:30Z"}}
 TERMINATED = {"terminated": {"exitCode": 0, "startedAt": "2026-01-01T00:00:10Z", "finishedAt": "2026-01-01T00:00:20Z"}}
 
 End = Callable[[Cluster], Coroutine[Any, Any, Any]]
-
-
-async def set_container_state(cluster: Cluster, state: dict[str, Any], restarts: int = 0) -> None:
-    status = {"name": "c", "image": "i", "imageID": "", "ready": True, "restartCount": restarts, "state": state}
-    await cluster.client.patch(PODS, "default", "p", {"status": {"containerStatuses": [status]}}, subresource="status")
 
 
 async def run_pod(cluster: Cluster, text: str = "on\n") -> None:
@@ -41,7 +37,7 @@ async def delete(cluster: Cluster) -> None:
     "end",
     [
         lambda cluster: set_container_state(cluster, TERMINATED),
-        lambda cluster: set_container_state(cluster, RUNNING, 1),
+        lambda cluster: set_container_state(cluster, RUNNING, restarts=1),
         delete,
         Cluster.stop,
     ],

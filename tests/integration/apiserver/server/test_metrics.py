@@ -19,6 +19,7 @@ from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.client import NODES
 from kube32_sim.cluster.cluster import Cluster
 from tests.support import documents
+from tests.support.crds import custom_object, definition
 from tests.support.objects import pod, pod_spec
 from tests.support.servers import CLONE
 from tests.support.waiting import eventually
@@ -177,11 +178,6 @@ async def test_controllers_report_passes_and_work_duration(virtual_cluster: Clus
     assert page.sum(duration, name="node-lifecycle") == page.sum(keys, name="node-lifecycle")
 
 
-async def test_pending_pods_metric_is_absent_without_scheduler(wire: RawConnection) -> None:
-    page = await scrape(wire)
-    assert "scheduler_pending_pods" not in page.kinds
-
-
 async def test_label_values_are_escaped(bare: Cluster, wire: RawConnection) -> None:
     hostile = 'a"b\\c\nd'
     bare._components.backend.metrics.scheduling.attempts[hostile] = 1
@@ -190,6 +186,7 @@ async def test_label_values_are_escaped(bare: Cluster, wire: RawConnection) -> N
 
 async def test_families_without_samples_are_omitted(wire: RawConnection) -> None:
     page = await scrape(wire)
+    assert "scheduler_pending_pods" not in page.kinds
     assert "scheduler_schedule_attempts" not in page.kinds
     assert "scheduler_scheduling_attempt_duration_seconds" not in page.kinds
 
@@ -268,14 +265,11 @@ def test_discovery_of_unknown_groups_does_not_add_series() -> None:
 
 async def test_deleted_crds_leave_no_series(virtual_cluster: Cluster) -> None:
     crds = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"
-    version = {"name": "v1", "served": True, "storage": True, "schema": {"openAPIV3Schema": {"type": "object"}}}
-    spec = {"scope": "Cluster", "names": {"plural": "lamps", "kind": "Lamp"}, "versions": [version]}
     metrics = virtual_cluster._components.handler._request_metrics
     async with connected(virtual_cluster.port) as wire:
         for group in ("a.example.com", "b.example.com"):
-            await wire("POST", crds, {"metadata": {"name": f"lamps.{group}"}, "spec": {**spec, "group": group}})
-            lamp = {"apiVersion": f"{group}/v1", "kind": "Lamp", "metadata": {"name": "hall"}}
-            await wire("POST", f"/apis/{group}/v1/lamps", lamp)
+            await wire("POST", crds, definition("lamps", "Lamp", group=group, scope="Cluster"))
+            await wire("POST", f"/apis/{group}/v1/lamps", custom_object("hall", "Lamp", f"{group}/v1"))
             # The series must go even if nobody scrapes the server.
             assert [labels["group"] for labels, _ in metrics.list_counts() if labels["resource"] == "lamps"] == [group]
             await wire("DELETE", f"{crds}/lamps.{group}")

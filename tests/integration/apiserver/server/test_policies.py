@@ -7,20 +7,13 @@ import pytest
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import DEPLOYMENTS, NAMESPACES, PODS, Resource
 from kube32_sim.cluster.cluster import Cluster
+from tests.support.apiserver import POLICIES, POLICY_BINDINGS, create_widget_crd, enforce_policy, list_names
 from tests.support.crds import CRDS, crd_resource, custom_object, definition, object_schema, version
-from tests.support.objects import MAPS, config_map
+from tests.support.objects import MAPS, config_map, with_kind
 from tests.support.policies import binding, mutating_policy, params_of, policy, stored_deployment
-from tests.support.wire import RawConnection, RawResponse
+from tests.support.wire import RawConnection
 
 GROUP = "admissionregistration.k8s.io"
-VALIDATING = (
-    Resource(GROUP, "v1", "validatingadmissionpolicies"),
-    Resource(GROUP, "v1", "validatingadmissionpolicybindings"),
-)
-MUTATING = (
-    Resource(GROUP, "v1", "mutatingadmissionpolicies"),
-    Resource(GROUP, "v1", "mutatingadmissionpolicybindings"),
-)
 PATH = "/apis/apps/v1/namespaces/default/deployments"
 
 
@@ -29,16 +22,10 @@ def rules(plural: str, group: str = "apps", *operations: str) -> list[JsonObject
     return [{"operations": selected, "apiGroups": [group], "apiVersions": ["*"], "resources": [plural]}]
 
 
-async def install_policy(
-    cluster: Cluster, manifest: JsonObject, *bindings: JsonObject, kind: tuple[Resource, Resource]
-) -> None:
-    for policy_binding in bindings:
-        await cluster.client.create(kind[1], "", policy_binding)
-    await cluster.client.create(kind[0], "", manifest)
-
-
-async def post(wire: RawConnection, obj: JsonObject, path: str = PATH) -> RawResponse:
-    return await wire("POST", path, obj)
+async def install_mutating_policy(cluster: Cluster, manifest: JsonObject) -> None:
+    name = manifest["metadata"]["name"]
+    await cluster.client.create(Resource(GROUP, "v1", "mutatingadmissionpolicybindings"), "", binding(name))
+    await cluster.client.create(Resource(GROUP, "v1", "mutatingadmissionpolicies"), "", manifest)
 
 
 async def test_policy_enforces_limit_from_config_map_param(bare: Cluster, wire: RawConnection) -> None:
@@ -51,16 +38,16 @@ async def test_policy_enforces_limit_from_config_map_param(bare: Cluster, wire: 
         paramKind={"apiVersion": "v1", "kind": "ConfigMap"},
         rules=rules("deployments"),
     )
-    await install_policy(bare, limit, binding(paramRef=params_of("limit")), kind=VALIDATING)
-    denied = await post(wire, stored_deployment(replicas=3))
+    await enforce_policy(bare, limit, paramRef=params_of("limit"))
+    denied = await wire("POST", PATH, stored_deployment(replicas=3))
     assert denied.status == 422
     assert "no params found for policy binding" in denied.json()["message"]
     await bare.client.create(MAPS, "default", config_map("limit", most="2"))
-    denied = await post(wire, stored_deployment(replicas=3))
+    denied = await wire("POST", PATH, stored_deployment(replicas=3))
     message = "ValidatingAdmissionPolicy 'p' with binding 'b' denied request: at most 2"
     assert (denied.status, denied.json()["reason"]) == (403, "Forbidden")
     assert denied.json()["message"] == f'deployments.apps "web" is forbidden: {message}'
-    assert (await post(wire, stored_deployment(replicas=2))).status == 201
+    assert (await wire("POST", PATH, stored_deployment(replicas=2))).status == 201
     patch = {"spec": {"replicas": 5}}
     changed = await wire("PATCH", f"{PATH}/web", patch, Content_Type="application/merge-patch+json")
     assert changed.status == 403
@@ -78,18 +65,18 @@ async def test_policy_validates_custom_resource_with_custom_resource_param(bare:
         paramKind={"apiVersion": "example.com/v1", "kind": "Limit"},
         rules=rules("widgets", "example.com"),
     )
-    await install_policy(bare, manifest, binding(paramRef=params_of("small")), kind=VALIDATING)
+    await enforce_policy(bare, manifest, paramRef=params_of("small"))
     path = "/apis/example.com/v1/namespaces/default/widgets"
-    assert (await post(wire, custom_object("a", spec={"size": 3}), path)).status == 201
-    assert (await post(wire, custom_object("b", spec={"size": 4}), path)).status == 422
+    assert (await wire("POST", path, custom_object("a", spec={"size": 3}))).status == 201
+    assert (await wire("POST", path, custom_object("b", spec={"size": 4}))).status == 422
 
 
 async def test_warn_action_admits_object_with_warning(bare: Cluster, wire: RawConnection) -> None:
     manifest = policy(
         {"expression": "has(object.metadata.labels)", "message": "unlabelled"}, rules=rules("deployments")
     )
-    await install_policy(bare, manifest, binding(actions=["Warn"]), kind=VALIDATING)
-    response = await post(wire, stored_deployment())
+    await enforce_policy(bare, manifest, actions=["Warn"])
+    response = await wire("POST", PATH, stored_deployment())
     assert response.status == 201
     text = "Validation failed for ValidatingAdmissionPolicy 'p' with binding 'b': unlabelled"
     assert response.headers["warning"] == [f'299 - "{text}"']
@@ -99,24 +86,21 @@ async def test_policy_sees_only_old_object_on_delete(bare: Cluster, wire: RawCon
     guarded = policy(
         "!('keep' in oldObject.metadata.?labels.orValue({}))", "object == null", rules=rules("*", "*", "DELETE")
     )
-    await install_policy(bare, guarded, binding(), kind=VALIDATING)
+    await enforce_policy(bare, guarded)
     await bare.client.create(DEPLOYMENTS, "default", stored_deployment(labels={"keep": "1"}))
     await bare.client.create(DEPLOYMENTS, "default", stored_deployment("other"))
     assert (await wire("DELETE", f"{PATH}/web")).status == 422
     assert (await wire("DELETE", f"{PATH}/other")).status == 200
-    assert [item["metadata"]["name"] for item in (await bare.client.list(DEPLOYMENTS, "default")).items] == ["web"]
+    assert await list_names(bare, DEPLOYMENTS, "default") == ["web"]
 
 
 async def test_binding_honors_namespace_selector(bare: Cluster, wire: RawConnection) -> None:
     match = {"matchPolicy": "Equivalent", "namespaceSelector": {"matchLabels": {"frozen": "yes"}}, "objectSelector": {}}
-    await install_policy(
-        bare, policy("false", rules=rules("deployments")), binding(matchResources=match), kind=VALIDATING
-    )
+    await enforce_policy(bare, policy("false", rules=rules("deployments")), matchResources=match)
     for name, labels in (("ice", {"frozen": "yes"}), ("water", {})):
         await bare.client.create(NAMESPACES, "", {"metadata": {"name": name, "labels": labels}})
-        obj = stored_deployment()
-        obj["metadata"]["namespace"] = name
-        status = (await post(wire, obj, f"/apis/apps/v1/namespaces/{name}/deployments")).status
+        obj = stored_deployment(namespace=name)
+        status = (await wire("POST", f"/apis/apps/v1/namespaces/{name}/deployments", obj)).status
         assert status == (422 if labels else 201)
 
 
@@ -127,14 +111,14 @@ async def test_mutating_policy_changes_created_and_dry_run_objects(bare: Cluster
         "Object.spec.template.spec.containers{name: 'side', image: 'envoy'}}]",
         rules=rules("deployments", "apps", "CREATE"),
     )
-    await install_policy(bare, labelling, binding(), kind=MUTATING)
-    created = (await post(wire, stored_deployment())).json()
+    await install_mutating_policy(bare, labelling)
+    created = (await wire("POST", PATH, stored_deployment())).json()
     assert created["metadata"]["labels"] == {"by": "system.admin"}
     assert [item["name"] for item in created["spec"]["template"]["spec"]["containers"]] == ["main", "side"]
     assert created["spec"]["template"]["spec"]["containers"][1]["terminationMessagePolicy"] == "File"
     managed = {entry["manager"] for entry in created["metadata"]["managedFields"]}
     assert len(managed) == 1
-    dry = await post(wire, stored_deployment("dry"), f"{PATH}?dryRun=All")
+    dry = await wire("POST", f"{PATH}?dryRun=All", stored_deployment("dry"))
     assert dry.json()["metadata"]["labels"] == {"by": "system.admin"}
 
 
@@ -142,13 +126,13 @@ async def test_mutation_merges_custom_resource_lists_by_schema(bare: Cluster, wi
     part = object_schema(name={"type": "string"}, n={"type": "integer"}) | {"required": ["name"]}
     parts = {"type": "array", "items": part, "x-kubernetes-list-type": "map", "x-kubernetes-list-map-keys": ["name"]}
     schema = object_schema(spec=object_schema(parts=parts))
-    await bare.client.create(CRDS, "", definition("widgets", "Widget", version(schema=schema)))
+    await create_widget_crd(bare, version(schema=schema))
     manifest = mutating_policy(
         "Object{spec: Object.spec{parts: [Object.spec.parts{name: 'b', n: 2}]}}", rules=rules("widgets", "example.com")
     )
-    await install_policy(bare, manifest, binding(), kind=MUTATING)
+    await install_mutating_policy(bare, manifest)
     obj = custom_object("a", spec={"parts": [{"name": "a", "n": 1}, {"name": "b", "n": 1}]})
-    response = await post(wire, obj, "/apis/example.com/v1/namespaces/default/widgets")
+    response = await wire("POST", "/apis/example.com/v1/namespaces/default/widgets", obj)
     assert response.json()["spec"]["parts"] == [{"name": "a", "n": 1}, {"name": "b", "n": 2}]
 
 
@@ -159,11 +143,9 @@ async def test_validating_policy_sees_mutated_object(bare: Cluster, wire: RawCon
         name="grow",
         reinvocation_policy="IfNeeded",
     )
-    await install_policy(bare, growing, binding("grow"), kind=MUTATING)
-    await install_policy(
-        bare, policy("object.spec.replicas < 9", rules=rules("deployments")), binding(), kind=VALIDATING
-    )
-    response = await post(wire, stored_deployment())
+    await install_mutating_policy(bare, growing)
+    await enforce_policy(bare, policy("object.spec.replicas < 9", rules=rules("deployments")))
+    response = await wire("POST", PATH, stored_deployment())
     assert (response.status, response.json()["message"].rpartition(": ")[2]) == (422, "object.spec.replicas < 9")
     assert not (await bare.client.list(DEPLOYMENTS, "default")).items
 
@@ -171,7 +153,7 @@ async def test_validating_policy_sees_mutated_object(bare: Cluster, wire: RawCon
 async def test_policies_match_scale_and_status_subresources(bare: Cluster, wire: RawConnection) -> None:
     await bare.client.create(DEPLOYMENTS, "default", stored_deployment())
     manifest = policy("object.spec.replicas < 3 && object.kind == 'Scale'", rules=rules("deployments/scale"))
-    await install_policy(bare, manifest, binding(), kind=VALIDATING)
+    await enforce_policy(bare, manifest)
     merge = "application/merge-patch+json"
     for replicas, status in ((2, 200), (4, 422)):
         patch = {"spec": {"replicas": replicas}}
@@ -179,40 +161,41 @@ async def test_policies_match_scale_and_status_subresources(bare: Cluster, wire:
     plain = await wire("PATCH", f"{PATH}/web", {"spec": {"replicas": 5}}, Content_Type=merge)
     assert plain.status == 200
     frozen = policy("object.status == oldObject.status", name="s", rules=rules("deployments/status"))
-    await install_policy(bare, frozen, binding("s", "s"), kind=VALIDATING)
+    await enforce_policy(bare, frozen, name="s")
     patch = {"status": {"replicas": 5}}
     assert (await wire("PATCH", f"{PATH}/web/status", patch, Content_Type=merge)).status == 422
 
 
-@pytest.mark.parametrize("deleted", ["policy", "binding"])
-async def test_deleting_policy_or_binding_stops_enforcement(bare: Cluster, wire: RawConnection, deleted: str) -> None:
-    await install_policy(bare, policy("false", rules=rules("deployments")), binding(), kind=VALIDATING)
-    assert (await post(wire, stored_deployment())).status == 422
-    resource, name = (VALIDATING[0], "p") if deleted == "policy" else (VALIDATING[1], "b")
+@pytest.mark.parametrize(("resource", "name"), [(POLICIES, "p"), (POLICY_BINDINGS, "b")], ids=["policy", "binding"])
+async def test_deleting_policy_or_binding_stops_enforcement(
+    bare: Cluster, wire: RawConnection, resource: Resource, name: str
+) -> None:
+    await enforce_policy(bare, policy("false", rules=rules("deployments")))
+    assert (await wire("POST", PATH, stored_deployment())).status == 422
     await bare.client.delete(resource, "", name)
-    assert (await post(wire, stored_deployment())).status == 201
+    assert (await wire("POST", PATH, stored_deployment())).status == 201
 
 
 async def test_deny_all_policy_can_still_be_updated(bare: Cluster, wire: RawConnection) -> None:
     deny_all = policy("false")
-    await install_policy(bare, deny_all, binding(), kind=VALIDATING)
-    assert (await post(wire, stored_deployment())).status == 422
+    await enforce_policy(bare, deny_all)
+    assert (await wire("POST", PATH, stored_deployment())).status == 422
     path = f"/apis/{GROUP}/v1/validatingadmissionpolicies/p"
     patch = {"spec": {"validations": [{"expression": "true"}]}}
     assert (await wire("PATCH", path, patch, Content_Type="application/merge-patch+json")).status == 200
-    assert (await post(wire, stored_deployment())).status == 201
+    assert (await wire("POST", PATH, stored_deployment())).status == 201
 
 
 async def test_policy_blocks_controller_writes_until_unbound() -> None:
     async with Cluster(nodes=1, clock="virtual") as cluster:
         manifest = policy("request.userInfo.username == 'nobody'", rules=rules("pods", "", "CREATE"))
-        await install_policy(cluster, manifest, binding(), kind=VALIDATING)
-        status = (await cluster.client.get(VALIDATING[0], "", "p"))["status"]
+        await enforce_policy(cluster, manifest)
+        status = (await cluster.client.get(POLICIES, "", "p"))["status"]
         assert status == {"observedGeneration": 1, "typeChecking": {}}
         await cluster.client.create(DEPLOYMENTS, "default", stored_deployment())
         await cluster.advance("30s")
         assert not (await cluster.client.list(PODS, "default")).items
-        await cluster.client.delete(VALIDATING[1], "", "b")
+        await cluster.client.delete(POLICY_BINDINGS, "", "b")
         await cluster.advance("120s")
         assert (await cluster.client.list(PODS, "default")).items
 
@@ -220,18 +203,18 @@ async def test_policy_blocks_controller_writes_until_unbound() -> None:
 async def test_policy_status_reports_type_errors() -> None:
     async with Cluster(nodes=0, clock="virtual") as cluster:
         sized = version(schema=object_schema(spec=object_schema(size={"type": "integer"})))
-        await cluster.client.create(CRDS, "", definition("widgets", "Widget", sized))
+        await create_widget_crd(cluster, sized)
         manifest = policy("object.spec.size > 1", "object.spec.sise > 1", rules=rules("widgets", "example.com"))
         manifest["spec"]["matchConstraints"]["resourceRules"][0]["apiVersions"] = ["v1"]
-        created = await cluster.client.create(VALIDATING[0], "", manifest)
-        stored = await cluster.client.get(VALIDATING[0], "", "p")
+        created = await cluster.client.create(POLICIES, "", manifest)
+        stored = await cluster.client.get(POLICIES, "", "p")
         (warning,) = stored["status"]["typeChecking"]["expressionWarnings"]
         assert warning["fieldRef"] == "spec.validations[1].expression"
         assert warning["warning"].startswith("example.com/v1, Kind=Widget: ERROR: <input>:1:12: undefined field 'sise'")
         assert stored["metadata"]["resourceVersion"] != created["metadata"]["resourceVersion"]
         stored["spec"]["validations"] = [{"expression": "object.spec.size > 1"}]
-        await cluster.client.update(VALIDATING[0], "", stored)
-        status = (await cluster.client.get(VALIDATING[0], "", "p"))["status"]
+        await cluster.client.update(POLICIES, "", stored)
+        status = (await cluster.client.get(POLICIES, "", "p"))["status"]
         assert status == {"observedGeneration": 2, "typeChecking": {}}
 
 
@@ -254,17 +237,11 @@ async def test_policy_status_reports_type_errors() -> None:
 )
 async def test_malformed_mutation_causes_no_server_error(bare: Cluster, wire: RawConnection, operation: str) -> None:
     await bare.client.create(DEPLOYMENTS, "default", stored_deployment("before"))
-    await install_policy(
-        bare, mutating_policy(f"[JSONPatch{operation}]", rules=rules("deployments")), binding(), kind=MUTATING
-    )
-    created = await post(wire, stored_deployment())
+    await install_mutating_policy(bare, mutating_policy(f"[JSONPatch{operation}]", rules=rules("deployments")))
+    created = await wire("POST", PATH, stored_deployment())
     patch = {"spec": {"replicas": 2}}
     changed = await wire("PATCH", f"{PATH}/before", patch, Content_Type="application/merge-patch+json")
     path = f"{PATH}/before?fieldManager=me&force=true"
-    applied = await wire(
-        "PATCH",
-        path,
-        {"apiVersion": "apps/v1", "kind": "Deployment", **stored_deployment("before")},
-        Content_Type="application/apply-patch+yaml",
-    )
+    manifest = with_kind("Deployment", stored_deployment("before"))
+    applied = await wire("PATCH", path, manifest, Content_Type="application/apply-patch+yaml")
     assert max(response.status for response in (created, changed, applied)) < 500

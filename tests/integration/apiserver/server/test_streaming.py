@@ -17,7 +17,7 @@ from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import Limits
 from tests.support.apiserver import bare_cluster
 from tests.support.loop_time import skip_time
-from tests.support.objects import MAPS, config_map, with_metadata
+from tests.support.objects import MAPS, config_map, pod, with_metadata
 from tests.support.waiting import NEVER, WAIT_TIMEOUT, eventually
 from tests.support.wire import RawConnection, connected
 
@@ -356,9 +356,8 @@ async def test_replayed_events_include_selector_transitions(bare: Cluster, wire:
 
 async def test_node_name_watch_sees_pod_once_bound(bare: Cluster, wire: RawConnection) -> None:
     events = await wire.watch("/api/v1/pods?watch=true&fieldSelector=spec.nodeName=n1")
-    pod = {"metadata": {"name": "p"}, "spec": {"containers": [{"name": "c", "image": "i"}]}}
     target = {"metadata": {"name": "p"}, "target": {"kind": "Node", "name": "n1"}}
-    await bare.client.create(PODS, "default", pod)
+    await bare.client.create(PODS, "default", pod("p"))
     await bare.client.create(PODS, "default", target, subresource="binding", name="p")
     assert type_and_name(await anext(events)) == ("ADDED", "p")
 

@@ -7,7 +7,8 @@ from typing import Any
 import pytest
 
 from kube32_sim.cluster.cluster import Cluster
-from tests.support.crds import CRDS, custom_object, definition, version
+from tests.support.apiserver import create_widget_crd
+from tests.support.crds import custom_object, version
 from tests.support.objects import pod
 from tests.support.wire import RawConnection
 
@@ -29,7 +30,7 @@ async def _widgets(bare: Cluster) -> None:
         version("v2", stored=False, deprecated=True),
         version("v3", stored=False, served=False),
     )
-    await bare.client.create(CRDS, "", definition("widgets", "Widget", *versions))
+    await create_widget_crd(bare, *versions)
 
 
 def limit_range(name: str = "a", **metadata: Any) -> dict[str, Any]:

@@ -9,7 +9,7 @@ import pytest
 from kube32_sim.client import DEPLOYMENTS, NAMESPACES, NODES, PODS, QUOTAS, Resource
 from kube32_sim.cluster.cluster import Cluster
 from tests.support import crds
-from tests.support.apiserver import bare_cluster
+from tests.support.apiserver import bare_cluster, create_widget_crd
 from tests.support.loop_time import skip_time
 from tests.support.objects import MAPS, container, deployment, node, pod_manifest
 from tests.support.webhook import VALIDATING, WebhookServer, rule
@@ -124,14 +124,14 @@ async def test_defaults_for_nulls_count_against_the_size_budget(bare, wire, monk
     monkeypatch.setattr("kube32_sim.apis.apiextensions.structural.MAX_VALUES", 2)
     kind, value = ("array", [None] * 3) if keyword == "items" else ("object", dict.fromkeys("abc"))
     schema = crds.object_schema(spec={"type": kind, keyword: {"type": "integer", "default": 1}})
-    await bare.client.create(crds.CRDS, "", crds.definition("widgets", "Widget", crds.version(schema=schema)))
+    await create_widget_crd(bare, crds.version(schema=schema))
     assert (await wire("POST", WIDGETS, crds.custom_object("a", spec=value))).status == 413
 
 
 async def test_status_patch_of_custom_resource_is_defaulted_and_validated_on_its_own(bare, wire) -> None:
     schema = crds.object_schema(status=crds.object_schema(count={"type": "integer", "default": 1, "maximum": 1}))
     version = crds.version(schema=schema, subresources={"status": {}})
-    await bare.client.create(crds.CRDS, "", crds.definition("widgets", "Widget", version))
+    await create_widget_crd(bare, version)
     await wire("POST", WIDGETS, crds.custom_object("a"))
     patched = (
         await wire("PATCH", f"{WIDGETS}/a/status", {"metadata": {"labels": {"a": "b"}}, "status": {}}, **MERGE)

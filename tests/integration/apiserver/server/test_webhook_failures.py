@@ -19,7 +19,7 @@ from kube32_sim.client import DEPLOYMENTS, NAMESPACES, SERVICES, Resource
 from kube32_sim.client.http import HttpClient
 from kube32_sim.cluster.cluster import Cluster
 from tests.support.loop_time import pace_event_loop
-from tests.support.objects import MAPS, config_map
+from tests.support.objects import MAPS, config_map, deployment
 from tests.support.ports import reserve_port
 from tests.support.webhook import (
     ALLOWED,
@@ -49,15 +49,8 @@ async def create_error(cluster: Cluster, name: str = "a") -> str:
 
 
 async def configure(cluster: Cluster, client: JsonObject, kind: Resource = VALIDATING, **overrides: Any) -> None:
-    webhook = {
-        "name": "v.example.com",
-        "clientConfig": client,
-        "sideEffects": "None",
-        "admissionReviewVersions": ["v1"],
-        "rules": [CREATE_MAPS],
-        **overrides,
-    }
-    await cluster.client.create(kind, "", {"metadata": {"name": "v"}, "webhooks": [webhook]})
+    """Configure the webhook `v` with this `clientConfig`."""
+    await WebhookServer().configure(cluster, kind, "v", CREATE_MAPS, clientConfig=client, **overrides)
 
 
 async def test_connection_errors_match_upstream(bare: Cluster, hook: WebhookServer) -> None:
@@ -230,9 +223,7 @@ async def test_webhook_can_call_api_server_on_virtual_clock(hook: WebhookServer)
 
         rules = (rule(["pods"], ["CREATE"]), rule(["deployments"], ["CREATE"], "apps"))
         await hook.configure(cluster, MUTATING, "m", *rules, handler=handle)
-        template = {"metadata": {"labels": {"app": "d"}}, "spec": {"containers": [{"name": "c", "image": "i"}]}}
-        spec = {"selector": {"matchLabels": {"app": "d"}}, "template": template}
-        await client.create(DEPLOYMENTS, "default", {"metadata": {"name": "d"}, "spec": spec})
+        await client.create(DEPLOYMENTS, "default", deployment("d"))
         await cluster.advance("10s")
         names = [item["metadata"]["name"] for item in (await client.list(MAPS, "default")).items]
         assert [name.rpartition("-")[0] for name in names] == ["made-for", "made-for-d"]

@@ -7,7 +7,7 @@ import pytest
 from kube32_sim.client import PODS, SERVICES
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import OptionError, ServeOptions, parse_webhook_routes
-from tests.support.apiserver import bare_cluster
+from tests.support.apiserver import bare_cluster, patch_pod_status
 from tests.support.objects import MAPS, config_map, pod, service
 from tests.support.webhook import MUTATING, VALIDATING, WebhookServer, expect_api_error, rule
 from tests.support.wire import RawConnection
@@ -18,13 +18,7 @@ PATH = "/api/v1/namespaces/default/configmaps"
 async def install(cluster: Cluster, hook: WebhookServer) -> None:
     await cluster.client.create(SERVICES, "default", service("hook", {"app": "hook"}, ports=[{"port": 443}]))
     await cluster.client.create(PODS, "default", pod("hook", labels={"app": "hook"}))
-    await cluster.client.patch(
-        PODS,
-        "default",
-        "hook",
-        {"status": {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]}},
-        subresource="status",
-    )
+    await patch_pod_status(cluster, "hook", phase="Running", conditions=[{"type": "Ready", "status": "True"}])
     for kind, name in ((MUTATING, "m"), (VALIDATING, "v")):
         reference = {"namespace": "default", "name": "hook", "path": f"/{name}"}
         client = {"service": reference, "caBundle": hook.client("")["caBundle"]}

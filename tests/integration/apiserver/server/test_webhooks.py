@@ -7,7 +7,9 @@ import pytest
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import AUTOSCALERS, DEPLOYMENTS, LEASES, NAMESPACES, NODES, PODS, Resource
 from kube32_sim.cluster.cluster import Cluster
-from tests.support.objects import MAPS, config_map, node, pod
+from tests.support.apiserver import create_widget_crd
+from tests.support.crds import custom_object, object_schema, version
+from tests.support.objects import MAPS, config_map, deployment, node, pod, with_metadata
 from tests.support.webhook import (
     MUTATING,
     VALIDATING,
@@ -24,9 +26,7 @@ ALL_MAPS = rule(["configmaps"], ["*"])
 
 
 async def create_config_map(cluster: Cluster, name: str = "a", **labels: str) -> JsonObject:
-    return await cluster.client.create(
-        MAPS, "default", {**config_map(name), "metadata": {"name": name, "labels": labels}}
-    )
+    return await cluster.client.create(MAPS, "default", with_metadata(config_map(name), labels=labels))
 
 
 async def test_admission_review_describes_create_request(
@@ -123,12 +123,9 @@ async def test_delete_collection_returns_warnings(bare: Cluster, wire: RawConnec
 
 async def test_patch_is_applied_before_defaulting_and_validation(bare: Cluster, hook: WebhookServer) -> None:
     container = {"name": "sidecar", "image": "i", "unknown": 1}
+    add_container = {"op": "add", "path": "/spec/containers/-", "value": container}
     await hook.configure(
-        bare,
-        MUTATING,
-        "m",
-        rule(["pods"], ["CREATE"]),
-        handler=lambda _: patch_response({"op": "add", "path": "/spec/containers/-", "value": container}),
+        bare, MUTATING, "m", rule(["pods"], ["CREATE"]), handler=lambda _: patch_response(add_container)
     )
     created = await bare.client.create(PODS, "default", pod("p"))
     added = created["spec"]["containers"][1]
@@ -173,16 +170,11 @@ async def test_webhooks_match_by_rules_selectors_and_conditions(bare: Cluster, h
     await hook.configure(bare, VALIDATING, "namespaces", CREATE_MAPS, namespaceSelector={"matchLabels": {"x": "y"}})
     await hook.configure(bare, VALIDATING, "objects", ALL_MAPS, objectSelector={"matchLabels": {"app": "a"}})
     await hook.configure(bare, VALIDATING, "others", rule(["secrets", "pods"], ["*"]))
-    await hook.configure(
-        bare,
-        VALIDATING,
-        "conditions",
-        ALL_MAPS,
-        matchConditions=[
-            {"name": "one", "expression": "request.operation != 'DELETE'"},
-            {"name": "two", "expression": "object.metadata.name == 'm'"},
-        ],
-    )
+    conditions = [
+        {"name": "one", "expression": "request.operation != 'DELETE'"},
+        {"name": "two", "expression": "object.metadata.name == 'm'"},
+    ]
+    await hook.configure(bare, VALIDATING, "conditions", ALL_MAPS, matchConditions=conditions)
     await create_config_map(bare)
     await create_config_map(bare, "m")
     assert hook.called == ["conditions"]
@@ -241,9 +233,7 @@ async def test_subresources_match_their_own_rules(bare: Cluster, hook: WebhookSe
 
 
 async def test_scale_webhook_receives_and_mutates_scale_object(bare: Cluster, hook: WebhookServer) -> None:
-    template = {"metadata": {"labels": {"app": "d"}}, "spec": pod()["spec"]}
-    spec = {"selector": {"matchLabels": {"app": "d"}}, "template": template}
-    await bare.client.create(DEPLOYMENTS, "default", {"metadata": {"name": "d"}, "spec": spec})
+    await bare.client.create(DEPLOYMENTS, "default", deployment("d"))
     scale_down = patch_response({"op": "replace", "path": "/spec/replicas", "value": 2})
     await hook.configure(
         bare, MUTATING, "m", rule(["deployments/scale"], ["UPDATE"], "apps"), handler=lambda _: scale_down
@@ -316,29 +306,19 @@ async def test_custom_resource_is_converted_to_webhook_version(
 ) -> None:
     """The mutated object is pruned, defaulted and validated against the schema."""
     fields = {"size": {"type": "integer", "maximum": 5}, "color": {"type": "string", "default": "red"}}
-    spec = {"type": "object", "properties": {"spec": {"type": "object", "properties": fields}}}
-    version = {"served": True, "schema": {"openAPIV3Schema": spec}, "subresources": {"status": {}}}
-    names = {"plural": "widgets", "singular": "widget", "kind": "Widget", "listKind": "WidgetList"}
-    definition = {
-        "group": "example.com",
-        "scope": "Namespaced",
-        "names": names,
-        "versions": [{"name": "v1", "storage": True, **version}, {"name": "v2", "storage": False, **version}],
-    }
-    definitions = Resource("apiextensions.k8s.io", "v1", "customresourcedefinitions")
-    await bare.client.create(definitions, "", {"metadata": {"name": "widgets.example.com"}, "spec": definition})
+    served = {"schema": object_schema(spec=object_schema(**fields)), "subresources": {"status": {}}}
+    await create_widget_crd(bare, version("v1", **served), version("v2", stored=False, **served))
     await hook.configure(bare, MUTATING, "m", rule(["widgets"], ["CREATE"], "example.com", "v2"))
     value: JsonObject = {"size": 3, "more": 1}
     hook.handlers["m"] = lambda _: patch_response({"op": "add", "path": "/spec", "value": value})
     path = "/apis/example.com/v1/namespaces/default/widgets"
-    widget = {"apiVersion": "example.com/v1", "kind": "Widget", "metadata": {"name": "w"}}
-    created = (await wire("POST", path, widget)).json()
+    created = (await wire("POST", path, custom_object("w"))).json()
     assert (created["apiVersion"], created["spec"]) == ("example.com/v1", {"size": 3, "color": "red"})
     [review] = hook.reviews
     assert (review["object"]["apiVersion"], review["kind"]["version"]) == ("example.com/v2", "v2")
     assert review["requestKind"] == {"group": "example.com", "version": "v1", "kind": "Widget"}
     value["size"] = 9
-    response = await wire("POST", path, {**widget, "metadata": {"name": "x"}})
+    response = await wire("POST", path, custom_object("x"))
     assert (response.status, "spec.size" in response.json()["message"]) == (422, True)
     await wire("DELETE", f"{path}/w")
     assert bare.store.list(("example.com", "widgets")) == []
@@ -385,9 +365,8 @@ async def test_webhooks_with_same_ca_share_one_connection(bare: Cluster) -> None
 
 async def test_namespace_review_uses_its_name_as_namespace(bare: Cluster, hook: WebhookServer) -> None:
     await hook.configure(bare, VALIDATING, "v", rule(["namespaces"], ["*"]))
-    namespaces = Resource("", "v1", "namespaces")
-    await bare.client.create(namespaces, "", {"metadata": {"name": "n"}})
-    await bare.client.patch(namespaces, "", "n", {"metadata": {"labels": {"a": "b"}}})
+    await bare.client.create(NAMESPACES, "", {"metadata": {"name": "n"}})
+    await bare.client.patch(NAMESPACES, "", "n", {"metadata": {"labels": {"a": "b"}}})
     assert [(item["namespace"], item["name"]) for item in hook.reviews] == [("n", "n"), ("n", "n")]
 
 
@@ -402,9 +381,7 @@ async def test_controllers_and_kubelets_use_upstream_identities(hook: WebhookSer
         await cluster.client.create(
             roles, "", {**role, "rules": [{"apiGroups": ["x"], "resources": ["y"], "verbs": ["get"]}]}
         )
-        template = {"metadata": {"labels": {"app": "d"}}, "spec": {"containers": [{"name": "c", "image": "i"}]}}
-        spec = {"selector": {"matchLabels": {"app": "d"}}, "template": template}
-        await cluster.client.create(DEPLOYMENTS, "default", {"metadata": {"name": "d"}, "spec": spec})
+        await cluster.client.create(DEPLOYMENTS, "default", deployment("d"))
         await cluster.client.create(NAMESPACES, "", {"metadata": {"name": "n"}})
         await cluster.advance("10s")
         await cluster.client.delete(DEPLOYMENTS, "default", "d")

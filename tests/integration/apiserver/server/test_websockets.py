@@ -12,6 +12,7 @@ import pytest_asyncio
 
 from kube32_sim.client import NODES, PODS
 from kube32_sim.cluster.cluster import Cluster
+from tests.support.apiserver import set_container_state
 from tests.support.objects import MAPS, config_map, node, pod
 from tests.support.waiting import eventually
 from tests.support.wire import RawConnection
@@ -28,11 +29,8 @@ async def http(bare: Cluster) -> AsyncIterator[aiohttp.ClientSession]:
 
 
 async def set_state(cluster: Cluster, state: str, restarts: int = 0) -> dict:
-    status = {"name": "c", "image": "i", "imageID": "", "ready": True, "restartCount": restarts}
-    status["state"] = {state: {"exitCode": 0} if state == "terminated" else {}}
-    status["lastState"] = {"terminated": {"exitCode": 1}}
-    patch = {"status": {"containerStatuses": [status]}}
-    return await cluster.client.patch(PODS, "default", "p", patch, subresource="status")
+    details = {"exitCode": 0} if state == "terminated" else {}
+    return await set_container_state(cluster, {state: details}, {"terminated": {"exitCode": 1}}, restarts)
 
 
 @pytest_asyncio.fixture
