@@ -53,6 +53,9 @@ class RawConnection:
         await self.send_request(method, path, body, **headers)
         return await self.read_response(bodyless=method == "HEAD")
 
+    async def merge_patch(self, path: str, body: Any) -> RawResponse:
+        return await self("PATCH", path, body, Content_Type="application/merge-patch+json")
+
     async def read_head(self) -> RawResponse:
         """Read the status line and headers of the next response."""
         async with asyncio.timeout(self.timeout):
@@ -145,3 +148,9 @@ async def connected(port: int, *, receive_buffer: int = 0) -> AsyncIterator[RawC
         yield wire
     finally:
         await wire.close()
+
+
+async def request_once(port: int, method: str, path: str, body: Any = None, **headers: str) -> RawResponse:
+    """Send one request on a new connection."""
+    async with connected(port) as wire:
+        return await wire(method, path, body, **headers)

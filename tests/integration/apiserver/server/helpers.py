@@ -9,10 +9,12 @@ from typing import Any
 
 from kube32_sim.apiserver.server.app import ApiServer
 from kube32_sim.apiserver.server.handler import ApiHandler
+from kube32_sim.client import CONFIG_MAPS
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import Limits
 from tests.support.apiserver import bare_cluster
 from tests.support.loop_time import pace_event_loop
+from tests.support.objects import config_map
 from tests.support.waiting import NEVER
 from tests.support.wire import RawConnection, RawResponse, connected
 
@@ -35,6 +37,16 @@ def assert_error_status(response: RawResponse, code: int, reason: str, message: 
     status = response.json()
     assert (response.status, status["code"], status["reason"]) == (code, code, reason), status
     assert message in status["message"]
+
+
+def assert_too_large(response: RawResponse, code: int, message: str) -> None:
+    assert_error_status(response, code, "RequestEntityTooLarge", message)
+
+
+async def create_config_maps(cluster: Cluster, count: int, size: int) -> None:
+    """Create the ConfigMaps `m0`, `m1` and so on, each with `size` bytes of data."""
+    for number in range(count):
+        await cluster.client.create(CONFIG_MAPS, "default", config_map(f"m{number}", text="x" * size))
 
 
 def sized_config_map(name: str, size: int, **fields: Any) -> bytes:

@@ -13,10 +13,10 @@ import pytest_asyncio
 
 from kube32_sim.client import Resource
 from kube32_sim.cluster.cluster import Cluster
-from tests.support.wire import RawResponse, connected, encode_head
+from tests.support.certificates import WHOAMI
+from tests.support.wire import RawResponse, connected, request_once
 
 SECRETS = "/api/v1/namespaces/default/secrets"
-WHOAMI = "/apis/authentication.k8s.io/v1/selfsubjectreviews"
 REVIEWS = "/apis/authentication.k8s.io/v1/tokenreviews"
 ADMIN_TOKEN, USER_TOKEN = "root-token", "ann-token"
 ENCODED_TOKEN = base64.b64encode(ADMIN_TOKEN.encode()).decode()
@@ -38,13 +38,7 @@ async def send(
     cluster: Cluster, path: str, headers: dict[str, str], method: str = "GET", body: Any = None
 ) -> RawResponse:
     """Send a request without validating or normalizing its headers."""
-    data = b"" if body is None else json.dumps(body).encode()
-    sent = {"Host": "localhost", **headers}
-    if body is not None:
-        sent |= {"Content-Type": "application/json", "Content-Length": str(len(data))}
-    async with connected(cluster.port) as wire:
-        await wire.send(encode_head(f"{method} {path} HTTP/1.1", sent) + data)
-        return await wire.read_response(bodyless=method == "HEAD")
+    return await request_once(cluster.port, method, path, body, **headers)
 
 
 async def whoami(cluster: Cluster, headers: dict[str, str]) -> str:
@@ -179,16 +173,7 @@ async def test_obfuscated_paths_do_not_bypass_authorization(rbac_cluster: Cluste
 async def test_anonymous_access_is_limited_to_public_paths(rbac_cluster: Cluster) -> None:
     for path in ("/healthz", "/livez", "/readyz", "/version", "/ui/"):  # the UI page contains no cluster data
         assert (await send(rbac_cluster, path, {})).status == 200, path
-    for path in (
-        "/metrics",
-        "/",
-        "/api",
-        "/apis",
-        "/openapi/v2",
-        "/openapi/v3",
-        "/openid/v1/jwks",
-        "/healthz/ping",
-    ):
+    for path in ("/metrics", "/", "/api", "/apis", "/openapi/v2", "/openapi/v3", "/openid/v1/jwks", "/healthz/ping"):
         assert (await send(rbac_cluster, path, {})).status == 403, path
     assert (await send(rbac_cluster, "/metrics", {"Authorization": f"Bearer {USER_TOKEN}"})).status == 403
     assert (await send(rbac_cluster, "/metrics", {"Authorization": f"Bearer {ADMIN_TOKEN}"})).status == 200

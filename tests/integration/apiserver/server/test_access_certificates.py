@@ -18,6 +18,7 @@ from cryptography.x509.oid import ExtendedKeyUsageOID
 
 from kube32_sim.apimachinery.util.clock import RealClock
 from kube32_sim.apiserver.authentication.client_certificates import CREDENTIAL_ID_KEY, configure_tls
+from kube32_sim.client.kubeconfig import Access, write_kubeconfig
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import OptionError, ServeOptions
 from tests.support.certificates import WHOAMI, CertificateAuthority
@@ -121,15 +122,15 @@ async def test_certificate_without_common_name_is_ignored(
 async def test_invalid_certificate_fails_handshake(
     rbac_cluster: Cluster, authority: CertificateAuthority, tmp_path: Path, case: str, caplog: pytest.LogCaptureFixture
 ) -> None:
+    other = tmp_path / "other"
+    other.mkdir()
     bad = {
         "foreign": lambda: CertificateAuthority(tmp_path, "authority2").client("eve", ["system:masters"]),
         "expired": lambda: authority.client("eve", ["system:masters"], days=(-3, -2)),
         "not-yet-valid": lambda: authority.client("eve", ["system:masters"], days=(1, 2)),
         "server": lambda: authority.client("eve", ["system:masters"], usage=ExtendedKeyUsageOID.SERVER_AUTH),
         # An untrusted CA with the same name as the trusted one.
-        "same-ca-name": lambda: CertificateAuthority(_create_subdirectory(tmp_path), "authority").client(
-            "eve", ["system:masters"]
-        ),
+        "same-ca-name": lambda: CertificateAuthority(other).client("eve", ["system:masters"]),
     }[case]()
     with pytest.raises((ssl.SSLError, ConnectionError, http.client.RemoteDisconnected)):
         await asyncio.to_thread(send_request, rbac_cluster, bad)
@@ -137,12 +138,6 @@ async def test_invalid_certificate_fails_handshake(
         await asyncio.to_thread(send_request, rbac_cluster, bad, maximum_version=ssl.TLSVersion.TLSv1_2)
     message = r"TLS handshake error from 127\.0\.0\.1:\d+: the client certificate is invalid: .+ \(--client-ca-file\)"
     assert re.fullmatch(message, caplog.messages[-1]) or case not in ("foreign", "expired")  # logging is rate-limited
-
-
-def _create_subdirectory(parent: Path) -> Path:
-    path = parent / "other"
-    path.mkdir()
-    return path
 
 
 async def test_certificate_expiry_is_checked_after_handshake(
@@ -174,7 +169,6 @@ async def test_certificate_is_ignored_without_client_ca(authority: CertificateAu
 async def test_kubectl_authenticates_with_certificate(
     rbac_cluster: Cluster, authority: CertificateAuthority, tmp_path: Path
 ) -> None:
-    from kube32_sim.client.kubeconfig import Access, write_kubeconfig
 
     ann = authority.client("ann", ["devs"])
     access = Access(rbac_cluster.url, ca=rbac_cluster.access.ca)
@@ -226,6 +220,8 @@ def test_client_ca_file_requires_tls(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("host", ["0.0.0.0", "::", "192.0.2.1", "example.org"])
 def test_non_loopback_host_requires_authentication(host: str, tmp_path: Path) -> None:
+    ServeOptions(host=host, allow_anonymous=True)
+    ServeOptions(host=host, token_file=tmp_path / "tokens.csv")
     ServeOptions(host=host, tls_self_signed=True)
     ServeOptions(host=host, tls_self_signed=True, client_ca_file=tmp_path / "ca.pem")
     with pytest.raises(OptionError, match="--allow-anonymous"):

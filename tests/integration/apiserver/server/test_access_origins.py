@@ -13,7 +13,7 @@ import pytest_asyncio
 from kube32_sim.apiserver.filters.origins import OriginFilter, build_origin_filter
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import OptionError, ServeOptions
-from tests.support.wire import RawConnection, RawResponse, connected, encode_head
+from tests.support.wire import RawConnection, connected, encode_head, request_once
 
 NAMESPACES = "/api/v1/namespaces"
 
@@ -23,11 +23,6 @@ async def aliased_cluster() -> AsyncIterator[Cluster]:
     """Start a cluster with two additional allowed hosts."""
     async with Cluster(nodes=0, controllers="none", allowed_hosts=("Sim.Example.com", "fd00::1")) as cluster:
         yield cluster
-
-
-async def send_request(cluster: Cluster, method: str = "GET", path: str = "/api", **headers: str) -> RawResponse:
-    async with connected(cluster.port) as wire:
-        return await wire(method, path, **headers)
 
 
 @pytest.mark.sample(6)
@@ -40,7 +35,7 @@ async def send_request(cluster: Cluster, method: str = "GET", path: str = "/api"
     ],
 )  # fmt: skip
 async def test_local_and_allowed_hosts_are_accepted(aliased_cluster: Cluster, host: str) -> None:
-    assert (await send_request(aliased_cluster, Host=host)).status == 200
+    assert (await request_once(aliased_cluster.port, "GET", "/api", Host=host)).status == 200
 
 
 @pytest.mark.sample(8)
@@ -55,15 +50,15 @@ async def test_local_and_allowed_hosts_are_accepted(aliased_cluster: Cluster, ho
 )  # fmt: skip
 async def test_unknown_hosts_are_rejected(aliased_cluster: Cluster, host: str) -> None:
     for path in ("/api", "/healthz", "/nowhere", f"{NAMESPACES}?watch=1"):
-        response = await send_request(aliased_cluster, path=path, Host=host)
+        response = await request_once(aliased_cluster.port, "GET", path, Host=host)
         assert (response.status, response.json()["reason"]) == (403, "Forbidden")
         assert response.json()["message"].startswith('host "')
         assert '" is not allowed: ' in response.json()["message"]
 
 
 async def test_host_error_suggests_allowed_host_option(aliased_cluster: Cluster) -> None:
-    message = (await send_request(aliased_cluster, Host="host.docker.internal:6443")).json()["message"]
-    assert message == (
+    response = await request_once(aliased_cluster.port, "GET", "/api", Host="host.docker.internal:6443")
+    assert response.json()["message"] == (
         'host "host.docker.internal:6443" is not allowed: start the server with --allowed-host host.docker.internal'
     )
 
@@ -77,9 +72,7 @@ async def test_absolute_request_target_overrides_host_header(aliased_cluster: Cl
         ("HTTP://evil.example:80/api", "localhost", 403),
         ("*", "localhost", 400),
     ):
-        async with connected(aliased_cluster.port) as wire:
-            await wire.send(encode_head(f"GET {target} HTTP/1.1", {"Host": host}))
-            assert (await wire.read_response()).status == code, target
+        assert (await request_once(aliased_cluster.port, "GET", target, Host=host)).status == code, target
 
 
 async def test_connect_method_is_rejected(wire: RawConnection) -> None:
@@ -103,12 +96,12 @@ async def test_http_1_0_needs_no_host(aliased_cluster: Cluster) -> None:
 
 
 FOREIGN_ORIGINS = ("http://evil.example", "https://evil.example:6443", "null", "http://localhost", "http://localhost:3000",
-           "http://127.0.0.1:6443", "file://", "http://localhost:6443.evil.example", "", "\xff",
+           "http://127.0.0.1:6443", "file://", "http://localhost:6443.evil.example", "\xff",
            "chrome-extension://x", "http://localhost:6443, http://evil.example")  # fmt: skip
 
 
 @pytest.mark.sample(3)
-@pytest.mark.parametrize("origin", [origin for origin in FOREIGN_ORIGINS if origin])
+@pytest.mark.parametrize("origin", FOREIGN_ORIGINS)
 async def test_cross_origin_requests_are_rejected(aliased_cluster: Cluster, origin: str) -> None:
     for method, path in (
         ("POST", NAMESPACES),
@@ -116,7 +109,7 @@ async def test_cross_origin_requests_are_rejected(aliased_cluster: Cluster, orig
         ("OPTIONS", NAMESPACES),
         ("DELETE", f"{NAMESPACES}/x"),
     ):
-        response = await send_request(aliased_cluster, method, path, Host="localhost:6443", Origin=origin)
+        response = await request_once(aliased_cluster.port, method, path, Host="localhost:6443", Origin=origin)
         assert (response.status, response.json()["reason"]) == (403, "Forbidden")
         assert "cross-origin requests are not allowed" in response.json()["message"]
 
@@ -140,26 +133,22 @@ async def test_origin_error_suggests_allowed_host_only_for_possible_proxy(aliase
         ({"Sec-Fetch-Site": "same-site"}, ""),
         ({"Access-Control-Request-Method": "POST"}, ""),
     ):
-        async with connected(aliased_cluster.port) as wire:
-            sent = {"Host": "localhost:6443", "Origin": "http://dash.example:3000", **headers}
-            await wire.send(encode_head(f"OPTIONS {NAMESPACES} HTTP/1.1", sent))
-            assert (await wire.read_response()).json()["message"] == message + extra
+        sent = {"Host": "localhost:6443", "Origin": "http://dash.example:3000", **headers}
+        response = await request_once(aliased_cluster.port, "OPTIONS", NAMESPACES, **sent)
+        assert response.json()["message"] == message + extra
     # A page on another local port gets no hint.
     for origin in ("http://localhost:3000", "http://127.0.0.1:8000"):
-        async with connected(aliased_cluster.port) as wire:
-            await wire.send(encode_head(f"GET {NAMESPACES} HTTP/1.1", {"Host": "localhost:6443", "Origin": origin}))
-            assert (await wire.read_response()).json()["message"] == message.replace("http://dash.example:3000", origin)
+        response = await request_once(aliased_cluster.port, "GET", NAMESPACES, Host="localhost:6443", Origin=origin)
+        assert response.json()["message"] == message.replace("http://dash.example:3000", origin)
 
 
 @pytest.mark.parametrize("kind", ["text/plain", "application/x-www-form-urlencoded", "multipart/form-data; boundary=x"])
 async def test_cross_origin_form_post_creates_nothing(aliased_cluster: Cluster, kind: str) -> None:
     body = b'{"apiVersion":"v1","kind":"Namespace","metadata":{"name":"forged"}}'
     for headers in ({"Origin": "http://evil.example"}, {"Origin": "null"}, {"Sec-Fetch-Site": "cross-site"}):
-        async with connected(aliased_cluster.port) as wire:
-            sent = {"Host": "localhost", "Content-Type": kind, "Content-Length": str(len(body)), **headers}
-            await wire.send(encode_head(f"POST {NAMESPACES} HTTP/1.1", sent) + body)
-            assert (await wire.read_response()).status == 403
-    assert (await send_request(aliased_cluster, path=f"{NAMESPACES}/forged")).status == 404
+        response = await request_once(aliased_cluster.port, "POST", NAMESPACES, body, Content_Type=kind, **headers)
+        assert response.status == 403
+    assert (await request_once(aliased_cluster.port, "GET", f"{NAMESPACES}/forged")).status == 404
 
 
 WATCH = f"{NAMESPACES}?watch=1"
@@ -223,7 +212,7 @@ async def test_websocket_from_other_origin_needs_bearer_token_that_no_page_can_s
 async def test_same_origin_requests_and_navigation_are_allowed(
     aliased_cluster: Cluster, headers: dict[str, str]
 ) -> None:
-    response = await send_request(aliased_cluster, Host="localhost:6443", **headers)
+    response = await request_once(aliased_cluster.port, "GET", "/api", Host="localhost:6443", **headers)
     assert response.status == 200
     assert not [name for name in response.headers if name.startswith("access-control-")]
 
@@ -231,11 +220,11 @@ async def test_same_origin_requests_and_navigation_are_allowed(
 @pytest.mark.parametrize("site", ["cross-site", "same-site", "", "what"])
 async def test_cross_site_images_frames_and_posts_are_rejected(aliased_cluster: Cluster, site: str) -> None:
     headers = {"Sec-Fetch-Site": site, "Sec-Fetch-Mode": "no-cors", "Sec-Fetch-Dest": "image"}
-    assert (await send_request(aliased_cluster, **headers)).status == 403
+    assert (await request_once(aliased_cluster.port, "GET", "/api", **headers)).status == 403
     frame = {"Sec-Fetch-Site": site, "Sec-Fetch-Mode": "navigate", "Sec-Fetch-Dest": "iframe"}
-    assert (await send_request(aliased_cluster, **frame)).status == 403
+    assert (await request_once(aliased_cluster.port, "GET", "/api", **frame)).status == 403
     link = {"Sec-Fetch-Site": site, "Sec-Fetch-Mode": "navigate", "Sec-Fetch-Dest": "document"}
-    assert (await send_request(aliased_cluster, "POST", NAMESPACES, **link)).status == 403
+    assert (await request_once(aliased_cluster.port, "POST", NAMESPACES, **link)).status == 403
 
 
 def accepts(origins: OriginFilter, host: str) -> bool:
@@ -277,7 +266,8 @@ def test_empty_host_option_is_rejected(host: str) -> None:
 async def test_allowed_host_localhost_permits_origins_on_other_ports() -> None:
     async with Cluster(nodes=0, controllers="none", allowed_hosts=["localhost"]) as cluster:
         for origin, code in (("http://localhost:3000", 200), ("http://127.0.0.1:3000", 403), ("null", 403)):
-            assert (await send_request(cluster, Host="localhost:6443", Origin=origin)).status == code
+            response = await request_once(cluster.port, "GET", "/api", Host="localhost:6443", Origin=origin)
+            assert response.status == code
 
 
 def test_accepted_host_cache_is_bounded() -> None:

@@ -18,7 +18,7 @@ from kube32_sim.client import EVENTS
 from kube32_sim.cluster.cluster import Cluster
 from tests.support import objects
 from tests.support.webhook import MUTATING, VALIDATING, WebhookServer, rule
-from tests.support.wire import RawResponse, connected
+from tests.support.wire import RawResponse, connected, request_once
 
 MARKER = "S3cr3tMarker"
 ENCODED = base64.b64encode(MARKER.encode()).decode()
@@ -31,6 +31,7 @@ MARKER_FORMS = (
 )
 """The forms in which the marker could leak: plain, base64 (whole, partial and shifted) and hex."""
 SECRETS = "/api/v1/namespaces/default/secrets"
+KEPT = f"{SECRETS}/kept"
 REVIEWS = "/apis/authentication.k8s.io/v1/tokenreviews"
 JSON_PATCH, MERGE, STRATEGIC, APPLY = (
     {"Content_Type": f"application/{kind}"}
@@ -81,51 +82,46 @@ INVALID_REQUESTS: list[tuple[str, str, Any, dict[str, str]]] = [
     ("POST", SECRETS, f"- {MARKER}\n".encode(), YAML),
     ("POST", SECRETS, f"k8s\0{MARKER}".encode(), {"Content_Type": "application/vnd.kubernetes.protobuf"}),
     ("POST", SECRETS, MARKER.encode(), {"Content_Type": "text/plain"}),
-    ("PUT", f"{SECRETS}/kept", secret("kept", type="other", data={"k": ENCODED}), {}),
-    ("PUT", f"{SECRETS}/kept", secret("other", data={"k": ENCODED}), {}),
+    ("PUT", KEPT, secret("kept", type="other", data={"k": ENCODED}), {}),
+    ("PUT", KEPT, secret("other", data={"k": ENCODED}), {}),
     ("PUT", f"{SECRETS}/locked", secret("locked", stringData={"k": f"other{MARKER}"}), {}),
-    ("PATCH", f"{SECRETS}/kept", [{"op": "test", "path": "/data/k", "value": MARKER}], JSON_PATCH),
-    ("PATCH", f"{SECRETS}/kept", [{"op": "add", "path": "/data/k/x", "value": MARKER}], JSON_PATCH),
-    ("PATCH", f"{SECRETS}/kept", [{"op": "add", "path": "/data/k", "value": [MARKER]}], JSON_PATCH),
-    ("PATCH", f"{SECRETS}/kept", [{"op": "add", "path": "/data/x", "value": 7}], JSON_PATCH),
-    ("PATCH", f"{SECRETS}/kept", [{"op": "copy", "from": "/data", "path": "/data/x"}], JSON_PATCH),
-    ("PATCH", f"{SECRETS}/kept", [{"op": "replace", "path": "/kind", "value": "Other"}], JSON_PATCH),
-    ("PATCH", f"{SECRETS}/kept", [{"op": MARKER, "path": "/data/x", "value": MARKER}], JSON_PATCH),
+    ("PATCH", KEPT, [{"op": "test", "path": "/data/k", "value": MARKER}], JSON_PATCH),
+    ("PATCH", KEPT, [{"op": "add", "path": "/data/k/x", "value": MARKER}], JSON_PATCH),
+    ("PATCH", KEPT, [{"op": "add", "path": "/data/k", "value": [MARKER]}], JSON_PATCH),
+    ("PATCH", KEPT, [{"op": "add", "path": "/data/x", "value": 7}], JSON_PATCH),
+    ("PATCH", KEPT, [{"op": "copy", "from": "/data", "path": "/data/x"}], JSON_PATCH),
+    ("PATCH", KEPT, [{"op": "replace", "path": "/kind", "value": "Other"}], JSON_PATCH),
+    ("PATCH", KEPT, [{"op": MARKER, "path": "/data/x", "value": MARKER}], JSON_PATCH),
     *(
-        (
-            "PATCH",
-            f"{SECRETS}/kept?fieldValidation=Strict",
-            [{"op": "copy", "from": "/data/k", "path": path}],
-            JSON_PATCH,
-        )
+        ("PATCH", f"{KEPT}?fieldValidation=Strict", [{"op": "copy", "from": "/data/k", "path": path}], JSON_PATCH)
         for path in (
             *("/apiVersion", "/kind", "/type", "/immutable", "/metadata/name", "/metadata/namespace", "/metadata/uid"),
             *("/metadata/resourceVersion", "/metadata/finalizers", "/metadata/labels", "/metadata/creationTimestamp"),
         )
     ),
-    ("PATCH", f"{SECRETS}/kept", [{"op": "move", "from": "/data/k", "path": "/metadata/name"}], JSON_PATCH),
-    ("PATCH", f"{SECRETS}/kept", [{"op": "copy", "from": "/data", "path": "/metadata/labels"}], JSON_PATCH),
+    ("PATCH", KEPT, [{"op": "move", "from": "/data/k", "path": "/metadata/name"}], JSON_PATCH),
+    ("PATCH", KEPT, [{"op": "copy", "from": "/data", "path": "/metadata/labels"}], JSON_PATCH),
     (
         "PATCH",
-        f"{SECRETS}/kept",
+        KEPT,
         [
             {"op": "add", "path": "/metadata/finalizers", "value": []},
             {"op": "copy", "from": "/data/k", "path": "/metadata/finalizers/-"},
         ],
         JSON_PATCH,
     ),
-    ("PATCH", f"{SECRETS}/kept", {"data": {"k": f"{MARKER}!"}}, MERGE),
-    ("PATCH", f"{SECRETS}/kept", {"data": {"x": 7}}, MERGE),
-    ("PATCH", f"{SECRETS}/kept", {"kind": "Other"}, MERGE),
-    ("PATCH", f"{SECRETS}/kept", MARKER.encode(), MERGE),
-    ("PATCH", f"{SECRETS}/kept", {"data": MARKER}, STRATEGIC),
-    ("PATCH", f"{SECRETS}/kept", {"data": {"$patch": MARKER, "k": MARKER}}, STRATEGIC),
-    ("PATCH", f"{SECRETS}/kept", {"data": {"k": 7}}, STRATEGIC),
-    ("PATCH", f"{SECRETS}/kept?fieldManager=two", secret("kept", data={"k": ENCODED}), APPLY),
-    ("PATCH", f"{SECRETS}/kept?fieldManager=two", secret("kept", data=MARKER), APPLY),
-    ("PATCH", f"{SECRETS}/kept?fieldManager=two", secret("kept", data={"k": [MARKER]}), APPLY),
-    ("PATCH", f"{SECRETS}/kept?fieldManager=two", secret_yaml(f"  k: *{MARKER}"), APPLY),
-    ("PATCH", f"{SECRETS}/kept?fieldManager=two", secret_yaml(f"  k: [{MARKER}"), APPLY),
+    ("PATCH", KEPT, {"data": {"k": f"{MARKER}!"}}, MERGE),
+    ("PATCH", KEPT, {"data": {"x": 7}}, MERGE),
+    ("PATCH", KEPT, {"kind": "Other"}, MERGE),
+    ("PATCH", KEPT, MARKER.encode(), MERGE),
+    ("PATCH", KEPT, {"data": MARKER}, STRATEGIC),
+    ("PATCH", KEPT, {"data": {"$patch": MARKER, "k": MARKER}}, STRATEGIC),
+    ("PATCH", KEPT, {"data": {"k": 7}}, STRATEGIC),
+    ("PATCH", f"{KEPT}?fieldManager=two", secret("kept", data={"k": ENCODED}), APPLY),
+    ("PATCH", f"{KEPT}?fieldManager=two", secret("kept", data=MARKER), APPLY),
+    ("PATCH", f"{KEPT}?fieldManager=two", secret("kept", data={"k": [MARKER]}), APPLY),
+    ("PATCH", f"{KEPT}?fieldManager=two", secret_yaml(f"  k: *{MARKER}"), APPLY),
+    ("PATCH", f"{KEPT}?fieldManager=two", secret_yaml(f"  k: [{MARKER}"), APPLY),
     ("POST", REVIEWS, {"spec": {"token": [MARKER]}}, {}),
     ("POST", REVIEWS, {"spec": {"audiences": MARKER}}, {}),
     ("GET", SECRETS, None, {"Authorization": f"Bearer {MARKER}"}),
@@ -158,8 +154,7 @@ async def send_request(
     cluster: Cluster, method: str, path: str, body: Any = None, user: str = "root", **headers: str
 ) -> RawResponse:
     headers = {"Authorization": f"Bearer {MARKER}-{user}", **headers}
-    async with connected(cluster.port) as wire:
-        return await wire(method, path, body, **headers)
+    return await request_once(cluster.port, method, path, body, **headers)
 
 
 def find_leaks(output: str) -> list[str]:
@@ -198,12 +193,12 @@ async def test_rejected_requests_leak_no_secret_data(rbac_cluster: Cluster, capl
 async def test_patch_that_copies_secret_data_reports_invalid_field(rbac_cluster: Cluster) -> None:
     for path, field in (("/metadata/uid", "metadata.uid"), ("/type", "type")):
         response = await send_request(
-            rbac_cluster, "PATCH", f"{SECRETS}/kept", [{"op": "copy", "from": "/data/k", "path": path}], **JSON_PATCH
+            rbac_cluster, "PATCH", KEPT, [{"op": "copy", "from": "/data/k", "path": path}], **JSON_PATCH
         )
         assert response.status == 422
         assert response.json()["message"].startswith(f"{field}: invalid after applying the patch")
     patch = {"metadata": {"labels": {"a": "no label!"}}}  # metadata that the client sent is still echoed
-    assert b"no label!" in (await send_request(rbac_cluster, "PATCH", f"{SECRETS}/kept", patch, **MERGE)).body
+    assert b"no label!" in (await send_request(rbac_cluster, "PATCH", KEPT, patch, **MERGE)).body
 
 
 @pytest.mark.sample(2)
@@ -236,11 +231,11 @@ async def test_malformed_headers_are_not_echoed(
 async def test_forbidden_responses_leak_no_secret_data(rbac_cluster: Cluster) -> None:
     for method, path in (
         ("GET", SECRETS),
-        ("GET", f"{SECRETS}/kept"),
+        ("GET", KEPT),
         ("GET", f"{SECRETS}?watch=1"),
         ("GET", f"{SECRETS}?fieldSelector=type%3DOpaque"),
-        ("DELETE", f"{SECRETS}/kept"),
-        ("PUT", f"{SECRETS}/kept"),
+        ("DELETE", KEPT),
+        ("PUT", KEPT),
         ("GET", "/api/v1/watch/namespaces/default/secrets/kept?resourceVersion=0"),
         ("GET", "/api/v1/secrets?limit=1"),
     ):
@@ -250,32 +245,29 @@ async def test_forbidden_responses_leak_no_secret_data(rbac_cluster: Cluster) ->
 
 async def test_tables_and_metadata_do_not_show_values(rbac_cluster: Cluster) -> None:
     for kind in ("Table", "PartialObjectMetadataList"):
-        version = "v1"
         response = await send_request(
-            rbac_cluster, "GET", SECRETS, Accept=f"application/json;as={kind};g=meta.k8s.io;v={version}"
+            rbac_cluster, "GET", SECRETS, Accept=f"application/json;as={kind};g=meta.k8s.io;v=v1"
         )
         assert (response.status, find_leaks(dump_response(response))) == (200, []), kind
 
 
 @pytest.mark.parametrize("policy", ["Ignore", "Fail"])
 async def test_webhook_echoing_secret_does_not_leak_it(
-    rbac_cluster: Cluster, caplog: pytest.LogCaptureFixture, policy: str
+    hook: WebhookServer, rbac_cluster: Cluster, caplog: pytest.LogCaptureFixture, policy: str
 ) -> None:
-    hook = WebhookServer()
-    async with hook.serving():
-        echoes = {
-            "whole": web.json_response,
-            "broken": lambda request: web.Response(status=500, text=json.dumps(request["object"]["data"])),
-            "odd": lambda request: {"allowed": True, "patchType": "JSONPatch", "patch": request["object"]["data"]["k"]},
-        }
-        for name, responder in echoes.items():
-            kind = MUTATING if name == "odd" else VALIDATING
-            settings: Any = {"handler": responder, "failurePolicy": policy}
-            await hook.configure(rbac_cluster, kind, name, rule(["secrets"], ["CREATE"]), **settings)
-        response = await send_request(rbac_cluster, "POST", SECRETS, secret("new", stringData={"k": MARKER}))
-        assert response.status == (201 if policy == "Ignore" else 500)
-        assert hook.called
-        assert policy == "Ignore" or find_leaks(dump_response(response)) == []
+    echoes = {
+        "whole": web.json_response,
+        "broken": lambda request: web.Response(status=500, text=json.dumps(request["object"]["data"])),
+        "odd": lambda request: {"allowed": True, "patchType": "JSONPatch", "patch": request["object"]["data"]["k"]},
+    }
+    for name, responder in echoes.items():
+        kind = MUTATING if name == "odd" else VALIDATING
+        settings: Any = {"handler": responder, "failurePolicy": policy}
+        await hook.configure(rbac_cluster, kind, name, rule(["secrets"], ["CREATE"]), **settings)
+    response = await send_request(rbac_cluster, "POST", SECRETS, secret("new", stringData={"k": MARKER}))
+    assert response.status == (201 if policy == "Ignore" else 500)
+    assert hook.called
+    assert policy == "Ignore" or find_leaks(dump_response(response)) == []
     assert find_leaks(dump_logs(caplog)) == []
     assert ("failing open" in dump_logs(caplog)) is (policy == "Ignore")
 

@@ -9,7 +9,7 @@ import pytest
 
 from kube32_sim.client import NODES, PODS, Resource
 from kube32_sim.cluster.cluster import Cluster
-from tests.support.objects import config_map_manifest, deployment_manifest
+from tests.support.objects import config_map_manifest, deployment_manifest, with_metadata
 from tests.support.wire import RawConnection, RawResponse
 
 APPLY = "application/apply-patch+yaml"
@@ -75,25 +75,13 @@ async def test_duplicate_key_handling_follows_field_validation(wire: RawConnecti
         (config_map_manifest() | {"metadata": None}, 400, "the name of the object (c based on URL) was undeterminable"),
         (config_map_manifest() | {"metadata": {}}, 400, "the name of the object (c based on URL) was undeterminable"),
         (config_map_manifest() | {"metadata": {"name": "x"}}, 400, "the name of the object (x) does not match"),
-        (
-            config_map_manifest() | {"metadata": {"name": "c", "namespace": "x"}},
-            400,
-            "the namespace of the provided object",
-        ),
-        (config_map_manifest() | {"metadata": {"name": "c", "uid": "u"}}, 409, "uid mismatch: the provided object"),
+        (with_metadata(config_map_manifest(), namespace="x"), 400, "the namespace of the provided object"),
+        (with_metadata(config_map_manifest(), uid="u"), 409, "uid mismatch: the provided object"),
         (config_map_manifest() | {"metadata": "c"}, 400, ".metadata: expected map"),
         (config_map_manifest() | {"nope": 1}, 400, ".nope: field not declared in schema"),
         (config_map_manifest(a={}), 400, ".data.a: expected string"),
-        (
-            config_map_manifest() | {"metadata": {"name": "c", "creationTimestamp": "x"}},
-            400,
-            "cannot be handled as a ConfigMap",
-        ),
-        (
-            config_map_manifest() | {"metadata": {"name": "c", "labels": {"a b": ""}}},
-            422,
-            "metadata.labels: Invalid value",
-        ),
+        (with_metadata(config_map_manifest(), creationTimestamp="x"), 400, "cannot be handled as a ConfigMap"),
+        (with_metadata(config_map_manifest(), labels={"a b": ""}), 422, "metadata.labels: Invalid value"),
     ],
 )
 async def test_rejected_apply_stores_nothing(wire: RawConnection, config: Any, code: int, message: str) -> None:
@@ -127,9 +115,7 @@ async def test_apply_in_missing_namespace_returns_404(wire: RawConnection) -> No
 
 async def test_apply_enforces_resource_version_precondition(wire: RawConnection) -> None:
     created = (await apply(wire, f"{MAPS}/c", config_map_manifest(a="1"))).json()["metadata"]
-    stale = await apply(
-        wire, f"{MAPS}/c", config_map_manifest(a="2") | {"metadata": {"name": "c", "resourceVersion": "1"}}
-    )
+    stale = await apply(wire, f"{MAPS}/c", with_metadata(config_map_manifest(a="2"), resourceVersion="1"))
     assert (stale.status, stale.json()["reason"]) == (409, "Conflict")
     assert "the object has been modified" in stale.json()["message"]
     version = {"name": "c", "resourceVersion": created["resourceVersion"], "uid": created["uid"]}
@@ -149,14 +135,13 @@ async def test_conflict_is_rejected_unless_forced(wire: RawConnection) -> None:
     assert conflict.json()["details"]["causes"] == [
         {"reason": "FieldManagerConflict", "message": 'conflict with "one"', "field": ".data.a"}
     ]
-    assert managers_of(await apply(wire, f"{MAPS}/c", config_map_manifest(a="2"), "two", force="true")) == [
-        ("two", "Apply", "")
-    ]
+    forced = await apply(wire, f"{MAPS}/c", config_map_manifest(a="2"), "two", force="true")
+    assert managers_of(forced) == [("two", "Apply", "")]
 
 
 async def test_force_is_rejected_for_merge_patch(wire: RawConnection) -> None:
     await apply(wire, f"{MAPS}/c", config_map_manifest(a="1"))
-    response = await wire("PATCH", f"{MAPS}/c?force=true", {"data": {"a": "2"}}, Content_Type=MERGE)
+    response = await wire.merge_patch(f"{MAPS}/c?force=true", {"data": {"a": "2"}})
     assert (response.status, response.json()["details"]["kind"]) == (422, "PatchOptions")
 
 
@@ -255,7 +240,7 @@ async def test_managed_fields_can_be_cleared(wire: RawConnection, method: str, m
     await apply(wire, f"{MAPS}/c", config_map_manifest(a="1"))
     response = await wire(method, f"{MAPS}/c", body, Content_Type=media_type)
     assert (response.status, managers_of(response)) == (200, [])
-    patched = await wire("PATCH", f"{MAPS}/c", {"data": {"b": "2"}}, Content_Type=MERGE)
+    patched = await wire.merge_patch(f"{MAPS}/c", {"data": {"b": "2"}})
     assert managers_of(patched) == [], "field tracking must stay off until the next apply"
     again = await apply(wire, f"{MAPS}/c", config_map_manifest(c="3"))
     assert managers_of(again) == [("one", "Apply", ""), ("before-first-apply", "Update", "")]
@@ -265,7 +250,7 @@ async def test_managed_fields_cannot_be_cleared_through_subresource(wire: RawCon
     await apply(wire, f"{DEPLOYMENTS}/d", deployment_manifest("d"))
     for empty in ([], [{}]):
         body = {"metadata": {"managedFields": empty}}
-        response = await wire("PATCH", f"{DEPLOYMENTS}/d/status", body, Content_Type=MERGE)
+        response = await wire.merge_patch(f"{DEPLOYMENTS}/d/status", body)
         assert managers_of(response) == [("one", "Apply", "")]
 
 
@@ -274,7 +259,7 @@ async def test_invalid_managed_fields_are_ignored(wire: RawConnection) -> None:
     good = {"manager": "x", "operation": "Update", "apiVersion": "v1", "fieldsType": "FieldsV1", "fieldsV1": {}}
     for invalid in ({"operation": "Nope"}, {"apiVersion": ""}, {"fieldsType": ""}, {"fieldsV1": {"nope": {}}}):
         body = {"metadata": {"managedFields": [{**good, **invalid}]}}
-        response = await wire("PATCH", f"{MAPS}/c", body, Content_Type=MERGE)
+        response = await wire.merge_patch(f"{MAPS}/c", body)
         assert response.status == 200
         assert response.json()["metadata"] == first.json()["metadata"]
 

@@ -16,9 +16,9 @@ from kube32_sim.apiserver.authentication.authenticator import (
 )
 from kube32_sim.client import SECRETS, SERVICE_ACCOUNTS
 from kube32_sim.cluster.cluster import Cluster
-from kube32_sim.options import OptionError, ServeOptions
 from tests.support.apiserver import bare_cluster
-from tests.support.wire import RawResponse, connected
+from tests.support.certificates import WHOAMI
+from tests.support.wire import RawResponse, request_once
 
 TOKENS = """# who may call
 root,admin,1,"system:masters"
@@ -46,8 +46,7 @@ async def send(
     cluster: Cluster, path: str, authorization: str = "", method: str = "GET", body: object = None
 ) -> RawResponse:
     headers = {"Authorization": authorization} if authorization else {}
-    async with connected(cluster.port) as wire:
-        return await wire(method, path, body, **headers)
+    return await request_once(cluster.port, method, path, body, **headers)
 
 
 def test_token_file_defines_users_and_groups(tmp_path: Path) -> None:
@@ -176,8 +175,7 @@ async def test_service_account_token_is_valid_until_it_expires(secured: Cluster)
     path = "/api/v1/namespaces/default/serviceaccounts/robot/token"
     created = await send(secured, path, "Bearer root", "POST", {"spec": {"expirationSeconds": 600}})
     token = created.json()["status"]["token"]
-    review_path = "/apis/authentication.k8s.io/v1/selfsubjectreviews"
-    review = await send(secured, review_path, f"Bearer {token}", "POST", {})
+    review = await send(secured, WHOAMI, f"Bearer {token}", "POST", {})
     assert review.json()["status"]["userInfo"]["username"] == "system:serviceaccount:default:robot"
     assert (await send(secured, "/api/v1/nodes", f"Bearer {token[:-2]}")).status == 401
     head, claims, signature = token.split(".")
@@ -243,18 +241,9 @@ async def test_any_request_is_allowed_without_token_file(bare: Cluster) -> None:
         assert (await send(bare, "/api/v1/nodes", header)).status == 200
 
 
-@pytest.mark.parametrize("host", ["0.0.0.0", "::", "192.0.2.1", "example.org"])
-def test_non_loopback_host_requires_tokens_or_allow_anonymous(tmp_path: Path, host: str) -> None:
-    with pytest.raises(OptionError, match="--allow-anonymous"):
-        ServeOptions(host=host)
-    ServeOptions(host=host, allow_anonymous=True)
-    ServeOptions(host=host, token_file=write_token_file(tmp_path, TOKENS))
-
-
 async def whoami(cluster: Cluster, **headers: str) -> dict[str, object]:
     review = {"apiVersion": "authentication.k8s.io/v1", "kind": "SelfSubjectReview"}
-    async with connected(cluster.port) as wire:
-        response = await wire("POST", "/apis/authentication.k8s.io/v1/selfsubjectreviews", review, **headers)
+    response = await request_once(cluster.port, "POST", WHOAMI, review, **headers)
     info = response.json()["status"]["userInfo"] if response.status == 201 else {}
     return {"code": response.status, **info}
 
@@ -273,22 +262,19 @@ async def test_admin_can_impersonate_users_and_service_accounts(secured: Cluster
         "extra": {"team/x": ["y"]},
     }
     account = await whoami(
-        secured, Authorization="Bearer root", **{"Impersonate-User": "system:serviceaccount:kube-system:sa"}
+        secured, Authorization="Bearer root", Impersonate_User="system:serviceaccount:kube-system:sa"
     )
     assert account["groups"] == ["system:serviceaccounts", "system:serviceaccounts:kube-system", "system:authenticated"]
 
 
 async def test_impersonated_anonymous_user_is_forbidden(secured: Cluster) -> None:
-    assert await whoami(secured, Authorization="Bearer root", **{"Impersonate-User": "system:anonymous"}) == {
-        "code": 403
-    }
+    assert await whoami(secured, Authorization="Bearer root", Impersonate_User="system:anonymous") == {"code": 403}
 
 
-async def test_impersonation_needs_a_user_header_and_an_authenticated_caller(secured: Cluster) -> None:
-    assert await whoami(secured, Authorization="Bearer root", **{"Impersonate-Group": "devs"}) == {"code": 400}
-    assert await whoami(secured, **{"Impersonate-User": "admin"}) == {"code": 403}
+async def test_impersonation_needs_an_authenticated_caller(secured: Cluster) -> None:
+    assert await whoami(secured, Impersonate_User="admin") == {"code": 403}
 
 
-@pytest.mark.parametrize("header", ["Impersonate-Uid", "Impersonate-Extra-team"])
-async def test_impersonating_uid_or_extra_without_user_returns_400(secured: Cluster, header: str) -> None:
+@pytest.mark.parametrize("header", ["Impersonate-Group", "Impersonate-Uid", "Impersonate-Extra-team"])
+async def test_impersonating_group_uid_or_extra_without_user_returns_400(secured: Cluster, header: str) -> None:
     assert await whoami(secured, Authorization="Bearer root", **{header: "x"}) == {"code": 400}

@@ -13,19 +13,29 @@ from kube32_sim.apimachinery import paths
 from kube32_sim.apimachinery.authorization import AuthorizationAttributes
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.authorization import build_attributes
-from kube32_sim.client import PODS, SECRETS, SERVICE_ACCOUNTS, Resource
+from kube32_sim.client import (
+    CLUSTER_ROLE_BINDINGS,
+    CLUSTER_ROLES,
+    PODS,
+    ROLE_BINDINGS,
+    ROLES,
+    SECRETS,
+    SERVICE_ACCOUNTS,
+    Resource,
+)
 from kube32_sim.cluster.cluster import Cluster
 from tests.support.apiserver import bare_cluster
+from tests.support.certificates import WHOAMI
 from tests.support.objects import pod
 from tests.support.rbac import binding, rule
-from tests.support.wire import RawResponse, connected
+from tests.support.wire import RawResponse, request_once
 
 GROUP = "rbac.authorization.k8s.io"
 TOKENS = 'root,admin,1,"system:masters"\nann-token,ann,2,"devs"\nbob-token,bob,3\n'
 SERVICE = "https://kubernetes.default.svc"
 CONFIG_MAPS = "/api/v1/namespaces/default/configmaps"
-ROLES = f"/apis/{GROUP}/v1/namespaces/default/roles"
-CLUSTER_ROLES = f"/apis/{GROUP}/v1/clusterroles"
+ROLES_PATH = f"/apis/{GROUP}/v1/namespaces/default/roles"
+CLUSTER_ROLES_PATH = f"/apis/{GROUP}/v1/clusterroles"
 
 
 def new_rbac_cluster(folder: Path, controllers: str = "none") -> Cluster:
@@ -61,17 +71,15 @@ async def send(
 ) -> RawResponse:
     if token:
         headers["Authorization"] = f"Bearer {token}"
-    async with connected(cluster.port) as wire:
-        return await wire(method, path, body, **headers)
+    return await request_once(cluster.port, method, path, body, **headers)
 
 
 async def allow(cluster: Cluster, name: str, subject: str, *rules: JsonObject, namespace: str = "") -> None:
     """Create a role with the rules and bind it to the subject."""
-    kind, prefix = ("", "clusterrole") if not namespace else ("Role", "role")
-    role, bound = Resource(GROUP, "v1", f"{prefix}s"), Resource(GROUP, "v1", f"{prefix}bindings")
-    await cluster.client.create(role, namespace, {"metadata": {"name": name}, "rules": list(rules)})
-    obj = binding(name, name, subject, kind=kind or "ClusterRole")
-    await cluster.client.create(bound, namespace, obj)
+    roles, bindings = (ROLES, ROLE_BINDINGS) if namespace else (CLUSTER_ROLES, CLUSTER_ROLE_BINDINGS)
+    kind = "Role" if namespace else "ClusterRole"
+    await cluster.client.create(roles, namespace, {"metadata": {"name": name}, "rules": list(rules)})
+    await cluster.client.create(bindings, namespace, binding(name, name, subject, kind=kind))
 
 
 @pytest.mark.parametrize(
@@ -168,7 +176,7 @@ async def test_create_via_put_or_apply_requires_create_permission(rbac: Cluster)
     )  # fmt: skip
     assert (applied.status, applied.json()["message"]) == (403, 'configmaps "c" is forbidden: ')
     role = {"apiVersion": f"{GROUP}/v1", "kind": "Role", "metadata": {"name": "r"}, "rules": []}
-    put = await send(rbac, "ann-token", "PUT", f"{ROLES}/r", role)
+    put = await send(rbac, "ann-token", "PUT", f"{ROLES_PATH}/r", role)
     assert (put.status, put.json()["message"]) == (403, f'roles.{GROUP} "r" is forbidden: ')
     assert (await send(rbac, "root", "POST", CONFIG_MAPS, body)).status == 201
     applied = await send(
@@ -176,8 +184,8 @@ async def test_create_via_put_or_apply_requires_create_permission(rbac: Cluster)
         Content_Type="application/apply-patch+yaml",
     )  # fmt: skip
     assert applied.status == 200
-    assert (await send(rbac, "root", "PUT", f"{ROLES}/r", role)).status == 201
-    assert (await send(rbac, "ann-token", "PUT", f"{ROLES}/r", role)).status == 200
+    assert (await send(rbac, "root", "PUT", f"{ROLES_PATH}/r", role)).status == 201
+    assert (await send(rbac, "ann-token", "PUT", f"{ROLES_PATH}/r", role)).status == 200
 
 
 async def test_user_cannot_grant_permissions_they_do_not_hold(rbac: Cluster) -> None:
@@ -185,42 +193,46 @@ async def test_user_cannot_grant_permissions_they_do_not_hold(rbac: Cluster) -> 
         rbac, "roles", "User:ann", rule("create,update,patch", "roles,rolebindings", GROUP), rule("get", "pods")
     )
     role = {"metadata": {"name": "r"}, "rules": [rule("get,delete", "pods")]}
-    denied = await send(rbac, "ann-token", "POST", ROLES, role)
+    denied = await send(rbac, "ann-token", "POST", ROLES_PATH, role)
     message = (
         f'roles.{GROUP} "r" is forbidden: user "ann" (groups=["devs" "system:authenticated"]) is attempting to grant '
         'RBAC permissions not currently held:\n{APIGroups:[""], Resources:["pods"], Verbs:["delete"]}'
     )
     assert (denied.status, denied.json()["message"]) == (403, message)
     invalid = {**role, "rules": [{"resources": ["pods"]}, rule("delete", "pods")]}
-    assert (await send(rbac, "ann-token", "POST", ROLES, invalid)).status == 403  # precedes validation
-    assert (await send(rbac, "ann-token", "POST", ROLES, {**role, "rules": invalid["rules"][:1]})).status == 422
+    assert (await send(rbac, "ann-token", "POST", ROLES_PATH, invalid)).status == 403  # precedes validation
+    assert (await send(rbac, "ann-token", "POST", ROLES_PATH, {**role, "rules": invalid["rules"][:1]})).status == 422
     role["rules"] = [rule("get", "pods")]
-    assert (await send(rbac, "ann-token", "POST", ROLES, role)).status == 201
+    assert (await send(rbac, "ann-token", "POST", ROLES_PATH, role)).status == 201
     bindings = f"/apis/{GROUP}/v1/namespaces/default/rolebindings"
     assert (await send(rbac, "ann-token", "POST", bindings, binding("b", "r", "User:bob", kind="Role"))).status == 201
     assert (await send(rbac, "ann-token", "POST", bindings, binding("c", "edit", "User:bob"))).status == 403
     unknown = await send(rbac, "ann-token", "POST", bindings, binding("c", "gone", "User:bob"))
     assert (unknown.status, unknown.json()["message"]) == (404, f'clusterroles.{GROUP} "gone" not found')
     patch = {"rules": [rule("get", "secrets")]}
-    changed = await send(rbac, "ann-token", "PATCH", f"{ROLES}/r", patch, Content_Type="application/merge-patch+json")
+    changed = await send(
+        rbac, "ann-token", "PATCH", f"{ROLES_PATH}/r", patch, Content_Type="application/merge-patch+json"
+    )
     assert changed.status == 403
 
 
 async def test_aggregated_cluster_roles_track_matching_roles(reconciling: Cluster) -> None:
     labels = {f"{GROUP}/aggregate-to-view": "true"}
     part = {"metadata": {"name": "things", "labels": labels}, "rules": [rule("get", "things", "made.up")]}
-    assert (await send(reconciling, "root", "POST", CLUSTER_ROLES, part)).status == 201
+    assert (await send(reconciling, "root", "POST", CLUSTER_ROLES_PATH, part)).status == 201
     for name in ("view", "edit", "admin"):
-        role = (await send(reconciling, "root", "GET", f"{CLUSTER_ROLES}/{name}")).json()
+        role = (await send(reconciling, "root", "GET", f"{CLUSTER_ROLES_PATH}/{name}")).json()
         assert part["rules"][0] in role["rules"], name
-    assert (await send(reconciling, "root", "DELETE", f"{CLUSTER_ROLES}/things")).status == 200
-    assert part["rules"][0] not in (await send(reconciling, "root", "GET", f"{CLUSTER_ROLES}/admin")).json()["rules"]
-    own = {"metadata": {"name": "own"}, "aggregationRule": {"clusterRoleSelectors": [{"matchLabels": {"x": "y"}}]}}
-    await send(reconciling, "root", "POST", CLUSTER_ROLES, own)
-    await send(
-        reconciling, "root", "POST", CLUSTER_ROLES, {**part, "metadata": {"name": "things", "labels": {"x": "y"}}}
+    assert (await send(reconciling, "root", "DELETE", f"{CLUSTER_ROLES_PATH}/things")).status == 200
+    assert (
+        part["rules"][0] not in (await send(reconciling, "root", "GET", f"{CLUSTER_ROLES_PATH}/admin")).json()["rules"]
     )
-    aggregated = (await send(reconciling, "root", "GET", f"{CLUSTER_ROLES}/own")).json()
+    own = {"metadata": {"name": "own"}, "aggregationRule": {"clusterRoleSelectors": [{"matchLabels": {"x": "y"}}]}}
+    await send(reconciling, "root", "POST", CLUSTER_ROLES_PATH, own)
+    await send(
+        reconciling, "root", "POST", CLUSTER_ROLES_PATH, {**part, "metadata": {"name": "things", "labels": {"x": "y"}}}
+    )
+    aggregated = (await send(reconciling, "root", "GET", f"{CLUSTER_ROLES_PATH}/own")).json()
     assert aggregated["rules"] == part["rules"]
     assert "clusterrole-aggregation-controller" in {
         entry["manager"] for entry in aggregated["metadata"]["managedFields"]
@@ -261,13 +273,9 @@ async def test_impersonator_gets_permissions_of_impersonated_user(rbac: Cluster)
     await allow(rbac, "eve", "User:eve", rule("list", "nodes"))
     headers = {"Impersonate_User": "eve", "Impersonate_Uid": "7", "Impersonate_Extra-team": "x"}
     assert (await send(rbac, "ann-token", "GET", "/api/v1/nodes", **headers)).status == 200
-    assert (
-        (await send(rbac, "ann-token", "GET", "/api/v1/pods", **headers))
-        .json()["message"]
-        .startswith('pods is forbidden: User "eve" cannot list')
-    )
-    review = "/apis/authentication.k8s.io/v1/selfsubjectreviews"
-    info = (await send(rbac, "ann-token", "POST", review, {}, **headers)).json()["status"]["userInfo"]
+    denied = await send(rbac, "ann-token", "GET", "/api/v1/pods", **headers)
+    assert denied.json()["message"].startswith('pods is forbidden: User "eve" cannot list')
+    info = (await send(rbac, "ann-token", "POST", WHOAMI, {}, **headers)).json()["status"]["userInfo"]
     assert info == {"username": "eve", "uid": "7", "groups": ["system:authenticated"], "extra": {"team": ["x"]}}
 
 
@@ -284,7 +292,7 @@ async def test_impersonated_user_gets_implicit_authentication_group(
 ) -> None:
     await allow(rbac, "all", f"User:{name}", rule("*", "*", "*"))
     headers = {"Impersonate_User": name, "Impersonate_Group": group}
-    response = await send(rbac, "root", "POST", "/apis/authentication.k8s.io/v1/selfsubjectreviews", {}, **headers)
+    response = await send(rbac, "root", "POST", WHOAMI, {}, **headers)
     assert response.json()["status"]["userInfo"]["groups"] == groups
 
 
@@ -305,15 +313,14 @@ async def test_constrained_impersonation_allows_only_granted_requests(
 ) -> None:
     mode = identity_rule["verbs"][0].partition(":")[2]
     reviews = rule(f"impersonate-on:{mode}:create", "selfsubjectreviews", "authentication.k8s.io")
-    path = "/apis/authentication.k8s.io/v1/selfsubjectreviews"
     await allow(rbac, "whom", "User:ann", identity_rule)
-    assert (await send(rbac, "ann-token", "POST", path, {}, **headers)).status == 403
+    assert (await send(rbac, "ann-token", "POST", WHOAMI, {}, **headers)).status == 403
     await allow(rbac, "what", "User:ann", reviews)
-    response = await send(rbac, "ann-token", "POST", path, {}, **headers)
+    response = await send(rbac, "ann-token", "POST", WHOAMI, {}, **headers)
     assert response.json()["status"]["userInfo"]["groups"] == groups
     assert (await send(rbac, "ann-token", "GET", "/api", **headers)).status == 403
     masters = {**headers, "Impersonate_Group": "system:masters"}
-    assert (await send(rbac, "ann-token", "POST", path, {}, **masters)).status == 403
+    assert (await send(rbac, "ann-token", "POST", WHOAMI, {}, **masters)).status == 403
 
 
 async def test_access_reviews_reflect_rbac_rules(rbac: Cluster) -> None:

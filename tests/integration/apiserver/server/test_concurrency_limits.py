@@ -19,6 +19,7 @@ from tests.integration.apiserver.server.helpers import (
     MAPS,
     assert_error_status,
     connections_of,
+    create_config_maps,
     handler_of,
     limited_server,
     sized_config_map,
@@ -30,6 +31,7 @@ from tests.support.waiting import eventually
 from tests.support.wire import RawConnection, connected, encode_head
 
 INCOMPLETE_REQUEST = encode_head(f"POST {MAPS} HTTP/1.1", {"Host": "localhost", "Content-Length": "1000"}) + b"{"
+TIMEOUT_MESSAGE = "Timeout: request did not complete within the allotted timeout"
 
 
 async def test_requests_over_limit_are_queued_in_order() -> None:
@@ -97,12 +99,7 @@ async def test_stalled_request_body_holds_no_seat_and_times_out() -> None:
             await eventually(lambda: len(handler_of(cluster).inflight.deadlines) == 2, "two bodies in flight")
             assert (await wire("POST", MAPS, sized_config_map("a", 500))).status == 201
             for late in (one, two):
-                assert_error_status(
-                    await late.read_response(),
-                    504,
-                    "Timeout",
-                    "Timeout: request did not complete within the allotted timeout",
-                )
+                assert_error_status(await late.read_response(), 504, "Timeout", TIMEOUT_MESSAGE)
         inflight = handler_of(cluster).inflight
         assert (inflight.writes.free_seats, len(inflight.deadlines)) == (1, 0)
 
@@ -112,9 +109,9 @@ async def test_timeout_parameter_shortens_request_deadline() -> None:
         for query in ("?timeout=50ms", "?timeout=%2B0.05s"):
             async with connected(cluster.port) as other:
                 await other.send(INCOMPLETE_REQUEST.replace(b" HTTP", query.encode() + b" HTTP"))
-                assert_error_status(await other.read_response(), 504, "Timeout", "within the allotted timeout")
+                assert_error_status(await other.read_response(), 504, "Timeout", TIMEOUT_MESSAGE)
         for query in ("?timeout=1ns", "?timeout=50us"):
-            assert_error_status(await wire("GET", MAPS + query), 504, "Timeout", "within the allotted timeout")
+            assert_error_status(await wire("GET", MAPS + query), 504, "Timeout", TIMEOUT_MESSAGE)
         for query in ("?timeout=", "?timeout=0", "?timeout=-1s", "?timeout=9000h"):
             assert (await wire("GET", MAPS + query)).status == 200
         for path in ("/version", "/apis", "/healthz"):
@@ -134,8 +131,7 @@ def test_invalid_timeout_parameter_is_rejected(text: str, reason: str) -> None:
 
 async def test_client_that_stops_reading_list_is_disconnected() -> None:
     async with limited_server(request_timeout=0.4) as (cluster, _):
-        for number in range(12):
-            await cluster.client.create(MAPS_TYPE, "default", config_map(f"m{number}", k="x" * 900_000))
+        await create_config_maps(cluster, 12, 900_000)
         async with connected(cluster.port, receive_buffer=4096) as stalled:
             await stalled.send_request("GET", MAPS)
             await eventually(lambda: len(handler_of(cluster).inflight.deadlines) == 1, "a list in flight")
@@ -283,8 +279,7 @@ async def test_slow_watchers_are_terminated_at_total_backlog_limit() -> None:
 async def test_client_that_stops_reading_initial_events_is_disconnected(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(watch, "WRITE_TIMEOUT", 0.2)
     async with limited_server() as (cluster, _):
-        for number in range(12):
-            await cluster.client.create(MAPS_TYPE, "default", config_map(f"m{number}", k="x" * 900_000))
+        await create_config_maps(cluster, 12, 900_000)
         async with connected(cluster.port, receive_buffer=4096) as stalled:
             await stalled.send_request("GET", f"{MAPS}?watch=true")
             await eventually(lambda: len(handler_of(cluster).streams) == 1, "an open watch")

@@ -25,7 +25,7 @@ NAME = "gadgets.example.com"
 FIELDS = {"v1": "size", "v2": "count"}
 V1, V2 = (Resource("example.com", version, "gadgets") for version in FIELDS)
 PATH = "/apis/example.com/v2/gadgets"
-MERGE, APPLY = "application/merge-patch+json", "application/apply-patch+yaml"
+APPLY = "application/apply-patch+yaml"
 
 
 def crd(client: JsonObject | None, storage: str = "v1") -> JsonObject:
@@ -113,8 +113,8 @@ async def test_every_verb_converts_between_crd_versions(bare, wire, hook) -> Non
     assert (await wire("GET", f"{PATH}/b")).json() == created
     assert (await wire("PUT", f"{PATH}/b", created)).json() == created
     assert (await wire("POST", f"{PATH}?dryRun=All", gadget("c", 9))).json()["spec"] == {"count": 9}
-    await wire("PATCH", f"{PATH}/b/status", {"status": {"count": 3}}, Content_Type=MERGE)
-    await wire("PATCH", f"{PATH}/b/scale", {"spec": {"replicas": 4}}, Content_Type=MERGE)
+    await wire.merge_patch(f"{PATH}/b/status", {"status": {"count": 3}})
+    await wire.merge_patch(f"{PATH}/b/scale", {"spec": {"replicas": 4}})
     stored = await bare.client.get(V1, "", "b")
     assert (stored["spec"], stored["status"], stored["metadata"]["generation"]) == ({"size": 4}, {"size": 3}, 2)
     assert (await wire("GET", f"{PATH}/b/scale")).json()["spec"] == {"replicas": 4}
@@ -185,7 +185,7 @@ async def test_failed_conversion_stores_nothing(bare, wire, hook) -> None:
         hook.handlers["convert"] = handler
         for response in (
             await wire("POST", PATH, gadget("b", 2)),
-            await wire("PATCH", f"{PATH}/a", gadget("a", 2), Content_Type=MERGE),
+            await wire.merge_patch(f"{PATH}/a", gadget("a", 2)),
             await wire("DELETE", f"{PATH}/a"),
             await wire("GET", f"{PATH}?watch=true"),
         ):

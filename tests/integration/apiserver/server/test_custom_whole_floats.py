@@ -8,7 +8,7 @@ import pytest
 from kube32_sim.client import ApiError
 from tests.support.apiserver import create_widget_crd
 from tests.support.crds import ANY_OBJECT_SCHEMA, crd_resource, custom_object, object_schema, version
-from tests.support.webhook import ALLOWED, MUTATING, VALIDATING, WebhookServer, label_response, patch_response, rule
+from tests.support.webhook import ALLOWED, MUTATING, VALIDATING, label_response, patch_response, rule
 
 WIDGETS = crd_resource()
 INTEGER = {"type": "integer"}
@@ -59,16 +59,14 @@ async def test_float_is_a_change_from_the_stored_integer(bare, value, generation
 @pytest.mark.parametrize(
     ("kind", "response", "field"), [(VALIDATING, ALLOWED, "plain"), (MUTATING, label_response("a"), "checked")]
 )
-async def test_webhook_receives_integers_and_its_patch_keeps_them(bare, kind, response, field) -> None:
-    async with WebhookServer().serving() as server:
-        await server.configure(bare, kind, "w", rule(["widgets"], ["*"], "*"), handler=lambda _: response)
-        await bare.client.create(WIDGETS, "default", custom_object("w", spec={field: 2.0}))
-    assert repr(server.reviews[0]["object"]["spec"][field]) == "2"
+async def test_webhook_receives_integers_and_its_patch_keeps_them(bare, hook, kind, response, field) -> None:
+    await hook.configure(bare, kind, "w", rule(["widgets"], ["*"], "*"), handler=lambda _: response)
+    await bare.client.create(WIDGETS, "default", custom_object("w", spec={field: 2.0}))
+    assert repr(hook.reviews[0]["object"]["spec"][field]) == "2"
 
 
-async def test_unknown_field_from_webhook_is_pruned_even_if_too_deep_to_encode(bare) -> None:
+async def test_unknown_field_from_webhook_is_pruned_even_if_too_deep_to_encode(bare, hook) -> None:
     response = patch_response({"op": "add", "path": "/spec/unknown", "value": orjson.loads("[" * 300 + "]" * 300)})
-    async with WebhookServer().serving() as server:
-        await server.configure(bare, MUTATING, "w", rule(["widgets"], ["*"], "*"), handler=lambda _: response)
-        created = await bare.client.create(WIDGETS, "default", custom_object("w", spec={}))
+    await hook.configure(bare, MUTATING, "w", rule(["widgets"], ["*"], "*"), handler=lambda _: response)
+    created = await bare.client.create(WIDGETS, "default", custom_object("w", spec={}))
     assert "unknown" not in created["spec"]

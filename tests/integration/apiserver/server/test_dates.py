@@ -11,7 +11,7 @@ import pytest_asyncio
 from kube32_sim.apimachinery.util.clock import EPOCH, RealClock
 from kube32_sim.cluster.cluster import Cluster
 from tests.support.objects import pod
-from tests.support.wire import connected
+from tests.support.wire import RawConnection, connected, request_once
 
 PODS = "/api/v1/namespaces/default/pods"
 
@@ -49,8 +49,7 @@ async def advanced_cluster() -> AsyncIterator[Cluster]:
 async def test_date_header_has_cluster_time(
     advanced_cluster: Cluster, method: str, path: str, body: object, status: int
 ) -> None:
-    async with connected(advanced_cluster.port) as wire:
-        response = await wire(method, path, body)
+    response = await request_once(advanced_cluster.port, method, path, body)
     assert response.status == status
     assert response.headers["date"] == [formatdate(EPOCH + 100_000, usegmt=True)]
 
@@ -79,8 +78,7 @@ async def test_date_header_follows_clock_advance(advanced_cluster: Cluster) -> N
     assert moved.total_seconds() == 90
 
 
-async def test_date_header_has_system_time_with_real_clock(bare: Cluster) -> None:
+async def test_date_header_has_system_time_with_real_clock(wire: RawConnection) -> None:
     before = int(RealClock().now())
-    async with connected(bare.port) as wire:
-        reported = parsedate_to_datetime((await wire("GET", "/livez")).header("date")).timestamp()
+    reported = parsedate_to_datetime((await wire("GET", "/livez")).header("date")).timestamp()
     assert before <= reported <= RealClock().now()

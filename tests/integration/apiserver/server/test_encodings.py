@@ -12,7 +12,9 @@ import yaml
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.serializer import protobuf, yamltext
+from kube32_sim.apimachinery.serializer.protobuf.messages import META, get_message_class
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apiserver.endpoints.formats import JsonFormat, TableFormat, VersioningCodec
 from kube32_sim.apiserver.endpoints.responses import to_yaml
 from kube32_sim.client import DEPLOYMENTS
 from kube32_sim.cluster.cluster import Cluster
@@ -22,6 +24,7 @@ from tests.support.wire import RawConnection, connected
 PATH = "/api/v1/namespaces/default/configmaps"
 PROTOBUF = "application/vnd.kubernetes.protobuf"
 PARTIAL = ";as=PartialObjectMetadata;v=v1;g=meta.k8s.io"
+UNKNOWN_FORMAT = "the body of the request was in an unknown format - accepted media types include: "
 
 
 @pytest.mark.sample(5)
@@ -108,8 +111,6 @@ async def test_types_without_protobuf_support_return_406(wire: RawConnection) ->
 
 async def read_frames(wire: RawConnection) -> AsyncIterator[tuple[str, JsonObject]]:
     """Yield the type and object of each event of a protobuf watch."""
-    from kube32_sim.apimachinery.serializer.protobuf.messages import META, get_message_class
-
     rest = b""
     async for chunk in wire.chunks():
         rest += chunk
@@ -156,8 +157,6 @@ async def test_bookmarks_use_the_format_of_their_watch(bare: Cluster, media: str
 
 
 def test_bookmark_object_is_the_go_zero_value(bare: Cluster) -> None:
-    from kube32_sim.apiserver.endpoints.formats import JsonFormat, VersioningCodec
-
     variant, table = JsonFormat(VersioningCodec(bare.registry.table)), bare.registry.table
     template = {"metadata": {}, "spec": {"containers": None}}
     for path, parts in {
@@ -182,8 +181,6 @@ def test_bookmark_object_is_the_go_zero_value(bare: Cluster) -> None:
 
 
 async def test_every_table_can_show_a_bookmark(bare: Cluster) -> None:
-    from kube32_sim.apiserver.endpoints.formats import TableFormat, VersioningCodec
-
     variant = TableFormat(VersioningCodec(bare.registry.table), bare.clock, "Object", "v1")
     for resource_type in bare.registry.table:
         if resource_type.columns is not None:
@@ -219,30 +216,13 @@ async def test_json_is_indented_for_browsers_curl_and_pretty_requests(
         assert response.json()["kind"]
 
 
-TEXTS = (
-    *(
-        "y",
-        "1e3",
-        "0x1F",
-        "010",
-        "0o14",
-        "1_000",
-        "1:30",
-        ".5",
-        "~",
-        "null",
-        "",
-        "a\nb\n",
-        " a\n  b",
-        "no",
-        "-",
-        "a: b",
-    ),
-    *("=", "<<", "2026-01-01", ".inf", "é\u0085\u2028", "\t", "\x07", "#", "a #b", "'", '"', "x" * 300, "%", "a\r\nb"),
-)
+LIKE_NUMBERS = ("1e3", "0x1F", "010", "0o14", "1_000", "1:30", ".5", ".inf")
+LIKE_OTHER_TYPES = ("y", "no", "~", "null", "", "=", "<<", "2026-01-01")
+LIKE_SYNTAX = ("-", "a: b", "#", "a #b", "'", '"', "%")
+NEED_ESCAPES_OR_FOLDING = ("a\nb\n", " a\n  b", "a\r\nb", "é\u0085\u2028", "\t", "\x07", "x" * 300)
 
 
-@pytest.mark.parametrize("text", TEXTS)
+@pytest.mark.parametrize("text", LIKE_NUMBERS + LIKE_OTHER_TYPES + LIKE_SYNTAX + NEED_ESCAPES_OR_FOLDING)
 def test_yaml_strings_round_trip(text: str) -> None:
     data = to_yaml({"k": text, "l": [text]})
     assert yamltext.loads(data) == ({"k": text, "l": [text]}, [])
@@ -293,17 +273,9 @@ async def test_request_content_encoding_is_ignored(wire: RawConnection) -> None:
 @pytest.mark.parametrize(
     ("method", "content_type", "message"),
     [
-        (
-            "POST",
-            "application/cbor",
-            "the body of the request was in an unknown format - accepted media types include: ",
-        ),
-        (
-            "PUT",
-            "application/cbor",
-            "the body of the request was in an unknown format - accepted media types include: ",
-        ),
-        ("DELETE", "application/cbor", "the body of the request was in an unknown format - accepted media types incl"),
+        ("POST", "application/cbor", UNKNOWN_FORMAT),
+        ("PUT", "application/cbor", UNKNOWN_FORMAT),
+        ("DELETE", "application/cbor", UNKNOWN_FORMAT),
         ("PATCH", "application/apply-patch+cbor", "415: Unsupported Media Type"),
         ("PATCH", "application/cbor", "415: Unsupported Media Type"),
     ],

@@ -29,7 +29,7 @@ from tests.support.objects import container, node, pod
 from tests.support.policies import policy
 from tests.support.waiting import NEVER, WAIT_TIMEOUT, eventually
 from tests.support.webhook import rule
-from tests.support.wire import connected
+from tests.support.wire import request_once
 
 V4 = "v4.channel.k8s.io"
 V5 = "v5.channel.k8s.io"
@@ -92,8 +92,9 @@ async def run(http: aiohttp.ClientSession, *command: str, name: str = "p", **fla
 
 
 async def get_error(cluster: Cluster, path: str, method: str = "GET", **headers: str) -> tuple[int, str]:
-    async with connected(cluster.port) as wire:
-        response = await wire(method, path, **{"Upgrade": "websocket", "Connection": "Upgrade", **headers})
+    response = await request_once(
+        cluster.port, method, path, **{"Upgrade": "websocket", "Connection": "Upgrade", **headers}
+    )
     return response.status, response.json()["message"]
 
 

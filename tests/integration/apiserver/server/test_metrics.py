@@ -56,9 +56,7 @@ async def test_requests_are_counted_by_verb_resource_and_code(wire: RawConnectio
     await wire("GET", f"{PODS}/one")
     await wire("GET", f"{PODS}/two")
     await wire("GET", PODS)
-    await wire(
-        "PATCH", f"{PODS}/one/status", {"status": {"phase": "Running"}}, Content_Type="application/merge-patch+json"
-    )
+    await wire.merge_patch(f"{PODS}/one/status", {"status": {"phase": "Running"}})
     page = await scrape(wire)
     labels = {"resource": "pods", "group": "", "version": "v1", "scope": "resource"}
     assert page.kinds["apiserver_request"] == "counter"

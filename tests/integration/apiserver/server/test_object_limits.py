@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import json
-from collections.abc import Callable
 
 import pytest
 
@@ -12,9 +11,8 @@ from kube32_sim.apimachinery.serializer import jsontext
 from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.apiserver.registry import registry
 from kube32_sim.cluster.cluster import Cluster
-from tests.integration.apiserver.server.helpers import MAPS, assert_error_status
-from tests.support.objects import MAPS as MAPS_TYPE
-from tests.support.objects import config_map
+from tests.integration.apiserver.server.helpers import MAPS, assert_error_status, create_config_maps
+from tests.support.objects import config_map, with_metadata
 from tests.support.wire import RawConnection, connected
 
 REVISIONS = "/apis/apps/v1/namespaces/default/controllerrevisions"
@@ -23,10 +21,6 @@ JSON, YAML = "application/json", "application/yaml"
 
 def nested(depth: int) -> bytes:
     return b'{"a":' * depth + b"1" + b"}" * depth
-
-
-def find_max_depth(fits: Callable[[int], bool]) -> int:
-    return max(depth for depth in range(400) if fits(depth))
 
 
 def revision(name: str, data: bytes) -> bytes:
@@ -47,17 +41,13 @@ def fits(depth: int) -> bool:
 
 @pytest.mark.parametrize("media", [JSON, YAML])
 async def test_body_nesting_depth_is_limited(wire: RawConnection, media: str) -> None:
-    max_depth = find_max_depth(fits)
+    max_depth = max(depth for depth in range(400) if fits(depth))
     response = await wire("POST", REVISIONS, revision("deep", nested(max_depth)), Content_Type=media)
     assert response.status == 201, response.body
     for depth in (max_depth + 1, 2000, 100_000):
         response = await wire("POST", REVISIONS, revision("deeper", nested(depth)), Content_Type=media)
-        assert_error_status(
-            response,
-            400,
-            "BadRequest",
-            "max depth" if media == JSON or depth == max_depth + 1 else "nested more than 250 levels deep",
-        )
+        message = "max depth" if media == JSON or depth == max_depth + 1 else "nested more than 250 levels deep"
+        assert_error_status(response, 400, "BadRequest", message)
 
 
 @pytest.mark.parametrize(
@@ -78,9 +68,7 @@ async def test_patch_nesting_depth_is_limited(wire: RawConnection, media: str) -
 async def test_json_patch_cannot_exceed_depth_incrementally(wire: RawConnection) -> None:
     assert (await wire("POST", REVISIONS, revision("a", b'{"a":{}}'))).status == 201
     steps = [{"op": "add", "path": "/data" + "/a" * number, "value": {}} for number in range(1, 600)]
-    response = await wire(
-        "PATCH", f"{REVISIONS}/a", json.dumps(steps).encode(), Content_Type="application/json-patch+json"
-    )
+    response = await wire("PATCH", f"{REVISIONS}/a", steps, Content_Type="application/json-patch+json")
     assert response.status == 422
     assert "max depth" in response.json()["message"]
 
@@ -97,15 +85,13 @@ async def test_json_patch_operation_count_is_limited(wire: RawConnection) -> Non
 async def test_json_patch_copy_bomb_is_rejected(wire: RawConnection) -> None:
     await wire("POST", MAPS, config_map("a", k="v" * 1000))
     copies = [{"op": "copy", "from": "/data", "path": f"/data/x{number}"} for number in range(30)]
-    response = await wire("PATCH", f"{MAPS}/a", json.dumps(copies).encode(), Content_Type="application/json-patch+json")
+    response = await wire("PATCH", f"{MAPS}/a", copies, Content_Type="application/json-patch+json")
     assert response.status == 422
 
 
 async def test_annotation_size_is_limited(wire: RawConnection) -> None:
     for size, code in ((256 * 1024 - 1, 201), (256 * 1024, 422)):
-        obj = config_map(f"a{code}")
-        obj["metadata"]["annotations"] = {"k": "x" * size}
-        response = await wire("POST", MAPS, obj)
+        response = await wire("POST", MAPS, with_metadata(config_map(f"a{code}"), annotations={"k": "x" * size}))
         assert response.status == code
     assert response.json()["message"].endswith("annotations: Too long: may not be more than 262144 bytes")
 
@@ -169,8 +155,7 @@ async def test_generate_name_exhaustion_returns_retryable_conflict(
 ) -> None:
     tries: list[int] = []
     monkeypatch.setattr(IdGenerator, "generate_suffix", lambda self, length, *_: tries.append(length) or "xxxxx")
-    manifest = config_map("")
-    manifest["metadata"] = {"generateName": "a-"}
+    manifest = {"metadata": {"generateName": "a-"}}
     assert (await wire("POST", MAPS, manifest)).status == 201
     tries.clear()
     response = await wire("POST", MAPS, manifest)
@@ -188,8 +173,7 @@ async def test_delete_collection_does_not_block_other_requests(
     bare: Cluster, wire: RawConnection, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(registry, "YIELD_EVERY", 10)
-    for number in range(500):
-        await bare.client.create(MAPS_TYPE, "default", config_map(f"m{number}"))
+    await create_config_maps(bare, 500, 0)
     async with connected(bare.port) as other:
         await wire.send_request("DELETE", MAPS)
         seen: list[int] = []

@@ -49,7 +49,7 @@ async def test_policy_enforces_limit_from_config_map_param(bare: Cluster, wire: 
     assert denied.json()["message"] == f'deployments.apps "web" is forbidden: {message}'
     assert (await wire("POST", PATH, stored_deployment(replicas=2))).status == 201
     patch = {"spec": {"replicas": 5}}
-    changed = await wire("PATCH", f"{PATH}/web", patch, Content_Type="application/merge-patch+json")
+    changed = await wire.merge_patch(f"{PATH}/web", patch)
     assert changed.status == 403
     assert (await bare.client.get(DEPLOYMENTS, "default", "web"))["spec"]["replicas"] == 2
 
@@ -154,16 +154,15 @@ async def test_policies_match_scale_and_status_subresources(bare: Cluster, wire:
     await bare.client.create(DEPLOYMENTS, "default", stored_deployment())
     manifest = policy("object.spec.replicas < 3 && object.kind == 'Scale'", rules=rules("deployments/scale"))
     await enforce_policy(bare, manifest)
-    merge = "application/merge-patch+json"
     for replicas, status in ((2, 200), (4, 422)):
         patch = {"spec": {"replicas": replicas}}
-        assert (await wire("PATCH", f"{PATH}/web/scale", patch, Content_Type=merge)).status == status
-    plain = await wire("PATCH", f"{PATH}/web", {"spec": {"replicas": 5}}, Content_Type=merge)
+        assert (await wire.merge_patch(f"{PATH}/web/scale", patch)).status == status
+    plain = await wire.merge_patch(f"{PATH}/web", {"spec": {"replicas": 5}})
     assert plain.status == 200
     frozen = policy("object.status == oldObject.status", name="s", rules=rules("deployments/status"))
     await enforce_policy(bare, frozen, name="s")
     patch = {"status": {"replicas": 5}}
-    assert (await wire("PATCH", f"{PATH}/web/status", patch, Content_Type=merge)).status == 422
+    assert (await wire.merge_patch(f"{PATH}/web/status", patch)).status == 422
 
 
 @pytest.mark.parametrize(("resource", "name"), [(POLICIES, "p"), (POLICY_BINDINGS, "b")], ids=["policy", "binding"])
@@ -182,7 +181,7 @@ async def test_deny_all_policy_can_still_be_updated(bare: Cluster, wire: RawConn
     assert (await wire("POST", PATH, stored_deployment())).status == 422
     path = f"/apis/{GROUP}/v1/validatingadmissionpolicies/p"
     patch = {"spec": {"validations": [{"expression": "true"}]}}
-    assert (await wire("PATCH", path, patch, Content_Type="application/merge-patch+json")).status == 200
+    assert (await wire.merge_patch(path, patch)).status == 200
     assert (await wire("POST", PATH, stored_deployment())).status == 201
 
 
@@ -240,7 +239,7 @@ async def test_malformed_mutation_causes_no_server_error(bare: Cluster, wire: Ra
     await install_mutating_policy(bare, mutating_policy(f"[JSONPatch{operation}]", rules=rules("deployments")))
     created = await wire("POST", PATH, stored_deployment())
     patch = {"spec": {"replicas": 2}}
-    changed = await wire("PATCH", f"{PATH}/before", patch, Content_Type="application/merge-patch+json")
+    changed = await wire.merge_patch(f"{PATH}/before", patch)
     path = f"{PATH}/before?fieldManager=me&force=true"
     manifest = with_kind("Deployment", stored_deployment("before"))
     applied = await wire("PATCH", path, manifest, Content_Type="application/apply-patch+yaml")

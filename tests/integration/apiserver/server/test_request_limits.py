@@ -11,56 +11,45 @@ from kube32_sim.apiserver.filters import inflight
 from tests.integration.apiserver.server.helpers import (
     MAPS,
     assert_error_status,
+    assert_too_large,
     handler_of,
     limited_server,
     sized_config_map,
 )
 from tests.support.waiting import eventually
-from tests.support.wire import RawConnection, connected, encode_head
+from tests.support.wire import RawConnection, RawResponse, connected, encode_head
 
 
-@pytest.mark.parametrize("chunked", [False, True], ids=["length", "chunked"])
-async def test_body_is_accepted_at_limit_and_rejected_above_it(chunked: bool) -> None:
-    async with limited_server(max_request_body_bytes=5000) as (cluster, _):
-        for excess in (0, 1):
-            data = sized_config_map(f"b{excess}", 5000 + excess)
-            async with connected(cluster.port) as wire:
-                headers = {"Host": "localhost", "Content-Type": "application/json"}
-                if chunked:
-                    headers["Transfer-Encoding"] = "chunked"
-                    data = b"%x\r\n%b\r\n0\r\n\r\n" % (len(data), data)
-                else:
-                    headers["Content-Length"] = str(len(data))
-                await wire.send(encode_head(f"POST {MAPS} HTTP/1.1", headers) + data)
-                response = await wire.read_response()
-            if excess:
-                assert_error_status(
-                    response,
-                    413,
-                    "RequestEntityTooLarge",
-                    "Request entity too large: limit is 5000 (--max-request-body-bytes)",
-                )
-            else:
-                assert response.status == 201
+async def post_with_length(wire: RawConnection, data: bytes) -> RawResponse:
+    return await wire("POST", MAPS, data)
+
+
+async def post_chunked(wire: RawConnection, data: bytes) -> RawResponse:
+    await wire.send_request("POST", MAPS, Content_Type="application/json", Transfer_Encoding="chunked")
+    await wire.send(b"%x\r\n%b\r\n0\r\n\r\n" % (len(data), data))
+    return await wire.read_response()
+
+
+@pytest.mark.parametrize("post", [post_with_length, post_chunked])
+async def test_body_is_accepted_at_limit_and_rejected_above_it(post) -> None:
+    async with limited_server(max_request_body_bytes=5000) as (_, wire):
+        assert (await post(wire, sized_config_map("a", 5000))).status == 201
+        response = await post(wire, sized_config_map("b", 5001))
+        assert_too_large(response, 413, "Request entity too large: limit is 5000 (--max-request-body-bytes)")
 
 
 async def test_expect_continue_returns_413_for_oversized_body() -> None:
     async with limited_server(max_request_body_bytes=5000) as (cluster, _):
         for size, first in ((5001, 413), (5000, 100)):
             async with connected(cluster.port) as wire:
-                headers = {"Host": "localhost", "Expect": "100-continue", "Content-Length": str(size)}
-                await wire.send(encode_head(f"POST {MAPS} HTTP/1.1", headers))
+                await wire.send_request("POST", MAPS, Expect="100-continue", Content_Length=str(size))
                 assert (await wire.read_head()).status == first
 
 
 async def test_oversized_content_length_is_rejected_before_body_arrives() -> None:
     async with limited_server() as (_, wire):
-        await wire.send(
-            encode_head(f"POST {MAPS} HTTP/1.1", {"Host": "localhost", "Content-Length": str((3 << 20) + 1)}) + b"{"
-        )
-        assert_error_status(
-            await wire.read_response(), 413, "RequestEntityTooLarge", "Request entity too large: limit is 3145728"
-        )
+        await wire.send_request("POST", MAPS, b"{", Content_Length=str((3 << 20) + 1))
+        assert_too_large(await wire.read_response(), 413, "Request entity too large: limit is 3145728")
 
 
 async def test_concurrent_uploads_share_body_budget(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -77,24 +66,20 @@ async def test_concurrent_uploads_share_body_budget(monkeypatch: pytest.MonkeyPa
         await eventually(lambda: handler_of(cluster).inflight.body_budget.free_bytes == 4000, "the budget is released")
 
 
-async def test_object_size_limit_applies_to_all_write_verbs(wire: RawConnection) -> None:
+async def test_object_size_limit_applies_to_all_write_verbs() -> None:
     async with limited_server(max_object_bytes=4000) as (_, wire):
         created = await wire("POST", MAPS, sized_config_map("a", 3000))
         assert created.status == 201
         stored_size = len(created.body) - len('"kind":"ConfigMap","apiVersion":"v1",')
-        assert_error_status(
-            await wire("POST", MAPS, sized_config_map("b", 4000)),
-            413,
-            "RequestEntityTooLarge",
-            "limit is 4000 (--max-object-bytes)",
-        )
+        response = await wire("POST", MAPS, sized_config_map("b", 4000))
+        assert_too_large(response, 413, "limit is 4000 (--max-object-bytes)")
         assert (await wire("POST", f"{MAPS}?dryRun=All", sized_config_map("b", 4000))).status == 413
         large_patch = {"metadata": {"annotations": {"a": "x" * (4200 - stored_size)}}}
         for media in ("merge-patch+json", "strategic-merge-patch+json", "apply-patch+yaml"):
             query = "?fieldManager=x" if media.startswith("apply") else ""
             body = json.dumps({"apiVersion": "v1", "kind": "ConfigMap", **large_patch}).encode()
             response = await wire("PATCH", f"{MAPS}/a{query}", body, Content_Type=f"application/{media}")
-            assert_error_status(response, 413, "RequestEntityTooLarge", "limit is 4000 (--max-object-bytes)")
+            assert_too_large(response, 413, "limit is 4000 (--max-object-bytes)")
         assert (await wire("PUT", f"{MAPS}/a", sized_config_map("a", 4000))).status == 413
         assert (await wire("PUT", f"{MAPS}/a", sized_config_map("a", 3200))).status == 200
 
@@ -113,22 +98,18 @@ async def test_url_is_accepted_at_limit_and_rejected_above_it() -> None:
     async with limited_server(max_url_bytes=2000) as (_, wire):
         path = f"{MAPS}?other="
         assert (await wire("GET", path + "a" * (2000 - len(path)))).status == 200
-        assert_error_status(
-            await wire("GET", path + "a" * (2001 - len(path))),
-            414,
-            "RequestEntityTooLarge",
-            "request URL is 2000 (--max-url-bytes)",
-        )
+        response = await wire("GET", path + "a" * (2001 - len(path)))
+        assert_too_large(response, 414, "request URL is 2000 (--max-url-bytes)")
 
 
 async def test_total_header_size_is_limited() -> None:
     async with limited_server(max_header_bytes=5000) as (cluster, wire):
         assert (await wire("GET", MAPS, A="x" * 2000, B="x" * 2000)).status == 200
         response = await wire("GET", MAPS, A="x" * 2000, B="x" * 2000, C="x" * 2000)
-        assert_error_status(response, 431, "RequestEntityTooLarge", "request headers is 5000 (--max-header-bytes)")
+        assert_too_large(response, 431, "request headers is 5000 (--max-header-bytes)")
         async with connected(cluster.port) as other:
             response = await other("GET", MAPS, A="x" * 6000)
-            assert_error_status(response, 431, "RequestEntityTooLarge", "request headers is 5000 (--max-header-bytes)")
+            assert_too_large(response, 431, "request headers is 5000 (--max-header-bytes)")
 
 
 async def test_endless_headers_return_431_and_close_connection() -> None:
@@ -136,12 +117,7 @@ async def test_endless_headers_return_431_and_close_connection() -> None:
         await wire.send(b"GET / HTTP/1.1\r\n")
         for number in range(26):
             await wire.send(b"H%d: %b\r\n" % (number, b"x" * 200))
-        assert_error_status(
-            await wire.read_response(),
-            431,
-            "RequestEntityTooLarge",
-            "request headers is 5000 (--max-header-bytes)",
-        )
+        assert_too_large(await wire.read_response(), 431, "request headers is 5000 (--max-header-bytes)")
         assert await wire.rest() == b""
 
 
@@ -163,7 +139,7 @@ async def test_body_does_not_count_as_headers_if_their_terminator_is_split() -> 
 
 async def test_header_count_is_limited(wire: RawConnection) -> None:
     response = await wire("GET", MAPS, **{f"H{number}": "x" for number in range(300)})
-    assert_error_status(response, 431, "RequestEntityTooLarge", "number of request headers is 256")
+    assert_too_large(response, 431, "number of request headers is 256")
 
 
 async def test_malformed_http_returns_bad_request_status(wire: RawConnection) -> None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import gzip
 import json
+from functools import partial
 from typing import Any
 
 import pytest
@@ -14,16 +15,12 @@ from kube32_sim.apimachinery import paths
 from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.apiserver.endpoints.non_resource import NonResourceHandler
 from kube32_sim.cluster.cluster import Cluster
-from tests.support.objects import MAPS, REPLICASETS, config_map_manifest, replica_set
+from tests.integration.apiserver.server.helpers import create_config_maps
+from tests.support.objects import REPLICASETS, config_map_manifest, replica_set
 from tests.support.wire import RawConnection, connected, encode_head
 
 PATH = "/api/v1/namespaces/default/configmaps"
 TABLE = "application/json;as=Table;v=v1;g=meta.k8s.io"
-
-
-async def create_config_maps(cluster: Cluster, count: int, size: int) -> None:
-    for number in range(count):
-        await cluster.client.create(MAPS, "default", config_map_manifest(f"m{number}", text="x" * size))
 
 
 @pytest.mark.parametrize(
@@ -79,15 +76,16 @@ async def test_verbose_health_lists_each_check(wire: RawConnection) -> None:
     assert (await wire("GET", f"/livez/{started}")).status == 404
 
 
+def get_health(handler: NonResourceHandler, path: str) -> tuple[int, bytes]:
+    path, _, query = path.partition("?")
+    response = handler.handle(paths.parse("GET", path), paths.parse_query(query), "", "")
+    assert response is not None
+    return response.status, response.body
+
+
 def test_health_reports_failed_startup_check() -> None:
     handler = NonResourceHandler(build_builtin_table(), lambda: "", lambda: False)
-
-    def get(path: str) -> tuple[int, bytes]:
-        path, _, query = path.partition("?")
-        response = handler.handle(paths.parse("GET", path), paths.parse_query(query), "", "")
-        assert response is not None
-        return response.status, response.body
-
+    get = partial(get_health, handler)
     report = "[+]ping ok\n[+]log ok\n[+]etcd ok\n[-]poststarthook/start-cluster failed: reason withheld\n"
     assert get("/healthz?verbose") == get("/healthz") == (503, f"{report}healthz check failed\n".encode())
     assert get("/readyz")[0] == 503
@@ -100,12 +98,7 @@ def test_store_error_fails_health_checks() -> None:
     store_errors = ["etcd is away"]
     checks = dict.fromkeys(("health_error", "liveness_error"), lambda: "".join(store_errors))
     handler = NonResourceHandler(build_builtin_table(), lambda: "", lambda: True, **checks)
-
-    def get(path: str) -> tuple[int, bytes]:
-        response = handler.handle(paths.parse("GET", path), {}, "", "")
-        assert response is not None
-        return response.status, response.body
-
+    get = partial(get_health, handler)
     status, body = get("/readyz")
     assert status == 503
     assert b"[-]etcd failed: reason withheld\n[-]etcd-readiness failed: reason withheld\n" in body
@@ -184,17 +177,16 @@ async def test_oversized_body_returns_413(wire: RawConnection) -> None:
     assert (response.status, response.json()["reason"]) == (413, "RequestEntityTooLarge")
 
 
-async def test_oversized_chunked_body_returns_413(bare: Cluster) -> None:
-    async with connected(bare.port) as wire:
-        await wire.send(encode_head(f"POST {PATH} HTTP/1.1", {"Host": "localhost", "Transfer-Encoding": "chunked"}))
-        chunk = b"10000\r\n" + b" " * 0x10000 + b"\r\n"
-        try:
-            for _ in range(64):
-                await wire.send(chunk)
-            await wire.send(b"0\r\n\r\n")
-        except ConnectionError:
-            return  # the server rejected the body before it was fully sent
-        assert (await wire.read_response()).status == 413
+async def test_oversized_chunked_body_returns_413(wire: RawConnection) -> None:
+    await wire.send(encode_head(f"POST {PATH} HTTP/1.1", {"Host": "localhost", "Transfer-Encoding": "chunked"}))
+    chunk = b"10000\r\n" + b" " * 0x10000 + b"\r\n"
+    try:
+        for _ in range(64):
+            await wire.send(chunk)
+        await wire.send(b"0\r\n\r\n")
+    except ConnectionError:
+        return  # the server rejected the body before it was fully sent
+    assert (await wire.read_response()).status == 413
 
 
 @pytest.mark.parametrize("content_type", ["text/plain", "application/xml", "image/png; q=1"])
@@ -225,7 +217,7 @@ async def test_error_response_includes_warnings(wire: RawConnection) -> None:
     assert (rejected.status, rejected.header("warning")) == (422, '299 - "unknown field \\"dta\\""')
     await wire("POST", PATH, config_map_manifest("a", text=""))
     patch = {"dta": {}, "metadata": {"labels": {"bad key": ""}}}
-    rejected = await wire("PATCH", f"{PATH}/a", patch, Content_Type="application/merge-patch+json")
+    rejected = await wire.merge_patch(f"{PATH}/a", patch)
     assert (rejected.status, rejected.header("warning")) == (422, '299 - "unknown field \\"dta\\""')
 
 
@@ -273,8 +265,7 @@ async def test_header_names_are_case_insensitive(bare: Cluster, wire: RawConnect
 
 async def test_chunked_request_body_is_accepted(wire: RawConnection) -> None:
     body = json.dumps(config_map_manifest("a", text="x" * 100)).encode()
-    headers = {"Host": "localhost", "Content-Type": "application/json", "Transfer-Encoding": "chunked"}
-    await wire.send(encode_head(f"POST {PATH} HTTP/1.1", headers))
+    await wire.send_request("POST", PATH, Content_Type="application/json", Transfer_Encoding="chunked")
     for start in range(0, len(body), 7):
         part = body[start : start + 7]
         await wire.send(b"%x;ext=1\r\n%b\r\n" % (len(part), part))
@@ -285,13 +276,7 @@ async def test_chunked_request_body_is_accepted(wire: RawConnection) -> None:
 
 async def test_expect_100_continue_is_supported(wire: RawConnection) -> None:
     body = json.dumps(config_map_manifest("a", text="")).encode()
-    headers = {
-        "Host": "localhost",
-        "Content-Type": "application/json",
-        "Content-Length": str(len(body)),
-        "Expect": "100-continue",
-    }
-    await wire.send(encode_head(f"POST {PATH} HTTP/1.1", headers))
+    await wire.send_request("POST", PATH, b"", Content_Length=str(len(body)), Expect="100-continue")
     assert (await wire.read_response()).status == 100
     await wire.send(body)
     assert (await wire.read_response()).status == 201
@@ -306,21 +291,18 @@ async def test_pipelined_requests_get_responses_in_order(bare: Cluster, wire: Ra
     assert [response.json()["metadata"].get("name") for response in responses] == ["m2", "m0", None, "m1"]
 
 
-async def test_http_1_0_request_is_served_and_connection_closed(bare: Cluster) -> None:
+async def test_http_1_0_request_is_served_and_connection_closed(bare: Cluster, wire: RawConnection) -> None:
     await create_config_maps(bare, 1, 10)
-    async with connected(bare.port) as wire:
-        await wire.send(f"GET {PATH}/m0 HTTP/1.0\r\n\r\n".encode())
-        response = await wire.read_response()
-        assert (response.status, response.json()["metadata"]["name"]) == (200, "m0")
-        assert await wire.rest() == b""
+    await wire.send(f"GET {PATH}/m0 HTTP/1.0\r\n\r\n".encode())
+    response = await wire.read_response()
+    assert (response.status, response.json()["metadata"]["name"]) == (200, "m0")
+    assert await wire.rest() == b""
 
 
 async def test_absolute_form_request_target_is_accepted(bare: Cluster, wire: RawConnection) -> None:
     await create_config_maps(bare, 1, 10)
-    await wire.send(
-        encode_head(f"GET http://127.0.0.1:{bare.port}{PATH}/m0?pretty=true HTTP/1.1", {"Host": "localhost"})
-    )
-    assert (await wire.read_response()).json()["metadata"]["name"] == "m0"
+    response = await wire("GET", f"http://127.0.0.1:{bare.port}{PATH}/m0?pretty=true")
+    assert response.json()["metadata"]["name"] == "m0"
 
 
 @pytest.mark.sample(5)

@@ -10,8 +10,7 @@ import pytest
 
 from kube32_sim.apiserver.server import app
 from kube32_sim.cluster.cluster import Cluster
-from tests.integration.apiserver.server.helpers import handler_of
-from tests.support.objects import MAPS
+from tests.integration.apiserver.server.helpers import create_config_maps, handler_of
 from tests.support.servers import start_command
 from tests.support.waiting import NEVER, WAIT_TIMEOUT, eventually
 from tests.support.wire import connected
@@ -59,8 +58,7 @@ def no_shutdown_timeout(monkeypatch: pytest.MonkeyPatch) -> None:
 
 @pytest.mark.usefixtures("no_shutdown_timeout")
 async def test_shutdown_completes_response_in_progress(bare: Cluster) -> None:
-    for number in range(8):
-        await bare.client.create(MAPS, "default", {"metadata": {"name": f"m{number}"}, "data": {"x": "x" * 900_000}})
+    await create_config_maps(bare, 8, 900_000)
     async with connected(bare.port, receive_buffer=4096) as wire:
         await wire.send_request("GET", PATH)
         response = await wire.read_head()

@@ -15,6 +15,7 @@ from kube32_sim.apiserver.server import app
 from kube32_sim.client import NAMESPACES, PODS
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import Limits
+from tests.integration.apiserver.server.helpers import create_config_maps
 from tests.support.apiserver import bare_cluster
 from tests.support.loop_time import skip_time
 from tests.support.objects import MAPS, config_map, pod, with_metadata
@@ -36,6 +37,10 @@ async def put(cluster: Cluster, name: str, size: int = 0, **labels: str) -> int:
     else:
         stored = await cluster.client.update(MAPS, "default", obj)
     return int(stored["metadata"]["resourceVersion"])
+
+
+async def wait_for_watchers(cluster: Cluster, count: int) -> None:
+    await eventually(lambda: cluster.broadcaster.count_watchers() == count, f"{count} watches are open")
 
 
 async def drop(cluster: Cluster, name: str) -> None:
@@ -129,7 +134,7 @@ async def test_concurrent_writes_cause_no_lost_or_duplicate_events(bare: Cluster
 
             readers.append((query, initial_state, group.create_task(reader())))
         await writing
-        await eventually(lambda: bare.broadcaster.count_watchers() == 12, "12 open watches")
+        await wait_for_watchers(bare, 12)
         await put(bare, "the-end", app="x")
     final = await bare.client.list(MAPS, "default", label_selector=selector.partition("=")[2])
     expected = {o["metadata"]["name"]: o["metadata"]["resourceVersion"] for o in final.items}
@@ -138,8 +143,7 @@ async def test_concurrent_writes_cause_no_lost_or_duplicate_events(bare: Cluster
 
 
 async def test_initial_events_end_bookmark_precedes_later_writes(bare: Cluster) -> None:
-    for number in range(200):
-        await put(bare, f"m{number}", 60_000)  # enough to fill the socket buffers
+    await create_config_maps(bare, 200, 60_000)  # enough to fill the socket buffers
     query = "watch=true&sendInitialEvents=true&resourceVersionMatch=NotOlderThan&allowWatchBookmarks=true"
     async with connected(bare.port, receive_buffer=4096) as wire:
         events = await wire.watch(f"{PATH}?{query}")
@@ -227,8 +231,7 @@ async def test_nothing_is_written_after_the_end_of_a_stream(bare: Cluster) -> No
     """A slow reader delays the final chunk. Events during that delay must not be written."""
     async with connected(bare.port, receive_buffer=4096) as wire:
         events = await wire.watch(f"{PATH}?watch=true&timeoutSeconds={NEVER}")
-        for number in range(60):
-            await put(bare, f"m{number}", 60_000)
+        await create_config_maps(bare, 60, 60_000)
         await skip_time(NEVER)
         await iterate(8)
         await put(bare, "late", 10)
@@ -241,10 +244,10 @@ async def test_disconnect_removes_watcher(bare: Cluster) -> None:
     async with connected(bare.port) as one, connected(bare.port) as two:
         await one.watch(f"{PATH}?watch=true")
         await two.watch(f"{PATH}?watch=true", Accept=TABLE)
-        await eventually(lambda: bare.broadcaster.count_watchers() == 2, "2 open watches")
+        await wait_for_watchers(bare, 2)
         one.abort()
         two.abort()
-        await eventually(lambda: bare.broadcaster.count_watchers() == 0, "0 open watches")
+        await wait_for_watchers(bare, 0)
     assert not bare.broadcaster.has_watchers(("", "configmaps"))
 
 
@@ -255,10 +258,7 @@ async def test_stalled_watcher_is_disconnected_without_affecting_others(
 ) -> None:
     monkeypatch.setattr(watch, "WRITE_TIMEOUT", NEVER)
     limits = Limits(max_watch_backlog_bytes=1 << 20)
-    async with (
-        bare_cluster(limits=limits) as cluster,
-        connected(cluster.port) as wire,
-    ):
+    async with bare_cluster(limits=limits) as cluster, connected(cluster.port) as wire:
         await assert_only_stalled_watcher_is_dropped(cluster, wire, reading)
 
 
@@ -269,13 +269,13 @@ async def assert_only_stalled_watcher_is_dropped(bare: Cluster, wire: RawConnect
     start = bare.store.revision
     async with connected(bare.port, receive_buffer=4096) as stalled:
         await stalled.send_request("GET", f"{PATH}?watch=true")
-        await eventually(lambda: bare.broadcaster.count_watchers() == 1, "1 open watches")
+        await wait_for_watchers(bare, 1)
         await iterate(200)  # Enough for the initial events to fill the socket buffers.
         events = await wire.watch(f"{PATH}?watch=true&resourceVersion={start}")
         for number in range(100):
             await put(bare, f"m{number}", 60_000)
             assert type_and_name(await anext(events)) == ("ADDED", f"m{number}")
-        await eventually(lambda: bare.broadcaster.count_watchers() == 1, "1 open watches")
+        await wait_for_watchers(bare, 1)
         await put(bare, "after")
         assert type_and_name(await anext(events)) == ("ADDED", "after")
         await stalled.read_head()
@@ -284,15 +284,12 @@ async def assert_only_stalled_watcher_is_dropped(bare: Cluster, wire: RawConnect
                 pass
 
 
-async def test_shutdown_ends_streams_without_waiting_for_stalled_readers(
-    bare: Cluster, wire: RawConnection, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    for number in range(100):
-        await put(bare, f"m{number}", 60_000)
+async def test_shutdown_ends_streams_without_waiting_for_stalled_readers(bare: Cluster, wire: RawConnection) -> None:
+    await create_config_maps(bare, 100, 60_000)
     async with connected(bare.port, receive_buffer=4096) as stalled:
         await stalled.send_request("GET", f"{PATH}?watch=true")
         events = await wire.watch(f"{PATH}?watch=true&resourceVersion={bare.store.revision}")
-        await eventually(lambda: bare.broadcaster.count_watchers() == 2, "2 open watches")
+        await wait_for_watchers(bare, 2)
         async with asyncio.timeout(app.SHUTDOWN_SECONDS):  # On the paced clock of `bare`.
             await bare.stop()
         assert await drain(events) == []

@@ -36,6 +36,15 @@ from tests.support.servers import Server
 from tests.support.waiting import NEVER, WAIT_TIMEOUT
 
 
+def self_signed_cluster(**options: Any) -> Cluster:
+    return Cluster(nodes=0, controllers="none", tls_self_signed=True, **options)
+
+
+async def assert_can_connect(access: Access) -> None:
+    async with HttpClient(access) as client:
+        assert (await client.list(NODES)).items == []
+
+
 def fetch(url: str, authority: bytes | None, token: str = "") -> Any:
     context = ssl.create_default_context(cadata=authority.decode() if authority is not None else None)
     context.verify_flags |= ssl.VERIFY_X509_STRICT  # The default since Python 3.13.
@@ -76,22 +85,18 @@ def test_a_self_signed_server_is_trusted_by_its_kubeconfig(
 
 async def test_client_with_wrong_ca_cannot_connect(tmp_path: Path) -> None:
     _, _, other = certificate_files(tmp_path)
-    async with Cluster(nodes=0, controllers="none", tls_self_signed=True) as cluster:
+    async with self_signed_cluster() as cluster:
         for authority in (other, None):
             access = Access(cluster.url, cluster.access.token, authority)
             async with HttpClient(access) as client:
                 with pytest.raises(UnreachableError, match="certificate verify failed"):
                     await client.list(NODES)
-        async with HttpClient(cluster.access) as client:
-            assert (await client.list(NODES)).items == []
+        await assert_can_connect(cluster.access)
 
 
 async def test_certificate_validity_uses_real_time() -> None:
-    async with (
-        Cluster(nodes=0, controllers="none", tls_self_signed=True, clock="virtual") as cluster,
-        HttpClient(cluster.access) as client,
-    ):
-        assert (await client.list(NODES)).items == []
+    async with self_signed_cluster(clock="virtual") as cluster:
+        await assert_can_connect(cluster.access)
         ca = cluster.access.ca
     assert ca is not None
     not_before = x509.load_pem_x509_certificate(ca).not_valid_before_utc
@@ -106,19 +111,15 @@ async def test_client_accepts_a_ca_without_key_usage(tmp_path: Path, monkeypatch
 
     monkeypatch.setattr(x509.CertificateBuilder, "add_extension", add_unless_key_usage)
     cert, key, authority = certificate_files(tmp_path)
-    async with (
-        Cluster(nodes=0, controllers="none", tls_cert=cert, tls_key=key) as cluster,
-        HttpClient(Access(cluster.url, cluster.access.token, authority)) as client,
-    ):
-        assert (await client.list(NODES)).items == []
+    async with Cluster(nodes=0, controllers="none", tls_cert=cert, tls_key=key) as cluster:
+        await assert_can_connect(Access(cluster.url, cluster.access.token, authority))
 
 
 async def test_server_uses_provided_certificate_and_key(tmp_path: Path) -> None:
     cert, key, authority = certificate_files(tmp_path)
     async with Cluster(nodes=0, controllers="none", tls_cert=cert, tls_key=key) as cluster:
         assert (await asyncio.to_thread(fetch, f"{cluster.url}/version", authority))["major"] == "1"
-        async with HttpClient(Access(cluster.url, cluster.access.token, authority)) as client:
-            assert (await client.list(NODES)).items == []
+        await assert_can_connect(Access(cluster.url, cluster.access.token, authority))
         with pytest.raises(urllib.error.HTTPError, match="401") as rejected:
             await asyncio.to_thread(fetch, f"{cluster.url}/api/v1/nodes", authority, "made-up")
         rejected.value.close()
@@ -156,10 +157,9 @@ async def test_invalid_certificate_or_key_error_names_the_file(
 
 async def test_cluster_writes_private_kubeconfig_to_requested_path(tmp_path: Path) -> None:
     path = tmp_path / "deep" / "kubeconfig"
-    async with Cluster(nodes=0, controllers="none", tls_self_signed=True, kubeconfig=path):
+    async with self_signed_cluster(kubeconfig=path):
         assert stat.S_IMODE(path.stat().st_mode) == 0o600
-        async with HttpClient(read_access([path])) as client:
-            assert (await client.list(NODES)).items == []
+        await assert_can_connect(read_access([path]))
 
 
 LOOPS = [None, uvloop.new_event_loop]
@@ -174,21 +174,21 @@ def no_handshake_timeout(monkeypatch: pytest.MonkeyPatch) -> None:
 @pytest.mark.parametrize("loop", LOOPS, ids=["asyncio", "uvloop"])
 def test_plain_http_on_tls_port_returns_explanation(loop: Any, caplog: Any) -> None:
     async def run() -> None:
-        async with Cluster(nodes=0, controllers="none", tls_self_signed=True) as cluster:
+        async with self_signed_cluster() as cluster:
             for _ in range(2):
                 reader, writer = await asyncio.open_connection("127.0.0.1", cluster.port)
                 writer.write(b"GET /api HTTP/1.1\r\nHost: localhost\r\n\r\n")
                 async with asyncio.timeout(WAIT_TIMEOUT):
                     assert await reader.read() == PLAIN_HTTP_RESPONSE
                 writer.close()
-            async with HttpClient(cluster.access) as client:
-                assert (await client.list(NODES)).items == []
+            await assert_can_connect(cluster.access)
 
     with asyncio.Runner(loop_factory=loop) as runner:
         runner.run(run())
-    (logged,) = (record.getMessage() for record in caplog.records if record.levelname == "WARNING")
+    (logged,) = (record for record in caplog.records if record.levelno >= logging.WARNING)
+    assert logged.levelname == "WARNING"
     assert re.fullmatch(
-        r"TLS handshake error from 127\.0\.0\.1:\d+: the client sent plain HTTP; .*https:// URL", logged
+        r"TLS handshake error from 127\.0\.0\.1:\d+: the client sent plain HTTP; .*https:// URL", logged.getMessage()
     )
 
 
@@ -198,7 +198,7 @@ def test_failed_handshakes_are_logged(loop: Any, caplog: Any, tmp_path: Path) ->
     _, _, other = certificate_files(tmp_path)
 
     async def run() -> None:
-        async with Cluster(nodes=0, controllers="none", tls_self_signed=True) as cluster:
+        async with self_signed_cluster() as cluster:
             reader, writer = await asyncio.open_connection("127.0.0.1", cluster.port)
             writer.close()
             with pytest.raises(urllib.error.URLError, match="certificate verify failed"):
@@ -210,8 +210,7 @@ def test_failed_handshakes_are_logged(loop: Any, caplog: Any, tmp_path: Path) ->
                     await reader.read()
             writer.close()
             reader, writer = await asyncio.open_connection("127.0.0.1", cluster.port)
-            async with HttpClient(cluster.access) as client:
-                assert (await client.list(NODES)).items == []
+            await assert_can_connect(cluster.access)
         async with asyncio.timeout(WAIT_TIMEOUT):
             with suppress(ConnectionError):
                 assert await reader.read() == b""
@@ -222,16 +221,3 @@ def test_failed_handshakes_are_logged(loop: Any, caplog: Any, tmp_path: Path) ->
     logged = [record.getMessage().partition(": ")[2] for record in caplog.records if record.levelno >= logging.WARNING]
     assert logged[0] == "the client does not trust the server certificate"
     assert len(logged) == 2, logged
-
-
-async def test_plain_http_on_tls_port_logs_no_error(caplog: Any) -> None:
-    async with Cluster(nodes=0, controllers="none", tls_self_signed=True) as cluster:
-        reader, writer = await asyncio.open_connection("127.0.0.1", cluster.port)
-        writer.write(b"GET /api HTTP/1.1\r\nHost: localhost\r\n\r\n")
-        async with asyncio.timeout(WAIT_TIMEOUT):
-            with suppress(ConnectionError):
-                await reader.read()
-        writer.close()
-        async with HttpClient(cluster.access) as client:
-            assert (await client.list(NODES)).items == []
-    assert not [record for record in caplog.records if record.levelname == "ERROR"]

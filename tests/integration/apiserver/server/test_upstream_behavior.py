@@ -76,7 +76,7 @@ async def test_create_ignores_or_rejects_client_resource_version(
 async def test_patch_cannot_clear_a_required_resource_version(wire: RawConnection, value: str | None) -> None:
     for path, body, status in ((LIMIT_RANGES, limit_range(), 200), (WIDGETS, custom_object("a"), 422)):
         await wire("POST", path, body)
-        response = await wire("PATCH", f"{path}/a", {"metadata": {"resourceVersion": value}}, Content_Type=MERGE)
+        response = await wire.merge_patch(f"{path}/a", {"metadata": {"resourceVersion": value}})
         assert response.status == status
 
 
@@ -110,7 +110,7 @@ async def test_subresources_never_start_a_deletion(
     await wire("POST", f"{CORE}/pods", pod("a"))
     await wire("POST", WIDGETS, custom_object("a"))
     for field, value, code in (("deletionTimestamp", PAST, timestamp), ("deletionGracePeriodSeconds", 5, grace_period)):
-        assert (await wire("PATCH", path, {"metadata": {field: value}}, Content_Type=MERGE)).status == code
+        assert (await wire.merge_patch(path, {"metadata": {field: value}})).status == code
         assert field not in (await wire("GET", path)).json()["metadata"]
 
 
@@ -118,7 +118,7 @@ async def test_subresources_never_start_a_deletion(
 async def test_update_preserves_an_existing_deletion_timestamp(wire: RawConnection, value: str | None) -> None:
     await wire("POST", LIMIT_RANGES, limit_range(finalizers=["example.com/hold"]))
     deleted = (await wire("DELETE", f"{LIMIT_RANGES}/a")).json()
-    patched = await wire("PATCH", f"{LIMIT_RANGES}/a", limit_range(deletionTimestamp=value), Content_Type=MERGE)
+    patched = await wire.merge_patch(f"{LIMIT_RANGES}/a", limit_range(deletionTimestamp=value))
     assert patched.json()["metadata"]["deletionTimestamp"] == deleted["metadata"]["deletionTimestamp"]
 
 
@@ -126,7 +126,7 @@ async def test_custom_resource_warns_only_about_new_unqualified_finalizers(wire:
     created = await wire("POST", WIDGETS, custom_object("a", metadata={"finalizers": ["hold.example.com"]}))
     assert created.status == 201
     assert "prefer a domain-qualified finalizer name including a path (/)" in created.header("Warning")
-    patched = await wire("PATCH", f"{WIDGETS}/a", {"metadata": {"labels": {"a": "b"}}}, Content_Type=MERGE)
+    patched = await wire.merge_patch(f"{WIDGETS}/a", {"metadata": {"labels": {"a": "b"}}})
     assert (patched.status, patched.header("Warning")) == (200, "")
 
 

@@ -12,12 +12,11 @@ from tests.support import crds
 from tests.support.apiserver import bare_cluster, create_widget_crd
 from tests.support.loop_time import skip_time
 from tests.support.objects import MAPS, container, deployment, node, pod_manifest
-from tests.support.webhook import VALIDATING, WebhookServer, rule
+from tests.support.webhook import VALIDATING, rule
 
 LIMIT_RANGES = Resource("", "v1", "limitranges")
 CORE, APPS = "/api/v1/namespaces/default", "/apis/apps/v1/namespaces/default"
 WIDGETS = "/apis/example.com/v1/namespaces/default/widgets"
-MERGE = {"Content_Type": "application/merge-patch+json"}
 
 
 def named(name: str, **spec):
@@ -71,28 +70,25 @@ async def test_resize_is_checked_against_limit_ranges_and_charged_to_quotas(bare
     await bare.client.create(PODS, "default", pod_manifest(requesting("2")))
     await bare.client.create(LIMIT_RANGES, "default", named("l", limits=[{"type": "Container", "min": {"cpu": "2"}}]))
     await bare.client.create(QUOTAS, "default", named("q"))
-    await wire(
-        "PATCH", f"{CORE}/resourcequotas/q/status", {"status": {"hard": {"cpu": 3}, "used": {"cpu": 2}}}, **MERGE
-    )
+    await wire.merge_patch(f"{CORE}/resourcequotas/q/status", {"status": {"hard": {"cpu": 3}, "used": {"cpu": 2}}})
     for cpu, expected in (("1", b"minimum cpu"), ("3", b'"Pending"'), ("4", b"requested: cpu=1, used: cpu=3")):
         patch = {"spec": {"containers": [container(**requesting(cpu))]}}
-        assert expected in (await wire("PATCH", f"{CORE}/pods/p/resize", patch, **MERGE)).body
+        assert expected in (await wire.merge_patch(f"{CORE}/pods/p/resize", patch)).body
 
 
-async def test_subresources_and_duplicate_creates_return_webhook_warnings(bare, wire) -> None:
+async def test_subresources_and_duplicate_creates_return_webhook_warnings(bare, hook, wire) -> None:
     await bare.client.create(PODS, "default", pod_manifest())
     await bare.client.create(DEPLOYMENTS, "default", deployment("d"))
-    async with WebhookServer().serving() as server:
-        warning = {"allowed": True, "warnings": ["careful"]}
-        await server.configure(bare, VALIDATING, "w", rule(["*/*"], ["*"], "*"), handler=lambda _: warning)
-        for method, path, body in (
-            ("POST", f"{CORE}/pods", pod_manifest()),
-            ("POST", f"{CORE}/pods/p/exec", None),
-            ("POST", f"{CORE}/pods/p/binding", {"metadata": {"name": "p"}, "target": {"name": "n"}}),
-            ("POST", f"{CORE}/pods/p/eviction", {"metadata": {"name": "p"}}),
-            ("PUT", f"{APPS}/deployments/d/scale", named("d", replicas=2)),
-        ):
-            assert (await wire(method, path, body)).header("Warning") == '299 - "careful"', path
+    warning = {"allowed": True, "warnings": ["careful"]}
+    await hook.configure(bare, VALIDATING, "w", rule(["*/*"], ["*"], "*"), handler=lambda _: warning)
+    for method, path, body in (
+        ("POST", f"{CORE}/pods", pod_manifest()),
+        ("POST", f"{CORE}/pods/p/exec", None),
+        ("POST", f"{CORE}/pods/p/binding", {"metadata": {"name": "p"}, "target": {"name": "n"}}),
+        ("POST", f"{CORE}/pods/p/eviction", {"metadata": {"name": "p"}}),
+        ("PUT", f"{APPS}/deployments/d/scale", named("d", replicas=2)),
+    ):
+        assert (await wire(method, path, body)).header("Warning") == '299 - "careful"', path
 
 
 async def test_scale_with_invalid_label_or_mismatched_name_is_rejected(bare, wire) -> None:
@@ -113,7 +109,7 @@ async def test_long_integers_cause_no_internal_error(bare, wire, number) -> None
         await wire("GET", f"{CORE}/pods?labelSelector=a>{number}"),
         await wire("GET", f"{CORE}/pods/p/portforward?ports={number}"),
         await wire("POST", "/apis/batch/v1/namespaces/default/cronjobs", named("c", schedule=f"*/{number} * * * *")),
-        await wire("PATCH", CORE, {"metadata": {"labels": labels}}, **MERGE),
+        await wire.merge_patch(CORE, {"metadata": {"labels": labels}}),
         await wire("POST", "/apis/apiextensions.k8s.io/v1/customresourcedefinitions", crd),
     ):
         assert response.status < 500
@@ -133,12 +129,10 @@ async def test_status_patch_of_custom_resource_is_defaulted_and_validated_on_its
     version = crds.version(schema=schema, subresources={"status": {}})
     await create_widget_crd(bare, version)
     await wire("POST", WIDGETS, crds.custom_object("a"))
-    patched = (
-        await wire("PATCH", f"{WIDGETS}/a/status", {"metadata": {"labels": {"a": "b"}}, "status": {}}, **MERGE)
-    ).json()
+    patched = (await wire.merge_patch(f"{WIDGETS}/a/status", {"metadata": {"labels": {"a": "b"}}, "status": {}})).json()
     assert patched["status"] == {"count": 1}
     assert "f:metadata" not in str(patched)
-    assert b"2: count in body" in (await wire("PATCH", f"{WIDGETS}/a/status", {"status": {"count": 2}}, **MERGE)).body
+    assert b"2: count in body" in (await wire.merge_patch(f"{WIDGETS}/a/status", {"status": {"count": 2}})).body
 
 
 @pytest.mark.parametrize(("timeout", "expected"), [(2, 1), (100, 3)])
@@ -165,7 +159,7 @@ async def test_terminating_namespace_rejects_evictions(bare, wire) -> None:
 
 async def test_status_patch_fills_in_pod_ips(bare, wire) -> None:
     await bare.client.create(PODS, "default", pod_manifest())
-    response = await wire("PATCH", f"{CORE}/pods/p/status", {"status": {"podIP": "10.1.0.1"}}, **MERGE)
+    response = await wire.merge_patch(f"{CORE}/pods/p/status", {"status": {"podIP": "10.1.0.1"}})
     assert response.json()["status"]["podIPs"] == [{"ip": "10.1.0.1"}]
 
 

@@ -21,6 +21,7 @@ from tests.support.webhook import (
 )
 from tests.support.wire import RawConnection
 
+PATH = "/api/v1/namespaces/default/configmaps"
 CREATE_MAPS = rule(["configmaps"], ["CREATE"])
 ALL_MAPS = rule(["configmaps"], ["*"])
 
@@ -33,9 +34,7 @@ async def test_admission_review_describes_create_request(
     bare: Cluster, wire: RawConnection, hook: WebhookServer
 ) -> None:
     await hook.configure(bare, VALIDATING, "v", ALL_MAPS)
-    response = await wire(
-        "POST", "/api/v1/namespaces/default/configmaps?fieldManager=me&fieldValidation=Strict", config_map("a", k="v")
-    )
+    response = await wire("POST", f"{PATH}?fieldManager=me&fieldValidation=Strict", config_map("a", k="v"))
     assert response.status == 201
     [review], [body] = hook.reviews, hook.bodies
     assert (body["kind"], body["apiVersion"]) == ("AdmissionReview", "admission.k8s.io/v1")
@@ -105,10 +104,9 @@ async def test_warnings_are_returned_on_success_and_denial(
     await hook.configure(
         bare, VALIDATING, "v", CREATE_MAPS, handler=lambda _: {"allowed": True, "warnings": ["hm", "hm"]}
     )
-    path = "/api/v1/namespaces/default/configmaps"
-    assert (await wire("POST", path, config_map("a"))).headers["warning"] == ['299 - "careful"', '299 - "hm"']
+    assert (await wire("POST", PATH, config_map("a"))).headers["warning"] == ['299 - "careful"', '299 - "hm"']
     hook.handlers["v"] = lambda _: {"allowed": False, "warnings": ["mind"]}
-    response = await wire("POST", path, config_map("b"))
+    response = await wire("POST", PATH, config_map("b"))
     assert (response.status, response.headers["warning"]) == (400, ['299 - "careful"', '299 - "mind"'])
 
 
@@ -117,7 +115,7 @@ async def test_delete_collection_returns_warnings(bare: Cluster, wire: RawConnec
     await create_config_map(bare, "b")
     rules = rule(["configmaps"], ["DELETE"])
     await hook.configure(bare, VALIDATING, "v", rules, handler=lambda _: {"allowed": True, "warnings": ["mind"]})
-    response = await wire("DELETE", "/api/v1/namespaces/default/configmaps")
+    response = await wire("DELETE", PATH)
     assert (response.status, response.headers["warning"]) == (200, ['299 - "mind"'])
 
 
@@ -272,7 +270,7 @@ async def test_webhook_is_called_for_exec_and_eviction(bare: Cluster, wire: RawC
 async def test_dry_run_requires_webhook_without_side_effects(
     bare: Cluster, wire: RawConnection, hook: WebhookServer
 ) -> None:
-    path = "/api/v1/namespaces/default/configmaps?dryRun=All"
+    path = f"{PATH}?dryRun=All"
     await hook.configure(
         bare, MUTATING, "m", CREATE_MAPS, handler=lambda _: label_response("m"), sideEffects="NoneOnDryRun"
     )
@@ -344,13 +342,7 @@ async def test_configuration_change_applies_to_next_write(bare: Cluster, hook: W
 
 async def test_review_includes_impersonated_user(bare: Cluster, wire: RawConnection, hook: WebhookServer) -> None:
     await hook.configure(bare, VALIDATING, "v", CREATE_MAPS)
-    await wire(
-        "POST",
-        "/api/v1/namespaces/default/configmaps",
-        config_map("a"),
-        Impersonate_User="jane",
-        Impersonate_Group="system:masters",
-    )
+    await wire("POST", PATH, config_map("a"), Impersonate_User="jane", Impersonate_Group="system:masters")
     assert hook.reviews[0]["userInfo"] == {"username": "jane", "groups": ["system:masters", "system:authenticated"]}
 
 
@@ -389,19 +381,14 @@ async def test_controllers_and_kubelets_use_upstream_identities(hook: WebhookSer
     reviews = {
         (item["operation"], item["resource"]["resource"], item.get("subResource")): item for item in hook.reviews
     }
+    prefix = "system:serviceaccount:kube-system:"
     accounts = ["system:serviceaccounts", "system:serviceaccounts:kube-system", "system:authenticated"]
     assert {key: (item["userInfo"]["username"], item["userInfo"]["groups"]) for key, item in reviews.items()} == {
-        ("CREATE", "pods", None): ("system:serviceaccount:kube-system:deployment-controller", accounts),
+        ("CREATE", "pods", None): (f"{prefix}deployment-controller", accounts),
         ("UPDATE", "pods", "status"): ("system:node:esp32-node-01", ["system:nodes", "system:authenticated"]),
         ("DELETE", "pods", None): ("system:node:esp32-node-01", ["system:nodes", "system:authenticated"]),
-        ("CREATE", "serviceaccounts", None): (
-            "system:serviceaccount:kube-system:service-account-controller",
-            accounts,
-        ),
-        ("UPDATE", "clusterroles", None): (
-            "system:serviceaccount:kube-system:clusterrole-aggregation-controller",
-            accounts,
-        ),
+        ("CREATE", "serviceaccounts", None): (f"{prefix}service-account-controller", accounts),
+        ("UPDATE", "clusterroles", None): (f"{prefix}clusterrole-aggregation-controller", accounts),
     }
     first = next(item for item in hook.reviews if item["operation"] == "DELETE")
     assert first["userInfo"]["username"] == "system:serviceaccount:kube-system:generic-garbage-collector"
