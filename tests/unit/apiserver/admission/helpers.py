@@ -32,8 +32,7 @@ class FakeLookup(ObjectReader):
 
 
 def context(plural: str, objects: Objects | None = None, group: str = "", **rest: Any) -> WriteContext:
-    resource_type = TABLE.get_by_path(group, "v1", plural)
-    assert resource_type is not None
+    resource_type = TABLE.get_by_group_resource((group, plural))
     full = {
         "namespace": "ns" if resource_type.namespaced else "",
         "name": "p",
@@ -54,6 +53,11 @@ def mutated(obj: JsonObject, write_context: WriteContext, config: AdmissionConfi
     config = config or AdmissionConfig()
     admission.mutate("create", obj, None, write_context, config)
     return admission.collect_warnings("create", obj, None, write_context, config)
+
+
+def validate(verb: str, obj: JsonObject, old: JsonObject | None, write_context: WriteContext) -> None:
+    """Run the validating plugins with the default settings."""
+    admission.validate(verb, obj, old, write_context, AdmissionConfig())
 
 
 def admission_error(obj: JsonObject, write_context: WriteContext, config: AdmissionConfig | None = None) -> ApiError:

@@ -12,7 +12,7 @@ from kube32_sim.apiserver.admission.plugins import AdmissionConfig
 from kube32_sim.apiserver.admission.plugins.pod_security import format_violations
 from kube32_sim.options.admission import DEFAULT_PLUGINS
 from tests.support import admission
-from tests.unit.apiserver.admission.helpers import Objects, admission_error, context, mutated, pod_to_admit
+from tests.unit.apiserver.admission.helpers import Objects, admission_error, context, mutated, pod_to_admit, validate
 
 
 def test_create_in_missing_namespace_is_rejected() -> None:
@@ -47,8 +47,8 @@ def test_terminating_namespace_rejects_creates_but_allows_updates() -> None:
 def test_system_namespaces_cannot_be_deleted(name: str) -> None:
     write_context = context("namespaces", name=name)
     with pytest.raises(ApiError, match="this namespace may not be deleted"):
-        admission.validate("delete", {}, {}, write_context, AdmissionConfig())
-    admission.validate("delete", {}, {}, context("namespaces", name="kube-node-lease"), AdmissionConfig())
+        validate("delete", {}, {}, write_context)
+    validate("delete", {}, {}, context("namespaces", name="kube-node-lease"))
 
 
 NOT_READY, UNREACHABLE = "node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable"
@@ -341,15 +341,13 @@ def test_pod_exceeding_cpu_quota_is_rejected() -> None:
         'pods "p" is forbidden: exceeded quota: q, requested: requests.cpu=500m, used: requests.cpu=600m, '
         "limited: requests.cpu=1"
     )
-    admission.validate("create", pod_requesting("400m"), None, context("pods", full), AdmissionConfig())
+    validate("create", pod_requesting("400m"), None, context("pods", full))
     admission.validate("create", pod_requesting("2"), None, context("pods", full), AdmissionConfig(plugins=frozenset()))
 
 
 def test_finished_pods_do_not_count_toward_quota() -> None:
     finished = pod_requesting("1", status={"phase": "Succeeded"})
-    admission.validate(
-        "create", pod_requesting("1"), None, context("pods", quota({"cpu": "1"}, finished)), AdmissionConfig()
-    )
+    validate("create", pod_requesting("1"), None, context("pods", quota({"cpu": "1"}, finished)))
 
 
 def test_object_count_quota_is_enforced() -> None:
@@ -366,7 +364,7 @@ def test_quota_applies_only_to_pods_in_scope() -> None:
     best_effort = {**pod_to_admit(), "status": {"qosClass": "BestEffort"}}
     assert "exceeded quota" in admission_error(best_effort, context("pods", scoped)).message
     burstable = {**pod_to_admit(), "status": {"qosClass": "Burstable"}}
-    admission.validate("create", burstable, None, context("pods", scoped), AdmissionConfig())
+    validate("create", burstable, None, context("pods", scoped))
 
 
 @pytest.mark.parametrize("name", ["system-cluster-critical", "system-node-critical"])
@@ -374,4 +372,4 @@ def test_system_priority_classes_cannot_be_deleted(name: str) -> None:
     write_context = context("priorityclasses", group="scheduling.k8s.io", name=name)
     message = f'priorityclasses.scheduling.k8s.io "{name}" is forbidden: this is a system priority class and cannot be'
     with pytest.raises(ApiError, match=message):
-        admission.validate("delete", {}, {}, write_context, AdmissionConfig())
+        validate("delete", {}, {}, write_context)

@@ -9,7 +9,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.admission.plugins import AdmissionConfig, pod_security
 from kube32_sim.apiserver.admission.plugins.pod_security import format_violations, list_forbidden_reasons
 from tests.support import admission
-from tests.unit.apiserver.admission.helpers import Objects, admission_error, context, mutated, pod_to_admit
+from tests.unit.apiserver.admission.helpers import Objects, admission_error, context, mutated, pod_to_admit, validate
 
 LABEL_PREFIX = "pod-security.kubernetes.io/"
 SLOW_RUNTIME_CLASS: JsonObject = {
@@ -30,7 +30,7 @@ def test_runtime_class_adds_overhead_selector_and_tolerations() -> None:
     assert spec["overhead"] == {"cpu": "100m"}
     assert spec["nodeSelector"] == {"x": "y", "a": "b"}
     assert spec["tolerations"][-1] == {"key": "k", "operator": "Exists"}
-    admission.validate("create", obj, None, context("pods", CLASSES), AdmissionConfig())
+    validate("create", obj, None, context("pods", CLASSES))
 
 
 @pytest.mark.parametrize(
@@ -60,15 +60,15 @@ def test_pod_conflicting_with_runtime_class_is_rejected(spec: JsonObject, messag
     assert (error.code, error.message) == (403, f'pods "p" is forbidden: {message}')
 
 
-def namespace_enforcing(level: str, *pods: JsonObject) -> Objects:
-    namespace = {"metadata": {"name": "ns", "labels": {f"{LABEL_PREFIX}enforce": level}}, "status": {"phase": "Active"}}
-    return {("", "namespaces"): [namespace], ("", "pods"): list(pods)}
+def namespace(**labels: str) -> JsonObject:
+    prefixed = {LABEL_PREFIX + key.replace("_", "-"): text for key, text in labels.items()}
+    return {"metadata": {"name": "ns", "labels": prefixed}}
 
 
 def update_error(new: JsonObject, old: JsonObject, subresource: str = "") -> str:
-    write_context = context("pods", namespace_enforcing("baseline"), subresource=subresource)
+    write_context = context("pods", {("", "namespaces"): [namespace(enforce="baseline")]}, subresource=subresource)
     try:
-        admission.validate("update", new, old, write_context, AdmissionConfig())
+        validate("update", new, old, write_context)
     except ApiError as error:
         return error.message
     return ""
@@ -87,15 +87,6 @@ def test_pod_security_is_rechecked_when_containers_change() -> None:
     assert update_error(debugged, old, "status") == ""
 
 
-def namespace(**labels: str) -> JsonObject:
-    return {
-        "metadata": {
-            "name": "ns",
-            "labels": {LABEL_PREFIX + key.replace("_", "-"): text for key, text in labels.items()},
-        }
-    }
-
-
 def test_invalid_pod_security_labels_are_rejected() -> None:
     write_context = context("namespaces", name="ns")
     error = admission_error(namespace(enforce="odd", warn_version="1.2"), write_context)
@@ -106,10 +97,8 @@ def test_invalid_pod_security_labels_are_rejected() -> None:
         'value: "1.2": must be "latest" or "v1.x"]',
     )
     same = namespace(enforce="odd")
-    admission.validate("update", same, same, write_context, AdmissionConfig())
-    admission.validate(
-        "create", namespace(enforce="baseline", enforce_version="v1.30"), None, write_context, AdmissionConfig()
-    )
+    validate("update", same, same, write_context)
+    validate("create", namespace(enforce="baseline", enforce_version="v1.30"), None, write_context)
 
 
 def test_raising_enforce_level_warns_about_existing_pods(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import pytest
 
-from kube32_sim.apimachinery.strategy import WriteContext
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.sim import annotations as sim_annotations
 from kube32_sim.apiserver.admission.plugins import AdmissionConfig
@@ -15,8 +14,8 @@ from kube32_sim.fault_kinds import NODE_FAULT_SYNTAX, NODE_FAULTS
 from kube32_sim.options import ServeOptions
 from tests.support import admission
 from tests.support.objects import job, pod
-from tests.support.strategies import NOW, TABLE
-from tests.unit.apiserver.admission.helpers import FakeLookup
+from tests.support.strategies import TABLE
+from tests.unit.apiserver.admission.helpers import context
 
 PODS, NODES, DEPLOYMENTS, JOBS = ("", "pods"), ("", "nodes"), ("apps", "deployments"), ("batch", "jobs")
 WARNINGS_ENABLED = AdmissionConfig(annotation_warnings=True)
@@ -36,9 +35,9 @@ def warnings_for(
     old: JsonObject | None = None,
     config: AdmissionConfig = WARNINGS_ENABLED,
 ) -> list[str]:
-    resource_type = TABLE.get_by_group_resource(group_resource)
-    context = WriteContext(resource_type, "ns" if resource_type.namespaced else "", "p", NOW, FakeLookup({}))
-    return admission.collect_warnings("create" if old is None else "update", obj, old, context, config)
+    group, plural = group_resource
+    verb = "create" if old is None else "update"
+    return admission.collect_warnings(verb, obj, old, context(plural, group=group), config)
 
 
 @pytest.mark.parametrize(
@@ -114,11 +113,8 @@ def batch_pod(policy: str = "Never", container: JsonObject | None = None, **anno
 def test_missing_run_seconds_warns_on_create_only(policy: str) -> None:
     assert warnings_for(PODS, batch_pod(policy)) == [POD_WARNING]
     assert warnings_for(JOBS, job("j", batch_pod(policy))) == []
-    assert (
-        warnings_for(PODS, batch_pod(policy), old=batch_pod(policy))
-        == warnings_for(JOBS, job("j", batch_pod(policy)), old=job("j", batch_pod(policy)))
-        == []
-    )
+    assert warnings_for(PODS, batch_pod(policy), old=batch_pod(policy)) == []
+    assert warnings_for(JOBS, job("j", batch_pod(policy)), old=job("j", batch_pod(policy))) == []
     assert warnings_for(PODS, batch_pod(policy), config=AdmissionConfig()) == []
 
 
@@ -133,12 +129,9 @@ def test_run_seconds_warning_is_omitted_for_bounded_or_long_running_pods() -> No
         assert warnings_for(PODS, obj) == warnings_for(JOBS, job("j", obj)) == []
     timed = batch_pod()
     timed["spec"]["activeDeadlineSeconds"] = 30
-    assert (
-        warnings_for(PODS, timed)
-        == warnings_for(JOBS, job("j", timed))
-        == warnings_for(JOBS, job("j", batch_pod(), activeDeadlineSeconds=30))
-        == []
-    )
+    assert warnings_for(PODS, timed) == []
+    assert warnings_for(JOBS, job("j", timed)) == []
+    assert warnings_for(JOBS, job("j", batch_pod(), activeDeadlineSeconds=30)) == []
     assert warnings_for(DEPLOYMENTS, job("j", batch_pod())) == []
 
 

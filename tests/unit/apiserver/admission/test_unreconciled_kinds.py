@@ -6,15 +6,13 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.apimachinery.resources import ResourceType
-from kube32_sim.apimachinery.strategy import WriteContext
 from kube32_sim.apis import unreconciled_kinds
 from kube32_sim.apiserver.admission.plugins import AdmissionConfig
 from kube32_sim.cluster.wiring import build_admission_config
 from kube32_sim.options import ServeOptions
 from tests.support import admission
-from tests.support.strategies import NOW, TABLE
-from tests.unit.apiserver.admission.helpers import FakeLookup
+from tests.support.strategies import TABLE
+from tests.unit.apiserver.admission.helpers import context
 
 WARNINGS_ENABLED = AdmissionConfig(unreconciled_warnings=True)
 
@@ -22,16 +20,9 @@ WARNINGS_ENABLED = AdmissionConfig(unreconciled_warnings=True)
 def warnings_for(
     plural: str, group: str, config: AdmissionConfig = WARNINGS_ENABLED, verb: str = "create", **metadata: Any
 ) -> list[str]:
-    resource_type = TABLE.get_by_group_resource((group, plural))
     obj = {"metadata": {"name": "p", **metadata}, "spec": {"template": {"spec": {"containers": []}}}}
     old = obj if verb == "update" else None
-    return admission.collect_warnings(verb, obj, old, context(resource_type), config)
-
-
-def context(resource_type: ResourceType, subresource: str = "") -> WriteContext:
-    return WriteContext(
-        resource_type, "ns" if resource_type.namespaced else "", "p", NOW, FakeLookup({}), False, "admin", subresource
-    )
+    return admission.collect_warnings(verb, obj, old, context(plural, group=group), config)
 
 
 @pytest.mark.parametrize("group_resource", unreconciled_kinds.UNRECONCILED_KINDS, ids="/".join)

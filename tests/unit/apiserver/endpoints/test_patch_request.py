@@ -60,10 +60,9 @@ def test_patch_can_access_api_version_and_kind() -> None:
     assert patch("merge", {"kind": None})[0] == OBJECT
 
 
-@pytest.mark.parametrize(
-    ("kind", "body"), [("merge", {"spec": {"nope": 1}}), ("strategic-merge", {"spec": {"nope": 1}})]
-)
-def test_unknown_fields_follow_field_validation_mode(kind: str, body: Any) -> None:
+@pytest.mark.parametrize("kind", ["merge", "strategic-merge"])
+def test_unknown_fields_follow_field_validation_mode(kind: str) -> None:
+    body = {"spec": {"nope": 1}}
     assert patch(kind, body) == (OBJECT, ['unknown field "spec.nope"'])
     assert patch(kind, body, validation="Ignore") == (OBJECT, [])
     error = patch_error(kind, body, 422, validation="Strict")

@@ -242,17 +242,14 @@ def test_issued_token_verifies_with_expected_claims() -> None:
     assert claims["kubernetes.io"] == {"namespace": "ns", "serviceaccount": {"name": "sa", "uid": UID}}
 
 
+ANN = {"username": "ann", "uid": "7", "groups": ["devs"]}
+
+
 @pytest.mark.parametrize(
     ("spec", "status"),
     [
-        (
-            {"token": "known"},
-            {"authenticated": True, "user": {"username": "ann", "uid": "7", "groups": ["devs"]}, "audiences": ["api"]},
-        ),
-        (
-            {"token": "known", "audiences": ["b"]},
-            {"authenticated": True, "user": {"username": "ann", "uid": "7", "groups": ["devs"]}, "audiences": ["b"]},
-        ),
+        ({"token": "known"}, {"authenticated": True, "user": ANN, "audiences": ["api"]}),
+        ({"token": "known", "audiences": ["b"]}, {"authenticated": True, "user": ANN, "audiences": ["b"]}),
         (
             {"token": "expired"},
             {"user": {}, "error": "[invalid bearer token, service account token has expired]"},

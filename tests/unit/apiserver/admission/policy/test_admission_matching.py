@@ -16,22 +16,10 @@ from kube32_sim.apiserver.admission.matching import (
     build_webhook_matcher,
 )
 from kube32_sim.apiserver.admission.request import AdmissionRequest
+from tests.support import policies
 
-TABLE = build_builtin_table()
-EQUIVALENTS = EquivalentResourceMapper(TABLE)
-
-
-class Cluster:
-    """An object lookup that contains only labeled namespaces."""
-
-    def __init__(self, **labels: JsonObject) -> None:
-        self.labels = labels
-
-    def get(self, group_resource: tuple[str, str], namespace: str, name: str) -> JsonObject | None:
-        return {"metadata": {"name": name, "labels": self.labels[name]}} if name in self.labels else None
-
-    def list(self, group_resource: tuple[str, str], namespace: str = "") -> list[JsonObject]:
-        return []
+EQUIVALENTS = EquivalentResourceMapper(policies.TABLE)
+CLUSTER = policies.Cluster(policies.namespace("default", team="a"), policies.namespace("other"))
 
 
 def request(
@@ -44,13 +32,9 @@ def request(
     old_labels: JsonObject | None = None,
 ) -> AdmissionRequest:
     """Build an admission request for `group/version/plural[/subresource]`."""
-    group, version, plural, *sub = path.split("/")
-    resource_type = TABLE.get_by_path(group, version, plural)
-    assert resource_type is not None
     obj = None if operation == "DELETE" else {"metadata": {"name": name, "labels": labels or {}}}
     old = None if operation == "CREATE" else {"metadata": {"name": name, "labels": old_labels or {}}}
-    cluster = Cluster(default={"team": "a"}, other={})
-    return AdmissionRequest(resource_type, operation, namespace, name, TABLE, cluster, "".join(sub), obj=obj, old=old)
+    return policies.request(obj, old, path=path, namespace=namespace, cluster=CLUSTER, operation=operation)
 
 
 def rule(*resources: str, **fields: Any) -> JsonObject:

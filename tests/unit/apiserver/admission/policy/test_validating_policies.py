@@ -29,7 +29,7 @@ SMALL = request(stored_deployment(replicas=2))
 LARGE = request(stored_deployment(replicas=9))
 
 
-def denial(req: Any, policy_obj: JsonObject, bindings: list[JsonObject] | None = None, **options: Any) -> ApiError:
+def denial(req: Any, policy_obj: Any, bindings: list[JsonObject] | None = None, **options: Any) -> ApiError:
     with pytest.raises(ApiError) as caught:
         validate(req, policy_obj, bindings, **options)
     return caught.value
@@ -78,24 +78,20 @@ def test_reason_determines_status_code(reason: str, code: int) -> None:
     assert (error.reason, error.code) == (reason, code)
 
 
-@pytest.mark.parametrize("ignore", [False, True])
 @pytest.mark.parametrize(
-    ("policy_obj", "detail"),
+    ("expression", "detail"),
     [
-        (policy("object.spec.none > 1"), "expression 'object.spec.none > 1' resulted in error: no such key: none"),
-        (policy("1 / (object.spec.replicas - 9) > 0"), "resulted in error: division by zero"),
-        (policy("object.spec.replicas.x"), "compilation error: must evaluate to bool but got dyn"),
-        (policy("nothing"), "compilation error: compilation failed: ERROR: <input>:1:1: undeclared reference to"),
+        ("object.spec.none > 1", "expression 'object.spec.none > 1' resulted in error: no such key: none"),
+        ("1 / (object.spec.replicas - 9) > 0", "resulted in error: division by zero"),
+        ("object.spec.replicas.x", "compilation error: must evaluate to bool but got dyn"),
+        ("nothing", "compilation error: compilation failed: ERROR: <input>:1:1: undeclared reference to"),
     ],
 )
-def test_expression_error_follows_failure_policy(policy_obj: JsonObject, detail: str, ignore: bool) -> None:
-    policy_obj["spec"]["failurePolicy"] = "Ignore" if ignore else "Fail"
-    if ignore:
-        assert validate(LARGE, policy_obj) == []
-    else:
-        error = denial(LARGE, policy_obj)
-        assert detail in error.message
-        assert (error.reason, error.code) == ("Invalid", 422)
+def test_expression_error_follows_failure_policy(expression: str, detail: str) -> None:
+    error = denial(LARGE, policy(expression))
+    assert detail in error.message
+    assert (error.reason, error.code) == ("Invalid", 422)
+    assert validate(LARGE, policy(expression, failurePolicy="Ignore")) == []
 
 
 def test_failure_policy_ignore_still_denies_false_expression() -> None:
@@ -121,9 +117,8 @@ def test_all_policies_run_and_first_denial_is_returned() -> None:
     policies = [policy("true", name="o"), policy("false", name="p"), policy("false", name="q")]
     warning = binding("q", actions=["Warn"])
     warnings: list[str] = []
-    with pytest.raises(ApiError) as caught:
-        validate(LARGE, policies, [binding("o"), binding("p"), warning], warnings=warnings)
-    assert "'p' with binding 'b'" in caught.value.message
+    error = denial(LARGE, policies, [binding("o"), binding("p"), warning], warnings=warnings)
+    assert "'p' with binding 'b'" in error.message
     assert len(warnings) == 1
 
 
@@ -233,16 +228,13 @@ def test_match_condition_errors_are_aggregated() -> None:
 @pytest.mark.parametrize(
     ("req", "expression"),
     [
-        (request(stored_deployment()), "request.operation == 'CREATE' && oldObject == null"),
+        (SMALL, "request.operation == 'CREATE' && oldObject == null"),
         (request(None, stored_deployment()), "object == null && oldObject.metadata.name == 'web'"),
         (request(stored_deployment(replicas=3), stored_deployment()), "object.spec.replicas > oldObject.spec.replicas"),
-        (request(stored_deployment()), "object.kind == 'Deployment' && object.apiVersion == 'apps/v1'"),
-        (
-            request(stored_deployment()),
-            "request.kind.kind == 'Deployment' && request.resource.resource == 'deployments'",
-        ),
-        (request(stored_deployment()), "request.name == 'web' && request.namespace == 'default' && !request.dryRun"),
-        (request(stored_deployment()), "!has(request.subResource) && !has(request.options)"),
+        (SMALL, "object.kind == 'Deployment' && object.apiVersion == 'apps/v1'"),
+        (SMALL, "request.kind.kind == 'Deployment' && request.resource.resource == 'deployments'"),
+        (SMALL, "request.name == 'web' && request.namespace == 'default' && !request.dryRun"),
+        (SMALL, "!has(request.subResource) && !has(request.options)"),
         (request(stored_deployment(), options={"dryRun": ["All"]}), "request.options.dryRun == ['All']"),
         (
             request(stored_deployment(), stored_deployment(), path="apps/v1/deployments/status"),
@@ -254,7 +246,8 @@ def test_match_condition_errors_are_aggregated() -> None:
             request(stored_deployment(), cluster=Cluster(namespace(team="a"))),
             "namespaceObject.metadata.labels.team == 'a'",
         ),
-        (request(stored_deployment()), "namespaceObject.spec.finalizers == ['kubernetes']"),
+        (SMALL, "namespaceObject.spec.finalizers == ['kubernetes']"),
+        (SMALL, "!('managedFields' in dyn(namespaceObject.metadata))"),
         (request({"metadata": {"name": "n"}}, path="/v1/nodes", namespace=""), "namespaceObject == null"),
         (request({"metadata": {"name": "n"}}, path="/v1/namespaces", namespace=""), "namespaceObject == null"),
         (request({"metadata": {"name": "n"}}, path="/v1/namespaces", namespace=""), "request.namespace == 'n'"),
@@ -263,10 +256,6 @@ def test_match_condition_errors_are_aggregated() -> None:
 )
 def test_expressions_can_access_request_variables(req: Any, expression: str) -> None:
     assert validate(req, policy(expression)) == []
-
-
-def test_namespace_object_omits_managed_fields() -> None:
-    assert validate(SMALL, policy("!('managedFields' in dyn(namespaceObject.metadata))")) == []
 
 
 def test_equivalent_resource_is_converted_to_version_of_rule() -> None:
