@@ -12,6 +12,7 @@ from aiohttp import web
 from aiohttp.test_utils import TestServer
 
 from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.util.key_pairs import load_key_pair
 from kube32_sim.client import DEPLOYMENTS, LEASES, NODES, PODS, Resource, UnreachableError, WatchEvent
 from kube32_sim.client.http import HttpClient, build_path
 from kube32_sim.client.kubeconfig import Access
@@ -52,6 +53,15 @@ def chunks(*parts: bytes, broken: bool = False) -> Handler:
         if broken:
             assert request.transport is not None
             request.transport.abort()
+        return response
+
+    return handler
+
+
+def respond(response: web.Response) -> Handler:
+    """Build a handler for a single request."""
+
+    async def handler(request: web.Request) -> web.StreamResponse:
         return response
 
     return handler
@@ -100,9 +110,8 @@ async def test_malformed_watch_event_raises_unreachable(serve: Serve, text: byte
 
 
 async def test_rejected_watch_raises_api_error(serve: Serve) -> None:
-    async def handler(request: web.Request) -> web.StreamResponse:
-        return web.json_response({"kind": "Status", "code": 410, "reason": "Expired", "message": "too old"}, status=410)
-
+    status = {"kind": "Status", "code": 410, "reason": "Expired", "message": "too old"}
+    handler = respond(web.json_response(status, status=410))
     with pytest.raises(ApiError) as caught:
         await collect_events(await serve(handler))
     assert (caught.value.code, caught.value.reason, caught.value.message) == (410, "Expired", "too old")
@@ -110,10 +119,7 @@ async def test_rejected_watch_raises_api_error(serve: Serve) -> None:
 
 async def test_status_response_raises_api_error(serve: Serve) -> None:
     status = {"kind": "Status", "code": 429, "reason": "TooManyRequests", "message": "slow down", "details": {"a": 1}}
-
-    async def handler(request: web.Request) -> web.StreamResponse:
-        return web.json_response(status, status=429, headers={"Retry-After": "3"})
-
+    handler = respond(web.json_response(status, status=429, headers={"Retry-After": "3"}))
     with pytest.raises(ApiError) as caught:
         await (await serve(handler)).get(PODS, "default", "a")
     assert caught.value.to_status() == {"apiVersion": "v1", "metadata": {}, "status": "Failure", **status}
@@ -121,18 +127,14 @@ async def test_status_response_raises_api_error(serve: Serve) -> None:
 
 
 async def test_proxy_error_page_raises_api_error(serve: Serve) -> None:
-    async def handler(request: web.Request) -> web.StreamResponse:
-        return web.Response(text="<h1>Bad Gateway</h1>", status=502)
-
+    handler = respond(web.Response(text="<h1>Bad Gateway</h1>", status=502))
     with pytest.raises(ApiError, match="the server responded with 502: <h1>Bad Gateway</h1>") as caught:
         await (await serve(handler)).list(PODS)
     assert caught.value.code == 502
 
 
 async def test_non_json_response_raises_unreachable(serve: Serve) -> None:
-    async def handler(request: web.Request) -> web.StreamResponse:
-        return web.Response(text="hello")
-
+    handler = respond(web.Response(text="hello"))
     with pytest.raises(UnreachableError, match="not a JSON object"):
         await (await serve(handler)).get(PODS, "default", "a")
 
@@ -235,8 +237,6 @@ async def test_tls_requires_trusted_ca_and_valid_token() -> None:
 
 
 def test_invalid_client_certificate_leaves_no_temporary_file(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    from kube32_sim.apimachinery.util.key_pairs import load_key_pair
-
     monkeypatch.setattr("tempfile.tempdir", str(tmp_path))
     with pytest.raises(ssl.SSLError):
         load_key_pair(ssl.create_default_context(), b"no certificate", b"no key")
@@ -249,9 +249,7 @@ def test_invalid_client_certificate_leaves_no_temporary_file(tmp_path: Path, mon
     + [{"metadata": {"resourceVersion": "7"}, "items": items} for items in ("x", [1], [{}], [{"metadata": {}}])],
 )
 async def test_malformed_list_raises_unreachable(serve: Serve, body: Any) -> None:
-    async def handler(request: web.Request) -> web.StreamResponse:
-        return web.json_response(body)
-
+    handler = respond(web.json_response(body))
     client = await serve(handler)
     with pytest.raises(UnreachableError, match=r"GET http://.*/api/v1/pods: the response is not a list of pods"):
         await client.list(PODS)

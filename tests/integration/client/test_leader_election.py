@@ -33,14 +33,14 @@ class RecordingCallbacks:
     """Leader callbacks that record the active term and assert that there is only one leader."""
 
     def __init__(self, active_terms: dict[str, str], identity: str) -> None:
-        self._in_flight, self._identity = active_terms, identity
+        self._active_terms, self._identity = active_terms, identity
 
     async def start(self) -> None:
-        assert not self._in_flight, "two leaders at the same time"
-        self._in_flight[self._identity] = CURRENT_TERM.get()
+        assert not self._active_terms, "two leaders at the same time"
+        self._active_terms[self._identity] = CURRENT_TERM.get()
 
     async def stop(self) -> None:
-        self._in_flight.pop(self._identity, None)
+        self._active_terms.pop(self._identity, None)
 
 
 class FlakyClient:
@@ -101,6 +101,15 @@ class Election:
         await clock.settle()
         return elector
 
+    def build_elector(self, identity: str, start_term: Any, client: Any = None, seed: int = 0) -> LeaderElector:
+        """Build an elector that the test starts and stops itself."""
+        client = client or self.cluster.client
+        return LeaderElector(client, self.cluster.clock, IdGenerator(seed), CONFIG, identity, start_term)
+
+    async def set_holder(self, identity: str | None) -> dict[str, Any]:
+        patch = {"spec": {"holderIdentity": identity}}
+        return await self.cluster.client.patch(LEASES, CONFIG.namespace, CONFIG.name, patch)
+
     async def lease(self) -> dict[str, Any]:
         lease: dict[str, Any] = (await self.cluster.client.get(LEASES, CONFIG.namespace, CONFIG.name))["spec"]
         return lease
@@ -160,14 +169,7 @@ async def test_release_succeeds_despite_concurrent_renewal(election: Election) -
 
 
 async def test_lease_acquired_during_shutdown_is_released(election: Election) -> None:
-    elector = LeaderElector(
-        HangingClient(election.cluster.client),
-        election.cluster.clock,
-        IdGenerator(0),
-        CONFIG,
-        "silent",
-        _unexpected_callbacks,
-    )
+    elector = election.build_elector("silent", _unexpected_callbacks, HangingClient(election.cluster.client))
     elector.start()
     await eventually(
         lambda: election.cluster.store.get(LEASE_RESOURCE, f"{CONFIG.namespace}/{CONFIG.name}"), "the lease is taken"
@@ -253,9 +255,7 @@ async def test_lease_expiry_uses_local_observation_time(election: Election) -> N
 
 async def test_leader_stops_when_lease_holder_changes(election: Election) -> None:
     await election.candidate("first")
-    lease = await election.cluster.client.get(LEASES, CONFIG.namespace, CONFIG.name)
-    lease["spec"]["holderIdentity"] = "somebody else"
-    await election.cluster.client.update(LEASES, CONFIG.namespace, lease)
+    await election.set_holder("somebody else")
     await election.cluster.advance(CONFIG.retry_period)
     assert election.terms == {}
     assert election.events == ["first became leader", "first stopped leading"]
@@ -285,7 +285,7 @@ async def test_failed_term_start_is_retried(election: Election, stage: str) -> N
             raise ApiError(503, "ServiceUnavailable", "etcd does not answer")
         await _start_component(stack, FailingCallbacks(election.terms, "it"))
 
-    elector = LeaderElector(election.cluster.client, election.cluster.clock, IdGenerator(0), CONFIG, "it", start_term)
+    elector = election.build_elector("it", start_term)
     elector.start()
     await election.cluster.advance(4 * MAX_RETRY_DELAY)
     assert (list(election.terms), len(attempts)) == (["it"], 3)
@@ -301,7 +301,7 @@ async def test_repeatedly_failing_leader_yields_to_another_candidate(election: E
         attempts.append(CURRENT_TERM.get())
         raise OSError("no")
 
-    elector = LeaderElector(election.cluster.client, election.cluster.clock, IdGenerator(0), CONFIG, "it", start_term)
+    elector = election.build_elector("it", start_term)
     elector.start()
     await election.cluster.clock.settle()
     await election.candidate("other")
@@ -319,7 +319,7 @@ async def test_repeatedly_failing_leader_retries_without_other_candidates(electi
             raise OSError("no")
         await _start_component(stack, RecordingCallbacks(election.terms, "it"))
 
-    elector = LeaderElector(election.cluster.client, election.cluster.clock, IdGenerator(0), CONFIG, "it", start_term)
+    elector = election.build_elector("it", start_term)
     elector.start()
     await election.cluster.advance(3 * CONFIG.retry_period)
     assert (len(attempts), (await election.lease()).get("holderIdentity")) == (3, None)
@@ -336,6 +336,7 @@ async def test_term_stops_all_components_even_if_one_fails(
             self.name, self.fails = name, fails
 
         def start(self) -> asyncio.Future[None]:
+            # Only some components are awaited, and a coroutine would warn about the others.
             done = asyncio.get_running_loop().create_future()
             done.set_result(None)
             return done
@@ -346,16 +347,14 @@ async def test_term_stops_all_components_even_if_one_fails(
                 raise OSError("no")
 
     stopped: list[str] = []
-    controllers, kubelets, recorder = (
-        FakeComponent("loops"),
-        FakeComponent("boards", fails=True),
-        FakeComponent("recorder"),
-    )
+    controllers = FakeComponent("loops")
+    kubelets = FakeComponent("boards", fails=True)
+    recorder = FakeComponent("recorder")
 
     cluster = election.cluster
     monkeypatch.setattr("kube32_sim.cluster.cluster.create_recorder", lambda *_: recorder)
     monkeypatch.setattr(cluster, "_create_controllers", lambda _: (controllers, kubelets))
-    elector = LeaderElector(cluster.client, cluster.clock, IdGenerator(0), CONFIG, "it", cluster._start_term)
+    elector = election.build_elector("it", cluster._start_term)
     elector.start()
     await election.cluster.clock.settle()
     await elector.stop()
@@ -364,17 +363,7 @@ async def test_term_stops_all_components_even_if_one_fails(
 
 
 def make_borrower(election: Election, identity: str) -> LeaderElector:
-    async def start_term(stack: AsyncExitStack) -> None:
-        raise AssertionError("a borrower must not run leader callbacks")
-
-    return LeaderElector(
-        election.cluster.client,
-        election.cluster.clock,
-        IdGenerator(7),
-        CONFIG,
-        identity + BORROWER_SUFFIX,
-        start_term,
-    )
+    return election.build_elector(identity + BORROWER_SUFFIX, _unexpected_callbacks, seed=7)
 
 
 async def test_borrow_takes_lease_immediately_and_releases_it(election: Election) -> None:
@@ -396,9 +385,7 @@ async def test_borrow_takes_lease_immediately_and_releases_it(election: Election
 async def test_reacquiring_released_or_deleted_lease_starts_new_term(election: Election) -> None:
     first = await election.candidate("first")
     term = election.terms["first"]
-    lease = await election.cluster.client.get(LEASES, CONFIG.namespace, CONFIG.name)
-    free = {name: value for name, value in lease["spec"].items() if name != "holderIdentity"}
-    await election.cluster.client.update(LEASES, CONFIG.namespace, {**lease, "spec": free})
+    await election.set_holder(None)
     await election.cluster.advance(MAX_RETRY_DELAY)
     assert first.is_leader
     assert election.terms["first"] != term
@@ -435,9 +422,7 @@ async def test_work_under_borrowed_lease_is_cancelled_when_lease_is_lost(electio
     ended, taking = [], asyncio.Event()
 
     async def work() -> None:
-        lease = await election.cluster.client.get(LEASES, CONFIG.namespace, CONFIG.name)
-        taken = {**lease, "spec": {**lease["spec"], "holderIdentity": "somebody"}}
-        await election.cluster.client.update(LEASES, CONFIG.namespace, taken)
+        await election.set_holder("somebody")
         taking.set()
         try:
             await election.cluster.clock.sleep(3600)
@@ -484,7 +469,6 @@ async def test_renewal_failure_is_logged_once_per_outage(election: Election, cap
 
 async def test_leader_stops_as_soon_as_it_sees_another_holder(election: Election) -> None:
     first = await election.candidate("first")
-    takeover = {"spec": {"holderIdentity": "second"}}
-    first.handle_lease_update(await election.cluster.client.patch(LEASES, CONFIG.namespace, CONFIG.name, takeover))
+    first.handle_lease_update(await election.set_holder("second"))
     await election.cluster.settle()
     assert election.events == ["first became leader", "first stopped leading"]

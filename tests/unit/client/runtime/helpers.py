@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from contextlib import asynccontextmanager
-
 from kube32_sim.apimachinery.util.clock import EPOCH, VirtualClock
 from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.client.runtime.controller import Controller, ReconcileResult
@@ -82,13 +80,3 @@ class RunnerEnvironment:
             await self.store.create(GROUP_RESOURCE, key, obj)
         else:
             await self.store.update(GROUP_RESOURCE, key, lambda _: obj)
-
-
-@asynccontextmanager
-async def runner_environment():
-    env = RunnerEnvironment()
-    try:
-        yield env
-    finally:
-        for runner in env.runners:
-            await runner.stop()

@@ -20,259 +20,243 @@ from kube32_sim.client.runtime.controller import (
 from kube32_sim.client.runtime.runner import DelayingQueue
 from kube32_sim.storage.interface import StoreUnavailableError
 from tests.support.objects import MAPS
-from tests.unit.client.runtime.helpers import FakeClient, FakeController, runner_environment
+from tests.unit.client.runtime.helpers import FakeClient, FakeController
 
 
-async def test_runner_reconciles_at_start_and_then_on_interval():
-    async with runner_environment() as env:
-        await env.put("a")
-        controller = FakeController()
-        env.run(controller, 1.0)
-        await env.clock.settle()
-        assert controller.seen == [(0.0, "d/a")]
-        await env.clock.advance(0.3)
-        await env.put("b")
-        await env.clock.advance(0.6)
-        assert len(controller.seen) == 1
-        await env.clock.advance(5.0)
-        assert controller.seen[1:] == [(1.0, "d/b")]
-        await env.put("a", x="1")
-        await env.put("a", x="2")
-        await env.clock.advance(5.0)
-        assert controller.seen[2:] == [(6.0, "d/a")]
+async def test_runner_reconciles_at_start_and_then_on_interval(env):
+    await env.put("a")
+    controller = FakeController()
+    env.run(controller, 1.0)
+    await env.clock.settle()
+    assert controller.seen == [(0.0, "d/a")]
+    await env.clock.advance(0.3)
+    await env.put("b")
+    await env.clock.advance(0.6)
+    assert len(controller.seen) == 1
+    await env.clock.advance(5.0)
+    assert controller.seen[1:] == [(1.0, "d/b")]
+    await env.put("a", x="1")
+    await env.put("a", x="2")
+    await env.clock.advance(5.0)
+    assert controller.seen[2:] == [(6.0, "d/a")]
 
 
-async def test_idle_runner_schedules_no_timer():
-    async with runner_environment() as env:
-        env.run(FakeController(), 1.0)
-        await env.clock.settle()
-        assert not env.clock._due
+async def test_idle_runner_schedules_no_timer(env):
+    env.run(FakeController(), 1.0)
+    await env.clock.settle()
+    assert not env.clock._due
 
 
-async def test_runner_without_interval_reconciles_immediately():
-    async with runner_environment() as env:
-        controller = FakeController()
-        env.run(controller, None)
-        await env.clock.advance(0.3)
-        await env.put("a")
-        await env.clock.settle()
-        assert controller.seen == [(0.3, "d/a")]
+async def test_runner_without_interval_reconciles_immediately(env):
+    controller = FakeController()
+    env.run(controller, None)
+    await env.clock.advance(0.3)
+    await env.put("a")
+    await env.clock.settle()
+    assert controller.seen == [(0.3, "d/a")]
 
 
-async def test_keys_come_from_old_and_new_object_states():
+async def test_keys_come_from_old_and_new_object_states(env):
     class DataKeyedController(FakeController):
         def map_to_keys(self, resource, obj, lister):
             return (obj["data"]["belongs"],)
 
-    async with runner_environment() as env:
-        await env.put("a", belongs="x")
-        controller = DataKeyedController()
-        env.run(controller, 1.0)
-        await env.clock.settle()
-        await env.put("a", belongs="between")
-        await env.put("a", belongs="y")
-        await env.clock.advance(1.0)
-        assert [key for _, key in controller.seen] == ["x", "x", "between", "y"]
+    await env.put("a", belongs="x")
+    controller = DataKeyedController()
+    env.run(controller, 1.0)
+    await env.clock.settle()
+    await env.put("a", belongs="between")
+    await env.put("a", belongs="y")
+    await env.clock.advance(1.0)
+    assert [key for _, key in controller.seen] == ["x", "x", "between", "y"]
 
 
-async def test_requeue_time_is_aligned_to_interval_and_replaced_by_later_result():
+async def test_requeue_time_is_aligned_to_interval_and_replaced_by_later_result(env):
     requeue_times = {"d/a": EPOCH + 2.5}
-    async with runner_environment() as env:
-        await env.put("a")
-        controller = FakeController(lambda key, now: ReconcileResult(requeue_at=requeue_times.pop(key, None)))
-        env.run(controller, 1.0)
-        await env.clock.advance(10.0)
-        assert [when for when, _ in controller.seen] == [0.0, 3.0]
-        requeue_times["d/a"] = EPOCH + 20
-        await env.put("a", x="1")
-        await env.clock.advance(1.0)
-        await env.put("a", x="2")
-        await env.clock.advance(30.0)
-        assert [when for when, _ in controller.seen] == [0.0, 3.0, 11.0, 12.0]
+    await env.put("a")
+    controller = FakeController(lambda key, now: ReconcileResult(requeue_at=requeue_times.pop(key, None)))
+    env.run(controller, 1.0)
+    await env.clock.advance(10.0)
+    assert [when for when, _ in controller.seen] == [0.0, 3.0]
+    requeue_times["d/a"] = EPOCH + 20
+    await env.put("a", x="1")
+    await env.clock.advance(1.0)
+    await env.put("a", x="2")
+    await env.clock.advance(30.0)
+    assert [when for when, _ in controller.seen] == [0.0, 3.0, 11.0, 12.0]
 
 
-async def test_constant_requeue_does_not_block_clock():
-    async with runner_environment() as env:
-        await env.put("a")
-        controller = FakeController(lambda key, now: ReconcileResult(requeue_at=now))
-        env.run(controller, None)
-        await env.clock.advance(1.0)
-        assert 2 < len(controller.seen) < 200
+async def test_constant_requeue_does_not_block_clock(env):
+    await env.put("a")
+    controller = FakeController(lambda key, now: ReconcileResult(requeue_at=now))
+    env.run(controller, None)
+    await env.clock.advance(1.0)
+    assert 2 < len(controller.seen) < 200
 
 
-async def test_conflict_requeues_key():
-    async with runner_environment() as env:
-        await env.put("a")
-        obj = {"metadata": {"name": "a"}}
-        env.client.fails["update"] = errors.conflict("", "configmaps", "a", errors.OPTIMISTIC_LOCK_MSG)
-        controller = FakeController(
-            lambda key, now: ReconcileResult((Update(MAPS, "d", obj), Emit({}, "Normal", "Done", "", "x")))
-        )
-        env.run(controller, 1.0)
-        await env.clock.settle()
-        assert env.client.calls == [("update", "d", "a", "")]
-        env.client.fails.clear()
-        await env.clock.advance(5.0)
-        assert [when for when, _ in controller.seen] == [0.0, 1.0]
-        assert env.client.calls[-1] == ("event", "Done", "")
+async def test_conflict_requeues_key(env):
+    await env.put("a")
+    obj = {"metadata": {"name": "a"}}
+    env.client.fails["update"] = errors.conflict("", "configmaps", "a", errors.OPTIMISTIC_LOCK_MSG)
+    controller = FakeController(
+        lambda key, now: ReconcileResult((Update(MAPS, "d", obj), Emit({}, "Normal", "Done", "", "x")))
+    )
+    env.run(controller, 1.0)
+    await env.clock.settle()
+    assert env.client.calls == [("update", "d", "a", "")]
+    env.client.fails.clear()
+    await env.clock.advance(5.0)
+    assert [when for when, _ in controller.seen] == [0.0, 1.0]
+    assert env.client.calls[-1] == ("event", "Done", "")
 
 
-async def test_exception_is_logged_and_other_keys_still_run(caplog):
-    async with runner_environment() as env:
-        await env.put("a")
-        await env.put("b")
+async def test_exception_is_logged_and_other_keys_still_run(env, caplog):
+    await env.put("a")
+    await env.put("b")
 
-        def reconcile(key, now):
-            if key == "d/a":
-                raise RuntimeError("broken")
-            return ReconcileResult()
+    def reconcile(key, now):
+        if key == "d/a":
+            raise RuntimeError("broken")
+        return ReconcileResult()
 
-        controller = FakeController(reconcile)
-        env.run(controller, 1.0)
-        await env.clock.settle()
-        assert [key for _, key in controller.seen] == ["d/a", "d/b"]
-        assert "fake: failed to reconcile d/a" in caplog.text
-        assert "broken" in caplog.text
-
-
-async def test_store_outage_is_retried_without_logging_per_key(caplog):
-    async with runner_environment() as env:
-        for name in "abc":
-            await env.put(name)
-        unavailable = [True]
-
-        def reconcile(key, now):
-            if unavailable:
-                raise StoreUnavailableError("etcd is away")
-            return ReconcileResult()
-
-        controller = FakeController(reconcile)
-        env.run(controller, 1.0)
-        await env.clock.settle()
-        assert len(controller.seen) == 3
-        assert caplog.messages == []
-        unavailable.clear()
-        await env.clock.advance(10)
-        assert len(controller.seen) > 3, "the keys are retried"
+    controller = FakeController(reconcile)
+    env.run(controller, 1.0)
+    await env.clock.settle()
+    assert [key for _, key in controller.seen] == ["d/a", "d/b"]
+    assert "fake: failed to reconcile d/a" in caplog.text
+    assert "broken" in caplog.text
 
 
-async def test_failing_key_backs_off_exponentially_until_success():
-    async with runner_environment() as env:
-        await env.put("a")
-        failing = [True]
+async def test_store_outage_is_retried_without_logging_per_key(env, caplog):
+    for name in "abc":
+        await env.put(name)
+    unavailable = [True]
 
-        def reconcile(key, now):
-            if failing:
-                raise errors.bad_request("no")
-            return ReconcileResult()
+    def reconcile(key, now):
+        if unavailable:
+            raise StoreUnavailableError("etcd is away")
+        return ReconcileResult()
 
-        controller = FakeController(reconcile)
-        env.run(controller, None)
-        await env.clock.advance(600.0)
-        gaps = [later - earlier for (earlier, _), (later, _) in zip(controller.seen, controller.seen[1:], strict=False)]
-        assert gaps[:4] == pytest.approx([0.01, 0.02, 0.04, 0.08])
-        assert max(gaps) == pytest.approx(60.0)
-        assert len(controller.seen) < 30
-        failing.clear()
-        await env.clock.advance(60.0)
-        seen = len(controller.seen)
-        await env.clock.advance(600.0)
-        assert len(controller.seen) == seen
+    controller = FakeController(reconcile)
+    env.run(controller, 1.0)
+    await env.clock.settle()
+    assert len(controller.seen) == 3
+    assert caplog.messages == []
+    unavailable.clear()
+    await env.clock.advance(10)
+    assert len(controller.seen) > 3, "the keys are retried"
 
 
-async def test_object_is_logged_and_skipped_if_computing_its_keys_fails(caplog):
+async def test_failing_key_backs_off_exponentially_until_success(env):
+    await env.put("a")
+    failing = [True]
+
+    def reconcile(key, now):
+        if failing:
+            raise errors.bad_request("no")
+        return ReconcileResult()
+
+    controller = FakeController(reconcile)
+    env.run(controller, None)
+    await env.clock.advance(600.0)
+    gaps = [later - earlier for (earlier, _), (later, _) in zip(controller.seen, controller.seen[1:], strict=False)]
+    assert gaps[:4] == pytest.approx([0.01, 0.02, 0.04, 0.08])
+    assert max(gaps) == pytest.approx(60.0)
+    assert len(controller.seen) < 30
+    failing.clear()
+    await env.clock.advance(60.0)
+    seen = len(controller.seen)
+    await env.clock.advance(600.0)
+    assert len(controller.seen) == seen
+
+
+async def test_object_is_logged_and_skipped_if_computing_its_keys_fails(env, caplog):
     class FailingKeysController(FakeController):
         def map_to_keys(self, resource, obj, lister):
             if obj["metadata"]["name"] == "a":
                 raise ValueError("confused")
             return super().map_to_keys(resource, obj, lister)
 
-    async with runner_environment() as env:
-        await env.put("a")
-        await env.put("b")
-        controller = FailingKeysController()
-        env.run(controller, 1.0)
-        await env.clock.settle()
-        assert controller.seen == [(0.0, "d/b")]
-        assert "failed to compute the keys for configmaps d/a" in caplog.text
+    await env.put("a")
+    await env.put("b")
+    controller = FailingKeysController()
+    env.run(controller, 1.0)
+    await env.clock.settle()
+    assert controller.seen == [(0.0, "d/b")]
+    assert "failed to compute the keys for configmaps d/a" in caplog.text
 
 
-async def test_sweep_runs_each_pass_and_sees_earlier_reconciles():
+async def test_sweep_runs_each_pass_and_sees_earlier_reconciles(env):
     class FakeSweeper(FakeController, SweepingController):
         def sweep(self, lister, now):
             for key in ("x", None, "y"):
                 yield key if key != "y" else f"after-{len(self.seen)}"
 
-    async with runner_environment() as env:
-        controller = FakeSweeper()
-        env.run(controller, 1.0)
-        await env.clock.advance(5.0)
-        assert controller.seen == [(0.0, "x"), (0.0, "after-1")]
-        await env.put("a")
-        await env.clock.advance(5.0)
-        assert controller.seen[2:] == [(6.0, "x"), (6.0, "after-3")]
+    controller = FakeSweeper()
+    env.run(controller, 1.0)
+    await env.clock.advance(5.0)
+    assert controller.seen == [(0.0, "x"), (0.0, "after-1")]
+    await env.put("a")
+    await env.clock.advance(5.0)
+    assert controller.seen[2:] == [(6.0, "x"), (6.0, "after-3")]
 
 
-async def test_sweep_error_is_logged_and_due_keys_still_run(caplog):
+async def test_sweep_error_is_logged_and_due_keys_still_run(env, caplog):
     class FailingSweeper(FakeController, SweepingController):
         def sweep(self, lister, now):
             if not self.seen:
                 yield "x"
             raise RuntimeError("swept away")
 
-    async with runner_environment() as env:
-        controller = FailingSweeper(lambda key, now: ReconcileResult(requeue_at=EPOCH + 3))
-        env.run(controller, 1.0)
-        await env.clock.advance(3.0)
-        assert [when for when, _ in controller.seen] == [0.0, 3.0]
-        assert "swept away" in caplog.text
+    controller = FailingSweeper(lambda key, now: ReconcileResult(requeue_at=EPOCH + 3))
+    env.run(controller, 1.0)
+    await env.clock.advance(3.0)
+    assert [when for when, _ in controller.seen] == [0.0, 3.0]
+    assert "swept away" in caplog.text
 
 
-async def test_long_pass_yields_to_event_loop():
-    async with runner_environment() as env:
-        for number in range(100):
-            await env.put(f"a{number:03}")
-        controller, seen = FakeController(), []
+async def test_long_pass_yields_to_event_loop(env):
+    for number in range(100):
+        await env.put(f"a{number:03}")
+    controller, seen = FakeController(), []
 
-        async def other():
-            for _ in range(8):
-                seen.append(len(controller.seen))
-                await yield_to_loop()
+    async def other():
+        for _ in range(8):
+            seen.append(len(controller.seen))
+            await yield_to_loop()
 
-        env.run(controller, 1.0)
-        env.clock.spawn(other(), "other")
-        await env.clock.settle()
-        assert len(controller.seen) == 100
-        assert any(0 < count < 100 for count in seen)
+    env.run(controller, 1.0)
+    env.clock.spawn(other(), "other")
+    await env.clock.settle()
+    assert len(controller.seen) == 100
+    assert any(0 < count < 100 for count in seen)
 
 
-async def test_runner_continues_after_clock_is_set_back():
-    async with runner_environment() as env:
-        controller = FakeController()
-        env.run(controller, 1.0)
-        await env.clock.advance(1000.0)
-        await env.put("a")
-        await env.clock.advance(1.0)
-        env.clock._now -= 900.0
-        await env.put("b")
-        await env.clock.advance(2.0)
-        assert [key for _, key in controller.seen] == ["d/a", "d/b"]
+async def test_runner_continues_after_clock_is_set_back(env):
+    controller = FakeController()
+    env.run(controller, 1.0)
+    await env.clock.advance(1000.0)
+    await env.put("a")
+    await env.clock.advance(1.0)
+    env.clock._now -= 900.0
+    await env.put("b")
+    await env.clock.advance(2.0)
+    assert [key for _, key in controller.seen] == ["d/a", "d/b"]
 
 
 @pytest.mark.parametrize("interval", [1.0, None])
 @pytest.mark.parametrize(("due", "reconciled"), [(100.0, {"d/a", "d/b"}), (None, {"d/b"})])
-async def test_queued_and_changed_keys_run_soon_after_clock_is_set_back(due, reconciled, interval):
-    async with runner_environment() as env:
-        controller = FakeController(lambda key, now: ReconcileResult((), due and now + due))
-        env.run(controller, interval)
-        await env.clock.advance(1000.0)
-        await env.put("a")
-        await env.clock.advance(1.0)
-        await env.put("b")
-        env.clock._now -= 900.0
-        before = len(controller.seen)
-        await env.clock.advance(2.0)
-        assert {key for _, key in controller.seen[before:]} == reconciled
+async def test_queued_and_changed_keys_run_soon_after_clock_is_set_back(env, due, reconciled, interval):
+    controller = FakeController(lambda key, now: ReconcileResult((), due and now + due))
+    env.run(controller, interval)
+    await env.clock.advance(1000.0)
+    await env.put("a")
+    await env.clock.advance(1.0)
+    await env.put("b")
+    env.clock._now -= 900.0
+    before = len(controller.seen)
+    await env.clock.advance(2.0)
+    assert {key for _, key in controller.seen[before:]} == reconciled
 
 
 def test_delaying_queue_keeps_one_time_per_key_and_compacts_heap():
@@ -350,17 +334,14 @@ async def test_failed_patch_aborts_remaining_actions():
     assert [call[0] for call in client.calls] == ["patch"]
 
 
-async def test_backoff_does_not_delay_requested_requeue():
-    async with runner_environment() as env:
-        await env.put("a")
-        env.client.fails["create"] = errors.bad_request("no")
-        create = Create(PODS, "d", {"metadata": {"name": "p"}})
-        controller = FakeController(
-            lambda key, now: ReconcileResult((create,), EPOCH + 500 if now < EPOCH + 500 else None)
-        )
-        env.run(controller, None)
-        await env.clock.advance(600.0)
-        assert 500.0 in [when for when, _ in controller.seen]
+async def test_backoff_does_not_delay_requested_requeue(env):
+    await env.put("a")
+    env.client.fails["create"] = errors.bad_request("no")
+    create = Create(PODS, "d", {"metadata": {"name": "p"}})
+    controller = FakeController(lambda key, now: ReconcileResult((create,), EPOCH + 500 if now < EPOCH + 500 else None))
+    env.run(controller, None)
+    await env.clock.advance(600.0)
+    assert 500.0 in [when for when, _ in controller.seen]
 
 
 async def test_already_exists_and_not_found_do_not_raise():
@@ -382,16 +363,13 @@ async def test_delete_sends_uid_precondition():
     assert client.calls == [("delete", "d", "p", options)]
 
 
-async def test_rejections_log_warning_and_conflicts_log_debug(caplog):
+async def test_rejections_log_warning_and_conflicts_log_debug(env, caplog):
     caplog.set_level(logging.DEBUG)
-    async with runner_environment() as env:
-        await env.put("a")
-        env.client.fails["update"] = errors.conflict("", "configmaps", "a", errors.OPTIMISTIC_LOCK_MSG)
-        env.run(
-            FakeController(lambda key, now: ReconcileResult((Update(MAPS, "d", {"metadata": {"name": "a"}}),))), 1.0
-        )
-        await env.clock.settle()
-        assert [r.levelname for r in caplog.records if "fake" in r.message] == ["DEBUG"]
-        env.client.fails["update"] = errors.bad_request("never")
-        await env.clock.advance(1.0)
-        assert [r.levelname for r in caplog.records if "fake" in r.message] == ["DEBUG", "WARNING"]
+    await env.put("a")
+    env.client.fails["update"] = errors.conflict("", "configmaps", "a", errors.OPTIMISTIC_LOCK_MSG)
+    env.run(FakeController(lambda key, now: ReconcileResult((Update(MAPS, "d", {"metadata": {"name": "a"}}),))), 1.0)
+    await env.clock.settle()
+    assert [r.levelname for r in caplog.records if "fake" in r.message] == ["DEBUG"]
+    env.client.fails["update"] = errors.bad_request("never")
+    await env.clock.advance(1.0)
+    assert [r.levelname for r in caplog.records if "fake" in r.message] == ["DEBUG", "WARNING"]

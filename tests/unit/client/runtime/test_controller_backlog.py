@@ -3,7 +3,6 @@
 import asyncio
 import gc
 import logging
-from functools import partial
 
 import pytest
 
@@ -14,7 +13,7 @@ from kube32_sim.client.runtime.controller import Delete, ReconcileResult, Update
 from kube32_sim.client.runtime.lister import StoreLister
 from kube32_sim.storage.objects import StoredObject
 from tests.support.objects import MAPS
-from tests.unit.client.runtime.helpers import GROUP_RESOURCE, FakeClient, FakeController, runner_environment
+from tests.unit.client.runtime.helpers import GROUP_RESOURCE, FakeClient, FakeController
 
 
 async def test_long_action_list_yields_and_can_be_cancelled():
@@ -35,132 +34,116 @@ async def test_long_action_list_yields_and_can_be_cancelled():
     assert 0 < len(client.calls) < 20
 
 
-async def test_prefetch_of_owned_objects_yields_and_stays_current():
-    async with runner_environment() as env:
-        owner = {"apiVersion": "v1", "kind": "ConfigMap", "name": "o", "uid": "o"}
-        for number in range(600):
-            await env.put(f"m{number:03}")
-            await env.store.update(GROUP_RESOURCE, f"d/m{number:03}", lambda old: _owned(old, owner))
-        lister = StoreLister(env.store)
-        work = asyncio.ensure_future(lister.prefetch_owned(MAPS, "o"))
-        await yield_to_loop()
-        assert not work.done()
-        read = await work
-        await env.store.update(GROUP_RESOURCE, "d/m007", lambda old: {**old.copy(), "data": {"new": "1"}})
-        await env.store.delete(GROUP_RESOURCE, "d/m008", lambda _: None)
-        assert read.list_owned(MAPS, "o") == lister.list_owned(MAPS, "o")
-        assert len(read.list_owned(MAPS, "o")) == 599
+async def put_owned(env, numbers, owner_uid):
+    for number in numbers:
+        name = f"m{number:03}"
+        metadata = {"name": name, "namespace": "d", "uid": name, "ownerReferences": [{"uid": owner_uid}]}
+        await env.store.create(GROUP_RESOURCE, f"d/{name}", {"metadata": metadata})
 
 
-async def test_prefetch_catches_up_with_concurrent_writes(monkeypatch):
-    async def put_owned(numbers):
-        for number in numbers:
-            await env.put(f"m{number}")
-            await env.store.update(GROUP_RESOURCE, f"d/m{number}", partial(_owned, owner={"uid": "o"}))
-
-    async with runner_environment() as env:
-        await put_owned(range(300))
-        work = asyncio.ensure_future(StoreLister(env.store).prefetch_owned(MAPS, "o"))
-        await yield_to_loop()
-        await put_owned(range(300, 600))
-        lister = await work
-        monkeypatch.delattr(StoredObject, "get_object")
-        assert len(lister.list_owned(MAPS, "o")) == 600
+async def test_prefetch_of_owned_objects_yields_and_stays_current(env):
+    await put_owned(env, range(600), "o")
+    lister = StoreLister(env.store)
+    work = asyncio.ensure_future(lister.prefetch_owned(MAPS, "o"))
+    await yield_to_loop()
+    assert not work.done()
+    read = await work
+    await env.store.update(GROUP_RESOURCE, "d/m007", lambda old: {**old.copy(), "data": {"new": "1"}})
+    await env.store.delete(GROUP_RESOURCE, "d/m008", lambda _: None)
+    assert read.list_owned(MAPS, "o") == lister.list_owned(MAPS, "o")
+    assert len(read.list_owned(MAPS, "o")) == 599
 
 
-def _owned(stored, owner):
-    obj = stored.copy()
-    obj["metadata"]["ownerReferences"] = [owner]
-    return obj
+async def test_prefetch_catches_up_with_concurrent_writes(env, monkeypatch):
+    await put_owned(env, range(300), "o")
+    work = asyncio.ensure_future(StoreLister(env.store).prefetch_owned(MAPS, "o"))
+    await yield_to_loop()
+    await put_owned(env, range(300, 600), "o")
+    lister = await work
+    monkeypatch.delattr(StoredObject, "get_object")
+    assert len(lister.list_owned(MAPS, "o")) == 600
 
 
-async def test_runner_calls_owned_by_for_each_key():
-    async with runner_environment() as env:
-        await env.put("a")
-        controller = FakeController()
-        keys = []
-        controller.get_prefetch_target = lambda key, lister: keys.append(key) or (MAPS, "o")
-        env.run(controller, 1.0)
-        await env.clock.settle()
-        assert keys == ["d/a"]
-        assert len(controller.seen) == 1
+async def test_runner_asks_for_the_prefetch_target_of_each_key(env):
+    await env.put("a")
+    controller = FakeController()
+    keys = []
+    controller.get_prefetch_target = lambda key, lister: keys.append(key) or (MAPS, "o")
+    env.run(controller, 1.0)
+    await env.clock.settle()
+    assert keys == ["d/a"]
+    assert len(controller.seen) == 1
 
 
-async def test_garbage_collection_is_paused_until_the_last_prefetch_is_released():
-    async with runner_environment() as env:
-        for number in range(900):
-            await env.put(f"m{number}")
-            owner = {"uid": "small" if number < 300 else "large"}
-            await env.store.update(GROUP_RESOURCE, f"d/m{number}", partial(_owned, owner=owner))
-        enabled = []
-        for uid in ("small", "large"):
-            controller = FakeController(lambda key, now: enabled.append(gc.isenabled()) or ReconcileResult())
-            controller.map_to_keys = lambda resource, obj, lister: ("d/owner",)
-            controller.get_prefetch_target = lambda key, lister, uid=uid: (MAPS, uid)
-            env.run(controller, None)
-        await env.clock.settle()
-        assert (enabled, gc.isenabled()) == ([False, False], True)
-
-
-async def test_prepare_is_repeated_until_it_has_caught_up():
-    async with runner_environment() as env:
-        await env.put("a")
-        controller, backlog = FakeController(), [1000, 400, 10, 5]
-        controller.prepare = lambda key, lister: range(backlog.pop(0))
+async def test_garbage_collection_is_paused_until_the_last_prefetch_is_released(env):
+    await put_owned(env, range(300), "small")
+    await put_owned(env, range(300, 900), "large")
+    enabled = []
+    for uid in ("small", "large"):
+        controller = FakeController(lambda key, now: enabled.append(gc.isenabled()) or ReconcileResult())
+        controller.map_to_keys = lambda resource, obj, lister: ("d/owner",)
+        controller.get_prefetch_target = lambda key, lister, uid=uid: (MAPS, uid)
         env.run(controller, None)
-        await env.clock.settle()
-        assert (backlog, len(controller.seen)) == ([5], 1)
+    await env.clock.settle()
+    assert (enabled, gc.isenabled()) == ([False, False], True)
+
+
+async def test_prepare_is_repeated_until_it_has_caught_up(env):
+    await env.put("a")
+    controller, backlog = FakeController(), [1000, 400, 10, 5]
+    controller.prepare = lambda key, lister: range(backlog.pop(0))
+    env.run(controller, None)
+    await env.clock.settle()
+    assert (backlog, len(controller.seen)) == ([5], 1)
 
 
 @pytest.mark.parametrize(("duration", "pause"), [(0.25, 0.75), (3600.0, 3.0)])
-async def test_slow_reconciliation_delays_the_next_one(monkeypatch, duration, pause):
-    async with runner_environment() as env:
-        elapsed, pauses = [0.0], []
+async def test_slow_reconciliation_delays_the_next_one(env, monkeypatch, duration, pause):
+    elapsed, pauses = [0.0], []
 
-        def reconcile(key, now):
-            elapsed[0] += duration if key == "d/slow" else 0.001
-            return ReconcileResult()
+    def reconcile(key, now):
+        elapsed[0] += duration if key == "d/slow" else 0.001
+        return ReconcileResult()
 
-        async def sleep(seconds):
-            pauses.append((len(controller.seen), seconds))
-            elapsed[0] += seconds
+    async def sleep(seconds):
+        pauses.append((len(controller.seen), seconds))
+        elapsed[0] += seconds
 
-        monkeypatch.setattr(env.clock, "monotonic", lambda: elapsed[0])
-        monkeypatch.setattr(env.clock, "sleep", sleep)
-        for name in ("slow", "x", "y"):
-            await env.put(name)
-        controller = FakeController(reconcile)
-        env.run(controller, None)
-        await env.clock.settle()
-        assert (pauses, len(controller.seen)) == ([(1, pause)], 3)
+    monkeypatch.setattr(env.clock, "monotonic", lambda: elapsed[0])
+    monkeypatch.setattr(env.clock, "sleep", sleep)
+    for name in ("slow", "x", "y"):
+        await env.put(name)
+    controller = FakeController(reconcile)
+    env.run(controller, None)
+    await env.clock.settle()
+    assert (pauses, len(controller.seen)) == ([(1, pause)], 3)
 
 
-async def test_repeated_failure_is_logged_once_until_it_changes_or_clears(caplog):
-    async with runner_environment() as env:
-        await env.put("a")
-        controller = FakeController(lambda key, now: ReconcileResult((Update(MAPS, "d", {"metadata": {"name": "a"}}),)))
+async def test_repeated_failure_is_logged_once_until_it_changes_or_clears(env, caplog):
+    await env.put("a")
+    controller = FakeController(lambda key, now: ReconcileResult((Update(MAPS, "d", {"metadata": {"name": "a"}}),)))
 
-        async def warnings_for(reason):
-            caplog.clear()
-            for number in range(5):
-                env.client.fails["update"] = errors.bad_request(f'pods "a-{number}" {reason}')
-                await env.clock.advance(130.0)
-            return [record.message for record in caplog.records if record.levelno >= logging.WARNING]
-
-        env.run(controller, 1.0)
-        assert await warnings_for("is empty") == ['fake: d/a: pods "a-0" is empty']
-        assert len(await warnings_for("is full")) == 1
-        env.client.fails.clear()
-        await env.clock.advance(130.0)
-        await env.put("a", x="1")
-        assert len(await warnings_for("is full")) == 1
-        env.client.fails["update"] = ValueError("odd")
+    async def warnings_for(reason):
         caplog.clear()
-        await env.clock.advance(600.0)
-        assert [record.levelno for record in caplog.records if record.levelno >= logging.WARNING] == [logging.ERROR]
+        for number in range(5):
+            env.client.fails["update"] = errors.bad_request(f'pods "a-{number}" {reason}')
+            await env.clock.advance(130.0)
+        return [record.message for record in caplog.records if record.levelno >= logging.WARNING]
+
+    env.run(controller, 1.0)
+    assert await warnings_for("is empty") == ['fake: d/a: pods "a-0" is empty']
+    assert len(await warnings_for("is full")) == 1
+    env.client.fails.clear()
+    await env.clock.advance(130.0)
+    await env.put("a", x="1")
+    assert len(await warnings_for("is full")) == 1
+    env.client.fails["update"] = ValueError("odd")
+    caplog.clear()
+    await env.clock.advance(600.0)
+    assert [record.levelno for record in caplog.records if record.levelno >= logging.WARNING] == [logging.ERROR]
 
 
-async def test_long_pass_returns_to_keys_that_have_changed_again():
+async def test_long_pass_returns_to_keys_that_have_changed_again(env):
     async def take_a_second_and_change_a(*arguments, **options):
         env.clock.jump_forward(env.clock.now() + 1)
         await env.put("a", time=str(env.clock.now()))
@@ -168,11 +151,10 @@ async def test_long_pass_returns_to_keys_that_have_changed_again():
     def handle(key, now):
         return ReconcileResult(() if key == "d/a" else (Delete(MAPS, "d", "other", "u"),))
 
-    async with runner_environment() as env:
-        env.client.delete = take_a_second_and_change_a
-        for name in "abcdef":
-            await env.put(name)
-        controller = FakeController(handle)
-        env.run(controller, None)
-        await env.clock.settle()
-        assert "".join(key[-1] for _, key in controller.seen) == "abcadeafa"
+    env.client.delete = take_a_second_and_change_a
+    for name in "abcdef":
+        await env.put(name)
+    controller = FakeController(handle)
+    env.run(controller, None)
+    await env.clock.settle()
+    assert "".join(key[-1] for _, key in controller.seen) == "abcadeafa"
