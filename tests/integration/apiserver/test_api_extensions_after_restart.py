@@ -86,7 +86,8 @@ async def test_startup_repairs_crd_status_and_apiservices(server: RestartableClu
     assert {item["type"]: item["status"] for item in crd["status"]["conditions"]}["Established"] == "True"
     assert await list_names(cluster, WIDGETS) == []
     services = await list_names(cluster, API_SERVICES)
-    assert ("v1.example.com" in services, "v1.gone.com" in services) == (True, False)
+    assert "v1.example.com" in services
+    assert "v1.gone.com" not in services
 
 
 async def test_webhook_blocking_crd_sync_does_not_block_startup(

@@ -267,7 +267,8 @@ async def test_recreated_service_gets_new_endpoints(cluster: Cluster, start_watc
     for watcher, old in zip(watchers, uids, strict=True):
         deleted, new = await watcher.drain()
         assert (deleted.type, new.type) == ("DELETED", "ADDED")
-        assert (deleted.object["metadata"]["uid"] in old, new.object["metadata"]["uid"] in old) == (True, False)
+        assert deleted.object["metadata"]["uid"] in old
+        assert new.object["metadata"]["uid"] not in old
 
 
 async def test_watch_emits_only_relevant_changes(cluster: Cluster, start_watch: Any) -> None:
@@ -414,11 +415,9 @@ async def test_pod_change_in_large_service_recomputes_one_endpoint(
     (event,) = await watcher.drain()
     assert len(event.object["endpoints"]) == 1000
     counts = counter.pop_counts()
-    assert (counts["resolve_active_pod_endpoints"], counts["build_numbered_slices"], counts["build_endpoints"]) == (
-        1,
-        1,
-        0,
-    )
+    assert counts["resolve_active_pod_endpoints"] == 1
+    assert counts["build_numbered_slices"] == 1
+    assert counts["build_endpoints"] == 0
     for number in range(10):
         await patch_pod_status(cluster, f"p{number}", message="nothing that matters")
     assert await watcher.drain() == []

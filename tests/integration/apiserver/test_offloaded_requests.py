@@ -178,7 +178,8 @@ async def test_expensive_steps_leave_a_worker_thread_for_other_requests() -> Non
 async def test_only_expensive_cel_is_offloaded_to_worker_thread(count: int, offloaded: bool) -> None:
     program = Environment({}).compile(f"lists.range({count}).all(i, i >= 0)")
     result, thread = await run_step(lambda: (program.evaluate({}), threading.current_thread()))
-    assert (result, thread is not threading.current_thread()) == (True, offloaded)
+    assert result is True
+    assert (thread is not threading.current_thread()) == offloaded
 
 
 @pytest.mark.parametrize(

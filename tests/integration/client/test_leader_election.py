@@ -129,7 +129,8 @@ async def election() -> AsyncIterator[Election]:
 
 async def test_first_candidate_acquires_and_renews_lease(election: Election) -> None:
     first = await election.candidate("first")
-    assert (list(election.terms), first.is_leader) == (["first"], True)
+    assert list(election.terms) == ["first"]
+    assert first.is_leader
     lease = await election.lease()
     assert lease.pop("acquireTime") == lease.pop("renewTime")
     assert lease == {"holderIdentity": "first", "leaseDurationSeconds": 15, "leaseTransitions": 0}
@@ -138,7 +139,8 @@ async def test_first_candidate_acquires_and_renews_lease(election: Election) -> 
     for _ in range(40):
         await election.cluster.advance(5)
         assert list(election.terms) == ["first"]
-    assert (second.is_leader, second.leader) == (False, "first")
+    assert not second.is_leader
+    assert second.leader == "first"
     later = await election.lease()
     assert parse_time(later["renewTime"]) >= election.cluster.clock.now() - CONFIG.retry_period
     assert parse_time(later["acquireTime"]) <= election.cluster.clock.now() - 200

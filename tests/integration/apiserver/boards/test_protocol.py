@@ -51,7 +51,8 @@ async def test_board_request_gets_the_kube32_response(send, purpose):
     method, path, body, part, code, _ = REQUESTS[purpose]
     await send("POST", LEASES, LEASE)
     response = await send(method, path, body)
-    assert (response.status, part in response.body) == (code, True), response.body
+    assert response.status == code, response.body
+    assert part in response.body, response.body
     assert method == "GET" or not response.header("warning")
 
 
@@ -101,7 +102,8 @@ async def test_node_spec_and_status_are_written_atomically(send, method):
     assert (await send(method, NODE, node | {"status": {"capacity": {"cpu": "-1"}}})).status == 422
     assert "unschedulable" not in (await send("GET", NODE)).json()["spec"]
     written = (await send(method, NODE, node | HEARTBEAT)).json()
-    assert (written["spec"]["unschedulable"], written["status"]["allocatable"]["memory"]) == (True, "60Ki")
+    assert written["spec"]["unschedulable"] is True
+    assert written["status"]["allocatable"]["memory"] == "60Ki"
 
 
 async def test_repeated_event_is_counted(cluster, send):

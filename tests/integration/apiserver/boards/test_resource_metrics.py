@@ -71,7 +71,8 @@ async def test_malformed_sample_names_the_field_and_stores_nothing(send):
         ({"pods": [{"name": "p", "containers": [CONTAINER] * 101}]}, "pods[0].containers"),
     ]:
         response = await send("POST", UPLOAD, SAMPLE | fields)
-        assert (response.status, path in response.json()["message"]) == (400, True), path
+        assert response.status == 400, path
+        assert path in response.json()["message"], path
     assert await list_names(send, "nodes") == await list_names(send, "pods") == []
 
 

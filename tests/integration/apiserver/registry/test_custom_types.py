@@ -57,9 +57,9 @@ async def test_terminating_crd_is_removed_with_its_last_object(cluster: Cluster)
     assert await list_names(cluster, WIDGETS) == ["held"]
 
     error = await expect_api_error(cluster.client.create(WIDGETS, "default", custom_object("late")))
-    assert (error.code, error.message) == (
-        403,
-        'widgets.example.com "late" is forbidden: create not allowed while custom resource definition is terminating',
+    assert error.code == 403
+    assert error.message == (
+        'widgets.example.com "late" is forbidden: create not allowed while custom resource definition is terminating'
     )
     await cluster.client.patch(WIDGETS, "default", "held", {"metadata": {"finalizers": None}})
     await cluster.settle()
@@ -322,10 +322,8 @@ async def test_object_with_excessive_defaults_is_rejected(cluster: Cluster) -> N
     items = {"type": "array", "items": {"type": "object", "properties": fields}}
     await create_widget_crd(cluster, version(schema=object_schema(items=items)))
     error = await expect_api_error(cluster.client.create(WIDGETS, "default", custom_object("a", items=[{}] * 50_000)))
-    assert (error.code, error.message) == (
-        413,
-        "the object would be too large after applying the defaults in its CRD schema",
-    )
+    assert error.code == 413
+    assert error.message == "the object would be too large after applying the defaults in its CRD schema"
     await cluster.client.create(WIDGETS, "default", custom_object("a", items=[{}] * 1000))
 
 

@@ -30,12 +30,10 @@ async def test_journal_records_pod_create_delete_and_removal(cluster: Cluster) -
     client = cluster.client.with_identity("kubectl-create")
     created = await client.create(PODS, "default", pod("p", spec={"nodeName": "n"}))
     (entry,) = pop_entries(cluster)
-    assert (entry.action, entry.uid, entry.manager, entry.node) == (
-        CREATED,
-        created["metadata"]["uid"],
-        "kubectl-create",
-        "n",
-    )
+    assert entry.action == CREATED
+    assert entry.uid == created["metadata"]["uid"]
+    assert entry.manager == "kubectl-create"
+    assert entry.node == "n"
     assert str(entry.revision) == created["metadata"]["resourceVersion"]
     await client.delete(PODS, "default", "p")
     await client.delete(PODS, "default", "p")

@@ -63,7 +63,8 @@ async def test_read_reflects_another_replicas_write(
     await writer.client.create(MAPS, "default", config_map("new"))
     assert (await send(replica, f"{MAPS_PATH}/new?resourceVersion=0"))[0] == 404
     status, text = await await_after_resume(paused, send(replica, MAPS_PATH + suffix, method))
-    assert (status, '"name":"new"' in text) == (200, True)
+    assert status == 200
+    assert '"name":"new"' in text
 
 
 @pytest.mark.slow

@@ -64,7 +64,9 @@ async def test_filtered_pages_omit_remaining_count(store: MemoryStore) -> None:
     await put(store, "a", *"bd", app="x")
     await put(store, "a", *"ce", app="y")
     first = page(store, "", "app=x", limit=1)
-    assert (keys(first), first.remaining, bool(first.continue_token)) == (["a/b"], None, True)
+    assert keys(first) == ["a/b"]
+    assert first.remaining is None
+    assert first.continue_token
     last = page(store, "", "app=x", limit=1, continue_token=first.continue_token)
     assert keys(last) == ["a/d"]
     # The selector is applied to the remaining objects only when the next page is requested.
@@ -158,8 +160,6 @@ async def test_list_at_exact_revision_works_until_compaction(store: MemoryStore)
     store.compact(at + 1)
     with pytest.raises(ApiError) as caught:
         page(store, "a", revision=at)
-    assert (caught.value.code, caught.value.message) == (
-        410,
-        "The resourceVersion for the provided list is too old.",
-    )
+    assert caught.value.code == 410
+    assert caught.value.message == "The resourceVersion for the provided list is too old."
     assert keys(page(store, "a", revision=at + 1)) == ["a/b", "a/c"]

@@ -55,12 +55,15 @@ async def test_stale_endpoints_are_served_with_warning(cluster: Cluster, disk: D
     await disk.wait_for_failure()
     for path in (f"{ENDPOINTS_PATH}/web", ENDPOINTS_PATH, f"{ENDPOINTS_PATH}?watch=1&timeoutSeconds=1"):
         status, text, warnings = await request_("GET", path)
-        assert (status, '"name":"web"' in text) == (200, True)
+        assert status == 200
+        assert '"name":"web"' in text
         assert len(warnings) == 2, "expected deprecation and staleness warnings"
         assert "endpoints may be out of date: the store cannot be written" in warnings[1]
     await disk.free_space()
     status, text, warnings = await request_("GET", f"{ENDPOINTS_PATH}/web")
-    assert (status, len(warnings), '"a":"b"' in text) == (200, 1, True)
+    assert status == 200
+    assert len(warnings) == 1
+    assert '"a":"b"' in text
 
 
 async def test_read_does_not_observe_rolled_back_delete(cluster: Cluster, disk: Disk, request_: Request) -> None:

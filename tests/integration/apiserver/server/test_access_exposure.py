@@ -84,7 +84,8 @@ def test_kubeconfig_symlink_target_is_replaced_with_new_file(tmp_path: Path) -> 
     with victim.open() as reader:  # an open handle must not see the token
         write_kubeconfig(path, Access("http://127.0.0.1:1", token="secret"))
         assert reader.read() == ""
-    assert (path.is_symlink(), stat.S_IMODE(victim.stat().st_mode)) == (True, 0o600)
+    assert path.is_symlink()
+    assert stat.S_IMODE(victim.stat().st_mode) == 0o600
     assert "secret" in victim.read_text()
 
 

@@ -66,7 +66,8 @@ async def test_pod_node_selector_adds_the_selector_of_the_namespace_and_rejects_
     create = partial(create_in_annotated_namespace, "PodNodeSelector", {"node-selector": "pool=team, zone=a"})
     assert (await create(nodeSelector={"os": "linux"}))["nodeSelector"] == {"os": "linux", "pool": "team", "zone": "a"}
     error = await expect_api_error(create(nodeSelector={"pool": "other"}))
-    assert (error.code, error.message.endswith("conflicts with its namespace node label selector")) == (403, True)
+    assert error.code == 403
+    assert error.message.endswith("conflicts with its namespace node label selector")
 
 
 async def test_pod_toleration_restriction_adds_defaults_and_rejects_other_tolerations() -> None:

@@ -146,11 +146,9 @@ async def fuzz(seeds: range, caplog: Any) -> None:
         await eventually(lambda: len(asyncio.all_tasks()) <= tasks, "no task left")
         inflight = handler.inflight
         assert (len(handler.streams), len(inflight.deadlines), cluster.broadcaster.count_watchers()) == (0, 0, 0)
-        assert (inflight.reads.free_seats, inflight.writes.free_seats, inflight.body_budget.free_bytes) == (
-            400,
-            200,
-            256 << 20,
-        )
+        assert inflight.reads.free_seats == 400
+        assert inflight.writes.free_seats == 200
+        assert inflight.body_budget.free_bytes == 256 << 20
     assert {200, 201, 400} <= seen
     assert not [record.getMessage() for record in caplog.records if record.levelno >= logging.ERROR]
 

@@ -165,7 +165,8 @@ async def test_discovery_and_openapi_support_etags(wire: RawConnection) -> None:
     for path in ("/api", "/apis", "/openapi/v3", "/openapi/v2"):
         first = await wire("GET", path, Accept="application/json")
         tag = first.header("etag")
-        assert (first.status, bool(tag)) == (200, True), path
+        assert first.status == 200, path
+        assert tag, path
         cached = await wire("GET", path, Accept="application/json", If_None_Match=tag)
         assert (cached.status, cached.body) == (304, b""), path
         other = await wire("GET", path, Accept="application/json", If_None_Match='"other"')

@@ -400,11 +400,9 @@ async def test_watch_supports_partial_object_metadata(bare: Cluster, wire: RawCo
     events = await wire.watch(f"{PATH}?watch=true", Accept=METADATA)
     await put(bare, "a", 5)
     obj = (await anext(events))["object"]
-    assert (obj["kind"], obj["apiVersion"], set(obj)) == (
-        "PartialObjectMetadata",
-        "meta.k8s.io/v1",
-        {"kind", "apiVersion", "metadata"},
-    )
+    assert obj["kind"] == "PartialObjectMetadata"
+    assert obj["apiVersion"] == "meta.k8s.io/v1"
+    assert set(obj) == {"kind", "apiVersion", "metadata"}
 
 
 async def test_event_history_does_not_retain_encoded_frames(bare: Cluster) -> None:

@@ -43,7 +43,8 @@ async def test_admission_review_describes_create_request(
     assert review["resource"] == {"group": "", "version": "v1", "resource": "configmaps"}
     assert (review["name"], review["namespace"], review["operation"]) == ("a", "default", "CREATE")
     assert review["userInfo"]["groups"] == ["system:masters", "system:authenticated"]
-    assert (review["oldObject"], review["dryRun"]) == (None, False)
+    assert review["oldObject"] is None
+    assert review["dryRun"] is False
     assert review["options"] == {
         "kind": "CreateOptions",
         "apiVersion": "meta.k8s.io/v1",
@@ -135,7 +136,8 @@ async def test_patch_is_applied_before_defaulting_and_validation(bare: Cluster, 
     assert "sidecar" not in str(created["metadata"]["managedFields"])  # Fields added by admission have no manager.
     container["name"] = "No Name"
     error = await expect_api_error(bare.client.create(PODS, "default", pod("q")))
-    assert (error.code, "spec.containers[1].name" in error.message) == (422, True)
+    assert error.code == 422
+    assert "spec.containers[1].name" in error.message
 
 
 async def test_mutating_webhooks_run_in_order_before_validating(bare: Cluster, hook: WebhookServer) -> None:
@@ -276,7 +278,8 @@ async def test_dry_run_requires_webhook_without_side_effects(
     )
     response = await wire("POST", path, config_map("a"))
     assert (response.status, response.json()["metadata"]["labels"]) == (201, {"m": "1"})
-    assert (hook.reviews[0]["dryRun"], hook.reviews[0]["options"]["dryRun"]) == (True, ["All"])
+    assert hook.reviews[0]["dryRun"] is True
+    assert hook.reviews[0]["options"]["dryRun"] == ["All"]
     assert bare.store.get(("", "configmaps"), "default/a") is None
     stored = bare.store.get(("admissionregistration.k8s.io", "mutatingwebhookconfigurations"), "m")
     assert stored is not None
@@ -317,7 +320,8 @@ async def test_custom_resource_is_converted_to_webhook_version(
     assert review["requestKind"] == {"group": "example.com", "version": "v1", "kind": "Widget"}
     value["size"] = 9
     response = await wire("POST", path, custom_object("x"))
-    assert (response.status, "spec.size" in response.json()["message"]) == (422, True)
+    assert response.status == 422
+    assert "spec.size" in response.json()["message"]
     await wire("DELETE", f"{path}/w")
     assert bare.store.list(("example.com", "widgets")) == []
 

@@ -90,11 +90,11 @@ def test_pod_security_is_rechecked_when_containers_change() -> None:
 def test_invalid_pod_security_labels_are_rejected() -> None:
     write_context = context("namespaces", name="ns")
     error = admission_error(namespace(enforce="odd", warn_version="1.2"), write_context)
-    assert (error.code, error.message) == (
-        422,
+    assert error.code == 422
+    assert error.message == (
         'Namespace "ns" is invalid: [metadata.labels[pod-security.kubernetes.io/enforce]: Invalid value: "odd": must '
         "be one of privileged, baseline, restricted, metadata.labels[pod-security.kubernetes.io/warn-version]: Invalid "
-        'value: "1.2": must be "latest" or "v1.x"]',
+        'value: "1.2": must be "latest" or "v1.x"]'
     )
     same = namespace(enforce="odd")
     validate("update", same, same, write_context)

@@ -85,7 +85,8 @@ async def test_garbage_collection_is_paused_until_the_last_prefetch_is_released(
         controller.get_prefetch_target = lambda key, lister, uid=uid: (MAPS, uid)
         env.run(controller, None)
     await env.clock.settle()
-    assert (enabled, gc.isenabled()) == ([False, False], True)
+    assert enabled == [False, False]
+    assert gc.isenabled()
 
 
 async def test_prepare_is_repeated_until_it_has_caught_up(env):
