@@ -169,6 +169,7 @@ async def test_list_filters_by_label_and_field_selectors(client: Client) -> None
     assert await names(label_selector="app in (x,z)") == ["a"]
     assert await names(label_selector="app") == ["a", "b"]
     assert await names(field_selector="spec.nodeName=n-c") == ["c"]
+    assert await names(field_selector="spec.nodeName!=n-c") == ["a", "b"]
     assert await names(field_selector="metadata.name!=a", label_selector="app!=y") == ["c"]
 
 

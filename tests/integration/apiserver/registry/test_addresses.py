@@ -118,3 +118,25 @@ async def test_ipaddress_survives_immediate_reuse_by_another_service(cluster: Cl
     await client.delete(SERVICES, "default", "two")
     await cluster.settle()
     assert "10.96.0.77" not in await list_names(cluster, IP_ADDRESSES)
+
+
+async def test_node_port_must_be_in_range_and_free(cluster: Cluster) -> None:
+    def expose(name: str, node_port: int) -> Awaitable[JsonObject]:
+        ports = [{"port": 80, "nodePort": node_port}]
+        return cluster.client.create(SERVICES, "default", service(name, type="NodePort", ports=ports))
+
+    await expose("lowest", 30000)
+    await expose("highest", 32767)
+    assert "valid ports is 30000-32767" in await expect_invalid(expose("a", 29999))
+    assert "valid ports is 30000-32767" in await expect_invalid(expose("a", 32768))
+    assert "already allocated" in await expect_invalid(expose("a", 32767))
+    await cluster.client.patch(SERVICES, "default", "lowest", {"metadata": {"labels": {"keeps": "its-port"}}})
+    await cluster.client.delete(SERVICES, "default", "highest")
+    await expose("a", 32767)
+
+
+async def test_network_and_broadcast_addresses_are_not_allocated(cluster: Cluster) -> None:
+    await cluster.client.create(SERVICES, "default", service("highest", clusterIP="10.96.255.254"))
+    for address in ("10.96.0.0", "10.96.255.255"):
+        request = cluster.client.create(SERVICES, "default", service("a", clusterIP=address))
+        assert "is not in the valid range" in await expect_invalid(request)

@@ -66,6 +66,7 @@ async def test_propagation_policy_sets_finalizer(cluster: Cluster, policy: str, 
     await cluster.client.create(MAPS, "default", config_map("a"))
     marked = await cluster.client.delete(MAPS, "default", "a", options={"propagationPolicy": policy})
     assert marked["metadata"]["finalizers"] == [finalizer]
+    assert await cluster.client.delete(MAPS, "default", "a") == marked, "the first policy still applies"
     response = await cluster.client.delete(MAPS, "default", "a", options={"propagationPolicy": "Background"})
     assert response["kind"] == "Status"
     assert await is_deleted(cluster.client, "a")
@@ -88,6 +89,7 @@ async def test_bound_pod_gets_its_grace_period(cluster: Cluster) -> None:
     assert marked["metadata"]["deletionGracePeriodSeconds"] == 40
     assert marked["metadata"]["deletionTimestamp"] == "2026-01-01T00:00:40Z"
     assert marked["metadata"]["generation"] == 2
+    await patch_pod_status(cluster, "p", phase="Running")  # An update must not end the grace period.
     assert not await is_deleted(cluster.client, "p", PODS)
 
 
@@ -106,6 +108,16 @@ async def test_grace_period_can_only_be_shortened(cluster: Cluster) -> None:
     assert cluster.store.revision == before
     await client.delete(PODS, "default", "p", options={"gracePeriodSeconds": 0})
     assert await is_deleted(client, "p", PODS)
+
+
+@pytest.mark.parametrize(("requested", "granted"), [(10, 10), (9, 1), (-1, 1)])
+async def test_shortened_grace_period_never_ends_in_the_past(cluster: Cluster, requested: int, granted: int) -> None:
+    await bound_pod(cluster)
+    await cluster.client.delete(PODS, "default", "p")
+    await cluster.advance(10)
+    shorter = await cluster.client.delete(PODS, "default", "p", options={"gracePeriodSeconds": requested})
+    assert shorter["metadata"]["deletionGracePeriodSeconds"] == granted
+    assert shorter["metadata"]["deletionTimestamp"] == "2026-01-01T00:00:10Z"
 
 
 @pytest.mark.parametrize("grace", [-1, -(2**63)])

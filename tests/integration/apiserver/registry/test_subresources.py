@@ -14,6 +14,7 @@ from kube32_sim.apiserver.registry import subresources
 from kube32_sim.client import NODES, PODS, Resource
 from kube32_sim.cluster.cluster import Cluster
 from tests.integration.apiserver.registry.helpers import write_request
+from tests.support.apiserver import patch_pod_status
 from tests.support.crds import definition
 from tests.support.objects import REPLICASETS, claim_manifest, pod, replica_set
 from tests.support.webhook import expect_api_error
@@ -31,6 +32,7 @@ async def bind(cluster: Cluster, name: str, node_name: str, **metadata: Any) -> 
 
 async def test_only_one_concurrent_binding_succeeds(cluster: Cluster) -> None:
     await cluster.client.create(PODS, "default", pod("p"))
+    await patch_pod_status(cluster, "p", nominatedNodeName="elsewhere")
 
     async def attempt(number: int) -> int:
         try:
@@ -46,6 +48,7 @@ async def test_only_one_concurrent_binding_succeeds(cluster: Cluster) -> None:
     bound = await cluster.client.get(PODS, "default", "p")
     assert bound["spec"]["nodeName"] == f"n{winners[0]}"
     assert [c["type"] for c in bound["status"]["conditions"]] == ["PodScheduled"]
+    assert "nominatedNodeName" not in bound["status"]
     assert [p.name for p in cluster.store.list_by_field(("", "pods"), "spec.nodeName", f"n{winners[0]}")] == ["p"]
 
 

@@ -19,8 +19,9 @@ from kube32_sim.apiserver.endpoints.list_stream import (
     compute_joined_size,
     join_in_chunks,
 )
+from kube32_sim.client import PODS
 from kube32_sim.cluster.cluster import Cluster
-from tests.support.objects import MAPS
+from tests.support.objects import MAPS, pod
 from tests.support.wire import RawConnection
 
 LIST = "/api/v1/namespaces/default/configmaps"
@@ -182,3 +183,14 @@ async def test_failure_in_a_streamed_list_closes_the_connection(
     assert not body.endswith(b"0\r\n\r\n")
     assert [record.message for record in caplog.records if record.exc_info] == [f"GET {LIST} failed"]
     caplog.clear()
+
+
+async def test_pods_of_a_node_are_paginated_unless_read_from_the_cache(bare: Cluster, wire: RawConnection) -> None:
+    for name, node in (("a", "n"), ("b", "other"), ("c", "n")):
+        await bare.client.create(PODS, "default", pod(name, spec={"nodeName": node}))
+    path = "/api/v1/pods?fieldSelector=spec.nodeName=n&limit=1"
+    first = (await wire("GET", path)).json()
+    second = (await wire("GET", f"{path}&continue={first['metadata']['continue']}")).json()
+    assert [item["metadata"]["name"] for item in first["items"] + second["items"]] == ["a", "c"]
+    assert "remainingItemCount" not in first["metadata"]
+    assert len((await wire("GET", f"{path}&resourceVersion=0")).json()["items"]) == 2

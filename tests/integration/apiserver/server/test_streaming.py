@@ -319,6 +319,8 @@ async def test_exact_list_at_compacted_revision_returns_410(bare: Cluster, wire:
     exact = await wire("GET", f"{PATH}?resourceVersion={first}&resourceVersionMatch=Exact")
     assert exact.json()["items"][0]["metadata"]["resourceVersion"] == str(first)
     assert exact.json()["metadata"]["resourceVersion"] == str(first)
+    paged = await wire("GET", f"{PATH}?resourceVersion={first}&limit=5")
+    assert paged.json() == exact.json(), "a limit implies an exact match"
     bare.store.compact(second)
     expired = await wire("GET", f"{PATH}?resourceVersion={first}&resourceVersionMatch=Exact")
     assert (expired.status, expired.json()["reason"]) == (410, "Expired")

@@ -12,6 +12,7 @@ from kube32_sim.apiserver.admission.plugins import AdmissionConfig
 from kube32_sim.apiserver.admission.plugins.pod_security import format_violations
 from kube32_sim.options.admission import DEFAULT_PLUGINS
 from tests.support import admission
+from tests.support.objects import pod
 from tests.unit.apiserver.admission.helpers import Objects, admission_error, context, mutated, pod_to_admit, validate
 
 
@@ -110,6 +111,7 @@ def test_unknown_priority_class_and_explicit_priority_are_rejected() -> None:
 def test_second_default_priority_class_is_rejected() -> None:
     first = {"metadata": {"name": "one"}, "value": 1, "globalDefault": True}
     write_context = context("priorityclasses", priority_classes(first), "scheduling.k8s.io", name="two")
+    validate("update", first, first, write_context)
     second = {"metadata": {"name": "two"}, "value": 2, "globalDefault": True}
     assert admission_error(second, write_context).message.endswith(
         "PriorityClass one is already marked as default. Only one default can exist"
@@ -138,6 +140,7 @@ def test_limit_range_sets_default_resources() -> None:
     [
         ({"max": {"cpu": "2"}}, {"limits": {"cpu": "4"}}, "maximum cpu usage per Container is 2, but limit is 4"),
         ({"max": {"cpu": "2"}}, {}, "maximum cpu usage per Container is 2.  No limit is specified"),
+        ({"min": {"cpu": "2"}}, {}, "minimum cpu usage per Container is 2.  No request is specified"),
         (
             {"min": {"memory": "64Mi"}},
             {"requests": {"memory": "1Mi"}},
@@ -161,6 +164,17 @@ def test_limit_range_rejects_container_outside_limits(limit: JsonObject, resourc
     assert admission_error(obj, context("pods", limit_range(**limit))).message == f'pods "p" is forbidden: {text}'
 
 
+def test_limit_range_accepts_its_bounds_and_keeps_explicit_values() -> None:
+    bounds = limit_range(min={"cpu": "1"}, max={"cpu": "1"}, maxLimitRequestRatio={"cpu": "1"}, default={"cpu": "2"})
+    obj = pod_to_admit(containers=[{"name": "app", "resources": {"requests": {"cpu": "1"}, "limits": {"cpu": "1"}}}])
+    mutated(obj, context("pods", bounds))
+    validate("create", obj, None, context("pods", bounds))
+
+
+def test_limit_range_does_not_apply_to_updates_of_existing_pods() -> None:
+    validate("update", pod_to_admit(), pod_to_admit(), context("pods", limit_range(max={"cpu": "1"})))
+
+
 def test_pod_limit_range_counts_containers_and_init_containers() -> None:
     containers = [{"name": name, "resources": {"limits": {"cpu": "2"}}} for name in "ab"]
     init_containers = [{"name": "i", "resources": {"limits": {"cpu": "5"}}}]
@@ -178,6 +192,8 @@ def test_limit_range_rejects_oversized_claim() -> None:
     )
     text = "maximum storage usage per PersistentVolumeClaim is 2Gi, but request is 3Gi"
     assert text in admission_error(claim, write_context).message
+    claim["spec"]["resources"]["requests"]["storage"] = "2Gi"
+    validate("create", claim, None, write_context)
 
 
 RESTRICTED = (
@@ -310,6 +326,9 @@ def test_pod_gets_default_service_account_and_its_pull_secrets() -> None:
     mutated(obj, context("pods", {("", "serviceaccounts"): [account]}), ACCOUNTS)
     assert obj["spec"]["serviceAccountName"] == obj["spec"]["serviceAccount"] == "default"
     assert obj["spec"]["imagePullSecrets"] == [{"name": "s"}]
+    explicit = pod_to_admit(imagePullSecrets=[{"name": "own"}])
+    mutated(explicit, context("pods", {("", "serviceaccounts"): [account]}), ACCOUNTS)
+    assert explicit["spec"]["imagePullSecrets"] == [{"name": "own"}]
     mutated(pod_to_admit(), context("pods"), ACCOUNTS)
     bare = pod_to_admit()
     mutated(bare, context("pods"))
@@ -373,3 +392,14 @@ def test_system_priority_classes_cannot_be_deleted(name: str) -> None:
     message = f'priorityclasses.scheduling.k8s.io "{name}" is forbidden: this is a system priority class and cannot be'
     with pytest.raises(ApiError, match=message):
         validate("delete", {}, {}, write_context)
+
+
+def test_pod_can_be_resized_up_to_what_its_node_can_allocate() -> None:
+    def bound_pod(cpu: str) -> JsonObject:
+        return pod("p", requests={"cpu": cpu}, spec={"nodeName": "n"})
+
+    node = {"metadata": {"name": "n"}, "status": {"allocatable": {"cpu": "2"}}}
+    write_context = context("pods", {("", "nodes"): [node]}, subresource="resize")
+    validate("update", bound_pod("2"), bound_pod("1"), write_context)
+    with pytest.raises(ApiError, match="cpu, requested: 2001, allocatable: 2000"):
+        validate("update", bound_pod("2001m"), bound_pod("1"), write_context)

@@ -261,7 +261,7 @@ def test_token_review_reports_user_or_error(spec: JsonObject, status: JsonObject
     assert submit_review("TokenReview", spec=spec)["status"] == status
 
 
-@pytest.mark.parametrize("seconds", [10, 1 << 33])
+@pytest.mark.parametrize("seconds", [599, 2**32 + 1])
 def test_token_request_rejects_out_of_range_expiration(seconds: int) -> None:
     with pytest.raises(ApiError, match="may not specify a duration"):
         check_token_request({"spec": {"expirationSeconds": seconds}})
