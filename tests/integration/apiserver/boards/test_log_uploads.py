@@ -30,8 +30,9 @@ async def test_log_options_apply_to_uploaded_lines(send):
 async def test_restart_and_reboot_start_a_new_log(send):
     await send("POST", LOG, log_line(1, "a") + log_line(2, "b", r=1) + log_line(3, "late"))
     assert (await send("GET", f"{LOG}?previous=true")).body == b"a\nlate\n"
+    await send("POST", LOG, log_line(4, "more", r=1))
     await send("POST", LOG, log_line(1, "c", epoch=7))
-    assert [(await send("GET", LOG + query)).body for query in ("?previous=true", "")] == [b"b\n", b"c\n"]
+    assert [(await send("GET", LOG + query)).body for query in ("?previous=true", "")] == [b"b\nmore\n", b"c\n"]
 
 
 async def test_recreated_pod_does_not_inherit_the_log(cluster, send):
@@ -46,7 +47,8 @@ async def test_recreated_pod_does_not_inherit_the_log(cluster, send):
 @pytest.mark.parametrize(("options", "first"), [({}, 25), ({"strict": True}, 39)])
 async def test_log_and_upload_sizes_are_limited(send, first):
     await send("POST", LOG, b"".join(log_line(number, f"{number:1023}") for number in range(1, 41)))
-    assert (await send("POST", LOG, log_line(41, "x" * 600_000))).status == 413
+    assert (await send("POST", LOG, b" " * 512 * 1024)).status == 200
+    assert (await send("POST", LOG, log_line(41, "x").ljust(512 * 1024 + 1))).status == 413
     assert list(map(int, (await send("GET", LOG)).body.split())) == list(range(first, 41))
     await send("POST", LOG, log_line(41, "é" * 10_000))
     assert (await send("GET", LOG)).body.decode() == "é" * ((41 - first) * 512 - 1) + "\n"

@@ -30,6 +30,7 @@ REQUESTS = {
     "repost lease": ("POST", LEASES, LEASE, b'"renewTime":"', 201, 409),
     "renew": ("PUT", f"{LEASES}/n", LEASE, b'"renewTime":"', 200, 422),
     "heartbeat": ("PATCH", NODE, HEARTBEAT, b'"memory":"60Ki"', 200, 415),
+    "node status": ("PATCH", f"{NODE}/status", HEARTBEAT, b'"memory":"60Ki"', 200, 415),
     "I2C labels": ("PATCH", NODE, {"metadata": {"labels": {"i2c.kube32.io/0x77": "bus-0"}}}, b"bus-0", 200, 415),
     "read node": ("GET", NODE, b"", b'"kube32.io/board":"cardputer"', 200, 200),
     "sync": ("GET", "/api/v1/pods?fieldSelector=spec.nodeName%3Dn&inlineImages=omit", b"", b'"name":"p"', 200, 200),
@@ -106,6 +107,12 @@ async def test_node_spec_and_status_are_written_atomically(send, method):
     assert written["status"]["allocatable"]["memory"] == "60Ki"
 
 
+async def test_status_update_without_metadata_keeps_the_labels(send):
+    written = (await send("PUT", f"{POD}/status", pod_status())).json()
+    assert written["status"]["phase"] == "Running"
+    assert written["metadata"]["labels"] == {"app": "a"}
+
+
 async def test_repeated_event_is_counted(cluster, send):
     first = (await send("POST", EVENTS, EVENT)).json()
     assert re.fullmatch(r"p\.[0-9a-f]+", first["metadata"]["name"])
@@ -114,6 +121,9 @@ async def test_repeated_event_is_counted(cluster, send):
     second = response.json()
     assert (response.status, second["count"], second["metadata"]["uid"]) == (201, 2, first["metadata"]["uid"])
     assert first["lastTimestamp"] == second["firstTimestamp"] < second["lastTimestamp"]
+    assert first["type"] == "Normal"
+    generated = (await send("POST", EVENTS, EVENT | {"metadata": {"generateName": "own-"}})).json()
+    assert generated["metadata"]["name"].startswith("own-")
     for field in ("reason", "message", "reportingComponent"):
         assert (await send("POST", EVENTS, EVENT | {field: "other"})).json()["count"] == 1
     assert b"involvedObject.name" in (await send("POST", EVENTS, {"reason": "Started"})).body
