@@ -17,9 +17,11 @@ from kube32_sim.client.runtime.controller import (
     SweepingController,
     Update,
 )
+from kube32_sim.client.runtime.lister import StoreLister
+from kube32_sim.client.runtime.retries import FutileRetries
 from kube32_sim.client.runtime.runner import DelayingQueue
 from kube32_sim.storage.interface import StoreUnavailableError
-from tests.support.objects import MAPS
+from tests.support.objects import MAPS, pod
 from tests.unit.client.runtime.helpers import FakeClient, FakeController
 
 
@@ -326,12 +328,28 @@ async def test_failure_patch_is_not_sent_without_failure():
     assert client.calls == []
 
 
-async def test_failed_patch_aborts_remaining_actions():
+FAILED = Emit({}, "Warning", "Failed", "{error}", "c")
+REJECTION = errors.bad_request("no")
+CONFLICT = errors.conflict("", "pods", "p", errors.OPTIMISTIC_LOCK_MSG)
+
+
+@pytest.mark.parametrize(
+    ("action", "error", "calls"),
+    [
+        (Patch(PODS, "d", "p", {"x": 1}), REJECTION, ["patch"]),
+        (Delete(PODS, "d", "p", "uid", failure_event=FAILED), REJECTION, ["delete", "event"]),
+        (Delete(PODS, "d", "p", "uid", continue_on_error=True), REJECTION, ["delete", "create"]),
+        (Update(PODS, "d", pod("p")), REJECTION, ["update"]),
+        (Update(PODS, "d", pod("p"), failure_event=FAILED), REJECTION, ["update", "event", "create"]),
+        (Update(PODS, "d", pod("p"), failure_event=FAILED), CONFLICT, ["update"]),
+    ],
+)
+async def test_failed_action_aborts_the_rest_unless_it_opts_out(action, error, calls):
     client = FakeClient()
-    client.fails["patch"] = errors.bad_request("no")
+    client.fails = {"patch": error, "delete": error, "update": error}
     with pytest.raises(errors.ApiError):
-        await apply((Patch(PODS, "d", "p", {"x": 1}), Delete(PODS, "d", "q", "uid")), client, client)
-    assert [call[0] for call in client.calls] == ["patch"]
+        await apply((action, Create(PODS, "d", pod("next"))), client, client)
+    assert [call[0] for call in client.calls] == calls
 
 
 async def test_backoff_does_not_delay_requested_requeue(env):
@@ -373,3 +391,18 @@ async def test_rejections_log_warning_and_conflicts_log_debug(env, caplog):
     env.client.fails["update"] = errors.bad_request("never")
     await env.clock.advance(1.0)
     assert [r.levelname for r in caplog.records if "fake" in r.message] == ["DEBUG", "WARNING"]
+
+
+async def test_futile_retries_are_skipped_in_whole_periods_until_an_object_changes(env):
+    retries = FutileRetries(StoreLister(env.store), env.client)
+    for time in (0, 10):  # Writes are observed only after the first failure, so that one cannot be skipped.
+        assert not retries.attempts
+        retries.begin_attempt("key")
+        retries.record(FAILED)
+        retries.mark_attempt_futile("key", time, period=10)
+        retries.end_attempt()
+    assert list(retries.skip_until(19)) == []
+    assert list(retries.skip_until(40)) == [("key", 50)]
+    assert env.client.calls[2:] == [("repeat", "Failed", 3)]
+    await env.put("a")
+    assert list(retries.skip_until(100)) == []

@@ -63,12 +63,20 @@ async def test_repeat_updates_count_and_last_timestamp(recorder, client, clock):
     assert (event["count"], event["firstTimestamp"][-4:], event["lastTimestamp"][-4:]) == (3, ":00Z", ":20Z")
 
 
+@pytest.mark.parametrize(("length", "message"), [(1024, "x" * 1024), (1025, "x" * 1020 + " ...")], ids=["fits", "cut"])
+def test_note_of_event_with_action_has_at_most_1024_bytes(length, message):
+    scheduling = Emit(POD, "Warning", "FailedScheduling", "x" * length, "scheduler", action="Scheduling")
+    assert recording.build_event(scheduling, "e", EPOCH, EPOCH, 1)["message"] == message
+
+
 @pytest.mark.parametrize(
     "other",
     [
         emit("other"),
         emit(reason="Other"),
         emit(about={**POD, "uid": "v"}),
+        emit(about={**POD, "fieldPath": "spec.containers{c}"}),
+        Emit(POD, "Normal", "Started", "m", "other-component"),
         Emit(POD, "Warning", "Started", "m", "kubelet"),
     ],
 )
@@ -124,6 +132,7 @@ async def test_repeat_after_an_hour_creates_new_event(recorder, client, clock):
     ("error", "logged"),
     [
         (errors.forbidden("", "events", "", "namespace d is being terminated"), ""),
+        (errors.not_found("", "namespaces", "d"), ""),
         (errors.bad_request("odd"), "was rejected: odd"),
         (OSError("down"), "failed to write event"),
     ],
