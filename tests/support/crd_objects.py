@@ -6,14 +6,9 @@ import copy
 from typing import Any
 
 from kube32_sim.apimachinery.types import JsonObject
-from tests.support.strategies import run_create, update_errors
+from tests.support.strategies import create_valid
 
 SCHEMA_PATH = "spec.validation.openAPIV3Schema"  # error path of a single version's schema
-DNS_1035_MESSAGE = (
-    "a DNS-1035 label must consist of lower case alphanumeric characters or '-', start with an alphabetic character, "
-    "and end with an alphanumeric character (e.g. 'my-name',  or 'abc-123', regex used for validation is "
-    "'[a-z]([-a-z0-9]*[a-z0-9])?')"
-)
 
 
 def version(name: str = "v1", schema: JsonObject | None = None, **overrides: Any) -> JsonObject:
@@ -45,13 +40,7 @@ def with_fields(**properties: JsonObject) -> JsonObject:
 
 def stored(body: JsonObject, *conditions: str) -> JsonObject:
     """Return a valid CRD as stored after creation, with these conditions set to True."""
-    obj, errors, _ = run_create(body)
-    assert errors == []
+    obj = create_valid(body)
     return obj | {
         "status": obj["status"] | {"conditions": [{"type": condition, "status": "True"} for condition in conditions]}
     }
-
-
-def crd_update_errors(old: JsonObject, body: JsonObject) -> list[str]:
-    """Return the validation errors for updating `old`, a result of `stored`."""
-    return update_errors(old, body)

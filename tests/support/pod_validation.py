@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from kube32_sim.apimachinery.types import JsonObject
-from tests.support.objects import pod_manifest
+from tests.support.objects import pod_manifest, with_metadata
 from tests.support.strategies import create_errors, update_errors
 
 AT = "spec.containers[0]"
@@ -16,9 +16,7 @@ def pod_errors(container: JsonObject | None = None, **spec: Any) -> list[str]:
 
 
 def annotated_pod(annotations: dict[str, str], container: JsonObject | None = None, **spec: Any) -> JsonObject:
-    body = pod_manifest(container, **spec)
-    body["metadata"]["annotations"] = annotations
-    return body
+    return with_metadata(pod_manifest(container, **spec), annotations=annotations)
 
 
 def pod_status_errors(old: JsonObject, status: JsonObject) -> list[str]:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import copy
 from collections.abc import Sequence
+from typing import Any
 
 from kube32_sim.apimachinery.errors import FieldError
 from kube32_sim.apimachinery.resources import ResourceType
@@ -26,6 +27,19 @@ class EmptyLookup:
 
     def list(self, group_resource: tuple[str, str], namespace: str = "") -> Sequence[JsonObject]:
         return ()
+
+
+def get_type(group: str, plural: str, version: str = "v1") -> ResourceType:
+    resource_type = TABLE.get_by_path(group, version, plural)
+    assert resource_type is not None
+    return resource_type
+
+
+def builtin_object(kind: str, name: str = "o", **fields: Any) -> JsonObject:
+    """Build the manifest of any built-in kind. `apiVersion` defaults to the version in which the kind is stored."""
+    served = next(resource_type for resource_type in TABLE if resource_type.kind == kind)
+    stored = TABLE.get_by_group_resource(served.group_resource) or served
+    return {"apiVersion": stored.api_version, "kind": kind, "metadata": {"name": name}, **fields}
 
 
 def resource_type_of(body: JsonObject) -> ResourceType:
@@ -100,3 +114,41 @@ def create_errors(body: JsonObject) -> list[str]:
 
 def update_errors(old: JsonObject, body: JsonObject, subresource: str = "") -> list[str]:
     return error_texts(run_update(old, body, subresource)[1])
+
+
+def create_valid(body: JsonObject) -> JsonObject:
+    """Simulate a POST that must succeed, and return the resulting object."""
+    obj, errors, _ = run_create(body)
+    assert not errors, error_texts(errors)
+    return obj
+
+
+def update_valid(old: JsonObject, body: JsonObject, subresource: str = "") -> JsonObject:
+    """Simulate a PUT that must succeed, and return the resulting object."""
+    obj, errors = run_update(old, body, subresource)
+    assert not errors, error_texts(errors)
+    return obj
+
+
+def create_warnings(body: JsonObject) -> list[str]:
+    """Simulate a POST that must succeed, and return its warnings."""
+    _, errors, warnings = run_create(body)
+    assert not errors, error_texts(errors)
+    return warnings
+
+
+def update_warnings(old: JsonObject, body: JsonObject) -> list[str]:
+    """Simulate a PUT that must succeed, and return its warnings."""
+    resource_type = resource_type_of(body)
+    return resource_type.strategy.get_warnings(update_valid(old, body), old, context_of(resource_type, body))
+
+
+def fields_of(errors: Sequence[str]) -> list[str]:
+    """Return the field path that each error starts with."""
+    return [error.partition(": ")[0] for error in errors]
+
+
+def assert_start_with(errors: Sequence[str], prefixes: Sequence[str]) -> None:
+    """Assert that there is one error for each prefix, in the same order."""
+    assert len(errors) == len(prefixes), errors
+    assert all(map(str.startswith, errors, prefixes)), errors

@@ -19,9 +19,9 @@ from kube32_sim.apimachinery.selectors import (
     compile_map_selector,
     parse_label_selector,
 )
-from kube32_sim.apis.builtin import build_builtin_table
+from tests.support.strategies import get_type
+from tests.support.validation_messages import BAD_NAME_PART
 
-TABLE = build_builtin_table()
 OBJECTS = {
     "a": {"t": "x", "env": "prod", "tier": "web"},
     "b": {"t": "x", "env": "prod"},
@@ -100,13 +100,6 @@ def test_long_selector_reads_an_object_once(parse, term: str) -> None:
     assert len(values.mock_calls) == 1
 
 
-KEY_RULE = (
-    "name part must consist of alphanumeric characters, '-', '_' or '.', and must start and end with an alphanumeric "
-    "character (e.g. 'MyName',  or 'my.name',  or '123-abc', regex used for validation is "
-    "'([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9]')"
-)
-
-
 @pytest.mark.parametrize(
     ("text", "message"),
     [
@@ -123,11 +116,11 @@ KEY_RULE = (
             'unable to parse requirement: values[0]: Invalid value: "abc": '
             "for 'Gt', 'Lt' operators, the value must be an integer",
         ),
-        ("-x=1", f'unable to parse requirement: <nil>: Invalid value: "-x": {KEY_RULE}'),
+        ("-x=1", f'unable to parse requirement: <nil>: Invalid value: "-x": {BAD_NAME_PART}'),
         (",,", "found ',', expected: !, identifier, or 'end of string'"),
         ("!", "unable to parse requirement: found '', expected: identifier"),
         ("a,,b", "found ',', expected: identifier after ','"),
-        ("key@=1", f'unable to parse requirement: <nil>: Invalid value: "key@": {KEY_RULE}'),
+        ("key@=1", f'unable to parse requirement: <nil>: Invalid value: "key@": {BAD_NAME_PART}'),
         ("a in (b=c)", "unable to parse requirement: found '=', expected: ',' or ')'"),
         ("!a=b", "found '=', expected: ',' or 'end of string'"),
         ("!a in (b)", "found 'in', expected: ',' or 'end of string'"),
@@ -244,23 +237,18 @@ def test_field_selector_rejects_invalid_escaping(text: str, message: str) -> Non
     ],
 )
 def test_field_selector_rejects_unsupported_fields_and_syntax(plural: str, text: str, message: str) -> None:
-    resource_type = TABLE.get_by_path("", "v1", plural)
-    assert resource_type is not None
     with pytest.raises(ApiError) as caught:
-        compile_field_selector(text, resource_type)
+        compile_field_selector(text, get_type("", plural))
     assert (caught.value.code, caught.value.message) == (400, message)
 
 
 def test_field_selector_aliases_map_to_stored_fields() -> None:
-    events = TABLE.get_by_path("events.k8s.io", "v1", "events")
-    pods = TABLE.get_by_path("", "v1", "pods")
-    assert events is not None
-    assert pods is not None
+    events = get_type("events.k8s.io", "events")
     assert compile_field_selector("regarding.name=p,reportingController=c", events).requirements == (
         ("involvedObject.name", "=", "p"),
         ("reportingComponent", "=", "c"),
     )
-    assert compile_field_selector("spec.host=n", pods).get_required_value("spec.nodeName") == "n"
+    assert compile_field_selector("spec.host=n", get_type("", "pods")).get_required_value("spec.nodeName") == "n"
 
 
 @given(st.text(alphabet="ab=!(),<> in\tnot@-."))

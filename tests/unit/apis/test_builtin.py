@@ -11,15 +11,7 @@ from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.schema import find_definition_key, get_all_definitions, get_definition_keys_by_kind
 from kube32_sim.apis import sim
 from kube32_sim.apis.builtin import build_builtin_table, get_deprecation_warning, pluralize_kind
-
-TABLE = build_builtin_table()
-
-
-def get_type(group: str, plural: str, version: str = "v1") -> ResourceType:
-    resource_type = TABLE.get_by_path(group, version, plural)
-    assert resource_type is not None
-    return resource_type
-
+from tests.support.strategies import TABLE, get_type
 
 NOT_SERVED = {"APIGroup", "APIVersions", "Status", "Scale", "TokenRequest", "Eviction"}
 """Stable kinds that are only responses or subresources."""

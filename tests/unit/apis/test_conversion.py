@@ -10,22 +10,14 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kube32_sim.apimachinery.resources import ResourceType
-from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.apis.conversion import from_storage_version, to_storage_version
+from tests.support.strategies import get_type
 
-TABLE = build_builtin_table()
 PREFIX = "autoscaling.alpha.kubernetes.io/"
 
 
-def lookup_type(group: str, version: str, plural: str) -> ResourceType:
-    resource_type = TABLE.get_by_path(group, version, plural)
-    assert resource_type is not None
-    return resource_type
-
-
-NEW_EVENTS = lookup_type("events.k8s.io", "v1", "events")
-OLD_HPA = lookup_type("autoscaling", "v1", "horizontalpodautoscalers")
+NEW_EVENTS = get_type("events.k8s.io", "events")
+OLD_HPA = get_type("autoscaling", "horizontalpodautoscalers")
 
 CORE_EVENT: dict[str, Any] = {
     "metadata": {"name": "e1", "namespace": "ns"},
@@ -68,7 +60,7 @@ def test_event_converts_between_core_and_events_groups() -> None:
 
 
 def test_storage_version_conversion_returns_same_object() -> None:
-    core = lookup_type("", "v1", "events")
+    core = get_type("", "events")
     assert from_storage_version(core, CORE_EVENT) is CORE_EVENT
     assert to_storage_version(core, CORE_EVENT) is CORE_EVENT
 

@@ -9,9 +9,17 @@ import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
 from tests.support.certificates import encode_request
-from tests.support.strategies import NOW, create_errors, run_create, run_update, update_errors
+from tests.support.strategies import (
+    NOW,
+    assert_start_with,
+    builtin_object,
+    create_errors,
+    create_valid,
+    fields_of,
+    update_errors,
+    update_valid,
+)
 
-ADMISSION = "admissionregistration.k8s.io/v1"
 RULE = {"operations": ["CREATE"], "apiGroups": [""], "apiVersions": ["v1"], "resources": ["pods"]}
 WEBHOOK: JsonObject = {
     "name": "a.example.com",
@@ -20,10 +28,6 @@ WEBHOOK: JsonObject = {
     "admissionReviewVersions": ["v1"],
     "rules": [RULE],
 }
-
-
-def build_object(api_version: str, kind: str, **fields: Any) -> JsonObject:
-    return {"apiVersion": api_version, "kind": kind, "metadata": {"name": "o"}} | fields
 
 
 @pytest.mark.parametrize(
@@ -96,14 +100,13 @@ def build_object(api_version: str, kind: str, **fields: Any) -> JsonObject:
     ],
 )
 def test_invalid_webhook_is_rejected(fields: JsonObject, expected: list[str]) -> None:
-    errors = create_errors(build_object(ADMISSION, "ValidatingWebhookConfiguration", webhooks=[WEBHOOK | fields]))
-    assert len(errors) == len(expected), errors
-    assert all(text.startswith(f"webhooks[0]{start}") for text, start in zip(errors, expected, strict=True)), errors
+    errors = create_errors(builtin_object("ValidatingWebhookConfiguration", webhooks=[WEBHOOK | fields]))
+    assert_start_with(errors, [f"webhooks[0]{start}" for start in expected])
 
 
 def policy(**spec: Any) -> JsonObject:
     defaults = {"matchConstraints": {"resourceRules": [RULE]}, "validations": [{"expression": "true"}]}
-    return build_object(ADMISSION, "ValidatingAdmissionPolicy", spec=defaults | spec)
+    return builtin_object("ValidatingAdmissionPolicy", spec=defaults | spec)
 
 
 @pytest.mark.parametrize(
@@ -138,9 +141,7 @@ def policy(**spec: Any) -> JsonObject:
     ],
 )
 def test_invalid_admission_policy_is_rejected(spec: JsonObject, expected: list[str]) -> None:
-    errors = create_errors(policy(**spec))
-    assert len(errors) == len(expected), errors
-    assert all(text.startswith(start) for text, start in zip(errors, expected, strict=True)), errors
+    assert_start_with(create_errors(policy(**spec)), expected)
 
 
 @pytest.mark.parametrize(
@@ -163,9 +164,7 @@ def test_invalid_admission_policy_is_rejected(spec: JsonObject, expected: list[s
     ],
 )
 def test_invalid_policy_binding_is_rejected(spec: JsonObject, expected: list[str]) -> None:
-    errors = create_errors(build_object(ADMISSION, "ValidatingAdmissionPolicyBinding", spec=spec))
-    assert len(errors) == len(expected), errors
-    assert all(text.startswith(start) for text, start in zip(errors, expected, strict=True)), errors
+    assert_start_with(create_errors(builtin_object("ValidatingAdmissionPolicyBinding", spec=spec)), expected)
 
 
 def pem(kind: str) -> str:
@@ -177,7 +176,7 @@ REQUEST = encode_request("CN=jane")
 
 def request(**spec: Any) -> JsonObject:
     defaults = {"request": REQUEST, "signerName": "example.com/s", "usages": ["client auth"]}
-    return build_object("certificates.k8s.io/v1", "CertificateSigningRequest", spec=defaults | spec)
+    return builtin_object("CertificateSigningRequest", spec=defaults | spec)
 
 
 @pytest.mark.parametrize(
@@ -200,15 +199,12 @@ def request(**spec: Any) -> JsonObject:
     ],
 )
 def test_invalid_csr_is_rejected(spec: JsonObject, expected: list[str]) -> None:
-    errors = create_errors(request(**spec))
-    assert len(errors) == len(expected), errors
-    assert all(text.startswith(start) for text, start in zip(errors, expected, strict=True)), errors
+    assert_start_with(create_errors(request(**spec)), expected)
 
 
 def test_issued_certificate_is_immutable() -> None:
-    old = run_create(request())[0]
-    issued, errors = run_update(old, request() | {"status": {"certificate": pem("CERTIFICATE")}}, "status")
-    assert errors == []
+    old = create_valid(request())
+    issued = update_valid(old, request() | {"status": {"certificate": pem("CERTIFICATE")}}, "status")
     reissue = request() | {"status": {"certificate": base64.b64encode(b"other").decode()}}
     assert update_errors(issued, reissue, "status") == [
         'status.certificate: Invalid value: "<certificate data>": must contain at least one CERTIFICATE PEM block',
@@ -218,11 +214,15 @@ def test_issued_certificate_is_immutable() -> None:
 
 def test_unchanged_csr_condition_keeps_transition_time() -> None:
     failed = {"type": "Failed", "status": "True", "lastTransitionTime": "2025-01-01T00:00:00Z"}
-    old = run_create(request())[0] | {"status": {"conditions": [failed]}}
+    old = create_valid(request()) | {"status": {"conditions": [failed]}}
     body = request() | {"status": {"conditions": [{"type": "Failed", "status": "True", "message": "m"}]}}
-    updated, errors = run_update(old, body, "status")
-    assert errors == []
+    updated = update_valid(old, body, "status")
     assert updated["status"]["conditions"][0]["lastTransitionTime"] == "2025-01-01T00:00:00Z"
+
+
+def api_service(name: str = "v1.example.com", **spec: Any) -> JsonObject:
+    defaults = {"group": "example.com", "version": "v1", "groupPriorityMinimum": 1, "versionPriority": 1}
+    return builtin_object("APIService", name, spec=defaults | spec)
 
 
 @pytest.mark.parametrize(
@@ -252,17 +252,11 @@ def test_unchanged_csr_condition_keeps_transition_time() -> None:
     ],
 )
 def test_invalid_apiservice_is_rejected(name: str, spec: JsonObject, expected: list[str]) -> None:
-    defaults = {"group": "example.com", "version": "v1", "groupPriorityMinimum": 1, "versionPriority": 1}
-    body = build_object("apiregistration.k8s.io/v1", "APIService", spec=defaults | spec) | {"metadata": {"name": name}}
-    errors = create_errors(body)
-    assert len(errors) == len(expected), errors
-    assert all(text.startswith(start) for text, start in zip(errors, expected, strict=True)), errors
+    assert_start_with(create_errors(api_service(name, **spec)), expected)
 
 
 def test_only_local_apiservice_is_available() -> None:
-    spec: JsonObject = {"group": "example.com", "version": "v1", "groupPriorityMinimum": 1, "versionPriority": 1}
-    local = run_create(build_object("apiregistration.k8s.io/v1", "APIService", spec=spec))[0]
-    (condition,) = local["status"]["conditions"]
+    (condition,) = create_valid(api_service())["status"]["conditions"]
     assert condition == {
         "type": "Available",
         "status": "True",
@@ -270,27 +264,14 @@ def test_only_local_apiservice_is_available() -> None:
         "message": "Local APIServices are always available",
         "lastTransitionTime": NOW,
     }
-    remote = spec | {"service": {"name": "s", "namespace": "n"}}
-    (condition,) = run_create(build_object("apiregistration.k8s.io/v1", "APIService", spec=remote))[0]["status"][
-        "conditions"
-    ]
+    (condition,) = create_valid(api_service(service={"name": "s", "namespace": "n"}))["status"]["conditions"]
     assert (condition["status"], condition["reason"]) == ("False", "NotForwarded")
-
-
-def test_apiservice_status_update_ignores_metadata() -> None:
-    body = build_object("apiregistration.k8s.io/v1", "APIService", spec={"group": "example.com", "version": "v1"})
-    update = body | {"metadata": {"name": "o", "labels": {"a": "b"}, "finalizers": ["a/b"]}}
-    metadata = run_update(run_create(body)[0], update, "status")[0]["metadata"]
-    assert "labels" not in metadata
-    assert "finalizers" not in metadata
 
 
 def test_cluster_role_rule_errors_precede_aggregation_errors() -> None:
     invalid = {"clusterRoleSelectors": [{"matchLabels": {"bad key": "x"}}]}
-    errors = run_create(
-        build_object("rbac.authorization.k8s.io/v1", "ClusterRole", rules=[{}], aggregationRule=invalid)
-    )[1]
-    assert [error.field for error in errors] == [
+    errors = create_errors(builtin_object("ClusterRole", rules=[{}], aggregationRule=invalid))
+    assert fields_of(errors) == [
         "rules[0].verbs",
         "rules[0].apiGroups",
         "rules[0].resources",

@@ -9,15 +9,15 @@ import pytest
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.printers import get_columns
 from tests.support.objects import service_manifest
-from tests.support.strategies import create_errors, run_create
+from tests.support.strategies import builtin_object, create_errors, create_warnings
 
 
 def quota(hard: dict[str, str]) -> JsonObject:
-    return {"apiVersion": "v1", "kind": "ResourceQuota", "metadata": {"name": "a"}, "spec": {"hard": hard}}
+    return builtin_object("ResourceQuota", spec={"hard": hard})
 
 
 def driver(**spec: Any) -> JsonObject:
-    return {"apiVersion": "storage.k8s.io/v1", "kind": "CSIDriver", "metadata": {"name": "a"}, "spec": spec}
+    return builtin_object("CSIDriver", spec=spec)
 
 
 @pytest.mark.parametrize(
@@ -38,9 +38,7 @@ def driver(**spec: Any) -> JsonObject:
     ],
 )
 def test_valid_create_returns_expected_warnings(body: JsonObject, expected: list[str]) -> None:
-    _, errors, warnings = run_create(body)
-    assert not errors
-    assert [warning.partition(";")[0] for warning in warnings] == expected
+    assert [warning.partition(";")[0] for warning in create_warnings(body)] == expected
 
 
 def test_csi_driver_cannot_receive_tokens_in_secrets_without_requesting_any() -> None:

@@ -14,23 +14,11 @@ from kube32_sim.apimachinery.validation.meta import (
     validate_metadata_update,
     validate_template_metadata,
 )
-from tests.support.strategies import TABLE
+from tests.support.strategies import assert_start_with, get_type
+from tests.support.validation_messages import BAD_SUBDOMAIN
 
-SUBDOMAIN = (
-    "a lowercase RFC 1123 subdomain must consist of lower case alphanumeric characters, '-' or '.', and must start "
-    "and end with an alphanumeric character (e.g. 'example.com', regex used for validation is "
-    r"'[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*')"
-)
-
-
-def type_of(group: str, version: str, kind: str) -> ResourceType:
-    result = TABLE.get_by_kind(group, version, kind)
-    assert result is not None
-    return result
-
-
-CONFIG_MAP = type_of("", "v1", "ConfigMap")
-DEPLOYMENT = type_of("apps", "v1", "Deployment")
+CONFIG_MAP = get_type("", "configmaps")
+DEPLOYMENT = get_type("apps", "deployments")
 
 
 def metadata_errors(**metadata: Any) -> list[str]:
@@ -45,13 +33,13 @@ def test_valid_subdomains_are_accepted(name: str) -> None:
 
 @pytest.mark.parametrize("name", ["Upper", "under_score", "-dash", "dash-", "a..b", "a/b", "has space", "a\n", "", "é"])
 def test_invalid_subdomains_are_rejected(name: str) -> None:
-    assert names.validate_dns1123_subdomain(name) == [SUBDOMAIN]
+    assert names.validate_dns1123_subdomain(name) == [BAD_SUBDOMAIN]
 
 
 def test_name_prefix_may_end_with_dash() -> None:
     assert not names.validate_dns1123_subdomain("gen-", prefix=True)
     assert not names.validate_dns1123_label("gen-", prefix=True)
-    assert names.validate_dns1123_subdomain("Bad_", prefix=True) == [SUBDOMAIN]
+    assert names.validate_dns1123_subdomain("Bad_", prefix=True) == [BAD_SUBDOMAIN]
     assert names.validate_dns1123_subdomain("gen--", prefix=True) == []
     assert names.validate_dns1123_subdomain(".-", prefix=True) == []  # masked to a letter, as upstream does
 
@@ -84,9 +72,7 @@ def test_valid_qualified_names_are_accepted(key: str) -> None:
     ],
 )
 def test_invalid_qualified_names_are_rejected(key: str, starts: list[str]) -> None:
-    errors = names.validate_qualified_name(key)
-    assert len(errors) == len(starts)
-    assert all(text.startswith(start) for text, start in zip(errors, starts, strict=True))
+    assert_start_with(names.validate_qualified_name(key), starts)
 
 
 def test_path_segment_rejects_dots_slashes_and_percent() -> None:
@@ -107,15 +93,15 @@ def test_name_and_namespace_are_required() -> None:
 
 
 def test_cluster_scoped_object_rejects_namespace() -> None:
-    errors = validate_metadata({"name": "n", "namespace": "ns"}, type_of("", "v1", "Node"))
+    errors = validate_metadata({"name": "n", "namespace": "ns"}, get_type("", "nodes"))
     assert [str(error) for error in errors] == ["metadata.namespace: Forbidden: not allowed on this type"]
 
 
 def test_invalid_generate_name_is_reported_with_invalid_name() -> None:
     errors = metadata_errors(generateName="Bad_", name="Bad_x7z2p")
     assert errors == [
-        f'metadata.generateName: Invalid value: "Bad_": {SUBDOMAIN}',
-        f'metadata.name: Invalid value: "Bad_x7z2p": {SUBDOMAIN}',
+        f'metadata.generateName: Invalid value: "Bad_": {BAD_SUBDOMAIN}',
+        f'metadata.name: Invalid value: "Bad_x7z2p": {BAD_SUBDOMAIN}',
     ]
 
 

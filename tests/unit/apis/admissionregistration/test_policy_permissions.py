@@ -9,7 +9,8 @@ from kube32_sim.apimachinery.strategy import WriteContext
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.users import ADMIN, User
 from tests.support.crds import definition
-from tests.support.policies import TABLE, Cluster, binding, mutating_policy, params_of, policy
+from tests.support.policies import Cluster, binding, mutating_policy, params_of, policy
+from tests.support.strategies import get_type
 
 GROUP = "admissionregistration.k8s.io"
 EVE = User("eve", "7", ("dev", "system:authenticated"), {"k": ["v"]})
@@ -36,8 +37,7 @@ class RecordingAuthorizer(AlwaysAllowAuthorizer):
 def validate(
     obj: JsonObject, plural: str, authorizer: RecordingAuthorizer, *, user: User = EVE, old: JsonObject | None = None
 ) -> list[str]:
-    resource_type = TABLE.get_by_path(GROUP, "v1", plural)
-    assert resource_type is not None
+    resource_type = get_type(GROUP, plural)
     context = WriteContext(resource_type, "", "p", "2030-01-01T00:00:00Z", STORED, user=user, authorizer=authorizer)
     strategy = resource_type.strategy
     errors = strategy.validate(obj, context) if old is None else strategy.validate_update(obj, old, context)

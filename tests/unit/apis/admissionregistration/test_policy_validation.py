@@ -8,14 +8,14 @@ import pytest
 
 from kube32_sim.apimachinery.strategy import WriteContext
 from kube32_sim.apimachinery.types import JsonObject
-from tests.support.policies import DEFAULT, TABLE, binding, mutating_policy, policy
+from tests.support.policies import DEFAULT, binding, mutating_policy, policy
+from tests.support.strategies import get_type
 
 GROUP = "admissionregistration.k8s.io"
 
 
 def validate(obj: JsonObject, plural: str = "validatingadmissionpolicies") -> list[str]:
-    resource_type = TABLE.get_by_path(GROUP, "v1", plural)
-    assert resource_type is not None
+    resource_type = get_type(GROUP, plural)
     context = WriteContext(resource_type, "", obj["metadata"]["name"], "2030-01-01T00:00:00Z", DEFAULT)
     return [str(error) for error in resource_type.strategy.validate(obj, context)]
 

@@ -7,8 +7,18 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
-from tests.support.objects import deployment_manifest, pod_template, with_kind, workload
-from tests.support.strategies import UID, create_errors, run_create, run_update, update_errors
+from tests.support.objects import deployment_manifest, pod_template, with_kind, with_metadata, workload
+from tests.support.strategies import (
+    UID,
+    builtin_object,
+    create_errors,
+    create_valid,
+    create_warnings,
+    fields_of,
+    run_create,
+    update_errors,
+    update_valid,
+)
 
 POD: JsonObject = {"containers": [{"name": "app", "image": "nginx:1.25"}]}
 
@@ -24,15 +34,11 @@ def daemon_set(**spec: Any) -> JsonObject:
 
 
 def job(**spec: Any) -> JsonObject:
-    return _object("batch/v1", "Job", {"template": {"spec": {**POD, "restartPolicy": "Never"}}} | spec)
+    return builtin_object("Job", "w", spec={"template": {"spec": {**POD, "restartPolicy": "Never"}}} | spec)
 
 
 def cron_job(schedule: str, **spec: Any) -> JsonObject:
-    return _object("batch/v1", "CronJob", {"schedule": schedule, "jobTemplate": {"spec": job()["spec"]}} | spec)
-
-
-def _object(api_version: str, kind: str, spec: JsonObject) -> JsonObject:
-    return {"apiVersion": api_version, "kind": kind, "metadata": {"name": "w"}, "spec": spec}
+    return builtin_object("CronJob", "w", spec={"schedule": schedule, "jobTemplate": {"spec": job()["spec"]}} | spec)
 
 
 def test_deployment_gets_defaults() -> None:
@@ -83,41 +89,37 @@ def test_invalid_deployment_is_rejected(spec: JsonObject, expected: list[str]) -
 
 
 def test_generation_increments_for_spec_and_annotations_but_not_labels() -> None:
-    old = run_create(deployment_manifest("w"))[0]
-    relabelled = deployment_manifest("w")
-    relabelled["metadata"]["labels"] = {"x": "y"}
-    assert run_update(old, relabelled)[0]["metadata"]["generation"] == 1
-    annotated = deployment_manifest("w")
-    annotated["metadata"]["annotations"] = {"x": "y"}
-    assert run_update(old, annotated)[0]["metadata"]["generation"] == 2
-    assert run_update(old, deployment_manifest("w", replicas=2))[0]["metadata"]["generation"] == 2
+    old = create_valid(deployment_manifest("w"))
+    relabelled = with_metadata(deployment_manifest("w"), labels={"x": "y"})
+    assert update_valid(old, relabelled)["metadata"]["generation"] == 1
+    annotated = with_metadata(deployment_manifest("w"), annotations={"x": "y"})
+    assert update_valid(old, annotated)["metadata"]["generation"] == 2
+    assert update_valid(old, deployment_manifest("w", replicas=2))["metadata"]["generation"] == 2
 
 
 def test_update_ignores_status_and_status_update_ignores_spec() -> None:
-    old = run_create(deployment_manifest("w"))[0]
+    old = create_valid(deployment_manifest("w"))
     old["status"] = {"replicas": 1}
-    assert run_update(old, deployment_manifest("w") | {"status": {"replicas": 9}})[0]["status"] == {"replicas": 1}
+    assert update_valid(old, deployment_manifest("w") | {"status": {"replicas": 9}})["status"] == {"replicas": 1}
     body = deployment_manifest("w", replicas=7) | {"status": {"replicas": 2}}
     body["metadata"] |= {"labels": {"not": "taken"}, "annotations": {"is": "taken"}}
-    obj, errors = run_update(old, body, "status")
-    assert errors == []
+    obj = update_valid(old, body, "status")
     assert (obj["spec"]["replicas"], obj["status"]) == (1, {"replicas": 2})
     assert obj["metadata"].get("labels") is None
     assert obj["metadata"]["annotations"] == {"is": "taken"}
 
 
 def test_selector_is_immutable() -> None:
-    old = run_create(deployment_manifest("w"))[0]
+    old = create_valid(deployment_manifest("w"))
     other = {"selector": {"matchLabels": {"app": "c"}}, "template": pod_template("c")}
     immutable = ['spec.selector: Invalid value: {"matchLabels":{"app":"c"}}: field is immutable']
     assert update_errors(old, deployment_manifest("w", **other)) == immutable
-    daemons = run_create(daemon_set())[0]
+    daemons = create_valid(daemon_set())
     assert update_errors(daemons, daemon_set(**other)) == immutable
 
 
 def test_daemon_set_template_generation_counts_template_changes() -> None:
-    obj, errors, _ = run_create(daemon_set())
-    assert errors == []
+    obj = create_valid(daemon_set())
     assert obj["metadata"]["annotations"] == {"deprecated.daemonset.template.generation": "1"}
     assert obj["spec"]["updateStrategy"] == {
         "type": "RollingUpdate",
@@ -130,9 +132,9 @@ def test_daemon_set_template_generation_counts_template_changes() -> None:
         "numberReady": 0,
     }
     new_image = pod_template("w", containers=[{"name": "c", "image": "nginx:2"}])
-    updated = run_update(obj, daemon_set(template=new_image))[0]
+    updated = update_valid(obj, daemon_set(template=new_image))
     assert updated["metadata"]["annotations"] == {"deprecated.daemonset.template.generation": "2"}
-    same_template = run_update(updated, daemon_set(template=new_image, minReadySeconds=3))[0]
+    same_template = update_valid(updated, daemon_set(template=new_image, minReadySeconds=3))
     assert same_template["metadata"]["annotations"] == {"deprecated.daemonset.template.generation": "2"}
     assert same_template["metadata"]["generation"] == 3
 
@@ -159,8 +161,7 @@ def test_invalid_daemon_set_rolling_update_is_rejected(rolling: JsonObject, expe
 
 
 def test_job_gets_generated_selector_labels_and_defaults() -> None:
-    obj, errors, _ = run_create(job())
-    assert errors == []
+    obj = create_valid(job())
     labels = {
         "batch.kubernetes.io/controller-uid": UID,
         "batch.kubernetes.io/job-name": "w",
@@ -182,9 +183,9 @@ def test_job_gets_generated_selector_labels_and_defaults() -> None:
 
 
 def test_parallel_jobs_have_no_default_completions() -> None:
-    assert "completions" not in run_create(job(parallelism=3))[0]["spec"]
-    assert run_create(job(completions=4))[0]["spec"]["parallelism"] == 1
-    indexed = run_create(job(completionMode="Indexed", completions=2, backoffLimitPerIndex=1))[0]["spec"]
+    assert "completions" not in create_valid(job(parallelism=3))["spec"]
+    assert create_valid(job(completions=4))["spec"]["parallelism"] == 1
+    indexed = create_valid(job(completionMode="Indexed", completions=2, backoffLimitPerIndex=1))["spec"]
     assert indexed["backoffLimit"] == 2147483647
 
 
@@ -231,15 +232,15 @@ def test_invalid_job_is_rejected(spec: JsonObject, expected: str) -> None:
 
 
 def test_job_update_allows_only_mutable_fields() -> None:
-    old = run_create(job())[0]
+    old = create_valid(job())
     body = job(suspend=True, parallelism=2, completions=1, **_generated_fields(old))
     assert update_errors(old, body) == []
     body["spec"]["completions"] = 5
     assert update_errors(old, body) == ["spec.completions: Invalid value: 5: field is immutable"]
     other = job(completions=1, parallelism=1, **_generated_fields(old))
     other["spec"]["template"]["spec"]["nodeSelector"] = {"x": "y"}
-    running = run_update(old, other)[1]
-    assert [error.field for error in running] == ["spec.template"]
+    running = update_errors(old, other)
+    assert fields_of(running) == ["spec.template"]
     old["spec"]["suspend"] = True
     assert update_errors(old, other) == []
 
@@ -251,9 +252,8 @@ def _generated_fields(old: JsonObject) -> JsonObject:
 
 
 def test_job_name_that_is_not_a_dns_label_causes_warning() -> None:
-    body = job()
-    body["metadata"]["name"] = "with.dot"
-    assert run_create(body)[2] == [
+    body = with_metadata(job(), name="with.dot")
+    assert create_warnings(body) == [
         "metadata.name: this is used in Pod names and hostnames, which can result in surprising behavior; "
         "a DNS label is recommended: [must not contain dots]"
     ]
@@ -282,12 +282,12 @@ def test_job_name_that_is_not_a_dns_label_causes_warning() -> None:
     ],
 )
 def test_cron_schedule_is_validated(schedule: str, expected: str) -> None:
-    errors = run_create(cron_job(schedule))[1]
-    assert [error.message.partition('": ')[2] for error in errors] == ([expected] if expected else [])
+    errors = create_errors(cron_job(schedule))
+    assert [error.partition('": ')[2] for error in errors] == ([expected] if expected else [])
 
 
 def test_cron_job_gets_defaults() -> None:
-    obj = run_create(cron_job("0 0 * * *"))[0]
+    obj = create_valid(cron_job("0 0 * * *"))
     rest = {key: value for key, value in obj["spec"].items() if key != "jobTemplate"}
     assert rest == {
         "concurrencyPolicy": "Allow",
@@ -303,8 +303,7 @@ def test_stateful_set_defaults_claims_and_rejects_immutable_field_update() -> No
     def body(**spec: Any) -> JsonObject:
         return deployment_manifest("w", serviceName="pg", **spec) | {"kind": "StatefulSet"}
 
-    old, errors, _ = run_create(body(volumeClaimTemplates=[CLAIM]))
-    assert errors == []
+    old = create_valid(body(volumeClaimTemplates=[CLAIM]))
     assert old["status"] == {"replicas": 0, "availableReplicas": 0}
     claim = old["spec"]["volumeClaimTemplates"][0]
     assert (claim["kind"], claim["spec"]["volumeMode"], claim["status"]) == (
@@ -312,8 +311,8 @@ def test_stateful_set_defaults_claims_and_rejects_immutable_field_update() -> No
         "Filesystem",
         {"phase": "Pending"},
     )
-    old = run_create(body())[0]
-    assert run_update(old, body(replicas=3, minReadySeconds=1))[1] == []
+    old = create_valid(body())
+    assert update_errors(old, body(replicas=3, minReadySeconds=1)) == []
     assert update_errors(old, body(podManagementPolicy="Parallel")) == [
         "spec: Forbidden: updates to statefulset spec for fields other than 'replicas', 'ordinals', 'template', "
         "'updateStrategy', 'revisionHistoryLimit', 'persistentVolumeClaimRetentionPolicy' and 'minReadySeconds' are "
@@ -338,22 +337,16 @@ def test_stateful_set_containers_can_mount_claim_templates() -> None:
 
 
 def test_replication_controller_defaults_selector_and_labels_from_template() -> None:
-    body = _object("v1", "ReplicationController", {"template": {"metadata": {"labels": {"a": "b"}}, "spec": POD}})
-    obj, errors, _ = run_create(body)
-    assert errors == []
+    body = builtin_object(
+        "ReplicationController", "w", spec={"template": {"metadata": {"labels": {"a": "b"}}, "spec": POD}}
+    )
+    obj = create_valid(body)
     assert obj["spec"]["selector"] == obj["metadata"]["labels"] == {"a": "b"}
     assert obj["status"] == {"replicas": 0}
 
 
 def test_controller_revision_data_is_immutable() -> None:
-    body = {
-        "apiVersion": "apps/v1",
-        "kind": "ControllerRevision",
-        "metadata": {"name": "r"},
-        "revision": 1,
-        "data": {"a": 1},
-    }
-    old, errors, _ = run_create(body)
-    assert errors == []
-    assert [e.field for e in run_update(old, body | {"data": {"a": 2}})[1]] == ["data"]
-    assert run_update(old, body | {"revision": 2})[1] == []
+    body = builtin_object("ControllerRevision", revision=1, data={"a": 1})
+    old = create_valid(body)
+    assert fields_of(update_errors(old, body | {"data": {"a": 2}})) == ["data"]
+    assert update_errors(old, body | {"revision": 2}) == []

@@ -9,18 +9,20 @@ import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
 from tests.support.strategies import (
-    context_of,
+    builtin_object,
     create_errors,
-    decoded,
-    resource_type_of,
+    create_valid,
+    create_warnings,
+    fields_of,
     run_create,
     update_errors,
+    update_warnings,
 )
+from tests.support.validation_messages import NEGATIVE
 
 POD: JsonObject = {"containers": [{"name": "app", "image": "nginx:1.25"}]}
 CLAIM: JsonObject = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
 ROLLING = "spec.updateStrategy.rollingUpdate"
-NEGATIVE = "must be greater than or equal to 0"
 HOSTNAME_WARNING = (
     "metadata.name: this is used in Pod names and hostnames, which can result in surprising behavior; "
     "a DNS label is recommended: [must not contain dots]"
@@ -33,17 +35,7 @@ DEPRECATED_LABEL_WARNING = (
 def workload(kind: str, name: str = "w", pod: JsonObject | None = None, **spec: Any) -> JsonObject:
     template = {"metadata": {"labels": {"a": "b"}}, "spec": POD | (pod or {})}
     selector: JsonObject = {"a": "b"} if kind == "ReplicationController" else {"matchLabels": {"a": "b"}}
-    body: JsonObject = {"apiVersion": "v1" if kind == "ReplicationController" else "apps/v1", "kind": kind}
-    return body | {"metadata": {"name": name}, "spec": {"selector": selector, "template": template} | spec}
-
-
-def update_warnings(old: JsonObject, body: JsonObject) -> list[str]:
-    """Return the warnings for an update from `old` to `body`."""
-    resource_type, obj = resource_type_of(body), decoded(body)
-    obj["metadata"] = {**old["metadata"], **obj["metadata"]}
-    context = context_of(resource_type, body)
-    resource_type.strategy.prepare_update(obj, old, context)
-    return resource_type.strategy.get_warnings(obj, old, context)
+    return builtin_object(kind, name, spec={"selector": selector, "template": template} | spec)
 
 
 @pytest.mark.parametrize(
@@ -108,21 +100,21 @@ def test_invalid_stateful_set_is_rejected(spec: JsonObject, expected: list[str])
 
 
 def test_stateful_set_name_must_be_dns_label() -> None:
-    assert [error.split(":")[0] for error in create_errors(workload("StatefulSet", name="a.b"))] == ["metadata.name"]
+    assert fields_of(create_errors(workload("StatefulSet", name="a.b"))) == ["metadata.name"]
 
 
 def test_negative_revision_history_limit_causes_warning() -> None:
-    assert run_create(workload("StatefulSet", revisionHistoryLimit=-1))[2] == [
+    assert create_warnings(workload("StatefulSet", revisionHistoryLimit=-1)) == [
         "spec.revisionHistoryLimit: a negative value retains all historical revisions; a value >= 0 is recommended"
     ]
 
 
 def test_explicit_rolling_update_type_gets_no_default_partition() -> None:
-    assert run_create(workload("StatefulSet", updateStrategy={"type": "RollingUpdate"}))[0]["spec"][
+    assert create_valid(workload("StatefulSet", updateStrategy={"type": "RollingUpdate"}))["spec"][
         "updateStrategy"
     ] == {"type": "RollingUpdate"}
     strategy = {"rollingUpdate": {"maxUnavailable": 2}}
-    assert run_create(workload("StatefulSet", updateStrategy=strategy))[0]["spec"]["updateStrategy"] == {
+    assert create_valid(workload("StatefulSet", updateStrategy=strategy))["spec"]["updateStrategy"] == {
         "type": "RollingUpdate",
         "rollingUpdate": {"partition": 0},
     }
@@ -168,13 +160,13 @@ def test_invalid_daemon_set_update_strategy_is_rejected(strategy: JsonObject, ex
 
 
 def test_replication_controller_without_template_is_rejected() -> None:
-    body: JsonObject = {"apiVersion": "v1", "kind": "ReplicationController", "metadata": {"name": "w"}, "spec": {}}
+    body: JsonObject = builtin_object("ReplicationController", spec={})
     assert create_errors(body) == ["spec.selector: Required value", "spec.template: Required value"]
 
 
 @pytest.mark.parametrize("kind", ["Deployment", "StatefulSet", "ReplicaSet", "DaemonSet", "ReplicationController"])
 def test_update_errors_are_reported_once(kind: str) -> None:
-    old = run_create(workload(kind))[0]
+    old = create_valid(workload(kind))
     errors = update_errors(old, workload(kind, minReadySeconds=-1))
     cause = f"spec.minReadySeconds: Invalid value: -1: {NEGATIVE}"
     assert [error for error in errors if error == cause] == [cause]
@@ -185,7 +177,7 @@ def test_name_with_dots_causes_warning_on_create_only(kind: str) -> None:
     old, errors, messages = run_create(workload(kind, name="a.b"))
     assert (errors, messages) == ([], [HOSTNAME_WARNING])
     assert update_warnings(old, workload(kind, name="a.b", replicas=2)) == []
-    assert run_create(workload("DaemonSet", name="a.b"))[2] == []
+    assert create_warnings(workload("DaemonSet", name="a.b")) == []
 
 
 @pytest.mark.parametrize("kind", ["Deployment", "ReplicaSet", "StatefulSet", "ReplicationController"])
@@ -199,7 +191,7 @@ def test_template_warnings_repeat_when_generation_changes(kind: str) -> None:
 
 def test_daemon_set_warnings_repeat_only_when_template_changes() -> None:
     pod = {"nodeSelector": {"beta.kubernetes.io/os": "linux"}}
-    old = run_create(workload("DaemonSet", pod=pod))[0]
+    old = create_valid(workload("DaemonSet", pod=pod))
     assert update_warnings(old, workload("DaemonSet", pod=pod, minReadySeconds=1)) == []
     assert update_warnings(old, workload("DaemonSet", pod=pod | {"hostname": "h"})) == [DEPRECATED_LABEL_WARNING]
 
@@ -262,7 +254,7 @@ EXCEEDS_REPLICAS = "cannot be greater than status.replicas"
 def test_status_update_validates_counters(
     kind: str, before: JsonObject, after: JsonObject, expected: list[str]
 ) -> None:
-    old = run_create(workload(kind))[0]
+    old = create_valid(workload(kind))
     old["status"] = before
     body = workload(kind) | {"status": copy.deepcopy(after)}
     assert update_errors(old, body, "status") == expected

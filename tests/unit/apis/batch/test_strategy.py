@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import copy
 from typing import Any
 
 import pytest
@@ -11,18 +10,18 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.batch.status_validation import validate_job_status
 from tests.support import objects
 from tests.support.strategies import (
-    context_of,
+    builtin_object,
     create_errors,
-    decoded,
+    create_valid,
+    create_warnings,
     error_texts,
-    resource_type_of,
     run_create,
-    run_update,
     update_errors,
+    update_warnings,
 )
+from tests.support.validation_messages import NEGATIVE
 
 POD: JsonObject = {"containers": [{"name": "app", "image": "busybox"}], "restartPolicy": "Never"}
-NEGATIVE = "must be greater than or equal to 0"
 RULE = "spec.podFailurePolicy.rules[0]"
 
 
@@ -32,7 +31,7 @@ def job(**spec: Any) -> JsonObject:
 
 def cron_job(name: str = "c", schedule: str = "0 0 * * *", job: JsonObject | None = None, **spec: Any) -> JsonObject:
     full_spec = {"schedule": schedule, "jobTemplate": {"spec": {"template": {"spec": POD}} | (job or {})}} | spec
-    return {"apiVersion": "batch/v1", "kind": "CronJob", "metadata": {"name": name}, "spec": full_spec}
+    return builtin_object("CronJob", name, spec=full_spec)
 
 
 @pytest.mark.parametrize(
@@ -83,8 +82,8 @@ def test_pod_failure_policy_rules_are_validated(rule: JsonObject, expected: list
 
 @pytest.mark.parametrize("policy", [{}, {"rules": []}, {"rules": None}])
 def test_empty_pod_failure_policy_is_stored_with_null_rules(policy: JsonObject) -> None:
-    stored, errors, _ = run_create(job(podFailurePolicy=policy))
-    assert (errors, stored["spec"]["podFailurePolicy"]) == ([], {"rules": None})
+    stored = create_valid(job(podFailurePolicy=policy))
+    assert stored["spec"]["podFailurePolicy"] == {"rules": None}
 
 
 def test_pod_failure_policy_condition_requires_type() -> None:
@@ -142,7 +141,7 @@ def test_job_spec_fields_are_validated(spec: JsonObject, expected: list[str]) ->
 
 
 def test_job_update_reports_spec_errors_twice_and_immutability_errors_once() -> None:
-    old = run_create(job(parallelism=2, completions=3))[0]
+    old = create_valid(job(parallelism=2, completions=3))
     body = job(parallelism=-1, completions=4)
     body["spec"]["selector"] = old["spec"]["selector"]
     body["spec"]["template"] = old["spec"]["template"]
@@ -154,11 +153,10 @@ def test_job_update_reports_spec_errors_twice_and_immutability_errors_once() -> 
 
 
 def test_indexed_job_completions_must_change_with_parallelism() -> None:
-    old = run_create(job(completionMode="Indexed", completions=2, parallelism=2))[0]
+    old = create_valid(job(completionMode="Indexed", completions=2, parallelism=2))
 
     def change(**spec: Any) -> list[str]:
-        body = {"apiVersion": "batch/v1", "kind": "Job", "metadata": {"name": "j"}}
-        return update_errors(old, body | {"spec": copy.deepcopy(old["spec"]) | spec})
+        return update_errors(old, job(**old["spec"] | spec))
 
     assert change(completions=3, parallelism=3) == []
     assert change(completions=3) == [
@@ -167,9 +165,9 @@ def test_indexed_job_completions_must_change_with_parallelism() -> None:
 
 
 def test_very_large_indexed_job_causes_warning() -> None:
-    warnings = run_create(job(completionMode="Indexed", completions=100_001, parallelism=10_001))[2]
+    warnings = create_warnings(job(completionMode="Indexed", completions=100_001, parallelism=10_001))
     assert [item.split(":")[0] for item in warnings] == ["spec"]
-    assert run_create(job(completionMode="Indexed", completions=100_001, parallelism=10_000))[2] == []
+    assert create_warnings(job(completionMode="Indexed", completions=100_001, parallelism=10_000)) == []
 
 
 LOCAL = "timeZone must be an explicit time zone as defined in https://www.iana.org/time-zones"
@@ -219,16 +217,13 @@ def test_time_zone_in_schedule_is_reported_after_parse_error() -> None:
 
 def test_cron_job_update_tolerates_existing_invalid_values() -> None:
     name = "c" * 53
-    old = run_create(cron_job(name, "TZ=UTC * * * * *", timeZone="Mars/Phobos"))[0]
+    old, _, _ = run_create(cron_job(name, "TZ=UTC * * * * *", timeZone="Mars/Phobos"))
     body = cron_job(name, "TZ=UTC 1 * * * *", timeZone="Mars/Phobos")
     assert [item.partition('": ')[2] for item in update_errors(old, body)] == [
         "cannot use both timeZone field and TZ or CRON_TZ in schedule"
     ]
     del old["spec"]["timeZone"], body["spec"]["timeZone"]
-    assert run_update(old, body)[1] == []
-    resource_type, obj = resource_type_of(body), decoded(body)
-    obj["metadata"]["generation"] = 2
-    assert resource_type.strategy.get_warnings(obj, old, context_of(resource_type, body)) == [
+    assert update_warnings(old, body) == [
         "cannot use TZ or CRON_TZ in spec.spec.schedule, use timeZone instead, see "
         "https://kubernetes.io/docs/concepts/workloads/controllers/cron-jobs/ for more details"
     ]
@@ -250,9 +245,7 @@ def test_cron_job_template_rejects_manual_selector() -> None:
 
 def test_cron_job_failure_policy_condition_defaults_to_true() -> None:
     policy = {"rules": [{"action": "Ignore", "onPodConditions": [{"type": "DisruptionTarget"}]}]}
-    stored = run_create(cron_job(job={"podFailurePolicy": policy}))[0]["spec"]["jobTemplate"]["spec"][
-        "podFailurePolicy"
-    ]
+    stored = create_valid(cron_job(job={"podFailurePolicy": policy}))["spec"]["jobTemplate"]["spec"]["podFailurePolicy"]
     assert stored["rules"][0]["onPodConditions"] == [{"type": "DisruptionTarget", "status": "True"}]
 
 

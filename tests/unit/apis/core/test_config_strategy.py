@@ -9,43 +9,44 @@ import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
 from tests.support.certificates import encode_request
-from tests.support.objects import manifest
-from tests.support.strategies import NOW, create_errors, run_create, run_update, update_errors
+from tests.support.strategies import (
+    NOW,
+    builtin_object,
+    create_errors,
+    create_valid,
+    update_errors,
+    update_valid,
+)
 
 
 def secret(**fields: Any) -> JsonObject:
-    return manifest("ConfigMap", "c", **fields) | {"kind": "Secret"}
-
-
-def make_object(api_version: str, kind: str, name: str = "x", **fields: Any) -> JsonObject:
-    return {"apiVersion": api_version, "kind": kind, "metadata": {"name": name}} | fields
+    return builtin_object("Secret", **fields)
 
 
 def test_configmap_keys_and_size_are_validated() -> None:
-    assert create_errors(manifest("ConfigMap", "c", data={"ok.key_1": ""}, binaryData={"b": "AA=="})) == []
-    assert create_errors(manifest("ConfigMap", "c", data={"a": "x"}, binaryData={"a": "AA=="})) == [
+    assert create_errors(builtin_object("ConfigMap", data={"ok.key_1": ""}, binaryData={"b": "AA=="})) == []
+    assert create_errors(builtin_object("ConfigMap", data={"a": "x"}, binaryData={"a": "AA=="})) == [
         'data[a]: Invalid value: "a": duplicate of key present in binaryData'
     ]
-    assert create_errors(manifest("ConfigMap", "c", data={"..": "x"})) == [
+    assert create_errors(builtin_object("ConfigMap", data={"..": "x"})) == [
         "data[..]: Invalid value: \"..\": must not be '..'"
     ]
-    assert create_errors(manifest("ConfigMap", "c", data={"a": "x" * (1 << 20), "b": "x"})) == [
+    assert create_errors(builtin_object("ConfigMap", data={"a": "x" * (1 << 20), "b": "x"})) == [
         "[]: Too long: may not be more than 1048576 bytes"
     ]
 
 
 def test_immutable_configmap_rejects_changes() -> None:
-    old = run_create(manifest("ConfigMap", "c", immutable=True, data={"a": "1"}))[0]
-    assert run_update(old, manifest("ConfigMap", "c", immutable=True, data={"a": "1"}))[1] == []
-    assert update_errors(old, manifest("ConfigMap", "c", data={"a": "2"})) == [
+    old = create_valid(builtin_object("ConfigMap", immutable=True, data={"a": "1"}))
+    assert update_errors(old, builtin_object("ConfigMap", immutable=True, data={"a": "1"})) == []
+    assert update_errors(old, builtin_object("ConfigMap", data={"a": "2"})) == [
         "immutable: Forbidden: field is immutable when `immutable` is set",
         "data: Forbidden: field is immutable when `immutable` is set",
     ]
 
 
 def test_secret_string_data_is_merged_into_data() -> None:
-    obj, errors, _ = run_create(secret(data={"a": "QQ==", "b": "Qg=="}, stringData={"b": "new", "c": "é"}))
-    assert errors == []
+    obj = create_valid(secret(data={"a": "QQ==", "b": "Qg=="}, stringData={"b": "new", "c": "é"}))
     assert obj["type"] == "Opaque"
     assert obj["data"] == {"a": "QQ==", "b": "bmV3", "c": "w6k="}
     assert "stringData" not in obj
@@ -99,14 +100,13 @@ def test_secret_data_is_redacted_in_errors() -> None:
 
 
 def test_secret_type_is_immutable() -> None:
-    old = run_create(secret(type="example.com/a"))[0]
+    old = create_valid(secret(type="example.com/a"))
     assert update_errors(old, secret()) == ['type: Invalid value: "Opaque": field is immutable']
 
 
 def test_limit_range_defaults_container_limits() -> None:
     limit = {"type": "Container", "max": {"cpu": "2"}, "min": {"memory": "64Mi"}, "default": {"memory": "1Gi"}}
-    obj, errors, _ = run_create(make_object("v1", "LimitRange", spec={"limits": [limit]}))
-    assert errors == []
+    obj = create_valid(builtin_object("LimitRange", spec={"limits": [limit]}))
     result = obj["spec"]["limits"][0]
     assert result["default"] == {"cpu": "2", "memory": "1Gi"}
     assert result["defaultRequest"] == {"cpu": "2", "memory": "1Gi"}
@@ -114,7 +114,7 @@ def test_limit_range_defaults_container_limits() -> None:
 
 def test_limit_range_rejects_min_above_max() -> None:
     limit = {"type": "Container", "max": {"memory": "1Gi"}, "min": {"memory": "2Gi"}, "default": {"memory": "1Gi"}}
-    errors = create_errors(make_object("v1", "LimitRange", spec={"limits": [limit]}))
+    errors = create_errors(builtin_object("LimitRange", spec={"limits": [limit]}))
     assert errors[0] == (
         'spec.limits[0].min[memory]: Invalid value: "2Gi": min value 2Gi is greater than max value 1Gi'
     )
@@ -122,7 +122,7 @@ def test_limit_range_rejects_min_above_max() -> None:
 
 def test_quota_rejects_negative_unknown_and_fractional_resources() -> None:
     hard = {"pods": "1500m", "requests.cpu": "1500m", "odd": "1", "example.com/x": "-1"}
-    assert create_errors(make_object("v1", "ResourceQuota", spec={"hard": hard})) == [
+    assert create_errors(builtin_object("ResourceQuota", spec={"hard": hard})) == [
         'spec.hard[example.com/x]: Invalid value: "-1": must be greater than or equal to 0',
         'spec.hard[odd]: Invalid value: "odd": must be a standard resource type or fully qualified',
         'spec.hard[odd]: Invalid value: "odd": must be a standard resource for quota',
@@ -131,32 +131,28 @@ def test_quota_rejects_negative_unknown_and_fractional_resources() -> None:
 
 
 def test_priority_class_is_defaulted_and_validated() -> None:
-    group = "scheduling.k8s.io/v1"
-    old, errors, _ = run_create(make_object(group, "PriorityClass", value=7))
-    assert (errors, old["preemptionPolicy"]) == ([], "PreemptLowerPriority")
-    described = run_update(old, make_object(group, "PriorityClass", value=7, description="d"))
-    assert (described[0]["metadata"]["generation"], described[1]) == (1, [])
-    assert update_errors(old, make_object(group, "PriorityClass", value=8)) == [
+    old = create_valid(builtin_object("PriorityClass", value=7))
+    assert old["preemptionPolicy"] == "PreemptLowerPriority"
+    described = update_valid(old, builtin_object("PriorityClass", value=7, description="d"))
+    assert described["metadata"]["generation"] == 1
+    assert update_errors(old, builtin_object("PriorityClass", value=8)) == [
         "value: Forbidden: may not be changed in an update."
     ]
-    assert create_errors(make_object(group, "PriorityClass", value=1_000_000_001)) == [
+    assert create_errors(builtin_object("PriorityClass", value=1_000_000_001)) == [
         "value: Forbidden: maximum allowed value of a user defined priority is 1000000000"
     ]
-    assert create_errors(make_object(group, "PriorityClass", "system-x", value=1))[0].startswith(
+    assert create_errors(builtin_object("PriorityClass", "system-x", value=1))[0].startswith(
         "metadata.name: Forbidden: "
     )
 
 
-RBAC = "rbac.authorization.k8s.io/v1"
-
-
 def test_role_rules_are_validated() -> None:
     rule = {"apiGroups": [""], "resources": ["pods"], "verbs": ["get"]}
-    assert create_errors(make_object(RBAC, "Role", "a:b", rules=[rule])) == []
-    assert create_errors(make_object(RBAC, "Role", rules=[{"nonResourceURLs": ["/x"], "verbs": ["get"]}])) == [
+    assert create_errors(builtin_object("Role", "a:b", rules=[rule])) == []
+    assert create_errors(builtin_object("Role", rules=[{"nonResourceURLs": ["/x"], "verbs": ["get"]}])) == [
         'rules[0].nonResourceURLs: Invalid value: ["/x"]: namespaced rules cannot apply to non-resource URLs'
     ]
-    assert create_errors(make_object(RBAC, "ClusterRole", rules=[{}])) == [
+    assert create_errors(builtin_object("ClusterRole", rules=[{}])) == [
         "rules[0].verbs: Required value: verbs must contain at least one value",
         "rules[0].apiGroups: Required value: resource rules must supply at least one api group",
         "rules[0].resources: Required value: resource rules must supply at least one resource",
@@ -164,11 +160,10 @@ def test_role_rules_are_validated() -> None:
 
 
 def test_binding_defaults_api_groups_and_validates_role_ref() -> None:
-    body = make_object(
-        RBAC, "RoleBinding", roleRef={"kind": "Role", "name": "r"}, subjects=[{"kind": "User", "name": "u"}]
+    body = builtin_object(
+        "RoleBinding", roleRef={"kind": "Role", "name": "r"}, subjects=[{"kind": "User", "name": "u"}]
     )
-    old, errors, _ = run_create(body)
-    assert errors == []
+    old = create_valid(body)
     assert old["roleRef"]["apiGroup"] == old["subjects"][0]["apiGroup"] == "rbac.authorization.k8s.io"
     other = body | {"roleRef": {"kind": "ClusterRole", "name": "r"}}
     assert update_errors(old, other) == [
@@ -190,30 +185,27 @@ def test_webhooks_are_defaulted_and_need_unique_names() -> None:
         "admissionReviewVersions": ["v1"],
         "rules": [{"operations": ["CREATE"], "apiGroups": [""], "apiVersions": ["v1"], "resources": ["pods"]}],
     }
-    group = "admissionregistration.k8s.io/v1"
-    obj, errors, _ = run_create(make_object(group, "MutatingWebhookConfiguration", webhooks=[webhook]))
-    assert errors == []
+    obj = create_valid(builtin_object("MutatingWebhookConfiguration", webhooks=[webhook]))
     result = obj["webhooks"][0]
     assert (result["failurePolicy"], result["matchPolicy"], result["timeoutSeconds"]) == ("Fail", "Equivalent", 10)
     assert (result["reinvocationPolicy"], result["rules"][0]["scope"]) == ("Never", "*")
     assert result["clientConfig"]["service"]["port"] == 443
-    twice = make_object(group, "ValidatingWebhookConfiguration", webhooks=[webhook, webhook])
+    twice = builtin_object("ValidatingWebhookConfiguration", webhooks=[webhook, webhook])
     assert create_errors(twice) == ['webhooks[1].name: Duplicate value: "a.example.com"']
 
 
 def test_csr_approval_changes_only_through_approval_subresource() -> None:
-    group = "certificates.k8s.io/v1"
     pem = encode_request("CN=jane")
     spec = {"request": pem, "signerName": "kubernetes.io/kube-apiserver-client", "usages": ["client auth"]}
     approved = {"type": "Approved", "status": "True", "reason": "Asked"}
-    body = make_object(group, "CertificateSigningRequest", spec=spec, status={"conditions": [approved]})
-    old, errors, _ = run_create(body)
-    assert (errors, old["status"], old["spec"]["username"]) == ([], {}, "system:admin")
+    body = builtin_object("CertificateSigningRequest", spec=spec, status={"conditions": [approved]})
+    old = create_valid(body)
+    assert old["status"] == {}
+    assert old["spec"]["username"] == "system:admin"
     assert update_errors(old, body, "status") == [
         'status.conditions: Forbidden: updates may not add a condition of type "Approved"'
     ]
-    result, errors = run_update(old, body, "approval")
-    assert errors == []
+    result = update_valid(old, body, "approval")
     times = {"lastTransitionTime": NOW, "lastUpdateTime": NOW}
     assert result["status"]["conditions"] == [approved | times]
     both = body | {"status": {"conditions": [approved, approved | {"type": "Denied"}]}}
@@ -226,11 +218,11 @@ def test_csr_approval_changes_only_through_approval_subresource() -> None:
 
 
 def test_always_serialized_lists_are_null_when_empty() -> None:
-    assert run_create(make_object("v1", "LimitRange", spec={"limits": []}))[0]["spec"] == {"limits": None}
-    assert run_create(make_object("storage.k8s.io/v1", "CSINode"))[0]["spec"] == {"drivers": None}
-    slices = run_create(make_object("discovery.k8s.io/v1", "EndpointSlice", addressType="IPv4"))[0]
+    assert create_valid(builtin_object("LimitRange", spec={"limits": []}))["spec"] == {"limits": None}
+    assert create_valid(builtin_object("CSINode"))["spec"] == {"drivers": None}
+    slices = create_valid(builtin_object("EndpointSlice", addressType="IPv4"))
     assert (slices["endpoints"], slices["ports"]) == (None, None)
-    assert run_create(make_object("rbac.authorization.k8s.io/v1", "Role"))[0]["rules"] is None
+    assert create_valid(builtin_object("Role"))["rules"] is None
     hpa = {"maxReplicas": 1, "scaleTargetRef": {"kind": "Deployment", "name": "d", "apiVersion": "apps/v1"}}
-    scaler = run_create(make_object("autoscaling/v2", "HorizontalPodAutoscaler", spec=hpa))[0]
+    scaler = create_valid(builtin_object("HorizontalPodAutoscaler", spec=hpa))
     assert scaler["status"] == {"currentMetrics": None, "desiredReplicas": 0}

@@ -7,19 +7,19 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
-from tests.support.strategies import create_errors, run_create, run_update, update_errors
+from tests.support.strategies import builtin_object, create_errors, create_valid, update_errors
 
 SCOPES = "spec.scopeSelector.matchExpressions"
 
 
 def limits(**limit: Any) -> JsonObject:
     spec = {"limits": [{"type": "Container"} | limit]}
-    return {"apiVersion": "v1", "kind": "LimitRange", "metadata": {"name": "l"}, "spec": spec}
+    return builtin_object("LimitRange", spec=spec)
 
 
 def quota(*scopes: str, **spec: Any) -> JsonObject:
     spec = ({"scopes": list(scopes)} if scopes else {}) | {"hard": {"pods": "1"}} | spec
-    return {"apiVersion": "v1", "kind": "ResourceQuota", "metadata": {"name": "q"}, "spec": spec}
+    return builtin_object("ResourceQuota", spec=spec)
 
 
 def quota_with_selector(scope: str, operator: str, *values: str, **hard: str) -> JsonObject:
@@ -129,6 +129,6 @@ def test_invalid_limit_range_or_quota_reports_upstream_errors(body: JsonObject, 
 
 
 def test_quota_scopes_are_immutable() -> None:
-    old = run_create(quota("Terminating"))[0]
+    old = create_valid(quota("Terminating"))
     assert update_errors(old, quota()) == ["spec.scopes: Invalid value: null: field is immutable"]
-    assert run_update(old, quota("Terminating", hard={"pods": "2"}))[1] == []
+    assert update_errors(old, quota("Terminating", hard={"pods": "2"})) == []

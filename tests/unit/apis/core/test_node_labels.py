@@ -7,7 +7,12 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
-from tests.support.strategies import context_of, resource_type_of, run_create
+from tests.support.strategies import (
+    builtin_object,
+    create_valid,
+    create_warnings,
+    update_warnings,
+)
 
 OS = 'deprecated since v1.14; use "kubernetes.io/os" instead'
 ZONE = 'deprecated since v1.17; use "topology.kubernetes.io/zone" instead'
@@ -19,48 +24,21 @@ def expressions(*keys: str) -> list[JsonObject]:
 
 def volume(*terms: list[JsonObject]) -> JsonObject:
     required = {"nodeSelectorTerms": [{"matchExpressions": term} for term in terms]}
-    return {
-        "apiVersion": "v1",
-        "kind": "PersistentVolume",
-        "metadata": {"name": "v"},
-        "spec": {
-            "accessModes": ["ReadWriteOnce"],
-            "capacity": {"storage": "1Gi"},
-            "hostPath": {"path": "/x"},
-            "nodeAffinity": {"required": required},
-        },
-    }
+    spec = {"accessModes": ["ReadWriteOnce"], "capacity": {"storage": "1Gi"}, "hostPath": {"path": "/x"}}
+    return builtin_object("PersistentVolume", spec=spec | {"nodeAffinity": {"required": required}})
 
 
 def storage_class(*terms: list[str]) -> JsonObject:
     topologies = [{"matchLabelExpressions": [{"key": key, "values": ["v"]} for key in keys]} for keys in terms]
-    return {
-        "apiVersion": "storage.k8s.io/v1",
-        "kind": "StorageClass",
-        "metadata": {"name": "c"},
-        "provisioner": "example.com/p",
-        "allowedTopologies": topologies,
-    }
+    return builtin_object("StorageClass", provisioner="example.com/p", allowedTopologies=topologies)
 
 
 def capacity(**selector: Any) -> JsonObject:
-    return {
-        "apiVersion": "storage.k8s.io/v1",
-        "kind": "CSIStorageCapacity",
-        "metadata": {"name": "c"},
-        "storageClassName": "c",
-        "nodeTopology": selector,
-    }
+    return builtin_object("CSIStorageCapacity", storageClassName="c", nodeTopology=selector)
 
 
 def runtime_class(**labels: str) -> JsonObject:
-    return {
-        "apiVersion": "node.k8s.io/v1",
-        "kind": "RuntimeClass",
-        "metadata": {"name": "c"},
-        "handler": "h",
-        "scheduling": {"nodeSelector": labels},
-    }
+    return builtin_object("RuntimeClass", handler="h", scheduling={"nodeSelector": labels})
 
 
 OLD_OS, OLD_ZONE = "beta.kubernetes.io/os", "failure-domain.beta.kubernetes.io/zone"
@@ -97,7 +75,5 @@ OLD_OS, OLD_ZONE = "beta.kubernetes.io/os", "failure-domain.beta.kubernetes.io/z
     ],
 )
 def test_deprecated_node_labels_produce_warnings(body: JsonObject, expected: list[str]) -> None:
-    obj, errors, warnings = run_create(body)
-    assert (errors, warnings) == ([], expected)
-    resource_type = resource_type_of(body)
-    assert resource_type.strategy.get_warnings(obj, obj, context_of(resource_type, body)) == expected
+    assert create_warnings(body) == expected
+    assert update_warnings(create_valid(body), body) == expected

@@ -7,24 +7,25 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery.strategy import Strategy
-from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.strategy import PodStrategy
 from kube32_sim.apis.core.strategy import NamespaceStrategy
 from kube32_sim.apis.strategies import get_strategy
+from tests.support.objects import with_metadata
 from tests.support.strategies import (
     TABLE,
+    builtin_object,
     context_of,
     create_errors,
+    create_valid,
     error_texts,
+    fields_of,
     resource_type_of,
     run_create,
     run_update,
     update_errors,
+    update_valid,
+    update_warnings,
 )
-
-
-def body(kind: str, api_version: str = "v1", **rest: Any) -> JsonObject:
-    return {"apiVersion": api_version, "kind": kind, "metadata": {"name": "n"}, **rest}
 
 
 def test_strategy_lookup_finds_kind_or_returns_default() -> None:
@@ -42,25 +43,25 @@ def test_create_on_update_kinds_match_upstream() -> None:
 
 
 def test_node_create_preserves_and_defaults_status() -> None:
-    node = body("Node", status={"capacity": {"cpu": "2", "esp32.io/gpio": "8"}}, spec={"podCIDR": "10.1.0.0/24"})
-    created, errors, _ = run_create(node)
-    assert not errors
+    node = builtin_object(
+        "Node", status={"capacity": {"cpu": "2", "esp32.io/gpio": "8"}}, spec={"podCIDR": "10.1.0.0/24"}
+    )
+    created = create_valid(node)
     assert created["status"]["allocatable"] == created["status"]["capacity"] == {"cpu": "2", "esp32.io/gpio": "8"}
     assert created["spec"] == {"podCIDR": "10.1.0.0/24", "podCIDRs": ["10.1.0.0/24"]}
     assert created["status"]["daemonEndpoints"] == {"kubeletEndpoint": {"Port": 0}}
 
 
 def test_node_status_changes_only_through_subresource() -> None:
-    old = run_create(body("Node", spec={"unschedulable": True}))[0]
-    report = body("Node", status={"capacity": {"cpu": "-1"}}, spec={"unschedulable": False})
+    old = create_valid(builtin_object("Node", spec={"unschedulable": True}))
+    report = builtin_object("Node", status={"capacity": {"cpu": "-1"}}, spec={"unschedulable": False})
     report["metadata"]["labels"] = {"written": "via-status"}
     new, errors = run_update(old, report, "status")
     text = 'status.capacity.cpu: Invalid value: "-1": must be greater than or equal to 0'
     assert text in error_texts(errors)
     assert new["spec"]["unschedulable"] is True
     assert new["metadata"]["labels"] == {"written": "via-status"}
-    updated, errors = run_update(old, body("Node", status={"phase": "Running"}))
-    assert not errors
+    updated = update_valid(old, builtin_object("Node", status={"phase": "Running"}))
     assert updated["status"] == old["status"]
 
 
@@ -71,7 +72,7 @@ def test_invalid_and_duplicate_taints_are_rejected() -> None:
         {"key": "c", "effect": "NoExecute"},
         {"key": "c", "effect": "NoExecute"},
     ]
-    assert create_errors(body("Node", spec={"taints": taints})) == [
+    assert create_errors(builtin_object("Node", spec={"taints": taints})) == [
         'metadata.taints[0].effect: Unsupported value: "Odd": supported values: "NoSchedule", "PreferNoSchedule", '
         '"NoExecute"',
         "metadata.taints[1].effect: Required value",
@@ -81,8 +82,8 @@ def test_invalid_and_duplicate_taints_are_rejected() -> None:
 
 
 def test_node_provider_id_and_pod_cidr_are_immutable() -> None:
-    old = run_create(body("Node", spec={"providerID": "a", "podCIDR": "10.1.0.0/24"}))[0]
-    errors = update_errors(old, body("Node", spec={"providerID": "b", "podCIDR": "10.2.0.0/24"}))
+    old = create_valid(builtin_object("Node", spec={"providerID": "a", "podCIDR": "10.1.0.0/24"}))
+    errors = update_errors(old, builtin_object("Node", spec={"providerID": "b", "podCIDR": "10.2.0.0/24"}))
     assert errors == [
         'spec.podCIDRs: Forbidden: node updates may not change podCIDR except from "" to valid',
         'spec.providerID: Forbidden: node updates may not change providerID except from "" to valid',
@@ -90,14 +91,14 @@ def test_node_provider_id_and_pod_cidr_are_immutable() -> None:
 
 
 def test_node_allows_one_pod_cidr_per_ip_family() -> None:
-    errors = create_errors(body("Node", spec={"podCIDRs": ["10.1.0.0/24", "10.1.0.0/24", "x"]}))
-    assert [text.partition(": ")[0] for text in errors] == ["spec.podCIDRs[2]", "spec.podCIDRs"]
+    errors = create_errors(builtin_object("Node", spec={"podCIDRs": ["10.1.0.0/24", "10.1.0.0/24", "x"]}))
+    assert fields_of(errors) == ["spec.podCIDRs[2]", "spec.podCIDRs"]
     assert errors[1].endswith("may specify no more than one CIDR for each IP family")
 
 
 def test_declared_features_must_be_sorted_unique_and_valid() -> None:
-    old = run_create(body("Node"))[0]
-    report = body("Node", status={"declaredFeatures": ["B", "A/b", "A/b", "c"]})
+    old = create_valid(builtin_object("Node"))
+    report = builtin_object("Node", status={"declaredFeatures": ["B", "A/b", "A/b", "c"]})
     errors = update_errors(old, report, "status")
     assert errors[:2] == [
         'status.declaredFeatures[1]: Invalid value: "A/b": list must be sorted alphabetically',
@@ -108,56 +109,53 @@ def test_declared_features_must_be_sorted_unique_and_valid() -> None:
 
 
 def test_duplicate_node_address_is_rejected() -> None:
-    old = run_create(body("Node"))[0]
+    old = create_valid(builtin_object("Node"))
     addresses = [{"type": "InternalIP", "address": "10.0.0.1"}] * 2
-    assert update_errors(old, body("Node", status={"addresses": addresses}), "status") == [
+    assert update_errors(old, builtin_object("Node", status={"addresses": addresses}), "status") == [
         'status.addresses[1]: Duplicate value: {"Type":"InternalIP","Address":"10.0.0.1"}'
     ]
 
 
 def test_deprecated_node_fields_are_dropped_or_produce_warnings() -> None:
-    created, errors, warnings = run_create(body("Node", spec={"configSource": {}, "externalID": "x"}))
+    created, errors, warnings = run_create(builtin_object("Node", spec={"configSource": {}, "externalID": "x"}))
     assert not errors
     assert created["spec"] == {"externalID": "x"}
     assert warnings == ["spec.externalID: this field is deprecated, and is unused by Kubernetes"]
-    assert update_errors(created, body("Node", spec={"externalID": "y"})) == [
+    assert update_errors(created, builtin_object("Node", spec={"externalID": "y"})) == [
         "spec.externalID: Forbidden: may not be updated"
     ]
 
 
 def test_new_namespace_is_active() -> None:
-    created, errors, _ = run_create(body("Namespace", status={"phase": "Terminating"}))
-    assert not errors
-    assert created["metadata"]["labels"] == {"kubernetes.io/metadata.name": "n"}
+    created = create_valid(builtin_object("Namespace", status={"phase": "Terminating"}))
+    assert created["metadata"]["labels"] == {"kubernetes.io/metadata.name": "o"}
     assert created["spec"] == {"finalizers": ["kubernetes"]}
     assert created["status"] == {"phase": "Active"}
 
 
 def test_terminating_namespace_is_deletable_only_after_finalize() -> None:
     strategy = NamespaceStrategy()
-    created = run_create(body("Namespace"))[0]
-    terminating = {
-        **created,
-        "metadata": {**created["metadata"], "deletionTimestamp": "t"},
-    }
+    created = create_valid(builtin_object("Namespace"))
+    terminating = with_metadata(created, deletionTimestamp="t")
     strategy.mark_deleting(terminating)
     assert terminating["status"] == {"phase": "Terminating"}
     assert created["status"] == {"phase": "Active"}
     assert not strategy.can_delete(terminating)
-    finalized, errors = run_update(created, body("Namespace", spec={"finalizers": []}), "finalize")
-    assert not errors
+    finalized = update_valid(created, builtin_object("Namespace", spec={"finalizers": []}), "finalize")
     assert finalized["spec"] == {}
     assert strategy.can_delete(finalized)
 
 
 def test_namespace_update_preserves_spec_finalizers() -> None:
-    old = run_create(body("Namespace"))[0]
-    assert run_update(old, body("Namespace", spec={"finalizers": []}))[0]["spec"] == {"finalizers": ["kubernetes"]}
+    old = create_valid(builtin_object("Namespace"))
+    assert update_valid(old, builtin_object("Namespace", spec={"finalizers": []}))["spec"] == {
+        "finalizers": ["kubernetes"]
+    }
 
 
 def test_terminating_phase_requires_deletion_timestamp() -> None:
-    old = run_create(body("Namespace"))[0]
-    errors = update_errors(old, body("Namespace", status={"phase": "Terminating"}), "status")
+    old = create_valid(builtin_object("Namespace"))
+    errors = update_errors(old, builtin_object("Namespace", status={"phase": "Terminating"}), "status")
     assert errors == [
         "status.Phase: Invalid value: \"Terminating\": may only be 'Active' if `deletionTimestamp` is empty"
     ]
@@ -165,46 +163,42 @@ def test_terminating_phase_requires_deletion_timestamp() -> None:
 
 def test_lease_duration_and_transitions_are_validated() -> None:
     spec = {"leaseDurationSeconds": 0, "leaseTransitions": -1}
-    assert create_errors(body("Lease", "coordination.k8s.io/v1", spec=spec)) == [
+    assert create_errors(builtin_object("Lease", spec=spec)) == [
         "spec.leaseDurationSeconds: Invalid value: 0: must be greater than 0",
         "spec.leaseTransitions: Invalid value: -1: must be greater than or equal to 0",
     ]
     good = {"holderIdentity": "", "leaseDurationSeconds": 15, "renewTime": "2026-01-01T00:00:00.000000Z"}
-    assert not run_create(body("Lease", "coordination.k8s.io/v1", spec=good))[1]
+    assert create_errors(builtin_object("Lease", spec=good)) == []
 
 
 def test_lease_drops_coordinated_election_fields() -> None:
-    request = body(
-        "Lease", "coordination.k8s.io/v1", spec={"holderIdentity": "a", "preferredHolder": "b", "strategy": "s"}
-    )
-    lease, errors, _ = run_create(request)
-    assert (lease["spec"], errors) == ({"holderIdentity": "a"}, [])
-    assert run_update(lease, request)[0]["spec"] == {"holderIdentity": "a"}
+    request = builtin_object("Lease", spec={"holderIdentity": "a", "preferredHolder": "b", "strategy": "s"})
+    lease = create_valid(request)
+    assert lease["spec"] == {"holderIdentity": "a"}
+    assert update_valid(lease, request)["spec"] == {"holderIdentity": "a"}
 
 
 def test_service_account_secret_references_keep_only_name() -> None:
     secrets = [{"name": "a", "namespace": "other", "kind": "Secret"}, {"uid": "1"}]
-    account = run_create(body("ServiceAccount", secrets=secrets))[0]
+    account = create_valid(builtin_object("ServiceAccount", secrets=secrets))
     assert account["secrets"] == [{"name": "a"}, {}]
-    assert run_update(account, body("ServiceAccount", secrets=secrets))[0]["secrets"] == [{"name": "a"}, {}]
+    assert update_valid(account, builtin_object("ServiceAccount", secrets=secrets))["secrets"] == [{"name": "a"}, {}]
 
 
 def test_enforce_mountable_secrets_annotation_warns_once() -> None:
-    account = body("ServiceAccount")
+    account = builtin_object("ServiceAccount")
     account["metadata"]["annotations"] = {"kubernetes.io/enforce-mountable-secrets": "true"}
     old, _, warnings = run_create(account)
     assert warnings == [
         "metadata.annotations[kubernetes.io/enforce-mountable-secrets]: deprecated in v1.32+; "
         "prefer separate namespaces to isolate access to mounted secrets"
     ]
-    assert (
-        get_strategy("", "ServiceAccount").get_warnings(old, old, context_of(resource_type_of(account), account)) == []
-    )
+    assert update_warnings(old, account) == []
 
 
 def event_errors(**rest: Any) -> list[str]:
     involved = {"kind": "Pod", "name": "p", "namespace": "ns"}
-    return create_errors(body("Event", **{"involvedObject": involved, "reason": "R", "message": "m", **rest}))
+    return create_errors(builtin_object("Event", **{"involvedObject": involved, "reason": "R", "message": "m", **rest}))
 
 
 def test_event_namespace_must_match_involved_object() -> None:
@@ -233,27 +227,21 @@ def test_event_with_event_time_requires_reporting_fields(missing: str) -> None:
     ("api_version", "field"), [("v1", "reportingComponent"), ("events.k8s.io/v1", "reportingController")]
 )
 def test_reporter_field_name_in_error_depends_on_api_group(api_version: str, field: str) -> None:
-    request = body("Event", api_version, eventTime="2026-01-01T00:00:00.000000Z", reportingInstance="i")
+    request = builtin_object(
+        "Event", apiVersion=api_version, eventTime="2026-01-01T00:00:00.000000Z", reportingInstance="i"
+    )
     involved = {"kind": "Pod", "namespace": "ns"}
     request |= {"action": "A", "reason": "R", "type": "Normal"}
     request["involvedObject" if api_version == "v1" else "regarding"] = involved
     assert f"{field}: Required value" in create_errors(request)
 
 
-def test_only_events_api_group_validates_event_names() -> None:
-    metadata = {"name": "Not_Good", "generateName": "Not_"}
-    errors = {
-        api_version: [
-            str(error).partition(":")[0]
-            for error in run_create({"apiVersion": api_version, "kind": "Event", "metadata": dict(metadata)})[1]
-        ]
-        for api_version in ("v1", "events.k8s.io/v1")
-    }
-    assert not any(error.startswith("metadata") for error in errors["v1"])
-    assert [error for error in errors["events.k8s.io/v1"] if error.startswith("metadata")] == [
-        "metadata.generateName",
-        "metadata.name",
-    ]
+@pytest.mark.parametrize(
+    ("api_version", "expected"), [("v1", []), ("events.k8s.io/v1", ["metadata.generateName", "metadata.name"])]
+)
+def test_only_events_api_group_validates_event_names(api_version: str, expected: list[str]) -> None:
+    event = with_metadata(builtin_object("Event", "Not_Good", apiVersion=api_version), generateName="Not_")
+    assert [field for field in fields_of(create_errors(event)) if field.startswith("metadata")] == expected
 
 
 @pytest.mark.parametrize(

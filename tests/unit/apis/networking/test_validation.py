@@ -7,19 +7,14 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
-from tests.support.strategies import create_errors, run_create, run_update, update_errors
-
-NET = "networking.k8s.io/v1"
-BAD_IP = "must be a valid IP address, (e.g. 10.9.8.7 or 2001:db8::ffff)"
-SUBDOMAIN = (
-    "a lowercase RFC 1123 subdomain must consist of lower case alphanumeric characters, '-' or '.', and must start and "
-    "end with an alphanumeric character (e.g. 'example.com', regex used for validation is "
-    "'[a-z0-9]([-a-z0-9]*[a-z0-9])?(\\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*')"
+from tests.support.strategies import (
+    builtin_object,
+    create_errors,
+    create_valid,
+    create_warnings,
+    update_errors,
 )
-
-
-def make_object(kind: str, name: str = "o", api_version: str = NET, **fields: Any) -> JsonObject:
-    return {"apiVersion": api_version, "kind": kind, "metadata": {"name": name}} | fields
+from tests.support.validation_messages import BAD_DNS_LABEL, BAD_IP, BAD_SUBDOMAIN
 
 
 def backend(**port: Any) -> JsonObject:
@@ -27,11 +22,11 @@ def backend(**port: Any) -> JsonObject:
 
 
 def ingress(*paths: JsonObject, **spec: Any) -> JsonObject:
-    return make_object("Ingress", spec=({"rules": [{"http": {"paths": list(paths)}}]} if paths else {}) | spec)
+    return builtin_object("Ingress", spec=({"rules": [{"http": {"paths": list(paths)}}]} if paths else {}) | spec)
 
 
 def policy(**spec: Any) -> JsonObject:
-    return make_object("NetworkPolicy", spec={"podSelector": {}} | spec)
+    return builtin_object("NetworkPolicy", spec={"podSelector": {}} | spec)
 
 
 def ip_block_policy(cidr: str, *excepted: str) -> JsonObject:
@@ -39,11 +34,11 @@ def ip_block_policy(cidr: str, *excepted: str) -> JsonObject:
 
 
 def endpoints(**subset: Any) -> JsonObject:
-    return make_object("Endpoints", api_version="v1", subsets=[subset])
+    return builtin_object("Endpoints", subsets=[subset])
 
 
 def endpoint_slice(kind: str = "IPv4", ports: list[JsonObject] | None = None, **endpoint: Any) -> JsonObject:
-    body = make_object("EndpointSlice", api_version="discovery.k8s.io/v1", addressType=kind, endpoints=[endpoint])
+    body = builtin_object("EndpointSlice", addressType=kind, endpoints=[endpoint])
     return body | ({"ports": ports} if ports else {})
 
 
@@ -76,15 +71,15 @@ TO = "spec.egress[0].to[0]"
         ),
         (
             ingress(defaultBackend=backend(number=80), tls=[{"secretName": "A_B"}]),
-            [f'spec.tls[0].secretName: Invalid value: "A_B": {SUBDOMAIN}'],
+            [f'spec.tls[0].secretName: Invalid value: "A_B": {BAD_SUBDOMAIN}'],
         ),
-        (make_object("IngressClass", spec={}), ["spec.controller: Required value"]),
+        (builtin_object("IngressClass", spec={}), ["spec.controller: Required value"]),
         (
-            make_object("IngressClass", spec={"controller": "acme"}),
+            builtin_object("IngressClass", spec={"controller": "acme"}),
             ['spec.controller: Invalid value: "acme": must be a domain-prefixed path (such as "acme.io/foo")'],
         ),
         (
-            make_object(
+            builtin_object(
                 "IngressClass", spec={"controller": "acme.io/a b", "parameters": {"kind": "K", "scope": "Odd"}}
             ),
             [
@@ -95,7 +90,7 @@ TO = "spec.egress[0].to[0]"
             ],
         ),
         (
-            make_object(
+            builtin_object(
                 "IngressClass", spec={"controller": "a/b", "parameters": {"kind": "K", "name": "n", "namespace": "x"}}
             ),
             ["spec.parameters.namespace: Forbidden: `parameters.scope` is set to 'Cluster'"],
@@ -129,23 +124,23 @@ TO = "spec.egress[0].to[0]"
             endpoint_slice("IPv6", addresses=["2001:DB8::1"]),
             ['endpoints[0].addresses[0]: Invalid value: "2001:DB8::1": must be in canonical form ("2001:db8::1")'],
         ),
-        (make_object("IPAddress", "10.1.2.3", spec={}), ["spec.parentRef: Required value"]),
+        (builtin_object("IPAddress", "10.1.2.3", spec={}), ["spec.parentRef: Required value"]),
         (
-            make_object("IPAddress", "2001:DB8::1", spec={"parentRef": {"resource": "services", "name": "a/b"}}),
+            builtin_object("IPAddress", "2001:DB8::1", spec={"parentRef": {"resource": "services", "name": "a/b"}}),
             [
                 'metadata.name: Invalid value: "2001:DB8::1": must be in canonical form ("2001:db8::1")',
                 "spec.parentRef.name: Invalid value: \"a/b\": may not contain '/'",
             ],
         ),
         (
-            make_object("ServiceCIDR", spec={"cidrs": ["10.0.0.0/24", "10.1.0.0/24"]}),
+            builtin_object("ServiceCIDR", spec={"cidrs": ["10.0.0.0/24", "10.1.0.0/24"]}),
             [
                 'spec.cidrs: Invalid value: ["10.0.0.0/24","10.1.0.0/24"]: may specify no more than one IP for each IP '
                 "family, i.e 192.168.0.0/24 and 2001:db8::/64"
             ],
         ),
         (
-            make_object("ServiceCIDR", spec={"cidrs": ["a", "b", "c"]}),
+            builtin_object("ServiceCIDR", spec={"cidrs": ["a", "b", "c"]}),
             ['spec.cidrs: Invalid value: {"CIDRs":["a","b","c"]}: may only hold up to 2 values'],
         ),
         (endpoints(), ["subsets[0]: Required value: must specify `addresses` or `notReadyAddresses`"]),
@@ -153,9 +148,7 @@ TO = "spec.egress[0].to[0]"
             endpoints(addresses=[{"ip": "x", "hostname": "A_B"}], ports=[{"port": 0}, {"port": 1}]),
             [
                 f'subsets[0].addresses[0].ip: Invalid value: "x": {BAD_IP}',
-                'subsets[0].addresses[0].hostname: Invalid value: "A_B": a lowercase RFC 1123 label must consist of '
-                "lower case alphanumeric characters or '-', and must start and end with an alphanumeric character "
-                "(e.g. 'my-name',  or '123-abc', regex used for validation is '[a-z0-9]([-a-z0-9]*[a-z0-9])?')",
+                f'subsets[0].addresses[0].hostname: Invalid value: "A_B": {BAD_DNS_LABEL}',
                 'subsets[0].addresses[0].ip: Invalid value: "x": must be a valid IP address',
                 "subsets[0].ports[0].name: Required value",
                 "subsets[0].ports[0].port: Invalid value: 0: must be between 1 and 65535, inclusive",
@@ -198,7 +191,7 @@ def test_ingress_class_annotation_must_match_field() -> None:
         "specified"
     ]
     body["metadata"]["annotations"] = {"kubernetes.io/ingress.class": "a"}
-    assert run_create(body)[1] == []
+    assert create_errors(body) == []
 
 
 REFERENCE = {"resource": "services", "namespace": "ns", "name": "s"}
@@ -208,26 +201,26 @@ REFERENCE = {"resource": "services", "namespace": "ns", "name": "s"}
     ("before", "after", "expected"),
     [
         (
-            make_object("IngressClass", spec={"controller": "a.io/b"}),
-            make_object("IngressClass", spec={"controller": "a.io/c"}),
+            builtin_object("IngressClass", spec={"controller": "a.io/b"}),
+            builtin_object("IngressClass", spec={"controller": "a.io/c"}),
             ['spec.controller: Invalid value: "a.io/c": field is immutable'],
         ),
         (
-            make_object("IPAddress", "10.1.2.3", spec={"parentRef": REFERENCE}),
-            make_object("IPAddress", "10.1.2.3", spec={"parentRef": REFERENCE | {"name": "t"}}),
+            builtin_object("IPAddress", "10.1.2.3", spec={"parentRef": REFERENCE}),
+            builtin_object("IPAddress", "10.1.2.3", spec={"parentRef": REFERENCE | {"name": "t"}}),
             [
                 'spec.parentRef: Invalid value: {"Group":"","Resource":"services","Namespace":"ns","Name":"t"}: field '
                 "is immutable"
             ],
         ),
         (
-            make_object("ServiceCIDR", spec={"cidrs": ["10.0.0.0/24"]}),
-            make_object("ServiceCIDR", spec={"cidrs": ["10.1.0.0/24"]}),
+            builtin_object("ServiceCIDR", spec={"cidrs": ["10.0.0.0/24"]}),
+            builtin_object("ServiceCIDR", spec={"cidrs": ["10.1.0.0/24"]}),
             ['spec.cidrs[0]: Invalid value: "10.1.0.0/24": field is immutable'],
         ),
         (
-            make_object("ServiceCIDR", spec={"cidrs": ["10.0.0.0/24"]}),
-            make_object("ServiceCIDR", spec={"cidrs": ["10.0.0.0/24", "2001:db8::/64"]}),
+            builtin_object("ServiceCIDR", spec={"cidrs": ["10.0.0.0/24"]}),
+            builtin_object("ServiceCIDR", spec={"cidrs": ["10.0.0.0/24", "2001:db8::/64"]}),
             [],
         ),
         (
@@ -238,29 +231,29 @@ REFERENCE = {"resource": "services", "namespace": "ns", "name": "s"}
     ],
 )
 def test_immutable_fields_cannot_change(before: JsonObject, after: JsonObject, expected: list[str]) -> None:
-    assert update_errors(run_create(before)[0], after) == expected
+    assert update_errors(create_valid(before), after) == expected
 
 
 def test_empty_ingress_rules_are_dropped() -> None:
     spec = {"defaultBackend": backend(number=80)}
-    obj, errors, _ = run_create(ingress(rules=[], **spec))
-    assert (errors, obj["spec"]) == ([], spec)
+    obj = create_valid(ingress(rules=[], **spec))
+    assert obj["spec"] == spec
 
 
 def test_ingress_status_addresses_are_validated() -> None:
     body = ingress(defaultBackend=backend(number=80))
     report = body | {"status": {"loadBalancer": {"ingress": [{"ip": "x"}, {"hostname": "10.1.2.3"}]}}}
-    assert update_errors(run_create(body)[0], report, "status") == [
+    assert update_errors(create_valid(body), report, "status") == [
         f'status.loadBalancer.ingress[0].ip: Invalid value: "x": {BAD_IP}',
         'status.loadBalancer.ingress[1].hostname: Invalid value: "10.1.2.3": must be a DNS name, not an IP address',
     ]
 
 
 def test_network_policy_update_keeps_existing_noncanonical_cidr() -> None:
-    old = run_create(ip_block_policy("10.0.0.0/8"))[0]
+    old = create_valid(ip_block_policy("10.0.0.0/8"))
     old["spec"]["egress"][0]["to"][0]["ipBlock"]["cidr"] = "10.0.0.1/8"
-    assert run_update(old, ip_block_policy("10.0.0.1/8"))[1] == []
-    assert run_update(old, ip_block_policy("10.0.0.2/8"))[1] != []
+    assert update_errors(old, ip_block_policy("10.0.0.1/8")) == []
+    assert update_errors(old, ip_block_policy("10.0.0.2/8")) != []
 
 
 @pytest.mark.parametrize(
@@ -277,7 +270,7 @@ def test_network_policy_update_keeps_existing_noncanonical_cidr() -> None:
     ],
 )
 def test_noncanonical_and_fqdn_addresses_produce_warnings(body: JsonObject, expected: list[str]) -> None:
-    assert run_create(body)[2] == expected
+    assert create_warnings(body) == expected
 
 
 CERTIFICATE, KEY = (f"-----BEGIN {kind}-----\nAAAA\n-----END {kind}-----\n" for kind in ("CERTIFICATE", "PRIVATE KEY"))
@@ -302,5 +295,5 @@ CERTIFICATE, KEY = (f"-----BEGIN {kind}-----\nAAAA\n-----END {kind}-----\n" for 
 )
 def test_malformed_tls_secret_produces_warnings(certificate: str, key: str, expected: list[str]) -> None:
     texts = {"tls.crt": certificate, "tls.key": key}
-    body = make_object("Secret", api_version="v1", type="kubernetes.io/tls", stringData=texts)
-    assert run_create(body)[1:] == ([], expected)
+    body = builtin_object("Secret", type="kubernetes.io/tls", stringData=texts)
+    assert create_warnings(body) == expected

@@ -7,19 +7,25 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
-from tests.support.strategies import create_errors, run_create, run_update, update_errors
+from tests.support.strategies import (
+    assert_start_with,
+    builtin_object,
+    create_errors,
+    create_valid,
+    fields_of,
+    update_errors,
+)
 
 TARGET = {"kind": "Deployment", "name": "web", "apiVersion": "apps/v1"}
 CPU = {"name": "cpu", "target": {"type": "Utilization", "averageUtilization": 50}}
 
 
 def autoscaler(**spec: Any) -> JsonObject:
-    body = {"apiVersion": "autoscaling/v2", "kind": "HorizontalPodAutoscaler", "metadata": {"name": "h"}}
-    return body | {"spec": {"maxReplicas": 3, "scaleTargetRef": TARGET} | spec}
+    return builtin_object("HorizontalPodAutoscaler", spec={"maxReplicas": 3, "scaleTargetRef": TARGET} | spec)
 
 
 def flow(kind: str, name: str = "f", **spec: Any) -> JsonObject:
-    return {"apiVersion": "flowcontrol.apiserver.k8s.io/v1", "kind": kind, "metadata": {"name": name}, "spec": spec}
+    return builtin_object(kind, name, spec=spec)
 
 
 @pytest.mark.parametrize(
@@ -102,15 +108,13 @@ def flow(kind: str, name: str = "f", **spec: Any) -> JsonObject:
     ],
 )
 def test_hpa_spec_is_validated(spec: JsonObject, expected: list[str]) -> None:
-    errors = create_errors(autoscaler(**spec))
-    assert len(errors) == len(expected)
-    assert all(text.startswith(start) for text, start in zip(errors, expected, strict=True)), errors
+    assert_start_with(create_errors(autoscaler(**spec)), expected)
 
 
 def test_hpa_update_allows_legacy_target_but_validates_status() -> None:
-    old = run_create(autoscaler())[0]
+    old = create_valid(autoscaler())
     old["spec"]["scaleTargetRef"] = TARGET | {"apiVersion": "v1"}
-    assert run_update(old, autoscaler(scaleTargetRef=TARGET | {"apiVersion": "v1"}))[1] == []
+    assert update_errors(old, autoscaler(scaleTargetRef=TARGET | {"apiVersion": "v1"})) == []
     status = autoscaler() | {"status": {"currentReplicas": -1, "desiredReplicas": -2}}
     assert update_errors(old, status, "status") == [
         "status.currentReplicas: Invalid value: -1: must be greater than or equal to 0",
@@ -125,12 +129,12 @@ def test_hpa_and_flow_control_names_must_be_dns_subdomains() -> None:
         flow("PriorityLevelConfiguration", "Bad_Name", **queue),
         flow("FlowSchema", "Bad_Name", priorityLevelConfiguration={"name": "p"}),
     ):
-        assert [error.field for error in run_create(body)[1]] == ["metadata.name"]
+        assert fields_of(create_errors(body)) == ["metadata.name"]
 
 
 def test_disruption_budget_spec_and_status_are_validated() -> None:
     spec = {"minAvailable": 1, "maxUnavailable": "50%", "selector": {"matchLabels": {"a": "b"}}}
-    body = {"apiVersion": "policy/v1", "kind": "PodDisruptionBudget", "metadata": {"name": "b"}, "spec": spec}
+    body = builtin_object("PodDisruptionBudget", spec=spec)
     assert create_errors(body) == [
         'spec: Invalid value: {"MinAvailable":1,"Selector":{"matchLabels":{"a":"b"}},"MaxUnavailable":"50%",'
         '"UnhealthyPodEvictionPolicy":null}: minAvailable and maxUnavailable cannot be both set'
@@ -138,7 +142,7 @@ def test_disruption_budget_spec_and_status_are_validated() -> None:
     del spec["maxUnavailable"]
     condition = {"type": "", "status": "Odd", "reason": "no reason", "observedGeneration": -1}
     status = body | {"status": {"conditions": [condition], "expectedPods": -1}}
-    assert [error.field for error in run_update(run_create(body)[0], status, "status")[1]] == [
+    assert fields_of(update_errors(create_valid(body), status, "status")) == [
         *["status.conditions[0].type"] * 2,
         "status.conditions[0].status",
         "status.conditions[0].observedGeneration",
@@ -149,12 +153,12 @@ def test_disruption_budget_spec_and_status_are_validated() -> None:
 
 
 def test_invalid_runtime_class_is_rejected() -> None:
-    body: JsonObject = {"apiVersion": "node.k8s.io/v1", "kind": "RuntimeClass", "metadata": {"name": "r"}}
+    body: JsonObject = builtin_object("RuntimeClass")
     assert create_errors(body) == ["handler: Required value"]
     toleration = {"key": "k", "operator": "Exists"}
     scheduling = {"nodeSelector": {"bad key": "x"}, "tolerations": [toleration, toleration]}
     invalid = body | {"handler": "H", "overhead": {"podFixed": {"cpu": "-1"}}, "scheduling": scheduling}
-    assert [error.field for error in run_create(invalid)[1]] == [
+    assert fields_of(create_errors(invalid)) == [
         "handler",
         "overhead.limits[cpu]",
         "scheduling.nodeSelector",
@@ -236,6 +240,6 @@ def test_priority_level_spec_is_validated(spec: JsonObject, expected: list[str])
 
 @pytest.mark.parametrize("spec", [{"minAvailable": 0, "maxUnavailable": 1}, {"minAvailable": 1, "maxUnavailable": 0}])
 def test_disruption_budget_rejects_both_limits_even_if_one_is_zero(spec: JsonObject) -> None:
-    budget = {"apiVersion": "policy/v1", "kind": "PodDisruptionBudget", "metadata": {"name": "b"}, "spec": spec}
+    budget = builtin_object("PodDisruptionBudget", spec=spec)
     [error] = create_errors(budget)
     assert error.endswith("minAvailable and maxUnavailable cannot be both set")

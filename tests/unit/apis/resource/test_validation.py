@@ -7,19 +7,15 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
-from tests.support.strategies import create_errors, run_create, update_errors
+from tests.support.strategies import builtin_object, create_errors, create_valid, fields_of, update_errors
+from tests.support.validation_messages import BAD_DNS_LABEL
 
-DNS_LABEL_MESSAGE = (
-    "a lowercase RFC 1123 label must consist of lower case alphanumeric characters or '-', and must start and end with "
-    "an alphanumeric character (e.g. 'my-name',  or '123-abc', regex used for validation is "
-    "'[a-z0-9]([-a-z0-9]*[a-z0-9])?')"
-)
 ONE_OF_MESSAGE = "exactly one of `nodeName`, `nodeSelector`, `allNodes`, `perDeviceNodeSelection` is required"
 REQUESTS = "spec.devices.requests"
 
 
 def manifest(kind: str, **spec: Any) -> JsonObject:
-    return {"apiVersion": "resource.k8s.io/v1", "kind": kind, "metadata": {"name": "o"}, "spec": spec}
+    return builtin_object(kind, spec=spec)
 
 
 def claim(*requests: JsonObject, **devices: Any) -> JsonObject:
@@ -42,7 +38,7 @@ def resource_slice(**spec: Any) -> JsonObject:
         (
             claim({"name": "A"}, {"name": "b", "exactly": {}, "firstAvailable": [{"name": "c"}]}),
             [
-                f'{REQUESTS}[0].name: Invalid value: "A": {DNS_LABEL_MESSAGE}',
+                f'{REQUESTS}[0].name: Invalid value: "A": {BAD_DNS_LABEL}',
                 f"{REQUESTS}[0]: Required value: exactly one of `exactly` or `firstAvailable` is required",
                 f"{REQUESTS}[1]: Invalid value: null: exactly one of `exactly` or `firstAvailable` is required, but "
                 "multiple fields are set",
@@ -89,13 +85,14 @@ def test_create_reports_expected_field_errors(body: JsonObject, expected: list[s
 
 def test_claim_template_requests_get_defaults() -> None:
     body = manifest("ResourceClaimTemplate", spec={"devices": {"requests": [request()]}})
-    obj, errors, _ = run_create(body)
+    obj = create_valid(body)
     exact = obj["spec"]["spec"]["devices"]["requests"][0]["exactly"]
-    assert (exact["allocationMode"], exact["count"], errors) == ("ExactCount", 1, [])
+    assert exact["allocationMode"] == "ExactCount"
+    assert exact["count"] == 1
 
 
 def test_resource_slice_node_name_is_immutable() -> None:
-    old = run_create(resource_slice())[0]
+    old = create_valid(resource_slice())
     assert update_errors(old, resource_slice(nodeName="m")) == ['spec.nodeName: Invalid value: "m": field is immutable']
 
 
@@ -112,8 +109,8 @@ def test_resource_slice_node_name_is_immutable() -> None:
     ],
 )
 def test_device_selector_must_be_boolean_expression(expression: str, valid: bool) -> None:
-    errors = run_create(manifest("DeviceClass", selectors=[{"cel": {"expression": expression}}]))[1]
-    assert [error.field for error in errors] == ([] if valid else ["spec.selectors[0].cel.expression"])
+    errors = create_errors(manifest("DeviceClass", selectors=[{"cel": {"expression": expression}}]))
+    assert fields_of(errors) == ([] if valid else ["spec.selectors[0].cel.expression"])
 
 
 @pytest.mark.parametrize(
@@ -129,8 +126,8 @@ def test_device_selector_must_be_boolean_expression(expression: str, valid: bool
     ],
 )
 def test_device_attributes_and_counters_are_validated(device: JsonObject, fields: list[str]) -> None:
-    errors = run_create(resource_slice(devices=[{"name": "a"} | device]))[1]
-    assert [error.field.removeprefix("spec.devices[0].") for error in errors] == fields
+    errors = create_errors(resource_slice(devices=[{"name": "a"} | device]))
+    assert [field.removeprefix("spec.devices[0].") for field in fields_of(errors)] == fields
 
 
 def test_slice_cannot_have_both_devices_and_counters() -> None:

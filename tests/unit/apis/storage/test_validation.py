@@ -8,25 +8,24 @@ import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
 from tests.support.objects import claim_manifest
-from tests.support.strategies import create_errors, run_create, run_update, update_errors
+from tests.support.strategies import (
+    builtin_object,
+    create_errors,
+    create_valid,
+    create_warnings,
+    update_errors,
+    update_valid,
+)
+from tests.support.validation_messages import BAD_NAME_PART, BAD_SUBDOMAIN
 
 MODE_IMMUTABLE = 'volumeMode: Invalid value: "Block": field is immutable'
 CSI = {"driver": "d.example.com", "volumeHandle": "h"}
-SUBDOMAIN = (
-    "a lowercase RFC 1123 subdomain must consist of lower case alphanumeric characters, '-' or '.', and must start and "
-    "end with an alphanumeric character (e.g. 'example.com', regex used for validation is "
-    "'[a-z0-9]([-a-z0-9]*[a-z0-9])?(\\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*')"
-)
-
-
-def manifest(kind: str, api_version: str = "storage.k8s.io/v1", **fields: Any) -> JsonObject:
-    return {"apiVersion": api_version, "kind": kind, "metadata": {"name": "o"}} | fields
 
 
 def volume(**spec: Any) -> JsonObject:
     base = {"accessModes": ["ReadWriteOnce"], "capacity": {"storage": "1Gi"}}
     given = {key: value for key, value in (base | spec).items() if value is not None}
-    return manifest("PersistentVolume", "v1", spec=given)
+    return builtin_object("PersistentVolume", spec=given)
 
 
 def sized(size: str) -> JsonObject:
@@ -144,7 +143,7 @@ def sized(size: str) -> JsonObject:
                 'spec.accessModes: Unsupported value: "Odd": supported values: "ReadOnlyMany", "ReadWriteMany", '
                 '"ReadWriteOnce", "ReadWriteOncePod"',
                 'spec.resources[storage]: Invalid value: "0": must be greater than zero',
-                f'spec.storageClassName: Invalid value: "A_B": {SUBDOMAIN}',
+                f'spec.storageClassName: Invalid value: "A_B": {BAD_SUBDOMAIN}',
                 'spec.volumeMode: Unsupported value: "Odd": supported values: "Block", "Filesystem"',
             ],
         ),
@@ -165,19 +164,17 @@ def sized(size: str) -> JsonObject:
             ),
             ["spec: Invalid value: {}: must match dataSourceRef"],
         ),
-        (manifest("StorageClass"), ["provisioner: Required value"]),
+        (builtin_object("StorageClass"), ["provisioner: Required value"]),
         (
-            manifest("StorageClass", provisioner="a b", reclaimPolicy="Recycle", volumeBindingMode="Odd"),
+            builtin_object("StorageClass", provisioner="a b", reclaimPolicy="Recycle", volumeBindingMode="Odd"),
             [
-                "provisioner: Invalid value: \"a b\": name part must consist of alphanumeric characters, '-', '_' or "
-                "'.', and must start and end with an alphanumeric character (e.g. 'MyName',  or 'my.name',  or "
-                "'123-abc', regex used for validation is '([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9]')",
+                f'provisioner: Invalid value: "a b": {BAD_NAME_PART}',
                 'reclaimPolicy: Unsupported value: "Recycle": supported values: "Delete", "Retain"',
                 'volumeBindingMode: Unsupported value: "Odd": supported values: "Immediate", "WaitForFirstConsumer"',
             ],
         ),
         (
-            manifest(
+            builtin_object(
                 "StorageClass",
                 provisioner="p",
                 allowedTopologies=[{"matchLabelExpressions": [{"key": "z", "values": []}]}],
@@ -185,19 +182,19 @@ def sized(size: str) -> JsonObject:
             ["allowedTopologies[0].matchLabelExpressions[0].values: Required value"],
         ),
         (
-            manifest("VolumeAttributesClass"),
+            builtin_object("VolumeAttributesClass"),
             ["driverName: Required value", "parameters: Required value: must contain at least one key/value pair"],
         ),
         (
-            manifest("VolumeAttachment", spec={"source": {}}),
+            builtin_object("VolumeAttachment", spec={"source": {}}),
             [
                 "spec.attacher: Required value",
                 "spec.source: Required value: must specify exactly one of inlineVolumeSpec and persistentVolumeName",
-                f'spec.nodeName: Invalid value: "": {SUBDOMAIN}',
+                f'spec.nodeName: Invalid value: "": {BAD_SUBDOMAIN}',
             ],
         ),
         (
-            manifest(
+            builtin_object(
                 "CSIDriver",
                 spec={
                     "fsGroupPolicy": "Odd",
@@ -215,16 +212,16 @@ def sized(size: str) -> JsonObject:
             ],
         ),
         (
-            manifest("CSINode", spec={"drivers": [{"name": "d", "nodeID": "", "allocatable": {"count": -1}}]}),
+            builtin_object("CSINode", spec={"drivers": [{"name": "d", "nodeID": "", "allocatable": {"count": -1}}]}),
             [
                 "spec.drivers[0].nodeID: Required value",
                 "spec.drivers[0].allocatable.count: Invalid value: -1: must be greater than or equal to 0",
             ],
         ),
         (
-            manifest("CSIStorageCapacity", storageClassName="", capacity="-1"),
+            builtin_object("CSIStorageCapacity", storageClassName="", capacity="-1"),
             [
-                f'storageClassName: Invalid value: "": {SUBDOMAIN}',
+                f'storageClassName: Invalid value: "": {BAD_SUBDOMAIN}',
                 'capacity: Invalid value: "-1": must be greater than or equal to 0',
             ],
         ),
@@ -236,7 +233,7 @@ def test_create_reports_expected_field_errors(body: JsonObject, expected: list[s
 
 def volume_attachment(node: str) -> JsonObject:
     spec = {"attacher": "d", "nodeName": node, "source": {"persistentVolumeName": "v"}}
-    return manifest("VolumeAttachment", spec=spec)
+    return builtin_object("VolumeAttachment", spec=spec)
 
 
 @pytest.mark.parametrize(
@@ -256,8 +253,10 @@ def volume_attachment(node: str) -> JsonObject:
             [],
         ),
         (
-            manifest("StorageClass", provisioner="p", parameters={"a": "b"}),
-            manifest("StorageClass", provisioner="q", reclaimPolicy="Retain", volumeBindingMode="WaitForFirstConsumer"),
+            builtin_object("StorageClass", provisioner="p", parameters={"a": "b"}),
+            builtin_object(
+                "StorageClass", provisioner="q", reclaimPolicy="Retain", volumeBindingMode="WaitForFirstConsumer"
+            ),
             [
                 "parameters: Invalid value: null: field is immutable",
                 'provisioner: Invalid value: "q": field is immutable',
@@ -266,8 +265,8 @@ def volume_attachment(node: str) -> JsonObject:
             ],
         ),
         (
-            manifest("VolumeAttributesClass", driverName="d", parameters={"a": "b"}),
-            manifest("VolumeAttributesClass", driverName="e", parameters={"a": "c"}),
+            builtin_object("VolumeAttributesClass", driverName="d", parameters={"a": "b"}),
+            builtin_object("VolumeAttributesClass", driverName="e", parameters={"a": "c"}),
             [
                 "driverName: Forbidden: updates to driverName are forbidden.",
                 "parameters: Forbidden: updates to parameters are forbidden.",
@@ -282,14 +281,14 @@ def volume_attachment(node: str) -> JsonObject:
             ],
         ),
         (
-            manifest("CSIDriver", spec={}),
-            manifest("CSIDriver", spec={"attachRequired": False}),
+            builtin_object("CSIDriver", spec={}),
+            builtin_object("CSIDriver", spec={"attachRequired": False}),
             ["spec.attachedRequired: Invalid value: false: field is immutable"],
         ),
     ],
 )
 def test_update_rejects_immutable_field_changes(before: JsonObject, after: JsonObject, expected: list[str]) -> None:
-    assert update_errors(run_create(before)[0], after) == expected
+    assert update_errors(create_valid(before), after) == expected
 
 
 SPEC_IMMUTABLE = (
@@ -322,19 +321,19 @@ SPEC_IMMUTABLE = (
     ],
 )
 def test_allowed_claim_updates_depend_on_phase(status: JsonObject, spec: JsonObject, expected: list[str]) -> None:
-    old = run_create(claim_manifest("o"))[0] | {"status": status}
+    old = create_valid(claim_manifest("o")) | {"status": status}
     assert update_errors(old, claim_manifest("o", **spec)) == expected
 
 
 def test_unsupported_data_source_is_dropped() -> None:
-    spec = run_create(claim_manifest("o", dataSource={"kind": "Pod", "name": "p"}))[0]["spec"]
+    spec = create_valid(claim_manifest("o", dataSource={"kind": "Pod", "name": "p"}))["spec"]
     assert "dataSource" not in spec
     assert "dataSourceRef" not in spec
 
 
 def test_deprecated_volume_fields_produce_warnings() -> None:
     body = volume(rbd={"monitors": ["m"], "image": "i"}, persistentVolumeReclaimPolicy="Recycle")
-    assert run_create(body)[2] == [
+    assert create_warnings(body) == [
         "spec.persistentVolumeReclaimPolicy: The Recycle reclaim policy is deprecated. Instead, the recommended "
         "approach is to use dynamic provisioning.",
         "spec.rbd: deprecated in v1.28, non-functional in v1.31+",
@@ -342,7 +341,7 @@ def test_deprecated_volume_fields_produce_warnings() -> None:
 
 
 def test_attach_error_message_length_is_limited() -> None:
-    old = run_create(volume_attachment("n"))[0]
+    old = create_valid(volume_attachment("n"))
     report = volume_attachment("n") | {"status": {"attached": False, "attachError": {"message": "x" * 1025}}}
     assert update_errors(old, report, "status") == [
         "status.attachError.message: Too long: may not be more than 262144 bytes"
@@ -354,15 +353,15 @@ def test_attach_error_message_length_is_limited() -> None:
     [
         ({"hostPath": {"path": "/x"}}, {"type": ""}),
         ({"rbd": {"monitors": ["m"], "image": "i"}}, {"pool": "rbd", "user": "admin", "keyring": "/etc/ceph/keyring"}),
-        ({"iscsi": {"targetPortal": "t", "iqn": "q", "lun": 1}}, {"iscsiInterface": "default"}),
+        ({"iscsi": {"targetPortal": "t", "iqn": "iqn.2001-04.a:b", "lun": 1}}, {"iscsiInterface": "default"}),
     ],
 )
 def test_volume_sources_get_defaults(source: JsonObject, added: JsonObject) -> None:
     kind = next(iter(source))
-    assert run_create(volume(**source))[0]["spec"][kind] == source[kind] | added
+    assert create_valid(volume(**source))["spec"][kind] == source[kind] | added
 
 
 def test_empty_status_defaults_to_pending() -> None:
     for body in (claim_manifest("o"), volume(csi=CSI)):
-        old = run_create(body)[0] | {"status": {"phase": "Bound"}}
-        assert run_update(old, body | {"status": {}}, "status")[0]["status"]["phase"] == "Pending"
+        old = create_valid(body) | {"status": {"phase": "Bound"}}
+        assert update_valid(old, body | {"status": {}}, "status")["status"]["phase"] == "Pending"

@@ -9,6 +9,7 @@ import pytest
 from kube32_sim.apimachinery.managedfields import shapes
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.apiextensions.structural import StructuralSchema
+from tests.support.validation_messages import BAD_DNS_1035_LABEL
 
 STRING = {"type": "string"}
 SET = {"type": "array", "items": STRING, "x-kubernetes-list-type": "set"}
@@ -68,12 +69,7 @@ RESOURCES: list[tuple[JsonObject, list[str]]] = [
     ),
     (
         {"apiVersion": "v1", "kind": "1K"},
-        [
-            'spec.kind: Invalid value: "1K": may have mixed case, but should otherwise match: a DNS-1035 label must '
-            "consist of lower case alphanumeric characters or '-', start with an alphabetic character, and end with an "
-            "alphanumeric character (e.g. 'my-name',  or 'abc-123', regex used for validation is "
-            "'[a-z]([-a-z0-9]*[a-z0-9])?')"
-        ],
+        [f'spec.kind: Invalid value: "1K": may have mixed case, but should otherwise match: {BAD_DNS_1035_LABEL}'],
     ),
     (
         {"apiVersion": "v1", "kind": "K", "metadata": {"name": "a/b"}},

@@ -8,6 +8,7 @@ import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.apiextensions.structural.default_validation import validate_defaults
+from tests.support.strategies import assert_start_with, error_texts
 
 STRING = {"type": "string"}
 EMBEDDED = {"type": "object", "x-kubernetes-embedded-resource": True}
@@ -69,7 +70,4 @@ CASES: list[tuple[JsonObject, list[str]]] = [
 
 @pytest.mark.parametrize(("schema", "expected"), CASES)
 def test_defaults_must_satisfy_their_schema(schema: JsonObject, expected: list[str]) -> None:
-    errors = [str(error) for error in validate_defaults(schema, "s")]
-    assert len(errors) == len(expected)
-    for text, start in zip(errors, expected, strict=True):
-        assert text.startswith(start)
+    assert_start_with(error_texts(validate_defaults(schema, "s")), expected)

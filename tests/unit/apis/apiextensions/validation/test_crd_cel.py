@@ -6,8 +6,8 @@ from typing import Any
 
 from kube32_sim.apis.apiextensions.validation.openapi import ValidationOptions
 from kube32_sim.apis.apiextensions.validation.schemas import validate_schema
-from tests.support.crd_objects import SCHEMA_PATH, crd, crd_update_errors, stored
-from tests.support.strategies import create_errors
+from tests.support.crd_objects import SCHEMA_PATH, crd, stored
+from tests.support.strategies import create_errors, update_errors
 
 RULES = "x-kubernetes-validations"
 
@@ -38,8 +38,8 @@ def test_rules_are_not_compiled_if_schema_is_invalid() -> None:
 
 def test_rules_are_compiled_on_update() -> None:
     old = stored(with_rule())
-    assert crd_update_errors(old, with_rule()) == []
-    assert len(crd_update_errors(old, with_rule(rule="self.nope == 'x'"))) == 1
+    assert update_errors(old, with_rule()) == []
+    assert len(update_errors(old, with_rule(rule="self.nope == 'x'"))) == 1
 
 
 def test_invalid_default_does_not_hide_invalid_rule() -> None:

@@ -6,17 +6,9 @@ import copy
 
 import pytest
 
-from kube32_sim.apis.builtin import build_builtin_table
-from tests.support.crd_objects import (
-    DNS_1035_MESSAGE,
-    SCHEMA_PATH,
-    crd,
-    crd_update_errors,
-    stored,
-    version,
-    with_fields,
-)
-from tests.support.strategies import run_update
+from tests.support.crd_objects import SCHEMA_PATH, crd, stored, version, with_fields
+from tests.support.strategies import update_errors, update_valid, update_warnings
+from tests.support.validation_messages import BAD_DNS_1035_LABEL
 
 SCHEMA_2 = {"type": "object", "properties": {"a": {"type": "string"}}}
 IMMUTABLE = "field is immutable"
@@ -39,25 +31,24 @@ IMMUTABLE = "field is immutable"
     ],
 )
 def test_immutable_fields_depend_on_established_condition(spec, unestablished, established) -> None:
-    assert crd_update_errors(stored(crd()), crd(**spec)) == unestablished
-    assert crd_update_errors(stored(crd(), "Established"), crd(**spec)) == established
+    assert update_errors(stored(crd()), crd(**spec)) == unestablished
+    assert update_errors(stored(crd(), "Established"), crd(**spec)) == established
 
 
 def test_new_storage_version_is_added_to_stored_versions() -> None:
     old = stored(crd())
     both = crd(versions=[version(storage=False), version("v2", SCHEMA_2, storage=True)])
-    obj, errors = run_update(old, both)
-    assert errors == []
+    obj = update_valid(old, both)
     assert obj["status"]["storedVersions"] == ["v1", "v2"]
     assert old["status"]["storedVersions"] == ["v1"]
     assert obj["metadata"]["generation"] == 2
-    assert crd_update_errors(obj, crd(versions=[version("v2", SCHEMA_2, storage=True)])) == [
+    assert update_errors(obj, crd(versions=[version("v2", SCHEMA_2, storage=True)])) == [
         'status.storedVersions[0]: Invalid value: "v1": missing from spec.versions; v1 was previously a storage '
         "version, and must remain in spec.versions until a storage migration ensures no data remains persisted in v1 "
         "and removes v1 from status.storedVersions"
     ]
     migrated = obj | {"status": obj["status"] | {"storedVersions": ["v2"]}}
-    assert crd_update_errors(migrated, crd(versions=[version("v2", SCHEMA_2, storage=True)])) == []
+    assert update_errors(migrated, crd(versions=[version("v2", SCHEMA_2, storage=True)])) == []
 
 
 def _with_legacy_schema(old, schema):
@@ -92,24 +83,24 @@ def _with_legacy_schema(old, schema):
 )
 def test_existing_invalid_schema_may_be_kept(schema) -> None:
     body = crd(schema, names={"plural": "widgets", "kind": "Widget", "shortNames": ["w"]})
-    assert crd_update_errors(stored(crd()), body)
-    assert crd_update_errors(_with_legacy_schema(stored(crd()), schema), body) == []
+    assert update_errors(stored(crd()), body)
+    assert update_errors(_with_legacy_schema(stored(crd()), schema), body) == []
 
 
 def test_legacy_crd_needs_schema_only_for_served_versions() -> None:
     old = _with_legacy_schema(stored(crd()), None)
     body = crd(versions=[version() | {"schema": None}])
     reason = "because otherwise all fields are pruned"
-    assert crd_update_errors(old, body) == [f"spec.versions[0].schema.openAPIV3Schema: Required value: {reason}"]
+    assert update_errors(old, body) == [f"spec.versions[0].schema.openAPIV3Schema: Required value: {reason}"]
     body["spec"]["versions"][0]["served"] = False
-    assert crd_update_errors(old, body) == []
+    assert update_errors(old, body) == []
 
 
 def test_preserve_unknown_fields_may_be_kept_but_not_enabled() -> None:
     old = stored(crd())
     old["spec"] |= {"preserveUnknownFields": True}
-    assert crd_update_errors(old, crd(preserveUnknownFields=True)) == []
-    assert len(crd_update_errors(stored(crd()), crd(preserveUnknownFields=True))) == 1
+    assert update_errors(old, crd(preserveUnknownFields=True)) == []
+    assert len(update_errors(stored(crd()), crd(preserveUnknownFields=True))) == 1
 
 
 def test_approval_annotation_is_validated_only_if_changed() -> None:
@@ -118,23 +109,21 @@ def test_approval_annotation_is_validated_only_if_changed() -> None:
         return crd(group="x.k8s.io") | {"metadata": {"name": "widgets.x.k8s.io", "annotations": annotations}}
 
     old = stored(body("unapproved, for now"))
-    assert crd_update_errors(old, body("unapproved, still")) == []
-    assert len(crd_update_errors(old, body(None))) == 1
+    assert update_errors(old, body("unapproved, still")) == []
+    assert len(update_errors(old, body(None))) == 1
     missing = old | {"metadata": {key: value for key, value in old["metadata"].items() if key != "annotations"}}
-    assert crd_update_errors(missing, body(None)) == []
+    assert update_errors(missing, body(None)) == []
 
 
 def test_noop_update_keeps_generation() -> None:
-    obj, errors = run_update(stored(crd()), crd())
-    assert (errors, obj["metadata"]["generation"]) == ([], 1)
+    obj = update_valid(stored(crd()), crd())
+    assert obj["metadata"]["generation"] == 1
 
 
 def test_crd_update_warns_only_about_new_unknown_formats() -> None:
-    resource_type = build_builtin_table().get_by_kind("apiextensions.k8s.io", "v1", "CustomResourceDefinition")
-    assert resource_type is not None
     old = stored(with_fields(a={"type": "string", "format": "odd"}))
-    new = stored(with_fields(a={"type": "string", "format": "odd"}, b={"type": "string", "format": "new"}))
-    assert resource_type.strategy.get_warnings(new, old, None) == ['unrecognized format "new"']
+    new = with_fields(a={"type": "string", "format": "odd"}, b={"type": "string", "format": "new"})
+    assert update_warnings(old, new) == ['unrecognized format "new"']
 
 
 def test_status_update_changes_status_but_not_spec() -> None:
@@ -145,31 +134,31 @@ def test_status_update_changes_status_but_not_spec() -> None:
         "acceptedNames": old["spec"]["names"],
         "storedVersions": ["v1"],
     }
-    obj, errors = run_update(old, crd(scope="Cluster") | {"status": status}, "status")
-    assert errors == []
+    obj = update_valid(old, crd(scope="Cluster") | {"status": status}, "status")
     assert (obj["status"], obj["spec"], obj["metadata"]["generation"]) == (status, old["spec"], 1)
 
 
 def test_status_update_can_remove_finalizers() -> None:
     old = stored(crd())
     old["metadata"] |= {"finalizers": ["customresourcecleanup.apiextensions.k8s.io"]}
-    obj, _ = run_update(old, crd() | {"status": old["status"]}, "status")
+    obj = update_valid(old, crd() | {"status": old["status"]}, "status")
     assert not obj["metadata"].get("finalizers")
 
 
 def test_status_update_validates_accepted_names() -> None:
     body = crd() | {"status": {"acceptedNames": {"plural": "A", "kind": ""}}}
-    _, errors = run_update(stored(crd()), body, "status")
-    assert [str(error) for error in errors] == [f'status.acceptedNames.plural: Invalid value: "A": {DNS_1035_MESSAGE}']
+    assert update_errors(stored(crd()), body, "status") == [
+        f'status.acceptedNames.plural: Invalid value: "A": {BAD_DNS_1035_LABEL}'
+    ]
 
 
 def test_empty_stored_versions_default_to_storage_version() -> None:
-    obj, errors = run_update(stored(crd()), crd() | {"status": {"storedVersions": []}}, "status")
-    assert (errors, obj["status"]["storedVersions"]) == ([], ["v1"])
+    obj = update_valid(stored(crd()), crd() | {"status": {"storedVersions": []}}, "status")
+    assert obj["status"]["storedVersions"] == ["v1"]
 
 
 def test_update_validates_schema_like_create() -> None:
     body = with_fields(a={})
-    assert crd_update_errors(stored(crd()), body) == [
+    assert update_errors(stored(crd()), body) == [
         f"{SCHEMA_PATH}.properties[a].type: Required value: must not be empty for specified object fields"
     ]

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from tests.support.crd_objects import DNS_1035_MESSAGE, SCHEMA_PATH, crd, one_version, version, with_fields
-from tests.support.strategies import create_errors, run_create
+from tests.support.crd_objects import SCHEMA_PATH, crd, one_version, version, with_fields
+from tests.support.strategies import create_errors, create_valid, create_warnings, run_create
+from tests.support.validation_messages import BAD_DNS_1035_LABEL
 
 COLUMN = {"name": "Size", "type": "integer", "jsonPath": ".spec.size"}
 SCALE = {"specReplicasPath": ".spec.replicas", "statusReplicasPath": ".status.replicas"}
@@ -69,8 +70,8 @@ def test_create_applies_defaults() -> None:
         (
             {"versions": [version("V1", storage=True)]},
             [
-                f'spec.versions[0].name: Invalid value: "V1": {DNS_1035_MESSAGE}',
-                f'spec.version: Invalid value: "V1": {DNS_1035_MESSAGE}',
+                f'spec.versions[0].name: Invalid value: "V1": {BAD_DNS_1035_LABEL}',
+                f'spec.version: Invalid value: "V1": {BAD_DNS_1035_LABEL}',
             ],
         ),
     ],
@@ -102,17 +103,17 @@ def test_two_storage_versions_are_rejected() -> None:
         (
             {"kind": "My_Kind", "singular": "w"},
             [
-                f'spec.names.kind: Invalid value: "My_Kind": {MIXED} {DNS_1035_MESSAGE}',
-                f'spec.names.listKind: Invalid value: "My_KindList": {MIXED} {DNS_1035_MESSAGE}',
+                f'spec.names.kind: Invalid value: "My_Kind": {MIXED} {BAD_DNS_1035_LABEL}',
+                f'spec.names.listKind: Invalid value: "My_KindList": {MIXED} {BAD_DNS_1035_LABEL}',
             ],
         ),
         (
             {"listKind": "Widget"},
             ['spec.names.listKind: Invalid value: "Widget": kind and listKind may not be the same'],
         ),
-        ({"singular": "A"}, [f'spec.names.singular: Invalid value: "A": {DNS_1035_MESSAGE}']),
-        ({"shortNames": ["w", "W"]}, [f'spec.names.shortNames[1]: Invalid value: "W": {DNS_1035_MESSAGE}']),
-        ({"categories": ["all", ""]}, [f'spec.names.categories[1]: Invalid value: "": {DNS_1035_MESSAGE}']),
+        ({"singular": "A"}, [f'spec.names.singular: Invalid value: "A": {BAD_DNS_1035_LABEL}']),
+        ({"shortNames": ["w", "W"]}, [f'spec.names.shortNames[1]: Invalid value: "W": {BAD_DNS_1035_LABEL}']),
+        ({"categories": ["all", ""]}, [f'spec.names.categories[1]: Invalid value: "": {BAD_DNS_1035_LABEL}']),
     ],
 )
 def test_invalid_names_are_rejected(names, expected) -> None:
@@ -239,7 +240,7 @@ def test_only_invalid_conversion_is_rejected(conversion, expected) -> None:
 def test_conversion_webhook_port_defaults_to_443() -> None:
     service = {"name": "s", "namespace": "n"}
     hook = HOOK | {"clientConfig": {"service": service}}
-    obj, _, _ = run_create(crd(conversion={"strategy": "Webhook", "webhook": hook}))
+    obj = create_valid(crd(conversion={"strategy": "Webhook", "webhook": hook}))
     assert obj["spec"]["conversion"]["webhook"]["clientConfig"]["service"]["port"] == 443
 
 
@@ -344,7 +345,7 @@ def test_status_subresource_restricts_root_schema_keywords() -> None:
 
 def test_unknown_formats_produce_warnings() -> None:
     known = {"a": {"type": "string", "format": "date-time"}, "b": {"type": "integer", "format": "int64"}}
-    assert run_create(with_fields(**known))[2] == []
+    assert create_warnings(with_fields(**known)) == []
     odd = {"type": "string", "format": "odd"}
     body = with_fields(a=odd, b={"type": "array", "items": odd}, c={"type": "string", "format": "phone"})
-    assert sorted(run_create(body)[2]) == ['unrecognized format "odd"', 'unrecognized format "phone"']
+    assert sorted(create_warnings(body)) == ['unrecognized format "odd"', 'unrecognized format "phone"']

@@ -9,8 +9,8 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from kube32_sim.apimachinery.types import JsonObject
-from tests.support.crd_objects import crd, crd_update_errors, stored, version
-from tests.support.strategies import create_errors, run_create, run_update
+from tests.support.crd_objects import crd, stored, version
+from tests.support.strategies import create_errors, create_valid, create_warnings, update_errors
 
 STRING: JsonObject = {"type": "string"}
 STATUS = {"status": {}}
@@ -153,9 +153,8 @@ REAL = [certificate, service_monitor, application, http_route, kopf, workflow]
 @pytest.mark.parametrize("make", REAL, ids=lambda make: make.__name__)
 def test_realistic_crds_are_accepted(make) -> None:
     body = crd(versions=[make()], names={"plural": "widgets", "kind": "Widget", "categories": ["all"]})
-    obj_, errors, warnings = run_create(body)
-    assert ([str(error) for error in errors], warnings) == ([], [])
-    assert run_update(obj_, body)[1] == []
+    assert create_warnings(body) == []
+    assert update_errors(create_valid(body), body) == []
 
 
 def test_versions_may_have_different_schemas() -> None:
@@ -208,4 +207,4 @@ def test_arbitrary_schema_accepted_on_create_is_accepted_on_update(schema: JsonO
     body = crd(versions=[version(schema=schema, subresources=STATUS if apart else None)])
     errors = create_errors(body)
     if not errors:
-        assert crd_update_errors(stored(body), body) == []
+        assert update_errors(stored(body), body) == []

@@ -9,7 +9,8 @@ import pytest
 from kube32_sim.apimachinery.types import JsonObject
 from tests.support.objects import pod_manifest
 from tests.support.pod_validation import AT, pod_errors
-from tests.support.strategies import error_texts, run_create
+from tests.support.strategies import create_valid
+from tests.support.validation_messages import BAD_DNS_LABEL
 
 SECURITY_CONTEXT_JSON = (
     '{{"Capabilities":{capabilities},"Privileged":{privileged},"SELinuxOptions":null,"WindowsOptions":null,'
@@ -47,9 +48,7 @@ CASES: list[tuple[JsonObject, list[str]]] = [
         [
             f'{AT}.env[0].valueFrom.fileKeyRef.key: Invalid value: "a=b": a valid environment variable name must '
             "consist only of printable ASCII characters other than '='",
-            f'{AT}.env[0].valueFrom.fileKeyRef.volumeName: Invalid value: "V": a lowercase RFC 1123 label must consist '
-            "of lower case alphanumeric characters or '-', and must start and end with an alphanumeric character (e.g. "
-            "'my-name',  or '123-abc', regex used for validation is '[a-z0-9]([-a-z0-9]*[a-z0-9])?')",
+            f'{AT}.env[0].valueFrom.fileKeyRef.volumeName: Invalid value: "V": {BAD_DNS_LABEL}',
             f"{AT}.env[0].valueFrom.fileKeyRef.path: Invalid value: \"../f\": must not contain '..'",
             f'{AT}.env[0].valueFrom.fileKeyRef.volumeName: Not found: "V"',
         ],
@@ -192,8 +191,7 @@ def test_ephemeral_containers_have_no_ports_probes_or_resources() -> None:
 def test_feature_gated_fields_are_dropped() -> None:
     body = pod_manifest({"lifecycle": {"stopSignal": "SIGHUP"}}, schedulingGroup={"podGroupName": "g"})
     body["spec"]["volumes"] = [{"name": "v", "projected": {"sources": [{"clusterTrustBundle": {"path": "p"}}]}}]
-    created, errors, _ = run_create(body)
-    assert error_texts(errors) == []
+    created = create_valid(body)
     assert "lifecycle" not in created["spec"]["containers"][0]
     assert "schedulingGroup" not in created["spec"]
     assert created["spec"]["volumes"][0]["projected"]["sources"] == [{}]

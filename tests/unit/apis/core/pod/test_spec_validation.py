@@ -5,9 +5,17 @@ from __future__ import annotations
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
-from tests.support.objects import pod_manifest
+from tests.support.objects import pod_manifest, with_metadata
 from tests.support.pod_validation import annotated_pod, pod_errors
-from tests.support.strategies import create_errors, error_texts, run_create, update_errors
+from tests.support.strategies import (
+    create_errors,
+    create_valid,
+    create_warnings,
+    fields_of,
+    run_create,
+    update_errors,
+)
+from tests.support.validation_messages import BAD_IP
 
 REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
 SECCOMP = "seccomp.security.alpha.kubernetes.io/pod"
@@ -119,7 +127,7 @@ def test_apparmor_warning_accompanies_errors_and_is_omitted_if_field_is_set() ->
     assert (len(errors), len(warnings)) == (1, 1)
     body = annotated_pod({APP_ARMOR: "unconfined"})
     body["spec"]["containers"][0]["securityContext"] = {"appArmorProfile": {"type": "Unconfined"}}
-    assert run_create(body)[1:] == ([], [])
+    assert create_warnings(body) == []
 
 
 def test_apparmor_annotation_is_copied_to_field_with_warning() -> None:
@@ -135,15 +143,15 @@ def test_apparmor_annotation_is_copied_to_field_with_warning() -> None:
 
 
 def test_update_allows_existing_invalid_deletion_cost() -> None:
-    old = run_create(pod_manifest())[0]
+    old = create_valid(pod_manifest())
     old["metadata"]["annotations"] = {COST: "high"}
     body = annotated_pod({COST: "high", "a": "b"})
     assert update_errors(old, body) == []
-    assert len(set(update_errors(run_create(pod_manifest())[0], body))) == 1
+    assert len(set(update_errors(create_valid(pod_manifest()), body))) == 1
 
 
 def test_apparmor_annotations_are_immutable() -> None:
-    old = run_create(annotated_pod({APP_ARMOR: "unconfined"}))[0]
+    old = create_valid(annotated_pod({APP_ARMOR: "unconfined"}))
     messages = update_errors(old, annotated_pod({APP_ARMOR: "runtime/default"}))
     assert f"metadata.annotations[{APP_ARMOR}]: Forbidden: may not remove or update AppArmor annotations" in messages
 
@@ -157,8 +165,7 @@ def test_label_keys_are_merged_into_selectors() -> None:
         affinity={"podAntiAffinity": {REQUIRED: [term]}},
     )
     body["metadata"]["labels"] = {"app": "web"}
-    created, errors, _ = run_create(body)
-    assert error_texts(errors) == []
+    created = create_valid(body)
     spread, anti = (
         created["spec"]["topologySpreadConstraints"][0],
         created["spec"]["affinity"]["podAntiAffinity"][REQUIRED][0],
@@ -172,8 +179,7 @@ def test_label_keys_are_merged_into_selectors() -> None:
 
 def test_match_label_key_cannot_also_be_in_selector() -> None:
     term = {"topologyKey": "z", "labelSelector": {"matchLabels": {"app": "web"}}, "matchLabelKeys": ["app"]}
-    body = pod_manifest(affinity={"podAffinity": {REQUIRED: [term]}})
-    body["metadata"]["labels"] = {"app": "web"}
+    body = with_metadata(pod_manifest(affinity={"podAffinity": {REQUIRED: [term]}}), labels={"app": "web"})
     assert create_errors(body) == [
         f'spec.affinity.podAffinity.{REQUIRED}[0][0]: Invalid value: "app": exists in both matchLabelKeys and '
         "labelSelector"
@@ -181,10 +187,9 @@ def test_match_label_key_cannot_also_be_in_selector() -> None:
 
 
 def test_pod_level_requests_default_from_containers_and_limits() -> None:
-    created, errors, _ = run_create(
+    created = create_valid(
         pod_manifest({"resources": {"requests": {"cpu": "100m"}}}, resources={"limits": {"cpu": "1", "memory": "1Gi"}})
     )
-    assert error_texts(errors) == []
     assert created["spec"]["resources"]["requests"] == {"cpu": "100m", "memory": "1Gi"}
 
 
@@ -198,7 +203,7 @@ def test_pod_level_requests_must_cover_init_containers() -> None:
 
 def test_hostname_override_is_validated() -> None:
     assert pod_errors(hostnameOverride="a.b") == []
-    assert [text.partition(":")[0] for text in pod_errors(hostnameOverride="a" * 65)] == ["spec.hostnameOverride"]
+    assert fields_of(pod_errors(hostnameOverride="a" * 65)) == ["spec.hostnameOverride"]
     assert pod_errors(hostnameOverride="", hostNetwork=True, setHostnameAsFQDN=True)[:2] == [
         "spec.hostnameOverride: Forbidden: may not be specified when setHostnameAsFQDN is true",
         "spec.hostnameOverride: Forbidden: may not be specified when hostNetwork is true",
@@ -231,8 +236,8 @@ def test_only_sidecar_init_containers_may_restart_on_resize() -> None:
     [
         ("10.0.0.1", ""),
         ("fe80::1", ""),
-        ("10.0.0.256", "must be a valid IP address, (e.g. 10.9.8.7 or 2001:db8::ffff)"),
-        ("fe80::1%eth0", "must be a valid IP address, (e.g. 10.9.8.7 or 2001:db8::ffff)"),
+        ("10.0.0.256", BAD_IP),
+        ("fe80::1%eth0", BAD_IP),
         ("010.001.001.001", "must not have leading 0s"),
         ("::ffff:10.0.0.1", "must not be an IPv4-mapped IPv6 address"),
     ],

@@ -9,23 +9,22 @@ import orjson
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.core.pod.strategy import PodStrategy
 from kube32_sim.apis.core.pod.validation.status import get_pod_status_warnings
 from kube32_sim.apis.core.pod.validation.warnings import get_overlapping_path_warnings, get_pod_template_warnings
 from tests.support.objects import pod_manifest
 from tests.support.pod_validation import pod_status_errors
 from tests.support.strategies import (
-    context_of,
-    error_texts,
-    resource_type_of,
-    run_create,
-    run_update,
+    create_valid,
+    create_warnings,
+    fields_of,
     update_errors,
+    update_valid,
+    update_warnings,
 )
 
 
 def test_qos_class_is_immutable() -> None:
-    old = run_create(pod_manifest())[0]
+    old = create_valid(pod_manifest())
     assert pod_status_errors(old, {"phase": "Running"}) == []
     assert pod_status_errors(old, {"qosClass": "Guaranteed"}) == [
         'status.qosClass: Invalid value: "Guaranteed": field is immutable'
@@ -33,17 +32,16 @@ def test_qos_class_is_immutable() -> None:
 
 
 def test_status_update_preserves_omitted_observed_generations() -> None:
-    old = run_create(pod_manifest())[0]
+    old = create_valid(pod_manifest())
     old["status"] |= {"observedGeneration": 3, "conditions": [{"type": "Ready", "observedGeneration": 2}]}
     conditions = [{"type": "Ready", "status": "True"}, {"type": "PodScheduled", "status": "True"}]
-    new, errors = run_update(old, {**pod_manifest(), "status": {"conditions": conditions}}, "status")
-    assert not errors
+    new = update_valid(old, {**pod_manifest(), "status": {"conditions": conditions}}, "status")
     assert new["status"]["observedGeneration"] == 3
     assert [condition.get("observedGeneration") for condition in new["status"]["conditions"]] == [2, None]
 
 
 def test_pod_ips_allow_one_address_per_family() -> None:
-    old = run_create(pod_manifest())[0]
+    old = create_valid(pod_manifest())
     addresses = [{"ip": "10.0.0.1"}, {"ip": "10.0.0.1"}]
     assert pod_status_errors(old, {"podIP": "10.0.0.1", "podIPs": addresses}) == [
         'status.podIPs: Invalid value: [{"IP":"10.0.0.1"},{"IP":"10.0.0.1"}]: may specify no more than one IP for each '
@@ -54,7 +52,7 @@ def test_pod_ips_allow_one_address_per_family() -> None:
 
 
 def test_status_update_validates_conditions_nomination_and_generation() -> None:
-    old = run_create(pod_manifest(nodeName="n"))[0]
+    old = create_valid(pod_manifest(nodeName="n"))
     status = {"nominatedNodeName": "m", "observedGeneration": -1, "conditions": [{"type": "a b"}]}
     messages = pod_status_errors(old, status)
     assert messages[0].startswith('status.conditions[0].Type: Invalid value: "a b": name part must consist of')
@@ -80,8 +78,7 @@ def rule(action: str, *values: int) -> JsonObject:
 )
 def test_terminated_container_restarts_only_if_policy_allows(container: JsonObject, stays: bool) -> None:
     spec = {"restartPolicy": "Never", "containers": [{"name": "c", "image": "i", **container}]}
-    old, errors, _ = run_create(pod_manifest(**spec))
-    assert not errors
+    old = create_valid(pod_manifest(**spec))
     old["status"]["containerStatuses"] = [{"name": "c", "state": {"terminated": {"exitCode": 3}}}]
     messages = pod_status_errors(old, {"containerStatuses": [{"name": "c", "state": {"running": {}}}]})
     message = "status.containerStatuses[0].state: Forbidden: may not be transitioned to non-terminated state"
@@ -90,7 +87,7 @@ def test_terminated_container_restarts_only_if_policy_allows(container: JsonObje
 
 def test_extended_resource_claim_status_is_validated() -> None:
     resources = {"limits": {"example.com/a": "1"}}
-    old = run_create(pod_manifest(containers=[{"name": "c", "image": "i", "resources": resources}]))[0]
+    old = create_valid(pod_manifest(containers=[{"name": "c", "image": "i", "resources": resources}]))
     good = {"containerName": "c", "resourceName": "example.com/a", "requestName": "r"}
     claim = {"resourceClaimName": "x", "requestMappings": [good]}
     path = "status.extendedResourceClaimStatus"
@@ -100,10 +97,9 @@ def test_extended_resource_claim_status_is_validated() -> None:
         f"{path}.resourceClaimName: Required value",
     ]
     invalid = [good, good, {**good, "containerName": "d"}, {**good, "resourceName": "cpu"}]
-    assert [
-        text.partition(": ")[0]
-        for text in pod_status_errors(old, {"extendedResourceClaimStatus": {**claim, "requestMappings": invalid}})
-    ] == [
+    assert fields_of(
+        pod_status_errors(old, {"extendedResourceClaimStatus": {**claim, "requestMappings": invalid}})
+    ) == [
         f"{path}.requestMappings[1].containerName",
         f"{path}.requestMappings[1].resourceName",
         f"{path}.requestMappings[1].requestName",
@@ -113,7 +109,7 @@ def test_extended_resource_claim_status_is_validated() -> None:
 
 
 def test_claim_user_and_resource_health_statuses_are_validated() -> None:
-    old = run_create(pod_manifest())[0]
+    old = create_valid(pod_manifest())
     health = {"name": "cpu", "resources": [{"resourceID": "a", "health": "Odd"}]}
     container = {"name": "c", "image": "i", "user": {"linux": {"uid": -1, "gid": 0}}}
     status = {
@@ -141,9 +137,8 @@ def pod_with_resources(*, limits: JsonObject | None = None, **requests: str) -> 
 
 
 def test_resize_can_change_but_not_remove_requests() -> None:
-    old = run_create(pod_with_resources(cpu="1", memory="1Mi"))[0]
-    new, errors = run_update(old, pod_with_resources(cpu="2", memory="1Mi"), "resize")
-    assert not errors
+    old = create_valid(pod_with_resources(cpu="1", memory="1Mi"))
+    new = update_valid(old, pod_with_resources(cpu="2", memory="1Mi"), "resize")
     assert new["spec"]["containers"][0]["resources"]["requests"]["cpu"] == "2"
     assert resize_errors(old, pod_with_resources(cpu="2")) == [
         "spec.containers[0].resources.requests: Forbidden: resource requests cannot be removed"
@@ -151,12 +146,12 @@ def test_resize_can_change_but_not_remove_requests() -> None:
 
 
 def test_resize_can_lower_memory_limit() -> None:
-    old = run_create(pod_with_resources(limits={"memory": "2Mi"}, memory="1Mi"))[0]
+    old = create_valid(pod_with_resources(limits={"memory": "2Mi"}, memory="1Mi"))
     assert resize_errors(old, pod_with_resources(limits={"memory": "1Mi"}, memory="1Mi")) == []
 
 
 def test_resize_rejects_other_changes() -> None:
-    old = run_create(pod_with_resources(cpu="1"))[0]
+    old = create_valid(pod_with_resources(cpu="1"))
     only = "spec: Forbidden: only cpu and memory resources are mutable"
     assert resize_errors(old, pod_with_resources(**{"cpu": "1", "ephemeral-storage": "1"})) == [only]
     policy = [{"resourceName": "cpu", "restartPolicy": "NotRequired"}]
@@ -172,7 +167,7 @@ def test_resize_rejects_other_changes() -> None:
 
 def test_init_containers_can_be_resized() -> None:
     first = {"name": "first", "image": "i", "resources": {"requests": {"cpu": "1"}}}
-    old = run_create(pod_manifest({"resources": {"requests": {"cpu": "1"}}}, initContainers=[first]))[0]
+    old = create_valid(pod_manifest({"resources": {"requests": {"cpu": "1"}}}, initContainers=[first]))
     bigger = {**first, "resources": {"requests": {"cpu": "2"}}}
     assert resize_errors(old, pod_manifest({"resources": {"requests": {"cpu": "1"}}}, initContainers=[bigger])) == []
     more = {**first, "resources": {"requests": {"cpu": "1", "ephemeral-storage": "1"}}}
@@ -182,7 +177,7 @@ def test_init_containers_can_be_resized() -> None:
 
 
 def test_pod_level_resources_can_be_resized() -> None:
-    old = run_create(pod_manifest(resources={"requests": {"cpu": "1"}}))[0]
+    old = create_valid(pod_manifest(resources={"requests": {"cpu": "1"}}))
     assert resize_errors(old, pod_manifest(resources={"requests": {"cpu": "2"}})) == []
     assert resize_errors(old, pod_manifest()) == [
         'spec: Invalid value: "Burstable": Pod QOS Class may not change as a result of resizing',
@@ -197,23 +192,19 @@ def test_pod_level_resources_can_be_resized() -> None:
     ) == ["spec: Forbidden: only cpu and memory resources are mutable at pod-level"]
 
 
-def create_warnings(container: JsonObject | None = None, **spec: Any) -> list[str]:
-    _, errors, warnings = run_create(pod_manifest(container, **spec))
-    assert error_texts(errors) == []
-    return warnings
+def pod_warnings(container: JsonObject | None = None, **spec: Any) -> list[str]:
+    return create_warnings(pod_manifest(container, **spec))
 
 
 def test_pod_updates_produce_no_warnings() -> None:
-    old, _, warnings = run_create(pod_manifest(imagePullSecrets=[{"name": ""}]))
-    assert warnings
-    body = pod_manifest()
-    context = context_of(resource_type_of(body), body)
-    assert PodStrategy().get_warnings(old, old, context) == []
+    body = pod_manifest(imagePullSecrets=[{"name": ""}])
+    assert create_warnings(body)
+    assert update_warnings(create_valid(body), body) == []
 
 
 def test_non_canonical_ipv6_addresses_produce_warnings() -> None:
     config = {"nameservers": ["2001:DB8::1", "1.1.1.1"]}
-    assert create_warnings(dnsConfig=config, hostAliases=[{"ip": "2001:db8:0::1", "hostnames": ["h"]}]) == [
+    assert pod_warnings(dnsConfig=config, hostAliases=[{"ip": "2001:db8:0::1", "hostnames": ["h"]}]) == [
         'spec.dnsConfig.nameservers[0]: IPv6 address "2001:DB8::1" should be in RFC 5952 canonical format '
         '("2001:db8::1")',
         'spec.hostAliases[0].ip: IPv6 address "2001:db8:0::1" should be in RFC 5952 canonical format ("2001:db8::1")',
@@ -226,7 +217,7 @@ def test_non_canonical_ipv6_addresses_produce_warnings() -> None:
 
 def test_overlapping_volume_paths_produce_warnings() -> None:
     items = [{"key": "a", "path": "x"}, {"key": "b", "path": "x/y"}, {"key": "c", "path": "xy"}]
-    assert create_warnings(volumes=[{"name": "v", "configMap": {"name": "m", "items": items}}]) == [
+    assert pod_warnings(volumes=[{"name": "v", "configMap": {"name": "m", "items": items}}]) == [
         'volume "v" (ConfigMap "m"): overlapping paths: "x/y" with "x"'
     ]
     sources = [
@@ -234,7 +225,7 @@ def test_overlapping_volume_paths_produce_warnings() -> None:
         {"downwardAPI": {"items": [{"path": "t/l", "fieldRef": {"fieldPath": "metadata.name"}}]}},
         {},
     ]
-    assert create_warnings(volumes=[{"name": "v", "projected": {"sources": sources}}]) == [
+    assert pod_warnings(volumes=[{"name": "v", "projected": {"sources": sources}}]) == [
         'volume "v" (Projected): overlapping paths: "t/l" (DownwardAPI) with "t" (Secret "s")',
         'volume "v" (Projected) has no sources provided',
     ]
@@ -325,9 +316,7 @@ def test_duplicate_port_names_produce_warnings(
 def test_invalid_preferred_affinity_values_produce_warnings(value: str, warns: bool) -> None:
     expression = {"key": "k", "operator": "In", "values": ["fine", value]}
     preferred = [{"weight": 1, "preference": {"matchExpressions": [expression]}}]
-    messages = create_warnings(
-        affinity={"nodeAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": preferred}}
-    )
+    messages = pod_warnings(affinity={"nodeAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": preferred}})
     path = "spec.affinity.nodeAffinity.preferredDuringSchedulingIgnoredDuringExecution[0].preference"
     assert [text.partition(" is invalid, ")[0] for text in messages] == (
         [f"{path}.matchExpressions[0].values[1]: {value}"] if warns else []
@@ -335,7 +324,7 @@ def test_invalid_preferred_affinity_values_produce_warnings(value: str, warns: b
 
 
 def test_host_ip_without_host_port_produces_warning() -> None:
-    assert create_warnings({"ports": [{"containerPort": 80, "hostIP": "127.0.0.1"}]}) == [
+    assert pod_warnings({"ports": [{"containerPort": 80, "hostIP": "127.0.0.1"}]}) == [
         "spec.containers[0].ports[0]: hostIP set without hostPort: {Name: HostPort:0 ContainerPort:80 Protocol:TCP "
         "HostIP:127.0.0.1}"
     ]
@@ -344,7 +333,7 @@ def test_host_ip_without_host_port_produces_warning() -> None:
 def test_null_affinity_selector_produces_warning() -> None:
     terms = [{"weight": 1, "podAffinityTerm": {"topologyKey": "z"}}]
     field = "preferredDuringSchedulingIgnoredDuringExecution"
-    assert create_warnings(affinity={"podAffinity": {field: terms}}) == [
+    assert pod_warnings(affinity={"podAffinity": {field: terms}}) == [
         f"spec.affinity.podAffinity.{field}[0].podAffinityTerm.labelSelector: a null labelSelector results in matching "
         "no pod"
     ]

@@ -8,12 +8,12 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.defaults import get_default_pull_policy, set_pod_template_defaults
 from kube32_sim.apis.core.pod.resources import compute_qos_class
 from kube32_sim.apis.core.pod.strategy import PodStrategy
-from tests.support.objects import pod_manifest
-from tests.support.strategies import NOW, run_create, run_update
+from tests.support.objects import pod_manifest, with_metadata
+from tests.support.strategies import NOW, create_valid, run_create, update_valid
 
 
 def container_of(body: JsonObject) -> JsonObject:
-    created: JsonObject = run_create(body)[0]["spec"]["containers"][0]
+    created: JsonObject = create_valid(body)["spec"]["containers"][0]
     return created
 
 
@@ -106,7 +106,7 @@ def test_volumes_get_defaults() -> None:
         "e": {"downwardAPI": {"items": [{"path": "l", "fieldRef": {"fieldPath": "metadata.labels"}}]}},
     }
     volumes = [{"name": name, **source} for name, source in sources.items()]
-    created = run_create(pod_manifest(volumes=volumes, serviceAccount="sa"))[0]["spec"]
+    created = create_valid(pod_manifest(volumes=volumes, serviceAccount="sa"))["spec"]
     assert created["serviceAccountName"] == created["serviceAccount"] == "sa"
     assert created["volumes"][0] == {"name": "a", "emptyDir": {}}
     assert created["volumes"][1]["configMap"]["defaultMode"] == 420
@@ -126,40 +126,37 @@ def test_templates_skip_pod_only_defaults() -> None:
 
 
 def test_defaults_are_idempotent() -> None:
-    created = run_create(pod_manifest({"ports": [{"containerPort": 1}]}, volumes=[{"name": "v"}]))[0]
+    created = create_valid(pod_manifest({"ports": [{"containerPort": 1}]}, volumes=[{"name": "v"}]))
     before = repr(created)
     PodStrategy().set_defaults(created)
     assert repr(created) == before
 
 
 def test_gated_pod_gets_scheduling_gated_condition() -> None:
-    created = run_create(pod_manifest(schedulingGates=[{"name": "g"}]))[0]
+    created = create_valid(pod_manifest(schedulingGates=[{"name": "g"}]))
     condition = created["status"]["conditions"][0]
     assert (condition["type"], condition["status"], condition["reason"]) == ("PodScheduled", "False", "SchedulingGated")
     assert condition["lastTransitionTime"] == NOW
 
 
 def test_only_spec_changes_increment_generation() -> None:
-    old = run_create(pod_manifest())[0]
-    labelled = pod_manifest()
-    labelled["metadata"]["labels"] = {"a": "b"}
-    assert run_update(old, labelled)[0]["metadata"]["generation"] == 1
-    assert run_update(old, pod_manifest(activeDeadlineSeconds=5))[0]["metadata"]["generation"] == 2
+    old = create_valid(pod_manifest())
+    labelled = with_metadata(pod_manifest(), labels={"a": "b"})
+    assert update_valid(old, labelled)["metadata"]["generation"] == 1
+    assert update_valid(old, pod_manifest(activeDeadlineSeconds=5))["metadata"]["generation"] == 2
 
 
 def test_update_preserves_status() -> None:
-    old = run_create(pod_manifest())[0]
+    old = create_valid(pod_manifest())
     old["status"]["phase"] = "Running"
-    new, _ = run_update(old, {**pod_manifest(), "status": {"phase": "Failed"}})
+    new = update_valid(old, {**pod_manifest(), "status": {"phase": "Failed"}})
     assert new["status"]["phase"] == "Running"
 
 
 def test_status_update_preserves_spec() -> None:
-    old = run_create(pod_manifest())[0]
-    body = pod_manifest(nodeName="other")
-    body["metadata"]["labels"] = {"via": "status"}
-    new, errors = run_update(old, {**body, "status": {"phase": "Running", "podIP": "10.0.0.9"}}, "status")
-    assert not errors
+    old = create_valid(pod_manifest())
+    body = with_metadata(pod_manifest(nodeName="other"), labels={"via": "status"})
+    new = update_valid(old, {**body, "status": {"phase": "Running", "podIP": "10.0.0.9"}}, "status")
     assert new["spec"] == old["spec"]
     assert new["metadata"]["labels"] == {"via": "status"}
     assert new["status"] == {
@@ -172,12 +169,12 @@ def test_status_update_preserves_spec() -> None:
 
 def test_grace_period_depends_on_request_binding_and_phase() -> None:
     strategy = PodStrategy()
-    created = run_create(pod_manifest(nodeName="n"))[0]
+    created = create_valid(pod_manifest(nodeName="n"))
     assert strategy.get_grace_period(created, None) == 30
     assert strategy.get_grace_period(created, 5) == 5
     assert strategy.get_grace_period(created, -1) == 1
     assert strategy.get_grace_period({**created, "status": {"phase": "Succeeded"}}, None) == 0
-    assert strategy.get_grace_period(run_create(pod_manifest())[0], 5) == 0
+    assert strategy.get_grace_period(create_valid(pod_manifest()), 5) == 0
 
 
 @pytest.mark.parametrize(

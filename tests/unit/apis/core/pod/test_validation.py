@@ -12,10 +12,17 @@ from kube32_sim.apis.core.pod.defaults import set_pod_template_defaults
 from kube32_sim.apis.core.pod.validation.spec import validate_pod_template
 from kube32_sim.apis.core.pod.validation.warnings import get_pod_template_warnings
 from tests.support.objects import pod_manifest
-from tests.support.pod_validation import pod_errors
-from tests.support.strategies import error_texts, run_create, run_update, update_errors
+from tests.support.pod_validation import AT, pod_errors
+from tests.support.strategies import (
+    create_valid,
+    create_warnings,
+    error_texts,
+    run_create,
+    update_errors,
+    update_valid,
+)
+from tests.support.validation_messages import BAD_IP, BAD_NAME_PART
 
-AT = "spec.containers[0]"  # field path of the container under test
 GRPC = {"grpc": {"port": 1}}
 RANGE = "must be between 1 and 65535, inclusive"
 
@@ -59,11 +66,7 @@ CONTAINER_CASES: list[tuple[JsonObject, list[str]]] = [
     ),
     (
         {"env": [{"name": "A", "valueFrom": {"fieldRef": {"fieldPath": "metadata.labels['a b']"}}}]},
-        [
-            f'{AT}.env[0].valueFrom.fieldRef: Invalid value: "a b": name part must consist of alphanumeric characters, '
-            "'-', '_' or '.', and must start and end with an alphanumeric character (e.g. 'MyName',  or 'my.name',  or "
-            "'123-abc', regex used for validation is '([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9]')"
-        ],
+        [f'{AT}.env[0].valueFrom.fieldRef: Invalid value: "a b": {BAD_NAME_PART}'],
     ),
     ({"volumeMounts": [{"name": "v", "mountPath": "/v"}]}, [f'{AT}.volumeMounts[0].name: Not found: "v"']),
     (
@@ -213,8 +216,7 @@ def test_template_validation_skips_pod_only_rules() -> None:
 
 
 def spec_update_errors(change: JsonObject, **spec: Any) -> list[str]:
-    old, errors, _ = run_create(pod_manifest(**spec))
-    assert not errors
+    old = create_valid(pod_manifest(**spec))
     new = pod_manifest(**spec)
     new["spec"].update(change)
     return update_errors(old, new)
@@ -274,7 +276,7 @@ def test_negative_grace_period_becomes_one_second() -> None:
 
 
 def status_update_errors(old_status: JsonObject, new_status: JsonObject, **spec: Any) -> list[str]:
-    old, _, _ = run_create(pod_manifest(**spec))
+    old = create_valid(pod_manifest(**spec))
     old["status"] |= old_status
     return update_errors(old, {**pod_manifest(**spec), "status": new_status}, "status")
 
@@ -293,26 +295,18 @@ def test_terminated_container_restart_depends_on_restart_policy() -> None:
 
 def test_status_pod_ip_is_validated() -> None:
     assert status_update_errors({}, {"podIP": "10.0.0.1"}) == []
-    assert status_update_errors({}, {"podIP": "x"}) == [
-        'status.podIPs[0]: Invalid value: "x": must be a valid IP address, (e.g. 10.9.8.7 or 2001:db8::ffff)'
-    ]
+    assert status_update_errors({}, {"podIP": "x"}) == [f'status.podIPs[0]: Invalid value: "x": {BAD_IP}']
 
 
 def test_ephemeral_containers_can_be_added_but_not_removed() -> None:
-    old, _, _ = run_create(pod_manifest())
+    old = create_valid(pod_manifest())
     body = pod_manifest()
     body["spec"]["ephemeralContainers"] = [{"name": "debug", "image": "i", "targetContainerName": "c"}]
-    new, errors = run_update(old, body, "ephemeralcontainers")
-    assert not errors
+    new = update_valid(old, body, "ephemeralcontainers")
     assert new["metadata"]["generation"] == 2
-    _, errors = run_update(new, pod_manifest(), "ephemeralcontainers")
-    assert error_texts(errors) == [
+    assert update_errors(new, pod_manifest(), "ephemeralcontainers") == [
         'spec.ephemeralContainers: Forbidden: existing ephemeral containers "debug" may not be removed\n'
     ]
-
-
-def create_warnings(body: JsonObject) -> list[str]:
-    return run_create(body)[2]
 
 
 def test_dotted_name_deprecated_label_and_duplicate_env_warn() -> None:

@@ -11,19 +11,25 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.apiserver.registry.service_allocation import ServiceAllocators, allocate
 from tests.support.objects import service_manifest
-from tests.support.strategies import create_errors, run_create, run_update, update_errors
+from tests.support.strategies import (
+    builtin_object,
+    create_errors,
+    create_valid,
+    fields_of,
+    update_errors,
+    update_valid,
+)
 
 
 def create_service(allocators: ServiceAllocators, **spec: Any) -> JsonObject:
-    obj, errors, _ = run_create(service_manifest(**spec))
-    assert errors == []
+    obj = create_valid(service_manifest(**spec))
     allocate(obj, None, allocators)
     allocators.observe(obj, None)
     return obj
 
 
 def allocation_error(allocators: ServiceAllocators, **spec: Any) -> str:
-    obj = run_create(service_manifest(**spec))[0]
+    obj = create_valid(service_manifest(**spec))
     with pytest.raises(ApiError) as caught:
         allocate(obj, None, allocators)
     assert caught.value.code == 422
@@ -115,7 +121,7 @@ def test_unavailable_ip_port_or_family_is_rejected(spec: JsonObject, expected: s
 
 def test_allocation_takes_effect_only_when_service_is_stored() -> None:
     allocators = ServiceAllocators()
-    dry = run_create(service_manifest(clusterIP="10.96.7.7"))[0]
+    dry = create_valid(service_manifest(clusterIP="10.96.7.7"))
     allocate(dry, None, allocators)
     created = create_service(allocators, clusterIP="10.96.7.7")
     assert "already allocated" in allocation_error(allocators, clusterIP="10.96.7.7")
@@ -148,8 +154,7 @@ def test_service_allocation_is_determined_by_seed() -> None:
 def test_update_preserves_omitted_allocations() -> None:
     allocators = ServiceAllocators()
     old = create_service(allocators, type="NodePort")
-    new, errors = run_update(old, service_manifest(type="NodePort"))
-    assert errors == []
+    new = update_valid(old, service_manifest(type="NodePort"))
     allocate(new, old, allocators)
     assert new["spec"] == old["spec"]
 
@@ -158,17 +163,15 @@ def test_type_change_releases_node_ports_and_cluster_ip() -> None:
     allocators = ServiceAllocators()
     old = create_service(allocators, type="NodePort")
     body = service_manifest(**(old["spec"] | {"type": "ClusterIP"}))
-    plain, errors = run_update(old, body)
-    assert errors == []
+    plain = update_valid(old, body)
     assert "nodePort" not in plain["spec"]["ports"][0]
     assert "externalTrafficPolicy" not in plain["spec"]
     allocators.observe(plain, old)
     port = old["spec"]["ports"][0]["nodePort"]
     create_service(allocators, type="NodePort", ports=[{"port": 80, "nodePort": port}])
-    external, errors = run_update(
+    external = update_valid(
         plain, service_manifest(**(plain["spec"] | {"type": "ExternalName", "externalName": "x.y"}))
     )
-    assert errors == []
     assert "clusterIP" not in external["spec"]
     assert "ipFamilies" not in external["spec"]
 
@@ -219,14 +222,11 @@ def test_invalid_services_are_rejected(spec: JsonObject, expected: list[str]) ->
 
 
 def test_network_policies_default_their_types_and_protocols() -> None:
-    body = {
-        "apiVersion": "networking.k8s.io/v1",
-        "kind": "NetworkPolicy",
-        "metadata": {"name": "n"},
-        "spec": {"podSelector": {}, "egress": [{"ports": [{"port": 53}], "to": [{"ipBlock": {"cidr": "10.0.0.0/8"}}]}]},
-    }
-    obj, errors, _ = run_create(body)
-    assert errors == []
+    body = builtin_object(
+        "NetworkPolicy",
+        spec={"podSelector": {}, "egress": [{"ports": [{"port": 53}], "to": [{"ipBlock": {"cidr": "10.0.0.0/8"}}]}]},
+    )
+    obj = create_valid(body)
     assert obj["spec"]["policyTypes"] == ["Ingress", "Egress"]
     assert obj["spec"]["egress"][0]["ports"] == [{"port": 53, "protocol": "TCP"}]
     body["spec"]["egress"][0]["to"] = [{"ipBlock": {"cidr": "10.0.0.0/8", "except": ["11.0.0.0/16"]}}]
@@ -237,11 +237,11 @@ def test_network_policies_default_their_types_and_protocols() -> None:
 
 def test_ingress_hosts_paths_and_backends_are_validated() -> None:
     def body(**spec: Any) -> JsonObject:
-        return {"apiVersion": "networking.k8s.io/v1", "kind": "Ingress", "metadata": {"name": "i"}, "spec": spec}
+        return builtin_object("Ingress", spec=spec)
 
     good = {"service": {"name": "s", "port": {"number": 80}}}
-    obj, errors, _ = run_create(body(defaultBackend=good))
-    assert (errors, obj["status"]) == ([], {"loadBalancer": {}})
+    obj = create_valid(body(defaultBackend=good))
+    assert obj["status"] == {"loadBalancer": {}}
     paths = [{"path": "x", "pathType": "Prefix", "backend": {"service": {"name": "s", "port": {}}}}]
     assert create_errors(body(rules=[{"host": "10.0.0.1", "http": {"paths": paths}}])) == [
         'spec.rules[0].host: Invalid value: "10.0.0.1": must be a DNS name, not an IP address',
@@ -259,14 +259,13 @@ def test_endpoint_slice_is_defaulted_validated_and_tracks_generation() -> None:
         "endpoints": [{"addresses": ["10.1.2.3"]}],
         "ports": [{"port": 80}],
     }
-    old, errors, _ = run_create(body)
-    assert errors == []
+    old = create_valid(body)
     assert old["ports"] == [{"name": "", "port": 80, "protocol": "TCP"}]
     relabelled = body | {"metadata": {"name": "e", "labels": {"a": "c"}}}
-    assert run_update(old, relabelled)[0]["metadata"]["generation"] == 2
+    assert update_valid(old, relabelled)["metadata"]["generation"] == 2
     invalid = body | {"endpoints": [{"addresses": ["2001:db8::1"]}]}
-    assert [error.field for error in run_create(invalid)[1]] == ["endpoints[0].addresses"]
-    assert [error.field for error in run_update(old, body | {"addressType": "IPv6"})[1]][-1] == "addressType"
+    assert fields_of(create_errors(invalid)) == ["endpoints[0].addresses"]
+    assert fields_of(update_errors(old, body | {"addressType": "IPv6"}))[-1] == "addressType"
 
 
 def test_allocating_all_node_ports_takes_linear_time() -> None:

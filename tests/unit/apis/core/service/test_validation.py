@@ -10,7 +10,16 @@ from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.registry.service_allocation import ServiceAllocators, allocate
 from tests.support.objects import service_manifest
-from tests.support.strategies import create_errors, error_texts, run_create, run_update, update_errors
+from tests.support.strategies import (
+    builtin_object,
+    create_errors,
+    create_valid,
+    create_warnings,
+    run_create,
+    update_errors,
+    update_valid,
+)
+from tests.support.validation_messages import BAD_IP, BAD_NAME_PART
 
 BALANCER = "may only be used when `type` is 'LoadBalancer'"
 RANGES = "service.beta.kubernetes.io/load-balancer-source-ranges"
@@ -18,8 +27,7 @@ HINTS, MODE = "service.kubernetes.io/topology-aware-hints", "service.kubernetes.
 
 
 def create_service(allocators: ServiceAllocators, **spec: Any) -> JsonObject:
-    obj, errors, _ = run_create(service_manifest(**spec))
-    assert errors == []
+    obj = create_valid(service_manifest(**spec))
     allocate(obj, None, allocators)
     allocators.observe(obj, None)
     return obj
@@ -27,8 +35,7 @@ def create_service(allocators: ServiceAllocators, **spec: Any) -> JsonObject:
 
 def update_service(old: JsonObject, allocators: ServiceAllocators, **spec: Any) -> JsonObject:
     """Return the result of replacing a Service's spec."""
-    obj, errors = run_update(old, service_manifest(**spec))
-    assert errors == []
+    obj = update_valid(old, service_manifest(**spec))
     allocate(obj, old, allocators)
     return obj
 
@@ -36,8 +43,7 @@ def update_service(old: JsonObject, allocators: ServiceAllocators, **spec: Any) 
 def patch_service(old: JsonObject, allocators: ServiceAllocators, **spec: Any) -> JsonObject:
     """Return the result of merging fields into a Service's spec. None removes a field."""
     after = {key: value for key, value in (old["spec"] | spec).items() if value is not None}
-    obj, errors = run_update(old, {"apiVersion": "v1", "kind": "Service", "metadata": {"name": "s"}, "spec": after})
-    assert error_texts(errors) == []
+    obj = update_valid(old, builtin_object("Service", "s", spec=after))
     allocate(obj, old, allocators)
     return obj
 
@@ -55,7 +61,7 @@ def allocation_error(obj: JsonObject, old: JsonObject | None, allocators: Servic
         # Cluster IP errors suppress all other errors.
         (
             {"clusterIP": "x", "ports": []},
-            ['spec.clusterIPs[0]: Invalid value: "x": must be a valid IP address, (e.g. 10.9.8.7 or 2001:db8::ffff)'],
+            [f'spec.clusterIPs[0]: Invalid value: "x": {BAD_IP}'],
         ),
         ({"clusterIP": "10.96.000.1"}, ['spec.clusterIPs[0]: Invalid value: "10.96.000.1": must not have leading 0s']),
         (
@@ -89,12 +95,7 @@ def allocation_error(obj: JsonObject, old: JsonObject | None, allocators: Servic
         # Errors in other fields.
         (
             {"type": "LoadBalancer", "loadBalancerClass": "a b", "ports": [{"port": 10250}]},
-            [
-                'spec.loadBalancerClass: Invalid value: "a b": name part must consist of alphanumeric characters, '
-                "'-', '_' or '.', and must start and end with an alphanumeric character (e.g. 'MyName',  or "
-                "'my.name',  or '123-abc', regex used for validation is "
-                "'([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9]')"
-            ],
+            [f'spec.loadBalancerClass: Invalid value: "a b": {BAD_NAME_PART}'],
         ),
         ({"loadBalancerClass": "a b"}, [f"spec.loadBalancerClass: Forbidden: {BALANCER}"]),
         ({"allocateLoadBalancerNodePorts": False}, [f"spec.allocateLoadBalancerNodePorts: Forbidden: {BALANCER}"]),
@@ -213,7 +214,7 @@ def test_invalid_updates_are_rejected(before: JsonObject, after: JsonObject, exp
     ],
 )
 def test_single_stack_cluster_rejects_ipv6_and_network_address(spec: JsonObject, expected: str) -> None:
-    assert allocation_error(run_create(service_manifest(**spec))[0], None, ServiceAllocators()) == expected
+    assert allocation_error(create_valid(service_manifest(**spec)), None, ServiceAllocators()) == expected
 
 
 def test_prefer_dual_stack_falls_back_to_single_stack() -> None:
@@ -226,7 +227,7 @@ def test_selectorless_headless_downgrade_requires_single_stack_policy() -> None:
     both = create_service(allocators, clusterIP="None")
     single = patch_service(both, allocators, ipFamilyPolicy="SingleStack")["spec"]
     assert (single["ipFamilies"], single["ipFamilyPolicy"]) == (["IPv4"], "SingleStack")
-    shorter = run_update(both, service_manifest(clusterIP="None", ipFamilies=["IPv4"]))[0]
+    shorter = update_valid(both, service_manifest(clusterIP="None", ipFamilies=["IPv4"]))
     assert allocation_error(shorter, both, allocators) == (
         "spec.ipFamilyPolicy: Invalid value: \"RequireDualStack\": must be 'SingleStack' to release the secondary IP "
         "family"
@@ -239,7 +240,7 @@ DNS = [{"name": "tcp", "port": 53}, {"name": "udp", "port": 53, "protocol": "UDP
 def test_node_port_is_exclusive_across_protocols() -> None:
     allocators = ServiceAllocators()
     create_service(allocators, type="NodePort", ports=[{"port": 80, "nodePort": 30001}])
-    other = run_create(service_manifest(type="NodePort", ports=[{"port": 80, "protocol": "UDP", "nodePort": 30001}]))[0]
+    other = create_valid(service_manifest(type="NodePort", ports=[{"port": 80, "protocol": "UDP", "nodePort": 30001}]))
     taken = "spec.ports[0].nodePort: Invalid value: 30001: provided port is already allocated"
     assert allocation_error(other, None, allocators) == taken
 
@@ -254,7 +255,7 @@ def test_explicit_node_port_is_shared_only_within_same_port() -> None:
     ]
     first = {"name": "a", "port": 80, "nodePort": 30001}
     apart = [first, {"name": "b", "port": 81, "protocol": "UDP", "nodePort": 30001}]
-    invalid = run_create(service_manifest(type="NodePort", ports=apart))[0]
+    invalid = create_valid(service_manifest(type="NodePort", ports=apart))
     assert allocation_error(invalid, None, ServiceAllocators()).startswith(
         "spec.ports[1].nodePort: Invalid value: 30001: provided port"
     )
@@ -262,7 +263,7 @@ def test_explicit_node_port_is_shared_only_within_same_port() -> None:
 
 def test_node_port_cannot_be_allocated_twice_in_one_service() -> None:
     ports = [{"name": name, "port": port, "nodePort": 30001} for name, port in (("a", 80), ("b", 81))]
-    invalid = run_create(service_manifest(type="NodePort", ports=ports))[0]
+    invalid, _, _ = run_create(service_manifest(type="NodePort", ports=ports))
     taken = "spec.ports[1].nodePort: Invalid value: 30001: provided port is already allocated"
     assert allocation_error(invalid, None, ServiceAllocators()) == taken
 
@@ -272,7 +273,7 @@ def test_explicit_node_port_is_checked_when_allocation_is_disabled() -> None:
     create_service(allocators, type="NodePort", ports=[{"port": 80, "nodePort": 30001}])
     plain = {"type": "LoadBalancer", "allocateLoadBalancerNodePorts": False}
     assert "nodePort" not in create_service(allocators, **plain)["spec"]["ports"][0]
-    explicit = run_create(service_manifest(**plain, ports=[{"port": 80, "nodePort": 30001}]))[0]
+    explicit = create_valid(service_manifest(**plain, ports=[{"port": 80, "nodePort": 30001}]))
     assert allocation_error(explicit, None, allocators).endswith("provided port is already allocated")
 
 
@@ -330,7 +331,7 @@ def test_type_change_clears_load_balancer_status() -> None:
         (
             {"ip": "x", "ipMode": "Odd"},
             [
-                'ip: Invalid value: "x": must be a valid IP address, (e.g. 10.9.8.7 or 2001:db8::ffff)',
+                f'ip: Invalid value: "x": {BAD_IP}',
                 'ipMode: Unsupported value: "Odd": supported values: "Proxy", "VIP"',
             ],
         ),
@@ -376,15 +377,15 @@ def test_load_balancer_status_is_validated(entry: JsonObject, expected: list[str
     ],
 )
 def test_ignored_and_deprecated_fields_produce_warnings(spec: JsonObject, expected: list[str]) -> None:
-    assert run_create(service_manifest(**spec))[2] == expected
+    assert create_warnings(service_manifest(**spec)) == expected
 
 
 def test_allocation_continues_in_additional_range() -> None:
     allocators = ServiceAllocators(cidr="10.0.0.0/28")
     assert [create_service(allocators)["spec"]["clusterIP"] for _ in range(14)][-1] == "10.0.0.14"
-    assert "range is full" in allocation_error(run_create(service_manifest())[0], None, allocators)
+    assert "range is full" in allocation_error(create_valid(service_manifest()), None, allocators)
     allocators.add_range("more", "10.0.0.0/27")
     allocators.add_range("six", "fd00::/64")
     assert create_service(allocators)["spec"]["clusterIP"] == "10.0.0.17"
     allocators.drop_range("more", "10.0.0.0/27")
-    assert "range is full" in allocation_error(run_create(service_manifest())[0], None, allocators)
+    assert "range is full" in allocation_error(create_valid(service_manifest()), None, allocators)
