@@ -104,6 +104,17 @@ def test_invalid_webhook_is_rejected(fields: JsonObject, expected: list[str]) ->
     assert_start_with(errors, [f"webhooks[0]{start}" for start in expected])
 
 
+def test_webhooks_are_defaulted_and_need_unique_names() -> None:
+    webhook = WEBHOOK | {"clientConfig": {"service": {"name": "s", "namespace": "n"}}}
+    obj = create_valid(builtin_object("MutatingWebhookConfiguration", webhooks=[webhook]))
+    result = obj["webhooks"][0]
+    assert (result["failurePolicy"], result["matchPolicy"], result["timeoutSeconds"]) == ("Fail", "Equivalent", 10)
+    assert (result["reinvocationPolicy"], result["rules"][0]["scope"]) == ("Never", "*")
+    assert result["clientConfig"]["service"]["port"] == 443
+    twice = builtin_object("ValidatingWebhookConfiguration", webhooks=[webhook, webhook])
+    assert create_errors(twice) == ['webhooks[1].name: Duplicate value: "a.example.com"']
+
+
 def policy(**spec: Any) -> JsonObject:
     defaults = {"matchConstraints": {"resourceRules": [RULE]}, "validations": [{"expression": "true"}]}
     return builtin_object("ValidatingAdmissionPolicy", spec=defaults | spec)
@@ -200,6 +211,27 @@ def request(**spec: Any) -> JsonObject:
 )
 def test_invalid_csr_is_rejected(spec: JsonObject, expected: list[str]) -> None:
     assert_start_with(create_errors(request(**spec)), expected)
+
+
+def test_csr_approval_changes_only_through_approval_subresource() -> None:
+    approved = {"type": "Approved", "status": "True", "reason": "Asked"}
+    body = request(signerName="kubernetes.io/kube-apiserver-client") | {"status": {"conditions": [approved]}}
+    old = create_valid(body)
+    assert old["status"] == {}
+    assert old["spec"]["username"] == "system:admin"
+    assert update_errors(old, body, "status") == [
+        'status.conditions: Forbidden: updates may not add a condition of type "Approved"'
+    ]
+    result = update_valid(old, body, "approval")
+    times = {"lastTransitionTime": NOW, "lastUpdateTime": NOW}
+    assert result["status"]["conditions"] == [approved | times]
+    both = body | {"status": {"conditions": [approved, approved | {"type": "Denied"}]}}
+    assert update_errors(old, both, "approval") == [
+        'status.conditions: Invalid value: "Denied": Approved and Denied conditions are mutually exclusive'
+    ]
+    assert update_errors(result, body | {"status": {}}, "approval") == [
+        'status.conditions: Forbidden: updates may not remove a condition of type "Approved"'
+    ]
 
 
 def test_issued_certificate_is_immutable() -> None:

@@ -7,38 +7,34 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
-from tests.support.objects import deployment_manifest, pod_template, with_kind, with_metadata, workload
+from tests.support.objects import (
+    claim_manifest,
+    container,
+    deployment_manifest,
+    pod_template,
+    with_kind,
+    with_metadata,
+    workload,
+)
 from tests.support.strategies import (
-    UID,
     builtin_object,
     create_errors,
     create_valid,
-    create_warnings,
     fields_of,
     run_create,
     update_errors,
     update_valid,
 )
 
-POD: JsonObject = {"containers": [{"name": "app", "image": "nginx:1.25"}]}
-
-
-CLAIM: JsonObject = {
-    "metadata": {"name": "data"},
-    "spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}},
-}
+CLAIM = {"metadata": {"name": "data"}, "spec": claim_manifest("data")["spec"]}
 
 
 def daemon_set(**spec: Any) -> JsonObject:
     return with_kind("DaemonSet", workload("w", **spec))
 
 
-def job(**spec: Any) -> JsonObject:
-    return builtin_object("Job", "w", spec={"template": {"spec": {**POD, "restartPolicy": "Never"}}} | spec)
-
-
-def cron_job(schedule: str, **spec: Any) -> JsonObject:
-    return builtin_object("CronJob", "w", spec={"schedule": schedule, "jobTemplate": {"spec": job()["spec"]}} | spec)
+def stateful_set(**spec: Any) -> JsonObject:
+    return builtin_object("StatefulSet", **workload("w", serviceName="pg", **spec))
 
 
 def test_deployment_gets_defaults() -> None:
@@ -147,163 +143,8 @@ def test_daemon_set_requires_restart_policy_always(policy: str) -> None:
     ]
 
 
-@pytest.mark.parametrize(
-    ("rolling", "expected"),
-    [
-        ({"maxUnavailable": 0}, "maxUnavailable: Required value: cannot be 0 when maxSurge is 0"),
-        ({"maxSurge": 1}, "maxSurge: Invalid value: 1: may not be set when maxUnavailable is non-zero"),
-        ({"maxUnavailable": "101%"}, 'maxUnavailable: Invalid value: "101%": must not be greater than 100%'),
-    ],
-)
-def test_invalid_daemon_set_rolling_update_is_rejected(rolling: JsonObject, expected: str) -> None:
-    body = daemon_set(updateStrategy={"rollingUpdate": rolling})
-    assert create_errors(body) == [f"spec.updateStrategy.rollingUpdate.{expected}"]
-
-
-def test_job_gets_generated_selector_labels_and_defaults() -> None:
-    obj = create_valid(job())
-    labels = {
-        "batch.kubernetes.io/controller-uid": UID,
-        "batch.kubernetes.io/job-name": "w",
-        "controller-uid": UID,
-        "job-name": "w",
-    }
-    assert obj["metadata"]["labels"] == obj["spec"]["template"]["metadata"]["labels"] == labels
-    assert obj["spec"]["selector"] == {"matchLabels": {"batch.kubernetes.io/controller-uid": UID}}
-    rest = {key: value for key, value in obj["spec"].items() if key not in ("selector", "template")}
-    assert rest == {
-        "backoffLimit": 6,
-        "completionMode": "NonIndexed",
-        "completions": 1,
-        "manualSelector": False,
-        "parallelism": 1,
-        "podReplacementPolicy": "TerminatingOrFailed",
-        "suspend": False,
-    }
-
-
-def test_parallel_jobs_have_no_default_completions() -> None:
-    assert "completions" not in create_valid(job(parallelism=3))["spec"]
-    assert create_valid(job(completions=4))["spec"]["parallelism"] == 1
-    indexed = create_valid(job(completionMode="Indexed", completions=2, backoffLimitPerIndex=1))["spec"]
-    assert indexed["backoffLimit"] == 2147483647
-
-
-@pytest.mark.parametrize(
-    ("policy", "expected"),
-    [
-        (None, 'Required value: valid values: "OnFailure", "Never"'),
-        ("Always", 'Required value: valid values: "OnFailure", "Never"'),
-        ("Never", ""),
-        ("OnFailure", ""),
-    ],
-)
-def test_job_requires_restart_policy_never_or_on_failure(policy: str | None, expected: str) -> None:
-    pod = POD if policy is None else {**POD, "restartPolicy": policy}
-    errors = create_errors(job(template={"spec": pod}))
-    assert errors == ([f"spec.template.spec.restartPolicy: {expected}"] if expected else [])
-
-
-@pytest.mark.parametrize(
-    ("spec", "expected"),
-    [
-        ({"backoffLimit": -1}, "spec.backoffLimit: Invalid value: -1: must be greater than or equal to 0"),
-        (
-            {"completionMode": "Odd"},
-            'spec.completionMode: Unsupported value: "Odd": supported values: "NonIndexed", "Indexed"',
-        ),
-        ({"backoffLimitPerIndex": 1}, "spec.backoffLimitPerIndex: Invalid value: 1: requires indexed completion mode"),
-        (
-            {
-                "podFailurePolicy": {
-                    "rules": [{"action": "FailJob", "onExitCodes": {"operator": "In", "values": [2, 1]}}]
-                }
-            },
-            "spec.podFailurePolicy.rules[0].onExitCodes.values: Invalid value: [2,1]: must be ordered",
-        ),
-        (
-            {"podReplacementPolicy": "Odd"},
-            'spec.podReplacementPolicy: Unsupported value: "Odd": supported values: "Failed", "TerminatingOrFailed"',
-        ),
-    ],
-)
-def test_invalid_job_is_rejected(spec: JsonObject, expected: str) -> None:
-    assert create_errors(job(**spec)) == [expected]
-
-
-def test_job_update_allows_only_mutable_fields() -> None:
-    old = create_valid(job())
-    body = job(suspend=True, parallelism=2, completions=1, **_generated_fields(old))
-    assert update_errors(old, body) == []
-    body["spec"]["completions"] = 5
-    assert update_errors(old, body) == ["spec.completions: Invalid value: 5: field is immutable"]
-    other = job(completions=1, parallelism=1, **_generated_fields(old))
-    other["spec"]["template"]["spec"]["nodeSelector"] = {"x": "y"}
-    running = update_errors(old, other)
-    assert fields_of(running) == ["spec.template"]
-    old["spec"]["suspend"] = True
-    assert update_errors(old, other) == []
-
-
-def _generated_fields(old: JsonObject) -> JsonObject:
-    metadata = {"labels": dict(old["spec"]["template"]["metadata"]["labels"])}
-    template = {"metadata": metadata, "spec": {**POD, "restartPolicy": "Never"}}
-    return {"selector": old["spec"]["selector"], "template": template}
-
-
-def test_job_name_that_is_not_a_dns_label_causes_warning() -> None:
-    body = with_metadata(job(), name="with.dot")
-    assert create_warnings(body) == [
-        "metadata.name: this is used in Pod names and hostnames, which can result in surprising behavior; "
-        "a DNS label is recommended: [must not contain dots]"
-    ]
-
-
-@pytest.mark.parametrize(
-    ("schedule", "expected"),
-    [
-        ("*/5 * * * *", ""),
-        ("0 0-6/2,12 1 jan-DEC MON-fri", ""),
-        ("@daily", ""),
-        ("@every 1h30m", ""),
-        ("@every 2562047h47m1μs", ""),
-        ("* * * *", "expected exactly 5 fields, found 4: [* * * *]"),
-        ("61 * * * *", "end of range (61) above maximum (59): 61"),
-        ("0 0 0 * *", "beginning of range (0) below minimum (1): 0"),
-        ("5-3 * * * *", "beginning of range (5) beyond end of range (3): 5-3"),
-        ("x * * * *", 'failed to parse int from x: strconv.Atoi: parsing "x": invalid syntax'),
-        ("*/0 * * * *", "step of range should be a positive number: */0"),
-        ("@sometimes", "unrecognized descriptor: @sometimes"),
-        ("TZ=UTC * * * * *", "cannot use TZ or CRON_TZ in schedule, use timeZone field instead"),
-        (
-            "9" * 5000 + " * * * *",
-            f'failed to parse int from {"9" * 5000}: strconv.Atoi: parsing "{"9" * 5000}": value out of range',
-        ),
-    ],
-)
-def test_cron_schedule_is_validated(schedule: str, expected: str) -> None:
-    errors = create_errors(cron_job(schedule))
-    assert [error.partition('": ')[2] for error in errors] == ([expected] if expected else [])
-
-
-def test_cron_job_gets_defaults() -> None:
-    obj = create_valid(cron_job("0 0 * * *"))
-    rest = {key: value for key, value in obj["spec"].items() if key != "jobTemplate"}
-    assert rest == {
-        "concurrencyPolicy": "Allow",
-        "failedJobsHistoryLimit": 1,
-        "schedule": "0 0 * * *",
-        "successfulJobsHistoryLimit": 3,
-        "suspend": False,
-    }
-    assert "backoffLimit" not in obj["spec"]["jobTemplate"]["spec"]
-
-
 def test_stateful_set_defaults_claims_and_rejects_immutable_field_update() -> None:
-    def body(**spec: Any) -> JsonObject:
-        return deployment_manifest("w", serviceName="pg", **spec) | {"kind": "StatefulSet"}
-
-    old = create_valid(body(volumeClaimTemplates=[CLAIM]))
+    old = create_valid(stateful_set(volumeClaimTemplates=[CLAIM]))
     assert old["status"] == {"replicas": 0, "availableReplicas": 0}
     claim = old["spec"]["volumeClaimTemplates"][0]
     assert (claim["kind"], claim["spec"]["volumeMode"], claim["status"]) == (
@@ -311,9 +152,9 @@ def test_stateful_set_defaults_claims_and_rejects_immutable_field_update() -> No
         "Filesystem",
         {"phase": "Pending"},
     )
-    old = create_valid(body())
-    assert update_errors(old, body(replicas=3, minReadySeconds=1)) == []
-    assert update_errors(old, body(podManagementPolicy="Parallel")) == [
+    old = create_valid(stateful_set())
+    assert update_errors(old, stateful_set(replicas=3, minReadySeconds=1)) == []
+    assert update_errors(old, stateful_set(podManagementPolicy="Parallel")) == [
         "spec: Forbidden: updates to statefulset spec for fields other than 'replicas', 'ordinals', 'template', "
         "'updateStrategy', 'revisionHistoryLimit', 'persistentVolumeClaimRetentionPolicy' and 'minReadySeconds' are "
         "forbidden"
@@ -321,11 +162,9 @@ def test_stateful_set_defaults_claims_and_rejects_immutable_field_update() -> No
 
 
 def test_stateful_set_containers_can_mount_claim_templates() -> None:
-    def errors_for(*, volumes: Any = (), **container: Any) -> list[str]:
-        spec = {"containers": [POD["containers"][0] | container], "volumes": list(volumes)}
-        template = pod_template("w", **spec)
-        body = deployment_manifest("w", serviceName="pg", volumeClaimTemplates=[CLAIM], template=template)
-        return create_errors(body | {"kind": "StatefulSet"})
+    def errors_for(*, volumes: Any = (), **fields: Any) -> list[str]:
+        template = pod_template("w", containers=[container(**fields)], volumes=list(volumes))
+        return create_errors(stateful_set(volumeClaimTemplates=[CLAIM], template=template))
 
     assert errors_for(volumeMounts=[{"name": "data", "mountPath": "/data"}]) == []
     assert errors_for(volumeDevices=[{"name": "data", "devicePath": "/dev/x"}]) == []
@@ -337,11 +176,9 @@ def test_stateful_set_containers_can_mount_claim_templates() -> None:
 
 
 def test_replication_controller_defaults_selector_and_labels_from_template() -> None:
-    body = builtin_object(
-        "ReplicationController", "w", spec={"template": {"metadata": {"labels": {"a": "b"}}, "spec": POD}}
-    )
+    body = builtin_object("ReplicationController", "w", spec={"template": pod_template("w")})
     obj = create_valid(body)
-    assert obj["spec"]["selector"] == obj["metadata"]["labels"] == {"a": "b"}
+    assert obj["spec"]["selector"] == obj["metadata"]["labels"] == {"app": "w"}
     assert obj["status"] == {"replicas": 0}
 
 

@@ -8,6 +8,7 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
+from tests.support.objects import pod_template
 from tests.support.strategies import (
     builtin_object,
     create_errors,
@@ -18,23 +19,18 @@ from tests.support.strategies import (
     update_errors,
     update_warnings,
 )
-from tests.support.validation_messages import NEGATIVE
+from tests.support.validation_messages import HOSTNAME_WARNING, NEGATIVE
 
-POD: JsonObject = {"containers": [{"name": "app", "image": "nginx:1.25"}]}
 CLAIM: JsonObject = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
 ROLLING = "spec.updateStrategy.rollingUpdate"
-HOSTNAME_WARNING = (
-    "metadata.name: this is used in Pod names and hostnames, which can result in surprising behavior; "
-    "a DNS label is recommended: [must not contain dots]"
-)
 DEPRECATED_LABEL_WARNING = (
     'spec.template.spec.nodeSelector[beta.kubernetes.io/os]: deprecated since v1.14; use "kubernetes.io/os" instead'
 )
 
 
 def workload(kind: str, name: str = "w", pod: JsonObject | None = None, **spec: Any) -> JsonObject:
-    template = {"metadata": {"labels": {"a": "b"}}, "spec": POD | (pod or {})}
-    selector: JsonObject = {"a": "b"} if kind == "ReplicationController" else {"matchLabels": {"a": "b"}}
+    template = pod_template("w", **pod or {})
+    selector: JsonObject = {"app": "w"} if kind == "ReplicationController" else {"matchLabels": {"app": "w"}}
     return builtin_object(kind, name, spec={"selector": selector, "template": template} | spec)
 
 
@@ -110,14 +106,10 @@ def test_negative_revision_history_limit_causes_warning() -> None:
 
 
 def test_explicit_rolling_update_type_gets_no_default_partition() -> None:
-    assert create_valid(workload("StatefulSet", updateStrategy={"type": "RollingUpdate"}))["spec"][
-        "updateStrategy"
-    ] == {"type": "RollingUpdate"}
-    strategy = {"rollingUpdate": {"maxUnavailable": 2}}
-    assert create_valid(workload("StatefulSet", updateStrategy=strategy))["spec"]["updateStrategy"] == {
-        "type": "RollingUpdate",
-        "rollingUpdate": {"partition": 0},
-    }
+    explicit = create_valid(workload("StatefulSet", updateStrategy={"type": "RollingUpdate"}))
+    assert explicit["spec"]["updateStrategy"] == {"type": "RollingUpdate"}
+    implicit = create_valid(workload("StatefulSet", updateStrategy={"rollingUpdate": {"maxUnavailable": 2}}))
+    assert implicit["spec"]["updateStrategy"] == {"type": "RollingUpdate", "rollingUpdate": {"partition": 0}}
 
 
 def test_fractional_claim_size_causes_warning() -> None:
@@ -149,9 +141,15 @@ def test_fractional_claim_size_causes_warning() -> None:
         ),
         (
             {"rollingUpdate": {"maxUnavailable": 0}},
-            [
-                "spec.updateStrategy.rollingUpdate.maxUnavailable: Required value: cannot be 0 when maxSurge is 0",
-            ],
+            [f"{ROLLING}.maxUnavailable: Required value: cannot be 0 when maxSurge is 0"],
+        ),
+        (
+            {"rollingUpdate": {"maxSurge": 1}},
+            [f"{ROLLING}.maxSurge: Invalid value: 1: may not be set when maxUnavailable is non-zero"],
+        ),
+        (
+            {"rollingUpdate": {"maxUnavailable": "101%"}},
+            [f'{ROLLING}.maxUnavailable: Invalid value: "101%": must not be greater than 100%'],
         ),
     ],
 )

@@ -8,30 +8,86 @@ import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.batch.status_validation import validate_job_status
-from tests.support import objects
+from tests.support.objects import manifest, pod_template, with_metadata
 from tests.support.strategies import (
+    UID,
     builtin_object,
     create_errors,
     create_valid,
     create_warnings,
     error_texts,
+    fields_of,
     run_create,
     update_errors,
     update_warnings,
 )
-from tests.support.validation_messages import NEGATIVE
+from tests.support.validation_messages import HOSTNAME_WARNING, NEGATIVE
 
 POD: JsonObject = {"containers": [{"name": "app", "image": "busybox"}], "restartPolicy": "Never"}
 RULE = "spec.podFailurePolicy.rules[0]"
 
 
 def job(**spec: Any) -> JsonObject:
-    return objects.manifest("Job", "j", spec={"template": {"spec": POD}} | spec)
+    return manifest("Job", "j", spec={"template": {"spec": POD}} | spec)
 
 
 def cron_job(name: str = "c", schedule: str = "0 0 * * *", job: JsonObject | None = None, **spec: Any) -> JsonObject:
     full_spec = {"schedule": schedule, "jobTemplate": {"spec": {"template": {"spec": POD}} | (job or {})}} | spec
     return builtin_object("CronJob", name, spec=full_spec)
+
+
+def test_job_gets_generated_selector_labels_and_defaults() -> None:
+    obj = create_valid(job())
+    labels = {
+        "batch.kubernetes.io/controller-uid": UID,
+        "batch.kubernetes.io/job-name": "j",
+        "controller-uid": UID,
+        "job-name": "j",
+    }
+    assert obj["metadata"]["labels"] == obj["spec"]["template"]["metadata"]["labels"] == labels
+    assert obj["spec"]["selector"] == {"matchLabels": {"batch.kubernetes.io/controller-uid": UID}}
+    rest = {key: value for key, value in obj["spec"].items() if key not in ("selector", "template")}
+    assert rest == {
+        "backoffLimit": 6,
+        "completionMode": "NonIndexed",
+        "completions": 1,
+        "manualSelector": False,
+        "parallelism": 1,
+        "podReplacementPolicy": "TerminatingOrFailed",
+        "suspend": False,
+    }
+
+
+def test_parallel_jobs_have_no_default_completions() -> None:
+    assert "completions" not in create_valid(job(parallelism=3))["spec"]
+    assert create_valid(job(completions=4))["spec"]["parallelism"] == 1
+    indexed = create_valid(job(completionMode="Indexed", completions=2, backoffLimitPerIndex=1))["spec"]
+    assert indexed["backoffLimit"] == 2147483647
+
+
+def test_cron_job_gets_defaults() -> None:
+    obj = create_valid(cron_job())
+    rest = {key: value for key, value in obj["spec"].items() if key != "jobTemplate"}
+    assert rest == {
+        "concurrencyPolicy": "Allow",
+        "failedJobsHistoryLimit": 1,
+        "schedule": "0 0 * * *",
+        "successfulJobsHistoryLimit": 3,
+        "suspend": False,
+    }
+    assert "backoffLimit" not in obj["spec"]["jobTemplate"]["spec"]
+
+
+def test_job_requires_restart_policy_never_or_on_failure() -> None:
+    required = 'spec.template.spec.restartPolicy: Required value: valid values: "OnFailure", "Never"'
+    assert create_errors(job(template=pod_template("j"))) == [required]
+    assert create_errors(job(template=pod_template("j", restartPolicy="Always"))) == [required]
+    assert create_errors(job(template=pod_template("j", restartPolicy="Never"))) == []
+    assert create_errors(job(template=pod_template("j", restartPolicy="OnFailure"))) == []
+
+
+def test_job_name_that_is_not_a_dns_label_causes_warning() -> None:
+    assert create_warnings(with_metadata(job(), name="with.dot")) == [HOSTNAME_WARNING]
 
 
 @pytest.mark.parametrize(
@@ -73,6 +129,10 @@ def cron_job(name: str = "c", schedule: str = "0 0 * * *", job: JsonObject | Non
                 f'{RULE}.onPodConditions[0].status: Unsupported value: "Odd": '
                 'supported values: "False", "True", "Unknown"'
             ],
+        ),
+        (
+            {"action": "FailJob", "onExitCodes": {"operator": "In", "values": [2, 1]}},
+            [f"{RULE}.onExitCodes.values: Invalid value: [2,1]: must be ordered"],
         ),
     ],
 )
@@ -134,18 +194,37 @@ def test_pod_failure_policy_condition_requires_type() -> None:
             {"podReplacementPolicy": "Odd"},
             ['spec.podReplacementPolicy: Unsupported value: "Odd": supported values: "Failed", "TerminatingOrFailed"'],
         ),
+        ({"backoffLimit": -1}, [f"spec.backoffLimit: Invalid value: -1: {NEGATIVE}"]),
+        (
+            {"completionMode": "Odd"},
+            ['spec.completionMode: Unsupported value: "Odd": supported values: "NonIndexed", "Indexed"'],
+        ),
+        (
+            {"backoffLimitPerIndex": 1},
+            ["spec.backoffLimitPerIndex: Invalid value: 1: requires indexed completion mode"],
+        ),
     ],
 )
 def test_job_spec_fields_are_validated(spec: JsonObject, expected: list[str]) -> None:
     assert create_errors(job(**spec)) == expected
 
 
+def spec_update_errors(old: JsonObject, **changes: Any) -> list[str]:
+    return update_errors(old, job(**old["spec"] | changes))
+
+
+def test_job_update_allows_only_mutable_fields() -> None:
+    old = create_valid(job())
+    assert spec_update_errors(old, suspend=True, parallelism=2) == []
+    assert spec_update_errors(old, completions=5) == ["spec.completions: Invalid value: 5: field is immutable"]
+    template = old["spec"]["template"] | {"spec": POD | {"nodeSelector": {"x": "y"}}}
+    assert fields_of(spec_update_errors(old, template=template)) == ["spec.template"]
+    assert spec_update_errors(create_valid(job(suspend=True)), template=template, suspend=False) == []
+
+
 def test_job_update_reports_spec_errors_twice_and_immutability_errors_once() -> None:
     old = create_valid(job(parallelism=2, completions=3))
-    body = job(parallelism=-1, completions=4)
-    body["spec"]["selector"] = old["spec"]["selector"]
-    body["spec"]["template"] = old["spec"]["template"]
-    assert update_errors(old, body) == [
+    assert spec_update_errors(old, parallelism=-1, completions=4) == [
         f"spec.parallelism: Invalid value: -1: {NEGATIVE}",
         f"spec.parallelism: Invalid value: -1: {NEGATIVE}",
         "spec.completions: Invalid value: 4: field is immutable",
@@ -154,12 +233,8 @@ def test_job_update_reports_spec_errors_twice_and_immutability_errors_once() -> 
 
 def test_indexed_job_completions_must_change_with_parallelism() -> None:
     old = create_valid(job(completionMode="Indexed", completions=2, parallelism=2))
-
-    def change(**spec: Any) -> list[str]:
-        return update_errors(old, job(**old["spec"] | spec))
-
-    assert change(completions=3, parallelism=3) == []
-    assert change(completions=3) == [
+    assert spec_update_errors(old, completions=3, parallelism=3) == []
+    assert spec_update_errors(old, completions=3) == [
         "spec.completions: Invalid value: 3: can only be modified in tandem with spec.parallelism"
     ]
 
@@ -190,6 +265,13 @@ def test_cron_job_time_zone_is_validated(zone: str, expected: list[str]) -> None
 
 
 @pytest.mark.parametrize(
+    "schedule", ["*/5 * * * *", "0 0-6/2,12 1 jan-DEC MON-fri", "@daily", "@every 1h30m", "@every 2562047h47m1μs"]
+)
+def test_valid_schedule_is_accepted(schedule: str) -> None:
+    assert create_errors(cron_job(schedule=schedule)) == []
+
+
+@pytest.mark.parametrize(
     ("schedule", "expected"),
     [
         ("@every", "unrecognized descriptor: @every"),
@@ -202,6 +284,18 @@ def test_cron_job_time_zone_is_validated(zone: str, expected: list[str]) -> None
         ("-1 * * * *", 'failed to parse int from : strconv.Atoi: parsing "": invalid syntax'),
         ("70/0 * * * *", "beginning of range (70) beyond end of range (59): 70/0"),
         ("* * * * 7", "end of range (7) above maximum (6): 7"),
+        ("* * * *", "expected exactly 5 fields, found 4: [* * * *]"),
+        ("61 * * * *", "end of range (61) above maximum (59): 61"),
+        ("0 0 0 * *", "beginning of range (0) below minimum (1): 0"),
+        ("5-3 * * * *", "beginning of range (5) beyond end of range (3): 5-3"),
+        ("x * * * *", 'failed to parse int from x: strconv.Atoi: parsing "x": invalid syntax'),
+        ("*/0 * * * *", "step of range should be a positive number: */0"),
+        ("@sometimes", "unrecognized descriptor: @sometimes"),
+        ("TZ=UTC * * * * *", "cannot use TZ or CRON_TZ in schedule, use timeZone field instead"),
+        (
+            "9" * 5000 + " * * * *",
+            f'failed to parse int from {"9" * 5000}: strconv.Atoi: parsing "{"9" * 5000}": value out of range',
+        ),
     ],
 )
 def test_invalid_schedule_is_rejected(schedule: str, expected: str) -> None:

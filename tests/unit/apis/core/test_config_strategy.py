@@ -8,15 +8,7 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
-from tests.support.certificates import encode_request
-from tests.support.strategies import (
-    NOW,
-    builtin_object,
-    create_errors,
-    create_valid,
-    update_errors,
-    update_valid,
-)
+from tests.support.strategies import builtin_object, create_errors, create_valid, update_errors, update_valid
 
 
 def secret(**fields: Any) -> JsonObject:
@@ -87,16 +79,10 @@ MAP = "map[string]interface {}"
         ('{"auths": {}}', ""),
     ],
 )
-def test_invalid_docker_config_reports_go_json_error(key: str, text: str, expected: str) -> None:
+def test_invalid_docker_config_is_reported_without_its_content(key: str, text: str, expected: str) -> None:
     body = secret(type=f"kubernetes.io/{key[1:]}", data={key: base64.b64encode(text.encode()).decode()})
     message = f'data[{key}]: Invalid value: "<secret contents redacted>": {expected}'
     assert create_errors(body) == ([message] if expected else [])
-
-
-def test_secret_data_is_redacted_in_errors() -> None:
-    errors = create_errors(secret(type="kubernetes.io/dockercfg", data={".dockercfg": "cGFzc3dvcmQ="}))
-    assert errors[0].startswith('data[.dockercfg]: Invalid value: "<secret contents redacted>": ')
-    assert "password" not in errors[0]
 
 
 def test_secret_type_is_immutable() -> None:
@@ -174,46 +160,6 @@ def test_binding_defaults_api_groups_and_validates_role_ref() -> None:
     assert create_errors(cluster) == [
         'roleRef.kind: Unsupported value: "Role": supported values: "ClusterRole"',
         "subjects[0].namespace: Required value",
-    ]
-
-
-def test_webhooks_are_defaulted_and_need_unique_names() -> None:
-    webhook = {
-        "name": "a.example.com",
-        "clientConfig": {"service": {"name": "s", "namespace": "n"}},
-        "sideEffects": "None",
-        "admissionReviewVersions": ["v1"],
-        "rules": [{"operations": ["CREATE"], "apiGroups": [""], "apiVersions": ["v1"], "resources": ["pods"]}],
-    }
-    obj = create_valid(builtin_object("MutatingWebhookConfiguration", webhooks=[webhook]))
-    result = obj["webhooks"][0]
-    assert (result["failurePolicy"], result["matchPolicy"], result["timeoutSeconds"]) == ("Fail", "Equivalent", 10)
-    assert (result["reinvocationPolicy"], result["rules"][0]["scope"]) == ("Never", "*")
-    assert result["clientConfig"]["service"]["port"] == 443
-    twice = builtin_object("ValidatingWebhookConfiguration", webhooks=[webhook, webhook])
-    assert create_errors(twice) == ['webhooks[1].name: Duplicate value: "a.example.com"']
-
-
-def test_csr_approval_changes_only_through_approval_subresource() -> None:
-    pem = encode_request("CN=jane")
-    spec = {"request": pem, "signerName": "kubernetes.io/kube-apiserver-client", "usages": ["client auth"]}
-    approved = {"type": "Approved", "status": "True", "reason": "Asked"}
-    body = builtin_object("CertificateSigningRequest", spec=spec, status={"conditions": [approved]})
-    old = create_valid(body)
-    assert old["status"] == {}
-    assert old["spec"]["username"] == "system:admin"
-    assert update_errors(old, body, "status") == [
-        'status.conditions: Forbidden: updates may not add a condition of type "Approved"'
-    ]
-    result = update_valid(old, body, "approval")
-    times = {"lastTransitionTime": NOW, "lastUpdateTime": NOW}
-    assert result["status"]["conditions"] == [approved | times]
-    both = body | {"status": {"conditions": [approved, approved | {"type": "Denied"}]}}
-    assert update_errors(old, both, "approval") == [
-        'status.conditions: Invalid value: "Denied": Approved and Denied conditions are mutually exclusive'
-    ]
-    assert update_errors(result, body | {"status": {}}, "approval") == [
-        'status.conditions: Forbidden: updates may not remove a condition of type "Approved"'
     ]
 
 

@@ -7,12 +7,14 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
+from tests.support.objects import with_metadata
 from tests.support.strategies import (
     builtin_object,
     create_errors,
     create_valid,
     create_warnings,
     update_errors,
+    update_valid,
 )
 from tests.support.validation_messages import BAD_DNS_LABEL, BAD_IP, BAD_SUBDOMAIN
 
@@ -23,6 +25,10 @@ def backend(**port: Any) -> JsonObject:
 
 def ingress(*paths: JsonObject, **spec: Any) -> JsonObject:
     return builtin_object("Ingress", spec=({"rules": [{"http": {"paths": list(paths)}}]} if paths else {}) | spec)
+
+
+def ingress_class(**spec: Any) -> JsonObject:
+    return builtin_object("IngressClass", spec=spec)
 
 
 def policy(**spec: Any) -> JsonObject:
@@ -73,15 +79,13 @@ TO = "spec.egress[0].to[0]"
             ingress(defaultBackend=backend(number=80), tls=[{"secretName": "A_B"}]),
             [f'spec.tls[0].secretName: Invalid value: "A_B": {BAD_SUBDOMAIN}'],
         ),
-        (builtin_object("IngressClass", spec={}), ["spec.controller: Required value"]),
+        (ingress_class(), ["spec.controller: Required value"]),
         (
-            builtin_object("IngressClass", spec={"controller": "acme"}),
+            ingress_class(controller="acme"),
             ['spec.controller: Invalid value: "acme": must be a domain-prefixed path (such as "acme.io/foo")'],
         ),
         (
-            builtin_object(
-                "IngressClass", spec={"controller": "acme.io/a b", "parameters": {"kind": "K", "scope": "Odd"}}
-            ),
+            ingress_class(controller="acme.io/a b", parameters={"kind": "K", "scope": "Odd"}),
             [
                 'spec.controller: Invalid value: "a b": Invalid path (regex used for validation is '
                 "'[A-Za-z0-9/\\-._~%!$&'()*+,;=:]+')",
@@ -90,9 +94,7 @@ TO = "spec.egress[0].to[0]"
             ],
         ),
         (
-            builtin_object(
-                "IngressClass", spec={"controller": "a/b", "parameters": {"kind": "K", "name": "n", "namespace": "x"}}
-            ),
+            ingress_class(controller="a/b", parameters={"kind": "K", "name": "n", "namespace": "x"}),
             ["spec.parameters.namespace: Forbidden: `parameters.scope` is set to 'Cluster'"],
         ),
         (
@@ -183,6 +185,29 @@ def test_invalid_object_reports_upstream_errors(body: JsonObject, expected: list
     assert create_errors(body) == expected
 
 
+def test_network_policies_default_their_types_and_protocols() -> None:
+    spec = create_valid(policy(egress=[{"ports": [{"port": 53}], "to": [{"ipBlock": {"cidr": "10.0.0.0/8"}}]}]))["spec"]
+    assert spec["policyTypes"] == ["Ingress", "Egress"]
+    assert spec["egress"][0]["ports"] == [{"port": 53, "protocol": "TCP"}]
+
+
+def test_endpoint_slice_defaults_ports_and_counts_label_changes_as_generations() -> None:
+    body = endpoint_slice(addresses=["10.1.2.3"], ports=[{"port": 80}])
+    old = create_valid(with_metadata(body, labels={"a": "b"}))
+    assert old["ports"] == [{"name": "", "port": 80, "protocol": "TCP"}]
+    assert update_valid(old, with_metadata(body, labels={"a": "c"}))["metadata"]["generation"] == 2
+
+
+def test_ingress_hosts_paths_and_backends_are_validated() -> None:
+    assert create_valid(ingress(defaultBackend=backend(number=80)))["status"] == {"loadBalancer": {}}
+    paths = [{"path": "x", "pathType": "Prefix", "backend": backend()}]
+    assert create_errors(ingress(rules=[{"host": "10.0.0.1", "http": {"paths": paths}}])) == [
+        'spec.rules[0].host: Invalid value: "10.0.0.1": must be a DNS name, not an IP address',
+        'spec.rules[0].http.paths[0].path: Invalid value: "x": must be an absolute path',
+        "spec.rules[0].http.paths[0].backend: Required value: port name or number is required",
+    ]
+
+
 def test_ingress_class_annotation_must_match_field() -> None:
     body = ingress(defaultBackend=backend(number=80), ingressClassName="a")
     body["metadata"]["annotations"] = {"kubernetes.io/ingress.class": "b"}
@@ -201,8 +226,8 @@ REFERENCE = {"resource": "services", "namespace": "ns", "name": "s"}
     ("before", "after", "expected"),
     [
         (
-            builtin_object("IngressClass", spec={"controller": "a.io/b"}),
-            builtin_object("IngressClass", spec={"controller": "a.io/c"}),
+            ingress_class(controller="a.io/b"),
+            ingress_class(controller="a.io/c"),
             ['spec.controller: Invalid value: "a.io/c": field is immutable'],
         ),
         (

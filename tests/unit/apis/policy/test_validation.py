@@ -14,6 +14,7 @@ from tests.support.strategies import (
     create_valid,
     fields_of,
     update_errors,
+    update_valid,
 )
 
 TARGET = {"kind": "Deployment", "name": "web", "apiVersion": "apps/v1"}
@@ -22,6 +23,10 @@ CPU = {"name": "cpu", "target": {"type": "Utilization", "averageUtilization": 50
 
 def autoscaler(**spec: Any) -> JsonObject:
     return builtin_object("HorizontalPodAutoscaler", spec={"maxReplicas": 3, "scaleTargetRef": TARGET} | spec)
+
+
+def budget(**spec: Any) -> JsonObject:
+    return builtin_object("PodDisruptionBudget", spec=spec)
 
 
 def flow(kind: str, name: str = "f", **spec: Any) -> JsonObject:
@@ -111,6 +116,24 @@ def test_hpa_spec_is_validated(spec: JsonObject, expected: list[str]) -> None:
     assert_start_with(create_errors(autoscaler(**spec)), expected)
 
 
+def test_autoscaler_defaults_to_cpu_utilization() -> None:
+    obj = create_valid(autoscaler(behavior={"scaleUp": {}}))
+    assert obj["spec"]["minReplicas"] == 1
+    target = {"type": "Utilization", "averageUtilization": 80}
+    assert obj["spec"]["metrics"] == [{"type": "Resource", "resource": {"name": "cpu", "target": target}}]
+    assert obj["spec"]["behavior"]["scaleUp"]["policies"] == [
+        {"type": "Pods", "value": 4, "periodSeconds": 15},
+        {"type": "Percent", "value": 100, "periodSeconds": 15},
+    ]
+    invalid = builtin_object("HorizontalPodAutoscaler", spec={"minReplicas": 5, "maxReplicas": 3})
+    assert create_errors(invalid) == [
+        "spec.maxReplicas: Invalid value: 3: must be greater than or equal to `minReplicas`",
+        "spec.scaleTargetRef.kind: Required value",
+        "spec.scaleTargetRef.name: Required value",
+        'spec.scaleTargetRef.apiVersion: Invalid value: "": apiVersion must specify API group',
+    ]
+
+
 def test_hpa_update_allows_legacy_target_but_validates_status() -> None:
     old = create_valid(autoscaler())
     old["spec"]["scaleTargetRef"] = TARGET | {"apiVersion": "v1"}
@@ -133,13 +156,12 @@ def test_hpa_and_flow_control_names_must_be_dns_subdomains() -> None:
 
 
 def test_disruption_budget_spec_and_status_are_validated() -> None:
-    spec = {"minAvailable": 1, "maxUnavailable": "50%", "selector": {"matchLabels": {"a": "b"}}}
-    body = builtin_object("PodDisruptionBudget", spec=spec)
-    assert create_errors(body) == [
+    assert fields_of(create_errors(budget(maxUnavailable="101%"))) == ["spec.maxUnavailable"]
+    assert create_errors(budget(minAvailable=1, maxUnavailable="50%", selector={"matchLabels": {"a": "b"}})) == [
         'spec: Invalid value: {"MinAvailable":1,"Selector":{"matchLabels":{"a":"b"}},"MaxUnavailable":"50%",'
         '"UnhealthyPodEvictionPolicy":null}: minAvailable and maxUnavailable cannot be both set'
     ]
-    del spec["maxUnavailable"]
+    body = budget(minAvailable=1)
     condition = {"type": "", "status": "Odd", "reason": "no reason", "observedGeneration": -1}
     status = body | {"status": {"conditions": [condition], "expectedPods": -1}}
     assert fields_of(update_errors(create_valid(body), status, "status")) == [
@@ -150,6 +172,18 @@ def test_disruption_budget_spec_and_status_are_validated() -> None:
         "status.conditions[0].reason",
         "status.expectedPods",
     ]
+
+
+@pytest.mark.parametrize(("available", "unavailable"), [(1, 1), (0, 1), (1, 0)])
+def test_disruption_budget_rejects_both_limits_even_if_one_is_zero(available: int, unavailable: int) -> None:
+    [error] = create_errors(budget(minAvailable=available, maxUnavailable=unavailable))
+    assert error.endswith(": minAvailable and maxUnavailable cannot be both set")
+
+
+def test_disruption_budget_starts_with_zero_status_and_tracks_generation() -> None:
+    obj = create_valid(budget(minAvailable="50%"))
+    assert obj["status"] == {"currentHealthy": 0, "desiredHealthy": 0, "disruptionsAllowed": 0, "expectedPods": 0}
+    assert update_valid(obj, budget(minAvailable=2))["metadata"]["generation"] == 2
 
 
 def test_invalid_runtime_class_is_rejected() -> None:
@@ -236,10 +270,3 @@ def test_flow_schema_rules_are_validated(rule: JsonObject, expected: list[str]) 
 )
 def test_priority_level_spec_is_validated(spec: JsonObject, expected: list[str]) -> None:
     assert create_errors(flow("PriorityLevelConfiguration", **spec)) == expected
-
-
-@pytest.mark.parametrize("spec", [{"minAvailable": 0, "maxUnavailable": 1}, {"minAvailable": 1, "maxUnavailable": 0}])
-def test_disruption_budget_rejects_both_limits_even_if_one_is_zero(spec: JsonObject) -> None:
-    budget = builtin_object("PodDisruptionBudget", spec=spec)
-    [error] = create_errors(budget)
-    assert error.endswith("minAvailable and maxUnavailable cannot be both set")

@@ -1,4 +1,4 @@
-"""Test the defaults, initial status and updates of storage, policy and autoscaling kinds."""
+"""Test the defaults, initial status and updates of storage kinds."""
 
 from __future__ import annotations
 
@@ -39,26 +39,11 @@ def test_fractional_bytes_produce_warning() -> None:
     ]
 
 
-def test_invalid_claims_are_rejected() -> None:
+def test_empty_claim_is_rejected() -> None:
     assert create_errors(builtin_object("PersistentVolumeClaim")) == [
         "spec.accessModes: Required value: at least 1 access mode is required",
         "spec.resources[storage]: Required value",
     ]
-    assert create_errors(claim_manifest("x", accessModes=["Odd"])) == [
-        'spec.accessModes: Unsupported value: "Odd": supported values: "ReadOnlyMany", "ReadWriteMany", '
-        '"ReadWriteOnce", "ReadWriteOncePod"'
-    ]
-
-
-def test_only_bound_claim_can_grow() -> None:
-    old = create_valid(claim_manifest("x"))
-    larger = claim_manifest("x", resources={"requests": {"storage": "2Gi"}})
-    assert fields_of(update_errors(old, larger)) == ["spec"]
-    assert update_errors(old, claim_manifest("x", volumeName="pv")) == []
-    old["status"] = {"phase": "Bound", "capacity": {"storage": "1Gi"}}
-    assert update_errors(old, larger) == []
-    smaller = claim_manifest("x", resources={"requests": {"storage": "1Mi"}})
-    assert fields_of(update_errors(old, smaller)) == ["spec.resources.requests.storage"]
 
 
 def test_volume_records_last_phase_transition_time() -> None:
@@ -97,39 +82,6 @@ def test_csi_driver_gets_defaults() -> None:
     spec = create_valid(builtin_object("CSIDriver"))["spec"]
     assert (spec["attachRequired"], spec["volumeLifecycleModes"]) == (True, ["Persistent"])
     assert spec["fsGroupPolicy"] == "ReadWriteOnceWithFSType"
-
-
-def test_disruption_budget_is_validated_and_starts_with_zero_status() -> None:
-    def budget(**spec: Any) -> JsonObject:
-        return builtin_object("PodDisruptionBudget", spec=spec)
-
-    obj = create_valid(budget(minAvailable="50%"))
-    assert obj["status"] == {"currentHealthy": 0, "desiredHealthy": 0, "disruptionsAllowed": 0, "expectedPods": 0}
-    assert create_errors(budget(maxUnavailable="101%")) != []
-    assert [e.rpartition(": ")[2] for e in create_errors(budget(minAvailable=1, maxUnavailable=1))] == [
-        "minAvailable and maxUnavailable cannot be both set"
-    ]
-    assert update_valid(obj, budget(minAvailable=2))["metadata"]["generation"] == 2
-
-
-def test_autoscaler_defaults_to_cpu_utilization() -> None:
-    reference = {"kind": "Deployment", "name": "web", "apiVersion": "apps/v1"}
-    spec = {"maxReplicas": 3, "scaleTargetRef": reference, "behavior": {"scaleUp": {}}}
-    obj = create_valid(builtin_object("HorizontalPodAutoscaler", spec=spec))
-    assert obj["spec"]["minReplicas"] == 1
-    target = {"type": "Utilization", "averageUtilization": 80}
-    assert obj["spec"]["metrics"] == [{"type": "Resource", "resource": {"name": "cpu", "target": target}}]
-    assert obj["spec"]["behavior"]["scaleUp"]["policies"] == [
-        {"type": "Pods", "value": 4, "periodSeconds": 15},
-        {"type": "Percent", "value": 100, "periodSeconds": 15},
-    ]
-    invalid = builtin_object("HorizontalPodAutoscaler", spec={"minReplicas": 5, "maxReplicas": 3})
-    assert create_errors(invalid) == [
-        "spec.maxReplicas: Invalid value: 3: must be greater than or equal to `minReplicas`",
-        "spec.scaleTargetRef.kind: Required value",
-        "spec.scaleTargetRef.name: Required value",
-        'spec.scaleTargetRef.apiVersion: Invalid value: "": apiVersion must specify API group',
-    ]
 
 
 @pytest.mark.parametrize("kind", ["VolumeAttachment", "ResourceClaim", "APIService"])

@@ -304,6 +304,7 @@ SPEC_IMMUTABLE = (
         ({"phase": "Pending"}, {"storageClassName": "fast"}, []),
         ({"phase": "Pending"}, {"resources": sized("2Gi")}, [SPEC_IMMUTABLE]),
         ({"phase": "Bound"}, {"resources": sized("2Gi")}, []),
+        ({"phase": "Bound", "capacity": {"storage": "1Gi"}}, {"resources": sized("2Gi")}, []),
         ({"phase": "Bound"}, {"resources": sized("2Gi") | {"limits": {"storage": "3Gi"}}}, [SPEC_IMMUTABLE]),
         ({"phase": "Bound"}, {"accessModes": ["ReadOnlyMany"]}, [SPEC_IMMUTABLE]),
         (

@@ -1,4 +1,4 @@
-"""Test validation of container restart rules, file variables, resources, claims and security contexts."""
+"""Test the validation of containers."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from tests.support.objects import pod_manifest
 from tests.support.pod_validation import AT, pod_errors
 from tests.support.strategies import create_valid
-from tests.support.validation_messages import BAD_DNS_LABEL
+from tests.support.validation_messages import BAD_DNS_LABEL, BAD_NAME_PART
 
 SECURITY_CONTEXT_JSON = (
     '{{"Capabilities":{capabilities},"Privileged":{privileged},"SELinuxOptions":null,"WindowsOptions":null,'
@@ -111,6 +111,88 @@ CASES: list[tuple[JsonObject, list[str]]] = [
             "an empty string",
             f'{AT}.securityContext.windowsOptions.runAsUserName: Invalid value: "a\\\\b\\\\c": runAsUserName cannot '
             "contain more than one backslash",
+        ],
+    ),
+    ({"image": ""}, [f"{AT}.image: Required value"]),
+    ({"image": " i"}, [f'{AT}.image: Invalid value: " i": must not have leading or trailing whitespace']),
+    (
+        {"imagePullPolicy": "Sometimes"},
+        [f'{AT}.imagePullPolicy: Unsupported value: "Sometimes": supported values: "Always", "IfNotPresent", "Never"'],
+    ),
+    ({"ports": [{"containerPort": 0}]}, [f"{AT}.ports[0].containerPort: Required value"]),
+    (
+        {"ports": [{"containerPort": 70000}]},
+        [f"{AT}.ports[0].containerPort: Invalid value: 70000: must be between 1 and 65535, inclusive"],
+    ),
+    (
+        {"ports": [{"containerPort": 1, "hostPort": 5}, {"containerPort": 2, "hostPort": 5}]},
+        [f'{AT}.ports[1].hostPort: Duplicate value: "TCP//5"'],
+    ),
+    (
+        {"ports": [{"containerPort": 1, "name": "x1"}, {"containerPort": 2, "name": "x1"}]},
+        [f'{AT}.ports[1].name: Duplicate value: "x1"'],
+    ),
+    (
+        {"env": [{"name": "a=b"}]},
+        [
+            f'{AT}.env[0].name: Invalid value: "a=b": a valid environment variable name must consist only of printable '
+            "ASCII characters other than '='"
+        ],
+    ),
+    (
+        {"env": [{"name": "A", "valueFrom": {}}]},
+        [
+            f'{AT}.env[0].valueFrom: Invalid value: "": must specify one of: `fieldRef`, `resourceFieldRef`, '
+            "`configMapKeyRef`, `secretKeyRef` or `fileKeyRef`"
+        ],
+    ),
+    (
+        {"env": [{"name": "A", "valueFrom": {"fieldRef": {"fieldPath": "spec.bogus"}}}]},
+        [
+            f'{AT}.env[0].valueFrom.fieldRef.fieldPath: Invalid value: "spec.bogus": error converting fieldPath: '
+            "field label not supported: spec.bogus"
+        ],
+    ),
+    (
+        {"env": [{"name": "A", "valueFrom": {"fieldRef": {"fieldPath": "metadata.labels['a b']"}}}]},
+        [f'{AT}.env[0].valueFrom.fieldRef: Invalid value: "a b": {BAD_NAME_PART}'],
+    ),
+    ({"volumeMounts": [{"name": "v", "mountPath": "/v"}]}, [f'{AT}.volumeMounts[0].name: Not found: "v"']),
+    (
+        {"resources": {"requests": {"cpu": "2"}, "limits": {"cpu": "1"}}},
+        [f'{AT}.resources.requests: Invalid value: "2": must be less than or equal to cpu limit of 1'],
+    ),
+    (
+        {"resources": {"requests": {"example.com/gpu": "2"}}},
+        [f"{AT}.resources.limits: Required value: Limit must be set for non overcommitable resources"],
+    ),
+    (
+        {"resources": {"limits": {"esp32.io/gpio": "500m"}}},
+        [
+            f'{AT}.resources.limits[esp32.io/gpio]: Invalid value: "500m": must be an integer',
+            f'{AT}.resources.requests[esp32.io/gpio]: Invalid value: "500m": must be an integer',
+        ],
+    ),
+    ({"livenessProbe": {}}, [f"{AT}.livenessProbe: Required value: must specify a handler type"]),
+    (
+        {"startupProbe": {"tcpSocket": {"port": "x y"}}},
+        [
+            f'{AT}.startupProbe.tcpSocket.port: Invalid value: "x y": must contain only alpha-numeric characters '
+            "(a-z, 0-9), and hyphens (-)"
+        ],
+    ),
+    (
+        {"lifecycle": {"preStop": {"sleep": {"seconds": 31}}}},
+        [
+            f"{AT}.lifecycle.preStop.sleep: Invalid value: 31: must be non-negative and less than "
+            "terminationGracePeriodSeconds (30)"
+        ],
+    ),
+    (
+        {"securityContext": {"runAsUser": -1, "procMount": "Odd"}},
+        [
+            f"{AT}.securityContext.runAsUser: Invalid value: -1: must be between 0 and 2147483647, inclusive",
+            f'{AT}.securityContext.procMount: Unsupported value: "Odd": supported values: "Default", "Unmasked"',
         ],
     ),
 ]

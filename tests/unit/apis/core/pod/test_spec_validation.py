@@ -7,14 +7,7 @@ import pytest
 from kube32_sim.apimachinery.types import JsonObject
 from tests.support.objects import pod_manifest, with_metadata
 from tests.support.pod_validation import annotated_pod, pod_errors
-from tests.support.strategies import (
-    create_errors,
-    create_valid,
-    create_warnings,
-    fields_of,
-    run_create,
-    update_errors,
-)
+from tests.support.strategies import create_errors, create_valid, create_warnings, fields_of, run_create, update_errors
 from tests.support.validation_messages import BAD_IP
 
 REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
@@ -75,6 +68,73 @@ CASES: list[tuple[JsonObject, list[str]]] = [
     (
         {"tolerations": [{"key": "k", "operator": "Gt", "value": "1"}]},
         ['spec.tolerations[0].operator: Unsupported value: "Gt": supported values: "Equal", "Exists", "Lt", "Gt"'],
+    ),
+    (
+        {"restartPolicy": "Odd"},
+        ['spec.restartPolicy: Unsupported value: "Odd": supported values: "Always", "OnFailure", "Never"'],
+    ),
+    (
+        {"dnsPolicy": "None"},
+        ["spec.dnsConfig: Required value: must provide `dnsConfig` when `dnsPolicy` is None"],
+    ),
+    (
+        {"activeDeadlineSeconds": 0},
+        ["spec.activeDeadlineSeconds: Invalid value: 0: must be between 1 and 2147483647, inclusive"],
+    ),
+    ({"hostname": "a.b"}, ['spec.hostname: Invalid value: "a.b": must not contain dots']),
+    (
+        {"tolerations": [{"operator": "Equal"}, {"key": "k", "tolerationSeconds": 1}]},
+        [
+            'spec.tolerations[0].operator: Invalid value: "Equal": operator must be Exists when `key` is empty, which '
+            'means "match all values and all keys"',
+            "spec.tolerations[1].effect: Invalid value: \"\": effect must be 'NoExecute' when `tolerationSeconds` is "
+            "set",
+        ],
+    ),
+    (
+        {"topologySpreadConstraints": [{"maxSkew": 0, "topologyKey": "z", "whenUnsatisfiable": "DoNotSchedule"}]},
+        ["spec.topologySpreadConstraints[0].maxSkew: Invalid value: 0: must be greater than zero"],
+    ),
+    (
+        {"affinity": {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": []}}}},
+        [
+            "spec.affinity.nodeAffinity.requiredDuringSchedulingIgnoredDuringExecution.nodeSelectorTerms: Required "
+            "value: must have at least one node selector term"
+        ],
+    ),
+    (
+        {"volumes": [{"name": "a", "emptyDir": {}, "hostPath": {"path": "/"}}, {"name": "a", "secret": {}}]},
+        [
+            "spec.volumes[0].hostPath: Forbidden: may not specify more than 1 volume type",
+            "spec.volumes[1].secret.secretName: Required value",  # invalid volumes do not count as duplicates
+        ],
+    ),
+    (
+        {"volumes": [{"name": "a", "configMap": {"name": "c", "items": [{"key": "k", "path": "../x"}]}}]},
+        ["spec.volumes[0].configMap.items[0].path: Invalid value: \"../x\": must not contain '..'"],
+    ),
+    (
+        {"initContainers": [{"name": "c", "image": "i", "readinessProbe": {"exec": {"command": ["x"]}}}]},
+        [
+            'spec.initContainers[0].name: Duplicate value: "c"',
+            "spec.initContainers[0].readinessProbe: Forbidden: may not be set for init containers without "
+            "restartPolicy=Always",
+        ],
+    ),
+    (
+        {"nodeName": "n", "schedulingGates": [{"name": "g"}]},
+        ["spec.nodeName: Forbidden: cannot be set until all schedulingGates have been cleared"],
+    ),
+    (
+        {"shareProcessNamespace": True, "hostPID": True},
+        [
+            "spec.securityContext.shareProcessNamespace: Invalid value: true: ShareProcessNamespace and HostPID cannot "
+            "both be enabled"
+        ],
+    ),
+    (
+        {"resources": {"requests": {"cpu": "1"}, "limits": {"cpu": "500m"}}},
+        ['spec.resources.requests: Invalid value: "1": must be less than or equal to cpu limit of 500m'],
     ),
 ]
 

@@ -77,8 +77,7 @@ def rule(action: str, *values: int) -> JsonObject:
     ],
 )
 def test_terminated_container_restarts_only_if_policy_allows(container: JsonObject, stays: bool) -> None:
-    spec = {"restartPolicy": "Never", "containers": [{"name": "c", "image": "i", **container}]}
-    old = create_valid(pod_manifest(**spec))
+    old = create_valid(pod_manifest(container, restartPolicy="Never"))
     old["status"]["containerStatuses"] = [{"name": "c", "state": {"terminated": {"exitCode": 3}}}]
     messages = pod_status_errors(old, {"containerStatuses": [{"name": "c", "state": {"running": {}}}]})
     message = "status.containerStatuses[0].state: Forbidden: may not be transitioned to non-terminated state"

@@ -12,182 +12,11 @@ from kube32_sim.apis.core.pod.defaults import set_pod_template_defaults
 from kube32_sim.apis.core.pod.validation.spec import validate_pod_template
 from kube32_sim.apis.core.pod.validation.warnings import get_pod_template_warnings
 from tests.support.objects import pod_manifest
-from tests.support.pod_validation import AT, pod_errors
-from tests.support.strategies import (
-    create_valid,
-    create_warnings,
-    error_texts,
-    run_create,
-    update_errors,
-    update_valid,
-)
-from tests.support.validation_messages import BAD_IP, BAD_NAME_PART
+from tests.support.pod_validation import pod_errors
+from tests.support.strategies import create_valid, create_warnings, error_texts, run_create, update_errors, update_valid
+from tests.support.validation_messages import BAD_IP
 
 GRPC = {"grpc": {"port": 1}}
-RANGE = "must be between 1 and 65535, inclusive"
-
-CONTAINER_CASES: list[tuple[JsonObject, list[str]]] = [
-    ({"image": ""}, [f"{AT}.image: Required value"]),
-    ({"image": " i"}, [f'{AT}.image: Invalid value: " i": must not have leading or trailing whitespace']),
-    (
-        {"imagePullPolicy": "Sometimes"},
-        [f'{AT}.imagePullPolicy: Unsupported value: "Sometimes": supported values: "Always", "IfNotPresent", "Never"'],
-    ),
-    ({"ports": [{"containerPort": 0}]}, [f"{AT}.ports[0].containerPort: Required value"]),
-    ({"ports": [{"containerPort": 70000}]}, [f"{AT}.ports[0].containerPort: Invalid value: 70000: {RANGE}"]),
-    (
-        {"ports": [{"containerPort": 1, "hostPort": 5}, {"containerPort": 2, "hostPort": 5}]},
-        [f'{AT}.ports[1].hostPort: Duplicate value: "TCP//5"'],
-    ),
-    (
-        {"ports": [{"containerPort": 1, "name": "x1"}, {"containerPort": 2, "name": "x1"}]},
-        [f'{AT}.ports[1].name: Duplicate value: "x1"'],
-    ),
-    (
-        {"env": [{"name": "a=b"}]},
-        [
-            f'{AT}.env[0].name: Invalid value: "a=b": a valid environment variable name must consist only of printable '
-            "ASCII characters other than '='"
-        ],
-    ),
-    (
-        {"env": [{"name": "A", "valueFrom": {}}]},
-        [
-            f'{AT}.env[0].valueFrom: Invalid value: "": must specify one of: `fieldRef`, `resourceFieldRef`, '
-            "`configMapKeyRef`, `secretKeyRef` or `fileKeyRef`"
-        ],
-    ),
-    (
-        {"env": [{"name": "A", "valueFrom": {"fieldRef": {"fieldPath": "spec.bogus"}}}]},
-        [
-            f'{AT}.env[0].valueFrom.fieldRef.fieldPath: Invalid value: "spec.bogus": error converting fieldPath: '
-            "field label not supported: spec.bogus"
-        ],
-    ),
-    (
-        {"env": [{"name": "A", "valueFrom": {"fieldRef": {"fieldPath": "metadata.labels['a b']"}}}]},
-        [f'{AT}.env[0].valueFrom.fieldRef: Invalid value: "a b": {BAD_NAME_PART}'],
-    ),
-    ({"volumeMounts": [{"name": "v", "mountPath": "/v"}]}, [f'{AT}.volumeMounts[0].name: Not found: "v"']),
-    (
-        {"resources": {"requests": {"cpu": "2"}, "limits": {"cpu": "1"}}},
-        [f'{AT}.resources.requests: Invalid value: "2": must be less than or equal to cpu limit of 1'],
-    ),
-    (
-        {"resources": {"requests": {"example.com/gpu": "2"}}},
-        [f"{AT}.resources.limits: Required value: Limit must be set for non overcommitable resources"],
-    ),
-    (
-        {"resources": {"limits": {"esp32.io/gpio": "500m"}}},
-        [
-            f'{AT}.resources.limits[esp32.io/gpio]: Invalid value: "500m": must be an integer',
-            f'{AT}.resources.requests[esp32.io/gpio]: Invalid value: "500m": must be an integer',
-        ],
-    ),
-    ({"livenessProbe": {}}, [f"{AT}.livenessProbe: Required value: must specify a handler type"]),
-    (
-        {"startupProbe": {"tcpSocket": {"port": "x y"}}},
-        [
-            f'{AT}.startupProbe.tcpSocket.port: Invalid value: "x y": must contain only alpha-numeric characters '
-            "(a-z, 0-9), and hyphens (-)"
-        ],
-    ),
-    (
-        {"lifecycle": {"preStop": {"sleep": {"seconds": 31}}}},
-        [
-            f"{AT}.lifecycle.preStop.sleep: Invalid value: 31: must be non-negative and less than "
-            "terminationGracePeriodSeconds (30)"
-        ],
-    ),
-    (
-        {"securityContext": {"runAsUser": -1, "procMount": "Odd"}},
-        [
-            f"{AT}.securityContext.runAsUser: Invalid value: -1: must be between 0 and 2147483647, inclusive",
-            f'{AT}.securityContext.procMount: Unsupported value: "Odd": supported values: "Default", "Unmasked"',
-        ],
-    ),
-]
-
-
-@pytest.mark.parametrize(("container", "expected"), CONTAINER_CASES)
-def test_container_fields_are_validated(container: JsonObject, expected: list[str]) -> None:
-    assert pod_errors(container) == expected
-
-
-SPEC_CASES: list[tuple[JsonObject, list[str]]] = [
-    (
-        {"restartPolicy": "Odd"},
-        ['spec.restartPolicy: Unsupported value: "Odd": supported values: "Always", "OnFailure", "Never"'],
-    ),
-    (
-        {"dnsPolicy": "None"},
-        ["spec.dnsConfig: Required value: must provide `dnsConfig` when `dnsPolicy` is None"],
-    ),
-    (
-        {"activeDeadlineSeconds": 0},
-        ["spec.activeDeadlineSeconds: Invalid value: 0: must be between 1 and 2147483647, inclusive"],
-    ),
-    ({"hostname": "a.b"}, ['spec.hostname: Invalid value: "a.b": must not contain dots']),
-    (
-        {"tolerations": [{"operator": "Equal"}, {"key": "k", "tolerationSeconds": 1}]},
-        [
-            'spec.tolerations[0].operator: Invalid value: "Equal": operator must be Exists when `key` is empty, which '
-            'means "match all values and all keys"',
-            "spec.tolerations[1].effect: Invalid value: \"\": effect must be 'NoExecute' when `tolerationSeconds` is "
-            "set",
-        ],
-    ),
-    (
-        {"topologySpreadConstraints": [{"maxSkew": 0, "topologyKey": "z", "whenUnsatisfiable": "DoNotSchedule"}]},
-        ["spec.topologySpreadConstraints[0].maxSkew: Invalid value: 0: must be greater than zero"],
-    ),
-    (
-        {"affinity": {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": []}}}},
-        [
-            "spec.affinity.nodeAffinity.requiredDuringSchedulingIgnoredDuringExecution.nodeSelectorTerms: Required "
-            "value: must have at least one node selector term"
-        ],
-    ),
-    (
-        {"volumes": [{"name": "a", "emptyDir": {}, "hostPath": {"path": "/"}}, {"name": "a", "secret": {}}]},
-        [
-            "spec.volumes[0].hostPath: Forbidden: may not specify more than 1 volume type",
-            "spec.volumes[1].secret.secretName: Required value",  # invalid volumes do not count as duplicates
-        ],
-    ),
-    (
-        {"volumes": [{"name": "a", "configMap": {"name": "c", "items": [{"key": "k", "path": "../x"}]}}]},
-        ["spec.volumes[0].configMap.items[0].path: Invalid value: \"../x\": must not contain '..'"],
-    ),
-    (
-        {"initContainers": [{"name": "c", "image": "i", "readinessProbe": {"exec": {"command": ["x"]}}}]},
-        [
-            'spec.initContainers[0].name: Duplicate value: "c"',
-            "spec.initContainers[0].readinessProbe: Forbidden: may not be set for init containers without "
-            "restartPolicy=Always",
-        ],
-    ),
-    (
-        {"nodeName": "n", "schedulingGates": [{"name": "g"}]},
-        ["spec.nodeName: Forbidden: cannot be set until all schedulingGates have been cleared"],
-    ),
-    (
-        {"shareProcessNamespace": True, "hostPID": True},
-        [
-            "spec.securityContext.shareProcessNamespace: Invalid value: true: ShareProcessNamespace and HostPID cannot "
-            "both be enabled"
-        ],
-    ),
-    (
-        {"resources": {"requests": {"cpu": "1"}, "limits": {"cpu": "500m"}}},
-        ['spec.resources.requests: Invalid value: "1": must be less than or equal to cpu limit of 500m'],
-    ),
-]
-
-
-@pytest.mark.parametrize(("spec", "expected"), SPEC_CASES)
-def test_invalid_pod_spec_errors_match_upstream(spec: JsonObject, expected: list[str]) -> None:
-    assert pod_errors(**spec) == expected
 
 
 @pytest.mark.parametrize(
@@ -216,10 +45,7 @@ def test_template_validation_skips_pod_only_rules() -> None:
 
 
 def spec_update_errors(change: JsonObject, **spec: Any) -> list[str]:
-    old = create_valid(pod_manifest(**spec))
-    new = pod_manifest(**spec)
-    new["spec"].update(change)
-    return update_errors(old, new)
+    return update_errors(create_valid(pod_manifest(**spec)), pod_manifest(**spec | change))
 
 
 IMMUTABLE = "spec: Forbidden: pod updates may not change fields other than `spec.containers[*].image`,"

@@ -2,57 +2,22 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 import pytest
 
-from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apiserver.registry.service_allocation import ServiceAllocators, allocate
+from kube32_sim.apiserver.registry.service_allocation import ServiceAllocators
 from tests.support.objects import service_manifest
 from tests.support.strategies import (
-    builtin_object,
     create_errors,
-    create_valid,
     create_warnings,
-    run_create,
     update_errors,
-    update_valid,
 )
 from tests.support.validation_messages import BAD_IP, BAD_NAME_PART
+from tests.unit.apis.core.service.helpers import allocation_error, create_service, patch_service, update_service
 
 BALANCER = "may only be used when `type` is 'LoadBalancer'"
 RANGES = "service.beta.kubernetes.io/load-balancer-source-ranges"
 HINTS, MODE = "service.kubernetes.io/topology-aware-hints", "service.kubernetes.io/topology-mode"
-
-
-def create_service(allocators: ServiceAllocators, **spec: Any) -> JsonObject:
-    obj = create_valid(service_manifest(**spec))
-    allocate(obj, None, allocators)
-    allocators.observe(obj, None)
-    return obj
-
-
-def update_service(old: JsonObject, allocators: ServiceAllocators, **spec: Any) -> JsonObject:
-    """Return the result of replacing a Service's spec."""
-    obj = update_valid(old, service_manifest(**spec))
-    allocate(obj, old, allocators)
-    return obj
-
-
-def patch_service(old: JsonObject, allocators: ServiceAllocators, **spec: Any) -> JsonObject:
-    """Return the result of merging fields into a Service's spec. None removes a field."""
-    after = {key: value for key, value in (old["spec"] | spec).items() if value is not None}
-    obj = update_valid(old, builtin_object("Service", "s", spec=after))
-    allocate(obj, old, allocators)
-    return obj
-
-
-def allocation_error(obj: JsonObject, old: JsonObject | None, allocators: ServiceAllocators) -> str:
-    with pytest.raises(ApiError) as caught:
-        allocate(obj, old, allocators)
-    assert caught.value.code == 422
-    return caught.value.message.removeprefix('Service "s" is invalid: ')
 
 
 @pytest.mark.parametrize(
@@ -149,6 +114,36 @@ def allocation_error(obj: JsonObject, old: JsonObject | None, allocators: Servic
                 "spec.ipFamilies: Forbidden: may not be set for ExternalName services",
             ],
         ),
+        ({"ports": []}, ["spec.ports: Required value"]),
+        (
+            {"externalIPs": ["127.0.0.1"]},
+            [
+                'spec.externalIPs[0]: Invalid value: "127.0.0.1": may not be in the loopback range (127.0.0.0/8, '
+                "::1/128)"
+            ],
+        ),
+        (
+            {"clusterIPs": ["10.96.0.9"]},
+            ['spec.clusterIPs: Invalid value: ["10.96.0.9"]: must be empty when `clusterIP` is not specified'],
+        ),
+        (
+            {"sessionAffinity": "ClientIP", "sessionAffinityConfig": {"clientIP": {"timeoutSeconds": 0}}},
+            [
+                "spec.sessionAffinityConfig.clientIP.timeoutSeconds: Invalid value: 0: must be greater than 0 and less "
+                "than 86400"
+            ],
+        ),
+        (
+            {"loadBalancerSourceRanges": ["10.0.0.0/8"]},
+            ["spec.LoadBalancerSourceRanges: Forbidden: may only be used when `type` is 'LoadBalancer'"],
+        ),
+        (
+            {"trafficDistribution": "Odd"},
+            [
+                'spec.trafficDistribution: Unsupported value: "Odd": supported values: "PreferClose", '
+                '"PreferSameZone", "PreferSameNode"'
+            ],
+        ),
     ],
 )
 def test_invalid_services_are_rejected(spec: JsonObject, expected: list[str]) -> None:
@@ -181,7 +176,7 @@ def test_invalid_services_are_rejected(spec: JsonObject, expected: list[str]) ->
     ],
 )
 def test_invalid_updates_are_rejected(before: JsonObject, after: JsonObject, expected: list[str]) -> None:
-    assert update_errors(create_service(ServiceAllocators(), **before), service_manifest(**after)) == expected
+    assert update_errors(create_service(**before), service_manifest(**after)) == expected
 
 
 @pytest.mark.parametrize(
@@ -214,11 +209,11 @@ def test_invalid_updates_are_rejected(before: JsonObject, after: JsonObject, exp
     ],
 )
 def test_single_stack_cluster_rejects_ipv6_and_network_address(spec: JsonObject, expected: str) -> None:
-    assert allocation_error(create_valid(service_manifest(**spec)), None, ServiceAllocators()) == expected
+    assert allocation_error(ServiceAllocators(), **spec) == expected
 
 
 def test_prefer_dual_stack_falls_back_to_single_stack() -> None:
-    spec = create_service(ServiceAllocators(), ipFamilyPolicy="PreferDualStack")["spec"]
+    spec = create_service(ipFamilyPolicy="PreferDualStack")["spec"]
     assert (spec["ipFamilies"], spec["ipFamilyPolicy"], len(spec["clusterIPs"])) == (["IPv4"], "PreferDualStack", 1)
 
 
@@ -227,8 +222,7 @@ def test_selectorless_headless_downgrade_requires_single_stack_policy() -> None:
     both = create_service(allocators, clusterIP="None")
     single = patch_service(both, allocators, ipFamilyPolicy="SingleStack")["spec"]
     assert (single["ipFamilies"], single["ipFamilyPolicy"]) == (["IPv4"], "SingleStack")
-    shorter = update_valid(both, service_manifest(clusterIP="None", ipFamilies=["IPv4"]))
-    assert allocation_error(shorter, both, allocators) == (
+    assert allocation_error(allocators, both, clusterIP="None", ipFamilies=["IPv4"]) == (
         "spec.ipFamilyPolicy: Invalid value: \"RequireDualStack\": must be 'SingleStack' to release the secondary IP "
         "family"
     )
@@ -240,32 +234,28 @@ DNS = [{"name": "tcp", "port": 53}, {"name": "udp", "port": 53, "protocol": "UDP
 def test_node_port_is_exclusive_across_protocols() -> None:
     allocators = ServiceAllocators()
     create_service(allocators, type="NodePort", ports=[{"port": 80, "nodePort": 30001}])
-    other = create_valid(service_manifest(type="NodePort", ports=[{"port": 80, "protocol": "UDP", "nodePort": 30001}]))
     taken = "spec.ports[0].nodePort: Invalid value: 30001: provided port is already allocated"
-    assert allocation_error(other, None, allocators) == taken
+    assert (
+        allocation_error(allocators, type="NodePort", ports=[{"port": 80, "protocol": "UDP", "nodePort": 30001}])
+        == taken
+    )
 
 
 def test_explicit_node_port_is_shared_only_within_same_port() -> None:
     ports = [DNS[0], DNS[1] | {"nodePort": 30053}]
-    assert [
-        item["nodePort"] for item in create_service(ServiceAllocators(), type="NodePort", ports=ports)["spec"]["ports"]
-    ] == [
-        30053,
-        30053,
-    ]
+    spec = create_service(type="NodePort", ports=ports)["spec"]
+    assert [port["nodePort"] for port in spec["ports"]] == [30053, 30053]
     first = {"name": "a", "port": 80, "nodePort": 30001}
     apart = [first, {"name": "b", "port": 81, "protocol": "UDP", "nodePort": 30001}]
-    invalid = create_valid(service_manifest(type="NodePort", ports=apart))
-    assert allocation_error(invalid, None, ServiceAllocators()).startswith(
+    assert allocation_error(ServiceAllocators(), type="NodePort", ports=apart).startswith(
         "spec.ports[1].nodePort: Invalid value: 30001: provided port"
     )
 
 
 def test_node_port_cannot_be_allocated_twice_in_one_service() -> None:
     ports = [{"name": name, "port": port, "nodePort": 30001} for name, port in (("a", 80), ("b", 81))]
-    invalid, _, _ = run_create(service_manifest(type="NodePort", ports=ports))
     taken = "spec.ports[1].nodePort: Invalid value: 30001: provided port is already allocated"
-    assert allocation_error(invalid, None, ServiceAllocators()) == taken
+    assert allocation_error(ServiceAllocators(), type="NodePort", ports=ports) == taken
 
 
 def test_explicit_node_port_is_checked_when_allocation_is_disabled() -> None:
@@ -273,8 +263,9 @@ def test_explicit_node_port_is_checked_when_allocation_is_disabled() -> None:
     create_service(allocators, type="NodePort", ports=[{"port": 80, "nodePort": 30001}])
     plain = {"type": "LoadBalancer", "allocateLoadBalancerNodePorts": False}
     assert "nodePort" not in create_service(allocators, **plain)["spec"]["ports"][0]
-    explicit = create_valid(service_manifest(**plain, ports=[{"port": 80, "nodePort": 30001}]))
-    assert allocation_error(explicit, None, allocators).endswith("provided port is already allocated")
+    assert allocation_error(allocators, **plain, ports=[{"port": 80, "nodePort": 30001}]).endswith(
+        "provided port is already allocated"
+    )
 
 
 def test_update_preserves_node_ports_by_port_name() -> None:
@@ -345,7 +336,7 @@ def test_type_change_clears_load_balancer_status() -> None:
     ],
 )
 def test_load_balancer_status_is_validated(entry: JsonObject, expected: list[str]) -> None:
-    old = create_service(ServiceAllocators(), type="LoadBalancer")
+    old = create_service(type="LoadBalancer")
     body = service_manifest(type="LoadBalancer") | {"status": {"loadBalancer": {"ingress": [entry]}}}
     prefix = "status.loadBalancer.ingress[0]."
     assert update_errors(old, body, "status") == [prefix + item for item in expected]
@@ -383,9 +374,9 @@ def test_ignored_and_deprecated_fields_produce_warnings(spec: JsonObject, expect
 def test_allocation_continues_in_additional_range() -> None:
     allocators = ServiceAllocators(cidr="10.0.0.0/28")
     assert [create_service(allocators)["spec"]["clusterIP"] for _ in range(14)][-1] == "10.0.0.14"
-    assert "range is full" in allocation_error(create_valid(service_manifest()), None, allocators)
+    assert "range is full" in allocation_error(allocators)
     allocators.add_range("more", "10.0.0.0/27")
     allocators.add_range("six", "fd00::/64")
     assert create_service(allocators)["spec"]["clusterIP"] == "10.0.0.17"
     allocators.drop_range("more", "10.0.0.0/27")
-    assert "range is full" in allocation_error(create_valid(service_manifest()), None, allocators)
+    assert "range is full" in allocation_error(allocators)
