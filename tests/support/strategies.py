@@ -42,6 +42,11 @@ def builtin_object(kind: str, name: str = "o", **fields: Any) -> JsonObject:
     return {"apiVersion": stored.api_version, "kind": kind, "metadata": {"name": name}, **fields}
 
 
+def true_conditions(*types: str) -> JsonObject:
+    """Build a status in which these conditions are True."""
+    return {"conditions": [{"type": name, "status": "True"} for name in types]}
+
+
 def resource_type_of(body: JsonObject) -> ResourceType:
     group, _, version = body["apiVersion"].rpartition("/")
     resource_type = TABLE.get_by_kind(group, version, body["kind"])

@@ -142,9 +142,9 @@ async def test_writes_to_computed_endpoints_return_405(bare: VirtualEnv, path: s
             await wire("DELETE", collection),
             await wire("POST", f"{collection}?dryRun=All", obj),
         ]
-        assert [(response.status, response.json()["reason"]) for response in responses] == [
-            (405, "MethodNotAllowed")
-        ] * 6
+        for response in responses:
+            assert response.status == 405
+            assert response.json()["reason"] == "MethodNotAllowed"
         assert (await wire("GET", collection)).json()["items"] == before
 
 
@@ -416,6 +416,5 @@ async def test_pod_change_updates_only_its_slice(bare: ClusterEnv) -> None:
         assert (await next_event(events)).object["metadata"]["name"] == location["p7"]
         await start_pod(bare, "last", "10.1.0.0")
         await bare.wait(0)
-        assert (await next_event(events)).object["metadata"]["name"] == location[
-            "p7"
-        ]  # the only slice that is not full
+        # The slice that p7 left is the only one that is not full.
+        assert (await next_event(events)).object["metadata"]["name"] == location["p7"]

@@ -13,18 +13,13 @@ from hypothesis import strategies as st
 from kube32_sim.apimachinery import options
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.paths import Query, parse_query
-from kube32_sim.apis.builtin import build_builtin_table
+from tests.support.strategies import get_type
 
-TABLE = build_builtin_table()
-CONFIG_MAP_TYPE = TABLE.get_by_path("", "v1", "configmaps")
-assert CONFIG_MAP_TYPE is not None
-PODS = TABLE.get_by_path("", "v1", "pods")
-assert PODS is not None
+CONFIG_MAP_TYPE = get_type("", "configmaps")
 
 
-def parse_list(text: str, *, watch: bool = False) -> options.ListOptions:
-    assert CONFIG_MAP_TYPE is not None
-    return options.parse_list_options(parse_query(text), CONFIG_MAP_TYPE, watch=watch)
+def parse_list(text: str, *, watch: bool = False, name: str = "") -> options.ListOptions:
+    return options.parse_list_options(parse_query(text), CONFIG_MAP_TYPE, watch=watch, name=name)
 
 
 def error_of(call: Callable[[], Any]) -> tuple[int, str]:
@@ -56,21 +51,16 @@ def test_watch_options_are_parsed() -> None:
     assert (
         parse_list("sendInitialEvents=false&resourceVersionMatch=NotOlderThan", watch=True).send_initial_events is False
     )
-    assert CONFIG_MAP_TYPE is not None
-    by_name = options.parse_list_options({}, CONFIG_MAP_TYPE, watch=True, name="two")
+    by_name = parse_list("", watch=True, name="two")
     assert by_name.fields.get_required_value("metadata.name") == "two"
-    same = options.parse_list_options({"fieldSelector": ["metadata.name=two"]}, CONFIG_MAP_TYPE, watch=True, name="two")
+    same = parse_list("fieldSelector=metadata.name=two", watch=True, name="two")
     assert same.fields.text == by_name.fields.text
 
 
 @pytest.mark.parametrize("text", ["metadata.name=three", "metadata.name!=two", "metadata.namespace=d"])
 def test_field_selector_must_match_name_in_path(text: str) -> None:
-    with pytest.raises(ApiError) as caught:
-        options.parse_list_options({"fieldSelector": [text]}, CONFIG_MAP_TYPE, watch=True, name="two")
-    assert (caught.value.code, caught.value.message) == (
-        400,
-        "fieldSelector metadata.name doesn't match requested name",
-    )
+    error = error_of(lambda: parse_list(f"fieldSelector={text}", watch=True, name="two"))
+    assert error == (400, "fieldSelector metadata.name doesn't match requested name")
 
 
 @pytest.mark.parametrize(
@@ -144,6 +134,7 @@ def test_write_options_are_parsed() -> None:
     assert options.parse_create_options({}) == options.WriteOptions()
     query = parse_query("dryRun=All&dryRun=All&fieldManager=me&fieldValidation=Strict")
     assert options.parse_update_options(query) == options.WriteOptions(True, "me", "Strict")
+    assert options.parse_update_options({"fieldManager": ["plain é ✓"]}).field_manager == "plain é ✓"
     forced = parse_query("fieldManager=me&force=true")
     assert options.parse_patch_options(forced, apply=True) == options.WriteOptions(field_manager="me", force=True)
 
@@ -259,7 +250,6 @@ def test_arbitrary_delete_body_raises_only_api_error(body: dict[str, Any]) -> No
 
 @given(st.dictionaries(st.sampled_from(["limit", "resourceVersion", "dryRun", "force", "watch"]), st.lists(st.text())))
 def test_arbitrary_query_raises_only_api_error(query: dict[str, list[str]]) -> None:
-    assert CONFIG_MAP_TYPE is not None
     for read in (
         options.parse_create_options,
         options.parse_patch_options,
@@ -308,13 +298,9 @@ def test_invalid_log_options_are_rejected(query: str, code: int, message: str) -
     [
         ("a\tb", ["invalid character U+0009 (at position 1)"]),
         ("é\n\x7f", ["invalid character U+000A (at position 2)", "invalid character U+007F (at position 3)"]),
-        ("plain é ✓", []),
     ],
 )
 def test_field_manager_must_be_printable(manager: str, messages: list[str]) -> None:
-    if not messages:
-        assert options.parse_update_options({"fieldManager": [manager]}).field_manager == manager
-        return
     with pytest.raises(ApiError) as caught:
         options.parse_update_options({"fieldManager": [manager]})
     causes = (caught.value.details or {})["causes"]

@@ -23,6 +23,7 @@ from kube32_sim.apis.printers import get_columns
 
 NOW = 1_767_225_600.0  # 2026-01-01T00:00:00Z
 DAY = 86400
+COLUMNS = get_columns("", "ConfigMap")
 
 
 @pytest.mark.parametrize(
@@ -98,14 +99,12 @@ def test_future_timestamp_renders_as_invalid() -> None:
 
 
 def rows(count: int) -> list[tuple[tuple[object, ...], bytes]]:
-    columns = get_columns("", "ConfigMap")
     objects = [{"metadata": {"name": f"c{i}", "creationTimestamp": "2025-12-31T23:00:00Z"}} for i in range(count)]
-    return [(build_row_template(columns, obj), orjson.dumps(obj["metadata"])) for obj in objects]
+    return [(build_row_template(COLUMNS, obj), orjson.dumps(obj["metadata"])) for obj in objects]
 
 
 def test_table_list_includes_pagination_and_object_metadata() -> None:
-    columns = get_columns("", "ConfigMap")
-    table = orjson.loads(encode_table(rows(2), columns, "17", "Metadata", NOW, continue_="next", remaining=4))
+    table = orjson.loads(encode_table(rows(2), COLUMNS, "17", "Metadata", NOW, continue_="next", remaining=4))
     assert table["kind"] == "Table"
     assert table["apiVersion"] == "meta.k8s.io/v1"
     assert table["metadata"] == {"resourceVersion": "17", "continue": "next", "remainingItemCount": 4}
@@ -128,18 +127,16 @@ def test_empty_table_list_has_no_rows() -> None:
 
 
 def test_table_rows_can_omit_or_embed_objects() -> None:
-    columns = get_columns("", "ConfigMap")
-    none = orjson.loads(encode_table(rows(2), columns, "1", "None", NOW))
+    none = orjson.loads(encode_table(rows(2), COLUMNS, "1", "None", NOW))
     assert [row["object"] for row in none["rows"]] == [None, None]
     template = rows(1)[0][0]
-    embedded = orjson.loads(encode_table([(template, b'{"kind":"ConfigMap"}')] * 2, columns, "1", "Object", NOW))
+    embedded = orjson.loads(encode_table([(template, b'{"kind":"ConfigMap"}')] * 2, COLUMNS, "1", "Object", NOW))
     assert [row["object"] for row in embedded["rows"]] == [{"kind": "ConfigMap"}] * 2
 
 
 def test_table_object_has_one_row_and_optional_columns() -> None:
     template, metadata = rows(1)[0]
-    columns = get_columns("", "ConfigMap")
-    first = orjson.loads(encode_single_row_table(template, metadata, columns, "9", "Metadata", NOW))
+    first = orjson.loads(encode_single_row_table(template, metadata, COLUMNS, "9", "Metadata", NOW))
     assert first["metadata"] == {"resourceVersion": "9"}
     assert first["rows"][0]["object"]["metadata"]["name"] == "c0"
     assert len(first["columnDefinitions"]) == 3
@@ -151,9 +148,7 @@ def test_table_object_has_one_row_and_optional_columns() -> None:
 
 def test_table_supports_v1beta1() -> None:
     template, metadata = rows(1)[0]
-    table = orjson.loads(
-        encode_table([(template, metadata)], get_columns("", "ConfigMap"), "1", "Metadata", NOW, version="v1beta1")
-    )
+    table = orjson.loads(encode_table([(template, metadata)], COLUMNS, "1", "Metadata", NOW, version="v1beta1"))
     assert table["apiVersion"] == "meta.k8s.io/v1beta1"
     assert table["rows"][0]["object"]["apiVersion"] == "meta.k8s.io/v1beta1"
 
@@ -171,12 +166,9 @@ def test_partial_object_and_list_wrap_metadata() -> None:
 
 
 def test_parse_include_accepts_only_known_values() -> None:
-    assert [parse_include_policy(value) for value in ("", "Metadata", "None", "Object")] == [
-        "Metadata",
-        "Metadata",
-        "None",
-        "Object",
-    ]
+    assert parse_include_policy("") == "Metadata"
+    for value in ("Metadata", "None", "Object"):
+        assert parse_include_policy(value) == value
     with pytest.raises(ApiError) as raised:
         parse_include_policy("Bogus")
     assert raised.value.code == 400

@@ -31,10 +31,8 @@ def test_beta_annotation_overrides_storage_class_name(
 
 
 def test_default_class_annotation_must_be_exactly_true() -> None:
-    marked = [{"metadata": {"annotations": {DEFAULT_STORAGE_CLASS_KEYS[1]: value}}} for value in ("true", "True", "")]
-    assert [is_default(obj, DEFAULT_STORAGE_CLASS_KEYS) for obj in [*marked, {"metadata": {}}]] == [
-        True,
-        False,
-        False,
-        False,
-    ]
+    keys = DEFAULT_STORAGE_CLASS_KEYS
+    assert is_default({"metadata": {"annotations": {keys[1]: "true"}}}, keys)
+    assert not is_default({"metadata": {"annotations": {keys[1]: "True"}}}, keys)
+    assert not is_default({"metadata": {"annotations": {keys[1]: ""}}}, keys)
+    assert not is_default({"metadata": {}}, keys)

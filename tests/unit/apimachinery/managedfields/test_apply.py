@@ -8,6 +8,7 @@ import pytest
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.leniency import LAST_APPLIED
+from kube32_sim.apis import conversion
 from kube32_sim.apiserver.registry.field_manager import MAX_ANNOTATION_BYTES, preserve_timestamps
 from tests.support.objects import config_map
 from tests.unit.apimachinery.managedfields.helpers import (
@@ -27,6 +28,13 @@ from tests.unit.apimachinery.managedfields.helpers import (
 def conflicts(error: ApiError) -> list[tuple[str, str]]:
     assert error.code == 409
     return [(cause["message"], cause["field"]) for cause in error.details["causes"]]
+
+
+def apply_conflicts(kind, old, config, manager, version=""):
+    """Return the conflicts of an apply that must fail."""
+    with pytest.raises(ApiError) as caught:
+        applied(kind, old, config, manager, version=version)
+    return conflicts(caught.value)
 
 
 def web(image="nginx:1", name="app", **spec):
@@ -103,9 +111,8 @@ def test_force_takes_ownership():
 
 def test_apply_conflicts_with_update_by_same_manager_name():
     obj = new("ConfigMap", config_map("c", a="1"), "one")
-    with pytest.raises(ApiError) as caught:
-        applied("ConfigMap", obj, config_map("c", a="2"), "one")
-    assert conflicts(caught.value) == [('conflict with "one" using v1', ".data.a")], "an updater is another manager"
+    found = apply_conflicts("ConfigMap", obj, config_map("c", a="2"), "one")
+    assert found == [('conflict with "one" using v1', ".data.a")], "an updater is another manager"
 
 
 def test_keyed_list_items_are_owned_separately():
@@ -154,12 +161,10 @@ def test_status_apply_owns_only_status_fields():
     config = {"metadata": {"name": "d"}, "spec": {"replicas": 7}, "status": {"replicas": 2}}
     result = applied("Deployment", obj, config, "ctl", subresource="status")
     assert owners(result)["ctl+/status"] == [".status.replicas"]
-    both = applied("Deployment", result, status_config(3), "ctl", T2, subresource="status")
+    both = applied(
+        "Deployment", result, {"metadata": {"name": "d"}, "status": {"replicas": 3}}, "ctl", T2, subresource="status"
+    )
     assert both["status"]["replicas"] == 3
-
-
-def status_config(replicas):
-    return {"metadata": {"name": "d"}, "status": {"replicas": replicas}}
 
 
 def test_schema_violations_are_reported_together():
@@ -179,21 +184,18 @@ def test_schema_violations_are_reported_together():
         applied("ConfigMap", None, {"metadata": {"name": "c", "managedFields": []}}, "one")
 
 
-def hpa(version, **spec):
+def hpa(**spec):
     target = {"apiVersion": "apps/v1", "kind": "Deployment", "name": "d"}
     return {"metadata": {"name": "h"}, "spec": {"scaleTargetRef": target, "maxReplicas": 5, **spec}}
 
 
 def test_ownership_is_tracked_across_api_versions():
-    from kube32_sim.apis import conversion
-
     old = resource_type_of("HorizontalPodAutoscaler", "autoscaling/v1")
-    result = applied("HorizontalPodAutoscaler", None, hpa("v1", minReplicas=2), "one", T0, version="autoscaling/v1")
+    result = applied("HorizontalPodAutoscaler", None, hpa(minReplicas=2), "one", T0, version="autoscaling/v1")
     stored = conversion.to_storage_version(old, result)
-    with pytest.raises(ApiError) as caught:
-        applied("HorizontalPodAutoscaler", stored, hpa("v2", minReplicas=3), "two", version="autoscaling/v2")
-    assert conflicts(caught.value) == [('conflict with "one"', ".spec.minReplicas")]
-    reapplied = applied("HorizontalPodAutoscaler", stored, hpa("v2"), "one", T1, version="autoscaling/v2")
+    found = apply_conflicts("HorizontalPodAutoscaler", stored, hpa(minReplicas=3), "two", version="autoscaling/v2")
+    assert found == [('conflict with "one"', ".spec.minReplicas")]
+    reapplied = applied("HorizontalPodAutoscaler", stored, hpa(), "one", T1, version="autoscaling/v2")
     assert "minReplicas" not in reapplied["spec"], "fields applied in another version are removed too"
     assert [entry["apiVersion"] for entry in reapplied["metadata"]["managedFields"]] == ["autoscaling/v2"]
 
@@ -215,17 +217,15 @@ def test_kubectl_takes_over_client_side_applied_fields():
 
 
 def test_other_managers_conflict_with_client_side_apply():
-    with pytest.raises(ApiError) as caught:
-        applied("ConfigMap", client_side(a="1"), config_map("c", a="2"), "gitops")
-    assert conflicts(caught.value) == [('conflict with "kubectl-client-side-apply" using v1', ".data.a")]
+    found = apply_conflicts("ConfigMap", client_side(a="1"), config_map("c", a="2"), "gitops")
+    assert found == [('conflict with "kubectl-client-side-apply" using v1', ".data.a")]
 
 
 def test_kubectl_conflicts_on_fields_changed_since_client_side_apply():
     obj = client_side(a="1", b="2")
     obj = changed("ConfigMap", obj, {**obj, "data": {"a": "1", "b": "9"}}, "patcher")
-    with pytest.raises(ApiError) as caught:
-        applied("ConfigMap", obj, config_map("c", a="3", b="3"), "kubectl")
-    assert conflicts(caught.value) == [('conflict with "patcher" using v1', ".data.b")]
+    found = apply_conflicts("ConfigMap", obj, config_map("c", a="3", b="3"), "kubectl")
+    assert found == [('conflict with "patcher" using v1', ".data.b")]
 
 
 @pytest.mark.parametrize("text", ["", "{", "[]", '{"apiVersion": "v2"}', '{"apiVersion": "v1", "nope": 1}'])
@@ -269,9 +269,8 @@ def test_ownership_is_reconciled_with_atomic_schema():
     obj = applied("Deployment", None, web(), "one", T0)
     obj["metadata"]["managedFields"][0]["fieldsV1"]["f:spec"]["f:selector"] = {"f:matchLabels": {"f:app": {}}}
     other = {"metadata": {"name": "d"}, "spec": {"selector": {"matchLabels": {"app": "x"}}}}
-    with pytest.raises(ApiError) as caught:
-        applied("Deployment", obj, other, "two")
-    assert conflicts(caught.value) == [('conflict with "one"', ".spec.selector")]
+    found = apply_conflicts("Deployment", obj, other, "two")
+    assert found == [('conflict with "one"', ".spec.selector")]
 
 
 def test_conflicts_are_sorted_by_numeric_key():

@@ -43,9 +43,13 @@ def test_field_set_contains_its_paths(members):
 @given(MEMBERS, MEMBERS)
 def test_set_operations_match_python_sets(paths, other):
     first, second = build_set(paths), build_set(other)
-    assert set(iter_paths(compute_union(first, second))) == paths | other
-    assert set(iter_paths(compute_difference(first, second))) == paths - other
-    assert set(iter_paths(compute_intersection(first, second))) == paths & other
+    for fields, members in (
+        (compute_union(first, second), paths | other),
+        (compute_difference(first, second), paths - other),
+        (compute_intersection(first, second), paths & other),
+    ):
+        assert set(iter_paths(fields)) == members
+        assert fields == build_set(members), "the result is canonical"
     assert (first, second) == (build_set(paths), build_set(other)), "the operands are unchanged"
 
 
@@ -123,13 +127,3 @@ def test_noop_operations_return_same_object(paths, other):
     first = build_set(paths)
     assert compute_union(first, build_set(paths & other)) is first or not paths & other
     assert compute_difference(first, build_set(other - paths)) is first
-
-
-@given(MEMBERS, MEMBERS)
-def test_set_operations_return_canonical_sets(paths, other):
-    for fields, members in (
-        (compute_union(build_set(paths), build_set(other)), paths | other),
-        (compute_difference(build_set(paths), build_set(other)), paths - other),
-        (compute_intersection(build_set(paths), build_set(other)), paths & other),
-    ):
-        assert fields == build_set(members)

@@ -23,28 +23,26 @@ from kube32_sim.apimachinery.managedfields.fieldset import (
 from kube32_sim.apimachinery.managedfields.shapes import FREE, KEYED, MAP, SET, Shape, compile_shape
 from kube32_sim.apimachinery.managedfields.update import FieldFilter, ManagedWrite, reconcile_with_schema, track_update
 from kube32_sim.apimachinery.managedfields.validation import validate_value
+from tests.support.crds import object_schema
 from tests.support.properties import property_settings
 
 TEXT = {"type": "string"}
 TEXTS = {"type": "object", "additionalProperties": TEXT}
 NAMES = {"type": "array", "x-kubernetes-list-type": "set", "items": TEXT}
-ITEM = {"type": "object", "properties": {"k": TEXT, "p": {**TEXT, "default": "T"}, "v": TEXT, "m": TEXTS, "s": NAMES}}
+ITEM = object_schema(k=TEXT, p={**TEXT, "default": "T"}, v=TEXT, m=TEXTS, s=NAMES)
 KEYS = {"x-kubernetes-list-type": "map", "x-kubernetes-list-map-keys": ["k", "p"]}
 SHAPE = compile_shape(
-    {
-        "type": "object",
-        "properties": {
-            "text": TEXT,
-            "number": {"type": "integer"},
-            "whole": {"type": "array", "items": TEXT},
-            "wholeMap": {**TEXTS, "x-kubernetes-map-type": "atomic"},
-            "map": TEXTS,
-            "set": NAMES,
-            "struct": {"type": "object", "properties": {"a": TEXT, "b": {"type": "object", "properties": {"c": TEXT}}}},
-            "items": {"type": "array", "items": ITEM, **KEYS},
-            "free": {"type": "object", "x-kubernetes-preserve-unknown-fields": True},
-        },
-    }
+    object_schema(
+        text=TEXT,
+        number={"type": "integer"},
+        whole={"type": "array", "items": TEXT},
+        wholeMap={**TEXTS, "x-kubernetes-map-type": "atomic"},
+        map=TEXTS,
+        set=NAMES,
+        struct=object_schema(a=TEXT, b=object_schema(c=TEXT)),
+        items={"type": "array", "items": ITEM, **KEYS},
+        free={"type": "object", "x-kubernetes-preserve-unknown-fields": True},
+    )
 )
 
 letters = st.sampled_from("abc")

@@ -13,17 +13,12 @@ from kube32_sim.apimachinery.managedfields.shapes import (
     compile_shape,
     get_schemaless_resource_shape,
 )
-from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.apiserver.registry.field_manager import build_empty_object, get_resource_shape
-
-TABLE = build_builtin_table()
+from tests.unit.apimachinery.managedfields.helpers import TABLE, resource_type_of
 
 
 def shape_at(kind, path):
-    resource_type = next(
-        resource_type for resource_type in TABLE if resource_type.kind == kind and resource_type.is_stored
-    )
-    shape = get_resource_shape(resource_type)
+    shape = get_resource_shape(resource_type_of(kind))
     for name in path.split("."):
         shape = shape.item if name == "*" else shape.get_child(name)
     return shape

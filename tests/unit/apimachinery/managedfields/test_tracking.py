@@ -44,12 +44,8 @@ def test_update_takes_ownership_of_changed_fields():
 
 
 def test_removed_field_loses_its_owner():
-    old = changed(
-        "ConfigMap",
-        (first := new("ConfigMap", config_map("c", a="1"))),
-        {**first, "data": {"a": "1", "b": "2"}},
-        "other",
-    )
+    first = new("ConfigMap", config_map("c", a="1"))
+    old = changed("ConfigMap", first, {**first, "data": {"a": "1", "b": "2"}}, "other")
     obj = changed("ConfigMap", old, config_map("c", b="2"), "maker", T2)
     assert owners(obj) == {"maker": [".data"], "other": [".data.b"]}
     assert times(obj) == {"maker": T0, "other": T1}, "removing a field does not update the timestamp"

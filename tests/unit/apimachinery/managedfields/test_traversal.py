@@ -18,10 +18,6 @@ def env(*names, value=""):
     return {"containers": [{"name": "c", "env": [{"name": name, "value": value or name} for name in names]}]}
 
 
-def changes(old, new, shape=POD):
-    return compare_values(shape, old, new)
-
-
 def in_env(fields):
     return fields["f:containers"]['k:{"name":"c"}']["f:env"]
 
@@ -44,37 +40,39 @@ def in_env(fields):
     ],
 )  # fmt: skip
 def test_compare_reports_changed_and_removed_metadata(old, new, changed, removed):
-    assert changes(old, new, META) == (changed, removed)
+    assert compare_values(META, old, new) == (changed, removed)
 
 
 def test_keyed_list_is_compared_by_item():
-    changed, removed = changes(env("a"), env("b", "a"))
+    changed, removed = compare_values(POD, env("a"), env("b", "a"))
     assert in_env(changed) == {B: {".": {}, "f:name": {}, "f:value": {}}}
     assert removed == {}
 
 
 def test_atomic_list_changes_as_a_whole():
-    assert changes({"tolerations": [{"key": "a"}]}, {"tolerations": [{"key": "b"}]})[0] == {"f:tolerations": {}}
+    assert compare_values(POD, {"tolerations": [{"key": "a"}]}, {"tolerations": [{"key": "b"}]})[0] == {
+        "f:tolerations": {}
+    }
 
 
 def test_omitted_key_uses_its_default():
     before = {"containers": [{"name": "c", "ports": [{"containerPort": 80}]}]}
     after = {"containers": [{"name": "c", "ports": [{"containerPort": 80, "protocol": "TCP"}]}]}
     port = {'k:{"containerPort":80,"protocol":"TCP"}': {"f:protocol": {}}}
-    assert changes(before, after)[0] == {"f:containers": {'k:{"name":"c"}': {"f:ports": port}}}
+    assert compare_values(POD, before, after)[0] == {"f:containers": {'k:{"name":"c"}': {"f:ports": port}}}
 
 
 def test_duplicate_items_are_owned_as_one():
-    changed, removed = changes(env("a"), env("a", "a"))
+    changed, removed = compare_values(POD, env("a"), env("a", "a"))
     assert in_env(changed) == {A: {}}
     assert in_env(removed) == {A: {".": {}, "f:name": {}, "f:value": {}}}
-    changed, removed = changes(env("a", "a"), env("a"))
+    changed, removed = compare_values(POD, env("a", "a"), env("a"))
     assert in_env(changed) == {A: {".": {}, "f:name": {}, "f:value": {}}}
     assert in_env(removed) == {A: {}}
-    assert changes(env("a", "a"), env("a", "a", value="x"))[0] == {
+    assert compare_values(POD, env("a", "a"), env("a", "a", value="x"))[0] == {
         "f:containers": {'k:{"name":"c"}': {"f:env": {A: {}}}}
     }
-    assert changes(env("a", "a"), env("a", "a")) == ({}, {})
+    assert compare_values(POD, env("a", "a"), env("a", "a")) == ({}, {})
 
 
 def test_to_field_set_lists_specified_fields():

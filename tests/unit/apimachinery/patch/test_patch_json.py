@@ -145,14 +145,12 @@ def test_malformed_patch_returns_400(operations: Any) -> None:
     assert raised.value.code == 400
 
 
-@pytest.mark.parametrize(("value", "same"), [(2, True), (2.0, False), (True, False), ("2", False)])
-def test_comparison_distinguishes_json_types(value: Any, same: bool) -> None:
-    operations = [{"op": "test", "path": "/replicas", "value": value}]
-    if same:
-        assert apply_json_patch({"replicas": 2}, operations) == {"replicas": 2}
-        return
+@pytest.mark.parametrize("value", [2.0, True, "2"])
+def test_comparison_distinguishes_json_types(value: Any) -> None:
+    test = {"op": "test", "path": "/replicas", "value": 2}
+    assert apply_json_patch({"replicas": 2}, [test]) == {"replicas": 2}
     with pytest.raises(ApiError):
-        apply_json_patch({"replicas": 2}, operations)
+        apply_json_patch({"replicas": 2}, [test | {"value": value}])
 
 
 def test_null_patch_is_accepted_but_null_operation_is_rejected() -> None:

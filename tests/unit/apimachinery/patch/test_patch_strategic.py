@@ -129,23 +129,17 @@ def test_retain_keys_drops_unlisted_fields() -> None:
     assert patched(patch, obj, DEPLOYMENT)["spec"]["strategy"] == {"type": "Recreate"}
 
 
-def test_set_element_order_reorders_list() -> None:
-    result = spec({"$setElementOrder/containers": [{"name": "side"}, {"name": "app"}]})
-    assert names(result["containers"]) == ["side", "app"]
-    result = spec(
-        {
-            "$setElementOrder/containers": [{"name": "new"}, {"name": "app"}],
-            "containers": [{"name": "new", "image": "n"}],
-        }
-    )
-    assert names(result["containers"]) == ["new", "app", "side"]
-    result = spec(
-        {
-            "$setElementOrder/containers": [{"name": "app"}],
-            "containers": [{"name": "side", "$patch": "delete"}],
-        }
-    )
-    assert names(result["containers"]) == ["app"]
+@pytest.mark.parametrize(
+    ("order", "changes", "expected"),
+    [
+        (["side", "app"], {}, ["side", "app"]),
+        (["new", "app"], {"containers": [{"name": "new", "image": "n"}]}, ["new", "app", "side"]),
+        (["app"], {"containers": [{"name": "side", "$patch": "delete"}]}, ["app"]),
+    ],
+)
+def test_set_element_order_reorders_list(order: list[str], changes: dict[str, Any], expected: list[str]) -> None:
+    result = spec({"$setElementOrder/containers": [{"name": name} for name in order], **changes})
+    assert names(result["containers"]) == expected
 
 
 def test_delete_from_primitive_list_removes_values() -> None:
@@ -176,48 +170,38 @@ def test_null_patch_is_a_noop() -> None:
 
 
 @pytest.mark.parametrize(
-    ("patch", "code", "message"),
+    ("patch", "message"),
     [
-        ([], 400, "json: cannot unmarshal array into Go value of type map[string]interface {}"),
-        ({"$patch": "odd"}, 400, "unknown patch type: odd in map: map[$patch:odd]"),
-        ({"spec": {"containers": [{"name": "a", "$patch": "odd"}]}}, 400, "unknown patch type: odd in map"),
-        ({"spec": {"containers": [{"$patch": "merge"}]}}, 400, "merging lists cannot yet be specified in the patch"),
+        ([], "json: cannot unmarshal array into Go value of type map[string]interface {}"),
+        ({"$patch": "odd"}, "unknown patch type: odd in map: map[$patch:odd]"),
+        ({"spec": {"containers": [{"name": "a", "$patch": "odd"}]}}, "unknown patch type: odd in map"),
+        ({"spec": {"containers": [{"$patch": "merge"}]}}, "merging lists cannot yet be specified in the patch"),
+        ({"spec": {"containers": [{"image": "x"}]}}, "map: map[image:x] does not contain declared merge key: name"),
+        ({"spec": {"containers": [{"$patch": "delete"}]}}, "map: map[$patch:delete] does not contain"),
+        ({"spec": {"containers": [{"$patch": "replace"}, {}]}}, "map: map[] does not contain"),
+        ({"spec": {"$setElementOrder/containers": [{}]}}, "map: map[] does not contain"),
+        ({"spec": {"$setElementOrder/containers": ["x"]}}, "expected a map[string]interface {}, but"),
+        ({"spec": {"$setElementOrder/containers": [], "containers": None}}, "expected a []interface {}, but"),
+        ({"spec": {"$setElementOrder/nope": []}}, "unable to find api field in struct PodSpec"),
+        ({"metadata": {"$deleteFromPrimitiveList/finalizers": [1]}}, "list element types are not identical: [["),
+        ({"spec": {"containers": ["x"]}}, "list element types are not identical"),
+        ({"spec": {"containers": [[]]}}, "list element types are not identical"),
+        ({"spec": {"$retainKeys": "x"}}, "invalid patch format of retainKeys"),
+        ({"spec": {"$retainKeys": ["a"], "b": 1}}, "invalid patch format of retainKeys"),
+        ({"spec": {"$setElementOrder/containers": 5}}, "expected a []interface {}, but received a int64"),
+        ({"spec": {"$setElementOrder": []}}, "invalid patch format of setElementOrder list"),
+        ({"metadata": {"$deleteFromPrimitiveList": []}}, "invalid patch format of primitive list"),
+        ({"metadata": {"$deleteFromPrimitiveList/finalizers": [{}]}}, "list element types are not identical"),
         (
-            {"spec": {"containers": [{"image": "x"}]}},
-            400,
-            "map: map[image:x] does not contain declared merge key: name",
-        ),
-        ({"spec": {"containers": [{"$patch": "delete"}]}}, 400, "map: map[$patch:delete] does not contain"),
-        ({"spec": {"containers": [{"$patch": "replace"}, {}]}}, 400, "map: map[] does not contain"),
-        ({"spec": {"$setElementOrder/containers": [{}]}}, 400, "map: map[] does not contain"),
-        ({"spec": {"$setElementOrder/containers": ["x"]}}, 400, "expected a map[string]interface {}, but"),
-        ({"spec": {"$setElementOrder/containers": [], "containers": None}}, 400, "expected a []interface {}, but"),
-        ({"spec": {"$setElementOrder/nope": []}}, 400, "unable to find api field in struct PodSpec"),
-        ({"metadata": {"$deleteFromPrimitiveList/finalizers": [1]}}, 400, "list element types are not identical: [["),
-        ({"spec": {"containers": ["x"]}}, 400, "list element types are not identical"),
-        ({"spec": {"containers": [[]]}}, 400, "list element types are not identical"),
-        ({"spec": {"$retainKeys": "x"}}, 400, "invalid patch format of retainKeys"),
-        ({"spec": {"$retainKeys": ["a"], "b": 1}}, 400, "invalid patch format of retainKeys"),
-        ({"spec": {"$setElementOrder/containers": 5}}, 400, "expected a []interface {}, but received a int64"),
-        ({"spec": {"$setElementOrder": []}}, 400, "invalid patch format of setElementOrder list"),
-        ({"metadata": {"$deleteFromPrimitiveList": []}}, 400, "invalid patch format of primitive list"),
-        ({"metadata": {"$deleteFromPrimitiveList/finalizers": [{}]}}, 400, "list element types are not identical"),
-        (
-            {
-                "spec": {
-                    "$setElementOrder/containers": [{"name": "a"}],
-                    "containers": [{"name": "b"}],
-                }
-            },
-            400,
+            {"spec": {"$setElementOrder/containers": [{"name": "a"}], "containers": [{"name": "b"}]}},
             "The order in patch list:\n[map[name:b]]\n doesn't match $setElementOrder list:\n[map[name:a]]\n",
         ),
     ],
 )
-def test_invalid_patch_is_rejected(patch: Any, code: int, message: str) -> None:
+def test_invalid_patch_is_rejected(patch: Any, message: str) -> None:
     with pytest.raises(ApiError) as raised:
         patched(patch)
-    assert raised.value.code == code
+    assert raised.value.code == 400
     assert raised.value.message.startswith(message)
 
 

@@ -55,19 +55,13 @@ def list_difference(name: str, old: list[Any], new: list[Any], meta: PatchMeta) 
     items = []
     for item in new:
         item_key = {meta.merge_key: item[meta.merge_key]}
-        changed = (
-            strategic_difference(before[item[meta.merge_key]], item, meta.key) if has_key(before, item_key) else item
-        )
+        old_item = before.get(item[meta.merge_key])
+        changed = item if old_item is None else strategic_difference(old_item, item, meta.key)
         if changed:
             items.append(changed | item_key)
     new_keys = {item[meta.merge_key] for item in new}
     items += [{"$patch": "delete", meta.merge_key: old_key} for old_key in before if old_key not in new_keys]
     return {name: items, f"$setElementOrder/{name}": order}
-
-
-def has_key(before: JsonObject, item_key: JsonObject) -> bool:
-    (value,) = item_key.values()
-    return value in before
 
 
 @property_settings(80)

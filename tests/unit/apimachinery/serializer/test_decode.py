@@ -41,66 +41,60 @@ def decoded_container(**container: Any) -> Any:
 
 
 @pytest.mark.parametrize(
-    ("key", "value", "message"),
+    ("key", "value", "found", "field", "expected"),
     [
-        (CONFIG_MAP, {"data": {"n": 5}}, "number into Go struct field ConfigMap.data of type string"),
-        (CONFIG_MAP, {"data": "text"}, "string into Go struct field ConfigMap.data of type map[string]string"),
-        (CONFIG_MAP, {"data": ["x"]}, "array into Go struct field ConfigMap.data of type map[string]string"),
-        (CONFIG_MAP, {"metadata": "text"}, "string into Go struct field ConfigMap.metadata of type v1.ObjectMeta"),
-        (CONFIG_MAP, {"metadata": {"name": 7}}, "number into Go struct field ObjectMeta.metadata.name of type string"),
-        (
-            CONFIG_MAP,
-            {"metadata": {"labels": {"x": True}}},
-            "bool into Go struct field ObjectMeta.metadata.labels of type string",
-        ),
+        (CONFIG_MAP, {"data": {"n": 5}}, "number", "ConfigMap.data", "string"),
+        (CONFIG_MAP, {"data": "text"}, "string", "ConfigMap.data", "map[string]string"),
+        (CONFIG_MAP, {"data": ["x"]}, "array", "ConfigMap.data", "map[string]string"),
+        (CONFIG_MAP, {"metadata": "text"}, "string", "ConfigMap.metadata", "v1.ObjectMeta"),
+        (CONFIG_MAP, {"metadata": {"name": 7}}, "number", "ObjectMeta.metadata.name", "string"),
+        (CONFIG_MAP, {"metadata": {"labels": {"x": True}}}, "bool", "ObjectMeta.metadata.labels", "string"),
         (
             CONFIG_MAP,
             {"metadata": {"creationTimestamp": 5}},
-            "number into Go struct field ObjectMeta.metadata.creationTimestamp of type string",
+            "number",
+            "ObjectMeta.metadata.creationTimestamp",
+            "string",
         ),
-        (
-            POD,
-            {"spec": {"containers": {"name": "x"}}},
-            "object into Go struct field PodSpec.spec.containers of type []v1.Container",
-        ),
-        (
-            POD,
-            pod_manifest({"image": 1.5}),
-            "number into Go struct field Container.spec.containers.image of type string",
-        ),
+        (POD, {"spec": {"containers": {"name": "x"}}}, "object", "PodSpec.spec.containers", "[]v1.Container"),
+        (POD, pod_manifest({"image": 1.5}), "number", "Container.spec.containers.image", "string"),
         (
             POD,
             pod_manifest({"imagePullPolicy": 1}),
-            "number into Go struct field Container.spec.containers.imagePullPolicy of type v1.PullPolicy",
+            "number",
+            "Container.spec.containers.imagePullPolicy",
+            "v1.PullPolicy",
         ),
         (
             POD,
             pod_manifest({"resources": {"limits": []}}),
-            "array into Go struct field ResourceRequirements.spec.containers.resources.limits of type v1.ResourceList",
+            "array",
+            "ResourceRequirements.spec.containers.resources.limits",
+            "v1.ResourceList",
         ),
         (
             POD,
             pod_manifest({"livenessProbe": {"httpGet": {"port": 1.5}}}),
-            "number 1.5 into Go struct field HTTPGetAction.spec.containers.livenessProbe.httpGet.port of type int32",
+            "number 1.5",
+            "HTTPGetAction.spec.containers.livenessProbe.httpGet.port",
+            "int32",
         ),
-        (
-            DEPLOYMENT,
-            {"spec": {"replicas": "two"}},
-            "string into Go struct field DeploymentSpec.spec.replicas of type int32",
-        ),
+        (DEPLOYMENT, {"spec": {"replicas": "two"}}, "string", "DeploymentSpec.spec.replicas", "int32"),
         (
             DEPLOYMENT,
             {"spec": {"replicas": 3_000_000_000}},
-            "number 3000000000 into Go struct field DeploymentSpec.spec.replicas of type int32",
+            "number 3000000000",
+            "DeploymentSpec.spec.replicas",
+            "int32",
         ),
-        (DEPLOYMENT, {"spec": {"paused": 1}}, "number into Go struct field DeploymentSpec.spec.paused of type bool"),
-        (SECRET, {"data": {"a": 1}}, "number into Go struct field Secret.data of type []uint8"),
+        (DEPLOYMENT, {"spec": {"paused": 1}}, "number", "DeploymentSpec.spec.paused", "bool"),
+        (SECRET, {"data": {"a": 1}}, "number", "Secret.data", "[]uint8"),
     ],
 )
-def test_type_errors_match_go(key: str, value: dict[str, Any], message: str) -> None:
+def test_type_errors_match_go(key: str, value: dict[str, Any], found: str, field: str, expected: str) -> None:
     with pytest.raises(DecodeError) as raised:
         decode_value(value, key)
-    assert str(raised.value) == f"json: cannot unmarshal {message}"
+    assert str(raised.value) == f"json: cannot unmarshal {found} into Go struct field {field} of type {expected}"
 
 
 def test_first_type_error_is_reported_unless_a_quantity_is_invalid() -> None:

@@ -39,7 +39,10 @@ from kube32_sim.apimachinery.serializer.yamltext import MAX_DEPTH, MAX_NODES, Ya
         ("- 1\n- [2, {a: b}]", [1, [2, {"a": "b"}]]),
         ("a: &x {b: 1}\nc: *x", {"a": {"b": 1}, "c": {"b": 1}}),
         ("a: &x {b: 1, c: 2}\nd:\n  <<: *x\n  c: 3", {"a": {"b": 1, "c": 2}, "d": {"c": 3, "b": 1}}),
-        ("a: &x {b: 1}\ne: &y {b: 2, f: 3}\nd: {<<: [*x, *y]}", None),
+        (
+            "a: &x {b: 1}\ne: &y {b: 2, f: 3}\nd: {<<: [*x, *y]}",
+            {"a": {"b": 1}, "e": {"b": 2, "f": 3}, "d": {"b": 1, "f": 3}},
+        ),
         ("a: 1\n---\nb: 2", {"a": 1}),
         ("", None),
         ("# nothing\n", None),
@@ -48,10 +51,7 @@ from kube32_sim.apimachinery.serializer.yamltext import MAX_DEPTH, MAX_NODES, Ya
 def test_yaml_converts_to_json_value(text: str, value: Any) -> None:
     actual, repeated = loads(text.encode())
     assert repeated == []
-    if value is None and "<<" in text:
-        assert actual["d"] == {"b": 1, "f": 3}
-    else:
-        assert actual == value
+    assert actual == value
 
 
 def test_duplicate_keys_are_reported_with_line_numbers() -> None:
@@ -127,13 +127,9 @@ def test_duplicate_key_reports_are_limited() -> None:
 
 def test_merge_sources_are_not_copied() -> None:
     first, second = {"a": 1}, {"a": 2, "b": 3}
-    assert [
-        actual is map_
-        for actual, map_ in zip(yamltext._iter_merge_sources([[first], second]), [first, second], strict=True)
-    ] == [
-        True,
-        True,
-    ]
+    nested, direct = yamltext._iter_merge_sources([[first], second])
+    assert nested is first
+    assert direct is second
 
 
 def test_nesting_depth_is_limited() -> None:

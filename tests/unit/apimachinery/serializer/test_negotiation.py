@@ -12,6 +12,7 @@ from hypothesis import strategies as st
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.serializer import negotiation
 from kube32_sim.apis.builtin import build_builtin_table
+from tests.support.strategies import get_type
 
 TABLE_FORM = "application/json;as=Table;v=v1;g=meta.k8s.io"
 PARTIAL = "application/json;as=PartialObjectMetadata;v=v1;g=meta.k8s.io"
@@ -79,12 +80,7 @@ ONLY = "only the following media types are accepted: "
         ("text/html", True, True, AVAILABLE + STREAMS),
         ("image/png", False, False, AVAILABLE),
         ("application/*", False, False, AVAILABLE),
-        (
-            TABLE_FORM.replace("v=v1", "v=v2"),
-            True,
-            False,
-            ONLY + "application/json, application/yaml, application/vnd.kubernetes.protobuf",
-        ),
+        (TABLE_FORM.replace("v=v1", "v=v2"), True, False, ONLY + MEDIAS),
         ("application/yaml", True, True, ONLY + STREAMS.removeprefix(", ")),
         (TABLE_FORM.replace("application/json", PROTOBUF), True, False, ONLY + MEDIAS),
         (TABLE_FORM.replace("v=v1", "v=v2"), True, True, ONLY + MEDIAS),
@@ -106,11 +102,12 @@ def test_custom_resources_support_protobuf_only_for_metadata() -> None:
     assert caught.value.code == 406
     assert negotiation.negotiate(f"{PROTOBUF},application/json", resource_type) is negotiation.DEFAULT_FORMAT
     assert negotiation.negotiate(PROTOBUF_PARTIAL, resource_type).encoding == "protobuf"
+    with pytest.raises(ApiError):
+        negotiation.get_body_encoding(PROTOBUF, protobuf=False)
 
 
 def test_simulator_types_do_not_support_protobuf() -> None:
-    resource_type = build_builtin_table().get_by_kind("sim.kube32.io", "v1alpha1", "Clock")
-    assert resource_type is not None
+    resource_type = get_type("sim.kube32.io", "clocks", "v1alpha1")
     with pytest.raises(ApiError):
         negotiation.negotiate(PROTOBUF, resource_type)
 
@@ -140,12 +137,9 @@ def test_aggregated_discovery_is_negotiated_only_for_v2() -> None:
 
 
 def test_partial_metadata_form_must_match_list_or_object() -> None:
-    resource_type = build_builtin_table().get_by_path("", "v1", "pods")
-    assert resource_type is not None
-    object_format, list_format = (
-        negotiation.negotiate(PARTIAL),
-        negotiation.negotiate(PARTIAL.replace("Metadata", "MetadataList")),
-    )
+    resource_type = get_type("", "pods")
+    object_format = negotiation.negotiate(PARTIAL)
+    list_format = negotiation.negotiate(PARTIAL.replace("Metadata", "MetadataList"))
     negotiation.check_transform(object_format, resource_type, is_list=False)
     negotiation.check_transform(list_format, resource_type, is_list=True)
     with pytest.raises(ApiError, match=r"requested object is a list \(\*core\.PodList\)"):
@@ -154,38 +148,32 @@ def test_partial_metadata_form_must_match_list_or_object() -> None:
         negotiation.check_transform(list_format, resource_type, is_list=False)
 
 
-def test_content_type_selects_body_encoding() -> None:
-    assert negotiation.get_body_encoding("") == "json"
-    assert negotiation.get_body_encoding("application/json; charset=utf-8") == "json"
-    assert negotiation.get_body_encoding("application/yaml") == "yaml"
-    assert negotiation.get_body_encoding("application/vnd.kubernetes.protobuf") == "protobuf"
-    for content_type in ("text/plain", "application/xml", "application/cbor"):
-        with pytest.raises(ApiError, match="the body of the request was in an unknown format") as caught:
-            negotiation.get_body_encoding(content_type)
-        assert caught.value.code == 415
-    with pytest.raises(ApiError):
-        negotiation.get_body_encoding("application/vnd.kubernetes.protobuf", protobuf=False)
-
-
 @pytest.mark.parametrize(
-    ("content_type", "media_type"),
+    ("content_type", "encoding"),
     [
+        ("", "json"),
         ("Application/JSON", "json"),
-        ('application/json; charset="utf-8"; a=b;', "json"),
-        ("application/yaml;charset=utf-8", "yaml"),
         ("application/json;", "json"),
-        ("application/json; charset", ""),
-        ("application/json; charset=", ""),
-        ("application/json, application/yaml", ""),
-        ("application/", ""),
-        ("json", ""),
+        ("application/json; charset=utf-8", "json"),
+        ('application/json; charset="utf-8"; a=b;', "json"),
+        ("application/yaml", "yaml"),
+        ("application/yaml;charset=utf-8", "yaml"),
+        (PROTOBUF, "protobuf"),
     ],
 )
-def test_content_type_syntax_is_validated(content_type: str, media_type: str) -> None:
-    try:
-        assert negotiation.get_body_encoding(content_type) == media_type
-    except ApiError as error:
-        assert (error.code, media_type) == (415, "")  # noqa: PT017
+def test_content_type_selects_body_encoding(content_type: str, encoding: str) -> None:
+    assert negotiation.get_body_encoding(content_type) == encoding
+
+
+UNSUPPORTED = ["text/plain", "application/xml", "application/cbor", "application/json, application/yaml"]
+MALFORMED = ["application/json; charset", "application/json; charset=", "application/", "json"]
+
+
+@pytest.mark.parametrize("content_type", UNSUPPORTED + MALFORMED)
+def test_other_content_types_return_415(content_type: str) -> None:
+    with pytest.raises(ApiError, match="the body of the request was in an unknown format") as caught:
+        negotiation.get_body_encoding(content_type)
+    assert caught.value.code == 415
 
 
 @given(st.text(alphabet="aplicton/json*yml;=q.,10 vgs"))

@@ -48,7 +48,23 @@ def test_valid_expressions_are_accepted(obj: JsonObject) -> None:
     assert validate(obj) == []
 
 
-UNDECLARED = "undeclared reference to 'params' (in container '')"
+def undeclared(name: str) -> str:
+    return f"undeclared reference to '{name}' (in container '')"
+
+
+@pytest.mark.parametrize(
+    ("source", "column", "detail"),
+    [
+        ("params.x == 1", 1, undeclared("params")),
+        ("Object{} == null", 7, undeclared("Object")),
+        ("request.nothing == 1", 8, "undefined field 'nothing'"),
+        ("variables.b", 10, "undefined field 'b'"),
+        ("variables.a == 'x'", 13, "found no matching overload for '_==_' applied to '(int, string)'"),
+    ],
+)
+def test_compile_error_points_at_its_column(source: str, column: int, detail: str) -> None:
+    obj = policy(source, variables=[{"name": "a", "expression": "1"}])
+    assert validate(obj) == [compile_error("spec.validations[0].expression", source, column, detail)]
 
 
 @pytest.mark.parametrize(
@@ -66,21 +82,13 @@ UNDECLARED = "undeclared reference to 'params' (in container '')"
                 ),
             ],
         ),
-        (policy("params.x == 1"), [compile_error("spec.validations[0].expression", "params.x == 1", 1, UNDECLARED)]),
         (
             policy({"expression": "true", "messageExpression": "object.x"}),
             ['spec.validations[0].messageExpression: Invalid value: "object.x": must evaluate to string but got dyn'],
         ),
         (
             policy({"expression": "true", "messageExpression": "authorizer.x"}),
-            [
-                compile_error(
-                    "spec.validations[0].messageExpression",
-                    "authorizer.x",
-                    1,
-                    "undeclared reference to 'authorizer' (in container '')",
-                )
-            ],
+            [compile_error("spec.validations[0].messageExpression", "authorizer.x", 1, undeclared("authorizer"))],
         ),
         (
             policy("true", auditAnnotations=[{"key": "a", "valueExpression": " 1 "}]),
@@ -95,41 +103,11 @@ UNDECLARED = "undeclared reference to 'params' (in container '')"
         ),
         (
             policy("true", matchConditions=[{"name": "a", "expression": "params.x == 1"}]),
-            [compile_error("spec.matchConditions[0].expression", "params.x == 1", 1, UNDECLARED)],
-        ),
-        (
-            policy("variables.b", variables=[{"name": "a", "expression": "1"}]),
-            [compile_error("spec.validations[0].expression", "variables.b", 10, "undefined field 'b'")],
+            [compile_error("spec.matchConditions[0].expression", "params.x == 1", 1, undeclared("params"))],
         ),
         (
             policy("true", variables=[{"name": "a", "expression": "variables.b"}, {"name": "b", "expression": "1"}]),
             [compile_error("spec.variables[0].expression", "variables.b", 10, "undefined field 'b'")],
-        ),
-        (
-            policy("variables.a == 'x'", variables=[{"name": "a", "expression": "1"}]),
-            [
-                compile_error(
-                    "spec.validations[0].expression",
-                    "variables.a == 'x'",
-                    13,
-                    "found no matching overload for '_==_' applied to '(int, string)'",
-                )
-            ],
-        ),
-        (
-            policy("request.nothing == 1"),
-            [compile_error("spec.validations[0].expression", "request.nothing == 1", 8, "undefined field 'nothing'")],
-        ),
-        (
-            policy("Object{} == null"),
-            [
-                compile_error(
-                    "spec.validations[0].expression",
-                    "Object{} == null",
-                    7,
-                    "undeclared reference to 'Object' (in container '')",
-                )
-            ],
         ),
     ],
 )
@@ -157,7 +135,7 @@ def test_invalid_expressions_are_rejected_with_compile_error(obj: JsonObject, ex
                     "spec.mutations[0].applyConfiguration.expression",
                     "Object.spec{a: nothing}",
                     16,
-                    "undeclared reference to 'nothing' (in container '')",
+                    undeclared("nothing"),
                 )
             ],
         ),
@@ -212,5 +190,5 @@ def test_webhook_match_conditions_must_compile() -> None:
     }
     obj = {"metadata": {"name": "w"}, "webhooks": [webhook]}
     assert validate(obj, "validatingwebhookconfigurations") == [
-        compile_error("webhooks[0].matchConditions[1].expression", "params.x", 1, UNDECLARED)
+        compile_error("webhooks[0].matchConditions[1].expression", "params.x", 1, undeclared("params"))
     ]

@@ -147,11 +147,9 @@ def test_stateful_set_defaults_claims_and_rejects_immutable_field_update() -> No
     old = create_valid(stateful_set(volumeClaimTemplates=[CLAIM]))
     assert old["status"] == {"replicas": 0, "availableReplicas": 0}
     claim = old["spec"]["volumeClaimTemplates"][0]
-    assert (claim["kind"], claim["spec"]["volumeMode"], claim["status"]) == (
-        "PersistentVolumeClaim",
-        "Filesystem",
-        {"phase": "Pending"},
-    )
+    assert claim["kind"] == "PersistentVolumeClaim"
+    assert claim["spec"]["volumeMode"] == "Filesystem"
+    assert claim["status"] == {"phase": "Pending"}
     old = create_valid(stateful_set())
     assert update_errors(old, stateful_set(replicas=3, minReadySeconds=1)) == []
     assert update_errors(old, stateful_set(podManagementPolicy="Parallel")) == [

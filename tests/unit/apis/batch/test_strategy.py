@@ -18,6 +18,7 @@ from tests.support.strategies import (
     error_texts,
     fields_of,
     run_create,
+    true_conditions,
     update_errors,
     update_warnings,
 )
@@ -346,22 +347,18 @@ def test_cron_job_failure_policy_condition_defaults_to_true() -> None:
 START, LATER = "2026-01-01T00:00:00Z", "2026-01-01T00:01:00Z"
 
 
-def conditions(*kinds: str) -> JsonObject:
-    return {"conditions": [{"type": kind, "status": "True"} for kind in kinds]}
-
-
-COMPLETE = conditions("SuccessCriteriaMet", "Complete") | {"startTime": START, "completionTime": LATER}
+COMPLETE = true_conditions("SuccessCriteriaMet", "Complete") | {"startTime": START, "completionTime": LATER}
 
 
 @pytest.mark.parametrize(
     ("before", "after", "expected"),
     [
         ({}, COMPLETE, []),
-        ({}, conditions("FailureTarget", "Failed") | {"startTime": START}, []),
+        ({}, true_conditions("FailureTarget", "Failed") | {"startTime": START}, []),
         ({}, {"active": -1}, [f"status.active: Invalid value: -1: {NEGATIVE}"]),
         (
             {},
-            conditions("Complete"),
+            true_conditions("Complete"),
             [
                 "status.completionTime: Required value: completionTime is required for Complete jobs",
                 "status.conditions: Invalid value: cannot set Complete=True condition without the "
@@ -371,7 +368,7 @@ COMPLETE = conditions("SuccessCriteriaMet", "Complete") | {"startTime": START, "
         ),
         (
             {},
-            conditions("Failed") | {"startTime": START, "active": 1},
+            true_conditions("Failed") | {"startTime": START, "active": 1},
             [
                 "status.conditions: Invalid value: cannot set Failed=True condition without the FailureTarget=true "
                 "condition",
@@ -430,7 +427,7 @@ COMPLETE = conditions("SuccessCriteriaMet", "Complete") | {"startTime": START, "
         ),
         (
             {"startTime": START},
-            conditions("SuccessCriteriaMet", "FailureTarget") | {"startTime": START},
+            true_conditions("SuccessCriteriaMet", "FailureTarget") | {"startTime": START},
             [
                 "status.conditions: Invalid value: cannot set SuccessCriteriaMet=True and FailureTarget=true "
                 "conditions",

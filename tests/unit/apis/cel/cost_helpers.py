@@ -40,16 +40,16 @@ _type_ids = count()
 
 def compile_tree(expression: str, schema: dict[str, Any] | None = None) -> SyntaxTree:
     """Compile an expression to a tree. `self` has the schema's type, or `dyn` if there is no schema."""
-    kind = _cel_type(_sized(schema)) if schema else DYN
+    kind = _cel_type(sized_type(schema)) if schema else DYN
     environment = Environment({"self": kind, "oldSelf": kind, "authorizer": AUTHORIZER})
     return decode(environment.compile_checked(expression).serialize())
 
 
 def estimate_expression(expression: str, schema: dict[str, Any] | None = None) -> Range:
-    return estimate_cost(compile_tree(expression, schema), _sized(schema) if schema else None)
+    return estimate_cost(compile_tree(expression, schema), sized_type(schema) if schema else None)
 
 
-def _sized(schema: dict[str, Any]) -> SizedType:
+def sized_type(schema: dict[str, Any]) -> SizedType:
     kind = build_sized_type(schema)
     assert kind is not None
     return kind

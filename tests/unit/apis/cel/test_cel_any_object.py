@@ -9,6 +9,7 @@ from hypothesis import strategies as st
 
 from kube32_sim.apimachinery.errors import FieldError
 from kube32_sim.apis.cel.rules import SchemaRules
+from tests.support.crds import object_schema
 from tests.support.properties import scale_examples
 
 _RULES = [
@@ -28,19 +29,16 @@ _PROPERTIES = {
     "span": {"type": "string", "format": "duration"},
 }
 _SCHEMA_RULES = SchemaRules(
-    {
-        "type": "object",
-        "properties": {
-            "spec": {
-                "type": "object",
-                "properties": _PROPERTIES,
-                "x-kubernetes-validations": [
-                    *({"rule": rule, "messageExpression": "string(self.a)"} for rule in _RULES),
-                    {"rule": "oldSelf.hasValue() && self == oldSelf.value()", "optionalOldSelf": True},
-                ],
-            }
-        },
-    }
+    object_schema(
+        spec={
+            "type": "object",
+            "properties": _PROPERTIES,
+            "x-kubernetes-validations": [
+                *({"rule": rule, "messageExpression": "string(self.a)"} for rule in _RULES),
+                {"rule": "oldSelf.hasValue() && self == oldSelf.value()", "optionalOldSelf": True},
+            ],
+        }
+    )
 )
 
 _leaf = st.none() | st.booleans() | st.integers() | st.floats() | st.text() | st.sampled_from(["1", "x", "::1", "1h"])

@@ -9,6 +9,7 @@ import pytest
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.cel.budget import OUT_OF_BUDGET_MSG
 from kube32_sim.apis.cel.rules import SchemaRules
+from tests.support.crds import object_schema
 
 
 def _rules(*rules: str | JsonObject) -> JsonObject:
@@ -16,7 +17,7 @@ def _rules(*rules: str | JsonObject) -> JsonObject:
 
 
 def _spec(schema: JsonObject) -> SchemaRules:
-    return SchemaRules({"type": "object", "properties": {"spec": schema}})
+    return SchemaRules(object_schema(spec=schema))
 
 
 def _validate(rules: SchemaRules, new: Any, old: Any = None) -> list[str]:
@@ -35,7 +36,7 @@ _FAILS = "Invalid value: failed rule: "
 
 
 def test_schema_rules_are_truthy_only_if_rules_exist() -> None:
-    assert not SchemaRules({"type": "object", "properties": {"a": {"type": "array", "items": _STRING}}})
+    assert not SchemaRules(object_schema(a={"type": "array", "items": _STRING}))
     assert SchemaRules({"type": "object", "additionalProperties": {**_STRING, **_rules("true")}})
     assert SchemaRules({"type": "array", "items": {"type": "string", "allOf": [_rules("true")]}})
     assert _validate(SchemaRules({"type": "object"}), {}) == []

@@ -10,6 +10,7 @@ import pytest
 from kube32_sim.apis.cel.cost import estimate_cost
 from kube32_sim.apis.cel.cost_sizes import Range, build_sized_type
 from kube32_sim.apis.cel.tree import Comprehension
+from tests.support.crds import object_schema
 from tests.unit.apis.cel.cost_helpers import compile_tree, estimate_expression
 
 Schema = dict[str, Any]
@@ -80,11 +81,11 @@ def _array_of_bounded_maps(maximum: int | None) -> Schema:
 
 
 def _replacement(maximum: int | None) -> Schema:
-    return {"type": "object", "properties": {"str": _text(maximum), "before": _text(2), "after": _text(4)}}
+    return object_schema(str=_text(maximum), before=_text(2), after=_text(4))
 
 
 def _separated(maximum: int | None) -> Schema:
-    return {"type": "object", "properties": {"str": _text(maximum), "separator": _text(maximum)}}
+    return object_schema(str=_text(maximum), separator=_text(maximum))
 
 
 @pytest.mark.parametrize(
@@ -178,18 +179,15 @@ def test_constant_expression_cost_matches_cel_go(rule: str, cost: Range) -> None
     assert estimate_expression(rule) == cost
 
 
-_OBJECT: Schema = {
-    "type": "object",
-    "properties": {
-        "a": _array(_primitive("integer"))(10),
-        "b": _array(_primitive("integer"))(10),
-        "s": _text(25),
-        "t": _text(25),
-        "n": _primitive("integer"),
-        "o": {"type": "object", "properties": {"i": _primitive("integer")}},
-        "lists": _array(_array({"type": "object", "properties": {"s": _text(5)}})(7))(50),
-    },
-}
+_OBJECT: Schema = object_schema(
+    a=_array(_primitive("integer"))(10),
+    b=_array(_primitive("integer"))(10),
+    s=_text(25),
+    t=_text(25),
+    n=_primitive("integer"),
+    o=object_schema(i=_primitive("integer")),
+    lists=_array(_array(object_schema(s=_text(5)))(7))(50),
+)
 
 
 @pytest.mark.parametrize(
@@ -218,15 +216,12 @@ def test_sizes_propagate_through_operators_and_macros(rule: str, cost: Range) ->
     assert estimate_expression(rule, _OBJECT) == cost
 
 
-_NESTED: Schema = {
-    "type": "object",
-    "properties": {
-        "texts": _array(_array(_text(5))(4))(3),
-        "numbers": _NUMBER_ARRAYS(None),
-        "maps": _array(_array(_map(_text(5))(2))(4))(3),
-        "lists": _array(_array(_array(_primitive("integer"))(7))(4))(3),
-    },
-}
+_NESTED: Schema = object_schema(
+    texts=_array(_array(_text(5))(4))(3),
+    numbers=_NUMBER_ARRAYS(None),
+    maps=_array(_array(_map(_text(5))(2))(4))(3),
+    lists=_array(_array(_array(_primitive("integer"))(7))(4))(3),
+)
 
 
 @pytest.mark.parametrize(
@@ -263,7 +258,7 @@ def test_literal_items_use_size_of_root_object(rule: str, cost: Range) -> None:
 
 
 def test_integer_converted_to_string_has_unbounded_length() -> None:
-    schema = {"type": "object", "properties": {"attempts": {"type": "integer", "maximum": 5}}}
+    schema = object_schema(attempts={"type": "integer", "maximum": 5})
     assert estimate_expression("'invalid attempts: ' + string(self.attempts)", schema).max > 10**18
 
 

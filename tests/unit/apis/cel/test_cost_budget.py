@@ -6,8 +6,9 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.apis.cel.cost_sizes import Cardinality, CostBudget, SizedType, build_sized_type
+from kube32_sim.apis.cel.cost_sizes import Cardinality, CostBudget
 from tests.support.strategies import error_texts
+from tests.unit.apis.cel.cost_helpers import sized_type
 
 _HINT = (
     "(try simplifying the rule, or adding maxItems, maxProperties, and maxLength where arrays, maps, and strings are "
@@ -17,13 +18,7 @@ _RULE = "properties[a].x-kubernetes-validations[0].rule"
 _ONCE = Cardinality()
 
 
-def _sized(schema: dict[str, Any]) -> SizedType:
-    kind = build_sized_type(schema)
-    assert kind is not None
-    return kind
-
-
-_TEXT = _sized({"type": "string"})
+_TEXT = sized_type({"type": "string"})
 
 
 @pytest.mark.parametrize(
@@ -114,7 +109,7 @@ def test_rule_cost_is_multiplied_by_cardinality() -> None:
 )
 def test_unbounded_cardinality_is_limited_by_request_size(schema: dict[str, Any], times: int) -> None:
     budget = CostBudget()
-    budget.add_rule(_RULE, 1, _sized(schema), Cardinality(None))
+    budget.add_rule(_RULE, 1, sized_type(schema), Cardinality(None))
     assert budget.total == times
 
 

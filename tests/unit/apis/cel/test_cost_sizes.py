@@ -9,6 +9,7 @@ import pytest
 from kube32_sim.apimachinery.util.integers import MAX_UINT64
 from kube32_sim.apis.cel.cost_sizes import Range, SizedType, build_sized_type
 from kube32_sim.apis.cel.types import escape_property_name
+from tests.support.crds import object_schema
 
 _MAX_REQUEST_BYTES = 3 * 1024 * 1024
 
@@ -66,16 +67,13 @@ def test_schema_determines_kind_and_size_limits(
 )
 def test_untyped_schema_has_no_cel_type(schema: dict[str, Any]) -> None:
     assert build_sized_type(schema) is None
-    assert _sized({"type": "object", "properties": {"a": schema}}).fields == {}
+    assert _sized(object_schema(a=schema)).fields == {}
 
 
-_SPEC = {
-    "type": "object",
-    "properties": {
-        "ports": {"type": "array", "items": {"type": "object", "properties": {"host-name": {"type": "string"}}}},
-        "labels": {"type": "object", "additionalProperties": {"type": "string", "maxLength": 1}},
-    },
-}
+_SPEC = object_schema(
+    ports={"type": "array", "items": {"type": "object", "properties": {"host-name": {"type": "string"}}}},
+    labels={"type": "object", "additionalProperties": {"type": "string", "maxLength": 1}},
+)
 
 
 @pytest.mark.parametrize(
@@ -112,13 +110,13 @@ def test_resource_root_gets_implicit_type_meta_and_name() -> None:
     root = _root(metadata={"type": "object"})
     assert root.resolve_path(["self", "metadata", "name"]) == root.fields["kind"] == _sized({"type": "string"})
     assert root.min_bytes == 2 + len("kind") + 2 + 4
-    inner = _sized({"type": "object", "properties": {"of": {"type": "object", "x-kubernetes-embedded-resource": True}}})
+    inner = _sized(object_schema(of={"type": "object", "x-kubernetes-embedded-resource": True}))
     assert inner.resolve_path(["self", "of", "apiVersion"]) is not None
 
 
 def test_name_limit_applies_only_if_all_standard_fields_are_declared() -> None:
     text, name = {"type": "string"}, {"type": "string", "maxLength": 5}
-    metadata = {"type": "object", "properties": {"name": name, "generateName": text}}
+    metadata = object_schema(name=name, generateName=text)
     bounded = _root(kind=text, apiVersion=text, metadata=metadata).resolve_path(["self", "metadata", "name"])
     assert bounded == _sized(name)
     overruled = _root(kind=text, metadata=metadata).resolve_path(["self", "metadata", "name"])

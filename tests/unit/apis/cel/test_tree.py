@@ -128,7 +128,10 @@ def test_an_unchecked_tree_has_no_types() -> None:
     assert tree.get_overloads(tree.root) == ()
 
 
-_URL = "type.googleapis.com/cel.expr.ParsedExpr"
+def _parsed(root: bytes) -> bytes:
+    """Wrap an encoded root expression in a ParsedExpr, and that in an Any."""
+    url = encode_bytes_field(1, "type.googleapis.com/cel.expr.ParsedExpr")
+    return url + encode_bytes_field(2, encode_bytes_field(2, root))
 
 
 @pytest.mark.parametrize(
@@ -141,24 +144,10 @@ _URL = "type.googleapis.com/cel.expr.ParsedExpr"
         (b"\x0b", "malformed Any"),
         (encode_varint_field(1, 1), "not a CEL syntax tree"),
         (encode_bytes_field(1, "type.googleapis.com/other"), "not a CEL syntax tree: 'type.googleapis.com/other'"),
-        (
-            encode_bytes_field(1, _URL) + encode_bytes_field(2, encode_bytes_field(2, encode_varint_field(2, 1))),
-            "expression has no kind",
-        ),
-        (
-            encode_bytes_field(1, _URL) + encode_bytes_field(2, encode_bytes_field(2, encode_bytes_field(3, b""))),
-            "constant has no kind",
-        ),
-        (
-            encode_bytes_field(1, _URL)
-            + encode_bytes_field(2, encode_bytes_field(2, encode_bytes_field(2, b"") + encode_bytes_field(3, b""))),
-            "constant has no kind",
-        ),
-        (
-            encode_bytes_field(1, _URL)
-            + encode_bytes_field(2, encode_bytes_field(2, encode_bytes_field(3, encode_bytes_field(5, b"short")))),
-            "constant has no kind",
-        ),
+        (_parsed(encode_varint_field(2, 1)), "expression has no kind"),
+        (_parsed(encode_bytes_field(3, b"")), "constant has no kind"),
+        (_parsed(encode_bytes_field(2, b"") + encode_bytes_field(3, b"")), "constant has no kind"),
+        (_parsed(encode_bytes_field(3, encode_bytes_field(5, b"short"))), "constant has no kind"),
         (encode_bytes_field(1, b"\xff"), "not a CEL syntax tree"),
     ],
 )

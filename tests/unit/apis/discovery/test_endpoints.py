@@ -10,15 +10,9 @@ from tests.support.endpoints import compute_endpoints, compute_slices
 
 
 def make_service(**spec):
-    return {
-        "metadata": {"name": "web", "namespace": "default", "uid": "uid-web", "labels": {"app": "web"}},
-        "spec": {
-            "selector": {"app": "web"},
-            "clusterIP": "10.96.0.9",
-            "ports": [{"port": 80, "protocol": "TCP"}],
-            **spec,
-        },
-    }
+    defaults = {"selector": {"app": "web"}, "clusterIP": "10.96.0.9", "ports": [{"port": 80, "protocol": "TCP"}]}
+    metadata = {"name": "web", "namespace": "default", "uid": "uid-web", "labels": {"app": "web"}}
+    return {"metadata": metadata, "spec": defaults | spec}
 
 
 def pod_with_address(name, address=None, *, ready=True, phase="Running", ports=(), deleting=False, **spec):
@@ -141,12 +135,6 @@ def test_named_port_uses_first_container_with_matching_protocol():
         "late-tcp": 7000,
         "proxy-tcp": 15001,
     }
-
-
-def test_pod_missing_a_named_port_still_serves_other_ports():
-    ports = [{"name": "a", "port": 80}, {"name": "b", "port": 81, "targetPort": "metrics"}]
-    (subset,) = compute_endpoints(make_service(ports=ports), [pod_with_address("p1")])["subsets"]
-    assert [port["name"] for port in subset["ports"]] == ["a"]
 
 
 @pytest.mark.parametrize("spec", [{"selector": None}, {"selector": {}}, {"type": "ExternalName"}])

@@ -10,6 +10,7 @@ import pytest
 from kube32_sim.apimachinery.tables import build_row_template, render_row_prefix
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.printers import _BY_KIND, get_columns
+from tests.support.strategies import builtin_object, resource_type_of, true_conditions
 
 NOW = 1_767_225_600.0  # 2026-01-01T00:00:00Z
 HOUR_AGO = "2025-12-31T23:00:00Z"
@@ -23,8 +24,8 @@ def row(group: str, kind: str, obj: JsonObject) -> JsonObject:
     return actual
 
 
-def cells(group: str, kind: str, **obj: Any) -> list[Any]:
-    actual: list[Any] = row(group, kind, obj)["cells"]
+def cells(kind: str, **obj: Any) -> list[Any]:
+    actual: list[Any] = row(resource_type_of(builtin_object(kind)).group, kind, obj)["cells"]
     return actual
 
 
@@ -47,13 +48,8 @@ def test_pod_column_definitions_match_upstream() -> None:
 
 
 def test_column_types_match_upstream() -> None:
-    assert [column[1] for column in column_definitions("apps", "ReplicaSet")[:5]] == [
-        "string",
-        "integer",
-        "integer",
-        "integer",
-        "string",
-    ]
+    actual = [column[1] for column in column_definitions("apps", "ReplicaSet")[:5]]
+    assert actual == ["string", "integer", "integer", "integer", "string"]
     assert [column[1] for column in column_definitions("apps", "Deployment")[:5]] == ["string"] * 5
     assert column_definitions("", "Event")[-1] == ("Name", "string", "name", 1)
     assert column_definitions("batch", "CronJob")[3] == ("Suspend", "boolean", "", 0)
@@ -64,7 +60,7 @@ def test_column_types_match_upstream() -> None:
 )
 def test_kinds_without_printer_get_default_columns(group: str, kind: str) -> None:
     assert column_definitions(group, kind) == [("Name", "string", "name", 0), ("Created At", "date", "", 0)]
-    assert cells(group, kind) == ["x", HOUR_AGO]
+    assert row(group, kind, {})["cells"] == ["x", HOUR_AGO]
 
 
 @pytest.mark.parametrize(("group", "kind"), sorted(_BY_KIND))
@@ -89,141 +85,91 @@ def terminated(code: int, **fields: Any) -> JsonObject:
 
 
 ONE_CONTAINER: JsonObject = {"containers": [{"name": "a"}]}
-TWO_CONTAINERS: JsonObject = {"containers": [{"name": "a"}, {"name": "b"}]}
 INIT: JsonObject = {"initContainers": [{"name": "a"}, {"name": "i"}], "containers": [{"name": "c"}]}
 SIDECAR: JsonObject = {"initContainers": [{"name": "a", "restartPolicy": "Always"}], "containers": [{"name": "c"}]}
 LAST_STATE = {"lastState": {"terminated": {"exitCode": 1, "finishedAt": "2025-12-31T23:50:00Z"}}}
 
 
+COMPLETED = terminated(0, reason="Completed")
+
+
+def pod_summary(spec: JsonObject, **status: Any) -> list[str]:
+    """Return the cells Ready, Status and Restarts."""
+    return cells("Pod", spec=spec, status=status)[1:4]
+
+
 @pytest.mark.parametrize(
-    ("spec", "status", "expected"),
+    ("phase", "containers", "expected"),
     [
-        (ONE_CONTAINER, {"phase": "Pending"}, ["0/1", "Pending", "0"]),
-        (ONE_CONTAINER, {}, ["0/1", "", "0"]),
+        ("Pending", [waiting("ContainerCreating")], ["0/1", "ContainerCreating", "0"]),
+        ("Running", [running()], ["1/1", "Running", "0"]),
+        ("Running", [running(ready=False)], ["0/1", "Running", "0"]),
+        ("Running", [running(restartCount=3, **LAST_STATE)], ["1/1", "Running", "3 (10m ago)"]),
+        ("Running", [running(restartCount=3)], ["1/1", "Running", "3"]),
         (
-            ONE_CONTAINER,
-            {"phase": "Pending", "containerStatuses": [waiting("ContainerCreating")]},
-            ["0/1", "ContainerCreating", "0"],
-        ),
-        (ONE_CONTAINER, {"phase": "Running", "containerStatuses": [running()]}, ["1/1", "Running", "0"]),
-        (ONE_CONTAINER, {"phase": "Running", "containerStatuses": [running(ready=False)]}, ["0/1", "Running", "0"]),
-        (
-            ONE_CONTAINER,
-            {"phase": "Running", "containerStatuses": [running(restartCount=3, **LAST_STATE)]},
-            ["1/1", "Running", "3 (10m ago)"],
-        ),
-        (ONE_CONTAINER, {"phase": "Running", "containerStatuses": [running(restartCount=3)]}, ["1/1", "Running", "3"]),
-        (
-            ONE_CONTAINER,
-            {"phase": "Running", "containerStatuses": [waiting("CrashLoopBackOff", restartCount=7, **LAST_STATE)]},
+            "Running",
+            [waiting("CrashLoopBackOff", restartCount=7, **LAST_STATE)],
             ["0/1", "CrashLoopBackOff", "7 (10m ago)"],
         ),
-        (
-            ONE_CONTAINER,
-            {"phase": "Succeeded", "containerStatuses": [terminated(0, reason="Completed")]},
-            ["0/1", "Completed", "0"],
-        ),
-        (
-            ONE_CONTAINER,
-            {"phase": "Failed", "containerStatuses": [terminated(1, reason="Error")]},
-            ["0/1", "Error", "0"],
-        ),
-        (
-            ONE_CONTAINER,
-            {"phase": "Failed", "containerStatuses": [terminated(137, reason="OOMKilled")]},
-            ["0/1", "OOMKilled", "0"],
-        ),
-        (ONE_CONTAINER, {"phase": "Failed", "containerStatuses": [terminated(3)]}, ["0/1", "ExitCode:3", "0"]),
-        (
-            ONE_CONTAINER,
-            {"phase": "Failed", "containerStatuses": [terminated(137, signal=9)]},
-            ["0/1", "Signal:9", "0"],
-        ),
-        (ONE_CONTAINER, {"phase": "Failed", "reason": "Evicted"}, ["0/1", "Evicted", "0"]),
-        (
-            ONE_CONTAINER,
-            {
-                "phase": "Pending",
-                "conditions": [{"type": "PodScheduled", "status": "False", "reason": "SchedulingGated"}],
-            },
-            ["0/1", "SchedulingGated", "0"],
-        ),
+        ("Succeeded", [COMPLETED], ["0/1", "Completed", "0"]),
+        ("Failed", [terminated(1, reason="Error")], ["0/1", "Error", "0"]),
+        ("Failed", [terminated(137, reason="OOMKilled")], ["0/1", "OOMKilled", "0"]),
+        ("Failed", [terminated(3)], ["0/1", "ExitCode:3", "0"]),
+        ("Failed", [terminated(137, signal=9)], ["0/1", "Signal:9", "0"]),
         # The first container that has a reason determines the status.
-        (
-            TWO_CONTAINERS,
-            {"phase": "Running", "containerStatuses": [running(), waiting("ErrImagePull")]},
-            ["1/2", "ErrImagePull", "0"],
-        ),
-        (
-            TWO_CONTAINERS,
-            {"phase": "Running", "containerStatuses": [waiting("CrashLoopBackOff"), waiting("ErrImagePull")]},
-            ["0/2", "CrashLoopBackOff", "0"],
-        ),
-        # One has completed, another still runs.
-        (
-            TWO_CONTAINERS,
-            {
-                "phase": "Running",
-                "conditions": [{"type": "Ready", "status": "True"}],
-                "containerStatuses": [terminated(0, reason="Completed"), running()],
-            },
-            ["1/2", "Running", "0"],
-        ),
-        (
-            TWO_CONTAINERS,
-            {"phase": "Running", "containerStatuses": [terminated(0, reason="Completed"), running()]},
-            ["1/2", "NotReady", "0"],
-        ),
-        # Init containers.
-        (INIT, {"phase": "Pending", "initContainerStatuses": [running(ready=False)]}, ["0/1", "Init:0/2", "0"]),
-        (
-            INIT,
-            {"phase": "Pending", "initContainerStatuses": [terminated(0), waiting("PodInitializing", name="i")]},
-            ["0/1", "Init:1/2", "0"],
-        ),
-        (
-            INIT,
-            {"phase": "Pending", "initContainerStatuses": [waiting("CrashLoopBackOff", restartCount=4, **LAST_STATE)]},
-            ["0/1", "Init:CrashLoopBackOff", "4 (10m ago)"],
-        ),
-        (
-            INIT,
-            {"phase": "Pending", "initContainerStatuses": [terminated(1, reason="Error")]},
-            ["0/1", "Init:Error", "0"],
-        ),
-        (INIT, {"phase": "Pending", "initContainerStatuses": [terminated(2)]}, ["0/1", "Init:ExitCode:2", "0"]),
-        (
-            INIT,
-            {"phase": "Pending", "initContainerStatuses": [terminated(137, signal=9)]},
-            ["0/1", "Init:Signal:9", "0"],
-        ),
-        # Restarts of completed init containers are not counted, but those of sidecars are.
-        (
-            INIT,
-            {
-                "phase": "Running",
-                "initContainerStatuses": [
-                    {**terminated(0, reason="Completed"), "restartCount": 2},
-                    {**terminated(0), "name": "i"},
-                ],
-                "containerStatuses": [running(name="c")],
-            },
-            ["1/1", "Running", "0"],
-        ),
-        (
-            SIDECAR,
-            {
-                "phase": "Running",
-                "initContainerStatuses": [running(started=True, restartCount=2, **LAST_STATE)],
-                "containerStatuses": [running(name="c", restartCount=1)],
-            },
-            ["2/2", "Running", "3 (10m ago)"],
-        ),
-        (SIDECAR, {"phase": "Pending", "initContainerStatuses": [running(started=False)]}, ["0/2", "Init:0/1", "0"]),
+        ("Running", [running(), waiting("ErrImagePull")], ["1/2", "ErrImagePull", "0"]),
+        ("Running", [waiting("CrashLoopBackOff"), waiting("ErrImagePull")], ["0/2", "CrashLoopBackOff", "0"]),
+        # One has completed, and another still runs or has failed.
+        ("Running", [COMPLETED, running()], ["1/2", "NotReady", "0"]),
+        ("Failed", [COMPLETED, terminated(1, reason="Error")], ["0/2", "Error", "0"]),
     ],
 )
-def test_pod_row_shows_readiness_status_and_restarts(spec: JsonObject, status: JsonObject, expected: list[str]) -> None:
-    assert cells("", "Pod", spec=spec, status=status)[1:4] == expected
+def test_pod_row_shows_readiness_status_and_restarts(
+    phase: str, containers: list[JsonObject], expected: list[str]
+) -> None:
+    assert pod_summary({"containers": [{}] * len(containers)}, phase=phase, containerStatuses=containers) == expected
+
+
+def test_pod_without_container_statuses_shows_phase_or_reason() -> None:
+    assert pod_summary(ONE_CONTAINER) == ["0/1", "", "0"]
+    assert pod_summary(ONE_CONTAINER, phase="Pending") == ["0/1", "Pending", "0"]
+    assert pod_summary(ONE_CONTAINER, phase="Failed", reason="Evicted") == ["0/1", "Evicted", "0"]
+    gated = {"type": "PodScheduled", "status": "False", "reason": "SchedulingGated"}
+    assert pod_summary(ONE_CONTAINER, phase="Pending", conditions=[gated]) == ["0/1", "SchedulingGated", "0"]
+
+
+def test_ready_pod_with_completed_container_shows_running() -> None:
+    status = {"phase": "Running", "containerStatuses": [COMPLETED, running()], **true_conditions("Ready")}
+    assert pod_summary({"containers": [{"name": "a"}, {"name": "b"}]}, **status) == ["1/2", "Running", "0"]
+
+
+@pytest.mark.parametrize(
+    ("containers", "expected"),
+    [
+        ([running(ready=False)], ["0/1", "Init:0/2", "0"]),
+        ([terminated(0), waiting("PodInitializing", name="i")], ["0/1", "Init:1/2", "0"]),
+        ([waiting("CrashLoopBackOff", restartCount=4, **LAST_STATE)], ["0/1", "Init:CrashLoopBackOff", "4 (10m ago)"]),
+        ([terminated(1, reason="Error")], ["0/1", "Init:Error", "0"]),
+        ([terminated(2)], ["0/1", "Init:ExitCode:2", "0"]),
+        ([terminated(137, signal=9)], ["0/1", "Init:Signal:9", "0"]),
+    ],
+)
+def test_initializing_pod_shows_progress_or_failure(containers: list[JsonObject], expected: list[str]) -> None:
+    assert pod_summary(INIT, phase="Pending", initContainerStatuses=containers) == expected
+
+
+def test_restarts_of_completed_init_containers_are_not_counted() -> None:
+    finished = [COMPLETED | {"restartCount": 2}, terminated(0) | {"name": "i"}]
+    summary = pod_summary(INIT, phase="Running", initContainerStatuses=finished, containerStatuses=[running(name="c")])
+    assert summary == ["1/1", "Running", "0"]
+
+
+def test_sidecar_counts_as_a_container_once_started() -> None:
+    summary = pod_summary(SIDECAR, phase="Pending", initContainerStatuses=[running(started=False)])
+    assert summary == ["0/2", "Init:0/1", "0"]
+    sidecar, main = running(started=True, restartCount=2, **LAST_STATE), running(name="c", restartCount=1)
+    summary = pod_summary(SIDECAR, phase="Running", initContainerStatuses=[sidecar], containerStatuses=[main])
+    assert summary == ["2/2", "Running", "3 (10m ago)"]
 
 
 @pytest.mark.parametrize(
@@ -235,15 +181,15 @@ def test_pod_row_shows_readiness_status_and_restarts(spec: JsonObject, status: J
     ],
 )
 def test_deleted_pod_shows_terminating_unless_lost_or_finished(status: JsonObject, expected: str) -> None:
-    assert cells("", "Pod", metadata={"deletionTimestamp": HOUR_AGO}, spec=ONE_CONTAINER, status=status)[2] == expected
+    assert cells("Pod", metadata={"deletionTimestamp": HOUR_AGO}, spec=ONE_CONTAINER, status=status)[2] == expected
 
 
 def test_pod_wide_columns_show_ip_node_and_gates() -> None:
-    assert cells("", "Pod", spec=ONE_CONTAINER)[4:] == ["60m", "<none>", "<none>", "<none>", "<none>"]
+    assert cells("Pod", spec=ONE_CONTAINER)[4:] == ["60m", "<none>", "<none>", "<none>", "<none>"]
     spec = {**ONE_CONTAINER, "nodeName": "n", "readinessGates": [{"conditionType": "a/b"}, {"conditionType": "c/d"}]}
     conditions = [{"type": "a/b", "status": "True"}, {"type": "c/d", "status": "False"}]
     status = {"podIP": "10.0.0.1", "podIPs": [{"ip": "10.0.0.1"}], "nominatedNodeName": "m", "conditions": conditions}
-    assert cells("", "Pod", spec=spec, status=status)[4:] == ["60m", "10.0.0.1", "n", "m", "1/2"]
+    assert cells("Pod", spec=spec, status=status)[4:] == ["60m", "10.0.0.1", "n", "m", "1/2"]
 
 
 def test_finished_pod_row_has_completed_condition() -> None:
@@ -279,7 +225,7 @@ def test_node_row_shows_status_roles_and_system_info() -> None:
         "kubernetes.io/role": "w",
     }
     status = {**ready("True"), "nodeInfo": info, "addresses": addresses}
-    assert cells("", "Node", metadata={"labels": labels}, status=status)[1:] == [
+    assert cells("Node", metadata={"labels": labels}, status=status)[1:] == [
         "Ready",
         "control-plane,etcd,w",
         "60m",
@@ -291,10 +237,10 @@ def test_node_row_shows_status_roles_and_system_info() -> None:
         "containerd://1.7.0",
     ]
     bare = ["Unknown", "<none>", "60m", "", "<none>", "<none>", "<unknown>", "<unknown>", "<unknown>"]
-    assert cells("", "Node")[1:] == bare
-    assert cells("", "Node", status=ready("False"))[1] == "NotReady"
-    assert cells("", "Node", status=ready("Unknown"))[1] == "NotReady"
-    assert cells("", "Node", spec={"unschedulable": True}, status=ready("True"))[1] == "Ready,SchedulingDisabled"
+    assert cells("Node")[1:] == bare
+    assert cells("Node", status=ready("False"))[1] == "NotReady"
+    assert cells("Node", status=ready("Unknown"))[1] == "NotReady"
+    assert cells("Node", spec={"unschedulable": True}, status=ready("True"))[1] == "Ready,SchedulingDisabled"
 
 
 TEMPLATE = {"spec": {"containers": [{"name": "app", "image": "nginx:1"}, {"name": "side", "image": "box:2"}]}}
@@ -314,13 +260,13 @@ def test_workload_rows_show_replicas_images_and_selector() -> None:
     spec = {"replicas": 4, "selector": SELECTOR, "template": TEMPLATE}
     status = {"replicas": 5, "updatedReplicas": 3, "readyReplicas": 2, "availableReplicas": 1}
     wide = ["app,side", "nginx:1,box:2"]
-    assert cells("apps", "Deployment", spec=spec, status=status)[1:] == ["2/4", 3, 1, "60m", *wide, SELECTOR_TEXT]
-    assert cells("apps", "Deployment", spec={"replicas": 0})[1:] == ["0/0", 0, 0, "60m", "", "", ""]
-    assert cells("apps", "ReplicaSet", spec=spec, status=status)[1:] == [4, 5, 2, "60m", *wide, SELECTOR_TEXT]
-    assert cells("apps", "ReplicaSet")[1:] == [0, 0, 0, "60m", "", "", "<none>"]
-    assert cells("apps", "StatefulSet", spec=spec, status=status)[1:] == ["2/4", "60m", *wide]
+    assert cells("Deployment", spec=spec, status=status)[1:] == ["2/4", 3, 1, "60m", *wide, SELECTOR_TEXT]
+    assert cells("Deployment", spec={"replicas": 0})[1:] == ["0/0", 0, 0, "60m", "", "", ""]
+    assert cells("ReplicaSet", spec=spec, status=status)[1:] == [4, 5, 2, "60m", *wide, SELECTOR_TEXT]
+    assert cells("ReplicaSet")[1:] == [0, 0, 0, "60m", "", "", "<none>"]
+    assert cells("StatefulSet", spec=spec, status=status)[1:] == ["2/4", "60m", *wide]
     controller = {"replicas": 1, "selector": {"b": "c", "a": "b"}, "template": TEMPLATE}
-    assert cells("", "ReplicationController", spec=controller)[1:] == [1, 0, 0, "60m", *wide, "a=b,b=c"]
+    assert cells("ReplicationController", spec=controller)[1:] == [1, 0, 0, "60m", *wide, "a=b,b=c"]
 
 
 def test_daemonset_row_shows_counts_and_node_selector() -> None:
@@ -333,19 +279,9 @@ def test_daemonset_row_shows_counts_and_node_selector() -> None:
     }
     template = {"spec": {"nodeSelector": {"b": "1", "a": "2"}, "containers": [{"name": "c", "image": "i"}]}}
     spec = {"template": template, "selector": {"matchLabels": {"k": "v"}}}
-    assert cells("apps", "DaemonSet", spec=spec, status=status)[1:] == [
-        5,
-        4,
-        3,
-        2,
-        1,
-        "a=2,b=1",
-        "60m",
-        "c",
-        "i",
-        "k=v",
-    ]
-    assert cells("apps", "DaemonSet")[6] == "<none>"
+    actual = cells("DaemonSet", spec=spec, status=status)[1:]
+    assert actual == [5, 4, 3, 2, 1, "a=2,b=1", "60m", "c", "i", "k=v"]
+    assert cells("DaemonSet")[6] == "<none>"
 
 
 @pytest.mark.parametrize(
@@ -360,34 +296,27 @@ def test_daemonset_row_shows_counts_and_node_selector() -> None:
                 "startTime": "2024-01-01T00:00:00Z",
                 "completionTime": "2024-01-01T00:05:30Z",
                 "succeeded": 3,
-                "conditions": [
-                    {"type": "SuccessCriteriaMet", "status": "True"},
-                    {"type": "Complete", "status": "True"},
-                ],
+                **true_conditions("SuccessCriteriaMet", "Complete"),
             },
             ["Complete", "3/3", "5m30s"],
         ),
-        (
-            {},
-            {"conditions": [{"type": "FailureTarget", "status": "True"}, {"type": "Failed", "status": "True"}]},
-            ["Failed", "0/1", ""],
-        ),
-        ({}, {"conditions": [{"type": "FailureTarget", "status": "True"}]}, ["FailureTarget", "0/1", ""]),
-        ({}, {"conditions": [{"type": "Suspended", "status": "True"}]}, ["Suspended", "0/1", ""]),
+        ({}, true_conditions("FailureTarget", "Failed"), ["Failed", "0/1", ""]),
+        ({}, true_conditions("FailureTarget"), ["FailureTarget", "0/1", ""]),
+        ({}, true_conditions("Suspended"), ["Suspended", "0/1", ""]),
         ({}, {"conditions": [{"type": "Suspended", "status": "False"}]}, ["Running", "0/1", ""]),
     ],
 )
 def test_job_row_shows_status_completions_and_duration(
     spec: JsonObject, status: JsonObject, expected: list[str]
 ) -> None:
-    assert cells("batch", "Job", spec=spec, status=status)[1:4] == expected
+    assert cells("Job", spec=spec, status=status)[1:4] == expected
 
 
 def test_deleted_job_shows_terminating_unless_complete() -> None:
     deleting = {"deletionTimestamp": HOUR_AGO}
-    assert cells("batch", "Job", metadata=deleting)[1] == "Terminating"
-    complete = {"conditions": [{"type": "Complete", "status": "True"}]}
-    assert cells("batch", "Job", metadata=deleting, status=complete)[1] == "Complete"
+    assert cells("Job", metadata=deleting)[1] == "Terminating"
+    complete = true_conditions("Complete")
+    assert cells("Job", metadata=deleting, status=complete)[1] == "Complete"
 
 
 def test_cronjob_row_shows_schedule_and_activity() -> None:
@@ -396,15 +325,10 @@ def test_cronjob_row_shows_schedule_and_activity() -> None:
     status = {"active": [{}, {}], "lastScheduleTime": "2025-12-31T23:59:30Z"}
     wide = ["app,side", "nginx:1,box:2", "<none>"]
     expected = ["* * * * *", "Etc/UTC", "False", 2, "30s", "60m", *wide]
-    assert cells("batch", "CronJob", spec=spec, status=status)[1:] == expected
-    assert cells("batch", "CronJob", spec={"schedule": "@daily", "suspend": True})[1:6] == [
-        "@daily",
-        "<none>",
-        "True",
-        0,
-        "<none>",
-    ]
-    assert cells("batch", "CronJob")[3] == "<unset>"
+    assert cells("CronJob", spec=spec, status=status)[1:] == expected
+    actual = cells("CronJob", spec={"schedule": "@daily", "suspend": True})[1:6]
+    assert actual == ["@daily", "<none>", "True", 0, "<none>"]
+    assert cells("CronJob")[3] == "<unset>"
 
 
 PORTS = [{"port": 80, "protocol": "TCP", "nodePort": 30080}, {"port": 53, "protocol": "UDP"}]
@@ -444,7 +368,7 @@ PORTS = [{"port": 80, "protocol": "TCP", "nodePort": 30080}, {"port": 53, "proto
 )
 def test_service_row_shows_ips_and_ports(spec: JsonObject, ingress: list[JsonObject], expected: list[str]) -> None:
     actual = cells(
-        "", "Service", spec={**spec, "selector": {"c": "d", "a": "b"}}, status={"loadBalancer": {"ingress": ingress}}
+        "Service", spec={**spec, "selector": {"c": "d", "a": "b"}}, status={"loadBalancer": {"ingress": ingress}}
     )
     assert actual[1:] == [*expected, "60m", "a=b,c=d"]
 
@@ -452,19 +376,19 @@ def test_service_row_shows_ips_and_ports(spec: JsonObject, ingress: list[JsonObj
 def test_endpoints_row_shows_first_three_addresses() -> None:
     addresses = [{"ip": f"10.1.1.{i}"} for i in range(1, 5)]
     many = [{"addresses": addresses, "ports": [{"port": 80}, {"port": 443}]}]
-    assert cells("", "Endpoints", subsets=many)[1] == "10.1.1.1:80,10.1.1.2:80,10.1.1.3:80 + 5 more..."
-    assert cells("", "Endpoints", subsets=[{"addresses": addresses[:2]}])[1] == "10.1.1.1,10.1.1.2"
-    assert cells("", "Endpoints", subsets=[{"addresses": [{"ip": "fd::1"}], "ports": [{"port": 1}]}])[1] == "[fd::1]:1"
-    assert cells("", "Endpoints", subsets=[{"notReadyAddresses": addresses, "ports": [{"port": 80}]}])[1] == ""
-    assert cells("", "Endpoints")[1] == "<none>"
+    assert cells("Endpoints", subsets=many)[1] == "10.1.1.1:80,10.1.1.2:80,10.1.1.3:80 + 5 more..."
+    assert cells("Endpoints", subsets=[{"addresses": addresses[:2]}])[1] == "10.1.1.1,10.1.1.2"
+    assert cells("Endpoints", subsets=[{"addresses": [{"ip": "fd::1"}], "ports": [{"port": 1}]}])[1] == "[fd::1]:1"
+    assert cells("Endpoints", subsets=[{"notReadyAddresses": addresses, "ports": [{"port": 80}]}])[1] == ""
+    assert cells("Endpoints")[1] == "<none>"
 
 
 def test_endpoint_slice_row_shows_ports_and_addresses() -> None:
     endpoints = [{"addresses": [f"10.1.1.{i}"]} for i in range(1, 6)]
     ports = [{"name": "x", "port": 80}, {"name": "y"}, {}]
-    actual = cells("discovery.k8s.io", "EndpointSlice", addressType="IPv4", endpoints=endpoints, ports=ports)
+    actual = cells("EndpointSlice", addressType="IPv4", endpoints=endpoints, ports=ports)
     assert actual[1:4] == ["IPv4", "80,y,*", "10.1.1.1,10.1.1.2,10.1.1.3 + 2 more..."]
-    assert cells("discovery.k8s.io", "EndpointSlice", endpoints=[], ports=[])[2:4] == ["<unset>", "<unset>"]
+    assert cells("EndpointSlice", endpoints=[], ports=[])[2:4] == ["<unset>", "<unset>"]
 
 
 @pytest.mark.parametrize(
@@ -473,35 +397,30 @@ def test_endpoint_slice_row_shows_ports_and_addresses() -> None:
 )
 def test_ingress_row_shows_first_three_hosts(hosts: list[str | None], expected: str) -> None:
     rules = [{"host": host} if host else {} for host in hosts]
-    assert cells("networking.k8s.io", "Ingress", spec={"rules": rules})[2] == expected
+    assert cells("Ingress", spec={"rules": rules})[2] == expected
 
 
 def test_networking_rows_show_spec_fields() -> None:
     spec = {"ingressClassName": "n", "tls": [{}]}
-    actual = cells("networking.k8s.io", "Ingress", spec=spec, status={"loadBalancer": {"ingress": [{"ip": "1.2.3.4"}]}})
+    actual = cells("Ingress", spec=spec, status={"loadBalancer": {"ingress": [{"ip": "1.2.3.4"}]}})
     assert actual[1:] == ["n", "*", "1.2.3.4", "80, 443", "60m"]
-    assert cells("networking.k8s.io", "Ingress")[1:5] == ["<none>", "*", "", "80"]
+    assert cells("Ingress")[1:5] == ["<none>", "*", "", "80"]
     parameters = {"kind": "P", "name": "p", "apiGroup": "g.x"}
-    assert cells("networking.k8s.io", "IngressClass", spec={"controller": "c", "parameters": parameters})[1:3] == [
-        "c",
-        "P.g.x/p",
-    ]
-    assert cells("networking.k8s.io", "NetworkPolicy", spec={"podSelector": {}})[1] == "<none>"
+    actual = cells("IngressClass", spec={"controller": "c", "parameters": parameters})[1:3]
+    assert actual == ["c", "P.g.x/p"]
+    assert cells("NetworkPolicy", spec={"podSelector": {}})[1] == "<none>"
     parent = {"group": "", "resource": "services", "namespace": "default", "name": "kubernetes"}
-    assert cells("networking.k8s.io", "IPAddress", spec={"parentRef": parent})[1] == "services/default/kubernetes"
-    assert (
-        cells("networking.k8s.io", "ServiceCIDR", spec={"cidrs": ["10.96.0.0/16", "fd::/64"]})[1]
-        == "10.96.0.0/16,fd::/64"
-    )
+    assert cells("IPAddress", spec={"parentRef": parent})[1] == "services/default/kubernetes"
+    assert cells("ServiceCIDR", spec={"cidrs": ["10.96.0.0/16", "fd::/64"]})[1] == "10.96.0.0/16,fd::/64"
 
 
 def test_config_namespace_and_quota_rows_show_summaries() -> None:
-    assert cells("", "ConfigMap", data={"a": "", "b": ""}, binaryData={"c": ""}) == ["x", 3, "60m"]
-    assert cells("", "Secret", type="Opaque", data={"a": ""}) == ["x", "Opaque", 1, "60m"]
-    assert cells("", "ServiceAccount") == ["x", "60m"]
-    assert cells("", "Namespace", status={"phase": "Active"}) == ["x", "Active", "60m"]
+    assert cells("ConfigMap", data={"a": "", "b": ""}, binaryData={"c": ""}) == ["x", 3, "60m"]
+    assert cells("Secret", type="Opaque", data={"a": ""}) == ["x", "Opaque", 1, "60m"]
+    assert cells("ServiceAccount") == ["x", "60m"]
+    assert cells("Namespace", status={"phase": "Active"}) == ["x", "Active", "60m"]
     quota = {"hard": {"pods": "4", "limits.cpu": "2", "cpu": "1"}, "used": {"pods": "1", "cpu": "500m"}}
-    assert cells("", "ResourceQuota", status=quota)[1:3] == ["cpu: 500m/1, pods: 1/4", "limits.cpu: 0/2"]
+    assert cells("ResourceQuota", status=quota)[1:3] == ["cpu: 500m/1, pods: 1/4", "limits.cpu: 0/2"]
 
 
 def test_event_row_shows_object_source_and_count() -> None:
@@ -527,7 +446,7 @@ def test_event_row_shows_object_source_and_count() -> None:
         4,
         "x",
     ]
-    assert cells("", "Event", **event) == expected
+    assert cells("Event", **event) == expected
 
 
 def test_event_row_falls_back_to_event_time_and_series() -> None:
@@ -539,13 +458,13 @@ def test_event_row_falls_back_to_event_time_and_series() -> None:
         "reportingInstance": "i",
         "note": "n",
     }
-    assert cells("events.k8s.io", "Event", **event) == ["9s", "", "", "node", "", "c, i", "n", "60m", 9, "x"]
+    assert row("events.k8s.io", "Event", event)["cells"] == ["9s", "", "", "node", "", "c, i", "n", "60m", 9, "x"]
     single = {
         "eventTime": "2025-12-31T23:00:00.000000Z",
         "reportingComponent": "c",
         "involvedObject": {"kind": "A", "name": "b"},
     }
-    actual = cells("", "Event", **single)
+    actual = cells("Event", **single)
     assert (actual[0], actual[5], actual[7:9]) == ("60m", "c", ["60m", 1])
 
 
@@ -558,42 +477,40 @@ def test_volume_and_claim_rows_show_binding() -> None:
         "storageClassName": "slow",
         "volumeMode": "Filesystem",
     }
-    actual = cells("", "PersistentVolume", spec=spec, status={"phase": "Bound"})
+    actual = cells("PersistentVolume", spec=spec, status={"phase": "Bound"})
     assert actual[1:] == ["5Gi", "RWO,RWX", "Retain", "Bound", "n/c", "slow", "<unset>", "", "60m", "Filesystem"]
     claim = {"volumeName": "v", "storageClassName": "slow"}
     status = {"phase": "Bound", "capacity": {"storage": "5Gi"}, "accessModes": ["ReadWriteOncePod"]}
-    actual = cells("", "PersistentVolumeClaim", spec=claim, status=status)
+    actual = cells("PersistentVolumeClaim", spec=claim, status=status)
     assert actual[1:] == ["Bound", "v", "5Gi", "RWOP", "slow", "<unset>", "60m", "<unset>"]
-    actual = cells("", "PersistentVolumeClaim", metadata={"deletionTimestamp": HOUR_AGO}, status={"phase": "Pending"})
+    actual = cells("PersistentVolumeClaim", metadata={"deletionTimestamp": HOUR_AGO}, status={"phase": "Pending"})
     assert actual[1:5] == ["Terminating", "", "", ""]
 
 
 def test_storage_class_row_marks_default_class() -> None:
     marked = {"annotations": {"storageclass.kubernetes.io/is-default-class": "true"}}
-    actual = cells("storage.k8s.io", "StorageClass", metadata=marked, provisioner="p", allowVolumeExpansion=True)
+    actual = cells("StorageClass", metadata=marked, provisioner="p", allowVolumeExpansion=True)
     assert actual == ["x (default)", "p", "Delete", "Immediate", True, "60m"]
-    actual = cells("storage.k8s.io", "StorageClass", reclaimPolicy="Retain", volumeBindingMode="WaitForFirstConsumer")
+    actual = cells("StorageClass", reclaimPolicy="Retain", volumeBindingMode="WaitForFirstConsumer")
     assert actual[:5] == ["x", "", "Retain", "WaitForFirstConsumer", False]
 
 
 def test_csi_driver_row_shows_capabilities() -> None:
-    assert cells("storage.k8s.io", "CSIDriver")[1:7] == [True, False, False, "<unset>", False, "<none>"]
+    assert cells("CSIDriver")[1:7] == [True, False, False, "<unset>", False, "<none>"]
     spec = {
         "attachRequired": False,
         "tokenRequests": [{"audience": "a"}, {"audience": "b"}],
         "volumeLifecycleModes": ["Ephemeral"],
     }
-    assert cells("storage.k8s.io", "CSIDriver", spec=spec)[1:7] == [False, False, False, "a,b", False, "Ephemeral"]
+    assert cells("CSIDriver", spec=spec)[1:7] == [False, False, False, "a,b", False, "Ephemeral"]
 
 
 def test_resource_claim_row_shows_state() -> None:
     deleting = {"deletionTimestamp": HOUR_AGO}
-    assert cells("resource.k8s.io", "ResourceClaim")[1] == "pending"
-    assert cells("resource.k8s.io", "ResourceClaim", metadata=deleting)[1] == "deleted"
+    assert cells("ResourceClaim")[1] == "pending"
+    assert cells("ResourceClaim", metadata=deleting)[1] == "deleted"
     status = {"allocation": {}, "reservedFor": [{}]}
-    assert (
-        cells("resource.k8s.io", "ResourceClaim", metadata=deleting, status=status)[1] == "deleted,allocated,reserved"
-    )
+    assert cells("ResourceClaim", metadata=deleting, status=status)[1] == "deleted,allocated,reserved"
 
 
 def test_role_binding_row_groups_subjects_by_kind() -> None:
@@ -603,25 +520,23 @@ def test_role_binding_row_groups_subjects_by_kind() -> None:
         {"kind": "ServiceAccount", "namespace": "n", "name": "s"},
         {"kind": "User", "name": "v"},
     ]
-    actual = cells("rbac.authorization.k8s.io", "RoleBinding", roleRef={"kind": "Role", "name": "r"}, subjects=subjects)
+    actual = cells("RoleBinding", roleRef={"kind": "Role", "name": "r"}, subjects=subjects)
     assert actual == ["x", "Role/r", "60m", "u, v", "g", "n/s"]
 
 
 def test_budget_priority_revision_and_lease_rows_show_key_fields() -> None:
-    actual = cells("policy", "PodDisruptionBudget", spec={"minAvailable": 2}, status={"disruptionsAllowed": 1})
+    actual = cells("PodDisruptionBudget", spec={"minAvailable": 2}, status={"disruptionsAllowed": 1})
     assert actual == ["x", "2", "N/A", 1, "60m"]
-    assert cells("policy", "PodDisruptionBudget", spec={"maxUnavailable": "50%"})[1:3] == ["N/A", "50%"]
-    actual = cells("scheduling.k8s.io", "PriorityClass", value=-5, preemptionPolicy="Never")
+    assert cells("PodDisruptionBudget", spec={"maxUnavailable": "50%"})[1:3] == ["N/A", "50%"]
+    actual = cells("PriorityClass", value=-5, preemptionPolicy="Never")
     assert actual == ["x", -5, False, "60m", "Never"]
     owners = [
         {"kind": "Pod", "name": "p"},
         {"apiVersion": "apps/v1", "kind": "DaemonSet", "name": "d", "controller": True},
     ]
-    assert cells("apps", "ControllerRevision", metadata={"ownerReferences": owners}, revision=3)[1:3] == [
-        "daemonset.apps/d",
-        3,
-    ]
-    assert cells("coordination.k8s.io", "Lease", spec={"holderIdentity": "h"}) == ["x", "h", "60m"]
+    actual = cells("ControllerRevision", metadata={"ownerReferences": owners}, revision=3)[1:3]
+    assert actual == ["daemonset.apps/d", 3]
+    assert cells("Lease", spec={"holderIdentity": "h"}) == ["x", "h", "60m"]
 
 
 def test_autoscaler_row_shows_targets_and_replicas() -> None:
@@ -637,28 +552,25 @@ def test_autoscaler_row_shows_targets_and_replicas() -> None:
         "minReplicas": 1,
         "metrics": metrics,
     }
-    actual = cells(
-        "autoscaling", "HorizontalPodAutoscaler", spec=spec, status={"currentReplicas": 2, "currentMetrics": current}
-    )
+    actual = cells("HorizontalPodAutoscaler", spec=spec, status={"currentReplicas": 2, "currentMetrics": current})
     assert actual[1:] == ["Deployment/d", "cpu: 20%/80%, <unknown>/10 + 1 more...", "1", 4, 2, "60m"]
     old = {"targetCPUUtilizationPercentage": 50, "maxReplicas": 2}
-    assert cells("autoscaling", "HorizontalPodAutoscaler", spec=old)[2:4] == ["cpu: <unknown>/50%", "<unset>"]
-    assert cells("autoscaling", "HorizontalPodAutoscaler")[2] == "<none>"
+    assert cells("HorizontalPodAutoscaler", spec=old)[2:4] == ["cpu: <unknown>/50%", "<unset>"]
+    assert cells("HorizontalPodAutoscaler")[2] == "<none>"
 
 
 def test_csr_row_shows_signer_and_condition() -> None:
     spec = {"signerName": "s", "username": "u", "expirationSeconds": 3600}
     status = {"conditions": [{"type": "Approved"}], "certificate": "QQ=="}
-    actual = cells("certificates.k8s.io", "CertificateSigningRequest", spec=spec, status=status)
+    actual = cells("CertificateSigningRequest", spec=spec, status=status)
     assert actual == ["x", "60m", "s", "u", "60m", "Approved,Issued"]
-    assert cells("certificates.k8s.io", "CertificateSigningRequest")[2:] == ["<none>", "", "<none>", "Pending"]
+    assert cells("CertificateSigningRequest")[2:] == ["<none>", "", "<none>", "Pending"]
 
 
 def test_admission_and_flow_control_rows_show_spec_fields() -> None:
-    group = "admissionregistration.k8s.io"
-    assert cells(group, "MutatingWebhookConfiguration", webhooks=[{}, {}]) == ["x", 2, "60m"]
+    assert cells("MutatingWebhookConfiguration", webhooks=[{}, {}]) == ["x", 2, "60m"]
     policy = {"validations": [{}], "paramKind": {"apiVersion": "v1", "kind": "ConfigMap"}}
-    assert cells(group, "ValidatingAdmissionPolicy", spec=policy) == ["x", 1, "v1/ConfigMap", "60m"]
+    assert cells("ValidatingAdmissionPolicy", spec=policy) == ["x", 1, "v1/ConfigMap", "60m"]
     for reference, expected in (
         ({"name": "p"}, "*/p"),
         ({"name": "p", "namespace": "n"}, "n/p"),
@@ -667,25 +579,17 @@ def test_admission_and_flow_control_rows_show_spec_fields() -> None:
             "&LabelSelector{MatchLabels:map[string]string{a: b,},MatchExpressions:[]LabelSelectorRequirement{},}",
         ),
     ):
-        assert cells(group, "ValidatingAdmissionPolicyBinding", spec={"paramRef": reference})[2] == expected
+        assert cells("ValidatingAdmissionPolicyBinding", spec={"paramRef": reference})[2] == expected
     flow = {"matchingPrecedence": 9, "priorityLevelConfiguration": {"name": "l"}}
     dangling = {"conditions": [{"type": "Dangling", "status": "False"}]}
-    actual = cells("flowcontrol.apiserver.k8s.io", "FlowSchema", spec=flow, status=dangling)
+    actual = cells("FlowSchema", spec=flow, status=dangling)
     assert actual == ["x", "l", 9, "<none>", "60m", "False"]
-    actual = cells("flowcontrol.apiserver.k8s.io", "PriorityLevelConfiguration", spec={"type": "Exempt"})
+    actual = cells("PriorityLevelConfiguration", spec={"type": "Exempt"})
     assert actual == ["x", "Exempt", "<none>", "<none>", "<none>", "<none>", "60m"]
 
 
 def test_apiservice_row_shows_backend_and_availability() -> None:
-    assert cells("apiregistration.k8s.io", "APIService")[1:3] == ["Local", "Unknown"]
+    assert cells("APIService")[1:3] == ["Local", "Unknown"]
     service = {"service": {"namespace": "n", "name": "s"}}
     broken = {"conditions": [{"type": "Available", "status": "False", "reason": "R"}]}
-    assert cells("apiregistration.k8s.io", "APIService", spec=service, status=broken)[1:3] == ["n/s", "False (R)"]
-
-
-def test_pod_status_shows_failure_after_completed_container() -> None:
-    states = [
-        {"state": {"terminated": {"exitCode": code, "reason": reason}}}
-        for code, reason in enumerate(("Completed", "Error"))
-    ]
-    assert get_columns("", "Pod").cells({"metadata": {}, "status": {"containerStatuses": states}})[2] == "Error"
+    assert cells("APIService", spec=service, status=broken)[1:3] == ["n/s", "False (R)"]

@@ -9,6 +9,7 @@ import pytest
 from kube32_sim.apimachinery.managedfields import shapes
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.apiextensions.structural import StructuralSchema
+from tests.support.crds import object_schema
 from tests.support.validation_messages import BAD_DNS_1035_LABEL
 
 STRING = {"type": "string"}
@@ -24,7 +25,7 @@ def keyed(*keys: str) -> JsonObject:
 
 
 def validate(schema: JsonObject, value: Any) -> list[str]:
-    errors = StructuralSchema({"type": "object", "properties": {"spec": schema}}).validate({"spec": value})
+    errors = StructuralSchema(object_schema(spec=schema)).validate({"spec": value})
     return [str(error) for error in errors]
 
 
@@ -90,7 +91,7 @@ def test_shapes_follow_list_types_and_map_types() -> None:
         "properties": {"set": SET, "map": keyed("k"), "list": {"type": "array", "items": STRING}, "atomic": atomic}
         | {"port": {"x-kubernetes-int-or-string": True}, "open": {"type": "object", **PRESERVE}},
     }
-    shape = StructuralSchema({"type": "object", "properties": {"spec": spec}}).get_shape()
+    shape = StructuralSchema(object_schema(spec=spec)).get_shape()
     inner = shape.get_child("spec")
     assert inner is not None
     assert inner.kind == shapes.MAP
@@ -114,7 +115,7 @@ def test_unknown_fields_are_free_form_and_embedded_metadata_is_typed() -> None:
     assert StructuralSchema({}).get_shape() is shapes.get_schemaless_resource_shape()
     preserving = StructuralSchema({"type": "object", **PRESERVE}).get_shape()
     assert preserving.get_child("anything") is shapes.FREE_SHAPE
-    schema = {"type": "object", "properties": {"list": {"type": "array", "items": {**EMBEDDED, **PRESERVE}}}}
+    schema = object_schema(list={"type": "array", "items": {**EMBEDDED, **PRESERVE}})
     lists = StructuralSchema(schema).get_shape().get_child("list")
     assert lists is not None
     assert lists.item is not None

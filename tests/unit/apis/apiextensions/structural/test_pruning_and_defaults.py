@@ -9,6 +9,7 @@ import pytest
 from kube32_sim.apimachinery.serializer.decode import DecodeError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.apiextensions.structural import StructuralSchema
+from tests.support.crds import object_schema
 
 STRING = {"type": "string"}
 PRESERVE = "x-kubernetes-preserve-unknown-fields"
@@ -17,15 +18,15 @@ EMBEDDED = {"type": "object", "x-kubernetes-embedded-resource": True}
 
 def pruned(spec: JsonObject, value: Any) -> tuple[Any, list[str]]:
     """Prune a `spec` value and return it with the paths of the unknown fields."""
-    result, unknown = StructuralSchema({"type": "object", "properties": {"spec": spec}}).prune({"spec": value})
+    result, unknown = StructuralSchema(object_schema(spec=spec)).prune({"spec": value})
     return result.get("spec"), unknown
 
 
 PRUNED: list[tuple[JsonObject, Any, Any, list[str]]] = [
-    ({"type": "object", "properties": {"a": STRING}}, {"a": "x", "b": 1}, {"a": "x"}, ["spec.b"]),
-    ({"type": "object", "properties": {"a": STRING}}, {"a": {"b": 1}}, {"a": {}}, ["spec.a.b"]),
+    (object_schema(a=STRING), {"a": "x", "b": 1}, {"a": "x"}, ["spec.b"]),
+    (object_schema(a=STRING), {"a": {"b": 1}}, {"a": {}}, ["spec.a.b"]),
     (
-        {"type": "array", "items": {"type": "object", "properties": {"a": STRING}}},
+        {"type": "array", "items": object_schema(a=STRING)},
         [{"a": "x"}, {"b": [1]}, 5],
         [{"a": "x"}, {}, 5],
         ["spec[1].b"],
@@ -39,15 +40,15 @@ PRUNED: list[tuple[JsonObject, Any, Any, list[str]]] = [
         ["spec.a.b"],
     ),
     (
-        {"type": "object", "additionalProperties": {"type": "object", "properties": {"a": STRING}}},
+        {"type": "object", "additionalProperties": object_schema(a=STRING)},
         {"x": {"a": "s", "b": 1}, "": {"b": 1}},
         {"x": {"a": "s"}, "": {}},
         ["spec..b", "spec.x.b"],
     ),
     ({"type": "object", "additionalProperties": True}, {"x": {"a": 1}, "y": 5}, {"x": {}, "y": 5}, ["spec.x.a"]),
-    ({"type": "object", "properties": {"a": STRING}}, {"a": None}, {}, []),
-    ({"type": "object", "properties": {"a": {**STRING, "nullable": True}}}, {"a": None}, {"a": None}, []),
-    ({"type": "object", "properties": {"a": {**STRING, "default": "x"}}}, {"a": None}, {"a": None}, []),
+    (object_schema(a=STRING), {"a": None}, {}, []),
+    (object_schema(a={**STRING, "nullable": True}), {"a": None}, {"a": None}, []),
+    (object_schema(a={**STRING, "default": "x"}), {"a": None}, {"a": None}, []),
     ({"type": "object", "additionalProperties": STRING}, {"a": None, "b": "x"}, {"b": "x"}, []),
     ({"type": "array", "items": STRING}, [None], [None], []),
     (
@@ -90,7 +91,7 @@ def test_malformed_embedded_resource_raises_decode_error(value: JsonObject, mess
 
 
 def test_stored_embedded_resource_drops_malformed_fields() -> None:
-    schema = StructuralSchema({"type": "object", "properties": {"a": {**EMBEDDED, PRESERVE: True}, "b": EMBEDDED}})
+    schema = StructuralSchema(object_schema(a={**EMBEDDED, PRESERVE: True}, b=EMBEDDED))
     bad = {"kind": 1, "apiVersion": "v1", "metadata": {"name": 1, "labels": {"a": "b"}}}
     result, unknown = schema.prune({"metadata": {}, "a": bad, "b": {"metadata": "x"}}, stored=True)
     assert result == {"metadata": {}, "a": {"apiVersion": "v1", "metadata": {"labels": {"a": "b"}}}, "b": {}}
@@ -119,7 +120,7 @@ def test_prune_rejects_deeply_nested_object() -> None:
 
 def defaulted(schema: JsonObject, value: Any) -> Any:
     obj = {"spec": value}
-    StructuralSchema({"type": "object", "properties": {"spec": schema}}).set_defaults(obj)
+    StructuralSchema(object_schema(spec=schema)).set_defaults(obj)
     return obj["spec"]
 
 
@@ -148,12 +149,12 @@ def test_defaulting_does_not_mutate_shared_metadata() -> None:
     metadata = {"properties": {"name": {**STRING, "default": "x"}}}
     shared: JsonObject = {}
     obj = {"metadata": shared}
-    StructuralSchema({"type": "object", "properties": {"metadata": metadata}}).set_defaults(obj)
+    StructuralSchema(object_schema(metadata=metadata)).set_defaults(obj)
     assert obj == {"metadata": {"name": "x"}}
     assert shared == {}
 
 
 def test_has_defaults_detects_nested_defaults() -> None:
-    assert not StructuralSchema({"type": "object", "properties": {"a": STRING}}).has_defaults
-    assert StructuralSchema({"type": "object", "properties": {"a": {"items": {"default": 1}}}}).has_defaults
+    assert not StructuralSchema(object_schema(a=STRING)).has_defaults
+    assert StructuralSchema(object_schema(a={"items": {"default": 1}})).has_defaults
     StructuralSchema({}).set_defaults({"metadata": {}})

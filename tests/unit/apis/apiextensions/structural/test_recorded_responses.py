@@ -6,28 +6,26 @@ import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.apiextensions.structural import StructuralSchema
+from tests.support.crds import object_schema
 
 Cause = tuple[str, str, str]
 
 WIDGET = StructuralSchema(
-    {
-        "type": "object",
-        "properties": {
-            "spec": {
-                "type": "object",
-                "required": ["size"],
-                "properties": {
-                    "size": {"type": "integer", "minimum": 1, "maximum": 10},
-                    "color": {"type": "string", "default": "red", "enum": ["red", "blue", "green"]},
-                    "tags": {"type": "array", "items": {"type": "string", "maxLength": 5}},
-                    "name": {"type": "string", "pattern": "^[a-z]+$"},
-                    "open": {"type": "object", "x-kubernetes-preserve-unknown-fields": True},
-                    "port": {"x-kubernetes-int-or-string": True},
-                },
+    object_schema(
+        spec={
+            "type": "object",
+            "required": ["size"],
+            "properties": {
+                "size": {"type": "integer", "minimum": 1, "maximum": 10},
+                "color": {"type": "string", "default": "red", "enum": ["red", "blue", "green"]},
+                "tags": {"type": "array", "items": {"type": "string", "maxLength": 5}},
+                "name": {"type": "string", "pattern": "^[a-z]+$"},
+                "open": {"type": "object", "x-kubernetes-preserve-unknown-fields": True},
+                "port": {"x-kubernetes-int-or-string": True},
             },
-            "status": {"type": "object", "properties": {"ready": {"type": "integer"}, "phase": {"type": "string"}}},
         },
-    }
+        status=object_schema(ready={"type": "integer"}, phase={"type": "string"}),
+    )
 )
 
 INVALID, TYPE = "FieldValueInvalid", "FieldValueTypeInvalid"

@@ -8,6 +8,7 @@ import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.apiextensions.structural.default_validation import validate_defaults
+from tests.support.crds import object_schema
 from tests.support.strategies import assert_start_with, error_texts
 
 STRING = {"type": "string"}
@@ -16,11 +17,11 @@ PRESERVE = {"x-kubernetes-preserve-unknown-fields": True}
 
 
 def spec(schema: JsonObject) -> JsonObject:
-    return {"type": "object", "properties": {"spec": schema}}
+    return object_schema(spec=schema)
 
 
 def named(default: Any) -> JsonObject:
-    return {"metadata": {"type": "object", "properties": {"name": {**STRING, "default": default}}}}
+    return {"metadata": object_schema(name={**STRING, "default": default})}
 
 
 CASES: list[tuple[JsonObject, list[str]]] = [
@@ -38,7 +39,7 @@ CASES: list[tuple[JsonObject, list[str]]] = [
         ["s.properties[spec].default.a: Invalid value: 2: a in body should be less than or equal to 1"],
     ),
     (
-        spec({"type": "array", "items": {"type": "object", "properties": {"b": {**STRING, "default": 5}}}}),
+        spec({"type": "array", "items": object_schema(b={**STRING, "default": 5})}),
         ['s.properties[spec].items.properties[b].default: Invalid value: "integer":  in body must be of type string'],
     ),
     (spec({"type": "object", "additionalProperties": {**STRING, "default": 5}}), []),

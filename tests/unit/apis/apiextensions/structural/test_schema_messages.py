@@ -8,6 +8,7 @@ import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.apiextensions.structural import StructuralSchema
+from tests.support.crds import object_schema
 
 INVALID, REQUIRED, TYPE = "FieldValueInvalid", "FieldValueRequired", "FieldValueTypeInvalid"
 STRING, INTEGER, NUMBER = ({"type": name} for name in ("string", "integer", "number"))
@@ -15,7 +16,7 @@ STRING, INTEGER, NUMBER = ({"type": name} for name in ("string", "integer", "num
 
 def validate(schema: JsonObject, value: Any) -> list[tuple[str, str, str]]:
     """Validate a value as `spec.x` and return (reason, field, message) without the `Invalid value: ` prefix."""
-    root = {"type": "object", "properties": {"spec": {"type": "object", "properties": {"x": schema}}}}
+    root = object_schema(spec=object_schema(x=schema))
     errors = StructuralSchema(root).validate({"metadata": {"name": "a"}, "spec": {"x": value}})
     return [(error.reason, error.field, error.message.removeprefix("Invalid value: ")) for error in errors]
 
@@ -137,7 +138,7 @@ VALID_CASES: list[tuple[JsonObject, Any]] = [
     ({**INTEGER, "format": "int64"}, (1 << 63) - 1),
     ({"x-kubernetes-int-or-string": True}, "80%"),
     ({}, None),
-    ({"type": "object", "properties": {"a": STRING}}, {"b": 5}),
+    (object_schema(a=STRING), {"b": 5}),
     ({"anyOf": [{"required": ["a"]}, {"required": ["b"]}]}, {"b": 1}),
     ({"oneOf": [{"required": ["a"]}, {"required": ["b"]}]}, {"b": 1}),
 ]
@@ -218,5 +219,5 @@ def test_excessively_nested_value_is_rejected() -> None:
     schema: JsonObject = STRING
     value: Any = 5
     for _ in range(900):
-        schema, value = {"type": "object", "properties": {"a": schema}}, {"a": value}
+        schema, value = object_schema(a=schema), {"a": value}
     assert validate(schema, value) == [(INVALID, "<nil>", '"": exceeded max depth')]

@@ -8,6 +8,7 @@ import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.apiextensions.structural import StructuralSchema
+from tests.support.crds import object_schema
 
 SHORT = {"type": "string", "maxLength": 2}
 ITEM = {"type": "object", "properties": {"k": {"type": "string"}, "v": SHORT}, "required": ["v"]}
@@ -22,7 +23,7 @@ PLAIN = {"type": "array", "items": SHORT}
 
 
 def error_fields(schema: JsonObject, new: Any, old: Any) -> list[str]:
-    root = {"type": "object", "properties": {"spec": schema}}
+    root = object_schema(spec=schema)
     compiled = StructuralSchema(root)
     errors = compiled.validate({"metadata": {"generation": 2}, "spec": new}, {"metadata": {}, "spec": old})
     return [error.field for error in errors]
@@ -55,8 +56,7 @@ CASES: list[tuple[JsonObject, Any, Any, list[str]]] = [
         [],
     ),
     (
-        {"type": "object", "properties": {"c": {"type": "integer"}}, "allOf": [{"properties": {"a": SHORT}}]}
-        | {"properties": {"a": {"type": "string"}, "c": {"type": "integer"}}},
+        object_schema(a={"type": "string"}, c={"type": "integer"}) | {"allOf": [{"properties": {"a": SHORT}}]},
         {"a": "abc", "c": 1},
         {"a": "abc", "c": 2},
         ["spec.a", "<nil>"],

@@ -7,6 +7,7 @@ from typing import Any
 from kube32_sim.apis.apiextensions.validation.openapi import ValidationOptions
 from kube32_sim.apis.apiextensions.validation.schemas import validate_schema
 from tests.support.crd_objects import SCHEMA_PATH, crd, stored
+from tests.support.crds import object_schema
 from tests.support.strategies import create_errors, update_errors
 
 RULES = "x-kubernetes-validations"
@@ -48,7 +49,7 @@ def test_invalid_default_does_not_hide_invalid_rule() -> None:
         "properties": {"a": {"type": "integer", "default": "x"}},
         "x-kubernetes-validations": [{"rule": "self.a"}],
     }
-    schema = {"type": "object", "properties": {"spec": spec}}
+    schema = object_schema(spec=spec)
     errors = validate_schema(schema, "p", status=False, options=ValidationOptions(), old=None)
     assert [error.field for error in errors] == [
         "p.properties[spec].properties[a].default",

@@ -7,10 +7,11 @@ import copy
 import pytest
 
 from tests.support.crd_objects import SCHEMA_PATH, crd, stored, version, with_fields
+from tests.support.crds import object_schema
 from tests.support.strategies import update_errors, update_valid, update_warnings
 from tests.support.validation_messages import BAD_DNS_1035_LABEL
 
-SCHEMA_2 = {"type": "object", "properties": {"a": {"type": "string"}}}
+SCHEMA_2 = object_schema(a={"type": "string"})
 IMMUTABLE = "field is immutable"
 
 
@@ -61,24 +62,16 @@ def _with_legacy_schema(old, schema):
 @pytest.mark.parametrize(
     "schema",
     [
-        {"type": "object", "properties": {"a": {"type": "odd"}}},
-        {
-            "type": "object",
-            "properties": {
-                "a": {"type": "array", "x-kubernetes-list-type": "set", "items": {"type": "object"}},
-            },
-        },
-        {
-            "type": "object",
-            "properties": {
-                "a": {
-                    "type": "array",
-                    "x-kubernetes-list-type": "map",
-                    "x-kubernetes-list-map-keys": ["k"],
-                    "items": {"type": "object", "properties": {"k": {"type": "string"}}},
-                },
-            },
-        },
+        object_schema(a={"type": "odd"}),
+        object_schema(a={"type": "array", "x-kubernetes-list-type": "set", "items": {"type": "object"}}),
+        object_schema(
+            a={
+                "type": "array",
+                "x-kubernetes-list-type": "map",
+                "x-kubernetes-list-map-keys": ["k"],
+                "items": object_schema(k={"type": "string"}),
+            }
+        ),
     ],
 )
 def test_existing_invalid_schema_may_be_kept(schema) -> None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from tests.support.crd_objects import SCHEMA_PATH, crd, one_version, version, with_fields
+from tests.support.crds import object_schema
 from tests.support.strategies import create_errors, create_valid, create_warnings, run_create
 from tests.support.validation_messages import BAD_DNS_1035_LABEL
 
@@ -21,6 +22,9 @@ MIXED = "may have mixed case, but should otherwise match:"
 NAME = 'must be spec.names.plural+"."+spec.group'
 SEE = "see https://github.com/kubernetes/enhancements/pull/1111"
 APPROVAL = 'protected groups must have approval annotation "api-approved.kubernetes.io"'
+NOT_SCALAR = (
+    "must point to a field of type string, boolean or integer. Enum string fields and strings with formats are allowed."
+)
 
 
 def test_create_applies_defaults() -> None:
@@ -41,7 +45,13 @@ def test_create_applies_defaults() -> None:
             {"group": ""},
             [f'metadata.name: Invalid value: "widgets.g.example.com": {NAME}', "spec.group: Required value"],
         ),
-        ({"group": "nodots"}, ['spec.group: Invalid value: "nodots": should be a domain with at least one dot']),
+        (
+            {"group": "nodots"},
+            [
+                f'metadata.name: Invalid value: "widgets.g.example.com": {NAME}',
+                'spec.group: Invalid value: "nodots": should be a domain with at least one dot',
+            ],
+        ),
         ({"scope": ""}, ["spec.scope: Required value"]),
         ({"scope": "Odd"}, ['spec.scope: Unsupported value: "Odd": supported values: "Cluster", "Namespaced"']),
         (
@@ -77,10 +87,7 @@ def test_create_applies_defaults() -> None:
     ],
 )
 def test_invalid_spec_is_rejected(spec, expected) -> None:
-    errors = create_errors(crd(**spec))
-    if spec.get("group") == "nodots":
-        errors = errors[1:]
-    assert errors == expected
+    assert create_errors(crd(**spec)) == expected
 
 
 def test_two_storage_versions_are_rejected() -> None:
@@ -144,7 +151,7 @@ def test_errors_in_differing_versions_use_per_version_paths() -> None:
     bad = COLUMN | {"name": ""}
     errors = create_errors(crd(versions=[version(additionalPrinterColumns=[bad]), version("v2")]))
     assert errors == ["spec.versions[0].additionalPrinterColumns[0].name: Required value"]
-    typeless = {"type": "object", "properties": {"a": {}}}
+    typeless = object_schema(a={})
     errors = create_errors(crd(versions=[version(schema=typeless), version("v2")]))
     assert errors == [
         "spec.versions[0].schema.openAPIV3Schema.properties[a].type: Required value: must not be empty for specified "
@@ -262,7 +269,7 @@ def test_protected_group_requires_approval_annotation(annotations, expected) -> 
 
 
 def test_preserve_unknown_fields_forbids_defaults_and_conversion() -> None:
-    schema = {"type": "object", "properties": {"a": {"type": "string", "default": "x"}}}
+    schema = object_schema(a={"type": "string", "default": "x"})
     errors = create_errors(crd(schema, preserveUnknownFields=True, conversion={"strategy": "Webhook", "webhook": HOOK}))
     assert [text.rpartition(": ")[2] for text in errors[:2]] == [
         "must be false in order to use defaults in the schema",
@@ -279,17 +286,9 @@ def test_preserve_unknown_fields_forbids_defaults_and_conversion() -> None:
         (".spec['size']", "Invalid value: \".spec['size']\": is an invalid path: array notation is not allowed"),
         (".spec.nope", 'Invalid value: ".spec.nope": is an invalid path: does not refer to a valid field'),
         (".spec.size.x", 'Invalid value: ".spec.size.x": is an invalid path: does not refer to a valid field'),
-        (
-            ".spec",
-            'Invalid value: ".spec": must point to a field of type string, boolean or integer. Enum string '
-            "fields and strings with formats are allowed.",
-        ),
+        (".spec", f'Invalid value: ".spec": {NOT_SCALAR}'),
         (".metadata.name", 'Invalid value: ".metadata.name": must not point to fields in metadata'),
-        (
-            ".spec.ratio",
-            'Invalid value: ".spec.ratio": must point to a field of type string, boolean or integer. Enum '
-            "string fields and strings with formats are allowed.",
-        ),
+        (".spec.ratio", f'Invalid value: ".spec.ratio": {NOT_SCALAR}'),
         (".spec.labels.x", None),
     ],
 )
@@ -299,8 +298,8 @@ def test_selectable_field_path_is_validated(path, expected) -> None:
         "ratio": {"type": "number"},
         "labels": {"type": "object", "additionalProperties": {"type": "string"}},
     }
-    metadata = {"type": "object", "properties": {"name": {"type": "string"}}}
-    schema = {"type": "object", "properties": {"spec": {"type": "object", "properties": spec}, "metadata": metadata}}
+    metadata = object_schema(name={"type": "string"})
+    schema = object_schema(spec={"type": "object", "properties": spec}, metadata=metadata)
     errors = create_errors(
         one_version(schema=schema, selectableFields=[{"jsonPath": ".spec.size"}, {"jsonPath": path}])
     )

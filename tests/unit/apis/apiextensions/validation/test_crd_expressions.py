@@ -10,6 +10,7 @@ import pytest
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.apiextensions.field_paths import normalize_field_path
 from kube32_sim.apis.apiextensions.validation.expressions import check_schema_rules
+from tests.support.crds import object_schema
 
 _INT = {"type": "integer"}
 
@@ -132,9 +133,9 @@ def test_optional_old_self_changes_type_and_requires_old_self() -> None:
 
 @pytest.mark.parametrize(("kind", "error_count"), [("map", 0), ("set", 1), ("atomic", 1), (None, 1)])
 def test_old_self_is_allowed_only_in_items_of_map_lists(kind: str | None, error_count: int) -> None:
-    items = {"type": "object", "properties": {"k": _with_rule("self == oldSelf", _INT)}}
+    items = object_schema(k=_with_rule("self == oldSelf", _INT))
     listed = {"type": "array", "maxItems": 3, "items": items, "x-kubernetes-list-map-keys": ["k"]}
-    schema = {"type": "object", "properties": {"l": {**listed, "x-kubernetes-list-type": kind}}}
+    schema = object_schema(l={**listed, "x-kubernetes-list-type": kind})
     errors = _rule_errors(
         {**schema, "properties": {"l": {**listed, **({"x-kubernetes-list-type": kind} if kind else {})}}}
     )
@@ -144,7 +145,7 @@ def test_old_self_is_allowed_only_in_items_of_map_lists(kind: str | None, error_
 
 
 _TEXTS = {"type": "array", "items": {"type": "string"}}
-_EXPENSIVE = {"type": "object", "properties": {"l": _with_rule("self.all(x, x.contains('a'))", _TEXTS)}}
+_EXPENSIVE = object_schema(l=_with_rule("self.all(x, x.contains('a'))", _TEXTS))
 
 
 def test_rule_over_cost_limit_is_rejected() -> None:
@@ -168,12 +169,12 @@ def test_per_rule_cost_limit_is_skipped_for_unchanged_schema() -> None:
 
 
 def test_defaults_must_satisfy_rules() -> None:
-    schema = {"type": "object", "properties": {"n": _with_rule("self > 5", {**_INT, "default": 1})}}
+    schema = object_schema(n=_with_rule("self > 5", {**_INT, "default": 1}))
     assert _rule_errors(schema) == [("s.properties[n].default", "Invalid value: 1: failed rule: self > 5")]
 
 
 def test_rule_on_untyped_value_is_rejected() -> None:
-    schema = {"type": "object", "properties": {"u": _with_rule("true", {"x-kubernetes-preserve-unknown-fields": True})}}
+    schema = object_schema(u=_with_rule("true", {"x-kubernetes-preserve-unknown-fields": True}))
     detail = "Internal error: internal error: failed to retrieve type information for x-kubernetes-validations"
     assert _rule_errors(schema) == [("s.properties[u].x-kubernetes-validations", detail)]
 

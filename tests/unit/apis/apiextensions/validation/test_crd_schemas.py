@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from tests.support.crd_objects import SCHEMA_PATH, crd, one_version, version, with_fields
+from tests.support.crds import object_schema
 from tests.support.strategies import create_errors
 
 PRESERVE_UNKNOWN = "x-kubernetes-preserve-unknown-fields"
@@ -33,19 +34,22 @@ def root_errors(schema):
 @pytest.mark.parametrize(
     ("schema", "expected"),
     [
-        ({}, f"type: Required value: {TYPE_REQUIRED}"),
-        ({"type": "array"}, "items: Required value: must be specified"),
-        ({"type": "array", "items": {}}, "items.type: Required value: must not be empty for specified array items"),
-        ({"type": "object", "additionalProperties": {}}, f"additionalProperties.type: Required value: {TYPE_REQUIRED}"),
-        ({"type": "odd"}, f'type: Unsupported value: "odd": supported values: {TYPES}'),
-        ({PRESERVE_UNKNOWN: True}, None),
-        ({INT_OR_STRING: True}, None),
-        ({"type": "object", "additionalProperties": True}, None),
-        ({"type": "object", "additionalProperties": False}, None),
-        ({"type": "string", "nullable": True, "enum": ["a"], "pattern": "^a+$", "maxLength": 3}, None),
+        ({}, [f"type: Required value: {TYPE_REQUIRED}"]),
+        ({"type": "array"}, ["items: Required value: must be specified"]),
+        ({"type": "array", "items": {}}, ["items.type: Required value: must not be empty for specified array items"]),
+        (
+            {"type": "object", "additionalProperties": {}},
+            [f"additionalProperties.type: Required value: {TYPE_REQUIRED}"],
+        ),
+        ({"type": "odd"}, [f'type: Unsupported value: "odd": supported values: {TYPES}']),
+        ({PRESERVE_UNKNOWN: True}, []),
+        ({INT_OR_STRING: True}, []),
+        ({"type": "object", "additionalProperties": True}, []),
+        ({"type": "object", "additionalProperties": False}, []),
+        ({"type": "string", "nullable": True, "enum": ["a"], "pattern": "^a+$", "maxLength": 3}, []),
         (
             {INT_OR_STRING: True, PRESERVE_UNKNOWN: True},
-            f"{PRESERVE_UNKNOWN}: Invalid value: true: must be false if {INT_OR_STRING} is true",
+            [f"{PRESERVE_UNKNOWN}: Invalid value: true: must be false if {INT_OR_STRING} is true"],
         ),
         (
             {"type": "object", INT_OR_STRING: True, EMBEDDED: True, PRESERVE_UNKNOWN: True},
@@ -54,41 +58,42 @@ def root_errors(schema):
                 f"{PRESERVE_UNKNOWN}: Invalid value: true: must be false if {INT_OR_STRING} is true",
             ],
         ),
-        ({EMBEDDED: True, PRESERVE_UNKNOWN: True}, f"type: Required value: must be object if {EMBEDDED} is true"),
+        ({EMBEDDED: True, PRESERVE_UNKNOWN: True}, [f"type: Required value: must be object if {EMBEDDED} is true"]),
         (
             {"type": "string", EMBEDDED: True, PRESERVE_UNKNOWN: True},
-            f'type: Invalid value: "string": must be object if {EMBEDDED} is true',
+            [f'type: Invalid value: "string": must be object if {EMBEDDED} is true'],
         ),
         (
             {"type": "object", EMBEDDED: True},
-            f"properties: Required value: must not be empty if {EMBEDDED} is true without {PRESERVE_UNKNOWN}",
+            [f"properties: Required value: must not be empty if {EMBEDDED} is true without {PRESERVE_UNKNOWN}"],
         ),
         (
             {"type": "object", EMBEDDED: True, PRESERVE_UNKNOWN: True, "additionalProperties": STRING},
-            f"additionalProperties: Forbidden: must not be used if {EMBEDDED} is set",
+            [f"additionalProperties: Forbidden: must not be used if {EMBEDDED} is set"],
         ),
         (
             {"type": "object", EMBEDDED: True, "properties": {"kind": {"type": "integer"}}},
-            'properties[kind].type: Invalid value: "integer": must be string',
+            ['properties[kind].type: Invalid value: "integer": must be string'],
         ),
         (
             {"type": "object", EMBEDDED: True, "properties": {"metadata": STRING}},
-            'properties[metadata].type: Invalid value: "string": must be object',
+            ['properties[metadata].type: Invalid value: "string": must be object'],
         ),
         (
             {"type": "string", "pattern": "a("},
-            'pattern: Invalid value: "a(": must be a valid regular expression, but isn\'t: error parsing regexp: '
-            "missing closing ): `a(`",
+            [
+                'pattern: Invalid value: "a(": must be a valid regular expression, but isn\'t: error parsing regexp: '
+                "missing closing ): `a(`"
+            ],
         ),
         (
             {"type": "string", PRESERVE_UNKNOWN: False},
-            f"{PRESERVE_UNKNOWN}: Invalid value: false: must be true or undefined",
+            [f"{PRESERVE_UNKNOWN}: Invalid value: false: must be true or undefined"],
         ),
     ],
 )
 def test_field_schema_must_be_structural(schema, expected) -> None:
-    messages = expected if isinstance(expected, list) else [expected] if expected else []
-    assert field_errors(schema) == messages
+    assert field_errors(schema) == expected
 
 
 @pytest.mark.parametrize(
@@ -110,22 +115,18 @@ def test_field_schema_must_be_structural(schema, expected) -> None:
             ["properties[kind].default: Forbidden: must not be set in top-level kind"],
         ),
         (
-            {"properties": {"metadata": {"type": "object", "properties": {"name": STRING | {"default": "x"}}}}},
+            {"properties": {"metadata": object_schema(name=STRING | {"default": "x"})}},
             [
                 "properties[metadata].properties[name].default: Forbidden: must not be set in top-level metadata",
             ],
         ),
         (
             {"oneOf": [{"properties": {"b": {"minLength": 1}}}], "properties": {"a": STRING}},
-            ["properties[b]: Required value: because it is defined in " + SCHEMA_PATH + ".oneOf[0].properties[b]"],
+            [f"properties[b]: Required value: because it is defined in {SCHEMA_PATH}.oneOf[0].properties[b]"],
         ),
         (
             {"not": {"properties": {"a": {"items": {"minLength": 1}}}}, "properties": {"a": STRING}},
-            [
-                "properties[a].items: Required value: because it is defined in "
-                + SCHEMA_PATH
-                + ".not.properties[a].items",
-            ],
+            [f"properties[a].items: Required value: because it is defined in {SCHEMA_PATH}.not.properties[a].items"],
         ),
         ({"anyOf": [{"required": ["a"]}, {"required": ["b"]}], "properties": {"a": STRING, "b": STRING}}, []),
         ({"$schema": "x"}, [": Invalid value: \"\": OpenAPIV3Schema 'schema' is not supported"]),
@@ -139,10 +140,10 @@ def test_root_schema_restrictions_are_enforced(schema, expected) -> None:
     ("metadata", "valid"),
     [
         ({"type": "object"}, True),
-        ({"type": "object", "properties": {"name": {"type": "string", "maxLength": 9}}}, True),
-        ({"type": "object", "properties": {"name": STRING, "generateName": STRING}}, True),
-        ({"type": "object", "properties": {"labels": {"type": "object"}}}, False),
-        ({"type": "object", "properties": {"name": STRING, "labels": {"type": "object"}}}, False),
+        (object_schema(name={"type": "string", "maxLength": 9}), True),
+        (object_schema(name=STRING, generateName=STRING), True),
+        (object_schema(labels={"type": "object"}), False),
+        (object_schema(name=STRING, labels={"type": "object"}), False),
         ({"type": "object", "description": "d"}, False),
         ({"type": "object", "minProperties": 0}, False),
         ({"type": "object", PRESERVE_UNKNOWN: True}, False),
@@ -159,7 +160,7 @@ def test_embedded_metadata_rejects_map_defaults_and_nested_resources() -> None:
     embedded = {
         "type": "object",
         EMBEDDED: True,
-        "properties": {"metadata": {"type": "object", "properties": {"labels": labels}}},
+        "properties": {"metadata": object_schema(labels=labels)},
     }
     assert field_errors(embedded) == [
         "properties[metadata].properties[labels].additionalProperties.default: Forbidden: must not be set inside "
@@ -377,15 +378,13 @@ def test_cel_rule_fields_are_validated(rule, expected) -> None:
 def test_schema_deeper_than_100_levels_is_rejected() -> None:
     schema = STRING | {"default": "x"}
     for _ in range(200):
-        schema = {"type": "object", "properties": {"a": schema}}
+        schema = object_schema(a=schema)
     (error,) = create_errors(crd(schema))
     assert error.endswith(".properties[a]: Forbidden: must not be nested deeper than 100 levels")
 
 
 def test_schema_of_every_version_is_validated() -> None:
-    body = crd(
-        versions=[version(schema={"type": "object", "properties": {"a": {}}}), version("v2", {"type": "string"})]
-    )
+    body = crd(versions=[version(schema=object_schema(a={})), version("v2", {"type": "string"})])
     assert [error.partition(": ")[0] for error in create_errors(body)] == [
         "spec.versions[0].schema.openAPIV3Schema.properties[a].type",
         "spec.versions[1].schema.openAPIV3Schema.type",

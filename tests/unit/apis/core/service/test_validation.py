@@ -7,11 +7,7 @@ import pytest
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.registry.service_allocation import ServiceAllocators
 from tests.support.objects import service_manifest
-from tests.support.strategies import (
-    create_errors,
-    create_warnings,
-    update_errors,
-)
+from tests.support.strategies import create_errors, create_warnings, update_errors
 from tests.support.validation_messages import BAD_IP, BAD_NAME_PART
 from tests.unit.apis.core.service.helpers import allocation_error, create_service, patch_service, update_service
 
@@ -300,11 +296,9 @@ def test_changing_from_external_name_allocates_cluster_ip() -> None:
     assert not {"clusterIP", "clusterIPs", "ipFamilies", "ipFamilyPolicy"} & named["spec"].keys()
     allocators.observe(named, old)
     restored = patch_service(named, allocators, type="ClusterIP", clusterIP="10.96.0.77")["spec"]
-    assert (restored["clusterIPs"], restored["ipFamilies"], restored["externalName"]) == (
-        ["10.96.0.77"],
-        ["IPv4"],
-        "a.example.com",
-    )
+    assert restored["clusterIPs"] == ["10.96.0.77"]
+    assert restored["ipFamilies"] == ["IPv4"]
+    assert restored["externalName"] == "a.example.com"
 
 
 def test_type_change_clears_load_balancer_status() -> None:
