@@ -8,10 +8,17 @@ from typing import Any
 
 import orjson
 
+from kube32_sim.storage.interface import Store
 from kube32_sim.storage.memory import MemoryStore
 from kube32_sim.storage.objects import Event, HeartbeatRevision, StoredObject
+from tests.support.objects import stored_config_map
 
 MakeStore = Callable[..., MemoryStore]
+
+
+async def create_map(store: Store, name: str, **data: str) -> StoredObject:
+    """Store a ConfigMap under the key `a/NAME`."""
+    return (await store.create(("", "configmaps"), f"a/{name}", stored_config_map(name, **data))).stored
 
 
 def dump_store(store: MemoryStore) -> dict[str, Any]:

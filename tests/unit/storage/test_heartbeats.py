@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from copy import deepcopy
+from functools import partial
 from typing import Any
 
 import pytest
@@ -10,7 +11,7 @@ import pytest
 from kube32_sim.apimachinery.util.clock import VirtualClock
 from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.storage.memory import MemoryHeartbeatWriter, MemoryStore
-from kube32_sim.storage.objects import Heartbeat
+from kube32_sim.storage.objects import Heartbeat, StoredObject
 from kube32_sim.storage.watch import PassthroughEncoder, Selection, WatchBroadcaster
 from tests.support.stores import MakeStore, check_consistency
 
@@ -37,10 +38,16 @@ async def store(make_store: MakeStore) -> MemoryStore:
     return instance
 
 
-def create_writer(store: MemoryStore, text: str = FIRST, times: int = 1) -> MemoryHeartbeatWriter | None:
-    current = store.get(LEASES, KEY)
-    assert current is not None
-    return store.create_heartbeat_writer(LEASES, KEY, current.revision, Heartbeat("renewTime", text, times))
+def get_lease(store: MemoryStore) -> StoredObject:
+    stored = store.get(LEASES, KEY)
+    assert stored is not None
+    return stored
+
+
+def create_writer(store: MemoryStore, text: str = FIRST) -> MemoryHeartbeatWriter:
+    writer = store.create_heartbeat_writer(LEASES, KEY, get_lease(store).revision, Heartbeat("renewTime", text))
+    assert writer is not None
+    return writer
 
 
 async def update(store: MemoryStore, text: str) -> None:
@@ -56,13 +63,10 @@ async def test_heartbeat_stores_same_bytes_as_update(store: MemoryStore) -> None
     other = MemoryStore(build_builtin_table(), VirtualClock())
     await other.create(LEASES, KEY, deepcopy(LEASE))
     writer = create_writer(store)
-    assert writer is not None
     for text in (SECOND, THIRD):
         assert writer.beat(text)
         await update(other, text)
-        actual, expected = store.get(LEASES, KEY), other.get(LEASES, KEY)
-        assert actual is not None
-        assert expected is not None
+        actual, expected = get_lease(store), get_lease(other)
         assert actual.raw == expected.raw
         assert actual.get_raw_metadata() == expected.get_raw_metadata()
         assert actual.get_object() == expected.get_object()
@@ -79,11 +83,9 @@ async def test_heartbeat_stores_same_bytes_as_update(store: MemoryStore) -> None
 
 async def test_heartbeat_keeps_lease_intact_when_revision_gains_digits(store: MemoryStore) -> None:
     writer = create_writer(store)
-    assert writer is not None
     for number in range(1200):
         assert writer.beat(f"2026-01-01T00:00:00.{number + 1:06}Z")
-    stored = store.get(LEASES, KEY)
-    assert stored is not None
+    stored = get_lease(store)
     assert stored.get_object()["spec"]["renewTime"] == "2026-01-01T00:00:00.001200Z"
     assert stored.get_object()["metadata"]["annotations"] == {"renewTime": FIRST}
     check_consistency(store)
@@ -94,11 +96,9 @@ async def test_successive_writers_do_not_chain_objects(store: MemoryStore) -> No
     text = FIRST
     for number in range(1, 3000):
         writer = create_writer(store, text)
-        assert writer is not None
         text = f"2026-01-01T00:00:00.{number:06}Z"
         assert writer.beat(text)
-    stored = store.get(LEASES, KEY)
-    assert stored is not None
+    stored = get_lease(store)
     assert stored.get_object()["spec"]["renewTime"] == text
     assert stored.get_object()["metadata"]["annotations"] == {"renewTime": FIRST}
     check_consistency(store)
@@ -106,7 +106,6 @@ async def test_successive_writers_do_not_chain_objects(store: MemoryStore) -> No
 
 async def test_unchanged_time_writes_nothing(store: MemoryStore) -> None:
     writer, before = create_writer(store), store.revision
-    assert writer is not None
     assert writer.beat(FIRST)
     assert store.revision == before
     assert writer.beat(SECOND)
@@ -116,14 +115,12 @@ async def test_unchanged_time_writes_nothing(store: MemoryStore) -> None:
 
 async def test_regular_write_invalidates_heartbeat_writer(store: MemoryStore) -> None:
     writer = create_writer(store)
-    assert writer is not None
     assert writer.beat(SECOND)
     await update(store, THIRD)
     before = store.revision
     assert not writer.beat(SECOND)
     assert store.revision == before
     new_writer = create_writer(store, THIRD)
-    assert new_writer is not None
     await store.delete(LEASES, KEY, lambda current: None)
     assert not new_writer.beat(SECOND)
     await store.create(LEASES, KEY, deepcopy(LEASE))
@@ -131,12 +128,12 @@ async def test_regular_write_invalidates_heartbeat_writer(store: MemoryStore) ->
 
 
 async def test_writer_rejects_mismatched_object_or_timestamp(store: MemoryStore) -> None:
-    assert create_writer(store, SECOND) is None  # wrong timestamp
-    assert create_writer(store, FIRST, 2) is None  # the annotation does not count as an occurrence
+    attempt = partial(store.create_heartbeat_writer, LEASES, KEY, get_lease(store).revision)
+    assert attempt(Heartbeat("renewTime", SECOND)) is None  # wrong timestamp
+    assert attempt(Heartbeat("renewTime", FIRST, 2)) is None  # the annotation does not count as an occurrence
     assert store.create_heartbeat_writer(LEASES, KEY, 1, Heartbeat("renewTime", FIRST)) is None  # wrong revision
     assert store.create_heartbeat_writer(LEASES, "kube-node-lease/esp32-1", 2, Heartbeat("renewTime", FIRST)) is None
     writer = create_writer(store)
-    assert writer is not None
     assert not writer.beat("2026-01-01T00:00:05Z")  # different length
 
 
@@ -145,14 +142,12 @@ async def test_only_opted_in_listeners_receive_heartbeats(store: MemoryStore) ->
     store.subscribe(lambda event: calls.append("all"))
     stop = store.subscribe(lambda event: calls.append("with heartbeats"), [LEASES], [LEASES])
     writer = create_writer(store)
-    assert writer is not None
     assert writer.beat(SECOND)
     assert calls == ["with heartbeats"]
     await update(store, THIRD)
     assert calls == ["with heartbeats", "with heartbeats", "all"]
     stop()
     new_writer = create_writer(store, THIRD)
-    assert new_writer is not None
     assert new_writer.beat(SECOND)
     assert len(calls) == 3
 
@@ -174,7 +169,6 @@ async def test_only_opted_in_watchers_receive_heartbeats(store: MemoryStore) -> 
     for watcher in watchers:
         watcher.go_live()
     writer = create_writer(store)
-    assert writer is not None
     assert writer.beat(SECOND)
     broadcaster.flush()
     assert [(kind, stored.get_object()["spec"]["renewTime"]) for kind, stored in received[True]] == [
@@ -200,10 +194,8 @@ async def test_heartbeat_updates_managed_fields_time_but_not_annotations(managed
     store = make_store()
     await store.create(LEASES, KEY, obj)
     writer = create_writer(store)
-    assert writer is not None
     assert writer.beat(SECOND)
-    stored = store.get(LEASES, KEY)
-    assert stored is not None
+    stored = get_lease(store)
     metadata = stored.get_object()["metadata"]
     assert metadata["annotations"] == {"time": second}
     assert metadata.get("managedFields", []) == [{"manager": "kubelet", "time": "2026-01-01T00:00:05Z"}] * managed

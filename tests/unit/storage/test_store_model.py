@@ -8,7 +8,7 @@ from kube32_sim.apimachinery.util.clock import VirtualClock
 from kube32_sim.storage.interface import CompactedError
 from tests.support.seeds import seeds
 from tests.support.store_model import MAPS, NAMESPACES, NODES, PODS, Model, step
-from tests.support.stores import check_consistency
+from tests.support.stores import check_consistency, create_map
 
 
 @pytest.mark.parametrize("seed", seeds(range(12)))
@@ -85,9 +85,7 @@ async def test_history_is_compacted_by_count_and_age(make_store) -> None:
     clock = VirtualClock()
     store = make_store(clock, history_events=5)
     for number in range(10):
-        await store.create(
-            MAPS, f"a/{number}", {"metadata": {"name": str(number), "namespace": "a", "uid": str(number)}}
-        )
+        await create_map(store, str(number))
     check_consistency(store)
     assert len(store.list_events_since(MAPS, store.revision - 5)) == 5
     with pytest.raises(CompactedError) as caught:
@@ -97,7 +95,7 @@ async def test_history_is_compacted_by_count_and_age(make_store) -> None:
         list(store.iter_at_revision(MAPS, "", 2))
     assert store.list_events_since(PODS, 1) == []  # other resources are unaffected
     await clock.advance(601)
-    await store.create(MAPS, "a/late", {"metadata": {"name": "late", "namespace": "a", "uid": "late"}})
+    await create_map(store, "late")
     assert [event.stored.name for event in store.list_events_since(MAPS, store.revision - 1)] == ["late"]
     with pytest.raises(CompactedError):
         store.list_events_since(MAPS, store.revision - 2)
@@ -106,7 +104,7 @@ async def test_history_is_compacted_by_count_and_age(make_store) -> None:
 async def test_compaction_keeps_newer_events(make_store) -> None:
     store = make_store()
     for name in "abc":
-        await store.create(MAPS, f"x/{name}", {"metadata": {"name": name, "namespace": "x", "uid": name}})
+        await create_map(store, name)
     store.compact(store.revision - 1)
     check_consistency(store)
     assert [event.stored.name for event in store.list_events_since(MAPS, store.revision - 1)] == ["c"]
@@ -136,9 +134,9 @@ async def test_listener_exception_does_not_fail_write(make_store, caplog) -> Non
 
     store.subscribe(failing)
     stop = store.subscribe(lambda event: received.append(event.stored.name), [MAPS])
-    await store.create(MAPS, "x/a", {"metadata": {"name": "a", "namespace": "x", "uid": "u"}})
+    await create_map(store, "a")
     stop()
-    await store.create(MAPS, "x/b", {"metadata": {"name": "b", "namespace": "x", "uid": "v"}})
+    await create_map(store, "b")
     assert received == ["a"]
     assert "boom" in caplog.text
 
@@ -154,11 +152,7 @@ async def test_superseded_revisions_and_events_do_not_stay_decoded(make_store) -
 
 async def test_decoded_object_cache_is_limited_by_total_size(make_store) -> None:
     store = make_store(history_bytes=1 << 20)
-    states = []
-    for number in range(40):
-        metadata = {"name": f"a{number}", "namespace": "x", "uid": f"u{number}"}
-        obj = {"metadata": metadata, "data": {"k": str(number) * (1 << 20)}}
-        states.append((await store.create(MAPS, f"x/a{number}", obj)).stored)
+    states = [await create_map(store, f"a{number}", k=str(number) * (1 << 20)) for number in range(40)]
     decoded = [state for state in states if state.decoded is not None]
     assert decoded[-1] is states[-1]
     assert sum(len(state.raw) for state in decoded) <= 16 << 20

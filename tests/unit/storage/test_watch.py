@@ -48,6 +48,15 @@ class WatchHarness:
             PODS, selection, TupleEncoder(), seen.extend, options.pop("overflow", lambda: None), **options
         )
 
+    def follow(self, labels="", fields="") -> list:
+        """Start a live watch, and return the list that receives its events."""
+        seen: list = []
+        self.watch(self.selection(labels=labels, fields=fields), seen).go_live()
+        return seen
+
+    async def settle(self) -> None:
+        await self.clock.task_counter.wait_until_settled()
+
     async def put(self, namespace, name, node="", app="x"):
         obj = {
             "metadata": {"name": name, "namespace": namespace, "uid": f"{namespace}-{name}", "labels": {"app": app}},
@@ -77,7 +86,7 @@ async def test_events_of_one_loop_iteration_are_batched_in_order(harness: WatchH
     await harness.put("a", "one", app="y")
     await harness.drop("a", "one")
     assert batches == []
-    await harness.clock.task_counter.wait_until_settled()
+    await harness.settle()
     assert [[kind for kind, _, _ in batch] for batch in batches] == [["ADDED", "MODIFIED", "DELETED"]]
 
 
@@ -93,7 +102,7 @@ async def test_large_group_receives_consecutive_writes_in_shared_batches(harness
     for number in range(1, 5):
         await harness.put("a", str(number))
         await yield_to_loop()
-    await harness.clock.task_counter.wait_until_settled()
+    await harness.settle()
     for batches in received:
         assert [[key for _, key, _ in batch] for batch in batches] == [["a/0"], ["a/1", "a/2", "a/3", "a/4"]]
 
@@ -107,10 +116,9 @@ async def test_watchers_can_join_and_leave_while_a_batch_is_being_sent(harness: 
     await yield_to_loop()
     watchers[-1].stop()
     await harness.put("a", "second")
-    joined: list = []
-    harness.watch(harness.selection(), joined).go_live()
+    joined = harness.follow()
     await harness.put("a", "third")
-    await harness.clock.task_counter.wait_until_settled()
+    await harness.settle()
     assert received.pop() == []
     assert [key for _, key, _ in joined] == ["a/third"]
     for seen in received:
@@ -122,36 +130,32 @@ async def test_events_are_buffered_until_watcher_goes_live(harness: WatchHarness
     await harness.put("a", "before")
     watcher = harness.watch(harness.selection(), seen)
     await harness.put("a", "during")
-    await harness.clock.task_counter.wait_until_settled()
+    await harness.settle()
     assert seen == []
     watcher.go_live()
     await harness.put("a", "after")
-    await harness.clock.task_counter.wait_until_settled()
+    await harness.settle()
     assert [key for _, key, _ in seen] == ["a/during", "a/after"]
 
 
 async def test_new_watcher_skips_pending_earlier_events(harness: WatchHarness) -> None:
-    first: list = []
-    second: list = []
-    harness.watch(harness.selection(), first).go_live()
+    first = harness.follow()
     await harness.put("a", "one")
-    harness.watch(harness.selection(), second).go_live()  # the same group, whose frame of "one" is still pending
+    second = harness.follow()  # the same group, whose frame of "one" is still pending
     await harness.put("a", "two")
-    await harness.clock.task_counter.wait_until_settled()
+    await harness.settle()
     assert [key for _, key, _ in first] == ["a/one", "a/two"]
     assert [key for _, key, _ in second] == ["a/two"]
 
 
 async def test_entering_and_leaving_selection_emits_added_and_deleted(harness: WatchHarness) -> None:
-    by_label: list = []
-    by_node: list = []
-    harness.watch(harness.selection(labels="app=x"), by_label).go_live()
-    harness.watch(harness.selection(fields="spec.nodeName=n1"), by_node).go_live()
+    by_label = harness.follow(labels="app=x")
+    by_node = harness.follow(fields="spec.nodeName=n1")
     await harness.put("a", "p", node="n1", app="x")
     await harness.put("a", "p", node="n2", app="y")
     left_at = harness.store.revision
     await harness.put("a", "p", node="n1", app="x")
-    await harness.clock.task_counter.wait_until_settled()
+    await harness.settle()
     for seen in (by_label, by_node):
         assert [kind for kind, _, _ in seen] == ["ADDED", "DELETED", "ADDED"]
         assert seen[1][2] == left_at  # the DELETED event has the revision of the update
@@ -177,7 +181,7 @@ async def test_overflowing_watcher_is_dropped_once(harness: WatchHarness) -> Non
     harness.watch(harness.selection(), [], overflow=lambda: overflows.append(1), limit=3)
     for number in range(10):
         await harness.put("a", f"p{number}")
-        await harness.clock.task_counter.wait_until_settled()
+        await harness.settle()
     assert overflows == [1]
     assert not harness.broadcaster.has_watchers(PODS)
 
@@ -222,7 +226,7 @@ async def test_watch_events_reproduce_list_after_random_writes(harness: WatchHar
             await harness.drop(namespace, name)
         if rng.random() < 0.05 and watchers:
             watchers.pop(rng.randrange(len(watchers)))[3].stop()
-    await harness.clock.task_counter.wait_until_settled()
+    await harness.settle()
     assert watchers
     for selection, state, seen, _ in watchers:
         revisions = [revision for _, _, revision in seen]

@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Awaitable, Callable
+from collections.abc import Awaitable, Callable
 from pathlib import Path
 
 import pytest
-import pytest_asyncio
 
 from kube32_sim.storage.etcd.requests import Transaction
 from kube32_sim.storage.etcd.store import EtcdStore
@@ -17,18 +16,12 @@ from kube32_sim.storage.interface import (
     StoreUnavailableError,
     TransactionConflictError,
 )
-from tests.support.etcd import Etcd, Stores, running_etcd, stores_on
+from tests.support.etcd import Stores, running_etcd, stores_on
 from tests.support.objects import stored_config_map
 from tests.support.store_model import MAPS
-from tests.support.stores import check_consistency
+from tests.support.stores import check_consistency, create_map
 from tests.support.waiting import WAIT_TIMEOUT
 from tests.unit.storage.etcd.helpers import PausedWatch, await_after_resume, increment_counter
-
-
-@pytest_asyncio.fixture
-async def stores(etcd: Etcd) -> AsyncIterator[Stores]:
-    async with stores_on(etcd) as opened:
-        yield opened
 
 
 def before_conflict_read(
@@ -47,108 +40,96 @@ def before_conflict_read(
     return reads
 
 
-async def test_successful_write_needs_no_follow_up_read(stores: Stores, monkeypatch: pytest.MonkeyPatch) -> None:
-    store = await stores.open()
-
+async def test_successful_write_needs_no_follow_up_read(store: EtcdStore, monkeypatch: pytest.MonkeyPatch) -> None:
     async def nothing() -> None: ...
 
     reads = before_conflict_read(store, monkeypatch, nothing)
     async with store.guard("seats"):
-        await store.create(MAPS, "a/x", stored_config_map("x"))
+        await create_map(store, "x")
     await store.update(MAPS, "a/x", increment_counter)
     await store.delete(MAPS, "a/x", lambda current: None)
     assert not reads
 
 
 async def test_create_is_retried_if_conflicting_key_was_deleted(
-    stores: Stores, monkeypatch: pytest.MonkeyPatch
+    stores: Stores, store: EtcdStore, other: EtcdStore, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    first, other = await stores.open(), await stores.open()
     paused = PausedWatch(other)
-    await first.create(MAPS, "a/x", stored_config_map("x", by="one"))
-
-    async def removed() -> None:
-        await first.delete(MAPS, "a/x", lambda current: None)
-
-    reads = before_conflict_read(other, monkeypatch, removed)
+    await create_map(store, "x", by="one")
+    reads = before_conflict_read(other, monkeypatch, lambda: store.delete(MAPS, "a/x", lambda current: None))
     change = await await_after_resume(paused, other.create(MAPS, "a/x", stored_config_map("x", by="other")))
     assert len(reads) == 1
     assert change.previous is None
     await stores.wait_until_all_synced()
-    assert [s.get_object()["data"] for s in first.list(MAPS)] == [{"by": "other"}]
-    for store in (first, other):
-        check_consistency(store)
+    assert [s.get_object()["data"] for s in store.list(MAPS)] == [{"by": "other"}]
+    check_consistency(store)
+    check_consistency(other)
 
 
-async def test_update_is_retried_if_key_was_recreated(stores: Stores, monkeypatch: pytest.MonkeyPatch) -> None:
-    first, other = await stores.open(), await stores.open()
-    await first.create(MAPS, "a/x", stored_config_map("x"))
+async def test_update_is_retried_if_key_was_recreated(
+    stores: Stores, store: EtcdStore, other: EtcdStore, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    await create_map(store, "x")
     await stores.wait_until_all_synced()
     paused = PausedWatch(other)
-    await first.delete(MAPS, "a/x", lambda current: None)
-
-    async def recreate() -> None:
-        await first.create(MAPS, "a/x", stored_config_map("x", n="7"))
-
-    before_conflict_read(other, monkeypatch, recreate)
+    await store.delete(MAPS, "a/x", lambda current: None)
+    before_conflict_read(other, monkeypatch, lambda: create_map(store, "x", n="7"))
     change = await await_after_resume(paused, other.update(MAPS, "a/x", increment_counter))
     assert change.stored.get_object()["data"] == {"n": "8"}
 
 
 async def test_guard_conflict_catches_up_with_later_guarded_write(
-    stores: Stores, monkeypatch: pytest.MonkeyPatch
+    store: EtcdStore, other: EtcdStore, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    first, other = await stores.open(), await stores.open()
     paused = PausedWatch(other)
 
     async def decide(name: str) -> None:
-        async with first.guard("seats"):
-            await first.create(MAPS, f"a/{name}", stored_config_map(name))
+        async with store.guard("seats"):
+            await create_map(store, name)
 
     await decide("first")
     before_conflict_read(other, monkeypatch, lambda: decide("second"))
     async with other.guard("seats"):
         with pytest.raises(TransactionConflictError):
-            await await_after_resume(paused, other.create(MAPS, "a/x", stored_config_map("x")))
+            await await_after_resume(paused, create_map(other, "x"))
         assert [stored.name for stored in other.list(MAPS)] == ["first", "second"]
-        await other.create(MAPS, "a/x", stored_config_map("x"))
+        await create_map(other, "x")
 
 
 async def test_leadership_lost_before_follow_up_read_is_reported(
-    stores: Stores, monkeypatch: pytest.MonkeyPatch
+    stores: Stores, store: EtcdStore, other: EtcdStore, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    first, other = await stores.open(), await stores.open()
     with acquire_term("other-1"):
-        await other.create(MAPS, "a/lease", stored_config_map("lease"))
+        await create_map(other, "lease")
     await stores.wait_until_all_synced()
     PausedWatch(other)
-    await first.create(MAPS, "a/x", stored_config_map("x"))
+    await create_map(store, "x")
 
     async def lead() -> None:
         with acquire_term("one-2"):
-            await first.update(MAPS, "a/lease", increment_counter)
+            await store.update(MAPS, "a/lease", increment_counter)
 
     before_conflict_read(other, monkeypatch, lead)
     with fence_writes("other-1"), pytest.raises(LeadershipLostError, match="nothing was written"):
-        await other.create(MAPS, "a/x", stored_config_map("x"))
+        await create_map(other, "x")
 
 
 async def test_follow_up_read_timeout_reports_nothing_written(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     with running_etcd(tmp_path) as own_etcd:
         async with stores_on(own_etcd) as stores:
-            first, other = await stores.open(), await stores.open()
-            await first.create(MAPS, "a/x", stored_config_map("x"))
+            store, other = await stores.open(), await stores.open()
+            await create_map(store, "x")
             await stores.wait_until_all_synced()
             PausedWatch(other)
-            await first.update(MAPS, "a/x", increment_counter)
-            await first.create(MAPS, "a/y", stored_config_map("y"))
+            await store.update(MAPS, "a/x", increment_counter)
+            await create_map(store, "y")
 
             async def hang() -> None:
                 other._etcd.timeout = 0.2
                 own_etcd.pause()
 
             for work in (
-                lambda: other.create(MAPS, "a/y", stored_config_map("y")),
+                lambda: create_map(other, "y"),
                 lambda: other.update(MAPS, "a/x", increment_counter),
                 lambda: other.delete(MAPS, "a/x", lambda current: None),
             ):
@@ -163,13 +144,12 @@ async def test_follow_up_read_timeout_reports_nothing_written(tmp_path: Path, mo
                         own_etcd.resume()
                 other._etcd.timeout = WAIT_TIMEOUT
                 assert not other._pending
-            assert first.get(MAPS, "a/x").get_object()["data"] == {"n": "1"}
+            assert store.get(MAPS, "a/x").get_object()["data"] == {"n": "1"}
 
 
 async def test_write_to_etcd_with_other_origin_reports_data_loss(
-    stores: Stores, monkeypatch: pytest.MonkeyPatch
+    store: EtcdStore, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    store = await stores.open()
     await store._watcher.stop()  # so that the write is the first to detect the change
     await store._etcd.run_txn(Transaction().put(store.keys.origin, b"another").message)
 
@@ -180,17 +160,18 @@ async def test_write_to_etcd_with_other_origin_reports_data_loss(
         if with_race:
             before_conflict_read(store, monkeypatch, delete_origin)
         with pytest.raises(StoreUnavailableError, match=r"has lost data .*\(nothing was written\); restart"):
-            await store.create(MAPS, "a/x", stored_config_map("x"))
+            await create_map(store, "x")
     assert not store.count(MAPS)
 
 
-async def test_stale_store_reports_key_exists_and_not_found_after_catching_up(stores: Stores) -> None:
-    first, other = await stores.open(), await stores.open()
+async def test_stale_store_reports_key_exists_and_not_found_after_catching_up(
+    store: EtcdStore, other: EtcdStore
+) -> None:
     paused = PausedWatch(other)
-    await first.create(MAPS, "a/x", stored_config_map("x"))
+    await create_map(store, "x")
     with pytest.raises(KeyExistsError):
-        await await_after_resume(paused, other.create(MAPS, "a/x", stored_config_map("x")))
+        await await_after_resume(paused, create_map(other, "x"))
     paused = PausedWatch(other)
-    await first.delete(MAPS, "a/x", lambda current: None)
+    await store.delete(MAPS, "a/x", lambda current: None)
     with pytest.raises(KeyNotFoundError):
         await await_after_resume(paused, other.update(MAPS, "a/x", increment_counter))

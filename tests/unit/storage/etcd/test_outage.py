@@ -19,7 +19,7 @@ from kube32_sim.storage.interface import CompactedError, StoreError, StoreUnavai
 from tests.support.etcd import Etcd, Stores, running_etcd, stores_on
 from tests.support.objects import stored_config_map
 from tests.support.store_model import MAPS
-from tests.support.stores import check_consistency
+from tests.support.stores import check_consistency, create_map
 from tests.support.waiting import NEVER, WAIT_TIMEOUT, eventually
 from tests.unit.storage.etcd.helpers import increment_counter
 
@@ -37,40 +37,40 @@ async def stores(own_etcd: Etcd) -> AsyncIterator[Stores]:
         yield opened
 
 
-async def test_outage_fails_writes_serves_reads_and_recovers(stores: Stores, own_etcd: Etcd) -> None:
-    one, other = await stores.open(), await stores.open()
-    await one.create(MAPS, "a/x", stored_config_map("x"))
+async def test_outage_fails_writes_serves_reads_and_recovers(
+    stores: Stores, store: EtcdStore, other: EtcdStore, own_etcd: Etcd
+) -> None:
+    await create_map(store, "x")
     await stores.wait_until_all_synced()
-    last = one.revision
+    last = store.revision
     own_etcd.kill()
-    await eventually(lambda: one.health_error and other.health_error, "both stores are unhealthy")
+    await eventually(lambda: store.health_error and other.health_error, "both stores are unhealthy")
     message = f"etcd at 127.0.0.1:{own_etcd.port} cannot be reached: "
-    await eventually(lambda: one.health_error == f"{message}connection refused", "the error omits gRPC details")
+    await eventually(lambda: store.health_error == f"{message}connection refused", "the error omits gRPC details")
     with pytest.raises(StoreUnavailableError, match=message) as caught:
-        await one.create(MAPS, "a/y", stored_config_map("y"))
+        await create_map(store, "y")
     assert "may or may not" not in caught.value.message
     with pytest.raises(StoreUnavailableError, match=message):
-        await one.update(MAPS, "a/x", lambda current: None)
-    assert one.get(MAPS, "a/x") is not None
-    assert one.list_events_since(MAPS, last - 1)[-1].stored.key == "a/x"
+        await store.update(MAPS, "a/x", lambda current: None)
+    assert store.get(MAPS, "a/x") is not None
+    assert store.list_events_since(MAPS, last - 1)[-1].stored.key == "a/x"
     own_etcd.start()
-    await eventually(lambda: not (one.health_error or other.health_error), "both stores recover")
-    await one.create(MAPS, "a/y", stored_config_map("y"))
+    await eventually(lambda: not (store.health_error or other.health_error), "both stores recover")
+    await create_map(store, "y")
     await other.update(MAPS, "a/x", increment_counter)
     await stores.wait_until_all_synced()
-    for store in (one, other):
-        check_consistency(store)
-        assert [e.stored.key for e in store.list_events_since(MAPS, last)] == ["a/y", "a/x"]
+    for replica in (store, other):
+        check_consistency(replica)
+        assert [e.stored.key for e in replica.list_events_since(MAPS, last)] == ["a/y", "a/x"]
 
 
-async def test_restarted_watch_delivers_missed_writes(stores: Stores) -> None:
-    one, other = await stores.open(), await stores.open()
-    await one._watcher.stop()
+async def test_restarted_watch_delivers_missed_writes(stores: Stores, store: EtcdStore, other: EtcdStore) -> None:
+    await store._watcher.stop()
     for number in range(10):
-        await other.create(MAPS, f"a/{number}", stored_config_map(str(number)))
-    one._watcher.start()
+        await create_map(other, str(number))
+    store._watcher.start()
     await stores.wait_until_all_synced()
-    assert [e.stored.key for e in one.list_events_since(MAPS, 0 + one.get_bucket(MAPS).oldest_revision)] == [
+    assert [e.stored.key for e in store.list_events_since(MAPS, store.get_bucket(MAPS).oldest_revision)] == [
         f"a/{n}" for n in range(10)
     ]
 
@@ -84,9 +84,9 @@ async def test_writes_are_not_sent_to_unresponsive_etcd(
     try:
         await eventually(lambda: store.connection_error, "the hang is detected")
         with pytest.raises(StoreUnavailableError, match=r"^nothing was written: "):
-            await store.create(MAPS, "a/refused", stored_config_map("refused"))
+            await create_map(store, "refused")
         monkeypatch.setattr("kube32_sim.storage.etcd.store.RECONNECT_TIMEOUT", WAIT_TIMEOUT)
-        pending = asyncio.create_task(store.create(MAPS, "a/waited", stored_config_map("waited")))
+        pending = asyncio.create_task(create_map(store, "waited"))
         await asyncio.sleep(0)
     finally:
         own_etcd.resume()
@@ -95,19 +95,18 @@ async def test_writes_are_not_sent_to_unresponsive_etcd(
     assert not store._watcher._reconnect_waiters
 
 
-async def test_write_timeout_reports_unknown_outcome(stores: Stores, own_etcd: Etcd) -> None:
-    store = await stores.open()
+async def test_write_timeout_reports_unknown_outcome(store: EtcdStore, own_etcd: Etcd) -> None:
     store._etcd.timeout = 0.3
     own_etcd.pause()
     try:
         with pytest.raises(StoreUnavailableError, match=r"no response within 0\.3 s; the write may or may not have"):
-            await store.create(MAPS, "a/x", stored_config_map("x"))
+            await create_map(store, "x")
         with pytest.raises(StoreUnavailableError, match=r"no response within 0\.3 s$"):
             await store.get_or_create_private("key", bytes)
     finally:
         own_etcd.resume()
     store._etcd.timeout = WAIT_TIMEOUT
-    await store.create(MAPS, "a/y", stored_config_map("y"))
+    await create_map(store, "y")
     check_consistency(store)
 
 
@@ -141,26 +140,25 @@ async def test_blocked_progress_request_is_detected(stores: Stores, monkeypatch:
     await eventually(lambda: not store.health_error, "the watch recovers")
 
 
-async def test_compacted_missed_history_is_replayed_as_diff(stores: Stores) -> None:
-    one, other = await stores.open(), await stores.open()
+async def test_compacted_missed_history_is_replayed_as_diff(stores: Stores, store: EtcdStore, other: EtcdStore) -> None:
     for name in ("stays", "changes", "goes", "comes-again"):
-        await one.create(MAPS, f"a/{name}", stored_config_map(name))
+        await create_map(store, name)
     await stores.wait_until_all_synced()
-    since = one.revision
+    since = store.revision
     received: list = []
-    one.subscribe(lambda event: received.append((event.type, event.stored.name, event.revision)))
-    await one._watcher.stop()
+    store.subscribe(lambda event: received.append((event.type, event.stored.name, event.revision)))
+    await store._watcher.stop()
     await other.update(MAPS, "a/changes", increment_counter)
     await other.update(MAPS, "a/changes", increment_counter)
     await other.delete(MAPS, "a/goes", lambda _: None)
     await other.delete(MAPS, "a/comes-again", lambda _: None)
-    await other.create(MAPS, "a/comes-again", stored_config_map("comes-again", again="yes"))
-    await other.create(MAPS, "a/new", stored_config_map("new"))
+    await create_map(other, "comes-again", again="yes")
+    await create_map(other, "new")
     await other._etcd.compact(requests.build_compaction_request(other.revision))
-    one._watcher.start()
-    await eventually(lambda: one.get(MAPS, "a/new"), "the store catches up")
-    check_consistency(one)
-    assert [s.raw for s in one.list(MAPS)] == [s.raw for s in other.list(MAPS)]
+    store._watcher.start()
+    await eventually(lambda: store.get(MAPS, "a/new"), "the store catches up")
+    check_consistency(store)
+    assert [s.raw for s in store.list(MAPS)] == [s.raw for s in other.list(MAPS)]
     changes = [(kind, name) for kind, name, _ in received]
     assert sorted(changes) == sorted([
         ("MODIFIED", "changes"), ("DELETED", "goes"), ("DELETED", "comes-again"), ("ADDED", "comes-again"),
@@ -171,14 +169,14 @@ async def test_compacted_missed_history_is_replayed_as_diff(stores: Stores) -> N
     assert revisions == sorted(set(revisions))
     assert revisions[0] > since
     with pytest.raises(CompactedError):
-        one.list_events_since(MAPS, since)
-    await eventually(lambda: not one.health_error, "the watch recovers")
-    assert (await one.update(MAPS, "a/new", increment_counter)).changed
+        store.list_events_since(MAPS, since)
+    await eventually(lambda: not store.health_error, "the watch recovers")
+    assert (await store.update(MAPS, "a/new", increment_counter)).changed
 
 
 async def test_history_is_compacted_periodically(stores: Stores) -> None:
     store = await stores.open(compaction=0.05)
-    await store.create(MAPS, "a/x", stored_config_map("x"))
+    await create_map(store, "x")
     first = store.revision
     await store.update(MAPS, "a/x", increment_counter)
 
@@ -193,10 +191,9 @@ async def test_history_is_compacted_periodically(stores: Stores) -> None:
     assert store.list_events_since(MAPS, first), "local history is retained"
 
 
-async def test_watcher_detects_etcd_data_loss(stores: Stores, own_etcd: Etcd) -> None:
-    store = await stores.open()
+async def test_watcher_detects_etcd_data_loss(store: EtcdStore, own_etcd: Etcd) -> None:
     for number in range(5):
-        await store.create(MAPS, f"a/{number}", stored_config_map(str(number)))
+        await create_map(store, str(number))
     own_etcd.kill()
     shutil.rmtree(own_etcd.directory / "data")
     own_etcd.start()
@@ -208,8 +205,8 @@ async def test_store_fails_over_to_next_endpoint(own_etcd: Etcd) -> None:
     endpoints = [("127.0.0.1", 1), own_etcd.endpoint]
     store = await EtcdStore.open(build_builtin_table(), RealClock(), endpoints, "/x")
     try:
-        await store.create(MAPS, "a/x", stored_config_map("x"))
-        await store.create(MAPS, "a/y", stored_config_map("y"))
+        await create_map(store, "x")
+        await create_map(store, "y")
         await eventually(lambda: not store.health_error, "the watch is established")
     finally:
         await store.close()
@@ -245,10 +242,9 @@ async def test_open_reports_dns_failure() -> None:
 
 
 @pytest.mark.slow
-async def test_writes_are_rejected_after_etcd_data_loss(stores: Stores, own_etcd: Etcd) -> None:
-    store = await stores.open()
+async def test_writes_are_rejected_after_etcd_data_loss(stores: Stores, store: EtcdStore, own_etcd: Etcd) -> None:
     for number in range(5):
-        await store.create(MAPS, f"a/{number}", stored_config_map(str(number)))
+        await create_map(store, str(number))
     await store._watcher.stop()  # so that a write is the first to detect the loss
     own_etcd.kill()
     shutil.rmtree(own_etcd.directory / "data")
@@ -256,7 +252,7 @@ async def test_writes_are_rejected_after_etcd_data_loss(stores: Stores, own_etcd
 
     async def write_error() -> str:
         with pytest.raises(StoreUnavailableError) as caught:
-            await store.create(MAPS, "a/new", stored_config_map("new"))
+            await create_map(store, "new")
         return caught.value.message
 
     message = "has lost data that this server read earlier (nothing was written); restart kube32-sim"

@@ -5,15 +5,15 @@ from __future__ import annotations
 import asyncio
 import random
 import re
-from collections.abc import AsyncIterator
+from contextlib import suppress
 
 import pytest
-import pytest_asyncio
 from aetcd import rpc
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.storage.etcd.requests import Transaction
+from kube32_sim.storage.etcd.store import EtcdStore
 from kube32_sim.storage.fencing import LeadershipLostError, acquire_term, fence_writes
 from kube32_sim.storage.interface import (
     CompactedError,
@@ -28,15 +28,9 @@ from tests.support.etcd import Etcd, Stores, stores_on
 from tests.support.objects import stored_config_map
 from tests.support.seeds import seeds
 from tests.support.store_model import MAPS, PODS, Model, step
-from tests.support.stores import check_consistency
+from tests.support.stores import check_consistency, create_map
 from tests.support.waiting import eventually
 from tests.unit.storage.etcd.helpers import PausedWatch, await_after_resume, increment_counter
-
-
-@pytest_asyncio.fixture
-async def stores(etcd: Etcd) -> AsyncIterator[Stores]:
-    async with stores_on(etcd) as factory:
-        yield factory
 
 
 def history(store, group_resource, since: int) -> list[tuple]:
@@ -44,6 +38,11 @@ def history(store, group_resource, since: int) -> list[tuple]:
         (e.revision, e.type, e.stored.raw, e.previous and e.previous.raw)
         for e in store.list_events_since(group_resource, since)
     ]
+
+
+async def put_raw(store: EtcdStore, key: bytes, value: bytes) -> None:
+    """Write to etcd as another program would."""
+    await store._etcd.run_txn(Transaction().put(key, value).message)
 
 
 @pytest.mark.parametrize("seed", seeds(range(4)))
@@ -71,8 +70,7 @@ async def test_writer_and_replica_match_reference_model(stores: Stores, seed: in
     assert late.get_bucket(PODS).oldest_revision == late.revision
 
 
-async def test_store_reads_its_own_writes(stores: Stores) -> None:
-    store = await stores.open()
+async def test_store_reads_its_own_writes(store: EtcdStore) -> None:
     for number in range(50):
         change = await store.create(MAPS, f"a/{number}", stored_config_map(str(number)))
         assert store.get(MAPS, f"a/{number}") is change.stored
@@ -84,7 +82,7 @@ async def test_store_reads_its_own_writes(stores: Stores) -> None:
 
 async def test_concurrent_updates_from_replicas_are_not_lost(stores: Stores) -> None:
     replicas = [await stores.open() for _ in range(3)]
-    await replicas[0].create(MAPS, "a/x", stored_config_map("x"))
+    await create_map(replicas[0], "x")
 
     async def count(store) -> None:
         for _ in range(15):
@@ -100,10 +98,7 @@ async def test_concurrent_updates_from_replicas_are_not_lost(stores: Stores) -> 
 async def test_only_one_concurrent_create_succeeds(stores: Stores) -> None:
     replicas = [await stores.open() for _ in range(3)]
     for number in range(20):
-        creates = [
-            store.create(MAPS, f"a/{number}", stored_config_map(str(number), by=str(index)))
-            for index, store in enumerate(replicas)
-        ]
+        creates = [create_map(store, str(number), by=str(index)) for index, store in enumerate(replicas)]
         outcomes = await asyncio.gather(*creates, return_exceptions=True)
         winners = [index for index, outcome in enumerate(outcomes) if not isinstance(outcome, BaseException)]
         assert len(winners) == 1
@@ -113,10 +108,9 @@ async def test_only_one_concurrent_create_succeeds(stores: Stores) -> None:
             assert store.get(MAPS, f"a/{number}").get_object()["data"] == {"by": str(winners[0])}
 
 
-async def test_update_on_stale_replica_uses_latest_object(stores: Stores) -> None:
-    store, other = await stores.open(), await stores.open()
+async def test_update_on_stale_replica_uses_latest_object(store: EtcdStore, other: EtcdStore) -> None:
     paused = PausedWatch(other)
-    await store.create(MAPS, "a/x", stored_config_map("x"))
+    await create_map(store, "x")
     change = await await_after_resume(paused, other.update(MAPS, "a/x", increment_counter))
     assert change.stored.get_object()["data"] == {"n": "1"}
     paused = PausedWatch(other)
@@ -130,9 +124,8 @@ async def test_update_on_stale_replica_uses_latest_object(stores: Stores) -> Non
     assert change.previous.get_object()["data"] == {"n": "4"}
 
 
-async def test_write_on_stale_replica_accounts_for_deletion(stores: Stores) -> None:
-    store, other = await stores.open(), await stores.open()
-    await store.create(MAPS, "a/x", stored_config_map("x"))
+async def test_write_on_stale_replica_accounts_for_deletion(stores: Stores, store: EtcdStore, other: EtcdStore) -> None:
+    await create_map(store, "x")
     await stores.wait_until_all_synced()
     paused = PausedWatch(other)
     await store.delete(MAPS, "a/x", lambda current: None)
@@ -145,22 +138,23 @@ async def test_write_on_stale_replica_accounts_for_deletion(stores: Stores) -> N
         await await_after_resume(paused, other.delete(MAPS, "a/x", lambda current: None))
 
 
-async def test_guarded_write_conflicts_or_retries_after_concurrent_guarded_write(stores: Stores) -> None:
-    store, other = await stores.open(), await stores.open()
-    await store.create(MAPS, "a/x", stored_config_map("x"))
+async def test_guarded_write_conflicts_or_retries_after_concurrent_guarded_write(
+    stores: Stores, store: EtcdStore, other: EtcdStore
+) -> None:
+    await create_map(store, "x")
     await stores.wait_until_all_synced()
     paused = PausedWatch(other)
     async with store.guard("seats"):
-        await store.create(MAPS, "a/y", stored_config_map("y"))
+        await create_map(store, "y")
     async with other.guard("seats"):
         with pytest.raises(TransactionConflictError):
-            await await_after_resume(paused, other.create(MAPS, "a/z", stored_config_map("z")))
+            await await_after_resume(paused, create_map(other, "z"))
         assert other.get(MAPS, "a/y") is not None, "the conflicting write must be visible before the retry"
-        await other.create(MAPS, "a/z", stored_config_map("z"))
+        await create_map(other, "z")
     await stores.wait_until_all_synced()
     paused, observed_counts = PausedWatch(other), []
     async with store.guard("seats"):
-        await store.create(MAPS, "a/w", stored_config_map("w"))
+        await create_map(store, "w")
 
     def change(current):
         observed_counts.append(other.count(MAPS))
@@ -171,9 +165,8 @@ async def test_guarded_write_conflicts_or_retries_after_concurrent_guarded_write
     assert observed_counts == [3, 4]
 
 
-async def test_updater_exception_propagates_only_for_latest_state(stores: Stores) -> None:
-    store, other = await stores.open(), await stores.open()
-    await store.create(MAPS, "a/x", stored_config_map("x", open="no"))
+async def test_updater_exception_propagates_only_for_latest_state(store: EtcdStore, other: EtcdStore) -> None:
+    await create_map(store, "x", open="no")
 
     def updater(current) -> JsonObject:
         if current.get_object()["data"]["open"] == "no":
@@ -186,51 +179,43 @@ async def test_updater_exception_propagates_only_for_latest_state(stores: Stores
     await store.update(MAPS, "a/x", updater)
 
 
-class ConfigMapQuota:
-    """A limit on the number of ConfigMaps, enforced under a store guard."""
-
-    LIMIT = 10
-
-    def __init__(self, store) -> None:
-        self.store = store
-
-    async def try_create(self, name: str) -> bool:
-        while True:
-            async with self.store.guard("seats"):
-                if self.store.count(MAPS) >= self.LIMIT:
-                    return False
-                try:
-                    await self.store.create(MAPS, f"a/{name}", stored_config_map(name))
-                    return True
-                except TransactionConflictError:
-                    continue
+async def create_within_quota(store: EtcdStore, name: str, limit: int) -> bool:
+    """Create a ConfigMap under a store guard, unless there are already `limit` of them."""
+    while True:
+        async with store.guard("seats"):
+            if store.count(MAPS) >= limit:
+                return False
+            with suppress(TransactionConflictError):
+                await create_map(store, name)
+                return True
 
 
 async def test_guard_serializes_quota_check_across_replicas(stores: Stores) -> None:
     replicas = [await stores.open() for _ in range(3)]
     taken = await asyncio.gather(
-        *(ConfigMapQuota(store).try_create(f"{index}-{n}") for n in range(8) for index, store in enumerate(replicas))
+        *(create_within_quota(store, f"{index}-{n}", 10) for n in range(8) for index, store in enumerate(replicas))
     )
-    assert sum(taken) == ConfigMapQuota.LIMIT
+    assert sum(taken) == 10
     await stores.wait_until_all_synced()
-    assert {store.count(MAPS) for store in replicas} == {ConfigMapQuota.LIMIT}
+    assert {store.count(MAPS) for store in replicas} == {10}
 
 
-async def test_task_spawned_in_guard_is_unguarded_after_exit(stores: Stores) -> None:
-    store, other = await stores.open(), await stores.open()
+async def test_task_spawned_in_guard_is_unguarded_after_exit(
+    stores: Stores, store: EtcdStore, other: EtcdStore
+) -> None:
     proceed = asyncio.Event()
 
     async def write_later() -> None:
         await proceed.wait()
-        await store.create(MAPS, "a/later", stored_config_map("later"))
+        await create_map(store, "later")
 
     async with store.guard("a", "b"):
-        await store.create(MAPS, "a/x", stored_config_map("x"))
+        await create_map(store, "x")
         await store.update(MAPS, "a/x", increment_counter)
         task = asyncio.create_task(write_later())
     await stores.wait_until_all_synced()
     async with other.guard("b"):
-        await other.create(MAPS, "a/y", stored_config_map("y"))
+        await create_map(other, "y")
     paused = PausedWatch(store)
     proceed.set()
     await eventually(lambda: task.done() or paused.has_waiters(), "the task has sent its write")
@@ -280,8 +265,7 @@ async def test_replicas_agree_on_private_values(stores: Stores) -> None:
     assert (await replicas[1].read_private())["other"] == b"another"
 
 
-async def test_replica_waits_for_revision_of_another_replica(stores: Stores) -> None:
-    store, other = await stores.open(), await stores.open()
+async def test_replica_waits_for_revision_of_another_replica(store: EtcdStore, other: EtcdStore) -> None:
     assert await store.wait_for_revision(other.revision), "a replica must reach another's initial revision"
     for number in range(20):
         revision = (await store.create(MAPS, f"a/{number}", stored_config_map(str(number)))).stored.revision
@@ -289,14 +273,13 @@ async def test_replica_waits_for_revision_of_another_replica(stores: Stores) -> 
         assert other.get(MAPS, f"a/{number}").revision == revision
 
 
-async def test_fencing_rejects_writes_of_former_leader(stores: Stores) -> None:
-    store, other = await stores.open(), await stores.open()
+async def test_fencing_rejects_writes_of_former_leader(store: EtcdStore, other: EtcdStore) -> None:
     with fence_writes("one-1"), pytest.raises(LeadershipLostError):
-        await store.create(MAPS, "a/early", stored_config_map("early"))
+        await create_map(store, "early")
     with acquire_term("one-1"):
-        await store.create(MAPS, "a/lease", stored_config_map("lease"))
+        await create_map(store, "lease")
     with fence_writes("one-1"):
-        await store.create(MAPS, "a/x", stored_config_map("x"))
+        await create_map(store, "x")
         task = asyncio.create_task(store.update(MAPS, "a/x", increment_counter))  # tasks inherit the fence
     await task
     with acquire_term("other-2"):
@@ -307,35 +290,33 @@ async def test_fencing_rejects_writes_of_former_leader(stores: Stores) -> None:
         with pytest.raises(LeadershipLostError):
             await store.delete(MAPS, "a/x", lambda current: None)
         with pytest.raises(LeadershipLostError):
-            await store.create(MAPS, "a/y", stored_config_map("y"))
-    await store.create(MAPS, "a/z", stored_config_map("z"))  # unfenced writes still succeed
+            await create_map(store, "y")
+    await create_map(store, "z")  # unfenced writes still succeed
     with fence_writes("other-2"):
         await other.update(MAPS, "a/x", increment_counter)
     assert other.get(MAPS, "a/x").get_object()["data"] == {"n": "2"}
 
 
-async def test_failed_lease_write_does_not_acquire_term(stores: Stores) -> None:
-    store = await stores.open()
+async def test_failed_lease_write_does_not_acquire_term(store: EtcdStore) -> None:
     with acquire_term("one"):
-        await store.create(MAPS, "a/lease", stored_config_map("lease"))
+        await create_map(store, "lease")
     with acquire_term("two"), pytest.raises(KeyExistsError):
-        await store.create(MAPS, "a/lease", stored_config_map("lease"))
+        await create_map(store, "lease")
     with fence_writes("one"):
-        await store.create(MAPS, "a/x", stored_config_map("x"))
+        await create_map(store, "x")
 
 
 async def test_prefixes_are_isolated(etcd: Etcd) -> None:
     async with stores_on(etcd) as first_prefix, stores_on(etcd) as second_prefix:
         store, other = await first_prefix.open(), await second_prefix.open()
-        await store.create(MAPS, "a/x", stored_config_map("x"))
-        await other.create(MAPS, "a/x", stored_config_map("x"))
+        await create_map(store, "x")
+        await create_map(other, "x")
         assert other.count(MAPS) == 1
 
 
-async def test_newer_storage_format_is_rejected_without_writes(stores: Stores) -> None:
-    store = await stores.open()
-    await store.create(MAPS, "a/x", stored_config_map("x"))
-    await store._etcd.run_txn(Transaction().put(store.keys.format, b"2").message)
+async def test_newer_storage_format_is_rejected_without_writes(stores: Stores, store: EtcdStore) -> None:
+    await create_map(store, "x")
+    await put_raw(store, store.keys.format, b"2")
     before = store.revision
     with pytest.raises(StoreError, match=f"{stores.prefix}/ has format 2, but this version supports only 1"):
         await stores.open()
@@ -343,10 +324,9 @@ async def test_newer_storage_format_is_rejected_without_writes(stores: Stores) -
     assert store.revision - before <= 2, "the failed open must not write"
 
 
-async def test_history_before_open_is_compacted(stores: Stores) -> None:
-    store = await stores.open()
+async def test_history_before_open_is_compacted(store: EtcdStore) -> None:
     start = store.revision
-    await store.create(MAPS, "a/x", stored_config_map("x"))
+    await create_map(store, "x")
     with pytest.raises(CompactedError):
         store.list_events_since(MAPS, start - 1)
     assert len(store.list_events_since(MAPS, start)) == 1
@@ -361,25 +341,14 @@ async def test_objects_of_unregistered_type_are_loaded(stores: Stores) -> None:
     assert late.get_by_uid("w") is not None
 
 
-async def test_object_above_etcd_limit_returns_413(stores: Stores) -> None:
-    store = await stores.open()
+async def test_object_above_etcd_limit_returns_413(stores: Stores, store: EtcdStore) -> None:
     for size in (1_600_000, 3_000_000):
         with pytest.raises(ApiError, match="the object is too large for etcd") as caught:
-            await store.create(MAPS, "a/x", stored_config_map("x", much="x" * size))
+            await create_map(store, "x", much="x" * size)
         assert caught.value.code == 413
-    await store.create(MAPS, "a/x", stored_config_map("x", much="x" * 1_400_000))
+    await create_map(store, "x", much="x" * 1_400_000)
     late = await stores.open()
     assert late.get(MAPS, "a/x").raw == store.get(MAPS, "a/x").raw
-
-
-async def test_corrupt_value_is_logged_at_runtime_and_fails_open(stores: Stores, caplog) -> None:
-    store = await stores.open()
-    await store._etcd.run_txn(Transaction().put(store.keys.build_object_key(MAPS, "a/x"), b"[]").message)
-    await store.create(MAPS, "a/y", stored_config_map("y"))
-    assert store.count(MAPS) == 1, "the store must keep working"
-    assert f"the value of etcd key {stores.prefix}/objects/core/configmaps/a/x is not a valid object" in caplog.text
-    with pytest.raises(StoreError, match="/objects/core/configmaps/a/x is not a valid object: "):
-        await stores.open()
 
 
 META = '"metadata": {"name": "x", "namespace": "a", "uid": "u"'
@@ -388,6 +357,7 @@ META = '"metadata": {"name": "x", "namespace": "a", "uid": "u"'
 @pytest.mark.parametrize(
     ("value", "message"),
     [
+        ("[]", "list indices must be integers"),
         ("{}", "missing field 'metadata'"),
         ("null", "'NoneType' object is not subscriptable"),
         ('{"metadata": {"name": "x", "namespace": "a"}}', "missing field 'uid'"),
@@ -399,11 +369,13 @@ META = '"metadata": {"name": "x", "namespace": "a", "uid": "u"'
         (f'{{{META}}}, "status": []}}', "status must be an object"),
     ],
 )
-async def test_corrupt_value_error_states_cause(stores: Stores, value: str, message: str) -> None:
-    store = await stores.open()
-    await store._etcd.run_txn(Transaction().put(store.keys.build_object_key(MAPS, "a/x"), value.encode()).message)
-    await store.create(MAPS, "a/y", stored_config_map("y"))
+async def test_corrupt_value_is_logged_at_runtime_and_fails_open(
+    stores: Stores, store: EtcdStore, caplog, value: str, message: str
+) -> None:
+    await put_raw(store, store.keys.build_object_key(MAPS, "a/x"), value.encode())
+    await create_map(store, "y")
     assert store.count(MAPS) == 1, "the store must keep working"
+    assert f"the value of etcd key {stores.prefix}/objects/core/configmaps/a/x is not a valid object" in caplog.text
     with pytest.raises(
         StoreError, match=rf"/objects/core/configmaps/a/x is not a valid object: .*{re.escape(message)}"
     ):
@@ -413,34 +385,33 @@ async def test_corrupt_value_error_states_cause(stores: Stores, value: str, mess
 async def test_custom_object_may_have_any_spec_and_status(stores: Stores) -> None:
     store, boards = await stores.open(), ("example.com", "boards")
     value = f'{{{META}}}, "spec": 7, "status": null}}'
-    await store._etcd.run_txn(Transaction().put(store.keys.build_object_key(boards, "a/x"), value.encode()).message)
+    await put_raw(store, store.keys.build_object_key(boards, "a/x"), value.encode())
     late = await stores.open()
     await stores.wait_until_all_synced()
     assert late.get(boards, "a/x").get_object()["spec"] == store.get(boards, "a/x").get_object()["spec"] == 7
 
 
-async def test_malformed_key_fails_open(stores: Stores) -> None:
-    store = await stores.open()
-    await store._etcd.run_txn(Transaction().put(store.keys.objects + b"odd", b"{}").message)
-    await store.create(MAPS, "a/y", stored_config_map("y"))
+async def test_malformed_key_fails_open(stores: Stores, store: EtcdStore) -> None:
+    await put_raw(store, store.keys.objects + b"odd", b"{}")
+    await create_map(store, "y")
     with pytest.raises(StoreError, match="/objects/odd is not a valid object: "):
         await stores.open()
 
 
-async def test_deleted_guard_key_does_not_block_writes(stores: Stores) -> None:
-    store = await stores.open()
+async def test_deleted_guard_key_does_not_block_writes(stores: Stores, store: EtcdStore) -> None:
     async with store.guard("pods"):
-        await store.create(MAPS, "a/x", stored_config_map("x"))
+        await create_map(store, "x")
     await store._etcd.run_txn(Transaction().delete(store.keys.build_guard_key("pods")).message)
-    await store.create(MAPS, "a/y", stored_config_map("y"))
+    await create_map(store, "y")
     async with store.guard("pods"):
-        await store.create(MAPS, "a/z", stored_config_map("z"))
+        await create_map(store, "z")
     assert [stored.name for stored in (await stores.open()).list(MAPS)] == ["x", "y", "z"], "all writes must persist"
 
 
-async def test_deleting_prefix_makes_store_unavailable(stores: Stores, caplog) -> None:
-    store, other = await stores.open(), await stores.open()
-    await other.create(MAPS, "a/x", stored_config_map("x"))
+async def test_deleting_prefix_makes_store_unavailable(
+    stores: Stores, store: EtcdStore, other: EtcdStore, caplog
+) -> None:
+    await create_map(other, "x")
     await stores.wait_until_all_synced()  # the watch must be established before the deletion
     everything = rpc.RequestOp(
         request_delete_range=rpc.DeleteRangeRequest(key=store.keys.root, range_end=store.keys.end)
@@ -449,11 +420,10 @@ async def test_deleting_prefix_makes_store_unavailable(stores: Stores, caplog) -
     await eventually(lambda: store.health_error.endswith("restart kube32-sim"), "the deletion is detected")
     assert f"etcd data was deleted under prefix {stores.prefix}/; restart kube32-sim" in caplog.text
     with pytest.raises(StoreUnavailableError, match=r"^nothing was written: .*restart kube32-sim$"):
-        await store.create(MAPS, "a/y", stored_config_map("y"))
+        await create_map(store, "y")
 
 
-async def test_timed_out_waits_leave_no_waiters(stores: Stores) -> None:
-    store = await stores.open()
+async def test_timed_out_waits_leave_no_waiters(store: EtcdStore) -> None:
     assert not any(await asyncio.gather(*(store.wait_until_synced(store.revision + n, 0.01) for n in range(1, 20))))
     assert not await store.wait_until(lambda: False, 0.01)
     assert not store._revision_waiters

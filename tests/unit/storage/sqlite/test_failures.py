@@ -8,8 +8,6 @@ from pathlib import Path
 
 import pytest
 
-from kube32_sim.apimachinery.util.clock import VirtualClock
-from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.storage.interface import CompactedError, KeyNotFoundError, StoreUnavailableError
 from kube32_sim.storage.objects import Event, Heartbeat
 from kube32_sim.storage.sqlite import journal
@@ -17,6 +15,7 @@ from kube32_sim.storage.sqlite.store import SqliteStore
 from tests.support.objects import stored_config_map, with_metadata
 from tests.support.stores import check_consistency, dump_store
 from tests.support.waiting import eventually
+from tests.unit.storage.sqlite.helpers import assert_survives_reopening, open_store
 
 MAPS, LEASES = ("", "configmaps"), ("coordination.k8s.io", "leases")
 FIRST, SECOND, THIRD = (f"2026-01-01T00:00:0{number}.000000Z" for number in (0, 5, 9))
@@ -31,19 +30,22 @@ class StoreHarness:
 
     def __init__(self, path: Path, **history: int) -> None:
         self.path, self.history = path, history
-        self.store = SqliteStore(path, build_builtin_table(), VirtualClock(), **history)
+        self.store = open_store(path, **history)
         self.events: list[Event] = []
         self.durable_events: list[Event] = []
         self.store.subscribe(self.events.append, None, [LEASES])
         self.store.subscribe(self.durable_events.append, None, [LEASES], durable_only=True)
 
-    def fill_disk(self) -> None:
+    async def fill_disk(self) -> None:
+        """Commit the pending writes, and then keep the file from growing."""
+        await self.store.wait_until_durable(self.store.revision)
         database = self.store.journal._file.database
         pages = database.execute("PRAGMA page_count").fetchone()[0]
         database.execute(f"PRAGMA max_page_count = {pages}")
 
-    def free_disk(self) -> None:
+    async def free_disk(self) -> None:
         self.store.journal._file.database.execute("PRAGMA max_page_count = 1000000")
+        await self.wait_until_recovered()
 
     async def create(self, name: str, size: int = 0) -> int:
         body = with_metadata(stored_config_map(name, room="x" * size), ownerReferences=[{"uid": "owner"}])
@@ -60,21 +62,24 @@ class StoreHarness:
 
     async def reopen(self) -> SqliteStore:
         await self.store.close()
-        return SqliteStore(self.path, build_builtin_table(), VirtualClock(), **self.history)
+        return open_store(self.path, **self.history)
+
+
+@pytest.fixture(autouse=True)
+def retry_quickly(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(journal, "RETRY_INTERVAL", 0.05)
 
 
 @pytest.fixture
-def harness(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> StoreHarness:
-    monkeypatch.setattr(journal, "RETRY_INTERVAL", 0.05)
+def harness(tmp_path: Path) -> StoreHarness:
     return StoreHarness(tmp_path / "store")
 
 
 async def test_failed_commit_rolls_back_writes_and_notifies_listeners(harness: StoreHarness) -> None:
     for name in ("stays", "changes", "goes"):
         await harness.create(name)
-    await harness.store.wait_until_durable(harness.store.revision)
+    await harness.fill_disk()
     before = dump_store(harness.store)
-    harness.fill_disk()
     harness.events.clear()
     last = harness.store.revision
     revisions = [
@@ -103,15 +108,12 @@ async def test_failed_commit_rolls_back_writes_and_notifies_listeners(harness: S
     ]
     with pytest.raises(CompactedError):  # a watch cannot resume from a rolled-back revision
         harness.store.list_events_since(MAPS, last + 2)
-    reopened = await harness.reopen()
-    assert dump_store(reopened) == before
-    await reopened.close()
+    await assert_survives_reopening(harness.store, harness.path, **harness.history)
 
 
 async def test_full_disk_rejects_writes_but_serves_reads_until_recovery(harness: StoreHarness) -> None:
     await harness.create("there")
-    await harness.store.wait_until_durable(harness.store.revision)
-    harness.fill_disk()
+    await harness.fill_disk()
     rolled_back = await harness.create("large", 1 << 20)
     with pytest.raises(StoreUnavailableError):
         await harness.store.wait_until_durable(rolled_back)
@@ -130,8 +132,7 @@ async def test_full_disk_rejects_writes_but_serves_reads_until_recovery(harness:
     assert len(harness.events) == event_count
     await harness.store.wait_until_durable(harness.store.revision)
     assert [stored.name for stored in harness.store.list(MAPS)] == ["there"]
-    harness.free_disk()
-    await harness.wait_until_recovered()
+    await harness.free_disk()
     later = await harness.create("small")
     assert later > rolled_back  # revisions are not reused
     await harness.store.wait_until_durable(later)
@@ -157,7 +158,7 @@ async def test_failed_commit_rolls_back_heartbeats_and_invalidates_writer(harnes
     assert writer.beat(SECOND)
     await harness.store.wait_until_durable(writer.revision)
     before, durable_revision = dump_store(harness.store), writer.revision
-    harness.fill_disk()
+    await harness.fill_disk()
     await harness.create("large", 1 << 20)
     assert writer.beat(THIRD)
     with pytest.raises(StoreUnavailableError):
@@ -169,23 +170,17 @@ async def test_failed_commit_rolls_back_heartbeats_and_invalidates_writer(harnes
     new_writer = harness.store.create_heartbeat_writer(LEASES, "x/n", durable_revision, Heartbeat("renewTime", SECOND))
     assert new_writer is not None
     assert not new_writer.beat(THIRD)
-    harness.free_disk()
-    await harness.wait_until_recovered()
+    await harness.free_disk()
     assert new_writer.beat(THIRD)
     await harness.store.wait_until_durable(new_writer.revision)
     check_consistency(harness.store)
-    before = dump_store(harness.store)
-    reopened = await harness.reopen()
-    assert dump_store(reopened) == before
-    await reopened.close()
+    await assert_survives_reopening(harness.store, harness.path, **harness.history)
 
 
-async def test_rollback_restores_object_after_history_was_trimmed(tmp_path: Path, monkeypatch) -> None:
-    monkeypatch.setattr(journal, "RETRY_INTERVAL", 0.05)
+async def test_rollback_restores_object_after_history_was_trimmed(tmp_path: Path) -> None:
     harness = StoreHarness(tmp_path / "store", history_events=2)
     await harness.create("a")
-    await harness.store.wait_until_durable(harness.store.revision)
-    harness.fill_disk()
+    await harness.fill_disk()
     for number in range(6):
         await harness.change("a", 1 << 18, number=str(number))
     with pytest.raises(StoreUnavailableError):
@@ -193,20 +188,15 @@ async def test_rollback_restores_object_after_history_was_trimmed(tmp_path: Path
     check_consistency(harness.store)
     assert harness.store.list(MAPS)[0].get_object()["data"] == {"room": ""}
     assert harness.store.list_events_since(MAPS, harness.store.revision) == []
-    harness.free_disk()
-    await harness.wait_until_recovered()
+    await harness.free_disk()
     for number in range(6):
         await harness.change("a", number=str(number))
     await harness.store.wait_until_durable(harness.store.revision)
-    before = dump_store(harness.store)
-    reopened = await harness.reopen()
-    assert dump_store(reopened) == before
-    await reopened.close()
+    await assert_survives_reopening(harness.store, harness.path, **harness.history)
 
 
-async def test_pending_writes_are_bounded(tmp_path: Path, monkeypatch) -> None:
+async def test_pending_writes_are_bounded(harness: StoreHarness, monkeypatch) -> None:
     monkeypatch.setattr(journal, "MAX_PENDING_WRITES", 10)
-    harness = StoreHarness(tmp_path / "store")
     for number in range(100):
         await harness.create(f"m{number}")  # never yields to the event loop
         assert len(harness.store.journal._next.written) <= 11
@@ -215,12 +205,10 @@ async def test_pending_writes_are_bounded(tmp_path: Path, monkeypatch) -> None:
     assert len(harness.durable_events) == 100
 
 
-async def test_throttled_writer_fails_when_disk_fills(tmp_path: Path, monkeypatch) -> None:
+async def test_throttled_writer_fails_when_disk_fills(harness: StoreHarness, monkeypatch) -> None:
     monkeypatch.setattr(journal, "MAX_PENDING_WRITES", 10)
-    harness = StoreHarness(tmp_path / "store")
     await harness.create("first")
-    await harness.store.wait_until_durable(harness.store.revision)
-    harness.fill_disk()
+    await harness.fill_disk()
 
     async def write_many() -> None:
         for number in range(100):
@@ -257,12 +245,10 @@ async def test_cancelled_durability_wait_does_not_affect_other_waiters(harness: 
 
 async def test_atomic_block_is_persisted_completely_or_not_at_all(tmp_path: Path, monkeypatch) -> None:
     monkeypatch.setattr(journal, "MAX_PENDING_WRITES", 10)
-    monkeypatch.setattr(journal, "RETRY_INTERVAL", 0.05)
     harness = StoreHarness(tmp_path / "store", history_events=20)
     await harness.create("first")
-    await harness.store.wait_until_durable(harness.store.revision)
+    await harness.fill_disk()
     before = dump_store(harness.store)
-    harness.fill_disk()
     with harness.store.atomic():
         for number in range(100):
             await harness.create(f"m{number}", 1 << 16)
@@ -270,17 +256,13 @@ async def test_atomic_block_is_persisted_completely_or_not_at_all(tmp_path: Path
     with pytest.raises(StoreUnavailableError):
         await harness.store.wait_until_durable(last)
     assert dump_store(harness.store)["objects"] == before["objects"]
-    harness.free_disk()
-    await harness.wait_until_recovered()
+    await harness.free_disk()
     with harness.store.atomic():
         for number in range(100):
             await harness.create(f"m{number}", 1 << 16)
         assert not harness.durable_events[1:]
     await harness.store.wait_until_durable(harness.store.revision)
-    before = dump_store(harness.store)
-    reopened = await harness.reopen()
-    assert dump_store(reopened) == before
-    await reopened.close()
+    await assert_survives_reopening(harness.store, harness.path, **harness.history)
 
 
 async def test_earlier_commit_failure_aborts_open_atomic_block(harness: StoreHarness, monkeypatch) -> None:
@@ -306,14 +288,12 @@ async def test_earlier_commit_failure_aborts_open_atomic_block(harness: StoreHar
 
 
 async def test_private_value_is_returned_only_once_durable(harness: StoreHarness) -> None:
-    await harness.store.wait_until_durable(harness.store.revision)
-    harness.fill_disk()
+    await harness.fill_disk()
     await harness.create("large", 1 << 20)
     requests = [asyncio.ensure_future(harness.store.get_or_create_private("key", lambda: b"lost")) for _ in range(2)]
     results = await asyncio.gather(*requests, return_exceptions=True)
     assert [type(result) for result in results] == [StoreUnavailableError, StoreUnavailableError]
-    harness.free_disk()
-    await harness.wait_until_recovered()
+    await harness.free_disk()
     first, second = (
         asyncio.ensure_future(harness.store.get_or_create_private("key", lambda: b"secret")) for _ in range(2)
     )
@@ -325,13 +305,11 @@ async def test_private_value_is_returned_only_once_durable(harness: StoreHarness
 
 async def test_watch_resumes_after_compaction_to_rolled_back_revision(harness: StoreHarness) -> None:
     await harness.create("a")
-    await harness.store.wait_until_durable(harness.store.revision)
-    harness.fill_disk()
+    await harness.fill_disk()
     rolled_back = await harness.create("large", 1 << 20)
     with pytest.raises(StoreUnavailableError):
         await harness.store.wait_until_durable(rolled_back)
-    harness.free_disk()
-    await harness.wait_until_recovered()
+    await harness.free_disk()
     await harness.create("b")
     harness.store.compact(rolled_back)
     assert [

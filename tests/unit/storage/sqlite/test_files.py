@@ -7,24 +7,19 @@ import random
 import sqlite3
 import subprocess
 import sys
+from contextlib import closing
 from pathlib import Path
 from typing import Any
 
 import pytest
 
-from kube32_sim.apimachinery.util.clock import VirtualClock
-from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.storage.interface import StoreError
 from kube32_sim.storage.sqlite.file import APPLICATION_ID, FORMAT_VERSION
-from kube32_sim.storage.sqlite.store import SqliteStore
 from tests.support.seeds import seeds
 from tests.support.servers import command_environment
 from tests.support.store_model import Model, step
 from tests.support.stores import dump_store
-
-
-def open_store(path: Path) -> SqliteStore:
-    return SqliteStore(path, build_builtin_table(), VirtualClock())
+from tests.unit.storage.sqlite.helpers import open_store
 
 
 async def populate_store(path: Path, seed: int = 1, steps: int = 60) -> dict[str, Any]:
@@ -50,9 +45,16 @@ def open_error(path: Path) -> str:
     return message
 
 
+def execute(path: Path, *statements: str) -> None:
+    """Change a database as another program would."""
+    with closing(sqlite3.connect(path, isolation_level=None)) as database:
+        for statement in statements:
+            database.execute(statement)
+
+
 def open_in_subprocess(path: Path) -> str:
     """Try to open the store in a subprocess, and return its stderr."""
-    code = "import sys, pathlib, tests.unit.storage.sqlite.test_files as t; t.open_store(pathlib.Path(sys.argv[1]))"
+    code = "import sys, pathlib, tests.unit.storage.sqlite.helpers as t; t.open_store(pathlib.Path(sys.argv[1]))"
     command = [sys.executable, "-c", code, str(path)]
     environment = command_environment()
     return subprocess.run(command, env=environment, capture_output=True, text=True, check=False).stderr
@@ -91,19 +93,14 @@ def test_invalid_path_or_non_database_file_is_rejected(tmp_path: Path) -> None:
 def test_database_of_another_program_is_rejected(tmp_path: Path) -> None:
     for application_id in (0, 4711):
         path = tmp_path / f"other-{application_id}"
-        with sqlite3.connect(path) as database:
-            database.execute(f"PRAGMA application_id = {application_id}")
-            database.execute("CREATE TABLE bookmarks (url TEXT)")
-        database.close()
+        execute(path, f"PRAGMA application_id = {application_id}", "CREATE TABLE bookmarks (url TEXT)")
         assert "another program's database" in open_error(path)
 
 
 async def test_newer_format_is_rejected(tmp_path: Path) -> None:
     path = tmp_path / "store"
     await populate_store(path)
-    with sqlite3.connect(path) as database:
-        database.execute("PRAGMA user_version = 7")
-    database.close()
+    execute(path, "PRAGMA user_version = 7")
     message = open_error(path)
     assert "has format 7" in message
     assert "use the version that wrote it" in message
@@ -172,9 +169,7 @@ async def test_modified_or_missing_rows_are_detected(tmp_path: Path) -> None:
         "DROP TABLE log",
     ):
         path.write_bytes(original)
-        with sqlite3.connect(path, isolation_level=None) as database:
-            database.execute(statement)
-        database.close()
+        execute(path, statement)
         assert "is corrupt" in open_error(path), statement
 
 
@@ -197,6 +192,4 @@ async def test_partially_initialized_file_starts_empty(tmp_path: Path) -> None:
         store = open_store(path)
         assert store.revision == 1
         await store.close()
-        with sqlite3.connect(path, isolation_level=None) as database:
-            database.execute("DELETE FROM state")
-        database.close()
+        execute(path, "DELETE FROM state")

@@ -9,19 +9,14 @@ from pathlib import Path
 
 import pytest
 
-from kube32_sim.apimachinery.util.clock import VirtualClock
-from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.storage.interface import StoreError, StoreUnavailableError
 from kube32_sim.storage.sqlite import journal
 from kube32_sim.storage.sqlite.store import SqliteStore
-from tests.support.stores import dump_store
+from tests.support.stores import create_map, dump_store
 from tests.support.waiting import eventually
+from tests.unit.storage.sqlite.helpers import assert_survives_reopening, open_store
 
 MAPS = ("", "configmaps")
-
-
-def open_store(path: Path) -> SqliteStore:
-    return SqliteStore(path, build_builtin_table(), VirtualClock())
 
 
 def wal_of(path: Path) -> Path:
@@ -30,22 +25,8 @@ def wal_of(path: Path) -> Path:
 
 async def write(store: SqliteStore, name: str, size: int = 0) -> None:
     """Create a ConfigMap and wait until it is durable."""
-    metadata = {"name": name, "namespace": "a", "uid": f"uid-{name}"}
-    await store.create(MAPS, f"a/{name}", {"metadata": metadata, "data": {"room": "x" * size}})
+    await create_map(store, name, room="x" * size)
     await store.wait_until_durable(store.revision)
-
-
-def remove_both(path: Path) -> None:
-    path.unlink()
-    wal_of(path).unlink()
-
-
-def remove_file(path: Path) -> None:
-    path.unlink()
-
-
-def remove_wal(path: Path) -> None:
-    wal_of(path).unlink()
 
 
 def replace_file(path: Path) -> None:
@@ -53,40 +34,32 @@ def replace_file(path: Path) -> None:
     path.with_name("copy").replace(path)
 
 
-def replace_wal(path: Path) -> None:
-    shutil.copy(wal_of(path), path.with_name("copy"))
-    path.with_name("copy").replace(wal_of(path))
-
-
-def truncate_wal(path: Path) -> None:
-    os.truncate(wal_of(path), 0)
-
-
 def truncate_file(path: Path) -> None:
     os.truncate(path, path.stat().st_size // 2)
 
 
 @pytest.mark.parametrize(
-    ("tamper", "message"),
+    ("tamper", "names", "message"),
     [
-        (remove_both, "was removed while it was in use"),
-        (remove_file, "store was removed while it was in use"),
-        (remove_wal, "store-wal was removed while it was in use"),
-        (replace_file, "store was replaced by another file while it was in use"),
-        (replace_wal, "store-wal was replaced by another file while it was in use"),
-        (truncate_wal, "store-wal was truncated while it was in use"),
-        (truncate_file, "store was truncated while it was in use"),
+        (Path.unlink, ["store", "store-wal"], "was removed while it was in use"),
+        (Path.unlink, ["store"], "store was removed while it was in use"),
+        (Path.unlink, ["store-wal"], "store-wal was removed while it was in use"),
+        (replace_file, ["store"], "store was replaced by another file while it was in use"),
+        (replace_file, ["store-wal"], "store-wal was replaced by another file while it was in use"),
+        (lambda path: os.truncate(path, 0), ["store-wal"], "store-wal was truncated while it was in use"),
+        (truncate_file, ["store"], "store was truncated while it was in use"),
     ],
 )
 async def test_writes_fail_after_files_are_tampered_with(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, tamper: Callable[[Path], None], message: str
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, tamper: Callable[[Path], None], names: list[str], message: str
 ) -> None:
     monkeypatch.setattr(journal, "RETRY_INTERVAL", 0.01)
     path = tmp_path / "store"
     store = open_store(path)
     await write(store, "before")
     contents = dump_store(store)
-    tamper(path)
+    for name in names:
+        tamper(tmp_path / name)
     with pytest.raises(StoreUnavailableError, match=message):
         await write(store, "after")
     assert message in store.health_error
@@ -108,18 +81,14 @@ async def test_store_recovers_when_file_is_restored(tmp_path: Path, monkeypatch:
     (tmp_path / "elsewhere").rename(path)
     await eventually(lambda: not store.health_error, "the store is writable again")
     await write(store, "second")
-    contents = dump_store(store)
-    await store.close()
-    reopened = open_store(path)
-    assert dump_store(reopened) == contents
-    await reopened.close()
+    await assert_survives_reopening(store, path)
 
 
 async def test_clean_close_preserves_data_after_wal_removal(tmp_path: Path) -> None:
     path = tmp_path / "store"
     store = open_store(path)
     await write(store, "before")
-    remove_wal(path)
+    wal_of(path).unlink()
     await store.close()
     reopened = open_store(path)
     assert [stored.name for stored in reopened.list(MAPS)] == ["before"]
