@@ -37,6 +37,8 @@ def test_list_options_are_parsed() -> None:
     assert (full.limit, full.continue_, full.timeout_seconds) == (5, "t", 7)
     assert full.labels.text == "a"
     assert full.fields.get_required_value("metadata.name") == "x"
+    assert parse_list("continue=t&resourceVersion=0").continue_ == "t"
+    assert parse_list("resourceVersion=0&resourceVersionMatch=NotOlderThan").match == "NotOlderThan"
     assert parse_list("limit=-1").limit == 0
     assert parse_list("resourceVersion=0").resource_version == 0
     assert parse_list("resourceVersion=").resource_version is None
@@ -135,6 +137,7 @@ def test_write_options_are_parsed() -> None:
     query = parse_query("dryRun=All&dryRun=All&fieldManager=me&fieldValidation=Strict")
     assert options.parse_update_options(query) == options.WriteOptions(True, "me", "Strict")
     assert options.parse_update_options({"fieldManager": ["plain é ✓"]}).field_manager == "plain é ✓"
+    assert options.parse_update_options({"fieldManager": ["m" * 128]}).field_manager == "m" * 128
     forced = parse_query("fieldManager=me&force=true")
     assert options.parse_patch_options(forced, apply=True) == options.WriteOptions(field_manager="me", force=True)
 

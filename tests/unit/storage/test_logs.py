@@ -3,14 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from copy import deepcopy
 
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from kube32_sim.apimachinery.group_resources import PODS
 from kube32_sim.apimachinery.util.clock import EPOCH
 from kube32_sim.storage import logs
 from kube32_sim.storage.logs import AttemptLog, LogChunk, LogLimits, LogStore, select_last_lines
+from tests.support.objects import with_metadata
+from tests.support.stores import MakeStore
 
 POD = {"metadata": {"namespace": "default", "name": "p", "uid": "1"}, "spec": {"nodeName": "n"}}
 
@@ -26,6 +30,24 @@ def test_only_the_last_two_attempts_are_kept() -> None:
         store.write(POD, "c", attempt, b"%d\n" % attempt, 0.0)
     store.write(POD, "c", 0, b"late\n", 0.0)
     assert [read(store, attempt) for attempt in range(3)] == [None, b"1\n", b"2\n"]
+
+
+async def test_logs_exist_only_as_long_as_their_pod(make_store: MakeStore) -> None:
+    pods = make_store()
+    store = LogStore(pods)
+    await pods.create(PODS, "default/p", deepcopy(POD))
+    store.write(POD, "c", 0, b"a\n", 0.0)
+    assert read(store, 0) == b"a\n"
+    await pods.replace(PODS, "default/p", lambda current: None, with_metadata(POD, uid="2"))
+    await pods.wait_until_durable(pods.revision)
+    store.write(POD, "c", 0, b"late\n", 0.0)
+    assert store.get(POD, "c") is None
+
+
+@pytest.mark.parametrize(("count", "tail"), [(0, b""), (1, b"c"), (2, b"b\nc"), (4, b"a\nb\nc")])
+def test_unfinished_last_line_counts_as_a_line(count: int, tail: bytes) -> None:
+    selected = select_last_lines([LogChunk(b"a\nb", 0.0), LogChunk(b"\nc", 1.0)], count)
+    assert b"".join(chunk.text for chunk in selected) == tail
 
 
 @pytest.mark.slow

@@ -91,6 +91,7 @@ async def test_history_is_compacted_by_count_and_age(make_store) -> None:
     with pytest.raises(CompactedError) as caught:
         store.list_events_since(MAPS, store.revision - 6)
     assert caught.value.oldest == store.revision - 5
+    assert len(list(store.iter_at_revision(MAPS, "", store.revision - 5))) == 5
     with pytest.raises(CompactedError):
         list(store.iter_at_revision(MAPS, "", 2))
     assert store.list_events_since(PODS, 1) == []  # other resources are unaffected
@@ -99,6 +100,22 @@ async def test_history_is_compacted_by_count_and_age(make_store) -> None:
     assert [event.stored.name for event in store.list_events_since(MAPS, store.revision - 1)] == ["late"]
     with pytest.raises(CompactedError):
         store.list_events_since(MAPS, store.revision - 2)
+
+
+async def test_history_is_compacted_by_size(make_store) -> None:
+    store = make_store(history_bytes=10_000)
+    created = await create_map(store, "x", k="x" * 20_000)
+    await store.delete(MAPS, "a/x", lambda current: None)
+    with pytest.raises(CompactedError):
+        store.list_events_since(MAPS, created.revision)
+
+
+async def test_namespace_excludes_others_that_start_with_its_name(make_store) -> None:
+    store = make_store()
+    for name in ("a", "a-b", "a0", "ab"):
+        await store.create(MAPS, f"{name}/x", {"metadata": {"name": "x", "namespace": name, "uid": name}})
+    assert [stored.key for stored in store.list(MAPS, "a")] == ["a/x"]
+    assert store.count_in_namespace(MAPS, "a") == 1
 
 
 async def test_compaction_keeps_newer_events(make_store) -> None:

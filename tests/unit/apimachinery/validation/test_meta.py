@@ -6,6 +6,7 @@ from typing import Any
 
 import pytest
 
+from kube32_sim.apimachinery.leniency import LAST_APPLIED, run_validation
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation import names
@@ -49,6 +50,30 @@ def test_overlong_names_are_rejected() -> None:
     assert names.validate_dns1123_label("x" * 64) == ["must be no more than 63 characters"]
     assert names.validate_label_value("x" * 64) == ["must be no more than 63 bytes"]
     assert names.validate_qualified_name(f"a.b/{'x' * 64}") == ["name part must be no more than 63 bytes"]
+
+
+@pytest.mark.parametrize(
+    ("validate", "at_limit", "beyond_limit"),
+    [
+        (names.validate_dns1123_label, "x" * 63, "x" * 64),
+        (names.validate_dns1035_label, "x" * 63, "x" * 64),
+        (names.validate_label_value, "x" * 63, "x" * 64),
+        (names.validate_config_map_key, "x" * 253, "x" * 254),
+        (names.validate_port_name, "x" * 15, "x" * 16),
+        (names.validate_port_number, 1, 0),
+        (names.validate_port_number, 65535, 65536),
+        (names.validate_user_or_group_id, 0, -1),
+        (names.validate_user_or_group_id, 2147483647, 2147483648),
+    ],
+)
+def test_limits_are_inclusive(validate: Any, at_limit: Any, beyond_limit: Any) -> None:
+    assert validate(at_limit) == []
+    assert len(validate(beyond_limit)) == 1
+
+
+@pytest.mark.parametrize("name", ["80", "a--b", "-a", "a-", "aB"])
+def test_invalid_port_names_are_rejected(name: str) -> None:
+    assert len(names.validate_port_name(name)) == 1
 
 
 def test_dns_label_rejects_dots() -> None:
@@ -110,6 +135,16 @@ def test_annotations_are_at_most_256_kibibytes() -> None:
     text = "metadata.annotations: Too long: may not be more than 262144 bytes"
     assert metadata_errors(annotations={"k": "x" * (256 * 1024)}) == [text]
     assert metadata_errors(annotations={"k": "é" * (128 * 1024)}) == [text]
+
+
+@pytest.mark.parametrize(
+    ("key", "prefix", "lenient_errors"),
+    [("kube32.io/wasm-base64", "", 0), (LAST_APPLIED, '"kube32.io/wasm-base64"', 0), (LAST_APPLIED, "", 1)],
+)
+def test_kube32_exempts_inline_modules_from_the_annotation_limit(key: str, prefix: str, lenient_errors: int) -> None:
+    metadata = {"name": "a", "namespace": "ns", "annotations": {key: prefix + "x" * 262144}}
+    assert len(run_validation(lambda: validate_metadata(metadata, CONFIG_MAP), lenient=True)) == lenient_errors
+    assert len(validate_metadata(metadata, CONFIG_MAP)) == 1
 
 
 def test_finalizers_must_be_standard_or_qualified() -> None:
