@@ -78,9 +78,16 @@ def test_deployment_gets_defaults() -> None:
             {"template": pod_template("w", restartPolicy="OnFailure")},
             ['spec.template.spec.restartPolicy: Unsupported value: "OnFailure": supported values: "Always"'],
         ),
+        ({"replicas": 0, "minReadySeconds": 599}, []),
+        (
+            {"minReadySeconds": 600},
+            ["spec.progressDeadlineSeconds: Invalid value: 600: must be greater than minReadySeconds"],
+        ),
+        ({"strategy": {"rollingUpdate": {"maxSurge": 0, "maxUnavailable": "100%"}}}, []),
+        ({"strategy": {"rollingUpdate": {"maxSurge": "200%", "maxUnavailable": 0}}}, []),
     ],
 )
-def test_invalid_deployment_is_rejected(spec: JsonObject, expected: list[str]) -> None:
+def test_deployment_spec_is_validated(spec: JsonObject, expected: list[str]) -> None:
     assert create_errors(deployment_manifest("w", **spec)) == expected
 
 

@@ -247,6 +247,7 @@ EXCEEDS_REPLICAS = "cannot be greater than status.replicas"
             {"replicas": 0, "readyReplicas": 1},
             [f"status.readyReplicas: Invalid value: 1: {EXCEEDS_REPLICAS}"],
         ),
+        ("Deployment", {"collisionCount": 2}, {"collisionCount": 2}, []),
     ],
 )
 def test_status_update_validates_counters(

@@ -7,6 +7,8 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.batch.cron import expand_fields
+from kube32_sim.apis.batch.indexes import format_indexes, parse_indexes
 from kube32_sim.apis.batch.status_validation import validate_job_status
 from tests.support.objects import manifest, pod_template, with_metadata
 from tests.support.strategies import (
@@ -272,6 +274,12 @@ def test_valid_schedule_is_accepted(schedule: str) -> None:
     assert create_errors(cron_job(schedule=schedule)) == []
 
 
+def test_schedule_expands_to_inclusive_ranges() -> None:
+    fields = expand_fields("50/4 0-6/3 */15 nov-DEC *")
+    assert [field.values for field in fields] == [{50, 54, 58}, {0, 3, 6}, {1, 16, 31}, {11, 12}, {0, 1, 2, 3, 4, 5, 6}]
+    assert [field.wildcard for field in fields] == [False, False, False, False, True]
+
+
 @pytest.mark.parametrize(
     ("schedule", "expected"),
     [
@@ -322,6 +330,7 @@ def test_cron_job_update_tolerates_existing_invalid_values() -> None:
         "cannot use TZ or CRON_TZ in spec.spec.schedule, use timeZone instead, see "
         "https://kubernetes.io/docs/concepts/workloads/controllers/cron-jobs/ for more details"
     ]
+    assert create_errors(cron_job("c" * 52)) == []
     assert create_errors(cron_job(name)) == [
         f'metadata.name: Invalid value: "{name}": must be no more than 52 characters'
     ]
@@ -455,3 +464,13 @@ def test_job_status_indexes_are_validated(completed: str, failed: str, expected:
     job = {"metadata": {"name": "j"}, "spec": spec, "status": {"completedIndexes": completed, "failedIndexes": failed}}
     errors = validate_job_status(job, job | {"status": {}})
     assert [item.message.partition('": ')[2] for item in errors] == expected
+
+
+def test_index_sets_merge_intersect_and_list_gaps() -> None:
+    indexes = parse_indexes("5-6,2,0-1,9", limit=9)
+    assert format_indexes(indexes) == "0-2,5,6"
+    assert len(indexes) == 5
+    assert [index for index in range(10) if index in indexes] == [0, 1, 2, 5, 6]
+    assert list(indexes.iter_missing(8)) == [3, 4, 7]
+    assert format_indexes(indexes & parse_indexes("2-5")) == "2,5"
+    assert format_indexes(indexes.select_below(5)) == "0-2"

@@ -28,6 +28,13 @@ def test_configmap_keys_and_size_are_validated() -> None:
     ]
 
 
+@pytest.mark.parametrize(("kind", "field"), [("ConfigMap", "binaryData"), ("Secret", "data")])
+@pytest.mark.parametrize(("size", "error_count"), [(1048576, 0), (1048577, 1)])
+def test_size_limit_counts_decoded_bytes(kind: str, field: str, size: int, error_count: int) -> None:
+    body = builtin_object(kind) | {field: {"a": base64.b64encode(bytes(size)).decode()}}
+    assert len(create_errors(body)) == error_count
+
+
 def test_immutable_configmap_rejects_changes() -> None:
     old = create_valid(builtin_object("ConfigMap", immutable=True, data={"a": "1"}))
     assert update_errors(old, builtin_object("ConfigMap", immutable=True, data={"a": "1"})) == []
@@ -124,6 +131,7 @@ def test_priority_class_is_defaulted_and_validated() -> None:
     assert update_errors(old, builtin_object("PriorityClass", value=8)) == [
         "value: Forbidden: may not be changed in an update."
     ]
+    assert create_errors(builtin_object("PriorityClass", value=1_000_000_000)) == []
     assert create_errors(builtin_object("PriorityClass", value=1_000_000_001)) == [
         "value: Forbidden: maximum allowed value of a user defined priority is 1000000000"
     ]

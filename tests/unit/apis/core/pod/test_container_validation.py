@@ -195,11 +195,21 @@ CASES: list[tuple[JsonObject, list[str]]] = [
             f'{AT}.securityContext.procMount: Unsupported value: "Odd": supported values: "Default", "Unmasked"',
         ],
     ),
+    ({"lifecycle": {"preStop": {"sleep": {"seconds": 30}}, "postStart": {"sleep": {"seconds": 0}}}}, []),
+    ({"ports": [{"containerPort": 1, "hostPort": 5}, {"containerPort": 1, "hostPort": 5, "protocol": "UDP"}]}, []),
+    ({"readinessProbe": {"grpc": {"port": 1}, "successThreshold": 2}}, []),
+    (
+        {"livenessProbe": {"grpc": {"port": 1}, "successThreshold": 2, "terminationGracePeriodSeconds": 0}},
+        [
+            f"{AT}.livenessProbe.terminationGracePeriodSeconds: Invalid value: 0: must be greater than 0",
+            f"{AT}.livenessProbe.successThreshold: Invalid value: 2: must be 1",
+        ],
+    ),
 ]
 
 
 @pytest.mark.parametrize(("container", "expected"), CASES)
-def test_invalid_container_returns_upstream_errors(container: JsonObject, expected: list[str]) -> None:
+def test_container_fields_are_validated(container: JsonObject, expected: list[str]) -> None:
     assert pod_errors(container) == expected
 
 

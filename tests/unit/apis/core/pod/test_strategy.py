@@ -172,6 +172,8 @@ def test_grace_period_depends_on_request_binding_and_phase() -> None:
     created = create_valid(pod_manifest(nodeName="n"))
     assert strategy.get_grace_period(created, None) == 30
     assert strategy.get_grace_period(created, 5) == 5
+    assert strategy.get_grace_period(created, 0) == 0
+    assert strategy.get_grace_period({**created, "status": {"phase": "Failed"}}, 5) == 0
     assert strategy.get_grace_period(created, -1) == 1
     assert strategy.get_grace_period({**created, "status": {"phase": "Succeeded"}}, None) == 0
     assert strategy.get_grace_period(create_valid(pod_manifest()), 5) == 0

@@ -71,6 +71,7 @@ def test_update_cannot_add_containers() -> None:
 
 def test_active_deadline_can_only_decrease() -> None:
     assert spec_update_errors({"activeDeadlineSeconds": 9}, activeDeadlineSeconds=30) == []
+    assert spec_update_errors({"activeDeadlineSeconds": 30}, activeDeadlineSeconds=30) == []
     text = "spec.activeDeadlineSeconds: Invalid value: 60: must be less than or equal to previous value"
     assert spec_update_errors({"activeDeadlineSeconds": 60}, activeDeadlineSeconds=30) == [text]
 
