@@ -13,6 +13,7 @@ from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.schema import get_definition, get_json_type, get_ref_key
 from kube32_sim.apimachinery.serializer.decode import decode_value
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.core.service.validation import validate_cluster_ips
 from kube32_sim.apiserver.registry.service_allocation import ServiceAllocators, allocate
 from tests.support.strategies import NOW, TABLE, UID, context_of
 
@@ -148,9 +149,9 @@ def test_random_service_is_allocated_or_rejected_with_422() -> None:
     resource = next(resource for resource in STORED_TYPES if resource.kind == "Service")
     generator, allocators = ObjectGenerator(3), ServiceAllocators()
     codes: list[int] = []
-    for _ in range(60):
+    for _ in range(300):
         service = run_create_hooks(resource, random_object(resource, generator))
-        if resource.strategy.validate(service, context_of(resource, service)):
+        if validate_cluster_ips(service["spec"]):  # Other errors do not keep the registry from allocating.
             continue
         try:
             allocate(service, None, allocators)
@@ -158,4 +159,5 @@ def test_random_service_is_allocated_or_rejected_with_422() -> None:
             codes.append(error.code)
         else:
             allocators.observe(service, None)
-    assert set(codes) <= {422}
+            codes.append(201)
+    assert set(codes) == {201, 422}
