@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator
 from pathlib import Path
 from typing import Any
 
@@ -14,18 +13,14 @@ from kube32_sim.kubelet.runtime.stock_images import DEFAULT_PATH
 from tests.support.pod_cluster import PodCluster, container, running_pod_cluster
 from tests.support.scripts import EMPTY_DIR, SHARED, Execution, execute, list_notices, script
 
+pytestmark = pytest.mark.pod_cluster(on_unsimulated="fail")
+
 CLAIMS = Resource("", "v1", "persistentvolumeclaims")
 VOLUMES = Resource("", "v1", "persistentvolumes")
 NOT_SIMULATED = "NotSimulated:127"
 CLAIM = {"persistentVolumeClaim": {"claimName": "data"}}
 HOST_PATH = {"hostPath": {"path": "/mnt/data", "type": "DirectoryOrCreate"}}
 COUNT = "echo x >> /shared/runs; wc -l < /shared/runs"
-
-
-@pytest.fixture
-async def pods() -> AsyncIterator[PodCluster]:
-    async with running_pod_cluster(on_unsimulated="fail") as cluster:
-        yield cluster
 
 
 async def create_claim(pods: PodCluster, **spec: Any) -> None:

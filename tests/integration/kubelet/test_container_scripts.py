@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import base64
-from collections.abc import AsyncIterator
 from typing import Any
 
 import pytest
@@ -22,11 +21,7 @@ from tests.support.scripts import (
     script,
 )
 
-
-@pytest.fixture
-async def pods() -> AsyncIterator[PodCluster]:
-    async with running_pod_cluster(on_unsimulated="fail") as cluster:
-        yield cluster
+pytestmark = pytest.mark.pod_cluster(on_unsimulated="fail")
 
 
 @pytest.mark.parametrize("profile", ["kube32", "kubernetes"])

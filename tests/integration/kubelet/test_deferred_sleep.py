@@ -96,29 +96,27 @@ async def test_deferred_sleep_behaves_like_one_that_starts_at_once(
     assert deferred == await record(scenario)
 
 
-async def test_unobserved_sleep_has_no_files(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_unobserved_sleep_has_no_files(pods: PodCluster, monkeypatch: pytest.MonkeyPatch) -> None:
     create = Mock(wraps=files.create_shell_state)
     monkeypatch.setattr(container_shell, "create_shell_state", create)
-    async with running_pod_cluster() as pods:
-        await pods.create(sleeper())
-        await pods.advance(100)
-        assert await pods.get_state() == "Running"
-        assert not create.called
-        await execute(pods, "true")
-        assert create.called
+    await pods.create(sleeper())
+    await pods.advance(100)
+    assert await pods.get_state() == "Running"
+    assert not create.called
+    await execute(pods, "true")
+    assert create.called
 
 
 @pytest.mark.parametrize("is_observed", [False, True])
-async def test_deferred_sleep_ends_on_time(is_observed: bool) -> None:
-    async with running_pod_cluster() as pods:
-        await pods.advance(3)
-        await pods.create(sleeper("7"), restartPolicy="Never")
-        await pods.advance(6.9)
-        if is_observed:
-            await execute(pods, "true")
-        async with pods.cluster.copy() as copy:
-            for side in (pods, PodCluster(copy)):
-                assert await side.get_state() == "Running"
-                await side.advance(0.1)
-                terminated = (await side.get_container())["state"]["terminated"]
-                assert (terminated["exitCode"], terminated["finishedAt"]) == (0, "2026-01-01T00:00:10Z")
+async def test_deferred_sleep_ends_on_time(pods: PodCluster, is_observed: bool) -> None:
+    await pods.advance(3)
+    await pods.create(sleeper("7"), restartPolicy="Never")
+    await pods.advance(6.9)
+    if is_observed:
+        await execute(pods, "true")
+    async with pods.cluster.copy() as copy:
+        for side in (pods, PodCluster(copy)):
+            assert await side.get_state() == "Running"
+            await side.advance(0.1)
+            terminated = (await side.get_container())["state"]["terminated"]
+            assert (terminated["exitCode"], terminated["finishedAt"]) == (0, "2026-01-01T00:00:10Z")

@@ -2,22 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator
-
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
-from tests.support.pod_cluster import PodCluster, container, running_pod_cluster
+from tests.support.pod_cluster import PodCluster, container
 from tests.support.scripts import Execution, execute, list_notices, script
+
+pytestmark = pytest.mark.pod_cluster(on_unsimulated="fail")
 
 PYTHON = "python:3.12"
 USER = {"runAsUser": 1000}
-
-
-@pytest.fixture
-async def pods() -> AsyncIterator[PodCluster]:
-    async with running_pod_cluster(on_unsimulated="fail") as cluster:
-        yield cluster
 
 
 @pytest.mark.parametrize(

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator
 from typing import Any
 
 import pytest
@@ -13,20 +12,12 @@ from kube32_sim.client import CONTAINER_BEHAVIORS, NODES, PODS, SERVICE_ACCOUNTS
 from kube32_sim.kubelet.linux.images import check_image_name
 from kube32_sim.kubelet.node import addresses
 from kube32_sim.kubelet.sync import PodSyncer
-from tests.support.pod_cluster import PodCluster, container, running_pod_cluster
+from tests.support.pod_cluster import PodCluster, container
 
 CONFIG_MAPS = Resource("", "v1", "configmaps")
 HTTP = {"httpGet": {"port": 80}}
 KEEP = {"finalizers": ["example.com/keep"]}
-without_resize_admission = pytest.mark.parametrize(
-    "pods", [{"disable_admission_plugins": "PodResizeValidator"}], indirect=True
-)
-
-
-@pytest.fixture
-async def pods(request: pytest.FixtureRequest) -> AsyncIterator[PodCluster]:
-    async with running_pod_cluster(**getattr(request, "param", {})) as cluster:
-        yield cluster
+without_resize_admission = pytest.mark.pod_cluster(disable_admission_plugins="PodResizeValidator")
 
 
 def sidecar(name: str, **fields: Any) -> JsonObject:
@@ -576,14 +567,13 @@ async def test_linux_node_rejects_a_windows_pod(pods: PodCluster) -> None:
     assert (status["phase"], status["reason"]) == ("Failed", "PodOSNotSupported")
 
 
-async def test_deferred_resize_does_not_hold_the_resources_that_it_waits_for() -> None:
+async def test_deferred_resize_does_not_hold_the_resources_that_it_waits_for(pods: PodCluster) -> None:
     def requesting(cpu: str) -> JsonObject:
         return container(resources={"requests": {"cpu": cpu}})
 
-    async with running_pod_cluster() as pods:
-        for name in "ab":
-            await pods.create(requesting("1"), name=name)
-        await pods.patch({"containers": [requesting("3500m")]}, "resize", name="a")
-        await pods.patch({"containers": [requesting("3")]}, "resize", name="b")
-        assert (await pods.get_condition("PodResizePending", name="a"))["reason"] == "Deferred"
-        assert (await pods.get_container(name="b"))["allocatedResources"] == {"cpu": "3"}
+    for name in "ab":
+        await pods.create(requesting("1"), name=name)
+    await pods.patch({"containers": [requesting("3500m")]}, "resize", name="a")
+    await pods.patch({"containers": [requesting("3")]}, "resize", name="b")
+    assert (await pods.get_condition("PodResizePending", name="a"))["reason"] == "Deferred"
+    assert (await pods.get_container(name="b"))["allocatedResources"] == {"cpu": "3"}

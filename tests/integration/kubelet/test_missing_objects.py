@@ -1,7 +1,5 @@
 """The Events of pods that lack a Secret which a program that is not run might create."""
 
-from collections.abc import AsyncIterator
-
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
@@ -16,14 +14,12 @@ from kube32_sim.client import (
     SERVICE_ACCOUNTS,
     Resource,
 )
-from tests.support.pod_cluster import PodCluster, container, running_pod_cluster
+from tests.support.pod_cluster import PodCluster, container
 
 
-@pytest.fixture
-async def pods() -> AsyncIterator[PodCluster]:
-    async with running_pod_cluster() as cluster:
-        await cluster.client.create(SECRETS, "default", {"metadata": {"name": "empty"}})
-        yield cluster
+@pytest.fixture(autouse=True)
+async def empty_secret(pods: PodCluster) -> None:
+    await pods.client.create(SECRETS, "default", {"metadata": {"name": "empty"}})
 
 
 def variable(secret: str, key: str, **fields: bool) -> JsonObject:

@@ -2,22 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator
-
 import pytest
 
 from kube32_sim.client import EVENTS, PODS, Resource
-from tests.support.pod_cluster import PodCluster, container, running_pod_cluster
+from tests.support.pod_cluster import PodCluster, container
+
+pytestmark = pytest.mark.pod_cluster(pod_start_latency=None, pod_stop_latency=None)
 
 JOBS = Resource("batch", "v1", "jobs")
 NODE = "linux-0"
 EXITS_CLEANLY = "trap 'exit 0' TERM; while true; do sleep 1; done"
-
-
-@pytest.fixture
-async def pods() -> AsyncIterator[PodCluster]:
-    async with running_pod_cluster(pod_start_latency=None, pod_stop_latency=None) as cluster:
-        yield cluster
 
 
 async def test_log_of_an_initialized_pod_can_still_be_unavailable(pods: PodCluster) -> None:

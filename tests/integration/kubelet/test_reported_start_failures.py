@@ -8,7 +8,7 @@ from fnmatch import fnmatchcase
 import pytest
 
 from kube32_sim.client import SERVICES
-from tests.support.pod_cluster import running_pod_cluster
+from tests.support.pod_cluster import PodCluster
 from tests.support.pod_starts import (
     CONFIG,
     SECRET,
@@ -90,15 +90,12 @@ def test_pod_fails_as_reported_or_names_the_assumption(outcomes: dict[str, str],
 
 
 @pytest.mark.slow
-async def test_variables_of_many_services_can_exceed_the_usual_limit() -> None:
+async def test_variables_of_many_services_can_exceed_the_usual_limit(pods: PodCluster) -> None:
     """MicrosoftDocs/azure-docs#79014."""
-    async with running_pod_cluster() as pods:
-        ports = [{"name": f"p{port}", "port": port} for port in range(8000, 8010)]
-        for index in range(500):
-            await pods.client.create(
-                SERVICES, "default", {"metadata": {"name": f"s{index:060}"}, "spec": {"ports": ports}}
-            )
-        await pods.create(name="unlinked", enableServiceLinks=False)
-        await pods.create()
-        assert "argument list too long" in await describe_start(pods)
-        assert await describe_start(pods, "unlinked") == STARTS
+    ports = [{"name": f"p{port}", "port": port} for port in range(8000, 8010)]
+    for index in range(500):
+        await pods.client.create(SERVICES, "default", {"metadata": {"name": f"s{index:060}"}, "spec": {"ports": ports}})
+    await pods.create(name="unlinked", enableServiceLinks=False)
+    await pods.create()
+    assert "argument list too long" in await describe_start(pods)
+    assert await describe_start(pods, "unlinked") == STARTS

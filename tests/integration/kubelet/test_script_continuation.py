@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator
 from pathlib import Path
 from typing import Any
 
@@ -13,6 +12,8 @@ from kube32_sim.client import CONFIG_MAPS, Resource
 from tests.support.pod_cluster import PodCluster, container, running_pod_cluster
 from tests.support.scripts import EMPTY_DIR, KEEP, SHARED, Execution, create_job, execute, list_notices, script
 from tests.support.snapshots import load_objects, save_all
+
+pytestmark = pytest.mark.pod_cluster(on_unsimulated="fail")
 
 CLAIMS = Resource("", "v1", "persistentvolumeclaims")
 HEALTHY = {"exec": {"command": ["cat", "/tmp/healthy"]}, "periodSeconds": 5, "initialDelaySeconds": 5}
@@ -50,12 +51,6 @@ PODS_WITH_STATE: dict[str, JsonObject] = {
         "volumes": EMPTY_DIR,
     },
 }
-
-
-@pytest.fixture
-async def pods() -> AsyncIterator[PodCluster]:
-    async with running_pod_cluster(on_unsimulated="fail") as cluster:
-        yield cluster
 
 
 async def prepare(pods: PodCluster) -> None:

@@ -13,7 +13,7 @@ from kube32_sim.client import PODS
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.kubelet.runtime.scripts import runner
 from kube32_sim.shell import Session
-from tests.support.pod_cluster import running_pod_cluster
+from tests.support.pod_cluster import PodCluster, running_pod_cluster
 from tests.support.scripts import EMPTY_DIR, SHARED, list_notices, script
 from tests.support.waiting import eventually
 
@@ -66,12 +66,11 @@ async def test_history_depends_neither_on_the_slices_nor_on_their_speed(monkeypa
     assert await record_history() == expected
 
 
-async def test_script_runs_until_it_blocks_before_another_continues() -> None:
-    async with running_pod_cluster() as pods:
-        first = script(f"sleep 1; echo a >> /shared/f; {count_to(1000)}; echo b >> /shared/f", "first", **SHARED)
-        await pods.create(first, script("sleep 1; cat /shared/f", **SHARED), volumes=EMPTY_DIR, restartPolicy="Never")
-        await pods.advance(1)
-        assert await pods.read_log() == "a\nb\n"
+async def test_script_runs_until_it_blocks_before_another_continues(pods: PodCluster) -> None:
+    first = script(f"sleep 1; echo a >> /shared/f; {count_to(1000)}; echo b >> /shared/f", "first", **SHARED)
+    await pods.create(first, script("sleep 1; cat /shared/f", **SHARED), volumes=EMPTY_DIR, restartPolicy="Never")
+    await pods.advance(1)
+    assert await pods.read_log() == "a\nb\n"
 
 
 @pytest.mark.parametrize("clock", ["real", "ticking", "virtual"])
@@ -92,10 +91,9 @@ async def test_requests_are_served_while_a_script_computes(clock: str) -> None:
 
 
 @pytest.mark.slow
-async def test_loop_of_50_000_iterations_is_within_the_limit() -> None:
-    async with running_pod_cluster() as pods:
-        await pods.create(script(f"{count_to(50_000)}; exit 3"), restartPolicy="Never")
-        assert await pods.get_state() == "Error:3"
+async def test_loop_of_50_000_iterations_is_within_the_limit(pods: PodCluster) -> None:
+    await pods.create(script(f"{count_to(50_000)}; exit 3"), restartPolicy="Never")
+    assert await pods.get_state() == "Error:3"
 
 
 @pytest.mark.parametrize(
@@ -116,18 +114,17 @@ async def test_runaway_script_affects_only_its_own_container(text: str) -> None:
         assert await pods.get_state() in ("NotSimulated:127", "Completed:0" if "seq" in text else "")
 
 
-async def test_files_of_all_pods_share_one_limit_and_are_freed_with_their_pods() -> None:
-    async with running_pod_cluster() as pods:
-        quota = pods.cluster.runtime.get_script_runner().budget.files
-        quota.limit = 1 << 20
-        text = "yes | head -c 300000 > /tmp/a; cp /tmp/a /shared/a; sleep infinity"
-        for name in "ab":
-            await pods.create(script(text, **SHARED), name=name, volumes=EMPTY_DIR)
-        (notice,) = await list_notices(pods)
-        assert "the files of all containers exceed the limit" in notice
-        for name in "ab":
-            await pods.delete(name, gracePeriodSeconds=0)
-        assert quota.used == 0
+async def test_files_of_all_pods_share_one_limit_and_are_freed_with_their_pods(pods: PodCluster) -> None:
+    quota = pods.cluster.runtime.get_script_runner().budget.files
+    quota.limit = 1 << 20
+    text = "yes | head -c 300000 > /tmp/a; cp /tmp/a /shared/a; sleep infinity"
+    for name in "ab":
+        await pods.create(script(text, **SHARED), name=name, volumes=EMPTY_DIR)
+    (notice,) = await list_notices(pods)
+    assert "the files of all containers exceed the limit" in notice
+    for name in "ab":
+        await pods.delete(name, gracePeriodSeconds=0)
+    assert quota.used == 0
 
 
 async def test_bug_in_the_shell_affects_only_its_container(monkeypatch: pytest.MonkeyPatch) -> None:

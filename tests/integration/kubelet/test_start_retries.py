@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator
-
 import pytest
 
 from kube32_sim.apimachinery.errors import ApiError
@@ -41,11 +39,9 @@ SETUP_FAILURES = [
 ]
 
 
-@pytest.fixture
-async def pods() -> AsyncIterator[PodCluster]:
-    async with running_pod_cluster() as cluster:
-        await create_sources(cluster)
-        yield cluster
+@pytest.fixture(autouse=True)
+async def sources(pods: PodCluster) -> None:
+    await create_sources(pods)
 
 
 async def start(pods: PodCluster, pod: JsonObject, name: str = "p") -> str:
@@ -203,13 +199,13 @@ async def test_pod_waits_for_what_was_deleted_after_its_creation(
     assert (await describe_start(pods)).endswith(f'"{name}" not found')
 
 
-async def test_node_rejects_a_pod_that_does_not_tolerate_its_no_execute_taint() -> None:
-    async with running_pod_cluster(controllers="*,-taint-eviction") as pods:
-        taints = [{"key": "a", "value": "b", "effect": "NoExecute"}, {"key": "c", "effect": "NoSchedule"}]
-        await pods.client.patch(NODES, "", NODE, {"spec": {"taints": taints}})
-        for value, outcome in (("b", STARTS), ("other", "TaintToleration")):
-            pod = unnamed_pod(spec={"nodeName": NODE, "tolerations": [{"key": "a", "value": value}]})
-            assert await start(pods, pod, value) == outcome
+@pytest.mark.pod_cluster(controllers="*,-taint-eviction")
+async def test_node_rejects_a_pod_that_does_not_tolerate_its_no_execute_taint(pods: PodCluster) -> None:
+    taints = [{"key": "a", "value": "b", "effect": "NoExecute"}, {"key": "c", "effect": "NoSchedule"}]
+    await pods.client.patch(NODES, "", NODE, {"spec": {"taints": taints}})
+    for value, outcome in (("b", STARTS), ("other", "TaintToleration")):
+        pod = unnamed_pod(spec={"nodeName": NODE, "tolerations": [{"key": "a", "value": value}]})
+        assert await start(pods, pod, value) == outcome
 
 
 async def create_claim(pods: PodCluster, name: str, path: str, mode: str = "Filesystem") -> JsonObject:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator
 from typing import Any
 
 import pytest
@@ -11,15 +10,11 @@ from kube32_sim.client import PODS, Resource
 from tests.support.pod_cluster import PodCluster, container, running_pod_cluster
 from tests.support.scripts import KEEP, script
 
+pytestmark = pytest.mark.pod_cluster(pod_start_latency=None, pod_stop_latency=None)
+
 CREATING = "Pending ContainerCreating"
 HTTP = {"httpGet": {"port": 80}}
 SIDECAR = container("proxy", restartPolicy="Always")
-
-
-@pytest.fixture
-async def pods() -> AsyncIterator[PodCluster]:
-    async with running_pod_cluster(pod_start_latency=None, pod_stop_latency=None) as cluster:
-        yield cluster
 
 
 def with_post_start(name: str, *command: str) -> dict[str, Any]:

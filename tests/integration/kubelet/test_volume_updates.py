@@ -2,24 +2,20 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator
-
 import pytest
 
 from kube32_sim.client import CONFIG_MAPS, PODS, SECRETS
-from tests.support.pod_cluster import PodCluster, running_pod_cluster
+from tests.support.pod_cluster import PodCluster
 from tests.support.pod_starts import SECRET, create_sources, mount, unnamed_pod
 from tests.support.scripts import execute
 
 
-@pytest.fixture
-async def pods() -> AsyncIterator[PodCluster]:
-    async with running_pod_cluster() as cluster:
-        await create_sources(cluster)
-        optional = mount("/optional", {"configMap": {"name": "later", "optional": True}})
-        pod = unnamed_pod(mount("/secret", SECRET), mount("/fixed", SECRET, subPath="password"), optional)
-        await cluster.create(**pod["spec"])
-        yield cluster
+@pytest.fixture(autouse=True)
+async def pod_with_mounts(pods: PodCluster) -> None:
+    await create_sources(pods)
+    optional = mount("/optional", {"configMap": {"name": "later", "optional": True}})
+    pod = unnamed_pod(mount("/secret", SECRET), mount("/fixed", SECRET, subPath="password"), optional)
+    await pods.create(**pod["spec"])
 
 
 async def set_password(pods: PodCluster, value: str) -> None:
