@@ -20,6 +20,11 @@ def container(name: str = "main", **fields: Any) -> JsonObject:
     return {"name": name, "image": f"{name}:1", **fields}
 
 
+def sim_annotations(**values: str) -> JsonObject:
+    """Build metadata with `sim.kube32.io` annotations, as in `sim_annotations(run_seconds="5")`."""
+    return {"annotations": {f"sim.kube32.io/{key.replace('_', '-')}": value for key, value in values.items()}}
+
+
 def _format_state(state: JsonObject) -> str:
     if "terminated" in state:
         return f"{state['terminated']['reason']}:{state['terminated']['exitCode']}"
@@ -110,8 +115,20 @@ class PodCluster:
         await self.client.delete(PODS, "default", name, options=options)
         await self.cluster.settle()
 
+    async def get_pod(self, name: str = "p") -> JsonObject:
+        return await self.client.get(PODS, "default", name)
+
+    async def list_phases(self) -> list[str]:
+        """Return the sorted phases of all pods."""
+        return sorted(pod["status"]["phase"] for pod in (await self.client.list(PODS)).items)
+
+    async def list_events(self, name: str = "p", reason: str = "") -> list[JsonObject]:
+        """Return the Events about a pod or node, optionally only those with one reason."""
+        events = await self.client.list(EVENTS, "default", field_selector=f"involvedObject.name={name}")
+        return [event for event in events.items if reason in ("", event["reason"])]
+
     async def get_status(self, name: str = "p") -> JsonObject:
-        status: JsonObject = (await self.client.get(PODS, "default", name))["status"]
+        status: JsonObject = (await self.get_pod(name))["status"]
         return status
 
     async def get_container(self, container_name: str = "main", name: str = "p") -> JsonObject:

@@ -15,11 +15,24 @@ from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.quantity import parse_value
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import EPOCH, parse_time
-from kube32_sim.apis.sim.annotations import CPU_USAGE, FAULT
-from kube32_sim.client import AUTOSCALERS, DEPLOYMENTS, EVENTS, JOBS, LEASES, NODES, PODS, Resource
+from kube32_sim.apis.sim.annotations import CPU_USAGE
+from kube32_sim.client import (
+    AUTOSCALERS,
+    CONFIG_MAPS,
+    CRON_JOBS,
+    DEPLOYMENTS,
+    EVENTS,
+    JOBS,
+    LEASES,
+    NODES,
+    PODS,
+    QUOTAS,
+    Resource,
+)
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.kubelet.pods.admission_retry import AdmissionRetries
 from kube32_sim.storage.objects import Event
+from tests.support.node_health import set_node_fault
 from tests.support.objects import container, deployment, job, pod, pod_spec
 from tests.support.policies import binding, policy
 from tests.support.seeds import seeds
@@ -28,9 +41,6 @@ PROFILES = ("kube32", "kubernetes")
 MONTH = 30 * 86400
 STEPS = 16
 LEASE_NAMESPACE = "kube-node-lease"
-CONFIG_MAPS = Resource("", "v1", "configmaps")
-QUOTAS = Resource("", "v1", "resourcequotas")
-CRON_JOBS = Resource("batch", "v1", "cronjobs")
 POLICIES = Resource("admissionregistration.k8s.io", "v1", "validatingadmissionpolicies")
 BINDINGS = Resource("admissionregistration.k8s.io", "v1", "validatingadmissionpolicybindings")
 FAULTS = ("stopped", "partitioned", "brownout:90s", "slow:2s", "slow:9s")
@@ -71,12 +81,12 @@ class Scenario:
         self.tasks: list[asyncio.Task[None]] = []
 
     async def set_fault(self) -> None:
-        await self._annotate_node(self.rng.choice(self.nodes), self.rng.choice(FAULTS))
+        await set_node_fault(self.cluster, self.rng.choice(self.nodes), self.rng.choice(FAULTS))
 
     async def heal(self) -> None:
         for name in self.nodes:
             with suppress(ApiError):
-                await self._annotate_node(name, None)
+                await set_node_fault(self.cluster, name, None)
 
     async def set_fault_during_advance(self) -> None:
         name = self.rng.choice(self.nodes)
@@ -91,12 +101,9 @@ class Scenario:
                 await self.cluster.clock.task_counter.wait_for_others()
                 self.record_state()
             with suppress(ApiError):
-                await self._annotate_node(name, fault)
+                await set_node_fault(self.cluster, name, fault)
 
         self.tasks.append(self.cluster.clock.spawn(inject(), "delayed fault"))
-
-    async def _annotate_node(self, name: str, fault: str | None) -> None:
-        await self.client.patch(NODES, "", name, {"metadata": {"annotations": {FAULT: fault}}})
 
     async def change_lease(self) -> None:
         name = self.rng.choice(self.nodes)
@@ -260,7 +267,7 @@ async def test_idle_cluster_has_no_timers_other_than_heartbeats(profile: str, fa
             await cluster.client.create(AUTOSCALERS, "default", build_autoscaler())
         await cluster.advance("1m")
         name = (await list_node_names(cluster))[-1]
-        await cluster.client.patch(NODES, "", name, {"metadata": {"annotations": {FAULT: fault}}})
+        await set_node_fault(cluster, name, fault)
         await cluster.advance("3h")
         fired = []
         run_timer = cluster.clock.crashes.run_timer
@@ -440,17 +447,14 @@ async def test_pod_with_paused_retries_starts_at_the_same_time_as_a_polling_one(
 async def test_pod_that_waits_for_memory_starts_during_a_partition() -> None:
     async with Cluster(clock="virtual") as cluster:
         spec = {"nodeName": "esp32-node-02", "restartPolicy": "Never"}
-        await cluster.client.create(
-            PODS, "default", pod("first", spec=spec, annotations={"sim.kube32.io/run-seconds": "200"})
-        )
-        await cluster.client.create(
-            PODS, "default", pod("second", spec=spec, annotations={"sim.kube32.io/run-seconds": "1000"})
-        )
+        for name, seconds in (("first", "200"), ("second", "1000")):
+            annotations = {"sim.kube32.io/run-seconds": seconds}
+            await cluster.client.create(PODS, "default", pod(name, spec=spec, annotations=annotations))
         await cluster.advance(100)
         assert (await cluster.client.get(PODS, "default", "second"))["status"]["phase"] == "Pending"
-        await cluster.client.patch(NODES, "", "esp32-node-02", {"metadata": {"annotations": {FAULT: "partitioned"}}})
+        await set_node_fault(cluster, "esp32-node-02", "partitioned")
         await cluster.advance(200)
-        await cluster.client.patch(NODES, "", "esp32-node-02", {"metadata": {"annotations": {FAULT: None}}})
+        await set_node_fault(cluster, "esp32-node-02", None)
         await cluster.advance(10)
         (status,) = (await cluster.client.get(PODS, "default", "second"))["status"]["containerStatuses"]
         assert parse_time(status["state"]["running"]["startedAt"]) <= EPOCH + 205

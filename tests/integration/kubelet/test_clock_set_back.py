@@ -2,15 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import AsyncIterator, Callable
 from typing import Any
 
 import pytest
 
-from kube32_sim.apimachinery.util.clock import VirtualClock, parse_time
+from kube32_sim.apimachinery.util.clock import VirtualClock
 from kube32_sim.apiserver.loopback import LocalClient
-from kube32_sim.client import LEASES, NODES
 from kube32_sim.cluster.cluster import Cluster
+from tests.support.node_health import get_ready_condition, get_ready_status, get_renew_time, set_node_fault
 
 HOUR = 3600.0
 
@@ -44,10 +44,13 @@ class AdjustableClock(VirtualClock):
 
 
 @pytest.fixture(params=["heartbeat writer", "regular writes"])
-def heartbeats(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> None:
+async def cluster(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Cluster]:
     monkeypatch.setattr("kube32_sim.cluster.dependencies.VirtualClock", AdjustableClock)
     if request.param == "regular writes":
         monkeypatch.setattr(LocalClient, "heartbeat_writer", lambda *_: None)
+    async with Cluster(nodes=2, clock="virtual") as started:
+        await started.advance(60)
+        yield started
 
 
 def set_back(cluster: Cluster) -> None:
@@ -55,56 +58,33 @@ def set_back(cluster: Cluster) -> None:
     cluster.clock.behind += HOUR
 
 
-async def lease_renew_time(cluster: Cluster, name: str) -> float:
-    lease = await cluster.client.get(LEASES, "kube-node-lease", name)
-    return parse_time(lease["spec"]["renewTime"])
-
-
-async def ready(cluster: Cluster, name: str) -> tuple[str, str]:
-    """Return the status and lastHeartbeatTime of a node's Ready condition."""
-    node = await cluster.client.get(NODES, "", name)
-    (condition,) = [item for item in node["status"]["conditions"] if item["type"] == "Ready"]
-    return condition["status"], condition["lastHeartbeatTime"]
-
-
-@pytest.mark.usefixtures("heartbeats")
-async def test_heartbeats_continue_after_clock_jump() -> None:
-    async with Cluster(nodes=2, clock="virtual") as cluster:
-        await cluster.advance(60)
-        set_back(cluster)
-        before = await ready(cluster, "esp32-node-01")
-        for _ in range(6):
-            await cluster.advance(10)
-            status, heartbeat_time = await ready(cluster, "esp32-node-01")
-            assert status == "True"
-            assert heartbeat_time != before[1]
-            assert 0 <= cluster.clock.now() - await lease_renew_time(cluster, "esp32-node-01") <= 5
-            before = status, heartbeat_time
+async def test_heartbeats_continue_after_clock_jump(cluster: Cluster) -> None:
+    set_back(cluster)
+    before = await get_ready_condition(cluster, "esp32-node-01")
+    for _ in range(6):
+        await cluster.advance(10)
+        ready = await get_ready_condition(cluster, "esp32-node-01")
+        assert ready["status"] == "True"
+        assert ready["lastHeartbeatTime"] != before["lastHeartbeatTime"]
+        assert 0 <= cluster.clock.now() - await get_renew_time(cluster, "esp32-node-01") <= 5
+        before = ready
 
 
 @pytest.mark.sample(2)
-@pytest.mark.usefixtures("heartbeats")
 @pytest.mark.parametrize("seconds_before_jump", [0.0, 7.0])
-async def test_node_lost_just_before_clock_jump_is_detected(seconds_before_jump: float) -> None:
-    async with Cluster(nodes=2, clock="virtual") as cluster:
-        await cluster.advance(60)
-        patch = {"metadata": {"annotations": {"sim.kube32.io/fault": "partitioned"}}}
-        await cluster.client.patch(NODES, "", "esp32-node-01", patch)
-        await cluster.advance(seconds_before_jump)
-        set_back(cluster)
-        await cluster.advance(31)  # two lease durations, because earlier observations are discarded
-        assert (await ready(cluster, "esp32-node-01"))[0] == "Unknown"
-        assert (await ready(cluster, "esp32-node-02"))[0] == "True"
+async def test_node_lost_just_before_clock_jump_is_detected(cluster: Cluster, seconds_before_jump: float) -> None:
+    await set_node_fault(cluster, "esp32-node-01", "partitioned")
+    await cluster.advance(seconds_before_jump)
+    set_back(cluster)
+    await cluster.advance(31)  # two lease durations, because earlier observations are discarded
+    assert await get_ready_status(cluster, "esp32-node-01") == "Unknown"
+    assert await get_ready_status(cluster, "esp32-node-02") == "True"
 
 
-@pytest.mark.usefixtures("heartbeats")
-async def test_node_lost_after_clock_jump_is_detected_on_time() -> None:
-    async with Cluster(nodes=2, clock="virtual") as cluster:
-        await cluster.advance(60)
-        set_back(cluster)
-        await cluster.advance(60)
-        patch = {"metadata": {"annotations": {"sim.kube32.io/fault": "partitioned"}}}
-        await cluster.client.patch(NODES, "", "esp32-node-01", patch)
-        await cluster.advance(16)
-        assert (await ready(cluster, "esp32-node-01"))[0] == "Unknown"
-        assert (await ready(cluster, "esp32-node-02"))[0] == "True"
+async def test_node_lost_after_clock_jump_is_detected_on_time(cluster: Cluster) -> None:
+    set_back(cluster)
+    await cluster.advance(60)
+    await set_node_fault(cluster, "esp32-node-01", "partitioned")
+    await cluster.advance(16)
+    assert await get_ready_status(cluster, "esp32-node-01") == "Unknown"
+    assert await get_ready_status(cluster, "esp32-node-02") == "True"

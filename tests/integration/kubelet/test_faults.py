@@ -6,18 +6,15 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.client import DAEMONSETS, DEPLOYMENTS, JOBS, NODES, PODS, Resource
+from kube32_sim.client import DAEMONSETS, DEPLOYMENTS, JOBS, PODS, Resource
 from kube32_sim.cluster.cluster import Cluster
+from tests.support.node_health import set_node_fault
 
 WORKLOADS: list[tuple[Resource, str, dict[str, Any]]] = [
     (DEPLOYMENTS, "Deployment", {"replicas": 2, "selector": {"matchLabels": {"app": "x"}}}),
     (DAEMONSETS, "DaemonSet", {"selector": {"matchLabels": {"app": "x"}}}),
     (JOBS, "Job", {"parallelism": 2, "completions": 2}),
 ]
-
-
-async def annotate(cluster: Cluster, fault: str | None) -> None:
-    await cluster.client.patch(NODES, "", "linux-0", {"metadata": {"annotations": {"sim.kube32.io/fault": fault}}})
 
 
 async def running_pods(cluster: Cluster) -> dict[str, str]:
@@ -46,10 +43,10 @@ async def test_containers_restart_after_node_power_cycle(
         before = await running_pods(cluster)
         assert sorted(before.values()) == ["linux-0", "linux-1"]
 
-        await annotate(cluster, "stopped")
+        await set_node_fault(cluster, "linux-0", "stopped")
         await cluster.advance(downtime)
         assert await running_pods(cluster) == before
-        await annotate(cluster, None)
+        await set_node_fault(cluster, "linux-0", None)
         await cluster.settle()
         assert await running_pods(cluster) == before
         pods = (await cluster.client.list(PODS, "default")).items

@@ -4,60 +4,45 @@ from collections.abc import AsyncIterator
 from typing import Any
 
 import pytest
-import pytest_asyncio
 
-from kube32_sim.apimachinery.util.clock import VirtualClock, parse_time
-from kube32_sim.client import EVENTS, LEASES, NODES, PODS
+from kube32_sim.apimachinery.util.clock import parse_time
+from kube32_sim.client import LEASES, NAMESPACES, NODES, PODS
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.kubelet.kubelet import Kubelet
 from kube32_sim.kubelet.node.heartbeats import USAGE_REPORT_DELAY
 from kube32_sim.kubelet.node_types import get_builtin_node_types
-from kube32_sim.options import ServeOptions
+from tests.support.node_health import get_ready_condition, get_renew_time, set_node_fault
+from tests.support.objects import named_pod
+from tests.support.pod_cluster import PodCluster, container, sim_annotations
 
 NODE = "bench-0"
 on_linux = pytest.mark.parametrize("harness", ["linux"], indirect=True)
 
 
-class KubeletHarness:
+class KubeletHarness(PodCluster):
     """One kubelet on a cluster without controllers, with shortcuts for tests."""
 
     def __init__(self, cluster: Cluster, node_type: str) -> None:
+        super().__init__(cluster)
         self.node_type = get_builtin_node_types()[node_type]
         self.pod_memory = "32Mi" if node_type == "linux" else "32Ki"
-        assert isinstance(cluster.clock, VirtualClock)
         self.clock = cluster.clock
-        self.client = cluster.client
-        self.ids = cluster.ids
-        self.kubelet = self.new_kubelet()
 
-    def new_kubelet(self) -> Kubelet:
-        return Kubelet(self.client, self.clock, self.ids, NODE, self.node_type)
+    async def start_kubelet(self) -> None:
+        self.kubelet = Kubelet(self.client, self.clock, self.cluster.ids, NODE, self.node_type)
+        self.kubelet.start()
+        await self.clock.settle()
 
     async def run_pod(self, name: str, annotations: dict[str, str] | None = None, **spec: Any) -> None:
         """Create a pod on the node and let the cluster settle. Annotation keys omit their prefix."""
         requests = spec.pop("requests", {"memory": self.pod_memory})
-        container = {"name": "app", "image": "app:1", "resources": {"requests": requests, "limits": requests}}
-        prefixed = {f"sim.kube32.io/{key}": value for key, value in (annotations or {}).items()}
-        metadata = {"name": name, "annotations": prefixed, **spec.pop("metadata", {})}
-        pod = {
-            "apiVersion": "v1",
-            "kind": "Pod",
-            "metadata": metadata,
-            "spec": {"nodeName": NODE, "containers": [container], **spec},
-        }
-        await self.client.create(PODS, "default", pod)
-        await self.clock.settle()
-
-    async def pod(self, name: str) -> dict[str, Any]:
-        return await self.client.get(PODS, "default", name)
+        main = container(resources={"requests": requests, "limits": requests})
+        metadata = sim_annotations(**annotations or {}) | spec.pop("metadata", {})
+        await self.create(main, name=name, metadata=metadata, nodeName=NODE, **spec)
 
     async def phase(self, name: str) -> str:
         listed = await self.client.list(PODS, "default", field_selector=f"metadata.name={name}")
         return str(listed.items[0]["status"]["phase"]) if listed.items else "gone"
-
-    async def delete(self, name: str) -> None:
-        await self.client.delete(PODS, "default", name)
-        await self.clock.settle()
 
     async def node(self) -> dict[str, Any]:
         return await self.client.get(NODES, "", NODE)
@@ -65,26 +50,19 @@ class KubeletHarness:
     async def allocatable(self, resource: str = "memory") -> str:
         return str((await self.node())["status"]["allocatable"][resource])
 
-    async def renew_time(self) -> float:
-        lease = await self.client.get(LEASES, "kube-node-lease", NODE)
-        return parse_time(lease["spec"]["renewTime"])
-
     async def set_fault(self, fault: str | None) -> None:
-        await self.client.patch(NODES, "", NODE, {"metadata": {"annotations": {"sim.kube32.io/fault": fault}}})
+        await set_node_fault(self.cluster, NODE, fault)
         await self.clock.settle()
 
     async def events(self, name: str) -> list[tuple[str, int]]:
-        listed = await self.client.list(EVENTS, "default")
-        return sorted((e["reason"], e["count"]) for e in listed.items if e["involvedObject"]["name"] == name)
+        return sorted((event["reason"], event["count"]) for event in await self.list_events(name))
 
 
-@pytest_asyncio.fixture
+@pytest.fixture
 async def harness(request: pytest.FixtureRequest) -> AsyncIterator[KubeletHarness]:
-    options = ServeOptions(port=0, clock="virtual", nodes=0, controllers="none")
-    async with Cluster(options) as cluster:
+    async with Cluster(clock="virtual", nodes=0, controllers="none") as cluster:
         harness = KubeletHarness(cluster, getattr(request, "param", "esp32-s3"))
-        harness.kubelet.start()
-        await harness.clock.settle()
+        await harness.start_kubelet()
         yield harness
         await harness.kubelet.stop()
 
@@ -92,19 +70,19 @@ async def harness(request: pytest.FixtureRequest) -> AsyncIterator[KubeletHarnes
 async def test_kubelet_registers_and_renews_lease_every_five_seconds(harness: KubeletHarness) -> None:
     node = await harness.node()
     assert node["metadata"]["labels"]["kube32.io/board"] == "esp32-s3"
-    assert await harness.renew_time() == harness.clock.now()
+    assert await get_renew_time(harness.cluster, NODE) == harness.clock.now()
     lease = await harness.client.get(LEASES, "kube-node-lease", NODE)
     assert lease["spec"]["leaseDurationSeconds"] == 15
     assert lease["metadata"]["ownerReferences"][0]["uid"] == node["metadata"]["uid"]
     for _ in range(20):
         await harness.clock.advance(5.0)
-        assert harness.clock.now() - await harness.renew_time() <= 5.0
+        assert harness.clock.now() - await get_renew_time(harness.cluster, NODE) <= 5.0
 
 
 async def test_node_status_is_reported_every_ten_seconds(harness: KubeletHarness) -> None:
     for _ in range(10):
         await harness.clock.advance(10.0)
-        (ready,) = [c for c in (await harness.node())["status"]["conditions"] if c["type"] == "Ready"]
+        ready = await get_ready_condition(harness.cluster, NODE)
         assert harness.clock.now() - parse_time(ready["lastHeartbeatTime"]) <= 10.0
 
 
@@ -124,7 +102,7 @@ async def test_running_pod_reduces_allocatable(harness: KubeletHarness) -> None:
     assert await harness.allocatable() == "288Ki"
     await harness.run_pod("a", requests={"memory": "32Ki", "esp32.io/gpio": "4"})
     await harness.clock.advance(USAGE_REPORT_DELAY)
-    status = (await harness.pod("a"))["status"]
+    status = await harness.get_status("a")
     assert status["phase"] == "Running"
     assert status["podIP"] == status["hostIP"]
     assert status["hostIP"] == (await harness.node())["status"]["addresses"][0]["address"]
@@ -136,26 +114,26 @@ async def test_running_pod_reduces_allocatable(harness: KubeletHarness) -> None:
 async def test_node_status_is_written_after_pod_status(harness: KubeletHarness) -> None:
     await harness.run_pod("a")
     await harness.clock.advance(USAGE_REPORT_DELAY)
-    pod, node = await harness.pod("a"), await harness.node()
+    pod, node = await harness.get_pod("a"), await harness.node()
     assert int(node["metadata"]["resourceVersion"]) > int(pod["metadata"]["resourceVersion"])
 
 
 async def test_idle_kubelet_does_not_rewrite_pod(harness: KubeletHarness) -> None:
     await harness.run_pod("a")
-    before = (await harness.pod("a"))["metadata"]["resourceVersion"]
+    before = (await harness.get_pod("a"))["metadata"]["resourceVersion"]
     await harness.clock.advance(120.0)
-    assert (await harness.pod("a"))["metadata"]["resourceVersion"] == before
+    assert (await harness.get_pod("a"))["metadata"]["resourceVersion"] == before
 
 
 @on_linux
 async def test_pod_ips_are_unique_and_reused(harness: KubeletHarness) -> None:
     for name in ("a", "b"):
         await harness.run_pod(name)
-    first, second = [(await harness.pod(name))["status"]["podIP"] for name in ("a", "b")]
+    first, second = [(await harness.get_status(name))["podIP"] for name in ("a", "b")]
     assert first != second
     await harness.delete("a")
     await harness.run_pod("c")
-    assert (await harness.pod("c"))["status"]["podIP"] == first
+    assert (await harness.get_status("c"))["podIP"] == first
 
 
 async def test_deleted_pod_is_stopped_and_removed(harness: KubeletHarness) -> None:
@@ -181,7 +159,7 @@ async def test_annotations_control_readiness_and_exit(harness: KubeletHarness) -
     await harness.run_pod("a", {"run-seconds": "30", "ready-after-seconds": "10"}, restartPolicy="Never")
     for seconds, phase, ready in ((9.0, "Running", False), (1.0, "Running", True), (20.0, "Succeeded", False)):
         await harness.clock.advance(seconds)
-        status = (await harness.pod("a"))["status"]
+        status = await harness.get_status("a")
         assert (status["phase"], status["containerStatuses"][0]["ready"]) == (phase, ready)
     assert await harness.allocatable() == "288Ki"
 
@@ -194,7 +172,7 @@ async def test_run_seconds_added_later_does_not_apply_retroactively(harness: Kub
     annotations = {"sim.kube32.io/run-seconds": "1", "sim.kube32.io/exit-code": "1"}
     await harness.client.patch(PODS, "default", "a", {"metadata": {"annotations": annotations}})
     await harness.clock.settle()
-    (status,) = (await harness.client.get(PODS, "default", "a"))["status"]["containerStatuses"]
+    status = await harness.get_container(name="a")
     assert status["restartCount"] == 1
     assert parse_time(status["lastState"]["terminated"]["finishedAt"]) == patched_at
     assert parse_time(status["state"]["running"]["startedAt"]) == patched_at
@@ -203,12 +181,12 @@ async def test_run_seconds_added_later_does_not_apply_retroactively(harness: Kub
 async def test_pod_in_backoff_does_not_reduce_allocatable(harness: KubeletHarness) -> None:
     await harness.run_pod("a", {"run-seconds": "2", "exit-code": "1"})
     await harness.clock.advance(2.5)
-    (container,) = (await harness.pod("a"))["status"]["containerStatuses"]
-    assert container["state"]["waiting"]["reason"] == "CrashLoopBackOff"
+    status = await harness.get_container(name="a")
+    assert status["state"]["waiting"]["reason"] == "CrashLoopBackOff"
     assert await harness.allocatable() == "288Ki"
     await harness.clock.advance(9.6 + USAGE_REPORT_DELAY)
-    (container,) = (await harness.pod("a"))["status"]["containerStatuses"]
-    assert container["restartCount"] == 1
+    status = await harness.get_container(name="a")
+    assert status["restartCount"] == 1
     assert await harness.allocatable() == "256Ki"
     assert await harness.events("a") == [("BackOff", 1), ("Created", 2), ("Pulled", 2), ("Started", 2)]
 
@@ -217,7 +195,7 @@ async def test_pod_in_backoff_does_not_reduce_allocatable(harness: KubeletHarnes
 async def test_pod_exceeding_free_memory_is_rejected(harness: KubeletHarness) -> None:
     await harness.run_pod("a", requests={"memory": "10Gi"})
     await harness.run_pod("b", requests={"memory": "10Gi"})
-    status = (await harness.pod("b"))["status"]
+    status = await harness.get_status("b")
     assert (status["phase"], status["reason"]) == ("Failed", "OutOfmemory")
     assert status["message"].startswith("Pod was rejected: Node didn't have enough resource: memory, ")
     assert await harness.events("b") == [("OutOfmemory", 1)]
@@ -229,23 +207,21 @@ async def test_pod_exceeding_free_memory_is_rejected(harness: KubeletHarness) ->
 async def test_resize_counts_in_admission_without_restart(harness: KubeletHarness) -> None:
     await harness.run_pod("a", requests={"memory": "32Ki"})
     resources = {"requests": {"memory": "15Gi"}, "limits": {"memory": "15Gi"}}
-    bigger = {"spec": {"containers": [{"name": "app", "resources": resources}]}}
+    bigger = {"spec": {"containers": [{"name": "main", "resources": resources}]}}
     await harness.client.patch(PODS, "default", "a", bigger, subresource="resize", kind="strategic")
     await harness.clock.settle()
     await harness.run_pod("b")
     assert await harness.phase("b") == "Failed"
-    assert (await harness.pod("a"))["status"]["containerStatuses"][0]["restartCount"] == 0
+    assert (await harness.get_status("a"))["containerStatuses"][0]["restartCount"] == 0
 
 
 async def test_restarted_kubelet_resumes_pods(harness: KubeletHarness) -> None:
     await harness.run_pod("a", {"run-seconds": "60"}, restartPolicy="Never")
-    before = await harness.pod("a")
+    before = await harness.get_pod("a")
     await harness.kubelet.stop()
     await harness.clock.advance(20.0)
-    harness.kubelet = harness.new_kubelet()
-    harness.kubelet.start()
-    await harness.clock.settle()
-    assert await harness.pod("a") == before
+    await harness.start_kubelet()
+    assert await harness.get_pod("a") == before
     assert await harness.allocatable() == "256Ki"
     await harness.clock.advance(40.0)
     assert await harness.phase("a") == "Succeeded"
@@ -256,9 +232,7 @@ async def test_restarted_kubelet_frees_resources_of_deleted_pods(harness: Kubele
     await harness.clock.advance(USAGE_REPORT_DELAY)
     await harness.kubelet.stop()
     await harness.client.delete(PODS, "default", "a", options={"gracePeriodSeconds": 0})
-    harness.kubelet = harness.new_kubelet()
-    harness.kubelet.start()
-    await harness.clock.settle()
+    await harness.start_kubelet()
     assert await harness.allocatable() == "288Ki"
 
 
@@ -266,9 +240,7 @@ async def test_pod_deleted_before_admission_is_never_started(harness: KubeletHar
     await harness.kubelet.stop()
     await harness.run_pod("a")
     await harness.delete("a")
-    harness.kubelet = harness.new_kubelet()
-    harness.kubelet.start()
-    await harness.clock.settle()
+    await harness.start_kubelet()
     assert await harness.phase("a") == "gone"
     assert await harness.events("a") == []
 
@@ -276,13 +248,13 @@ async def test_pod_deleted_before_admission_is_never_started(harness: KubeletHar
 async def test_deleted_lease_is_recreated(harness: KubeletHarness) -> None:
     await harness.client.delete(LEASES, "kube-node-lease", NODE)
     await harness.clock.advance(5.0)
-    assert harness.clock.now() - await harness.renew_time() <= 5.0
+    assert harness.clock.now() - await get_renew_time(harness.cluster, NODE) <= 5.0
 
 
 async def test_externally_modified_lease_is_renewed(harness: KubeletHarness) -> None:
     await harness.client.patch(LEASES, "kube-node-lease", NODE, {"metadata": {"labels": {"a": "b"}}})
     await harness.clock.advance(5.0)
-    assert harness.clock.now() - await harness.renew_time() <= 5.0
+    assert harness.clock.now() - await get_renew_time(harness.cluster, NODE) <= 5.0
     lease = await harness.client.get(LEASES, "kube-node-lease", NODE)
     assert lease["metadata"]["labels"] == {"a": "b"}
 
@@ -305,20 +277,20 @@ async def test_kubelet_restores_ready_condition_immediately(harness: KubeletHarn
     unknown = {"status": {"conditions": [{"type": "Ready", "status": "Unknown", "reason": "NodeStatusUnknown"}]}}
     await harness.client.patch(NODES, "", NODE, unknown, subresource="status", kind="strategic")
     await harness.clock.settle()
-    (ready,) = [c for c in (await harness.node())["status"]["conditions"] if c["type"] == "Ready"]
+    ready = await get_ready_condition(harness.cluster, NODE)
     assert (ready["status"], ready["reason"]) == ("True", "KubeletReady")
 
 
 async def test_partitioned_node_writes_nothing_until_healed(harness: KubeletHarness) -> None:
     await harness.run_pod("a", {"run-seconds": "20"}, restartPolicy="Never")
     await harness.set_fault("partitioned")
-    renewed = await harness.renew_time()
+    renewed = await get_renew_time(harness.cluster, NODE)
     await harness.clock.advance(60.0)
-    assert await harness.renew_time() == renewed
+    assert await get_renew_time(harness.cluster, NODE) == renewed
     assert await harness.phase("a") == "Running"
     await harness.set_fault(None)
-    assert await harness.renew_time() == harness.clock.now()
-    status = (await harness.pod("a"))["status"]
+    assert await get_renew_time(harness.cluster, NODE) == harness.clock.now()
+    status = await harness.get_status("a")
     assert status["phase"] == "Succeeded"
     terminated = status["containerStatuses"][0]["state"]["terminated"]
     assert parse_time(terminated["finishedAt"]) - parse_time(terminated["startedAt"]) == 20
@@ -343,10 +315,10 @@ async def test_power_cycle_deletes_unfinished_pods(harness: KubeletHarness) -> N
     await harness.run_pod("going", terminationGracePeriodSeconds=600)
     await harness.clock.advance(7.0)
     await harness.set_fault("stopped")
-    before = await harness.pod("a")
+    before = await harness.get_pod("a")
     await harness.delete("going")
     await harness.clock.advance(100.0)
-    assert await harness.pod("a") == before
+    assert await harness.get_pod("a") == before
     assert [await harness.phase(name) for name in ("once", "crashing", "going")] == ["Running"] * 3
     await harness.set_fault(None)
     assert [await harness.phase(name) for name in ("a", "once", "crashing", "going")] == ["gone"] * 4
@@ -359,16 +331,16 @@ async def test_power_cycle_keeps_finished_pods_and_starts_new_ones(harness: Kube
     await harness.run_pod("done", {"run-seconds": "1"}, restartPolicy="Never")
     await harness.run_pod("refused", requests={"memory": "1Mi"})
     await harness.clock.advance(5.0)
-    ended = [await harness.pod(name) for name in ("done", "refused")]
+    ended = [await harness.get_pod(name) for name in ("done", "refused")]
     await harness.set_fault("stopped")
     await harness.clock.advance(60.0)
     await harness.run_pod("new", {"run-seconds": "5"}, restartPolicy="Never")
     await harness.clock.advance(60.0)
     assert await harness.phase("new") == "Pending"
     await harness.set_fault(None)
-    assert [await harness.pod(name) for name in ("done", "refused")] == ended
-    (container,) = (await harness.pod("new"))["status"]["containerStatuses"]
-    assert parse_time(container["state"]["running"]["startedAt"]) == harness.clock.now()
+    assert [await harness.get_pod(name) for name in ("done", "refused")] == ended
+    status = await harness.get_container(name="new")
+    assert parse_time(status["state"]["running"]["startedAt"]) == harness.clock.now()
     await harness.clock.advance(5.0)
     assert await harness.phase("new") == "Succeeded"
 
@@ -381,7 +353,7 @@ async def test_power_cycle_fails_pod_held_by_finalizer(harness: KubeletHarness) 
     await harness.set_fault("stopped")
     await harness.clock.advance(100.0)
     await harness.set_fault(None)
-    pod = await harness.pod("a")
+    pod = await harness.get_pod("a")
     assert pod["metadata"]["deletionTimestamp"]
     assert (pod["status"]["phase"], pod["status"]["reason"]) == ("Failed", "Terminated")
     terminated = pod["status"]["containerStatuses"][0]["state"]["terminated"]
@@ -406,24 +378,13 @@ async def test_force_deleted_pod_frees_resources(harness: KubeletHarness) -> Non
     """Eviction clears spec.nodeName, which the kubelet's watch also sees as a deletion."""
     await harness.run_pod("a")
     await harness.clock.advance(USAGE_REPORT_DELAY)
-    await harness.client.delete(PODS, "default", "a", options={"gracePeriodSeconds": 0})
-    await harness.clock.settle()
+    await harness.delete("a", gracePeriodSeconds=0)
     assert await harness.allocatable() == "288Ki"
 
 
 async def test_pods_are_removed_in_terminating_namespace(harness: KubeletHarness) -> None:
-    from kube32_sim.client import NAMESPACES
-
-    await harness.client.create(
-        NAMESPACES, "", {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "short"}}
-    )
-    pod = {
-        "apiVersion": "v1",
-        "kind": "Pod",
-        "metadata": {"name": "a"},
-        "spec": {"nodeName": NODE, "containers": [{"name": "app", "image": "app:1"}]},
-    }
-    await harness.client.create(PODS, "short", pod)
+    await harness.client.create(NAMESPACES, "", {"metadata": {"name": "short"}})
+    await harness.client.create(PODS, "short", named_pod("a", nodeName=NODE))
     await harness.clock.settle()
     await harness.client.delete(NAMESPACES, "", "short")
     await harness.client.delete(PODS, "short", "a")
@@ -433,8 +394,7 @@ async def test_pods_are_removed_in_terminating_namespace(harness: KubeletHarness
 
 async def annotation_warnings(harness: KubeletHarness, name: str) -> list[tuple[str, int]]:
     """Return the annotation name and count of each InvalidAnnotation event."""
-    listed = (await harness.client.list(EVENTS, "default")).items
-    warnings = [e for e in listed if e["reason"] == "InvalidAnnotation" and e["involvedObject"]["name"] == name]
+    warnings = await harness.list_events(name, "InvalidAnnotation")
     assert all(event["type"] == "Warning" for event in warnings)
     return [(event["message"].split()[1].removeprefix("sim.kube32.io/"), event["count"]) for event in warnings]
 
@@ -447,8 +407,7 @@ async def test_invalid_pod_annotations_are_reported_once(harness: KubeletHarness
     await harness.client.patch(PODS, "default", "a", later)
     await harness.clock.advance(60.0)
     await harness.kubelet.stop()
-    harness.kubelet = harness.new_kubelet()
-    harness.kubelet.start()
+    await harness.start_kubelet()
     await harness.clock.advance(60.0)
     assert sorted(await annotation_warnings(harness, "a")) == sorted([*expected, ("exit-code", 1)])
 

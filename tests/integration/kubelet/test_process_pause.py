@@ -6,9 +6,9 @@ import pytest
 
 from kube32_sim import Cluster
 from kube32_sim.apis.core.node_state import is_node_ready
-from kube32_sim.apis.sim.annotations import FAULT
 from kube32_sim.client import NODES
 from kube32_sim.kubelet.node.status import NodeStatusManager
+from tests.support.node_health import set_node_fault
 
 
 @pytest.mark.sample(2)
@@ -19,7 +19,7 @@ async def test_pause_expires_only_the_lease_of_a_failed_node(
 ) -> None:
     async with Cluster(profile=profile, clock="virtual") as cluster:
         _, failed = (node["metadata"]["name"] for node in (await cluster.client.list(NODES)).items)
-        await cluster.client.patch(NODES, "", failed, {"metadata": {"annotations": {FAULT: "stopped"}}})
+        await set_node_fault(cluster, failed, "stopped")
         await cluster.settle()
         not_ready = set()
         cluster.store.subscribe(

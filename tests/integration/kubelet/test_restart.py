@@ -13,11 +13,10 @@ from kube32_sim.client import EVENTS, LEASES, NODES, PODS, SERVICES, Client
 from kube32_sim.client.http import HttpClient
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.kubelet.process import KubeletGroup
+from tests.support.node_health import get_ready_status, set_node_fault
 from tests.support.objects import pod, service
 from tests.support.restart import RestartableCluster, RestartMode
 from tests.support.waiting import eventually
-
-FAULT = "sim.kube32.io/fault"
 
 
 async def status_of(client: Client, name: str) -> JsonObject:
@@ -25,8 +24,8 @@ async def status_of(client: Client, name: str) -> JsonObject:
     return status
 
 
-async def names(cluster: Cluster) -> set[str]:
-    return {item["metadata"]["name"] for item in (await cluster.client.list(PODS, "default")).items}
+def phases(cluster: Cluster) -> dict[str, str]:
+    return {item.name: item.get_object()["status"]["phase"] for item in cluster.store.list(("", "pods"))}
 
 
 @pytest.mark.slow
@@ -50,10 +49,8 @@ async def test_pod_status_is_unchanged_by_restart(tmp_path: Path, mode: RestartM
         await cluster.advance("1s")
         assert await status_of(cluster.client, "steady") == before["steady"]
         assert await status_of(cluster.client, "done") == before["done"]
-        nodes = (await cluster.client.list(NODES)).items
-        assert {
-            ready["status"] for node in nodes for ready in node["status"]["conditions"] if ready["type"] == "Ready"
-        } == {"True"}
+        for node in ("esp32-node-01", "esp32-node-02"):
+            assert await get_ready_status(cluster, node) == "True"
         reasons = {event["reason"] for event in (await cluster.client.list(EVENTS, "default")).items}
         assert not {"NodeNotReady", "Evicted", "Failed"} & reasons
 
@@ -66,9 +63,8 @@ async def test_run_seconds_count_from_container_start_across_restart(tmp_path: P
         body = pod("job", annotations={"sim.kube32.io/run-seconds": "40"}, spec={"restartPolicy": "Never"})
         await server.cluster.client.create(PODS, "default", body)
         await server.cluster.advance(ran)
-        started = (await status_of(server.cluster.client, "job"))["containerStatuses"][0]["state"]["running"][
-            "startedAt"
-        ]
+        (container,) = (await status_of(server.cluster.client, "job"))["containerStatuses"]
+        started = container["state"]["running"]["startedAt"]
         if downtime:
             await (await server.restart("stop", nodes=0)).advance(downtime)
         cluster = await server.restart("crash", nodes=2)
@@ -98,23 +94,23 @@ async def test_terminating_pods_keep_their_prestop_deadline_across_restart(tmp_p
         await server.cluster.advance("15s")
         await client.delete(PODS, "default", "early")
         cluster = await server.restart()
-        assert await names(cluster) == {"early", "late"}
+        assert set(phases(cluster)) == {"early", "late"}
         await cluster.advance("6s")
-        assert await names(cluster) == {"early"}
+        assert set(phases(cluster)) == {"early"}
         await cluster.advance("15s")
-        assert await names(cluster) == set()
+        assert phases(cluster) == {}
 
         await cluster.client.create(PODS, "default", pod("past", spec=spec))
         await cluster.advance("5s")
         await cluster.client.delete(PODS, "default", "past")
         cluster = await server.restart(nodes=0)
         await cluster.advance("5s")  # No kubelet is running to finish the deletion.
-        assert await names(cluster) == {"past"}
+        assert set(phases(cluster)) == {"past"}
         cluster = await server.restart(nodes=2)
         await cluster.advance("14s")
-        assert await names(cluster) == {"past"}
+        assert set(phases(cluster)) == {"past"}
         await cluster.advance("2s")
-        assert await names(cluster) == set()
+        assert phases(cluster) == {}
 
 
 async def test_pods_created_just_before_crash_are_started_or_removed(tmp_path: Path) -> None:
@@ -125,8 +121,7 @@ async def test_pods_created_just_before_crash_are_started_or_removed(tmp_path: P
         await client.delete(PODS, "default", "unwanted")
         cluster = await server.restart()
         await cluster.advance("2s")
-        assert await names(cluster) == {"new"}
-        assert (await status_of(cluster.client, "new"))["phase"] == "Running"
+        assert phases(cluster) == {"new": "Running"}
 
 
 async def test_lease_renewal_resumes_after_restart(tmp_path: Path) -> None:
@@ -154,22 +149,16 @@ async def test_restart_with_fewer_nodes_evicts_pods_from_missing_node(tmp_path: 
         (moving,) = (name for name, node_name in placements.items() if node_name == "esp32-node-02")
         cluster = await server.restart(nodes=1)
         await cluster.advance("14s")
-        assert await ready(cluster, "esp32-node-02") == "True"
+        assert await get_ready_status(cluster, "esp32-node-02") == "True"
         await cluster.advance("2s")
-        assert await ready(cluster, "esp32-node-02") == "Unknown"
+        assert await get_ready_status(cluster, "esp32-node-02") == "Unknown"
         await cluster.advance("330s")
         moved = await cluster.client.get(PODS, "default", moving)
         assert (moved["spec"]["nodeName"], moved["status"]["phase"]) == ("esp32-node-01", "Running")
         cluster = await server.restart(nodes=2)
         await cluster.advance("1s")
-        assert await ready(cluster, "esp32-node-02") == "True"
+        assert await get_ready_status(cluster, "esp32-node-02") == "True"
         assert not (await cluster.client.get(NODES, "", "esp32-node-02"))["spec"].get("taints")
-
-
-async def ready(cluster: Cluster, name: str) -> str:
-    node = await cluster.client.get(NODES, "", name)
-    status: str = next(item["status"] for item in node["status"]["conditions"] if item["type"] == "Ready")
-    return status
 
 
 @pytest.mark.sample(1)
@@ -177,16 +166,16 @@ async def ready(cluster: Cluster, name: str) -> str:
 async def test_node_fault_persists_across_restart(tmp_path: Path, fault: str) -> None:
     async with RestartableCluster(tmp_path) as server:
         client = server.cluster.client
-        await client.patch(NODES, "", "esp32-node-02", {"metadata": {"annotations": {FAULT: fault}}})
+        await set_node_fault(server.cluster, "esp32-node-02", fault)
         await server.cluster.advance("60s")
         before = await client.get(NODES, "", "esp32-node-02")
-        assert await ready(server.cluster, "esp32-node-02") == "Unknown"
+        assert await get_ready_status(server.cluster, "esp32-node-02") == "Unknown"
         cluster = await server.restart()
         await cluster.advance("60s")
         assert await cluster.client.get(NODES, "", "esp32-node-02") == before
-        await cluster.client.patch(NODES, "", "esp32-node-02", {"metadata": {"annotations": {FAULT: None}}})
+        await set_node_fault(cluster, "esp32-node-02", None)
         await cluster.advance("1s")
-        assert await ready(cluster, "esp32-node-02") == "True"
+        assert await get_ready_status(cluster, "esp32-node-02") == "True"
 
 
 async def test_restarted_external_kubelet_resumes_its_pods() -> None:
@@ -210,7 +199,3 @@ async def test_restarted_external_kubelet_resumes_its_pods() -> None:
             assert await status_of(cluster.client, "runs") == before
         finally:
             await second.stop()
-
-
-def phases(cluster: Cluster) -> dict[str, str]:
-    return {item.name: item.get_object()["status"]["phase"] for item in cluster.store.list(("", "pods"))}
