@@ -76,15 +76,9 @@ def start(cluster: Kube32, pod: JsonObject) -> list[str]:
     return cluster.logs(name).split()
 
 
-def build_object(kind: str, name: str, **fields: Any) -> JsonObject:
-    return {"apiVersion": "v1", "kind": kind, "metadata": {"name": name}, **fields}
-
-
 def build_deployment(image: str) -> JsonObject:
-    labels = {"app": "operator"}
-    template = {"metadata": {"labels": labels}, "spec": {"containers": [{"name": "main", "image": image}]}}
-    spec = {"selector": {"matchLabels": labels}, "template": template}
-    return build_object("Deployment", "operator", apiVersion="apps/v1", spec=spec)
+    template = objects.pod_template("operator", containers=[{"name": "main", "image": image}])
+    return objects.deployment_manifest("operator", template=template)
 
 
 def build_server_pod(port: int, name: str = "p", **container: Any) -> JsonObject:
@@ -105,7 +99,7 @@ def list_messages(cluster: Kube32, reference: str, reason: str) -> list[str]:
 def explain(cluster: Kube32, name: str = "p") -> str:
     """Return all that `why` says about a pod."""
     spec = {"pod": {"namespace": "default", "name": name}}
-    return json.dumps(cluster.create(build_object("Explanation", "x", apiVersion=SIM, spec=spec))["status"])
+    return json.dumps(cluster.create(objects.manifest("Explanation", "x", apiVersion=SIM, spec=spec))["status"])
 
 
 def install_webhook(cluster: Kube32, port: int, directory: Path) -> JsonObject:
@@ -113,7 +107,7 @@ def install_webhook(cluster: Kube32, port: int, directory: Path) -> JsonObject:
     ca, chain, key = certificates_for("hook.default.svc")
     (directory / "tls.pem").write_bytes(chain + key)
     ports = [{"port": 443, "targetPort": "https"}]
-    cluster.create(build_object("Service", "hook", spec={"selector": {"app": "hook"}, "ports": ports}))
+    cluster.create(objects.manifest("Service", "hook", spec={"selector": {"app": "hook"}, "ports": ports}))
     webhook = {
         "name": "hook.example.com",
         "admissionReviewVersions": ["v1"],
@@ -126,7 +120,7 @@ def install_webhook(cluster: Kube32, port: int, directory: Path) -> JsonObject:
         },
     }
     version = "admissionregistration.k8s.io/v1"
-    cluster.create(build_object("ValidatingWebhookConfiguration", "hook", apiVersion=version, webhooks=[webhook]))
+    cluster.create(objects.manifest("ValidatingWebhookConfiguration", "hook", apiVersion=version, webhooks=[webhook]))
     return build_server_pod(
         port,
         "hook",

@@ -43,9 +43,8 @@ async def test_node_reports_new_type_and_keeps_custom_fields(tmp_path: Path, bef
         for field in ("capacity", "allocatable"):
             assert actual[field] == expected[field] | CUSTOM_RESOURCES
         assert actual["nodeInfo"] == expected["nodeInfo"]
-        assert (
-            format_runs_as_annotation(await cluster.client.get(NODES, "", NAME)) == after
-        )  # The providerID still names the original type.
+        # The providerID still names the original type.
+        assert format_runs_as_annotation(await cluster.client.get(NODES, "", NAME)) == after
         restarted = await server.restart(board=after)
         assert await node_report(restarted) == actual
 
@@ -69,7 +68,6 @@ async def test_changed_label_affects_only_new_pods(tmp_path: Path) -> None:
 def test_status_patch_removes_board_resources() -> None:
     board, linux = get_builtin_node_types()["esp32-s3-psram8"], get_builtin_node_types()["linux"]
     node = select_platform(board).node_builder.build_node("n", board.compute_allocatable(), 0)
-    patch = select_platform(linux).node_builder.build_full_status_patch(node, linux.compute_allocatable(), 0)[
-        "capacity"
-    ]
-    assert {name for name in patch if patch[name] is None} == node["status"]["capacity"].keys() - {"cpu", "memory"}
+    patch = select_platform(linux).node_builder.build_full_status_patch(node, linux.compute_allocatable(), 0)
+    removed = {name for name, amount in patch["capacity"].items() if amount is None}
+    assert removed == node["status"]["capacity"].keys() - {"cpu", "memory"}

@@ -15,6 +15,7 @@ from kube32_sim.client import CONTAINER_BEHAVIORS
 from kube32_sim.client.http import HttpClient
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import OptionError
+from tests.support.objects import manifest
 
 SPEC = {
     "match": {"image": "etl:*", "labelSelector": "app=etl"},
@@ -28,12 +29,7 @@ SPEC = {
 
 
 def behavior(spec: JsonObject) -> JsonObject:
-    return {
-        "apiVersion": "sim.kube32.io/v1alpha1",
-        "kind": "ContainerBehavior",
-        "metadata": {"name": "b"},
-        "spec": spec,
-    }
+    return manifest("ContainerBehavior", "b", apiVersion="sim.kube32.io/v1alpha1", spec=spec)
 
 
 @pytest.mark.parametrize("options", [{}, {"strict": True}, {"profile": "kubernetes"}], ids=str)

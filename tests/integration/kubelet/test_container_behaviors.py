@@ -16,7 +16,7 @@ from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.kubelet.process import run_kubelets
 from kube32_sim.options import HeartbeatConfig
 from tests.support import objects
-from tests.support.pod_cluster import PodCluster, container, running_pod_cluster
+from tests.support.pod_cluster import PodCluster, container, running_pod_cluster, sim_annotations
 from tests.support.snapshots import load_objects, save_all
 
 
@@ -24,10 +24,6 @@ from tests.support.snapshots import load_objects, save_all
 async def pods(request: pytest.FixtureRequest) -> AsyncIterator[PodCluster]:
     async with running_pod_cluster(request.param) as cluster:
         yield cluster
-
-
-def annotate(**values: str) -> JsonObject:
-    return {"annotations": {f"sim.kube32.io/{key.replace('_', '-')}": value for key, value in values.items()}}
 
 
 async def create_job(pods: PodCluster, **spec: Any) -> None:
@@ -69,7 +65,7 @@ async def test_each_attempt_follows_its_run_and_the_last_one_repeats(pods: PodCl
 
 async def test_annotations_win_only_for_the_properties_that_they_set(pods: PodCluster) -> None:
     await pods.set_behavior(runs=[{"duration": "1s", "exitCode": 3}], readyAfter="5s")
-    await pods.create(metadata=annotate(run_seconds="10"), restartPolicy="Never")
+    await pods.create(metadata=sim_annotations(run_seconds="10"), restartPolicy="Never")
     await pods.advance(4)
     assert not (await pods.get_container())["ready"]
     await pods.advance(1)
@@ -168,7 +164,7 @@ async def test_why_names_the_source_and_why_a_command_is_not_run() -> None:
     async with running_pod_cluster() as pods:
         await pods.set_behavior("flaky", match={"container": "etl"}, runs=[{"duration": "30s"}])
         await pods.create(container("etl"), container("pause"), container("server", command=["/app/server"]))
-        await pods.create(name="annotated", metadata=annotate(run_seconds="5"))
+        await pods.create(name="annotated", metadata=sim_annotations(run_seconds="5"))
         explanations = [
             await pods.client.create(EXPLANATIONS, "", {"spec": {"pod": {"name": name}}}) for name in ("p", "annotated")
         ]
@@ -235,7 +231,7 @@ async def test_pod_that_was_running_in_a_snapshot_keeps_running_until_it_is_ende
                 await side.advance(60)
                 status = await side.get_container()
                 assert (status["ready"], status["restartCount"]) == (True, 0)
-        await pods.client.patch(PODS, "default", "p", {"metadata": annotate(run_seconds="0")})
+        await pods.client.patch(PODS, "default", "p", {"metadata": sim_annotations(run_seconds="0")})
         await pods.advance(0)
         assert (await pods.get_status())["phase"] == "Succeeded"
 

@@ -8,15 +8,14 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.client import CONFIG_MAPS, SECRETS, Resource
+from kube32_sim.client import CLAIMS, CONFIG_MAPS, SECRETS, VOLUMES, Resource
 from kube32_sim.kubelet.runtime.stock_images import DEFAULT_PATH
+from tests.support.objects import claim_manifest
 from tests.support.pod_cluster import PodCluster, container, running_pod_cluster
 from tests.support.scripts import EMPTY_DIR, SHARED, Execution, execute, list_notices, script
 
 pytestmark = pytest.mark.pod_cluster(on_unsimulated="fail")
 
-CLAIMS = Resource("", "v1", "persistentvolumeclaims")
-VOLUMES = Resource("", "v1", "persistentvolumes")
 NOT_SIMULATED = "NotSimulated:127"
 CLAIM = {"persistentVolumeClaim": {"claimName": "data"}}
 HOST_PATH = {"hostPath": {"path": "/mnt/data", "type": "DirectoryOrCreate"}}
@@ -24,8 +23,7 @@ COUNT = "echo x >> /shared/runs; wc -l < /shared/runs"
 
 
 async def create_claim(pods: PodCluster, **spec: Any) -> None:
-    spec = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}, **spec}
-    await pods.client.create(CLAIMS, "default", {"metadata": {"name": "data"}, "spec": spec})
+    await pods.client.create(CLAIMS, "default", claim_manifest("data", **spec))
 
 
 async def run(pods: PodCluster, main: JsonObject | str, source: JsonObject | None = None, **spec: Any) -> str:

@@ -11,8 +11,7 @@ from kube32_sim import Cluster
 from kube32_sim.client import EVENTS, PODS
 from kube32_sim.kubelet.kubelet import YIELD_EVERY, Kubelet
 from kube32_sim.kubelet.publish import MAX_EVENTS_PER_SYNC
-
-SPEC = {"containers": [{"name": "c", "image": "i"}]}
+from tests.support.objects import named_pod
 
 
 @pytest.mark.parametrize(("nodes", "limit"), [(1, 100), (3, 2)])
@@ -34,8 +33,7 @@ async def test_kubelets_yield_between_batches_of_pods(nodes: int, limit: int, mo
     async with Cluster(nodes=nodes, board="linux", clock="virtual") as cluster:
         await cluster.settle()
         for number in range(YIELD_EVERY * 5):
-            spec = SPEC | {"nodeName": f"linux-{number % nodes}"}
-            await cluster.client.create(PODS, "default", {"metadata": {"name": f"p{number}"}, "spec": spec})
+            await cluster.client.create(PODS, "default", named_pod(f"p{number}", nodeName=f"linux-{number % nodes}"))
         monkeypatch.setattr(Kubelet, "_sync_pod", recording_sync)
         task = asyncio.create_task(count_iterations())
         await cluster.settle()
@@ -49,8 +47,7 @@ async def test_kubelets_yield_between_batches_of_pods(nodes: int, limit: int, mo
 async def test_events_of_a_pod_with_many_containers_are_limited() -> None:
     containers = [{"name": f"c{number}", "image": "i"} for number in range(MAX_EVENTS_PER_SYNC)]
     async with Cluster(nodes=1, board="linux", clock="virtual") as cluster:
-        spec = {"nodeName": "linux-0", "containers": containers}
-        await cluster.client.create(PODS, "default", {"metadata": {"name": "p"}, "spec": spec})
+        await cluster.client.create(PODS, "default", named_pod("p", nodeName="linux-0", containers=containers))
         await cluster.settle()
         events = await cluster.client.list(EVENTS, field_selector="involvedObject.name=p")
         assert len(events.items) == MAX_EVENTS_PER_SYNC

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections import Counter
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from random import Random
@@ -20,7 +21,8 @@ from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.storage.interface import CompactedError
 from kube32_sim.storage.objects import StoredObject
 from kube32_sim.storage.watch import Selection
-from tests.support.objects import node, pod, pod_spec
+from tests.support.node_health import set_node_fault
+from tests.support.objects import deployment, node, pod
 from tests.support.seeds import seeds
 from tests.support.stores import check_consistency
 
@@ -90,8 +92,7 @@ class Scenario:
 
     async def change_fault(self) -> None:
         fault = self.rng.choice(("stopped", "partitioned", None, None))
-        patch = {"metadata": {"annotations": {"sim.kube32.io/fault": fault}}}
-        await self.client.patch(NODES, "", self.random_node(), patch)
+        await set_node_fault(self.cluster, self.random_node(), fault)
 
     async def overwrite_status(self) -> None:
         """Overwrite status fields that the kubelet owns."""
@@ -151,30 +152,21 @@ class Scenario:
         self.cluster.store.compact(self.cluster.store.revision - self.rng.randrange(50))
 
     async def run(self) -> None:
-        actions: tuple[Callable[[], Awaitable[None]], ...] = (
-            *(
-                self.change_labels,
-                self.change_fault,
-                self.change_fault,
-                self.overwrite_status,
-                self.overwrite_status,
-                self.cordon,
-                self.change_lease,
-                self.change_lease,
-            ),
-            *(
-                self.delete_lease,
-                self.delete_node,
-                self.create_pod,
-                self.create_pod,
-                self.delete_pod,
-                self.scale,
-                self.compact,
-            ),
-        )
-        template = {"metadata": {"labels": {"app": "web"}}, "spec": pod_spec()}
-        spec = {"replicas": 4, "selector": {"matchLabels": {"app": "web"}}, "template": template}
-        await self.client.create(DEPLOYMENTS, "default", {"metadata": {"name": "web"}, "spec": spec})
+        weights: dict[Callable[[], Awaitable[None]], int] = {
+            self.change_labels: 1,
+            self.change_fault: 2,
+            self.overwrite_status: 2,
+            self.cordon: 1,
+            self.change_lease: 2,
+            self.delete_lease: 1,
+            self.delete_node: 1,
+            self.create_pod: 2,
+            self.delete_pod: 1,
+            self.scale: 1,
+            self.compact: 1,
+        }
+        actions = list(Counter(weights).elements())
+        await self.client.create(DEPLOYMENTS, "default", deployment("web", 4))
         self.watch()
         async with aiohttp.ClientSession(self.cluster.url) as http:
             for number in range(STEPS):

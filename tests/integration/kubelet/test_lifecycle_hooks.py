@@ -7,8 +7,7 @@ import pytest
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import PODS
 from tests.support.pod_cluster import PodCluster, container
-
-KEEP: JsonObject = {"finalizers": ["example.com/keep"]}
+from tests.support.scripts import KEEP
 
 
 def shell(script: str) -> JsonObject:

@@ -8,15 +8,14 @@ import pytest
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.client import CONTAINER_BEHAVIORS, NODES, PODS, SERVICE_ACCOUNTS, Resource
+from kube32_sim.client import CONFIG_MAPS, CONTAINER_BEHAVIORS, NODES, PODS, SERVICE_ACCOUNTS
 from kube32_sim.kubelet.linux.images import check_image_name
 from kube32_sim.kubelet.node import addresses
 from kube32_sim.kubelet.sync import PodSyncer
 from tests.support.pod_cluster import PodCluster, container
+from tests.support.scripts import KEEP
 
-CONFIG_MAPS = Resource("", "v1", "configmaps")
 HTTP = {"httpGet": {"port": 80}}
-KEEP = {"finalizers": ["example.com/keep"]}
 without_resize_admission = pytest.mark.pod_cluster(disable_admission_plugins="PodResizeValidator")
 
 
@@ -105,11 +104,8 @@ async def test_init_containers_run_in_order_and_are_retried(pods: PodCluster) ->
     await pods.create(initContainers=[container("first"), container("second")])
     await pods.advance(3)
     assert (await pods.get_status())["phase"] == "Pending"
-    assert [await pods.get_state(name) for name in ("first", "second", "main")] == [
-        "CrashLoopBackOff",
-        "PodInitializing",
-        "PodInitializing",
-    ]
+    states = [await pods.get_state(name) for name in ("first", "second", "main")]
+    assert states == ["CrashLoopBackOff", "PodInitializing", "PodInitializing"]
     assert (await pods.get_condition("Initialized"))["message"] == "containers with incomplete status: [first second]"
     await pods.advance(14)
     assert [await pods.get_state(name) for name in ("first", "second", "main")] == ["Completed:0"] * 2 + ["Running"]
@@ -133,7 +129,7 @@ async def test_missing_config_holds_back_only_its_container(pods: PodCluster) ->
     assert await pods.get_state("init") == "Running"
     await pods.advance(5)
     assert [await pods.get_state(name) for name in ("main", "other")] == ["CreateContainerConfigError", "Running"]
-    await pods.client.create(Resource("", "v1", "configmaps"), "default", {"metadata": {"name": "settings"}})
+    await pods.client.create(CONFIG_MAPS, "default", {"metadata": {"name": "settings"}})
     await pods.advance(10)  # The retry counts from the failed start, which followed the init container.
     assert (await pods.get_status())["phase"] == "Running"
 
@@ -378,13 +374,13 @@ async def test_token_volume_keeps_the_specs_of_equal_pods_equal(pods: PodCluster
     volumes = []
     for name in ("first", "second"):
         await pods.create(container(), name=name)
-        volumes.append((await pods.client.get(PODS, "default", name))["spec"]["volumes"])
+        volumes.append((await pods.get_pod(name))["spec"]["volumes"])
     assert volumes[0] == volumes[1]
 
 
 async def test_token_mount_that_was_copied_from_another_pod_is_rejected(pods: PodCluster) -> None:
     await pods.create(container(), name="original")
-    (copied,) = (await pods.client.get(PODS, "default", "original"))["spec"]["containers"]
+    (copied,) = (await pods.get_pod("original"))["spec"]["containers"]
     with pytest.raises(ApiError, match=r'volumeMounts\[0\]\.name: Not found: "kube-api-access-'):
         await pods.create(copied, container("sidecar"), name="copy")
 
@@ -398,7 +394,7 @@ async def test_token_volume_is_mounted_where_the_path_is_free(pods: PodCluster) 
         initContainers=[container("init")],
         volumes=[{"name": "own", "emptyDir": {}}],
     )
-    spec = (await pods.client.get(PODS, "default", "p"))["spec"]
+    spec = (await pods.get_pod())["spec"]
     volume = spec["volumes"][1]
     assert volume["name"][:-5] == "kube-api-access-"
     assert [next(iter(source)) for source in volume["projected"]["sources"]] == [
@@ -422,7 +418,7 @@ async def test_pod_overrides_the_automount_setting_of_its_account(
         SERVICE_ACCOUNTS, "default", {"metadata": {"name": "app"}, "automountServiceAccountToken": account}
     )
     await pods.create(serviceAccountName="app", automountServiceAccountToken=pod)
-    assert ("volumes" in (await pods.client.get(PODS, "default", "p"))["spec"]) == mounted
+    assert ("volumes" in (await pods.get_pod())["spec"]) == mounted
 
 
 async def test_run_as_non_root_blocks_only_containers_that_run_as_user_0(pods: PodCluster) -> None:
@@ -568,12 +564,9 @@ async def test_linux_node_rejects_a_windows_pod(pods: PodCluster) -> None:
 
 
 async def test_deferred_resize_does_not_hold_the_resources_that_it_waits_for(pods: PodCluster) -> None:
-    def requesting(cpu: str) -> JsonObject:
-        return container(resources={"requests": {"cpu": cpu}})
-
     for name in "ab":
-        await pods.create(requesting("1"), name=name)
-    await pods.patch({"containers": [requesting("3500m")]}, "resize", name="a")
-    await pods.patch({"containers": [requesting("3")]}, "resize", name="b")
+        await pods.create(with_cpu("1"), name=name)
+    await pods.patch({"containers": [with_cpu("3500m")]}, "resize", name="a")
+    await pods.patch({"containers": [with_cpu("3")]}, "resize", name="b")
     assert (await pods.get_condition("PodResizePending", name="a"))["reason"] == "Deferred"
     assert (await pods.get_container(name="b"))["allocatedResources"] == {"cpu": "3"}

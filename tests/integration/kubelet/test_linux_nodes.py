@@ -15,7 +15,7 @@ from kube32_sim.features.preview.results import CandidatePod
 from kube32_sim.features.preview.scheduling.profiles import create_dry_run
 from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.kubelet.node import addresses
-from kube32_sim.kubelet.node_types import load_board_types, load_machine_types
+from kube32_sim.kubelet.node_types import NodeType, load_board_types, load_machine_types
 from kube32_sim.kubelet.platforms import select_platform
 from kube32_sim.kubelet.runtime.cached_pod import CachedPod
 from kube32_sim.kubelet.state.grant import ResourceGrant
@@ -26,6 +26,7 @@ from tests.support import objects
 from tests.support.objects import pod
 
 MACHINE = load_machine_types()[LINUX]
+PLATFORM = select_platform(MACHINE)
 MI = 1024 * 1024
 
 
@@ -36,12 +37,7 @@ def nginx_spec(requests: dict[str, str] | None = None, **spec: Any) -> JsonObjec
 def linux_deployment(replicas: int) -> JsonObject:
     """Build a Deployment that is typical of a Helm chart."""
     spec = nginx_spec({"cpu": "100m", "memory": "100Mi"}, nodeSelector={"kubernetes.io/os": "linux"})
-    labels = {"app.kubernetes.io/name": "web"}
-    template = {"metadata": {"labels": labels}, "spec": spec}
-    return {
-        "metadata": {"name": "web", "labels": labels},
-        "spec": {"replicas": replicas, "selector": {"matchLabels": labels}, "template": template},
-    }
+    return objects.deployment("web", replicas, template=objects.pod_template("web", **spec))
 
 
 async def pod_placements(cluster: Cluster) -> list[tuple[str, str]]:
@@ -58,7 +54,7 @@ async def memory_left(cluster: Cluster, node: str = "linux-0") -> int:
 
 
 def test_linux_node_has_no_board_resources_or_labels() -> None:
-    node = select_platform(MACHINE).node_builder.build_node("linux-0", MACHINE.compute_allocatable(), 0.0)
+    node = PLATFORM.node_builder.build_node("linux-0", MACHINE.compute_allocatable(), 0.0)
     amounts = {"cpu": "4", "memory": "16Gi", "ephemeral-storage": "100Gi", "pods": "110"}
     assert node["status"]["capacity"] == amounts
     assert node["status"]["allocatable"] == amounts | {"memory": "15Gi"}
@@ -79,7 +75,7 @@ async def test_kubelet_holds_a_running_pod_only_as_the_stored_bytes() -> None:
 
 
 def test_node_info_reports_simulated_linux() -> None:
-    info = select_platform(MACHINE).node_builder.build_node("linux-0", {}, 0.0)["status"]["nodeInfo"]
+    info = PLATFORM.node_builder.build_node("linux-0", {}, 0.0)["status"]["nodeInfo"]
     assert (info["operatingSystem"], info["architecture"]) == ("linux", "amd64")
     assert all("kube32-sim" in info[key] for key in ("osImage", "kernelVersion", "containerRuntimeVersion"))
     assert "ESP" not in str(info)
@@ -94,9 +90,7 @@ async def test_pod_on_hand_written_node_gets_an_address_from_the_linux_range(run
         await cluster.advance("5s")
         address = ipaddress.ip_address((await cluster.client.get(PODS, "default", "web"))["status"]["podIP"])
     assert address in ipaddress.ip_network("100.64.0.0/10")
-    assert address in ipaddress.ip_network(
-        select_platform(MACHINE).node_builder.build_node("big", {}, 0.0)["spec"]["podCIDR"]
-    )
+    assert address in ipaddress.ip_network(PLATFORM.node_builder.build_node("big", {}, 0.0)["spec"]["podCIDR"])
 
 
 async def test_hand_written_board_with_empty_runs_as_offers_its_capacity() -> None:
@@ -120,18 +114,14 @@ def test_linux_pod_cidrs_use_separate_range() -> None:
     "resource", ["esp32.io/gpio", "esp32.io/gpio-5", "esp32.io/i2c-0", "esp32.io/rmt-tx", "hardware.kube32.io/wifi"]
 )
 def test_linux_node_rejects_board_resources(resource: str) -> None:
-    rejection = (
-        select_platform(MACHINE).create_ledger().check(pod("p", namespace="default", spec=nginx_spec({resource: "1"})))
-    )
+    rejection = PLATFORM.create_ledger().check(pod("p", namespace="default", spec=nginx_spec({resource: "1"})))
     assert isinstance(rejection, Rejection)
     assert rejection.reason == f"OutOf{resource}"
     assert rejection.message.endswith("requested: 1, used: 0, capacity: 0")
 
 
 def test_allocatable_does_not_depend_on_running_pods() -> None:
-    allocatable = (
-        select_platform(MACHINE).create_ledger().compute_allocatable([ResourceGrant({"memory": 100 * MI, "cpu": 2})])
-    )
+    allocatable = PLATFORM.create_ledger().compute_allocatable([ResourceGrant({"memory": 100 * MI, "cpu": 2})])
     assert allocatable == MACHINE.compute_allocatable()
 
 
@@ -191,18 +181,9 @@ async def test_linux_node_rejection_is_reported_in_pod_status() -> None:
         assert (status["phase"], status["reason"]) == ("Failed", "OutOfmemory")
 
 
-def machine(memory: int) -> JsonObject:
-    """Build an ordinary node with this much allocatable memory."""
-    node = select_platform(MACHINE).node_builder.build_node(
-        "linux-0", MACHINE.compute_allocatable() | {"memory": memory}, 0.0
-    )
-    return {**node, "metadata": {**node["metadata"], "resourceVersion": "5"}}
-
-
-def board(name: str = "esp32-node-01") -> JsonObject:
-    node_type = load_board_types()["esp32-s3"]
+def stored_node(name: str, node_type: NodeType) -> JsonObject:
     node = select_platform(node_type).node_builder.build_node(name, node_type.compute_allocatable(), 0.0)
-    return {**node, "metadata": {**node["metadata"], "resourceVersion": "5"}}
+    return objects.with_metadata(node, resourceVersion="5")
 
 
 async def test_preview_places_pods_on_matching_node_type() -> None:
@@ -210,16 +191,16 @@ async def test_preview_places_pods_on_matching_node_type() -> None:
         pod("web", namespace="default", spec=linux_deployment(1)["spec"]["template"]["spec"]),
         pod("led", namespace="default", spec=nginx_spec({"esp32.io/gpio": "1"})),
     )
-    state = ClusterState([board(), machine(15 << 30)], [])
+    state = ClusterState(
+        [stored_node("esp32-node-01", load_board_types()["esp32-s3"]), stored_node("linux-0", MACHINE)], []
+    )
     assert await simulate_pods(state, *pods) == [("linux-0", ""), ("esp32-node-01", "")]
 
 
 def test_preview_counts_a_running_pod_once_on_a_simulated_linux_node() -> None:
-    running = pod("a", namespace="default", spec=nginx_spec({"memory": "10Gi"}, nodeName="linux-0")) | {
-        "status": {"phase": "Running"}
-    }
-    running["metadata"] |= {"uid": "a", "resourceVersion": "1"}
-    state = ClusterState([machine(15 << 30)], [running])
+    spec = nginx_spec({"memory": "10Gi"}, nodeName="linux-0")
+    running = objects.stored_pod("a", spec=spec, status={"phase": "Running"}, resourceVersion="1")
+    state = ClusterState([stored_node("linux-0", MACHINE)], [running])
     candidates = [
         CandidatePod(pod("b", namespace="default", spec=nginx_spec({"memory": "5Gi"}))),
         CandidatePod(pod("c", namespace="default", spec=nginx_spec({"memory": "1Gi"}))),
@@ -230,5 +211,7 @@ def test_preview_counts_a_running_pod_once_on_a_simulated_linux_node() -> None:
 
 async def test_preview_warns_about_kubelet_rejection() -> None:
     spec = nginx_spec({"hardware.kube32.io/wifi": "1"})
-    ((_, note),) = await simulate_pods(ClusterState([machine(15 << 30)], []), pod("p", namespace="default", spec=spec))
+    ((_, note),) = await simulate_pods(
+        ClusterState([stored_node("linux-0", MACHINE)], []), pod("p", namespace="default", spec=spec)
+    )
     assert note.startswith("linux-0 rejects the pod: OutOfhardware.kube32.io/wifi")

@@ -69,9 +69,9 @@ async def test_waiting_pod_names_a_skipped_program_that_has_permission(
         await pods.client.create(resource, namespace, {"metadata": {"name": "operator"}, **fields})
     await pods.advance(60)
     assert await pods.get_state() == "CreateContainerConfigError"
-    assert [f'"{secret}", which pod kube-public/operator' in text for text in await list_notices(pods)] == [
-        True
-    ] * count
+    notices = await list_notices(pods)
+    assert len(notices) == count
+    assert all(f'"{secret}", which pod kube-public/operator' in text for text in notices)
 
 
 @pytest.mark.parametrize(

@@ -2,15 +2,14 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 import pytest
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.client import NODES, PODS, Resource
+from kube32_sim.client import DEPLOYMENTS, NODES, PODS, PRIORITY_CLASSES
 from tests.support import objects
 from tests.support.pod_cluster import PodCluster, container, running_pod_cluster
+from tests.support.scripts import script
 
 NODE = "linux-0"
 CRITICAL = {"priorityClassName": "system-node-critical"}
@@ -19,10 +18,6 @@ SCRATCH = {"volumeMounts": [{"name": "scratch", "mountPath": "/scratch"}]}
 
 def with_memory(request: str = "64Mi") -> JsonObject:
     return container(resources={"requests": {"memory": request}})
-
-
-def running(script: str, name: str = "main", **fields: Any) -> JsonObject:
-    return container(name, image="busybox", command=["sh", "-c", script], **fields)
 
 
 async def get_node_condition(pods: PodCluster, kind: str) -> tuple[str, str]:
@@ -37,7 +32,7 @@ async def list_failed(pods: PodCluster) -> set[str]:
 
 @pytest.mark.parametrize(("fault", "state"), [("crash", "Error:1"), ("crash:7", "Error:7"), ("oom", "OOMKilled:137")])
 async def test_container_is_killed_once(pods: PodCluster, fault: str, state: str) -> None:
-    await pods.create(running("echo up; sleep 9999"))
+    await pods.create(script("echo up; sleep 9999"))
     await pods.advance(5)
     await pods.fault("pod/p", fault)
     await pods.advance(600)
@@ -81,7 +76,7 @@ async def test_boards_refuse_the_other_faults(target: str, fault: str) -> None:
         ({"nodeSelector": {"a": "b"}}, "evict", "", "it has not been scheduled"),
         ({"nodeName": "gone"}, "oom", "", "its node gone does not exist"),
         ({"containers": [container(image="Bad")]}, "oom", "", 'container "main" is not running'),
-        ({"containers": [running("true")], "restartPolicy": "Never"}, "crash", "", "its phase is Succeeded"),
+        ({"containers": [script("true")], "restartPolicy": "Never"}, "crash", "", "its phase is Succeeded"),
         ({}, "crash", "other", 'it has no container "other"; choose one of: main'),
         ({}, "evict", "main", "evict applies to a whole pod"),
         ({}, "crash:256", "", "must be one of crash, crash:CODE"),
@@ -141,7 +136,7 @@ async def test_pod_can_be_evicted_before_its_containers_start() -> None:
 
 async def test_memory_pressure_evicts_one_pod_at_a_time_in_order_of_rank(pods: PodCluster) -> None:
     priority_class = {"metadata": {"name": "high"}, "value": 1000}
-    await pods.client.create(Resource("scheduling.k8s.io", "v1", "priorityclasses"), "", priority_class)
+    await pods.client.create(PRIORITY_CLASSES, "", priority_class)
     await pods.create(with_memory(), name="a-within-request")
     await pods.create(name="b-important", priorityClassName="high")
     await pods.create(name="c-best-effort")
@@ -184,9 +179,7 @@ async def test_node_under_pressure_is_tainted_and_rejects_pods(
 @pytest.mark.parametrize("fault", ["memory-pressure", "disk-pressure", "shutdown"])
 async def test_deployment_moves_to_a_healthy_node(fault: str) -> None:
     async with running_pod_cluster(nodes="linux=2") as pods:
-        await pods.client.create(
-            Resource("apps", "v1", "deployments"), "default", objects.deployment("web", replicas=2)
-        )
+        await pods.client.create(DEPLOYMENTS, "default", objects.deployment("web", replicas=2))
         await pods.cluster.settle()
         await pods.fault(NODE, fault)
         await pods.advance(120)
@@ -221,8 +214,8 @@ def scratch(**empty_dir: str) -> list[JsonObject]:
 
 async def test_pod_is_evicted_at_the_next_check_after_exceeding_a_size_limit(pods: PodCluster) -> None:
     """Field case 33."""
-    script = "dd if=/dev/zero of=/scratch/out bs=1M count=3; sleep 30"
-    await pods.create(running(script, **SCRATCH), volumes=scratch(sizeLimit="1Mi"), restartPolicy="Never")
+    text = "dd if=/dev/zero of=/scratch/out bs=1M count=3; sleep 30"
+    await pods.create(script(text, **SCRATCH), volumes=scratch(sizeLimit="1Mi"), restartPolicy="Never")
     await pods.advance(9)
     assert pods.list_statuses()[-1] == "Running Running Ready"
     await pods.advance(3)
@@ -233,9 +226,9 @@ async def test_pod_is_evicted_at_the_next_check_after_exceeding_a_size_limit(pod
     assert await pods.get_condition("DisruptionTarget") == {}
 
 
-@pytest.mark.parametrize("script", ["count=1; sleep 30", "count=3; sleep 5; rm /scratch/out; sleep 30", "count=3"])
-async def test_pod_that_is_within_its_limit_at_each_check_succeeds(pods: PodCluster, script: str) -> None:
-    writer = running(f"dd if=/dev/zero of=/scratch/out bs=1M {script}", **SCRATCH)
+@pytest.mark.parametrize("text", ["count=1; sleep 30", "count=3; sleep 5; rm /scratch/out; sleep 30", "count=3"])
+async def test_pod_that_is_within_its_limit_at_each_check_succeeds(pods: PodCluster, text: str) -> None:
+    writer = script(f"dd if=/dev/zero of=/scratch/out bs=1M {text}", **SCRATCH)
     await pods.create(writer, volumes=scratch(sizeLimit="1Mi"), restartPolicy="Never")
     await pods.advance(60)
     assert (await pods.get_status())["phase"] == "Succeeded"
@@ -251,8 +244,8 @@ async def test_pod_that_is_within_its_limit_at_each_check_succeeds(pods: PodClus
 async def test_pod_is_evicted_for_ephemeral_storage(
     pods: PodCluster, path: str, other_limit: str, message: str
 ) -> None:
-    script = f"sleep 25; dd if=/dev/zero of={path} bs=1M count=3; sleep 600"
-    writer = running(script, resources={"limits": {"ephemeral-storage": "1Mi"}}, **SCRATCH)
+    text = f"sleep 25; dd if=/dev/zero of={path} bs=1M count=3; sleep 600"
+    writer = script(text, resources={"limits": {"ephemeral-storage": "1Mi"}}, **SCRATCH)
     other = container("other", resources={"limits": {"ephemeral-storage": other_limit}})
     await pods.create(writer, other, volumes=scratch())
     await pods.advance(32)
@@ -290,7 +283,7 @@ async def test_invalid_user_is_rejected(pods: PodCluster, user: int | str) -> No
 
 async def test_log_counts_as_ephemeral_storage(pods: PodCluster) -> None:
     limits = {"resources": {"limits": {"ephemeral-storage": "200Ki"}}}
-    await pods.create(running("for i in 1 2 3; do sleep 4; head -c 99999 /dev/zero; done; sleep 99", **limits))
+    await pods.create(script("for i in 1 2 3; do sleep 4; head -c 99999 /dev/zero; done; sleep 99", **limits))
     await pods.advance(19)
     assert await pods.get_state() == "Running"
     await pods.advance(5)
@@ -300,7 +293,7 @@ async def test_log_counts_as_ephemeral_storage(pods: PodCluster) -> None:
 @pytest.mark.parametrize("cause", ["evict", "deadline", "liveness", "client"])
 async def test_stop_kills_a_container_that_ignores_sigterm(pods: PodCluster, cause: str) -> None:
     probe = {"exec": {"command": ["false"]}, "initialDelaySeconds": 10, "failureThreshold": 1}
-    main = running("sleep 999", livenessProbe=probe) if cause == "liveness" else running("sleep 999")
+    main = script("sleep 999", livenessProbe=probe) if cause == "liveness" else script("sleep 999")
     await pods.create(main, restartPolicy="Never", activeDeadlineSeconds=10 if cause == "deadline" else 999)
     await pods.advance(10)
     if cause == "evict":

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import pytest
 
-from kube32_sim.client import EVENTS, PODS, Resource
+from kube32_sim.client import EVENTS, JOBS, PODS
 from tests.support.pod_cluster import PodCluster, container
+from tests.support.scripts import SHARED, script
 
 pytestmark = pytest.mark.pod_cluster(pod_start_latency=None, pod_stop_latency=None)
 
-JOBS = Resource("batch", "v1", "jobs")
 NODE = "linux-0"
 EXITS_CLEANLY = "trap 'exit 0' TERM; while true; do sleep 1; done"
 
@@ -58,12 +58,8 @@ async def test_pod_with_a_stuck_post_start_hook_outlives_its_grace_period(pods: 
 
 async def test_job_succeeds_although_its_pod_was_evicted_for_a_size_limit(pods: PodCluster) -> None:
     """kubernetes/kubernetes#120182: the server in the pod exits with 0 on SIGTERM."""
-    main = container(
-        image="busybox",
-        command=["sh", "-c", f"dd if=/dev/zero of=/data/file bs=1M count=2; {EXITS_CLEANLY}"],
-        volumeMounts=[{"name": "data", "mountPath": "/data"}],
-    )
-    volumes = [{"name": "data", "emptyDir": {"sizeLimit": "1Mi"}}]
+    main = script(f"dd if=/dev/zero of=/shared/file bs=1M count=2; {EXITS_CLEANLY}", **SHARED)
+    volumes = [{"name": "shared", "emptyDir": {"sizeLimit": "1Mi"}}]
     template = {"spec": {"restartPolicy": "Never", "containers": [main], "volumes": volumes}}
     await pods.client.create(JOBS, "default", {"metadata": {"name": "job"}, "spec": {"template": template}})
     await pods.advance(20)
@@ -73,7 +69,7 @@ async def test_job_succeeds_although_its_pod_was_evicted_for_a_size_limit(pods: 
 
 async def test_shutdown_leaves_both_completed_and_failed_pods(pods: PodCluster) -> None:
     """kubernetes/kubernetes#113278: cleaning up by reason misses the pods that exited cleanly."""
-    await pods.create(container(image="busybox", command=["sh", "-c", EXITS_CLEANLY]), name="clean")
+    await pods.create(script(EXITS_CLEANLY), name="clean")
     await pods.create()
     await pods.advance(5)
     await pods.fault(NODE, "shutdown")

@@ -8,6 +8,7 @@ from fnmatch import fnmatchcase
 import pytest
 
 from kube32_sim.client import SERVICES
+from tests.support.objects import service
 from tests.support.pod_cluster import PodCluster
 from tests.support.pod_starts import (
     CONFIG,
@@ -94,7 +95,7 @@ async def test_variables_of_many_services_can_exceed_the_usual_limit(pods: PodCl
     """MicrosoftDocs/azure-docs#79014."""
     ports = [{"name": f"p{port}", "port": port} for port in range(8000, 8010)]
     for index in range(500):
-        await pods.client.create(SERVICES, "default", {"metadata": {"name": f"s{index:060}"}, "spec": {"ports": ports}})
+        await pods.client.create(SERVICES, "default", service(f"s{index:060}", None, ports=ports))
     await pods.create(name="unlinked", enableServiceLinks=False)
     await pods.create()
     assert "argument list too long" in await describe_start(pods)

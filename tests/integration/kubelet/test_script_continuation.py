@@ -8,14 +8,14 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.client import CONFIG_MAPS, Resource
+from kube32_sim.client import CLAIMS, CONFIG_MAPS
+from tests.support.objects import claim_manifest
 from tests.support.pod_cluster import PodCluster, container, running_pod_cluster
 from tests.support.scripts import EMPTY_DIR, KEEP, SHARED, Execution, create_job, execute, list_notices, script
 from tests.support.snapshots import load_objects, save_all
 
 pytestmark = pytest.mark.pod_cluster(on_unsimulated="fail")
 
-CLAIMS = Resource("", "v1", "persistentvolumeclaims")
 HEALTHY = {"exec": {"command": ["cat", "/tmp/healthy"]}, "periodSeconds": 5, "initialDelaySeconds": 5}
 MODE = [{"name": "MODE", "valueFrom": {"configMapKeyRef": {"name": "app", "key": "mode"}}}]
 
@@ -55,11 +55,9 @@ PODS_WITH_STATE: dict[str, JsonObject] = {
 
 async def prepare(pods: PodCluster) -> None:
     await pods.client.create(CONFIG_MAPS, "default", {"metadata": {"name": "app"}, "data": {"mode": "old"}})
-    claim = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
-    await pods.client.create(CLAIMS, "default", {"metadata": {"name": "data"}, "spec": claim})
+    await pods.client.create(CLAIMS, "default", claim_manifest("data"))
     for name, spec in PODS_WITH_STATE.items():
-        fields: dict[str, Any] = {key: value for key, value in spec.items() if key != "containers"}
-        await pods.create(*spec["containers"], name=name, restartPolicy="Never", **fields)
+        await pods.create(name=name, restartPolicy="Never", **spec)
     await pods.advance(2)
     await pods.client.patch(CONFIG_MAPS, "default", "app", {"data": {"mode": "new"}})
     await execute(pods, "touch /tmp/healthy", name="exec")

@@ -171,10 +171,8 @@ async def test_only_a_directory_in_the_path_of_a_program_can_have_a_space(pods: 
 
 async def test_behavior_replaces_the_program_but_not_the_mounts(pods: PodCluster) -> None:
     await pods.set_behavior(script="sleep 600", runs=[{"duration": "forever", "message": "fine"}])
-    assert (
-        await start(pods, unnamed_pod(mount("/app", CONFIG), command=["/app/a"], imagePullPolicy="Never"), "a")
-        == STARTS
-    )
+    pod = unnamed_pod(mount("/app", CONFIG), command=["/app/a"], imagePullPolicy="Never")
+    assert await start(pods, pod, "a") == STARTS
     assert (await start(pods, unnamed_pod(mount("/etc", CONFIG)))).endswith("read-only file system")
 
 
@@ -225,9 +223,8 @@ async def create_claim(pods: PodCluster, name: str, path: str, mode: str = "File
 
 
 async def test_assumptions_about_a_persistent_volume_are_named(pods: PodCluster) -> None:
-    assert "the path /mnt/ssd" in await start(
-        pods, unnamed_pod(mount("/a", await create_claim(pods, "ssd", "/mnt/ssd")))
-    )
+    source = await create_claim(pods, "ssd", "/mnt/ssd")
+    assert "the path /mnt/ssd" in await start(pods, unnamed_pod(mount("/a", source)))
     source = await create_claim(pods, "mnt", "/mnt")
     assert await start(pods, unnamed_pod(mount("/a", source, subPath="b", readOnly=True)), "good") == STARTS
     source["persistentVolumeClaim"]["readOnly"] = True

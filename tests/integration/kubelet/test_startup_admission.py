@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery.errors import forbidden
-from kube32_sim.client import LEASES, NODES, Resource
+from kube32_sim.client import NODES, Resource
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.cluster.leadership import LocalKubelets
 from kube32_sim.kubelet import process
@@ -18,6 +18,8 @@ from kube32_sim.kubelet.kubelet import Kubelet
 from kube32_sim.options import HeartbeatConfig
 from tests.support.etcd import Etcd
 from tests.support.loop_time import pace_event_loop
+from tests.support.node_health import get_renew_time
+from tests.support.policies import binding, policy
 from tests.support.restart import RestartableCluster
 from tests.support.waiting import WAIT_TIMEOUT, eventually
 from tests.support.webhook import VALIDATING, WebhookServer, rule
@@ -67,21 +69,16 @@ async def test_unreachable_webhook_does_not_block_startup(
 async def test_denying_policy_does_not_block_startup(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
     async with RestartableCluster(tmp_path, nodes=1) as server:
         client = server.cluster.client
-        spec = {
-            "matchConstraints": {"resourceRules": [NODE_WRITES]},
-            "validations": [{"expression": "false", "message": "not now"}],
-        }
-        await client.create(POLICIES, "", {"metadata": {"name": "never"}, "spec": spec})
-        binding = {"policyName": "never", "validationActions": ["Deny"]}
-        await client.create(BINDINGS, "", {"metadata": {"name": "never"}, "spec": binding})
+        await client.create(POLICIES, "", policy({"expression": "false", "message": "not now"}, rules=[NODE_WRITES]))
+        await client.create(BINDINGS, "", binding(name="never"))
         async with asyncio.timeout(WAIT_TIMEOUT):
             cluster = await server.restart()
         (line,) = registration_warnings(caplog)
         assert "not now" in line
         await cluster.client.delete(BINDINGS, "", "never")
-        before = (await cluster.client.get(LEASES, "kube-node-lease", "esp32-node-01"))["spec"]["renewTime"]
+        before = await get_renew_time(cluster, "esp32-node-01")
         await cluster.advance("20s")
-        assert (await cluster.client.get(LEASES, "kube-node-lease", "esp32-node-01"))["spec"]["renewTime"] > before
+        assert await get_renew_time(cluster, "esp32-node-01") > before
 
 
 async def test_hanging_webhook_does_not_block_startup(

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.client import PODS, Resource
+from kube32_sim.client import CONFIG_MAPS, PODS
 from tests.support.pod_cluster import PodCluster, container, running_pod_cluster
 from tests.support.scripts import KEEP, script
 
@@ -38,11 +38,9 @@ async def test_new_pod_is_in_container_creating_and_has_no_log(pods: PodCluster)
     assert await pods.read_log() == "hello\n"
 
 
-@pytest.mark.parametrize("profile", ["kubernetes", "kube32"])
-async def test_without_latency_the_same_statuses_are_published_at_once(profile: str) -> None:
-    options = {"nodes": "linux=1"} | (
-        {"pod_start_latency": None, "pod_stop_latency": None} if profile == "kube32" else {}
-    )
+@pytest.mark.parametrize(("profile", "latency"), [("kubernetes", 0), ("kube32", None)])
+async def test_without_latency_the_same_statuses_are_published_at_once(profile: str, latency: int | None) -> None:
+    options = {"nodes": "linux=1", "pod_start_latency": latency, "pod_stop_latency": latency}
     async with running_pod_cluster(profile, **options) as pods:
         await pods.create()
         await pods.delete()
@@ -58,7 +56,7 @@ async def test_boards_ignore_the_latencies() -> None:
 
 async def test_object_that_is_created_during_the_start_latency_is_found(pods: PodCluster) -> None:
     await pods.create(container(envFrom=[{"configMapRef": {"name": "settings"}}]))
-    await pods.client.create(Resource("", "v1", "configmaps"), "default", {"metadata": {"name": "settings"}})
+    await pods.client.create(CONFIG_MAPS, "default", {"metadata": {"name": "settings"}})
     await pods.advance(0.5)
     assert pods.list_statuses() == [CREATING, "Running Running Ready"]
 

@@ -5,15 +5,14 @@ from __future__ import annotations
 import asyncio
 import json
 from collections.abc import AsyncIterator
-from contextlib import redirect_stderr
-from io import StringIO
 from pathlib import Path
 
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.cli import main
 from kube32_sim.client import PODS
+from tests.support.commands import RunCommand
+from tests.support.objects import manifest
 from tests.support.pod_cluster import PodCluster, container, running_pod_cluster
 from tests.support.scripts import KEEP, create_job, execute, list_notices, script
 
@@ -175,17 +174,14 @@ async def test_exec_that_needs_something_unknown_fails_and_says_so(image: str, t
         assert await pods.get_state() == "Running"
 
 
-async def test_preview_assumes_even_if_the_server_fails(tmp_path: Path) -> None:
+async def test_preview_assumes_even_if_the_server_fails(tmp_path: Path, run_cli: RunCommand) -> None:
     template = {"spec": {"restartPolicy": "Never", "containers": [script("curl http://db")]}}
     path = tmp_path / "job.json"
-    path.write_text(
-        json.dumps({"apiVersion": "batch/v1", "kind": "Job", "metadata": {"name": "j"}, "spec": {"template": template}})
-    )
+    path.write_text(json.dumps(manifest("Job", "j", spec={"template": template})))
     async with running_pod_cluster(on_unsimulated="fail") as pods:
-        output = StringIO()
-        with redirect_stderr(output):
-            code = await asyncio.to_thread(main.run, ["preview", "-f", str(path), "--server", pods.cluster.url])
-    assert (code, "127" in output.getvalue()) == (0, False)
+        result = await asyncio.to_thread(run_cli, "preview", "-f", path, "--server", pods.cluster.url)
+    assert result.exit_code == 0
+    assert "127" not in result.stderr
 
 
 @pytest.mark.parametrize(

@@ -8,10 +8,12 @@ from hypothesis import strategies as st
 
 from kube32_sim.kubelet.node import addresses
 from kube32_sim.kubelet.node.objects import build_lease, format_amounts
-from kube32_sim.kubelet.node_types import KIB, Chip, NodeType, load_board_types
+from kube32_sim.kubelet.node_types import KIB, Chip, load_board_types
 from kube32_sim.kubelet.platforms import select_platform
 
 NAMES = sorted(load_board_types())
+C3 = load_board_types()["esp32-c3"]
+C3_BUILDER = select_platform(C3).node_builder
 
 
 def chip(name: str) -> Chip:
@@ -85,17 +87,11 @@ def test_released_pod_ip_is_reused() -> None:
     assert addresses.allocate_pod_ip(7, {second}) in taken
 
 
-def c3() -> NodeType:
-    return load_board_types()["esp32-c3"]
-
-
 def test_transition_time_changes_only_with_status() -> None:
-    free = c3().compute_allocatable()
-    node = {"metadata": {}, "status": select_platform(c3()).node_builder.build_heartbeat_patch(free, None, 100.0)}
+    free = C3.compute_allocatable()
+    node = {"metadata": {}, "status": C3_BUILDER.build_heartbeat_patch(free, None, 100.0)}
     node["status"]["conditions"][0] |= {"status": "Unknown", "lastTransitionTime": "1970-01-01T00:03:00Z"}
-    conditions = {
-        c["type"]: c for c in select_platform(c3()).node_builder.build_heartbeat_patch(free, node, 200.0)["conditions"]
-    }
+    conditions = {c["type"]: c for c in C3_BUILDER.build_heartbeat_patch(free, node, 200.0)["conditions"]}
     assert conditions["MemoryPressure"]["lastTransitionTime"] == "1970-01-01T00:01:40Z"
     assert conditions["MemoryPressure"]["lastHeartbeatTime"] == "1970-01-01T00:03:20Z"
     assert conditions["Ready"]["lastTransitionTime"] == "1970-01-01T00:03:20Z"

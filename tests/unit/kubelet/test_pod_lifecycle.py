@@ -15,11 +15,12 @@ from kube32_sim.kubelet.state.pod import AdvanceResult, PodLifecycleEvent, Probe
 from kube32_sim.kubelet.state.rejection import Rejection
 from tests.unit.kubelet.pods import T0, advance, deleted, exited, pending_pod, reasons, running_flags, simulate, start
 
+PREPARE = {"name": "prepare", "image": "prepare:1"}
 SIDECAR = {"name": "log", "image": "log:1", "restartPolicy": "Always"}
 
 
 def test_containers_start_in_order_with_kubelet_events() -> None:
-    events = start(pending_pod("app", init=({"name": "prepare", "image": "prepare:1"},))).events
+    events = start(pending_pod("app", init=(PREPARE,))).events
     present = "already present on machine and can be accessed by the pod"
     assert events == (
         PodLifecycleEvent("Normal", "Pulled", f'Container image "prepare:1" {present}', "spec.initContainers{prepare}"),
@@ -38,9 +39,7 @@ def test_long_running_pod_is_not_requeued() -> None:
 
 
 def test_init_containers_complete_and_sidecars_keep_running() -> None:
-    prepare, log = start(
-        pending_pod("app", init=({"name": "prepare", "image": "prepare:1"}, SIDECAR))
-    ).state.init_containers
+    prepare, log = start(pending_pod("app", init=(PREPARE, SIDECAR))).state.init_containers
     assert prepare.terminated == exited(0, 0, 0, "prepare")
     assert log.running is not None
 

@@ -13,7 +13,7 @@ from kube32_sim.kubelet.linux.restore import restore_pod_state
 from kube32_sim.kubelet.linux.status import generate_pod_status
 from kube32_sim.kubelet.pods.status import build_status_patch
 from kube32_sim.kubelet.pods.transitions import reject_pod
-from kube32_sim.kubelet.state.pod import AdvanceResult, PodState, create_pod_state
+from kube32_sim.kubelet.state.pod import PodState, create_pod_state
 from kube32_sim.kubelet.state.rejection import Rejection
 from tests.unit.kubelet.pods import T0, advance, deleted, pending_pod, simulate, start
 
@@ -152,12 +152,9 @@ def test_init_container_is_completed_and_sidecar_is_running() -> None:
 
 
 def test_status_patch_contains_only_changed_fields() -> None:
-    assert build_status_patch(
-        {"phase": "Pending", "qosClass": "x"}, {"phase": "Running", "qosClass": "x", "podIP": "y"}
-    ) == {
-        "phase": "Running",
-        "podIP": "y",
-    }
+    old = {"phase": "Pending", "qosClass": "x"}
+    new = {"phase": "Running", "qosClass": "x", "podIP": "y"}
+    assert build_status_patch(old, new) == {"phase": "Running", "podIP": "y"}
 
 
 @pytest.mark.parametrize(
@@ -191,12 +188,10 @@ def test_restored_state_behaves_like_original(
     if stopping:
         deleted(obj)
     before, after = advance(obj, step.state, T0 + age), advance(obj, state, T0 + age)
-    assert without_state(after) == without_state(before)
+    assert after.events == before.events
+    assert after.requeue_at == before.requeue_at
+    assert after.can_delete == before.can_delete
     assert status_of(obj, after.state) == status_of(obj, before.state)
-
-
-def without_state(step: AdvanceResult) -> tuple[Any, ...]:
-    return step.events, step.requeue_at, step.can_delete
 
 
 def test_conditions_from_other_components_are_preserved() -> None:

@@ -27,6 +27,7 @@ from kube32_sim.options import OptionError
 from kube32_sim.storage.logs import DEFAULT_LOG_LIMITS
 from kube32_sim.testing import Kube32
 from kube32_sim.testing.report import describe_cluster
+from tests.support import scripts
 from tests.support.etcd import Etcd
 from tests.support.local_programs import (
     FAMILY,
@@ -35,7 +36,6 @@ from tests.support.local_programs import (
     SIM,
     build_deployment,
     build_local_pod,
-    build_object,
     explain,
     get_status,
     is_alive,
@@ -43,7 +43,11 @@ from tests.support.local_programs import (
     start,
     wait_for_exit,
 )
+from tests.support.objects import manifest
 from tests.support.waiting import NEVER, until
+
+SCRATCH = {"volumeMounts": [{"name": "work", "mountPath": "/scratch-volume"}]}
+EMPTY_DIR = [{"name": "work", "emptyDir": {}}]
 
 
 def test_output_and_exit_code_are_those_of_the_container(cluster: Kube32) -> None:
@@ -75,23 +79,22 @@ def test_annotations_take_precedence_over_a_rule(cluster: Kube32, tmp_path: Path
 
 
 def test_environment_has_nothing_else_from_the_host_or_services(cluster: Kube32, temporary: Path) -> None:
-    cluster.create(build_object("Service", "db", spec={"ports": [{"port": 5432}]}))
+    cluster.create(manifest("Service", "db", spec={"ports": [{"port": 5432}]}))
     names = ("PATH", "HOME", "KUBECONFIG", "KUBE32_SIM_ROOT", "KUBERNETES_SERVICE_HOST", "OWN")
     container = {"command": ["env"], "env": [{"name": name, "value": "/pod"} for name in names]}
     variables = dict(line.split("=", 1) for line in run(cluster, build_local_pod("", container=container)).splitlines())
     for name in ("HOME", "KUBECONFIG", "KUBE32_SIM_ROOT"):
         assert Path(variables.pop(name)).is_relative_to(temporary)
     if not view.find_namespace_obstacle():
-        assert (
-            cluster.url
-            == f"https://{variables.pop('KUBERNETES_SERVICE_HOST')}:{variables.pop('KUBERNETES_SERVICE_PORT')}"
-        )
+        host = variables.pop("KUBERNETES_SERVICE_HOST")
+        port = variables.pop("KUBERNETES_SERVICE_PORT")
+        assert cluster.url == f"https://{host}:{port}"
     assert variables == {"PATH": os.environ["PATH"], "HOSTNAME": "p", "OWN": "/pod", "DB_SERVICE_PORT": "5432"}
 
 
-def send(cluster: Kube32, path: str, body: JsonObject | None = None, token: str = "", url: str = "") -> tuple[int, str]:
+def send(cluster: Kube32, path: str, body: JsonObject | None = None, token: str = "") -> tuple[int, str]:
     headers = {"Content-Type": "application/json"} | ({"Authorization": f"Bearer {token}"} if token else {})
-    request = urllib.request.Request((url or cluster.url) + path, json.dumps(body).encode() if body else None, headers)
+    request = urllib.request.Request(cluster.url + path, json.dumps(body).encode() if body else None, headers)
     context = ssl.create_default_context(cadata=(cluster.cluster.access.ca or b"").decode())
     try:
         with urllib.request.urlopen(request, context=context) as response:
@@ -102,7 +105,7 @@ def send(cluster: Kube32, path: str, body: JsonObject | None = None, token: str 
 
 
 def test_kubeconfig_has_the_pods_token_until_the_pod_is_gone(cluster: Kube32) -> None:
-    cluster.create(build_object("ServiceAccount", "robot"))
+    cluster.create(manifest("ServiceAccount", "robot"))
     [path] = start(cluster, build_local_pod("echo $KUBECONFIG; exec sleep 600", serviceAccountName="robot"))
     config = json.loads(Path(path).read_text())
     assert config["contexts"][0]["context"]["namespace"] == "default"
@@ -116,7 +119,7 @@ def test_kubeconfig_has_the_pods_token_until_the_pod_is_gone(cluster: Kube32) ->
 
 
 def test_volumes_are_below_the_root_and_follow_updates(cluster: Kube32) -> None:
-    cluster.create(build_object("ConfigMap", "settings", data={"a": "1", "b": "2"}))
+    cluster.create(manifest("ConfigMap", "settings", data={"a": "1", "b": "2"}))
     mounts = [
         {"name": "settings", "mountPath": "/etc/app"},
         {"name": "settings", "mountPath": "/etc/only-a", "subPath": "a"},
@@ -140,7 +143,7 @@ def test_change_to_the_pod_rewrites_only_the_volumes_that_have_changed(cluster: 
     labels = {"path": "key", "fieldRef": {"fieldPath": "metadata.labels"}}
     volumes: list[JsonObject] = [{"name": "labels", "downwardAPI": {"items": [labels]}}]
     for name in ("changed", "same"):
-        cluster.create(build_object("Secret", name, stringData={"key": "old"}))
+        cluster.create(manifest("Secret", name, stringData={"key": "old"}))
         volumes.append({"name": name, "secret": {"secretName": name}})
     mounts = [{"name": volume["name"], "mountPath": f"/{volume['name']}"} for volume in volumes]
     pod = build_local_pod("echo $KUBE32_SIM_ROOT; exec sleep 600", container={"volumeMounts": mounts}, volumes=volumes)
@@ -155,52 +158,29 @@ def test_change_to_the_pod_rewrites_only_the_volumes_that_have_changed(cluster: 
 
 
 def test_empty_dir_is_shared_with_earlier_containers_and_ends_with_the_pod(cluster: Kube32, temporary: Path) -> None:
-    mounts = {"volumeMounts": [{"name": "work", "mountPath": "/scratch-volume"}]}
     init = [
-        {
-            "name": "script",
-            "image": "busybox",
-            "command": ["sh", "-c", "mkdir /scratch-volume/d; echo a >/scratch-volume/d/f"],
-            **mounts,
-        },
-        {
-            "name": "local",
-            "image": IMAGE,
-            "command": ["sh", "-c", "echo b >>$KUBE32_SIM_ROOT/scratch-volume/d/f"],
-            **mounts,
-        },
+        scripts.script("mkdir /scratch-volume/d; echo a >/scratch-volume/d/f", "script", **SCRATCH),
+        scripts.script("echo b >>$KUBE32_SIM_ROOT/scratch-volume/d/f", "local", image=IMAGE, **SCRATCH),
     ]
-    volumes = [{"name": "work", "emptyDir": {}}]
-    pod = build_local_pod(
-        "cat $KUBE32_SIM_ROOT/scratch-volume/d/f", container=mounts, initContainers=init, volumes=volumes
-    )
+    script = "cat $KUBE32_SIM_ROOT/scratch-volume/d/f"
+    pod = build_local_pod(script, container=SCRATCH, initContainers=init, volumes=EMPTY_DIR)
     assert run(cluster, pod) == "a\nb\n"
     cluster.settle()
     assert list(temporary.glob("*/*")) == []
 
 
 def test_script_does_not_guess_what_a_local_program_wrote(cluster: Kube32) -> None:
-    mounts = {"volumeMounts": [{"name": "work", "mountPath": "/scratch-volume"}]}
-    init = {
-        "name": "local",
-        "image": IMAGE,
-        "command": ["sh", "-c", "echo a >$KUBE32_SIM_ROOT/scratch-volume/f"],
-        **mounts,
-    }
-    volumes = [{"name": "work", "emptyDir": {}}]
-    container = {"image": "busybox", **mounts}
-    cluster.create(
-        build_local_pod("cat /scratch-volume/f", container=container, initContainers=[init], volumes=volumes)
-    )
+    init = scripts.script("echo a >$KUBE32_SIM_ROOT/scratch-volume/f", "local", image=IMAGE, **SCRATCH)
+    main = {"image": "busybox", **SCRATCH}
+    cluster.create(build_local_pod("cat /scratch-volume/f", container=main, initContainers=[init], volumes=EMPTY_DIR))
     cluster.wait_for("pod/p", "condition=Initialized")
     cluster.settle()
     assert "NotSimulated" in [event["reason"] for event in cluster.events("pod/p")]
 
 
 def test_user_is_warned_that_a_program_misses_the_writes_of_a_script(cluster: Kube32) -> None:
-    mounts = {"volumeMounts": [{"name": "work", "mountPath": "/scratch-volume"}]}
-    pod = build_local_pod("true", container=mounts, volumes=[{"name": "work", "emptyDir": {}}])
-    pod["spec"]["containers"].append({"name": "helper", "image": "busybox", "command": ["true"], **mounts})
+    pod = build_local_pod("true", container=SCRATCH, volumes=EMPTY_DIR)
+    pod["spec"]["containers"].append({"name": "helper", "image": "busybox", "command": ["true"], **SCRATCH})
     run(cluster, pod)
     [warning] = cluster.cluster.log_requests().pop_warnings()
     assert 'does not see what the simulated container helper writes to the volume "work"' in warning
@@ -218,7 +198,7 @@ def test_program_without_namespaces_runs_and_its_lacks_are_reported(cluster: Kub
 @pytest.mark.usefixtures("without_namespaces")
 def test_user_is_warned_that_a_read_only_mount_is_writable(cluster: Kube32) -> None:
     mounts = {"volumeMounts": [{"name": "work", "mountPath": "/scratch-volume", "readOnly": True}]}
-    run(cluster, build_local_pod("true", container=mounts, volumes=[{"name": "work", "emptyDir": {}}]))
+    run(cluster, build_local_pod("true", container=mounts, volumes=EMPTY_DIR))
     [warning] = cluster.cluster.log_requests().pop_warnings()
     assert "it can write to /scratch-volume, because readOnly is not enforced" in warning
 
@@ -227,7 +207,7 @@ def test_mount_paths_and_host_paths_do_not_reach_the_host(cluster: Kube32, tmp_p
     host = tmp_path / "host"
     host.mkdir()
     (host / "private").touch()
-    cluster.create(build_object("ConfigMap", "settings", data={"key": "value"}))
+    cluster.create(manifest("ConfigMap", "settings", data={"key": "value"}))
     mounts = [
         {"name": "settings", "mountPath": "/.." * 20 + str(host)},
         {"name": "host", "mountPath": "../../../node"},
@@ -244,7 +224,7 @@ def test_mount_paths_and_host_paths_do_not_reach_the_host(cluster: Kube32, tmp_p
 
 @pytest.mark.parametrize("image", [IMAGE, "busybox"])
 def test_link_in_a_volume_does_not_lead_a_mount_to_the_host(cluster: Kube32, tmp_path: Path, image: str) -> None:
-    cluster.create(build_object("ConfigMap", "settings", data={"key": "value"}))
+    cluster.create(manifest("ConfigMap", "settings", data={"key": "value"}))
     work = {"name": "work", "mountPath": "/scratch-volume"}
     script = f"ln -s {tmp_path} $KUBE32_SIM_ROOT/scratch-volume/link"
     init = {"name": "link", "image": image, "command": ["sh", "-c", script], "volumeMounts": [work]}
@@ -391,8 +371,7 @@ def test_only_the_files_of_dead_servers_are_removed_at_the_next_start(cluster: K
 def test_deep_mount_path_works_or_is_a_start_error_and_leaves_no_files(cluster: Kube32, depth: int) -> None:
     path = "/d" * depth
     mounts = {"volumeMounts": [{"name": "work", "mountPath": path}]}
-    volumes = [{"name": "work", "emptyDir": {}}]
-    cluster.create(build_local_pod(f"touch $KUBE32_SIM_ROOT{path}/f", container=mounts, volumes=volumes))
+    cluster.create(build_local_pod(f"touch $KUBE32_SIM_ROOT{path}/f", container=mounts, volumes=EMPTY_DIR))
     is_too_long = len(path) > os.pathconf("/", "PC_PATH_MAX")
     assert wait_for_exit(cluster)["reason"] == ("StartError" if is_too_long else "Completed")
 
@@ -447,9 +426,7 @@ def test_anonymous_request_starts_no_process_whatever_rbac_grants(temporary: Pat
     subjects = [{"apiGroup": group, "kind": "Group", "name": "system:unauthenticated"}]
     pods = "/api/v1/namespaces/default/pods"
     with Cluster(**OPTIONS) as cluster:
-        cluster.create(
-            build_object("ClusterRoleBinding", "x", apiVersion=f"{group}/v1", roleRef=role, subjects=subjects)
-        )
+        cluster.create(manifest("ClusterRoleBinding", "x", apiVersion=f"{group}/v1", roleRef=role, subjects=subjects))
         assert send(cluster, pods)[0] == 200
         cluster.run_locally(image=IMAGE)
         assert send(cluster, pods, build_local_pod("true"))[0] == 403
@@ -500,7 +477,7 @@ def test_pod_keeps_its_rule_when_it_loses_its_label(cluster: Kube32) -> None:
 def test_preview_starts_no_process(cluster: Kube32, temporary: Path) -> None:
     deployment = build_deployment(IMAGE)
     cluster.run_locally(image=IMAGE, command=[sys.executable, "-c", "pass"])
-    preview = cluster.create(build_object("SchedulingPreview", "x", apiVersion=SIM, spec={"objects": [deployment]}))
+    preview = cluster.create(manifest("SchedulingPreview", "x", apiVersion=SIM, spec={"objects": [deployment]}))
     assert "linux-0" in json.dumps(preview["status"])
     assert list(temporary.iterdir()) == []
 
@@ -508,7 +485,7 @@ def test_preview_starts_no_process(cluster: Kube32, temporary: Path) -> None:
 def test_why_names_the_local_program(cluster: Kube32) -> None:
     start(cluster, build_local_pod("echo; exec sleep 600"))
     spec = {"pod": {"namespace": "default", "name": "p"}}
-    explanation = cluster.create(build_object("Explanation", "x", apiVersion=SIM, spec=spec))
+    explanation = cluster.create(manifest("Explanation", "x", apiVersion=SIM, spec=spec))
     assert [entry["source"] for entry in explanation["status"]["containers"]] == ["LocalProgram"]
 
 

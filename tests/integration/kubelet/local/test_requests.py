@@ -23,7 +23,6 @@ from tests.support.local_programs import (
     OPTIONS,
     build_deployment,
     build_local_pod,
-    build_object,
     build_probe,
     build_server_pod,
     explain,
@@ -33,6 +32,7 @@ from tests.support.local_programs import (
     start,
     wait_for_exit,
 )
+from tests.support.objects import manifest
 from tests.support.waiting import NEVER, until
 
 
@@ -127,7 +127,7 @@ def test_webhook_reaches_only_a_ready_program_that_its_service_selects(
     cluster: Kube32, port: int, tmp_path: Path
 ) -> None:
     pod = install_webhook(cluster, port, tmp_path)
-    secret = build_object("Secret", "s")
+    secret = manifest("Secret", "s")
     cluster.create(pod)
     cluster.wait_for("pod/hook", "condition=Ready")
     with pytest.raises(ApiError, match="denied the request: hook says no"):
@@ -161,7 +161,7 @@ def test_webhook_call_waits_for_a_program_that_starts_again(
         cluster.create(pod)
         cluster.wait_for("pod/hook", "condition=Ready")
     with Cluster(options) as cluster, pytest.raises(ApiError, match="hook says no"):
-        cluster.create(build_object("Secret", "s"))
+        cluster.create(manifest("Secret", "s"))
 
 
 @pytest.mark.parametrize(("is_declared", "image"), [(True, IMAGE), (False, IMAGE), (False, "example.com/renamed")])

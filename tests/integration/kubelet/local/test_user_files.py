@@ -9,7 +9,8 @@ import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.testing import Kube32
-from tests.support.local_programs import IMAGE, build_local_pod, build_object, list_messages, run, wait_for_exit
+from tests.support.local_programs import IMAGE, build_local_pod, list_messages, run, wait_for_exit
+from tests.support.objects import manifest
 
 MOUNT_PATH = "/scratch-volume"
 
@@ -60,7 +61,7 @@ def test_working_dir_of_the_rule_overrides_one_in_a_volume(canary: Path, cluster
 def test_relative_program_is_the_volumes_unless_the_rule_names_it(canary: Path, cluster: Kube32) -> None:
     canary.write_text("#!/bin/sh\necho host")
     canary.chmod(0o755)
-    cluster.create(build_object("ConfigMap", "scripts", data={"run": "#!/bin/sh\necho volume"}))
+    cluster.create(manifest("ConfigMap", "scripts", data={"run": "#!/bin/sh\necho volume"}))
     pod = mount_empty_dir("", workingDir=MOUNT_PATH, command=["./run"])
     pod["spec"]["volumes"] = [{"name": "work", "configMap": {"name": "scripts", "defaultMode": 0o755}}]
     assert run(cluster, pod) == "volume\n"

@@ -21,7 +21,6 @@ from tests.support.local_programs import (
     IMAGE,
     OPTIONS,
     build_local_pod,
-    build_object,
     build_probe,
     build_server_pod,
     install_webhook,
@@ -31,6 +30,7 @@ from tests.support.local_programs import (
     start,
     wait_for_exit,
 )
+from tests.support.objects import manifest
 from tests.support.waiting import until
 
 # The default suite must pass where namespaces are forbidden, as they are on Ubuntu 24.04 and in Docker.
@@ -70,7 +70,7 @@ def test_volumes_cover_the_hosts_files_without_changing_them(cluster: Kube32, tm
         (host / name).write_text("host ")
     (host / "link").symlink_to(host / "covered")
     before = set(host.rglob("*"))
-    cluster.create(build_object("ConfigMap", "settings", data={"key": "pod "}))
+    cluster.create(manifest("ConfigMap", "settings", data={"key": "pod "}))
     pod = build_mounting_pod(
         f"set -e; cd {host}; touch covered/made other/new; cat file new/deep/key link/inner/key other/old; ls /no-such",
         ("work", host / "link"),
@@ -122,15 +122,15 @@ def test_name_of_the_kubernetes_service_leads_to_the_simulator(cluster: Kube32, 
 def test_mounted_files_follow_updates_and_the_token_does_not_expire(cluster: Kube32) -> None:
     root = start_idle(cluster, build_mounting_pod("", ("settings", "/conf")))
     token = Path(f"{root}{os.path.realpath(TOKEN_MOUNT_PATH)}/token").read_text()
-    cluster.create(build_object("ConfigMap", "settings", data={"key": "new"}))
+    cluster.create(manifest("ConfigMap", "settings", data={"key": "new"}))
     cluster.advance("9000h")
     assert (root / "conf/key").read_text() == "new"
-    review = build_object("TokenReview", "", apiVersion="authentication.k8s.io/v1", spec={"token": token})
+    review = manifest("TokenReview", "", apiVersion="authentication.k8s.io/v1", spec={"token": token})
     assert cluster.create(review)["status"]["authenticated"]
 
 
 def test_program_can_come_from_a_volume(cluster: Kube32) -> None:
-    cluster.create(build_object("ConfigMap", "settings", data={"run": "#!/bin/sh\necho mounted"}))
+    cluster.create(manifest("ConfigMap", "settings", data={"run": "#!/bin/sh\necho mounted"}))
     pod = build_mounting_pod("", ("settings", "/no-such"))
     pod["spec"]["volumes"][1]["configMap"]["defaultMode"] = 0o755
     pod["spec"]["containers"][0]["command"] = ["/no-such/run"]
@@ -173,7 +173,7 @@ def test_service_names_follow_the_services_of_local_programs(cluster: Kube32) ->
     hosts = start_idle(cluster, build_server_pod(0)) / "etc/hosts"
     for name, app, target in (("same", "p", 80), ("mapped", "p", 8080), ("simulated", "other", 80)):
         spec = {"selector": {"app": app}, "ports": [{"port": 80, "targetPort": target}]}
-        cluster.create(build_object("Service", name, spec=spec))
+        cluster.create(manifest("Service", name, spec=spec))
     cluster.settle()
     assert [name for name in hosts.read_text().split() if name.endswith(".svc")] == [
         "kubernetes.default.svc",
@@ -210,7 +210,7 @@ def test_isolated_pods_listen_on_one_port_and_get_their_own_requests(cluster: Ku
     for name in ("a", "b"):
         cluster.patch("service/hook", {"spec": {"selector": {"app": name}}})
         with pytest.raises(ApiError, match=f"denied the request: {name} says no"):
-            cluster.create(build_object("Secret", "s"))
+            cluster.create(manifest("Secret", "s"))
 
 
 def test_daemon_without_variables_ends_when_its_supervisor_is_killed(cluster: Kube32) -> None:
