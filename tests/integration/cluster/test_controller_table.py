@@ -7,7 +7,7 @@ import re
 import pytest
 
 from kube32_sim import Cluster, ServeOptions
-from kube32_sim.client import ENDPOINT_SLICES, ENDPOINTS, JOBS, SERVICES, Resource
+from kube32_sim.client import ENDPOINT_SLICES, ENDPOINTS, JOBS, SERVICES
 from kube32_sim.cluster.controller_table import CONTROLLERS, UNSIMULATED_CONTROLLERS
 from kube32_sim.cluster.profile import resolve_profile
 from kube32_sim.options import PROFILES, OptionError
@@ -96,16 +96,6 @@ async def test_disabling_computed_endpoints_logs_a_warning(
         assert ("the kube32 profile always computes Endpoints" in caplog.text) is warns
 
 
-@pytest.mark.parametrize(("controllers", "slices"), [("*", 1), ("*,-endpointslice-controller", 0)])
-async def test_endpoint_slices_can_be_disabled_without_endpoints(controllers: str, slices: int) -> None:
-    async with Cluster(profile="kubernetes", clock="virtual", controllers=controllers) as cluster:
-        service = {"metadata": {"name": "web"}, "spec": {"selector": {"app": "web"}, "ports": [{"port": 80}]}}
-        await cluster.client.create(SERVICES, "kube-public", service)
-        await cluster.settle()
-        assert len(cluster.store.list(("discovery.k8s.io", "endpointslices"), "kube-public")) == slices
-        assert await cluster.client.get(Resource("", "v1", "endpoints"), "kube-public", "web")
-
-
 @pytest.mark.parametrize(("controllers", "jobs"), [("*", 0), ("*,-ttl-after-finished", 1)])
 async def test_job_expiry_can_be_disabled_without_jobs(controllers: str, jobs: int) -> None:
     async with Cluster(profile="kubernetes", clock="virtual", controllers=controllers) as cluster:
@@ -136,6 +126,7 @@ async def test_finished_job_expires_without_the_job_controller() -> None:
         ("*", True, True),
         ("*,-endpoints", False, True),
         ("*,-endpointslice", True, False),
+        ("*,-endpointslice-controller", True, False),
         ("endpointslice", False, True),
     ],
 )

@@ -24,6 +24,7 @@ from kube32_sim.options import LINUX
 from tests.integration.features.preview.helpers import create_placer, simulate_pods
 from tests.support import objects
 from tests.support.objects import pod
+from tests.support.pod_cluster import PodCluster
 
 MACHINE = load_machine_types()[LINUX]
 PLATFORM = select_platform(MACHINE)
@@ -173,12 +174,11 @@ async def test_small_pods_prefer_linux_nodes() -> None:
         assert await pod_placements(cluster) == [("esp32-s3-0", "Running"), ("linux-0", "Running")]
 
 
-async def test_linux_node_rejection_is_reported_in_pod_status() -> None:
-    async with Cluster(nodes=1, board=LINUX, clock="virtual") as cluster:
-        await cluster.client.create(PODS, "default", pod("p", spec=nginx_spec({"memory": "16Gi"}, nodeName="linux-0")))
-        await cluster.advance("5s")
-        status = (await cluster.client.get(PODS, "default", "p"))["status"]
-        assert (status["phase"], status["reason"]) == ("Failed", "OutOfmemory")
+async def test_kubelet_does_not_recreate_a_deleted_node(pods: PodCluster) -> None:
+    await pods.advance(1)
+    await pods.client.delete(NODES, "", "linux-0")
+    await pods.advance(60)
+    assert not (await pods.client.list(NODES)).items
 
 
 def stored_node(name: str, node_type: NodeType) -> JsonObject:

@@ -6,6 +6,7 @@ import pytest
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.sim.annotations import FAULT
 from kube32_sim.client import DEPLOYMENTS, NODES, PODS, PRIORITY_CLASSES
 from tests.support import objects
 from tests.support.pod_cluster import PodCluster, container, running_pod_cluster
@@ -151,6 +152,17 @@ async def test_memory_pressure_evicts_one_pod_at_a_time_in_order_of_rank(pods: P
     assert order == ["d-greedy", "c-best-effort", "b-important", "a-within-request"]
 
 
+async def test_kubelet_keeps_the_pace_of_evictions_under_memory_pressure(pods: PodCluster) -> None:
+    for name in "abc":
+        await pods.create(name=name)
+    await pods.fault(NODE, "memory-pressure")
+    await pods.advance(4)
+    await pods.advance(2)
+    assert await pods.list_phases() == ["Failed", "Running", "Running"]
+    await pods.advance(5)
+    assert await pods.list_phases() == ["Failed", "Failed", "Running"]
+
+
 @pytest.mark.parametrize(
     ("fault", "condition", "rejected"),
     [("memory-pressure", "MemoryPressure", {"p"}), ("disk-pressure", "DiskPressure", {"p", "burstable", "tolerant"})],
@@ -206,6 +218,14 @@ async def test_shutdown_stops_regular_pods_then_critical_ones_and_powers_off(pod
     assert (await get_node_condition(pods, "Ready"))[0] == "Unknown"
     await pods.heal(NODE)
     assert (await get_node_condition(pods, "Ready"))[0] == "True"
+
+
+async def test_node_powers_off_thirty_seconds_after_its_shutdown_began(pods: PodCluster) -> None:
+    await pods.fault(NODE, "shutdown")
+    await pods.advance(15)
+    for seconds, fault in ((14, "shutdown"), (1, "stopped")):
+        await pods.advance(seconds)
+        assert (await pods.client.get(NODES, "", NODE))["metadata"]["annotations"][FAULT] == fault
 
 
 def scratch(**empty_dir: str) -> list[JsonObject]:

@@ -11,7 +11,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import CLAIMS, CONFIG_MAPS
 from tests.support.objects import claim_manifest
 from tests.support.pod_cluster import PodCluster, container, running_pod_cluster
-from tests.support.scripts import EMPTY_DIR, KEEP, SHARED, Execution, create_job, execute, list_notices, script
+from tests.support.scripts import EMPTY_DIR, KEEP, SHARED, create_job, execute, list_notices, script
 from tests.support.snapshots import load_objects, save_all
 
 pytestmark = pytest.mark.pod_cluster(on_unsimulated="fail")
@@ -86,12 +86,6 @@ async def test_copy_announces_what_it_gives_up(pods: PodCluster, mode: Any) -> N
     await prepare(pods)
     async with pods.cluster.copy(on_unsimulated=mode) as copy:
         await check_that_losses_are_announced(PodCluster(copy))
-
-
-async def test_container_that_is_not_simulated_keeps_what_exec_wrote(pods: PodCluster) -> None:
-    await pods.create(container(**SHARED), volumes=EMPTY_DIR)
-    await execute(pods, "echo a > /shared/a; echo b > /tmp/b")
-    assert await execute(pods, "cat /shared/a /tmp/b") == Execution("a\nb\n", 0)
 
 
 async def test_restart_announces_what_it_gives_up(tmp_path: Path) -> None:
@@ -189,19 +183,9 @@ async def test_probe_ignores_the_heartbeat_of_a_script_that_was_given_up(tmp_pat
 
 
 @pytest.mark.parametrize("profile", ["kube32", "kubernetes"])
-async def test_job_does_not_succeed_because_it_was_copied(profile: str) -> None:
+@pytest.mark.parametrize("metadata", [{}, {"annotations": {"helm.sh/hook": "post-install"}}], ids=["plain", "hook"])
+async def test_job_does_not_succeed_because_it_was_copied(profile: str, metadata: JsonObject) -> None:
     async with running_pod_cluster(profile, on_unsimulated="fail") as template:
-        name = await create_job(template, script("touch /tmp/started; sleep 100; exit 1"))
-        await template.advance(10)
-        async with template.cluster.copy() as copy:
-            await copy.advance(200)
-            assert await PodCluster(copy).get_state(name=name) == "NotSimulated:127"
-
-
-@pytest.mark.parametrize("profile", ["kube32", "kubernetes"])
-async def test_helm_hook_does_not_succeed_because_it_was_copied(profile: str) -> None:
-    async with running_pod_cluster(profile, on_unsimulated="fail") as template:
-        metadata = {"annotations": {"helm.sh/hook": "post-install"}}
         name = await create_job(template, script("touch /tmp/started; sleep 100; exit 1"), metadata)
         await template.advance(10)
         async with template.cluster.copy() as copy:

@@ -295,6 +295,7 @@ async def test_partitioned_node_stops_a_deleted_pod_only_once_it_is_healed(pods:
     await pods.advance(40)
     await pods.heal("linux-0")
     assert await pods.read_log() == "00:00:41\n"
+    assert (await pods.get_container())["state"]["terminated"]["finishedAt"] == "2026-01-01T00:00:41Z"
 
 
 async def test_unhealthy_container_that_exits_with_0_is_restarted_on_failure(pods: PodCluster) -> None:
