@@ -10,9 +10,7 @@ from importlib.util import find_spec
 import pytest
 
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.client import DEPLOYMENTS, EVENTS, LEASES, NODES, PODS, SERVICES, Resource
-from kube32_sim.client.http import HttpClient
-from kube32_sim.client.kubeconfig import Access
+from kube32_sim.client import DEPLOYMENTS, EVENTS, LEASES, NODES, PODS, SERVICES
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.cluster.profile import KUBE32
 from kube32_sim.options import ServeOptions
@@ -136,27 +134,6 @@ async def test_concurrent_clusters_use_their_own_options():
         with pytest.raises(ApiError, match="not support"):
             await full.client.create(ENDPOINTS, "default", {"metadata": {"name": "e"}})
         await other.client.create(ENDPOINTS, "default", {"metadata": {"name": "e"}})
-
-
-async def test_service_account_token_is_rejected_by_other_cluster(tmp_path):
-    tokens = tmp_path / "tokens.csv"
-    tokens.write_text('root,admin,1,"system:masters"\n')
-    accounts = Resource("", "v1", "serviceaccounts")
-    options = [
-        ServeOptions(
-            port=0, nodes=0, controllers="none", token_file=tokens, seed=seed, authorization_mode="AlwaysAllow"
-        )
-        for seed in (1, 2)
-    ]
-    async with Cluster(options[0]) as primary, Cluster(options[1]) as other:
-        for cluster in (primary, other):
-            await cluster.client.create(accounts, "default", {"metadata": {"name": "robot"}})
-        created = await primary.client.create(accounts, "default", {"spec": {}}, subresource="token", name="robot")
-        token = created["status"]["token"]
-        async with HttpClient(Access(primary.url, token)) as allowed, HttpClient(Access(other.url, token)) as rejected:
-            assert (await allowed.list(NODES)).items == []
-            with pytest.raises(ApiError, match="Unauthorized"):
-                await rejected.list(NODES)
 
 
 async def test_failed_start_leaks_no_tasks():

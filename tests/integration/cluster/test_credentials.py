@@ -1,18 +1,27 @@
-"""Check that keys, tokens and certificates survive a restart with a persistent store."""
+"""Test that credentials survive a restart, and do not work in a copy, a loaded snapshot or another cluster."""
 
 from __future__ import annotations
 
+import base64
 import ssl
+from collections.abc import AsyncIterator
 from pathlib import Path
 
 import pytest
 from cryptography import x509
 
+from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import RealClock, VirtualClock
 from kube32_sim.apis.builtin import build_builtin_table
+from kube32_sim.apis.core.service_account_tokens import (
+    UID_ANNOTATION,
+    SigningKey,
+    build_legacy_claims,
+    sign_token,
+)
 from kube32_sim.apiserver.server.certificate_authority import issue_server_certificate
-from kube32_sim.client import Resource
+from kube32_sim.client import SECRETS, SERVICE_ACCOUNTS, Resource
 from kube32_sim.client.http import HttpClient
 from kube32_sim.client.kubeconfig import Access
 from kube32_sim.cluster.cluster import Cluster
@@ -21,25 +30,102 @@ from kube32_sim.storage.memory import MemoryStore
 from kube32_sim.storage.objects import Event
 from tests.support.objects import MAPS
 from tests.support.restart import RestartableCluster, RestartMode
+from tests.support.servers import admin_token_file
+from tests.support.snapshots import load_objects, save_all
 
-ACCOUNTS = Resource("", "v1", "serviceaccounts")
-SECRETS = Resource("", "v1", "secrets")
 REVIEWS = Resource("authentication.k8s.io", "v1", "selfsubjectreviews")
+ROBOT = "system:serviceaccount:default:robot"
+REJECTED = "Unauthorized"
 YEAR = 365 * 86400.0
 BARE: JsonObject = {"nodes": 0, "controllers": "serviceaccount,serviceaccount-token", "clock": "real"}
 
 
-async def get_username(access: Access) -> str:
-    async with HttpClient(access) as client:
-        response = await client.create(REVIEWS, "", {})
-        name: str = response["status"]["userInfo"]["username"]
-        return name
+async def create_robot(cluster: Cluster) -> None:
+    """Create the ServiceAccount `robot` and its token Secret."""
+    await cluster.client.create(SERVICE_ACCOUNTS, "default", {"metadata": {"name": "robot"}})
+    metadata = {"name": "robot", "annotations": {"kubernetes.io/service-account.name": "robot"}}
+    secret = {"metadata": metadata, "type": "kubernetes.io/service-account-token"}
+    await cluster.client.create(SECRETS, "default", secret)
+    await cluster.settle()
 
 
-async def request_token(cluster: Cluster, account: str) -> str:
-    created = await cluster.client.create(ACCOUNTS, "default", {"spec": {}}, subresource="token", name=account)
-    token: str = created["status"]["token"]
-    return token
+@pytest.fixture
+async def original() -> AsyncIterator[Cluster]:
+    async with Cluster(nodes=0, clock="virtual") as cluster:
+        await create_robot(cluster)
+        yield cluster
+
+
+async def request_token(cluster: Cluster) -> str:
+    created = await cluster.client.create(SERVICE_ACCOUNTS, "default", {"spec": {}}, subresource="token", name="robot")
+    return str(created["status"]["token"])
+
+
+async def read_stored_token(cluster: Cluster) -> str:
+    secret = await cluster.client.get(SECRETS, "default", "robot")
+    return base64.b64decode(secret["data"]["token"]).decode()
+
+
+async def identify(cluster: Cluster, token: str, ca: bytes | None = None) -> str:
+    """Return the user that `token` authenticates as, or the reason for its rejection."""
+    async with HttpClient(Access(cluster.url, token, ca)) as client:
+        try:
+            review = await client.create(REVIEWS, "", {})
+        except ApiError as error:
+            return error.reason
+    return str(review["status"]["userInfo"]["username"])
+
+
+@pytest.mark.sample(1)
+@pytest.mark.parametrize("get_token", [read_stored_token, request_token])
+async def test_tokens_work_only_in_their_own_cluster(original: Cluster, get_token) -> None:
+    async with original.copy() as copy:
+        for issuer, other in ((original, copy), (copy, original)):
+            token = await get_token(issuer)
+            assert await identify(issuer, token) == ROBOT
+            assert await identify(other, token) == REJECTED
+
+
+async def test_copy_does_not_sign_forged_claims(original: Cluster) -> None:
+    victim = await original.client.get(SERVICE_ACCOUNTS, "kube-system", "default")
+    forged = sign_token(build_legacy_claims(victim["metadata"], "robot"), SigningKey())
+    patch = {"data": {"token": base64.b64encode(forged.encode()).decode()}}
+    await original.client.patch(SECRETS, "default", "robot", patch)
+    async with original.copy() as copy:
+        assert await identify(copy, await read_stored_token(copy)) == ROBOT
+
+
+@pytest.mark.sample(1)
+@pytest.mark.parametrize("has_uid", [True, False])
+async def test_loaded_snapshot_shares_no_tokens_with_original(original: Cluster, has_uid: bool) -> None:
+    header, *objects = await save_all(original)
+    if not has_uid:
+        (secret,) = (obj for obj in objects if obj["kind"] == "Secret")
+        del secret["metadata"]["annotations"][UID_ANNOTATION]
+    async with Cluster(nodes=0, clock="virtual") as loaded:
+        await load_objects(loaded, objects, header["spec"])
+        await loaded.settle()
+        for get_token in (request_token, read_stored_token):
+            assert await identify(loaded, await get_token(loaded)) == ROBOT
+            assert await identify(original, await get_token(loaded)) == REJECTED
+            assert await identify(loaded, await get_token(original)) == REJECTED
+
+
+async def test_restoring_own_snapshot_keeps_stored_token_valid(original: Cluster) -> None:
+    token = await read_stored_token(original)
+    header, *objects = await save_all(original)
+    await load_objects(original, objects, header["spec"], on_conflict="Replace")
+    assert await identify(original, token) == ROBOT
+
+
+async def test_service_account_token_is_rejected_by_other_cluster(tmp_path: Path) -> None:
+    options = {**BARE, "token_file": admin_token_file(tmp_path), "authorization_mode": "AlwaysAllow"}
+    async with Cluster(seed=1, **options) as primary, Cluster(seed=2, **options) as other:
+        for cluster in (primary, other):
+            await create_robot(cluster)
+        token = await request_token(primary)
+        assert await identify(primary, token) == ROBOT
+        assert await identify(other, token) == REJECTED
 
 
 @pytest.mark.sample(1)
@@ -47,12 +133,14 @@ async def request_token(cluster: Cluster, account: str) -> str:
 async def test_kubeconfig_and_service_account_tokens_survive_restart(tmp_path: Path, mode: RestartMode) -> None:
     async with RestartableCluster(tmp_path, **BARE, tls_self_signed=True) as server:
         first = server.cluster
-        await first.client.create(ACCOUNTS, "default", {"metadata": {"name": "robot"}})
-        token, before, key = await request_token(first, "robot"), first.access, first.registry.signing_key.public_key.id
+        await create_robot(first)
+        token = await request_token(first)
+        before = first.access
+        key = first.registry.signing_key.public_key.id
         second = await server.restart(mode)
         assert second.registry.signing_key.public_key.id == key
-        assert await get_username(Access(second.url, before.token, before.ca)) == "system:admin"
-        assert await get_username(Access(second.url, token, before.ca)) == "system:serviceaccount:default:robot"
+        assert await identify(second, before.token, before.ca) == "system:admin"
+        assert await identify(second, token, before.ca) == ROBOT
         assert (second.access.token, second.access.ca) == (before.token, before.ca)
 
 
@@ -74,24 +162,16 @@ async def test_token_from_another_cluster_is_rejected(tmp_path: Path) -> None:
         RestartableCluster(tmp_path / "other", **BARE) as second,
     ):
         for server in (first, second):
-            await server.cluster.client.create(ACCOUNTS, "default", {"metadata": {"name": "robot"}})
-        token = await request_token(first.cluster, "robot")
-        assert await get_username(Access(first.cluster.url, token)) == "system:serviceaccount:default:robot"
-        with pytest.raises(Exception, match="Unauthorized"):
-            await get_username(Access(second.cluster.url, token))
+            await create_robot(server.cluster)
+        token = await request_token(first.cluster)
+        assert await identify(first.cluster, token) == ROBOT
+        assert await identify(second.cluster, token) == REJECTED
 
 
 async def test_token_secret_is_unchanged_by_restart(tmp_path: Path) -> None:
     async with RestartableCluster(tmp_path, **BARE, tls_self_signed=True) as server:
-        client = server.cluster.client
-        await client.create(ACCOUNTS, "default", {"metadata": {"name": "robot"}})
-        body = {
-            "metadata": {"name": "robot", "annotations": {"kubernetes.io/service-account.name": "robot"}},
-            "type": "kubernetes.io/service-account-token",
-        }
-        await client.create(SECRETS, "default", body)
-        await server.cluster.settle()
-        before = await client.get(SECRETS, "default", "robot")
+        await create_robot(server.cluster)
+        before = await server.cluster.client.get(SECRETS, "default", "robot")
         assert before["data"].keys() == {"token", "namespace", "ca.crt"}
         cluster = await server.restart()
         await cluster.settle()
