@@ -12,6 +12,7 @@ from cryptography import x509
 from kube32_sim.apimachinery.util import hosts as interfaces
 from kube32_sim.apimachinery.util.hosts import format_url_host, parse_address
 from kube32_sim.apiserver.server import tls
+from kube32_sim.apiserver.server.certificate_authority import issue_server_certificate
 from kube32_sim.cli import banner
 from kube32_sim.cli.arguments import PROGRAM_ENV_VAR
 from kube32_sim.client import NODES
@@ -20,6 +21,7 @@ from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import ServeOptions
 
 KUBECONFIG = Path("/k")
+HINT = "(for other hostnames, add --allowed-host NAME)"
 
 
 @pytest.fixture(autouse=True)
@@ -64,16 +66,13 @@ def test_loopback_banner_shows_url_kubeconfig_and_ui() -> None:
 @pytest.mark.parametrize(
     ("options", "expected"),
     [
-        ({"tls_self_signed": True}, "https://192.0.2.7:1  (for other hostnames, add --allowed-host NAME)"),
+        ({"tls_self_signed": True}, f"https://192.0.2.7:1  {HINT}"),
         (
             {"tls_self_signed": True, "allowed_hosts": ["sim.example"]},
-            "https://sim.example:1 or https://192.0.2.7:1  (for other hostnames, add --allowed-host NAME)",
+            f"https://sim.example:1 or https://192.0.2.7:1  {HINT}",
         ),
-        (
-            {"host": "::", "tls_self_signed": True},
-            "https://[2001:db8::7]:1  (for other hostnames, add --allowed-host NAME)",
-        ),
-        ({"allow_anonymous": True}, "http://192.0.2.7:1  (for other hostnames, add --allowed-host NAME)"),
+        ({"host": "::", "tls_self_signed": True}, f"https://[2001:db8::7]:1  {HINT}"),
+        ({"allow_anonymous": True}, f"http://192.0.2.7:1  {HINT}"),
         ({"token_file": Path("t")}, "http://192.0.2.7:1"),
     ],
 )
@@ -103,7 +102,7 @@ async def test_certificate_for_wildcard_host_covers_hostname_and_local_ips(monke
     original = tls.create_self_signed_context
 
     def recording_context(hosts: Any, now: float, authority: Any = None) -> Any:
-        chains.append(issue_chain(hosts, now, authority))
+        chains.append(issue_server_certificate(hosts, now, authority)[0])
         return original(hosts, now, authority)
 
     monkeypatch.setattr(tls, "create_self_signed_context", recording_context)
@@ -116,12 +115,6 @@ async def test_certificate_for_wildcard_host_covers_hostname_and_local_ips(monke
     names = x509.load_pem_x509_certificate(chains[0]).extensions.get_extension_for_class(x509.SubjectAlternativeName)
     assert "bench" in names.value.get_values_for_type(x509.DNSName)
     assert {"192.0.2.7", "2001:db8::7"} <= set(map(str, names.value.get_values_for_type(x509.IPAddress)))
-
-
-def issue_chain(hosts: Any, now: float, authority: Any) -> bytes:
-    from kube32_sim.apiserver.server.certificate_authority import issue_server_certificate
-
-    return issue_server_certificate(hosts, now, authority)[0]
 
 
 def test_local_addresses_exclude_loopback_link_local_and_duplicates(monkeypatch: pytest.MonkeyPatch) -> None:

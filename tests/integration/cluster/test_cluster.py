@@ -10,13 +10,15 @@ from importlib.util import find_spec
 import pytest
 
 from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.meta import get_name
 from kube32_sim.client import DEPLOYMENTS, EVENTS, LEASES, NODES, PODS, SERVICES
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.cluster.profile import KUBE32
 from kube32_sim.options import ServeOptions
+from tests.support import objects
 from tests.support.http import Http
 from tests.support.node_health import get_ready_status, set_node_fault
-from tests.support.objects import DEPLOYMENT, ENDPOINTS
+from tests.support.objects import DEPLOYMENT, ENDPOINTS, deployment
 from tests.support.stores import check_consistency
 
 
@@ -81,9 +83,7 @@ async def test_cluster_serves_http_and_releases_port_and_tasks_on_exit():
 async def run_deployment(cluster, replicas):
     """Create a Deployment once the nodes have started, and return each pod's name, UID and node."""
     await cluster.clock.wait_until_idle()
-    await cluster.client.create(
-        DEPLOYMENTS, "default", DEPLOYMENT | {"spec": DEPLOYMENT["spec"] | {"replicas": replicas}}
-    )
+    await cluster.client.create(DEPLOYMENTS, "default", deployment("web", replicas))
     await cluster.clock.advance(30)
     pods = (await cluster.client.list(PODS, "default")).items
     return [(pod["metadata"]["name"], pod["metadata"]["uid"], pod["spec"]["nodeName"]) for pod in pods]
@@ -106,31 +106,19 @@ async def test_clusters_in_one_process_are_isolated():
 
 
 async def test_concurrent_clusters_use_their_own_options():
-    bare = ServeOptions(
-        port=0,
-        profile="kubernetes",
-        nodes=0,
-        controllers="none",
-        clock="virtual",
-        service_cluster_ip_range="10.7.0.0/24",
-    )
-    async with Cluster(ServeOptions(port=0, clock="virtual")) as full, Cluster(bare) as other:
-        service = {"metadata": {"name": "s"}, "spec": {"selector": {"a": "b"}, "ports": [{"port": 80}]}}
-        created = [await cluster.client.create(SERVICES, "default", service) for cluster in (full, other)]
-        assert [obj["spec"]["clusterIP"].rpartition(".")[0] for obj in created][1] == "10.7.0"
-        assert created[0]["spec"]["clusterIP"].startswith("10.96.")
+    bare = {"profile": "kubernetes", "nodes": 0, "controllers": "none", "service_cluster_ip_range": "10.7.0.0/24"}
+    async with Cluster(clock="virtual") as full, Cluster(clock="virtual", **bare) as other:
+        body = objects.service("s", {"a": "b"})
+        assert (await full.client.create(SERVICES, "default", body))["spec"]["clusterIP"].startswith("10.96.")
+        assert (await other.client.create(SERVICES, "default", body))["spec"]["clusterIP"].startswith("10.7.0.")
         node = {"metadata": {"name": "n"}}
         tainted = [(await c.client.create(NODES, "", node))["spec"].get("taints") for c in (full, other)]
         assert tainted == [None, [{"key": "node.kubernetes.io/not-ready", "effect": "NoSchedule"}]]
-        pod = {"metadata": {"name": "p"}, "spec": {"containers": [{"name": "c", "image": "i"}]}}
-        placed = [(await c.client.create(PODS, "default", pod))["spec"].get("nodeName") for c in (full, other)]
-        assert placed[0] in ("esp32-node-01", "esp32-node-02")
-        assert placed[1] is None
-        computed = [(await c.client.list(ENDPOINTS, "default")).items for c in (full, other)]
-        assert [[e["metadata"]["name"] for e in endpoints] for endpoints in computed] == [
-            ["kubernetes", "s"],
-            ["kubernetes"],
-        ]
+        pod = objects.pod("p")
+        assert (await full.client.create(PODS, "default", pod))["spec"]["nodeName"].startswith("esp32-node-")
+        assert "nodeName" not in (await other.client.create(PODS, "default", pod))["spec"]
+        assert list(map(get_name, (await full.client.list(ENDPOINTS, "default")).items)) == ["kubernetes", "s"]
+        assert list(map(get_name, (await other.client.list(ENDPOINTS, "default")).items)) == ["kubernetes"]
         with pytest.raises(ApiError, match="not support"):
             await full.client.create(ENDPOINTS, "default", {"metadata": {"name": "e"}})
         await other.client.create(ENDPOINTS, "default", {"metadata": {"name": "e"}})

@@ -11,6 +11,9 @@ from kube32_sim.client import ENDPOINT_SLICES, ENDPOINTS, JOBS, SERVICES
 from kube32_sim.cluster.controller_table import CONTROLLERS, UNSIMULATED_CONTROLLERS
 from kube32_sim.cluster.profile import resolve_profile
 from kube32_sim.options import PROFILES, OptionError
+from tests.support.objects import job, pod_template, service
+
+EXPIRING_JOB = job("etl", pod_template("etl", restartPolicy="Never"), ttlSecondsAfterFinished=5)
 
 
 def select(controllers: str, profile: str = "kubernetes") -> set[str]:
@@ -99,18 +102,14 @@ async def test_disabling_computed_endpoints_logs_a_warning(
 @pytest.mark.parametrize(("controllers", "jobs"), [("*", 0), ("*,-ttl-after-finished", 1)])
 async def test_job_expiry_can_be_disabled_without_jobs(controllers: str, jobs: int) -> None:
     async with Cluster(profile="kubernetes", clock="virtual", controllers=controllers) as cluster:
-        pod = {"spec": {"restartPolicy": "Never", "containers": [{"name": "main", "image": "etl:1"}]}}
-        job = {"metadata": {"name": "etl"}, "spec": {"ttlSecondsAfterFinished": 5, "template": pod}}
-        await cluster.client.create(JOBS, "default", job)
+        await cluster.client.create(JOBS, "default", EXPIRING_JOB)
         await cluster.advance("1m")
         assert len(cluster.store.list(("batch", "jobs"))) == jobs
 
 
 async def test_finished_job_expires_without_the_job_controller() -> None:
     async with Cluster(profile="kubernetes", clock="virtual", controllers="*,-job") as cluster:
-        pod = {"spec": {"restartPolicy": "Never", "containers": [{"name": "main", "image": "etl:1"}]}}
-        job = {"metadata": {"name": "etl"}, "spec": {"ttlSecondsAfterFinished": 5, "template": pod}}
-        await cluster.client.create(JOBS, "default", job)
+        await cluster.client.create(JOBS, "default", EXPIRING_JOB)
         now = cluster.clock.now_rfc3339()
         conditions = [
             {"type": name, "status": "True", "lastTransitionTime": now} for name in ("FailureTarget", "Failed")
@@ -134,8 +133,7 @@ async def test_endpoints_and_slices_are_enabled_separately(
     controllers: str, has_endpoints: bool, has_slice: bool
 ) -> None:
     async with Cluster(profile="kubernetes", nodes=0, clock="virtual", controllers=controllers) as cluster:
-        service = {"metadata": {"name": "web"}, "spec": {"selector": {"app": "web"}, "ports": [{"port": 80}]}}
-        await cluster.client.create(SERVICES, "kube-public", service)
+        await cluster.client.create(SERVICES, "kube-public", service("web", {"app": "web"}))
         await cluster.settle()
         assert len((await cluster.client.list(ENDPOINTS, "kube-public")).items) == has_endpoints
         assert len((await cluster.client.list(ENDPOINT_SLICES, "kube-public")).items) == has_slice

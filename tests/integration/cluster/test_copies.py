@@ -10,25 +10,15 @@ from typing import Any
 import pytest
 
 from kube32_sim import Cluster
-from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.client import CONFIG_MAPS, PODS, Resource
+from kube32_sim.client import API_SERVICES, CONFIG_MAPS, PODS, Resource
 from kube32_sim.options import OptionError
 from tests.support import objects
+from tests.support.crds import CRDS, definition, version
 from tests.support.local_programs import IMAGE, OPTIONS, build_local_pod, is_alive, start
 from tests.support.pod_cluster import PodCluster, running_pod_cluster
 from tests.support.scripts import script
 from tests.support.stores import check_consistency
 from tests.support.waiting import until
-
-API_SERVICES = Resource("apiregistration.k8s.io", "v1", "apiservices")
-CRDS = Resource("apiextensions.k8s.io", "v1", "customresourcedefinitions")
-
-
-def build_crd(kind: str, version: str) -> JsonObject:
-    plural = f"{kind.lower()}s"
-    versions = [{"name": version, "served": True, "storage": True, "schema": {"openAPIV3Schema": {"type": "object"}}}]
-    spec = {"group": "example.com", "scope": "Cluster", "names": {"kind": kind, "plural": plural}, "versions": versions}
-    return {"metadata": {"name": f"{plural}.example.com"}, "spec": spec}
 
 
 @pytest.mark.parametrize(("profile", "count"), [("kube32", 3), ("kubernetes", 4)])  # kube32 runs no StatefulSets.
@@ -63,11 +53,9 @@ async def test_changes_reach_neither_the_template_nor_its_files(tmp_path: Path) 
 async def test_copy_keeps_custom_resources_and_their_api_services() -> None:
     bolts = Resource("example.com", "v2", "bolts")
     async with Cluster(nodes=0, clock="virtual") as template:
-        await template.client.create(CRDS, "", build_crd("Axle", "v1"))
-        await template.client.create(CRDS, "", build_crd("Bolt", "v2"))
-        bolt = await template.client.create(
-            bolts, "", {"apiVersion": "example.com/v2", "kind": "Bolt", "metadata": {"name": "b"}}
-        )
+        await template.client.create(CRDS, "", definition("axles", "Axle", version("v1"), scope="Cluster"))
+        await template.client.create(CRDS, "", definition("bolts", "Bolt", version("v2"), scope="Cluster"))
+        bolt = await template.client.create(bolts, "", objects.manifest("Bolt", "b", apiVersion="example.com/v2"))
         async with template.copy() as copy:
             for resource in (bolts, API_SERVICES):
                 assert (await copy.client.list(resource)).items == (await template.client.list(resource)).items

@@ -10,10 +10,8 @@ import aiohttp
 import pytest
 
 from kube32_sim.apimachinery.util.crashes import BackgroundTaskError
-from kube32_sim.client import Resource
+from kube32_sim.client import CONFIG_MAPS
 from kube32_sim.cluster.cluster import Cluster
-
-CONFIG_MAPS = Resource("", "v1", "configmaps")
 
 
 def crash(*_: object) -> NoReturn:

@@ -13,11 +13,10 @@ from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import CommandError
 from kube32_sim.storage.interface import StoreError
 from kube32_sim.testing.options import build_options
-from tests.support.objects import container, namespaced_config_map, node, pod, service
+from tests.support.objects import SLICES, container, namespaced_config_map, node, pod, service
 from tests.support.snapshots import load_objects, save_all
 
 BARE: dict[str, Any] = {"nodes": 0, "controllers": "none", "clock": "virtual"}
-SLICES = Resource("discovery.k8s.io", "v1", "endpointslices")
 OLD_STORE = Path(__file__).parents[1] / "storage/store.sqlite.gz"
 
 

@@ -13,7 +13,6 @@ from collections.abc import Iterator
 from dataclasses import replace
 from datetime import UTC, datetime
 from pathlib import Path
-from typing import Any
 
 import pytest
 
@@ -25,29 +24,13 @@ from kube32_sim.client.kubeconfig import read_access
 from kube32_sim.cluster.sync import BlockingCluster, acquire_loop, release_loop
 from kube32_sim.cluster.sync.event_loop import THREAD_NAME
 from kube32_sim.options import OptionError, ServeOptions
+from tests.support import objects
 from tests.support.crds import definition
 from tests.support.servers import command_environment
 from tests.support.waiting import WAIT_TIMEOUT, until
 
-POD: dict[str, Any] = {
-    "apiVersion": "v1",
-    "kind": "Pod",
-    "metadata": {"name": "led", "labels": {"app": "led"}},
-    "spec": {"containers": [{"name": "led", "image": "blinky:1.4"}]},
-}
-WEB: dict[str, Any] = {
-    "apiVersion": "apps/v1",
-    "kind": "Deployment",
-    "metadata": {"name": "web"},
-    "spec": {
-        "replicas": 2,
-        "selector": {"matchLabels": {"app": "web"}},
-        "template": {
-            "metadata": {"labels": {"app": "web"}},
-            "spec": {"containers": [{"name": "web", "image": "web:1"}]},
-        },
-    },
-}
+POD = objects.named_pod("led")
+WEB = objects.deployment_manifest("web", 2)
 
 
 def loop_threads() -> list[str]:

@@ -7,9 +7,9 @@ from datetime import timedelta
 from typing import Any
 
 import pytest
-import pytest_asyncio
 
 from kube32_sim.apimachinery.util.clock import EPOCH, MAX_TIME, ClockNotVirtualError, format_rfc3339
+from kube32_sim.apis.core.pod.state import is_ready
 from kube32_sim.client import PODS
 from kube32_sim.cluster.cluster import Cluster
 from tests.support.objects import pod
@@ -18,7 +18,7 @@ from tests.support.waiting import WAIT_TIMEOUT
 READY_LATER = {"sim.kube32.io/ready-after-seconds": "20"}
 
 
-@pytest_asyncio.fixture
+@pytest.fixture
 async def real_cluster() -> AsyncIterator[Cluster]:
     """Start a cluster with one node, all controllers and a real clock."""
     async with Cluster(nodes=1) as cluster:
@@ -27,12 +27,6 @@ async def real_cluster() -> AsyncIterator[Cluster]:
 
 def elapsed(cluster: Cluster) -> float:
     return cluster.clock.now() - EPOCH
-
-
-async def is_ready(cluster: Cluster, name: str) -> bool:
-    current = await cluster.client.get(PODS, "default", name)
-    conditions = current["status"].get("conditions", ())
-    return any(item["type"] == "Ready" and item["status"] == "True" for item in conditions)
 
 
 @pytest.mark.sample(2)
@@ -72,7 +66,7 @@ async def test_settle_runs_due_work_without_advancing_time(virtual_cluster: Clus
     assert created["status"]["phase"] == "Pending"
     await virtual_cluster.settle()
     assert (await virtual_cluster.client.get(PODS, "default", "p"))["status"]["phase"] == "Running"
-    assert not await is_ready(virtual_cluster, "p")
+    assert not is_ready(await virtual_cluster.client.get(PODS, "default", "p"))
     assert elapsed(virtual_cluster) == 0
 
 

@@ -11,6 +11,8 @@ import pytest
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.testing import Kube32
 from tests.support.faults import rule, scenario
+from tests.support.objects import named_pod
+from tests.support.scripts import script
 
 pytestmark = pytest.mark.kube32(profile="kubernetes", clock="virtual")
 
@@ -23,10 +25,7 @@ def http(kube32: Kube32) -> Iterator[httpx.Client]:
 
 @pytest.fixture
 def running_pod(kube32: Kube32) -> None:
-    container = {"name": "main", "image": "busybox", "command": ["sh", "-c", "while true; do date; sleep 1; done"]}
-    kube32.create(
-        {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "long"}, "spec": {"containers": [container]}}
-    )
+    kube32.create(named_pod("long", containers=[script("while true; do date; sleep 1; done")]))
     kube32.wait_for("pod/long", "condition=Ready")
 
 
@@ -64,7 +63,7 @@ def test_create_conflicts_over_the_quota_and_stores_nothing(kube32: Kube32, http
     """Field case 60."""
     http.post("/resourcequotas", json={"metadata": {"name": "team"}, "spec": {"hard": {"pods": "1000"}}})
     kube32.api_fault("create", "pods", 409)
-    pod = {"metadata": {"name": "task"}, "spec": {"containers": [{"name": "task", "image": "busybox"}]}}
+    pod = named_pod("task")
     status = http.post("/pods", json=pod).json()
     assert (status["code"], status["reason"]) == (409, "Conflict")
     assert status["details"] == {"name": "team", "kind": "resourcequotas"}

@@ -6,16 +6,14 @@ import pytest
 
 from kube32_sim.client import ApiError
 from kube32_sim.testing import Kube32, matching
+from tests.support.objects import sized_pod
 from tests.support.servers import CLONE
 
 
 @pytest.mark.kube32(nodes=1, board="esp32-c3", clock="virtual")
 def test_pod_that_does_not_fit_starts_when_another_is_deleted(kube32: Kube32) -> None:
-    container = {"name": "app", "image": "app:1", "resources": {"requests": {"memory": "150Ki"}}}
     for name in ("first", "second"):
-        kube32.create(
-            {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name}, "spec": {"containers": [container]}}
-        )
+        kube32.create(sized_pod(name, "150Ki"))
     kube32.wait_for("pod/first", "jsonpath={.status.phase}=Running")
     unschedulable = {"phase": "Pending", "conditions": [{"type": "PodScheduled", "reason": "Unschedulable"}]}
     assert kube32.get("pod/second") == matching({"status": unschedulable})

@@ -5,7 +5,6 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 from datetime import timedelta
-from typing import Any
 
 import pytest
 
@@ -13,14 +12,10 @@ from kube32_sim.client import ApiError
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.testing import Kube32
 from kube32_sim.testing.report import describe_cluster
-from tests.support.objects import container, pod, with_kind
+from tests.support.objects import container, manifest, named_pod, pod, with_kind
 
-JOB: dict[str, Any] = {
-    "apiVersion": "batch/v1",
-    "kind": "Job",
-    "metadata": {"name": "etl"},
-    "spec": {"template": {"spec": {"restartPolicy": "Never", "containers": [{"name": "main", "image": "etl:1"}]}}},
-}
+SPEC = {"restartPolicy": "Never", "containers": [{"name": "main", "image": "etl:1"}]}
+JOB = manifest("Job", "etl", spec={"template": {"spec": SPEC}})
 
 
 @pytest.fixture
@@ -63,6 +58,8 @@ def test_keyword_arguments_become_a_container_behavior(cluster: Kube32) -> None:
         ({"runs": {"exit_code": 1}}, TypeError, "runs must be a list of dicts with some of the keys duration"),
         ({"runs": [1, 0]}, TypeError, r"runs\[0\] must be a dict with some of the keys duration"),
         ({"runs": [{"exitCode": "1"}]}, TypeError, r"runs\[0\]\['exitCode'\] must be an integer, not str"),
+        ({"command": ["python", "app.py"]}, TypeError, "command must be a string, such as"),
+        ({"stderr": "boom"}, TypeError, 'did you mean "log"'),
         ({"pull_error": True}, TypeError, "(?s)pull_error must be a string.*pull_error=.not found"),
         ({"logs": [], "exec": {}}, TypeError, "(?s)unknown argument 'logs'.*exec must be a list"),
         ({"runs": [{"reason": "ErrImagePull"}]}, ApiError, r"runs\[0\].reason.*spec.imagePull.error .pull_error"),
@@ -103,7 +100,7 @@ def test_logs_selects_the_container_and_the_attempt(cluster: Kube32) -> None:
 def test_logs_follow_the_attempts_of_a_crash_loop(profile: str) -> None:
     with Cluster(profile=profile, clock="virtual", nodes=1) as cluster:
         cluster.set_behavior(runs=[{"exit_code": 1, "duration": 5, "log": f"{number}\n"} for number in range(4)])
-        cluster.create(with_kind("Pod", pod("p")))
+        cluster.create(named_pod("p"))
         cluster.wait_for("pod/p", "jsonpath={.status.containerStatuses[0].restartCount}=2")
         assert (cluster.logs("p"), cluster.logs("p", previous=True)) == ("2\n", "1\n")
         cluster.wait_for("pod/p", "jsonpath={.status.containerStatuses[0].state.waiting.reason}=CrashLoopBackOff")
@@ -129,8 +126,7 @@ def test_report_omits_a_behavior_that_matches(cluster: Kube32) -> None:
 
 
 def test_timeout_and_report_say_why_a_bare_pod_never_finishes(cluster: Kube32) -> None:
-    spec = {"restartPolicy": "Never", "containers": [container(command=["python", "app.py"])]}
-    cluster.create({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "task"}, "spec": spec})
+    cluster.create(named_pod("task", restartPolicy="Never", containers=[container(command=["python", "app.py"])]))
     with pytest.raises(TimeoutError, match=r"its command is not run: .*python.*runs until it is stopped"):
         cluster.wait_for("pod/task", "jsonpath={.status.phase}=Succeeded")
     assert "its command is not run" in cluster.run(describe_cluster(cluster.cluster, 0))[-1]
@@ -139,7 +135,7 @@ def test_timeout_and_report_say_why_a_bare_pod_never_finishes(cluster: Kube32) -
 def test_pull_error_and_reason_with_an_exit_code_cause_no_warning(cluster: Kube32) -> None:
     cluster.set_behavior(runs=[{"reason": "OOMKilled"}, {"reason": "StartError", "exit_code": 128}])
     cluster.set_behavior(pull_error="manifest unknown")
-    cluster.apply(with_kind("Pod", {"metadata": {"name": "task"}, "spec": JOB["spec"]["template"]["spec"]}))
+    cluster.apply(named_pod("task", **SPEC))
     cluster.wait_for("pod/task", "jsonpath={.status.containerStatuses[0].state.waiting.reason}=ImagePullBackOff")
     assert cluster.cluster.log_requests().pop_warnings() == []
 
@@ -170,12 +166,6 @@ def test_unknown_argument_of_a_method_lists_the_valid_ones(cluster: Kube32) -> N
     ],
 )
 def test_wrong_guess_is_answered_with_the_remedy(cluster: Kube32, guess, remedy) -> None:
-    cluster.apply(with_kind("Pod", pod("task")))
+    cluster.apply(named_pod("task"))
     with pytest.raises(Exception, match=re.escape(remedy)):
         guess(cluster)
-
-
-def test_command_pattern_must_be_a_string(cluster: Kube32) -> None:
-    fields: dict[str, Any] = {"command": ["python", "app.py"]}
-    with pytest.raises(TypeError, match="command must be a string, such as"):
-        cluster.set_behavior(**fields)

@@ -63,12 +63,6 @@ def test_wait_for_takes_a_model_in_its_own_namespace(cluster: Kube32) -> None:
     assert cluster.wait_for(model, "create") == [created]
 
 
-def test_stream_name_suggests_the_log_argument(cluster: Kube32) -> None:
-    arguments: dict[str, Any] = {"stderr": "boom"}
-    with pytest.raises(TypeError, match='did you mean "log"'):
-        cluster.set_behavior(**arguments)
-
-
 def test_run_rejects_a_function(cluster: Kube32) -> None:
     function: Any = print
     with pytest.raises(TypeError, match="call your own code directly"):

@@ -11,6 +11,7 @@ import pytest
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.cluster.sync import operations
 from kube32_sim.testing import Kube32
+from tests.support.objects import workload
 
 SPEC = {"restartPolicy": "Never", "containers": [{"name": "main", "image": "etl:1"}]}
 POD: dict[str, Any] = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "task"}, "spec": SPEC}
@@ -72,9 +73,7 @@ def test_finished_job_that_expires_does_not_end_a_wait_for_all_jobs(cluster: Kub
 
 def test_failed_pod_of_a_stateful_set_is_awaited(cluster: Kube32) -> None:
     cluster.set_behavior(duration="forever")
-    template = {"metadata": {"labels": {"app": "db"}}, "spec": {"containers": SPEC["containers"]}}
-    spec = {"selector": {"matchLabels": {"app": "db"}}, "template": template}
-    cluster.apply({"apiVersion": "apps/v1", "kind": "StatefulSet", "metadata": {"name": "db"}, "spec": spec})
+    cluster.apply({"apiVersion": "apps/v1", "kind": "StatefulSet", **workload("db")})
     cluster.wait_for("pod/db-0", "condition=Ready")
     cluster.patch("pod/db-0", {"metadata": {"finalizers": ["example.com/hold"]}})
     cluster.fault("pod/db-0", "evict")

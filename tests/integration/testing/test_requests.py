@@ -53,11 +53,9 @@ def test_requests_hold_the_body_and_outcome_of_reads_and_writes(kube32: Kube32, 
         api.read_namespaced_pod_status("gone", "kube-system")
 
     create, patch, get = kube32.requests()
-    assert (str(create), create.code, create.body) == (
-        "create configmaps/a in default",
-        201,
-        config_map_manifest("a", color="red"),
-    )
+    assert str(create) == "create configmaps/a in default"
+    assert create.code == 201
+    assert create.body == config_map_manifest("a", color="red")
     assert patch.body == {"data": {"color": "blue"}}
     assert (get.subresource, get.code, get.message) == ("status", 404, 'pods "gone" not found')
 

@@ -10,6 +10,7 @@ import pytest
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.client import ApiError
 from kube32_sim.testing import Kube32
+from tests.support.faults import rule, scenario
 
 
 def iter_calls(kube32: Kube32, resource_type: ResourceType) -> Iterator[Callable[[], object]]:
@@ -54,9 +55,7 @@ def test_methods_raise_only_documented_errors(kube32_factory: Callable[..., Kube
 @pytest.mark.kube32(clock="virtual")
 def test_fault_scenario_can_be_applied_repeatedly(kube32: Kube32) -> None:
     for code in (503, 429):
-        rule = {"name": "busy", "match": {"verbs": ["list"]}, "effect": {"status": code}}
-        scenario = {"apiVersion": "sim.kube32.io/v1alpha1", "kind": "FaultScenario", "metadata": {"name": "cluster"}}
-        kube32.apply(scenario | {"spec": {"rules": [rule]}})
+        kube32.apply(scenario(rule("busy", {"status": code}, {"verbs": ["list"]})))
         assert kube32.get("faultscenario/cluster")["spec"]["rules"][0]["effect"]["status"] == code
 
 

@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import copy
+from functools import reduce
+from operator import getitem
 from typing import Any
 
 import pytest
@@ -104,18 +107,8 @@ def leaves(value: Any, path: tuple[Any, ...] = ()) -> list[tuple[Any, ...]]:
 @given(st.dictionaries(st.sampled_from(["a", "b", "c"]), TREES, min_size=1, max_size=3), st.data())
 def test_changing_one_leaf_yields_one_difference(value: dict[str, Any], data: st.DataObject) -> None:
     *parents, last = data.draw(st.sampled_from(leaves(value)))
-
-    def changed(node: Any, steps: list[Any]) -> Any:
-        result = dict(node) if isinstance(node, dict) else list(node)
-        result[(steps or [last])[0]] = changed(node[steps[0]], steps[1:]) if steps else {"is": "another"}
-        return result
-
-    assert len(list(find_differences(value, changed(value, parents)))) == (
-        0 if leaf_of(value, [*parents, last]) == {} else 1
-    )
-
-
-def leaf_of(value: Any, steps: list[Any]) -> Any:
-    for step in steps:
-        value = value[step]
-    return value
+    changed = copy.deepcopy(value)
+    parent = reduce(getitem, parents, changed)
+    expected = 0 if parent[last] == {} else 1  # An empty dict matches any dict.
+    parent[last] = {"is": "another"}
+    assert len(list(find_differences(value, changed))) == expected

@@ -252,14 +252,8 @@ def test_known_author_of_a_later_write_decides_whether_it_is_recovery(
 
 
 def test_what_the_code_also_says_without_faults_is_no_report() -> None:
-    baseline = Baseline(
-        [
-            run(
-                errors=[LOGGED],
-                writes=[write("pod", "failover-a"), write("phase", "Done"), write("phase", "Failed", ordinal=1)],
-            )
-        ]
-    )
+    usual = [write("pod", "failover-a"), write("phase", "Done"), write("phase", "Failed", ordinal=1)]
+    baseline = Baseline([run(errors=[LOGGED], writes=usual)])
     outcome = run(
         failure=TIMEOUT, has_active_client=True, errors=[LOGGED], writes=[write("pod", "failover-b", ordinal=2)]
     )
@@ -315,10 +309,8 @@ def test_abandoned_pod_is_found_among_pods_that_are_not() -> None:
 
 def test_pod_that_only_a_failed_run_creates_is_a_leak() -> None:
     judgment = judge(API_FAULT, Baseline([run()]), run(STILL_RUNNING, failure=ERROR))
-    assert (judgment.verdict, judgment.evidence) == (
-        Verdict.NOT_RETRIED,
-        "pods/p remained; without the fault, none did",
-    )
+    assert judgment.verdict == Verdict.NOT_RETRIED
+    assert judgment.evidence == "pods/p remained; without the fault, none did"
 
 
 def test_pod_that_a_delay_lets_finish_is_not_repeated_work() -> None:
