@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 from datetime import UTC, datetime
-from math import inf, nan
 from pathlib import Path
 from typing import Any
 
@@ -21,7 +20,6 @@ from kube32_sim.apimachinery.util.ticking_clock import TickingClock
 from kube32_sim.apis.core.node_state import is_node_ready
 from kube32_sim.client import CLOCKS, JOBS, NODES
 from kube32_sim.cluster.cluster import Cluster
-from kube32_sim.options import OptionError, ServeOptions
 from tests.support.objects import job, pod_template
 from tests.support.waiting import eventually
 
@@ -163,22 +161,3 @@ async def test_copy_continues_on_a_virtual_clock() -> None:
         await copy.advance("10m")
         assert copy.clock.now() == pytest.approx(copied_at + 600, abs=1e-5, rel=0)
         assert all(map(is_node_ready, (await copy.client.list(NODES)).items))
-
-
-@pytest.mark.parametrize(
-    ("options", "message"),
-    [
-        *(({"clock": "ticking", "clock_speed": speed}, "must be above 0") for speed in (0, -1, nan, inf, 1e7)),
-        ({"clock": "ticking", "clock_speed": True}, "must be a number"),
-        ({"clock": "virtual", "clock_speed": 2}, "requires --clock ticking"),
-        ({"clock_speed": 2}, "requires --clock ticking"),
-        ({"start_time": "now"}, "requires --clock virtual"),
-        *(({"clock": "virtual", "start_time": time}, "RFC 3339") for time in ("", "2026-01-01", START[:-1], 5)),
-        ({"clock": "virtual", "start_time": "2026-02-30T00:00:00Z"}, "must be a valid time"),
-        ({"clock": "virtual", "start_time": "1969-12-31T23:59:59Z"}, "1970 to 9998"),
-        ({"clock": "ticking", "store": "etcd://127.0.0.1:1"}, "cannot be used with etcd"),
-    ],
-)
-def test_meaningless_clock_options_are_rejected(options: dict[str, Any], message: str) -> None:
-    with pytest.raises(OptionError, match=message):
-        ServeOptions(**options)

@@ -1,5 +1,6 @@
 """Tests for `ServeOptions` validation, which the CLI and the Python API share."""
 
+from math import inf, nan
 from pathlib import Path
 from typing import Any
 
@@ -18,77 +19,58 @@ from kube32_sim.options import (
 
 
 @pytest.mark.parametrize(
+    ("flag", "value", "reason"),
+    [
+        ("port", -1, "must be between 0 and 65535"),
+        ("port", 65536, "must be between 0 and 65535"),
+        ("nodes", -1, "must be between 0 and 32768"),
+        ("nodes", 32769, "must be between 0 and 32768"),
+        ("nodes", "many", "must be a number or a list such as esp32-s3=20,esp32-c3=5"),
+        ("nodes", "", "must be a number or a list such as esp32-s3=20,esp32-c3=5"),
+        ("nodes", "5.5", "must be a number or a list such as esp32-s3=20,esp32-c3=5"),
+        ("nodes", "-1", "must be between 0 and 32768"),
+        ("nodes", "esp32-s3=2,", "must be a number or a list such as esp32-s3=20,esp32-c3=5"),
+        ("nodes", "esp32-s3=2,3", "must be a number or a list such as esp32-s3=20,esp32-c3=5"),
+        ("nodes", "arduino=2", 'node type "arduino" must be one of generic, '),
+        ("nodes", "=2", 'node type "" must be one of generic, '),
+        ("nodes", "esp32=2,esp32=3", "esp32 must be listed only once"),
+        ("nodes", "esp32=2,esp32-c3=x", "the esp32-c3 count must be a non-negative integer"),
+        ("nodes", "esp32=-2", "the esp32 count must be a non-negative integer"),
+        ("nodes", "esp32=", "the esp32 count must be a non-negative integer"),
+        ("nodes", "esp32=3277,generic=1", "the esp32 count must be at most 3276"),
+        ("nodes", "linux=16385", "the linux count must be at most 16384"),
+        ("board", "arduino", "must be one of generic, "),
+        ("worker-board", "arduino", "must be one of generic, "),
+        ("clock", "wall", "must be one of real, virtual"),
+        ("store", "sqlite::memory:", "use --store memory, or sqlite:./:memory: for a file named :memory:"),
+        ("store", "sqlite:", "must name a file, as in sqlite:PATH"),
+        ("store", "redis://localhost", "must be memory, sqlite:PATH or etcd://HOST:PORT[,HOST:PORT...][/PREFIX]"),
+        ("store", "etcd://a:1,b/x", 'etcd endpoint "b" must be HOST:PORT (port 1-65535)'),
+        ("store", "etcd://a:0", 'etcd endpoint "a:0" must be HOST:PORT (port 1-65535)'),
+        ("scheduler-profile", "kestral", "must be one of kube32, kestrel, kubernetes"),
+        ("authorization-mode", "Webhook", "must be one of AlwaysAllow, RBAC, AlwaysDeny"),
+        ("authorization-mode", "rbac", "must be one of AlwaysAllow, RBAC, AlwaysDeny"),
+        ("authorization-mode", "RBAC,RBAC", "RBAC must be listed only once"),
+        ("default-toleration-seconds", -1, "must be between 0"),
+        ("service-cluster-ip-range", "10.96.0.1/16", "must be an IPv4 CIDR (10.96.0.1/16 has host bits set)"),
+    ],
+)
+def test_invalid_option_error_names_flag_and_value(flag: str, value: object, reason: str) -> None:
+    with pytest.raises(OptionError) as caught:
+        ServeOptions(**{flag.replace("-", "_"): value})
+    assert str(caught.value).startswith(f'invalid value "{value}" for --{flag}: {reason}')
+
+
+@pytest.mark.parametrize(
     ("values", "message"),
     [
-        ({"port": -1}, 'invalid value "-1" for --port: must be between 0 and 65535'),
-        ({"port": 65536}, 'invalid value "65536" for --port: must be between 0 and 65535'),
-        ({"nodes": -1}, 'invalid value "-1" for --nodes: must be between 0 and 32768'),
-        ({"nodes": 32769}, 'invalid value "32769" for --nodes: must be between 0 and 32768'),
-        (
-            {"nodes": "many"},
-            'invalid value "many" for --nodes: must be a number or a list such as esp32-s3=20,esp32-c3=5',
-        ),
-        ({"nodes": ""}, 'invalid value "" for --nodes: must be a number or a list such as esp32-s3=20,esp32-c3=5'),
-        (
-            {"nodes": "5.5"},
-            'invalid value "5.5" for --nodes: must be a number or a list such as esp32-s3=20,esp32-c3=5',
-        ),
-        ({"nodes": "-1"}, 'invalid value "-1" for --nodes: must be between 0 and 32768'),
-        (
-            {"nodes": "esp32-s3=2,"},
-            'invalid value "esp32-s3=2," for --nodes: must be a number or a list such as esp32-s3=20,esp32-c3=5',
-        ),
-        (
-            {"nodes": "esp32-s3=2,3"},
-            'invalid value "esp32-s3=2,3" for --nodes: must be a number or a list such as esp32-s3=20,esp32-c3=5',
-        ),
-        ({"nodes": "arduino=2"}, 'invalid value "arduino=2" for --nodes: node type "arduino" must be one of generic, '),
-        ({"nodes": "=2"}, 'invalid value "=2" for --nodes: node type "" must be one of generic, '),
-        ({"nodes": "esp32=2,esp32=3"}, 'invalid value "esp32=2,esp32=3" for --nodes: esp32 must be listed only once'),
-        (
-            {"nodes": "esp32=2,esp32-c3=x"},
-            'invalid value "esp32=2,esp32-c3=x" for --nodes: the esp32-c3 count must be a non-negative integer',
-        ),
-        ({"nodes": "esp32=-2"}, 'invalid value "esp32=-2" for --nodes: the esp32 count must be a non-negative integer'),
-        ({"nodes": "esp32="}, 'invalid value "esp32=" for --nodes: the esp32 count must be a non-negative integer'),
-        (
-            {"nodes": "esp32=3277,generic=1"},
-            'invalid value "esp32=3277,generic=1" for --nodes: the esp32 count must be at most 3276',
-        ),
-        ({"nodes": "linux=16385"}, 'invalid value "linux=16385" for --nodes: the linux count must be at most 16384'),
         ({"nodes": 16385, "board": "linux"}, 'invalid value "16385" for --nodes: must be between 0 and 16384'),
         ({"nodes": "esp32=1", "board": "esp32"}, "--board cannot be used when --nodes lists node types (esp32=1)"),
-        ({"board": "arduino"}, 'invalid value "arduino" for --board: must be one of generic, '),
-        ({"worker_board": "arduino"}, 'invalid value "arduino" for --worker-board: must be one of generic, '),
         ({"nodes": "esp32=1", "worker_board": "esp32"}, "--worker-board cannot be used when --nodes lists node types"),
         ({"board_file": Path("missing.toml")}, "--board-file missing.toml: No such file or directory"),
-        ({"clock": "wall"}, 'invalid value "wall" for --clock: must be one of real, virtual'),
-        (
-            {"store": "sqlite::memory:"},
-            'invalid value "sqlite::memory:" for --store: '
-            "use --store memory, or sqlite:./:memory: for a file named :memory:",
-        ),
-        ({"store": "sqlite:"}, 'invalid value "sqlite:" for --store: must name a file, as in sqlite:PATH'),
-        (
-            {"store": "redis://localhost"},
-            'invalid value "redis://localhost" for --store: must be memory, sqlite:PATH or '
-            "etcd://HOST:PORT[,HOST:PORT...][/PREFIX]",
-        ),
-        (
-            {"store": "etcd://a:1,b/x"},
-            'invalid value "etcd://a:1,b/x" for --store: etcd endpoint "b" must be HOST:PORT (port 1-65535)',
-        ),
         (
             {"store": "etcd://root:secret@a:1"},
             "invalid value for --store: etcd usernames and passwords are not supported; use etcd://HOST:PORT",
-        ),
-        (
-            {"store": "etcd://a:0"},
-            'invalid value "etcd://a:0" for --store: etcd endpoint "a:0" must be HOST:PORT (port 1-65535)',
-        ),
-        (
-            {"scheduler_profile": "kestral"},
-            'invalid value "kestral" for --scheduler-profile: must be one of kube32, kestrel, kubernetes',
         ),
         (
             {"authorization_mode": "Node,RBAC"},
@@ -96,24 +78,11 @@ from kube32_sim.options import (
             "authorize nodes, bind the ClusterRole system:node to the group system:nodes",
         ),
         (
-            {"authorization_mode": "Webhook"},
-            'invalid value "Webhook" for --authorization-mode: must be one of AlwaysAllow, RBAC, AlwaysDeny',
-        ),
-        (
-            {"authorization_mode": "rbac"},
-            'invalid value "rbac" for --authorization-mode: must be one of AlwaysAllow, RBAC, AlwaysDeny',
-        ),
-        (
             {"authorization_mode": ","},
             'invalid value "" for --authorization-mode: must be one of AlwaysAllow, RBAC, AlwaysDeny',
         ),
-        (
-            {"authorization_mode": "RBAC,RBAC"},
-            'invalid value "RBAC,RBAC" for --authorization-mode: RBAC must be listed only once',
-        ),
         ({"reconcile_interval": 0.0}, 'invalid value "0s" for --reconcile-interval: must be at least 10ms'),
         ({"lease_check_interval": 0.0}, 'invalid value "0s" for --lease-check-interval: must be at least 10ms'),
-        ({"default_toleration_seconds": -1}, 'invalid value "-1" for --default-toleration-seconds: must be between 0'),
         ({"default_toleration_seconds": 2**63}, f'invalid value "{2**63}" for --default-toleration-seconds'),
         ({"node_lease_duration_seconds": 2**31}, f'invalid value "{2**31}" for --node-lease-duration-seconds'),
         ({"tls_cert": Path("cert.pem")}, "--tls-cert and --tls-key"),
@@ -132,21 +101,36 @@ from kube32_sim.options import (
             'invalid value "10.96.0.0/32" for --service-cluster-ip-range: prefix length must be between 12 and 28',
         ),
         (
-            {"service_cluster_ip_range": "10.96.0.1/16"},
-            'invalid value "10.96.0.1/16" for --service-cluster-ip-range: must be an IPv4 CIDR (10.96.0.1/16 has host '
-            "bits set)",
-        ),
-        (
             {"service_node_port_range": "32767-30000"},
             'invalid value "32767-30000" for --service-node-port-range: must be a range such as 30000-32767, '
             "with ports between 1 and 65535 and the lower port first",
         ),
     ],
 )
-def test_invalid_option_error_names_flag_and_value(values: dict[str, Any], message: str) -> None:
+def test_invalid_options_are_rejected(values: dict[str, Any], message: str) -> None:
     with pytest.raises(OptionError) as caught:
         ServeOptions(**values)
     assert str(caught.value).startswith(message)
+
+
+@pytest.mark.parametrize(
+    ("options", "message"),
+    [
+        *(({"clock": "ticking", "clock_speed": speed}, "must be above 0") for speed in (0, -1, nan, inf, 1e7)),
+        ({"clock": "ticking", "clock_speed": True}, "must be a number"),
+        ({"clock": "virtual", "clock_speed": 2}, "requires --clock ticking"),
+        ({"clock_speed": 2}, "requires --clock ticking"),
+        ({"start_time": "now"}, "requires --clock virtual"),
+        *(({"clock": "virtual", "start_time": time}, "RFC 3339") for time in ("", "2026-01-01", 5)),
+        ({"clock": "virtual", "start_time": "2020-05-06T07:08:09"}, "RFC 3339 time with a time zone"),
+        ({"clock": "virtual", "start_time": "2026-02-30T00:00:00Z"}, "must be a valid time"),
+        ({"clock": "virtual", "start_time": "1969-12-31T23:59:59Z"}, "1970 to 9998"),
+        ({"clock": "ticking", "store": "etcd://127.0.0.1:1"}, "cannot be used with etcd"),
+    ],
+)
+def test_meaningless_clock_options_are_rejected(options: dict[str, Any], message: str) -> None:
+    with pytest.raises(OptionError, match=message):
+        ServeOptions(**options)
 
 
 @pytest.mark.parametrize(
