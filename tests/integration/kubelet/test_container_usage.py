@@ -9,7 +9,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import AUTOSCALERS, DEPLOYMENTS, Resource
 from kube32_sim.cluster.sync.behaviors import build_behavior
 from tests.support.objects import deployment, pod_template
-from tests.support.pod_cluster import PodCluster, container
+from tests.support.pod_cluster import PodCluster, container, sim_annotations
 
 NODE = "linux-0"
 POD_METRICS = Resource("metrics.k8s.io", "v1beta1", "pods")
@@ -28,6 +28,7 @@ async def read_usage(pods: PodCluster) -> dict[str, JsonObject]:
         ({}, {}, {"cpu": "1000000n", "memory": "0"}),
         ({"requests": SMALL}, {}, {"cpu": "1000000n", "memory": "5120Ki"}),
         ({"limits": SMALL | {"cpu": "1m"}}, {}, {"cpu": "900000n", "memory": "5120Ki"}),
+        ({"limits": {"cpu": "0"}}, {}, {"cpu": "1000000n", "memory": "0"}),
         ({}, {"resources": {"limits": {"cpu": "1m"}}}, {"cpu": "900000n", "memory": "0"}),
     ],
 )
@@ -50,8 +51,11 @@ async def test_behavior_sets_the_usage_of_a_running_container(pods: PodCluster) 
 
 async def test_annotation_takes_precedence_over_a_behavior(pods: PodCluster) -> None:
     await pods.set_behavior(usage=SMALL)
-    await pods.create(metadata={"annotations": {"sim.kube32.io/memory-usage": "1Mi"}})
-    assert await read_usage(pods) == {"main": {"cpu": "100000000n", "memory": "1024Ki"}}
+    await pods.create(container(), container("other"), metadata=sim_annotations(memory_usage="1Mi"))
+    assert await read_usage(pods) == {
+        "main": {"cpu": "100000000n", "memory": "1024Ki"},
+        "other": {"cpu": "100000000n", "memory": "0"},  # The annotation is the total of the pod.
+    }
 
 
 @pytest.mark.parametrize("amount", ["-1", "much"])

@@ -149,7 +149,7 @@ async def test_deleted_pod_remains_until_finalizer_is_removed(harness: KubeletHa
     await harness.run_pod("a", metadata={"finalizers": ["example.com/hold"]})
     await harness.clock.advance(USAGE_REPORT_DELAY)
     await harness.delete("a")
-    assert await harness.phase("a") == "Failed"
+    assert harness.list_statuses("a")[-1] == "Failed Error:137"
     assert await harness.allocatable() == "288Ki"
     await harness.client.patch(PODS, "default", "a", {"metadata": {"finalizers": None}})
     assert await harness.phase("a") == "gone"

@@ -248,7 +248,8 @@ async def test_steady_probes_need_no_syncs(pods: PodCluster, ready: bool, monkey
 
 
 @pytest.mark.parametrize(
-    ("stop_after", "grace", "seconds", "state"), [("20s", 30, 20, "Error:143"), ("60s", 10, 10, "Error:137")]
+    ("stop_after", "grace", "seconds", "state"),
+    [("20s", 30, 20, "Error:143"), ("10s", 10, 10, "Error:143"), ("60s", 10, 10, "Error:137")],
 )
 async def test_slow_termination_ends_with_the_grace_period(
     pods: PodCluster, stop_after: str, grace: int, seconds: int, state: str

@@ -143,7 +143,7 @@ async def test_event_stops_repeating_when_the_retries_end(pods: PodCluster, caus
     if cause == "corrected":
         await pods.client.patch(SECRETS, "default", "app", {"stringData": {"token": "a"}})
     elif cause == "deleted":
-        await pods.delete(grace_period_seconds=0)
+        await pods.delete(gracePeriodSeconds=0)
     else:
         await pods.fault(NODE, cause)
     await pods.advance(100)

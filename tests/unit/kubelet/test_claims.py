@@ -83,6 +83,7 @@ def test_memory_is_checked_before_claims() -> None:
     reject(ledger, pod_claiming("psram=108Ki gpio-19"), "OutOfmemory")
     grant = admit(ledger, sized({"limits": {"memory": "107Ki"}}))
     reject(ledger, pod_claiming("gpio-19"), "InsufficientMemory")
+    assert "needs 2Ki" in reject(ledger, sized({"limits": {"memory": "1025"}}), "InsufficientMemory")
     ledger.remove(grant)
     reject(ledger, pod_claiming("gpio-19"))
 
@@ -92,6 +93,8 @@ def test_memory_is_checked_before_claims() -> None:
     [
         ("generic", pod_claiming("hardware.kube32.io/keyboard=5 example.com/laser i2c-0 rmt-tx=0"), ""),
         ("generic", pod_claiming("gpio=2 esp.io/gpio-1 gpio-1"), "gpio1 gpio2 gpio3"),
+        ("cardputer", pod_claiming("adc=3"), "adc0 adc1 adc9"),
+        ("generic", pod_claiming(f"{SD}=0"), ""),
         ("generic", pod_claiming("gpio-input-0"), "gpio0"),
         ("s31-coreboard", pod_claiming("gpio-input-61"), "gpio61"),
         ("generic", pod_claiming("adc1-channel-0 adc"), "adc0 adc1"),
@@ -131,6 +134,7 @@ def test_firewall_grants_requested_peripheral_units(name: str, obj: JsonObject, 
         ("generic", pod_claiming(volumes=volumes("a", "b")), "only one volume claim"),
         ("generic", pod_claiming(volumes=volumes("a.b")), "1 to 32"),
         ("generic", pod_claiming(volumes=volumes("a" * 33)), "1 to 32"),
+        ("generic", pod_claiming(volumes=volumes("-a")), "not start with"),
         ("cardputer", pod_claiming(SD), "requires a persistentVolumeClaim"),
         ("cardputer", pod_claiming(containers=[{"securityContext": {"capabilities": {"add": ["SD"]}}}]), "requires a"),
         ("cardputer", pod_claiming("rmt-tx=2"), "only one channel"),

@@ -33,6 +33,21 @@ def test_allowed_sysctls_can_be_written_with_slashes(ledger: PredicateLedger) ->
     assert isinstance(ledger.check(obj, node), ResourceGrant)
 
 
+@pytest.mark.parametrize(
+    ("obj", "reason"),
+    [
+        (objects.stored_pod("b", requests={"cpu": "1001m"}), "OutOfcpu"),
+        (objects.stored_pod("b", spec={"nodeSelector": {"disk": "hdd"}}), "NodeAffinity"),
+    ],
+)
+def test_node_repeats_the_checks_of_the_scheduler(ledger: PredicateLedger, obj: JsonObject, reason: str) -> None:
+    node = objects.node("n", metadata={"labels": {"disk": "ssd"}}, allocatable={"cpu": "2"})
+    half = objects.stored_pod("a", requests={"cpu": "1"}, spec={"nodeSelector": {"disk": "ssd"}})
+    ledger.add(ledger.restore(half))
+    assert isinstance(ledger.check(half, node), ResourceGrant)
+    assert ledger.check(obj, node).reason == reason
+
+
 def test_pod_above_its_request_is_evicted_before_a_larger_pod_within_its_request() -> None:
     small = objects.pod("small", requests={"memory": "100"}, spec={"priority": 10})
     large = objects.pod("large", requests={"memory": "1000"})

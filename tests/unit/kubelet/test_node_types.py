@@ -6,6 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from kube32_sim.apimachinery.meta import find_condition
 from kube32_sim.kubelet.node import addresses
 from kube32_sim.kubelet.node.objects import build_lease, format_amounts
 from kube32_sim.kubelet.node_types import KIB, Chip, load_board_types
@@ -95,6 +96,12 @@ def test_transition_time_changes_only_with_status() -> None:
     assert conditions["MemoryPressure"]["lastTransitionTime"] == "1970-01-01T00:01:40Z"
     assert conditions["MemoryPressure"]["lastHeartbeatTime"] == "1970-01-01T00:03:20Z"
     assert conditions["Ready"]["lastTransitionTime"] == "1970-01-01T00:03:20Z"
+
+
+@pytest.mark.parametrize(("free", "status"), [(24 * KIB, "False"), (23 * KIB, "True")])
+def test_board_has_memory_pressure_below_24_kib(free: int, status: str) -> None:
+    node = C3_BUILDER.build_node("n", {"memory": free}, 0.0)
+    assert find_condition(node, "MemoryPressure")["status"] == status
 
 
 def test_lease_is_owned_by_its_node() -> None:

@@ -107,16 +107,17 @@ def test_backoff_doubles_from_ten_seconds_to_five_minutes() -> None:
     assert state.containers[0].restarts == 9  # The first restart is immediate.
 
 
-def test_long_run_resets_backoff() -> None:
+@pytest.mark.parametrize(("seconds", "is_running", "restarts"), [(599, False, 2), (600, True, 3)])
+def test_run_of_ten_minutes_resets_backoff(seconds: int, is_running: bool, restarts: int) -> None:
     obj = pending_pod(annotations={"run-seconds": "5", "exit-code": "1"})
     step = simulate(obj, 5, 10)
     assert step.requeue_at == T0 + 20
     assert reasons(step) == ["BackOff"]
     step = advance(obj, step.state, T0 + 20)
-    obj["metadata"]["annotations"]["sim.kube32.io/run-seconds"] = "700"
-    step = advance(obj, step.state, T0 + 720)
-    assert running_flags(step.state) == [True]
-    assert step.state.containers[0].restarts == 3
+    obj["metadata"]["annotations"]["sim.kube32.io/run-seconds"] = str(seconds)
+    step = advance(obj, step.state, T0 + 20 + seconds)
+    assert running_flags(step.state) == [is_running]
+    assert step.state.containers[0].restarts == restarts
 
 
 def test_backoff_event_matches_kubelet() -> None:
