@@ -13,6 +13,8 @@ from kube32_sim.options import (
     LINUX,
     MAX_BOARDS,
     MAX_LINUX_NODES,
+    HeartbeatConfig,
+    LeaderElectionOptions,
     OptionError,
     ServeOptions,
 )
@@ -41,6 +43,14 @@ from kube32_sim.options import (
         ("nodes", "linux=16385", "the linux count must be at most 16384"),
         ("board", "arduino", "must be one of generic, "),
         ("worker-board", "arduino", "must be one of generic, "),
+        ("host", " ", "must not be empty"),
+        ("store", "sqlite:data/", "must name a file"),
+        ("service-cluster-ip-range", "10.0.0.0/11", "prefix length must be between 12 and 28"),
+        ("service-cluster-ip-range", "10.0.0.0/29", "prefix length must be between 12 and 28"),
+        ("service-node-port-range", "0-1", "must be a range"),
+        ("service-node-port-range", "1-65536", "must be a range"),
+        ("reconcile-interval", "99", "a bare number means milliseconds"),
+        ("enable-admission-plugins", "Priorty", "must be one of"),
         ("clock", "wall", "must be one of real, virtual"),
         ("store", "sqlite::memory:", "use --store memory, or sqlite:./:memory: for a file named :memory:"),
         ("store", "sqlite:", "must name a file, as in sqlite:PATH"),
@@ -86,6 +96,14 @@ def test_invalid_option_error_names_flag_and_value(flag: str, value: object, rea
         ({"default_toleration_seconds": 2**63}, f'invalid value "{2**63}" for --default-toleration-seconds'),
         ({"node_lease_duration_seconds": 2**31}, f'invalid value "{2**31}" for --node-lease-duration-seconds'),
         ({"tls_cert": Path("cert.pem")}, "--tls-cert and --tls-key"),
+        ({"strict": True, "profile": "kubernetes"}, "--strict enforces kube32's limits"),
+        ({"storage_provisioners": ["*"]}, "--storage-provisioner requires --profile kubernetes"),
+        ({"scheduler_config": {}, "scheduler_profile": "kestrel"}, "--scheduler-config requires"),
+        ({"enable_admission_plugins": "Priority", "disable_admission_plugins": "Priority"}, "--enable-admission"),
+        ({"store": "etcd://a:1", "seed": 0}, "--seed cannot be used with etcd"),
+        ({"election": LeaderElectionOptions(leader_elect=True)}, "--leader-elect requires --store etcd"),
+        ({"client_ca_file": Path("ca.pem")}, "--client-ca-file requires TLS"),
+        ({"local_programs": Path("rules.yaml")}, "--local-programs requires authentication"),
         ({"tls_key": Path("key.pem")}, "--tls-cert and --tls-key"),
         (
             {"tls_cert": Path("c"), "tls_key": Path("k"), "tls_self_signed": True},
@@ -144,6 +162,13 @@ def test_meaningless_clock_options_are_rejected(options: dict[str, Any], message
         {"host": "0.0.0.0", "token_file": Path("tokens.csv")},
         {"tls_cert": Path("c"), "tls_key": Path("k")},
         {"clock": "virtual", "nodes": 0},
+        {"host": "0.0.0.0", "tls_self_signed": True},
+        {"port": 65535, "store": "etcd://a:1,b:65535"},
+        {"service_cluster_ip_range": "10.0.0.0/12", "service_node_port_range": "1-1"},
+        {"service_cluster_ip_range": "10.0.0.0/28", "service_node_port_range": "1-65535"},
+        {"reconcile_interval": "100", "lease_check_interval": "10ms"},
+        {"clock": "ticking", "clock_speed": 1_000_000, "start_time": "1970-01-01T00:00:00Z"},
+        {"nodes": "esp32=3277,linux=1"},
     ],
 )
 def test_valid_options_are_accepted(values: dict[str, Any]) -> None:
@@ -174,6 +199,28 @@ def test_valid_options_are_accepted(values: dict[str, Any]) -> None:
 )
 def test_boards_are_named_in_order(values: dict[str, Any], boards: list[tuple[str, str]]) -> None:
     assert ServeOptions(**values).boards == boards
+
+
+@pytest.mark.parametrize(
+    ("values", "lease", "renewal", "timeouts"),
+    [
+        ({}, 15, 5, (15, 30)),
+        ({"lease_interval": 1}, 15, 1, (15, 30)),
+        ({"lease_interval": 5.1}, 16, 5.1, (15, 30)),
+        ({"not_ready_timeout": 2.1, "eviction_timeout": 0}, 3, 1, (2.1, 0)),
+        ({"not_ready_timeout": 60}, 60, 5, (60, 30)),
+        ({"not_ready_timeout": 60, "lease_interval": 1}, 15, 1, (60, 30)),
+        ({"not_ready_timeout": 60, "node_lease_duration_seconds": 6}, 6, 2, (60, 30)),
+        ({"profile": "kubernetes"}, 40, 10, (50, 0)),
+        ({"profile": "kubernetes", "not_ready_timeout": 10}, 40, 2, (10, 0)),
+    ],
+)
+def test_unset_node_timings_follow_the_profile_and_the_set_ones(
+    values: dict[str, Any], lease: int, renewal: float, timeouts: tuple[float, float]
+) -> None:
+    options = ServeOptions(**values)
+    assert options.heartbeat == HeartbeatConfig(lease_seconds=lease, renew_interval=renewal)
+    assert options.node_timeouts == timeouts
 
 
 def test_node_ips_and_pod_cidrs_are_unique_at_maximum_size() -> None:
