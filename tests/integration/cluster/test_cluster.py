@@ -26,7 +26,8 @@ from tests.support.stores import check_consistency
 def no_warnings(caplog):
     """Fail the test if a warning is logged."""
     yield
-    assert [record.getMessage() for record in caplog.records if record.levelno >= logging.WARNING] == []
+    records = [*caplog.get_records("setup"), *caplog.get_records("call"), *caplog.records]
+    assert [record.getMessage() for record in records if record.levelno >= logging.WARNING] == []
 
 
 async def test_deployment_becomes_available_after_clock_advances(virtual_cluster):

@@ -42,6 +42,7 @@ WEB: dict[str, Any] = {
         ("jsonpath={.status.empty}", True),
         ("jsonpath={.status.missing}", False),
         ('jsonpath={.status.conditions[?(@.type=="Available")].status}=True', True),
+        ("jsonpath=status.replicas=3", True),
         ("create", True),
         ("delete", False),
         (lambda web: web["status"]["replicas"] == 3, True),
@@ -53,6 +54,26 @@ def test_condition_is_evaluated_against_object(condition: Any, expected: bool) -
     assert parsed.is_met(WEB) is expected
     assert parsed.is_met(None) is (condition == "delete")
     assert parsed.describe(WEB)
+
+
+@pytest.mark.parametrize(
+    ("kind", "status", "expected"),
+    [
+        ("Deployment", {"replicas": 2, "updatedReplicas": 2, "availableReplicas": 2}, True),
+        ("Deployment", {"replicas": 3, "updatedReplicas": 2, "availableReplicas": 3}, False),
+        ("Deployment", {"replicas": 2, "updatedReplicas": 2, "availableReplicas": 1}, False),
+        ("Deployment", {"replicas": 1, "updatedReplicas": 1, "availableReplicas": 1}, False),
+        ("DaemonSet", {"desiredNumberScheduled": 1, "updatedNumberScheduled": 1, "numberAvailable": 1}, True),
+        ("DaemonSet", {"desiredNumberScheduled": 1, "updatedNumberScheduled": 1}, False),
+        ("DaemonSet", {"desiredNumberScheduled": 1, "numberAvailable": 1}, False),
+        ("StatefulSet", {"readyReplicas": 2}, True),
+        ("StatefulSet", {"readyReplicas": 2, "observedGeneration": 1}, False),
+        ("StatefulSet", {"readyReplicas": 2, "currentRevision": "a", "updateRevision": "b"}, False),
+    ],
+)
+def test_rollout_is_complete_when_kubectl_says_so(kind: str, status: dict[str, Any], expected: bool) -> None:
+    workload = WEB | {"kind": kind, "spec": {"replicas": 2}, "status": {"observedGeneration": 2, **status}}
+    assert parse_condition("rollout").is_met(workload) is expected
 
 
 @pytest.mark.parametrize(
