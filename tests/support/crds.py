@@ -40,6 +40,11 @@ def definition(
     return {"metadata": {"name": f"{plural}.{group}"}, "spec": spec}
 
 
+def definition_manifest(plural: str, kind: str, *versions: JsonObject, group: str = GROUP) -> JsonObject:
+    body = definition(plural, kind, *versions, group=group)
+    return {"apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition", **body}
+
+
 def crd_resource(plural: str = "widgets", name: str = "v1", group: str = GROUP) -> Resource:
     return Resource(group, name, plural)
 

@@ -62,6 +62,10 @@ class Kubectl:
     def json(self, *arguments: str) -> Any:
         return json.loads(self(*arguments, "-o", "json"))
 
+    def get_field(self, reference: str, path: str) -> str:
+        """Return what a JSONPath such as `.spec.replicas` selects in `deploy/web`, or in a list such as `pods`."""
+        return self("get", reference, "-o", f"jsonpath={{{path}}}")
+
     def run(self, *arguments: str, stdin: str | None = None, **environment: str) -> subprocess.CompletedProcess[str]:
         return subprocess.run(
             self._command(arguments),

@@ -7,6 +7,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from kube32_sim.apimachinery.authorization import AuthorizationAttributes, Decision
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.users import User
+from kube32_sim.client import Client, Resource
 
 GROUP = "rbac.authorization.k8s.io"
 
@@ -35,6 +36,15 @@ def subject(text: str) -> JsonObject:
 def binding(name: str, role: str, *subjects: str, kind: str = "ClusterRole") -> JsonObject:
     reference = {"apiGroup": GROUP, "kind": kind, "name": role}
     return {"metadata": {"name": name}, "roleRef": reference, "subjects": [subject(text) for text in subjects]}
+
+
+async def grant_to_user(client: Client, user: str, *rules: JsonObject, namespace: str = "") -> None:
+    """Bind a user to a new Role in a namespace, or by default to a new ClusterRole."""
+    kind = "Role" if namespace else "ClusterRole"
+    role = {"metadata": {"generateName": f"{user}-"}, "rules": list(rules)}
+    name = (await client.create(Resource(GROUP, "v1", f"{kind.lower()}s"), namespace, role))["metadata"]["name"]
+    bindings = Resource(GROUP, "v1", f"{kind.lower()}bindings")
+    await client.create(bindings, namespace, binding(name, name, f"User:{user}", kind=kind))
 
 
 class ReferenceAuthorizer:

@@ -45,6 +45,14 @@ def command_environment(**extra: str) -> dict[str, str]:
     return environment | extra
 
 
+def run_python(*arguments: str | Path) -> subprocess.CompletedProcess[str]:
+    """Run Python in `command_environment`, and capture its output."""
+    command = [sys.executable, *arguments]
+    return subprocess.run(
+        command, capture_output=True, text=True, env=command_environment(), check=False, timeout=WAIT_TIMEOUT
+    )
+
+
 def start_command(arguments: Sequence[str], log: Path) -> subprocess.Popen[str]:
     """Start `kube32-sim ARGUMENTS` with stdout as a pipe and stderr into a file."""
     with log.open("w") as stderr:
