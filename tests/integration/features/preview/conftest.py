@@ -2,6 +2,7 @@
 
 import pytest
 
+from kube32_sim import Cluster
 from tests.integration.features.preview.exports import write_export
 
 
@@ -13,5 +14,20 @@ def preview_files(tmp_path, run_cli):
         state = write_export(tmp_path / "state.json", existing)
         app = write_export(tmp_path / "app.json", manifests)
         return run_cli("preview", "--nodes", state, "-f", app, "-o", output, *options)
+
+    return run
+
+
+@pytest.fixture
+def preview_simulator(tmp_path, run_cli):
+    """Return a function that previews manifests on a `kubernetes` simulator that runs the `existing` objects."""
+
+    def run(existing, manifests, *options):
+        files = ["-f", write_export(tmp_path / "app.json", manifests)] if manifests else []
+        with Cluster(profile="kubernetes", clock="virtual") as cluster:
+            for obj in existing:
+                cluster.apply(obj)
+            cluster.advance(30)
+            return run_cli("preview", "--server", cluster.url, *files, *options)
 
     return run

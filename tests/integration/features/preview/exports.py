@@ -2,7 +2,9 @@
 
 import json
 
-from tests.integration.features.preview.helpers import NOW
+import yaml
+
+from tests.integration.features.preview.helpers import ADMISSION, NOW, POD_RULE, named
 from tests.support import objects
 from tests.support.objects import named_pod
 
@@ -84,13 +86,34 @@ def webhook(name, resource="pods", operation="CREATE", kind="Validating", **fiel
         "rules": [rule],
         **fields,
     }
-    api_version = "admissionregistration.k8s.io/v1"
-    metadata = {"name": name}
-    return {"apiVersion": api_version, "kind": f"{kind}WebhookConfiguration", "metadata": metadata, "webhooks": [entry]}
+    return named(ADMISSION, f"{kind}WebhookConfiguration", name, webhooks=[entry])
+
+
+def pod_denying_policy():
+    """Build a ValidatingAdmissionPolicy that denies every new pod with the message `no`, and its binding."""
+    validations = [{"expression": "false", "message": "no"}]
+    policy = {"matchConstraints": {"resourceRules": [POD_RULE]}, "validations": validations}
+    binding = {"policyName": "p", "validationActions": ["Deny"]}
+    return [
+        named(ADMISSION, "ValidatingAdmissionPolicy", "p", spec=policy),
+        named(ADMISSION, "ValidatingAdmissionPolicyBinding", "p", spec=binding),
+    ]
 
 
 def storage_object(kind, name, **fields):
-    return {"apiVersion": "storage.k8s.io/v1", "kind": kind, "metadata": {"name": name}, **fields}
+    return named("storage.k8s.io/v1", kind, name, **fields)
+
+
+def default_storage_class(provisioner):
+    obj = storage_object("StorageClass", "standard", provisioner=provisioner)
+    return objects.with_metadata(obj, annotations={"storageclass.kubernetes.io/is-default-class": "true"})
+
+
+def job(name, hook="", **pod_spec):
+    """Build a Job, which is a Helm hook for the event `hook` if that is set."""
+    template = objects.pod_template(name, **{"restartPolicy": "Never", **pod_spec})
+    obj = objects.with_kind("Job", objects.job(name, template))
+    return objects.with_metadata(obj, annotations={"helm.sh/hook": hook}) if hook else obj
 
 
 def bound_claim(**source):
@@ -131,4 +154,10 @@ def control_plane(node_name, component, *flags):
 def write_export(path, items):
     """Write objects as the output of `kubectl get -o json`, and return the file's name."""
     path.write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": list(items)}))
+    return str(path)
+
+
+def write_yaml(path, *documents):
+    """Write objects as YAML documents, and return the file's name."""
+    path.write_text(yaml.safe_dump_all(documents))
     return str(path)

@@ -24,6 +24,8 @@ S3 = get_builtin_node_types()["esp32-s3"]
 HOSTNAME = "kubernetes.io/hostname"
 NOW = "2026-03-01T12:00:00Z"
 READY = {"type": "Ready", "status": "True", "lastHeartbeatTime": NOW}
+ADMISSION = "admissionregistration.k8s.io/v1"
+POD_RULE = {"apiGroups": [""], "apiVersions": ["v1"], "operations": ["CREATE"], "resources": ["pods"]}
 DRAIN = ("--drain", "a")
 SURVIVE = ("--survive", "node")
 WEB = {"topologyKey": HOSTNAME, "labelSelector": {"matchLabels": {"app": "web"}}}
@@ -53,6 +55,20 @@ def machine(name, labels=None, amounts=None, **spec):
     return with_kind("Node", {**node, "spec": spec})
 
 
+NODES = [machine("a"), machine("b")]
+
+
+def unready_machine(name, status="Unknown", **spec):
+    node = machine(name, **spec)
+    node["status"]["conditions"] = [{"type": "Ready", "status": status}]
+    return node
+
+
+def named(api_version, kind, name, **fields):
+    """Build a manifest of any kind, without a namespace."""
+    return {"apiVersion": api_version, "kind": kind, "metadata": {"name": name}, **fields}
+
+
 def quota(**hard):
     return objects.manifest("ResourceQuota", "q", spec={"hard": hard})
 
@@ -62,24 +78,21 @@ def web(replicas, **spec):
 
 
 def budget(**spec):
-    selector = {"matchLabels": {"app": "web"}}
-    return {
-        "apiVersion": "policy/v1",
-        "kind": "PodDisruptionBudget",
-        "metadata": {"name": "web"},
-        "spec": {"selector": selector, **spec},
-    }
+    return named("policy/v1", "PodDisruptionBudget", "web", spec={"selector": {"matchLabels": {"app": "web"}}, **spec})
 
 
 def autoscaler(minimum, maximum):
     target = {"apiVersion": "apps/v1", "kind": "Deployment", "name": "web"}
     spec = {"scaleTargetRef": target, "minReplicas": minimum, "maxReplicas": maximum}
-    return {
-        "apiVersion": "autoscaling/v2",
-        "kind": "HorizontalPodAutoscaler",
-        "metadata": {"name": "web"},
-        "spec": spec,
-    }
+    return named("autoscaling/v2", "HorizontalPodAutoscaler", "web", spec=spec)
+
+
+def bin_packing_config():
+    """Build a scheduler configuration that prefers the fullest node."""
+    fit = {"name": "NodeResourcesFit", "args": {"scoringStrategy": {"type": "MostAllocated"}}}
+    plugins = {"score": {"disabled": [{"name": "*"}], "enabled": [{"name": "NodeResourcesFit"}]}}
+    profiles = [{"plugins": plugins, "pluginConfig": [fit]}]
+    return {"apiVersion": "kubescheduler.config.k8s.io/v1", "kind": "KubeSchedulerConfiguration", "profiles": profiles}
 
 
 def status_of(result):

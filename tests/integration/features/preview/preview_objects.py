@@ -3,7 +3,6 @@
 from kube32_sim.client.manifests import Manifest
 
 CONTAINER = {"name": "c", "image": "i"}
-HOSTNAME = "kubernetes.io/hostname"
 
 
 def manifest(api_version, kind, name="web", namespace="default", **rest):

@@ -3,10 +3,8 @@
 import pytest
 
 from tests.integration.features.preview.exports import bound_claim, failing, mounting, running, workload
-from tests.integration.features.preview.helpers import machine, requesting, status_of
+from tests.integration.features.preview.helpers import NODES, machine, requesting, status_of
 from tests.support.objects import named_pod
-
-NODES = [machine("a"), machine("b")]
 
 
 @pytest.mark.parametrize(("build", "deleted"), [(running, ["api-0 on a", "api-1 on b"]), (failing, ["api-1 on b"])])

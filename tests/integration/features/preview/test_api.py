@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import random
+from collections import Counter
 from collections.abc import AsyncIterator
 from dataclasses import replace
 from pathlib import Path
@@ -15,20 +16,26 @@ import pytest_asyncio
 from kube32_sim import Cluster, ServeOptions
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.client import DEPLOYMENTS, NODES, PODS, Resource
+from kube32_sim.client import DEPLOYMENTS, NODES, PODS
+from kube32_sim.features.preview import resource
 from kube32_sim.features.preview.output.placements import build_document
+from kube32_sim.features.preview.source import live
 from kube32_sim.features.preview.source.reading import read_cluster
 from tests.integration.features.preview.helpers import PREVIEWS, preview, simulate, to_manifests
 from tests.integration.features.preview.random_cluster import ONLY_SCHEDULER, RandomCluster, unschedulable_message
-from tests.support.objects import pod, sized_deployment
-from tests.support.rbac import binding, rule
+from tests.support.objects import node, pod, sized_deployment, with_kind
+from tests.support.rbac import grant_to_user, rule
 from tests.support.seeds import seeds
 from tests.support.stores import check_consistency
 from tests.support.wire import RawResponse, connected
 
 PATH = "/apis/sim.kube32.io/v1alpha1/schedulingpreviews"
-ROLES = "rbac.authorization.k8s.io"
 SMALL = {"memory": "20Ki"}
+WEB_POD = pod("web", requests=SMALL)
+
+
+def pod_using(name: str, memory: str) -> JsonObject:
+    return pod(name, requests={"memory": memory})
 
 
 def nodes_by_pod(status: JsonObject) -> dict[str, str | None]:
@@ -36,11 +43,10 @@ def nodes_by_pod(status: JsonObject) -> dict[str, str | None]:
 
 
 async def add_node(cluster: Cluster, name: str, memory: str = "100Ki") -> None:
-    ready = {"type": "Ready", "status": "True"}
     resources = {"memory": memory, "esp32.io/gpio": "8", "cpu": "2"}
-    status = {"conditions": [ready], "allocatable": resources, "capacity": resources}
-    await cluster.client.create(NODES, "", {"metadata": {"name": name}, "status": status})
-    await cluster.client.patch(NODES, "", name, {"status": status}, subresource="status")
+    body = node(name, capacity=resources, allocatable=resources)
+    await cluster.client.create(NODES, "", body)
+    await cluster.client.patch(NODES, "", name, {"status": body["status"]}, subresource="status")
 
 
 @pytest_asyncio.fixture
@@ -95,7 +101,7 @@ async def test_kestrel_profile_matches_cli(seed: int) -> None:
         generator = RandomCluster(cluster, seed)
         await generator.populate()
         await cluster.advance(2)  # A preview lets pending pods go first.
-        pods = [pod(f"new-{number}", requests={"memory": f"{10 + number}Ki"}) for number in range(4)]
+        pods = [pod_using(f"new-{number}", f"{10 + number}Ki") for number in range(4)]
         before = fingerprint(cluster)
         for _ in range(2):
             result = await preview(cluster, profile="kestrel", pods=pods)
@@ -107,7 +113,7 @@ async def test_kestrel_server_previews_with_both_profiles() -> None:
     async with Cluster(replace(ONLY_SCHEDULER, scheduler_profile="kestrel")) as cluster:
         await add_node(cluster, "a")
         for profile in ("kube32", "kestrel"):
-            pods = [pod("one", requests={"memory": "60Ki"}), pod("two", requests={"memory": "60Ki"})]
+            pods = [pod_using("one", "60Ki"), pod_using("two", "60Ki")]
             result = await preview(cluster, profile=profile, pods=pods)
             assert result == await cli_preview(cluster, pods, profile)
             assert profile == "kestrel" or nodes_by_pod(result) == {"one": "a", "two": None}
@@ -129,16 +135,13 @@ async def test_translation_cache_tracks_cluster_changes(seed: int) -> None:
             elif existing:
                 await cluster.client.delete(PODS, "default", generator.rng.choice(existing)["metadata"]["name"])
             await cluster.advance(2)  # A preview lets pending pods go first.
-            pods = [pod("x", requests={"memory": f"{10 + number}Ki"}), pod("y", requests={"memory": "12Ki"})]
+            pods = [pod_using("x", f"{10 + number}Ki"), pod_using("y", "12Ki")]
             result = await preview(cluster, profile="kestrel", pods=pods)
             async with cluster.copy() as copy:  # It has no cache.
                 assert result == await preview(copy, profile="kestrel", pods=pods)
 
 
 async def test_translation_cache_is_dropped_above_size_limit(cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
-    from kube32_sim.features.preview import resource
-    from kube32_sim.features.preview.source import live
-
     created = []
     monkeypatch.setattr(resource, "TranslationCache", lambda: created.append(1) or live.TranslationCache())
     for limit, expected in ((1, 2), (100, 1)):
@@ -153,72 +156,53 @@ async def test_translation_cache_is_dropped_above_size_limit(cluster: Cluster, m
 async def test_preview_works_without_scheduler() -> None:
     async with Cluster(ServeOptions(port=0, nodes=0, controllers="none", clock="virtual")) as cluster:
         await add_node(cluster, "a")
-        result = await preview(
-            cluster, pods=[pod("x", requests={"memory": "60Ki"}), pod("y", requests={"memory": "60Ki"})]
-        )
+        result = await preview(cluster, pods=[pod_using("x", "60Ki"), pod_using("y", "60Ki")])
         assert nodes_by_pod(result) == {"x": "a", "y": None}
 
 
 async def test_workload_pods_are_placed_after_standalone_pods(cluster: Cluster) -> None:
-    result = await preview(
-        cluster, objects=[sized_deployment("web", 3)], pods=[pod("first", requests={"memory": "90Ki"})]
-    )
+    result = await preview(cluster, objects=[sized_deployment("web", 3)], pods=[pod_using("first", "90Ki")])
     assert nodes_by_pod(result) == {"first": "a", "web-0": "b", "web-1": "b", "web-2": "b"}
     assert {item.get("owner") for item in result["placements"]} == {None, "Deployment/web"}
 
 
 async def test_pods_of_existing_workload_are_replaced(virtual_cluster: Cluster) -> None:
     client = virtual_cluster.client
-    obj = sized_deployment("web", 4, "70Ki")
-    del obj["apiVersion"], obj["kind"]
-    await client.create(DEPLOYMENTS, "default", obj)
+    await client.create(DEPLOYMENTS, "default", sized_deployment("web", 4, "70Ki"))
     await virtual_cluster.advance("30s")
     assert len((await client.list(PODS, namespace="default")).items) == 4
     result = await preview(virtual_cluster, objects=[sized_deployment("web", 4, "71Ki")])
-    assert sorted(filter(None, nodes_by_pod(result).values())) == [
-        "esp32-node-01",
-        "esp32-node-01",
-        "esp32-node-02",
-        "esp32-node-02",
-    ]
+    assert Counter(nodes_by_pod(result).values()) == {"esp32-node-01": 2, "esp32-node-02": 2}
     assert len(result["workloads"][0]["deleted"]) == 4
     assert await preview(virtual_cluster, objects=[sized_deployment("web", 4, "71Ki")]) == result
 
 
 async def test_hypothetical_node_applies_to_one_request_only(cluster: Cluster) -> None:
     resources = {"memory": "500Ki", "esp32.io/gpio": "8"}
-    ready = {"type": "Ready", "status": "True"}
-    extra_node = {"apiVersion": "v1", "kind": "Node", "metadata": {"name": "paper"}}
-    extra_node["status"] = {"capacity": resources, "allocatable": resources, "conditions": [ready]}
+    extra_node = with_kind("Node", node("paper", capacity=resources, allocatable=resources))
     before = fingerprint(cluster)
-    assert nodes_by_pod(
-        await preview(cluster, objects=[extra_node], pods=[pod("x", requests={"memory": "300Ki"})])
-    ) == {"x": "paper"}
-    assert nodes_by_pod(await preview(cluster, pods=[pod("x", requests={"memory": "300Ki"})])) == {"x": None}
+    assert nodes_by_pod(await preview(cluster, objects=[extra_node], pods=[pod_using("x", "300Ki")])) == {"x": "paper"}
+    assert nodes_by_pod(await preview(cluster, pods=[pod_using("x", "300Ki")])) == {"x": None}
     assert fingerprint(cluster) == before
 
 
 async def test_limit_returns_only_best_nodes(cluster: Cluster) -> None:
     await add_node(cluster, "c", "10Ki")
-    result = await preview(
-        cluster, pods=[pod("web", requests=SMALL), pod("large", requests={"memory": "200Ki"})], limit=1
-    )
+    result = await preview(cluster, pods=[WEB_POD, pod_using("large", "200Ki")], limit=1)
     assert [[item["name"] for item in placement["nodes"]] for placement in result["placements"]] == [["a"], ["a"]]
     assert [placement["nodesOmitted"] for placement in result["placements"]] == [2, 2]
-    unlimited = await preview(cluster, pods=[pod("web", requests=SMALL)], limit=3)
+    unlimited = await preview(cluster, pods=[WEB_POD], limit=3)
     assert [item["name"] for item in unlimited["placements"][0]["nodes"]] == ["a", "b", "c"]
     assert "nodesOmitted" not in unlimited["placements"][0]
 
 
 async def test_response_contains_metadata_spec_and_status(cluster: Cluster) -> None:
-    request = {
-        "metadata": {"name": "mine"},
-        "spec": {"pods": [{"metadata": {"generateName": "w-"}, "spec": pod("web", requests=SMALL)["spec"]}]},
-    }
+    unnamed = {**WEB_POD, "metadata": {"generateName": "w-"}}
+    request = {"metadata": {"name": "mine"}, "spec": {"pods": [unnamed]}}
     result = await cluster.client.create(PREVIEWS, "", request)
     assert (result["apiVersion"], result["kind"]) == ("sim.kube32.io/v1alpha1", "SchedulingPreview")
     assert result["metadata"] == {"name": "mine"}
-    assert result["spec"] == {"profile": "kube32", "pods": [{**request["spec"]["pods"][0], "status": {}}]}
+    assert result["spec"] == {"profile": "kube32", "pods": [{**unnamed, "status": {}}]}
     (placement,) = result["status"]["placements"]
     nodes = placement.pop("nodes")
     assert placement == {
@@ -234,7 +218,7 @@ async def test_response_contains_metadata_spec_and_status(cluster: Cluster) -> N
 
 
 async def test_preview_with_pending_pod_causes_no_writes(cluster: Cluster) -> None:
-    await cluster.client.create(PODS, "default", pod("hopeless", requests={"memory": "900Ki"}))
+    await cluster.client.create(PODS, "default", pod_using("hopeless", "900Ki"))
     await cluster.advance("5s")
     revision = cluster.store.revision
     for _ in range(3):
@@ -254,29 +238,13 @@ async def preview_errors(cluster: Cluster, **spec: Any) -> dict[str, str]:
 
 INVALID_SPECS: list[tuple[JsonObject, str, str]] = [
     ({}, "spec.pods", "Required value"),
-    (
-        {"profile": "fast", "pods": [pod("web", requests=SMALL)]},
-        "spec.profile",
-        'supported values: "kestrel", "kube32"',
-    ),
-    ({"limit": -1, "pods": [pod("web", requests=SMALL)]}, "spec.limit", "greater than or equal to 0"),
-    (
-        {"pods": [{"spec": pod("web", requests=SMALL)["spec"]}]},
-        "spec.pods[0].metadata.name",
-        "name or generateName is required",
-    ),
-    (
-        {"pods": [pod("web", requests=SMALL), {**pod("web", requests=SMALL), "kind": "Node"}]},
-        "spec.pods[1].kind",
-        "Unsupported value",
-    ),
+    ({"profile": "fast", "pods": [WEB_POD]}, "spec.profile", 'supported values: "kestrel", "kube32"'),
+    ({"limit": -1, "pods": [WEB_POD]}, "spec.limit", "greater than or equal to 0"),
+    ({"pods": [{"spec": WEB_POD["spec"]}]}, "spec.pods[0].metadata.name", "name or generateName is required"),
+    ({"pods": [WEB_POD, {**WEB_POD, "kind": "Node"}]}, "spec.pods[1].kind", "Unsupported value"),
     ({"pods": [{"metadata": {"name": "x"}}]}, "spec.pods[0].spec.containers", "Required value"),
     ({"pods": [pod("No Name", requests=SMALL)]}, "spec.pods[0].metadata.name", "RFC 1123"),
-    (
-        {"pods": [pod("web", requests=SMALL), pod("web", requests=SMALL)]},
-        "spec.pods[1]",
-        "duplicate of the object in spec.pods[0]",
-    ),
+    ({"pods": [WEB_POD, WEB_POD]}, "spec.pods[1]", "duplicate of the object in spec.pods[0]"),
     (
         {"pods": [pod("web", requests=SMALL, spec={"priorityClassName": "none"})]},
         "spec.pods[0]",
@@ -331,28 +299,17 @@ async def test_names_that_mimic_error_syntax_are_rejected(cluster: Cluster) -> N
 
 
 async def test_node_result_limit_caps_pod_count(cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
-    from kube32_sim.features.preview import resource
-
     monkeypatch.setattr(resource, "MAX_NODE_RESULTS", 6)
     assert len((await preview(cluster, objects=[sized_deployment("web", 3)]))["placements"]) == 3
-    assert (
-        "a preview is limited to 3"
-        in (await preview_errors(cluster, objects=[sized_deployment("web", 4)]))["spec.objects[0]"]
-    )
+    messages = await preview_errors(cluster, objects=[sized_deployment("web", 4)])
+    assert "a preview is limited to 3" in messages["spec.objects[0]"]
 
 
 @pytest.mark.slow
 async def test_fuzzed_request_causes_no_server_error(cluster: Cluster) -> None:
     rng = random.Random(8)
     odd_values = [None, 0, -1, 2**40, 1.5, True, "", "x", [], {}, [None], {"a": None}, [[]], "\ud800"]
-    good = {
-        "spec": {
-            "profile": "kube32",
-            "limit": 1,
-            "pods": [pod("web", requests=SMALL)],
-            "objects": [sized_deployment("web", 2)],
-        }
-    }
+    good = {"spec": {"profile": "kube32", "limit": 1, "pods": [WEB_POD], "objects": [sized_deployment("web", 2)]}}
     async with connected(cluster.port) as wire:
         for _ in range(400):
             obj = orjson.loads(orjson.dumps(good))
@@ -378,29 +335,18 @@ async def test_preview_requires_create_and_list_permissions(tmp_path: Path) -> N
     options = ServeOptions(port=0, nodes=0, controllers="none", clock="virtual", authorization_mode="RBAC")
     async with Cluster(options, token_file=tmp_path / "tokens.csv") as cluster:
         assert (await post_preview(cluster, "admin")).status == 201
-        for name, granted, missing in (
-            (
-                "first",
-                rule("create", "schedulingpreviews", "sim.kube32.io"),
-                'cannot create resource "schedulingpreviews"',
-            ),
-            ("second", rule("list", "nodes"), 'cannot list resource "nodes"'),
-            ("third", rule("list", "pods"), 'cannot list resource "pods"'),
+        for granted, missing in (
+            (rule("create", "schedulingpreviews", "sim.kube32.io"), 'cannot create resource "schedulingpreviews"'),
+            (rule("list", "nodes"), 'cannot list resource "nodes"'),
+            (rule("list", "pods"), 'cannot list resource "pods"'),
         ):
             result = await post_preview(cluster, "ann")
             assert result.status == 403
             assert missing in result.json()["message"]
-            await cluster.client.create(
-                Resource(ROLES, "v1", "clusterroles"), "", {"metadata": {"name": name}, "rules": [granted]}
-            )
-            await cluster.client.create(
-                Resource(ROLES, "v1", "clusterrolebindings"), "", binding(name, name, "User:ann")
-            )
+            await grant_to_user(cluster.client, "ann", granted)
         assert (await post_preview(cluster, "ann")).status == 201
 
 
 async def post_preview(cluster: Cluster, token: str) -> RawResponse:
     async with connected(cluster.port) as wire:
-        return await wire(
-            "POST", PATH, {"spec": {"pods": [pod("web", requests=SMALL)]}}, Authorization=f"Bearer {token}"
-        )
+        return await wire("POST", PATH, {"spec": {"pods": [WEB_POD]}}, Authorization=f"Bearer {token}")

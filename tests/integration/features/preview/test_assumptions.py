@@ -6,7 +6,6 @@ from pathlib import Path
 
 import pytest
 
-from kube32_sim import Cluster
 from tests.integration.features.preview.exports import (
     LAST_WEEK,
     bound_claim,
@@ -16,25 +15,25 @@ from tests.integration.features.preview.exports import (
     namespace,
     restarted,
     running,
-    set_waiting,
-    updated,
     workload,
-    write_export,
 )
 from tests.integration.features.preview.helpers import (
     DRAIN,
+    NODES,
     NOW,
+    POD_RULE,
     SURVIVE,
     budget,
     machine,
+    named,
     nodes_of,
     requesting,
     status_of,
+    unready_machine,
 )
 from tests.support import objects
 from tests.support.objects import named_pod
 
-NODES = [machine("a"), machine("b")]
 LARGE = {"containers": requesting("3")}
 GATED = named_pod("later", schedulingGates=[{"name": "queue"}], **LARGE)
 
@@ -60,7 +59,7 @@ def test_every_warning_that_the_reference_quotes_is_tested():
 
 # Pods that may need room later
 
-DOWN_NODE = updated(machine("c"), "status", conditions=[{"type": "Ready", "status": "Unknown"}])
+DOWN_NODE = unready_machine("c")
 TOLERANT = {"tolerations": [{"effect": "NoExecute", "operator": "Exists", "tolerationSeconds": 300}]}
 FUTURE_PODS = {
     "not Ready may soon need room on the others: default/later-0": [
@@ -183,8 +182,7 @@ def test_pod_that_holds_room_is_a_warning_only_if_room_is_lacking(
 
 @pytest.mark.parametrize(("created", "code", "is_assumed", "doubts"), [(LAST_WEEK, 1, False, 1), (NOW, 0, True, 0)])
 def test_starting_pod_counts_for_a_budget_only_if_it_is_young(preview_files, created, code, is_assumed, doubts):
-    web = running("web", "ab")
-    set_waiting(web[2], "ContainerCreating")
+    web = failing("web", "ab", reason="ContainerCreating")
     web[2]["metadata"]["creationTimestamp"] = created
     result = preview_files([*NODES, *web, budget(minAvailable=1)], [], *DRAIN)
     assert result.exit_code == code
@@ -196,18 +194,16 @@ def test_starting_pod_counts_for_a_budget_only_if_it_is_young(preview_files, cre
 
 
 def test_stuck_pod_starts_if_a_manifest_provides_what_it_waits_for(preview_files):
-    web = running("web", "a", **mounting(configMap={"name": "c"}))
-    set_waiting(web[1], "ContainerCreating")
+    web = failing("web", "a", reason="ContainerCreating", **mounting(configMap={"name": "c"}))
     existing = [*NODES, objects.config_map_manifest("other"), *web]
     assert "keeps pods that are not ready" in preview_files(existing, web[:1]).stderr
     result = preview_files(existing, [objects.config_map_manifest(), web[0]])
     assert "keeps pods that are not ready" not in result.stderr
 
 
-@pytest.mark.parametrize(("reason", "phase"), [("ImagePullBackOff", "Pending"), ("CrashLoopBackOff", "Running")])
-def test_failing_pod_is_named_if_its_replacement_has_the_same_image(preview_files, reason, phase):
-    deployment, pod = running("web", "a")
-    set_waiting(pod, reason, phase)
+@pytest.mark.parametrize("reason", ["ImagePullBackOff", "CrashLoopBackOff"])
+def test_failing_pod_is_named_if_its_replacement_has_the_same_image(preview_files, reason):
+    deployment, pod = failing("web", "a", reason=reason)
     existing = [*NODES, deployment, pod]
     warning = "becomes ready, unlike default/web-0"
     assert warning in preview_files(existing, [], *DRAIN).stderr
@@ -283,43 +279,32 @@ def test_flags_of_the_api_server_decide_about_a_plugin(preview_files, plugins, n
     assert "assuming" not in result.stderr
 
 
-def test_simulator_without_the_plugin_gets_a_warning_about_the_annotation(tmp_path, run_cli):
-    (tmp_path / "pod.json").write_text(json.dumps(named_pod("p")))
-    with Cluster(profile="kubernetes", clock="virtual") as cluster:
-        cluster.apply(namespace("team", {"scheduler.alpha.kubernetes.io/node-selector": "pool=team"}))
-        cluster.advance(5)
-        result = run_cli("preview", "--server", cluster.url, "-n", "team", "-f", tmp_path / "pod.json")
+def test_simulator_without_the_plugin_gets_a_warning_about_the_annotation(preview_simulator):
+    team = namespace("team", {"scheduler.alpha.kubernetes.io/node-selector": "pool=team"})
+    result = preview_simulator([team], [named_pod("p")], "-n", "team")
     assert result.exit_code == 0
     assert "PodNodeSelector is not enabled" in result.stderr
 
 
-@pytest.mark.parametrize("source", ["simulator", "v1beta1"])
-def test_mutating_admission_policy_is_applied(preview_files, tmp_path, run_cli, source):
-    rule = {"apiGroups": [""], "apiVersions": ["v1"], "operations": ["CREATE"], "resources": ["pods"]}
+def node_selecting_policy(version):
+    """Build a MutatingAdmissionPolicy that makes pods select a node that does not exist, and its binding."""
     expression = '[JSONPatch{op: "add", path: "/spec/nodeSelector", value: {"pool": "none"}}]'
-    specs = {
-        "MutatingAdmissionPolicy": {
-            "matchConstraints": {"resourceRules": [rule]},
-            "reinvocationPolicy": "Never",
-            "mutations": [{"patchType": "JSONPatch", "jsonPatch": {"expression": expression}}],
-        },
-        "MutatingAdmissionPolicyBinding": {"policyName": "pool"},
+    spec = {
+        "matchConstraints": {"resourceRules": [POD_RULE]},
+        "reinvocationPolicy": "Never",
+        "mutations": [{"patchType": "JSONPatch", "jsonPatch": {"expression": expression}}],
     }
-    api_version = f"admissionregistration.k8s.io/{'v1' if source == 'simulator' else source}"
-    policy = [
-        {"apiVersion": api_version, "kind": kind, "metadata": {"name": "pool"}, "spec": spec}
-        for kind, spec in specs.items()
-    ]
-    if source != "simulator":
-        assert nodes_of(status_of(preview_files([*NODES, *policy], [named_pod("p")]))) == [None]
-        return
-    with Cluster(profile="kubernetes", clock="virtual") as cluster:
-        for obj in policy:
-            cluster.apply(obj)
-        cluster.advance(5)
-        result = run_cli(
-            "preview", "--server", cluster.url, "-f", write_export(tmp_path / "pod.json", [named_pod("p")])
-        )
+    api_version = f"admissionregistration.k8s.io/{version}"
+    binding = named(api_version, "MutatingAdmissionPolicyBinding", "pool", spec={"policyName": "pool"})
+    return [named(api_version, "MutatingAdmissionPolicy", "pool", spec=spec), binding]
+
+
+def test_exported_beta_mutating_admission_policy_is_applied(preview_files):
+    assert nodes_of(status_of(preview_files([*NODES, *node_selecting_policy("v1beta1")], [named_pod("p")]))) == [None]
+
+
+def test_mutating_admission_policy_of_a_simulator_is_applied(preview_simulator):
+    result = preview_simulator(node_selecting_policy("v1"), [named_pod("p")])
     assert "didn't match Pod's node affinity/selector" in result.stdout
 
 

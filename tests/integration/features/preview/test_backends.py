@@ -6,51 +6,31 @@ from tests.integration.features.preview.exports import (
     DRIVER,
     bound_claim,
     control_plane,
+    failing,
     mounting,
     restarted,
     running,
     service,
-    set_waiting,
     storage_object,
     webhook,
     workload,
 )
-from tests.integration.features.preview.helpers import DRAIN, SURVIVE, machine, requesting, status_of
+from tests.integration.features.preview.helpers import DRAIN, NODES, SURVIVE, machine, named, requesting, status_of
 from tests.support import objects
+from tests.support.crds import definition_manifest
 from tests.support.objects import named_pod
 
-NODES = [machine("a"), machine("b")]
 ONLY_WEB = {"objectSelector": {"matchLabels": {"app": "web"}}}
-API_SERVICE = {
-    "apiVersion": "apiregistration.k8s.io/v1",
-    "kind": "APIService",
-    "metadata": {"name": "v1.example.com"},
-    "spec": {"group": "example.com", "version": "v1", "service": {"namespace": "default", "name": "api"}},
-}
-CONVERTED = {
-    "apiVersion": "apiextensions.k8s.io/v1",
-    "kind": "CustomResourceDefinition",
-    "metadata": {"name": "widgets.example.org"},
-    "spec": {
-        "group": "example.org",
-        "names": {"kind": "Widget", "plural": "widgets"},
-        "scope": "Namespaced",
-        "versions": [
-            {"name": "v1", "served": True, "storage": True, "schema": {"openAPIV3Schema": {"type": "object"}}}
-        ],
-        "conversion": {
-            "strategy": "Webhook",
-            "webhook": {"clientConfig": {"service": {"namespace": "default", "name": "api"}}},
-        },
-    },
-}
+BACKEND = {"service": {"namespace": "default", "name": "api"}}
+API_SERVICE = named(
+    "apiregistration.k8s.io/v1",
+    "APIService",
+    "v1.example.com",
+    spec={"group": "example.com", "version": "v1", **BACKEND},
+)
+CONVERTED = definition_manifest("widgets", "Widget", group="example.org")
+CONVERTED["spec"]["conversion"] = {"strategy": "Webhook", "webhook": {"clientConfig": BACKEND}}
 CSI_SIDECAR = [objects.container(name="csi-attacher")]
-
-
-def crashing(workload_and_pods):
-    for pod in workload_and_pods[1:]:
-        set_waiting(pod, "CrashLoopBackOff", "Running")
-    return workload_and_pods
 
 
 @pytest.mark.parametrize("question", [DRAIN, SURVIVE])
@@ -82,7 +62,7 @@ def test_evictions_that_fail_while_their_webhook_moves_are_named(preview_files):
 
 
 def test_rejected_cordon_ends_the_drain(preview_files):
-    existing = [*NODES, *crashing(running("hook", "b")), service("hook"), webhook("hook", "nodes", "UPDATE")]
+    existing = [*NODES, *failing("hook", "b"), service("hook"), webhook("hook", "nodes", "UPDATE")]
     result = preview_files(existing, [], *DRAIN)
     assert result.exit_code == 1
     assert "node a could not be cordoned" in result.stderr

@@ -91,10 +91,8 @@ async def test_simulated_kubelet_keeps_the_memory_of_newer_firmware_constant() -
 
 
 def test_release_does_not_change_allocatable_of_ordinary_node() -> None:
-    node = {
-        "metadata": {"name": "vm", "labels": {}, "resourceVersion": "5"},
-        "status": {"allocatable": {"memory": "100Mi", "cpu": "1"}, "capacity": {"memory": "100Mi", "cpu": "1"}},
-    }
+    resources = {"memory": "100Mi", "cpu": "1"}
+    node = objects.node("vm", metadata={"resourceVersion": "5"}, capacity=resources, allocatable=resources)
     state = ClusterState([node], [pod_claiming("a", "vm", memory="40Mi")])
     assert allocatable(release_pods(state, state.pods))["memory"] == "100Mi"
 
@@ -152,26 +150,18 @@ async def test_cluster_without_boards_causes_warning() -> None:
 
 def test_replaced_pod_does_not_raise_capacity_of_ordinary_node() -> None:
     resources = {"memory": "100Mi"}
-    node = {
-        "metadata": {"name": "vm", "resourceVersion": "5"},
-        "status": {
-            "allocatable": resources,
-            "capacity": resources,
-            "conditions": [{"type": "Ready", "status": "True"}],
-        },
-    }
+    node = objects.node("vm", metadata={"resourceVersion": "5"}, capacity=resources, allocatable=resources)
     place = create_placer(
         "kube32", release_pods(ClusterState([node], []), [pod_claiming("a", "vm", memory="40Mi")]), []
     )
     assert place(CandidatePod(pod_claiming("b", memory="120Mi"))) == ""
 
 
-@pytest.mark.parametrize("revisions", [(0, 0), (5, 5)])
-async def test_simulation_agrees_when_pod_and_node_have_equal_revisions(revisions: tuple[int, int]) -> None:
+@pytest.mark.parametrize("revision", [0, 5])
+async def test_simulation_agrees_when_pod_and_node_have_equal_revisions(revision: int) -> None:
     """Revisions are equal if a file omits them or if the report was adjusted for replaced pods."""
-    node_revision, pod_revision = revisions
-    nodes = [board("b0", node_revision, memory="100Ki"), board("b1", node_revision, memory="90Ki")]
-    state = ClusterState(nodes, [pod_claiming("stays", "b0", pod_revision, memory="40Ki")])
+    nodes = [board("b0", revision, memory="100Ki"), board("b1", revision, memory="90Ki")]
+    state = ClusterState(nodes, [pod_claiming("stays", "b0", revision, memory="40Ki")])
     new = unstored_pod("new", memory="80Ki")
     search = create_dry_run(state, "kube32", [])
     score, node = search.algorithm.select_node(search.get_spec(new))

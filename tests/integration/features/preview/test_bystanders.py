@@ -2,40 +2,34 @@
 
 import pytest
 
-from tests.integration.features.preview.exports import build_object, namespace, running, service, updated, webhook
-from tests.integration.features.preview.helpers import machine
+from tests.integration.features.preview.exports import (
+    build_object,
+    namespace,
+    pod_denying_policy,
+    running,
+    service,
+    updated,
+    webhook,
+)
+from tests.integration.features.preview.helpers import NODES, machine, quota
 from tests.support import objects
 
-NODES = [machine("a"), machine("b")]
 WEB = running("web", "a")
 VARIABLE = {"name": "MODE", "valueFrom": {"configMapKeyRef": {"name": "c", "key": "MODE"}}}
 CONFIGURED = running(
     "web", "a", containers=[objects.container(env=[VARIABLE])], nodeSelector={"kubernetes.io/hostname": "a"}
 )
 EXISTING = [*NODES, objects.config_map_manifest(MODE="old"), *CONFIGURED]
-EXACT_QUOTA = build_object("v1", "ResourceQuota", "quota", hard={"pods": "1"})
-ADMISSION = "admissionregistration.k8s.io/v1"
-POD_RULE = {"apiGroups": [""], "apiVersions": ["v1"], "operations": ["CREATE"], "resources": ["pods"]}
+EXACT_QUOTA = quota(pods="1")
 BREAKING_CHANGES = {
-    "must specify cpu": [build_object("v1", "ResourceQuota", "quota", hard={"cpu": "1"})],
+    "must specify cpu": [quota(cpu="1")],
     "Insufficient cpu": [
         build_object("v1", "LimitRange", "limits", limits=[{"type": "Container", "min": {"cpu": "9"}}])
     ],
     "violates PodSecurity": [namespace("default", labels={"pod-security.kubernetes.io/enforce": "restricted"})],
     "untolerated taint": [machine("a", taints=[{"key": "retired", "effect": "NoSchedule"}])],
     "key MODE": [updated(objects.config_map_manifest(), "data", MODE=None)],
-    "ValidatingAdmissionPolicy": [
-        build_object(
-            ADMISSION,
-            "ValidatingAdmissionPolicy",
-            "none",
-            matchConstraints={"resourceRules": [POD_RULE]},
-            validations=[{"expression": "false"}],
-        ),
-        build_object(
-            ADMISSION, "ValidatingAdmissionPolicyBinding", "none", policyName="none", validationActions=["Deny"]
-        ),
-    ],
+    "ValidatingAdmissionPolicy": pod_denying_policy(),
 }
 
 

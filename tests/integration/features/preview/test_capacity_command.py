@@ -6,9 +6,9 @@ from functools import partial
 from pathlib import Path
 
 import pytest
-import yaml
 
 from kube32_sim.apimachinery.types import JsonObject
+from tests.integration.features.preview.exports import write_yaml
 from tests.integration.features.preview.helpers import machine
 from tests.support import objects
 from tests.support.servers import running_server
@@ -25,19 +25,15 @@ def files(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     bound = {**objects.sized_pod("old", "40Ki", nodeName="a"), "status": {"phase": "Pending"}}
     big = {**objects.sized_pod("big", "120Ki"), "status": {"phase": "Pending"}}
     nodes = [board_in_zone("a", "left"), board_in_zone("b", "right", board="s3"), bound, big]
-    write(tmp_path / "nodes.yaml", *nodes)
-    write(tmp_path / "web.yaml", objects.sized_deployment("web", 4, "50Ki"))
-    write(tmp_path / "db.yaml", objects.sized_deployment("db", 2, "30Ki"))
+    write_yaml(tmp_path / "nodes.yaml", *nodes)
+    write_yaml(tmp_path / "web.yaml", objects.sized_deployment("web", 4, "50Ki"))
+    write_yaml(tmp_path / "db.yaml", objects.sized_deployment("db", 2, "30Ki"))
     monkeypatch.chdir(tmp_path)
     return tmp_path
 
 
-def write(path: Path, *objects: JsonObject) -> None:
-    path.write_text(yaml.safe_dump_all(objects))
-
-
 @pytest.fixture
-def preview(run_cli):
+def preview(files, run_cli):
     return partial(run_cli, "preview", "--nodes", "nodes.yaml")
 
 
@@ -49,7 +45,6 @@ def preview_json(preview, *arguments: str) -> JsonObject:
     return document
 
 
-@pytest.mark.usefixtures("files")
 @pytest.mark.parametrize("name", ["web-3", "default/web-3", "pod/web-3"])
 def test_explain_accounts_for_earlier_pods_in_manifests(name: str, preview) -> None:
     result = preview_json(preview, "-f", "web.yaml", "--explain", name)
@@ -73,21 +68,18 @@ def test_explain_accounts_for_earlier_pods_in_manifests(name: str, preview) -> N
     assert status["pair"] == []
 
 
-@pytest.mark.usefixtures("files")
 def test_explain_reports_maximum_request_for_pod_that_fits(preview) -> None:
     status = preview_json(preview, "-f", "web.yaml", "--explain", "web-0")["status"]
     assert status["fits"] is True
     assert status["node"] == "b"
     field = "spec.containers[0].resources.requests[memory]"
-    assert status["limits"] == [
-        {"field": field, "resource": "memory", "now": "50Ki", "most": "50Ki"}
-    ]  # web-1 is there too
+    # web-1 takes the other half of the node.
+    assert status["limits"] == [{"field": field, "resource": "memory", "now": "50Ki", "most": "50Ki"}]
     result = preview("-f", "web.yaml", "--explain", "web-0")
     assert result.exit_code == 0
     assert result.stdout.startswith("default/web-0 fits on b.\n")
 
 
-@pytest.mark.usefixtures("files")
 @pytest.mark.parametrize("profile", ["kube32", "kestrel"])
 def test_explain_suggests_change_for_pending_cluster_pod(profile: str, preview) -> None:
     result = preview("--explain", "big", "--profile", profile)
@@ -100,7 +92,7 @@ def test_explain_suggests_change_for_pending_cluster_pod(profile: str, preview) 
 
 def test_explain_suggests_two_changes_when_no_single_change_helps(files: Path, preview) -> None:
     candidate = objects.sized_pod("huge", "900Ki", nodeSelector={"board": "p4"})
-    write(files / "huge.yaml", candidate)
+    write_yaml(files / "huge.yaml", candidate)
     status = preview_json(preview, "-f", "huge.yaml", "--explain", "huge")["status"]
     assert status["changes"] == []
     assert [(change["kind"], change["to"]) for change in status["pair"]] == [("request", "100Ki"), ("selector", None)]
@@ -111,12 +103,12 @@ def test_explain_suggests_two_changes_when_no_single_change_helps(files: Path, p
 
 def test_explain_suggests_two_changes_for_oversized_pod_and_cordoned_node(files: Path, preview) -> None:
     cordoned = {**board_in_zone("b", "right", board="s3"), "spec": {"unschedulable": True}}
-    write(files / "nodes.yaml", board_in_zone("a", "left"), cordoned)
-    write(files / "s3.yaml", objects.sized_pod("s3", "900Ki", nodeSelector={"board": "s3"}))
+    write_yaml(files / "nodes.yaml", board_in_zone("a", "left"), cordoned)
+    write_yaml(files / "s3.yaml", objects.sized_pod("s3", "900Ki", nodeSelector={"board": "s3"}))
     for profile in ("kube32", "kestrel"):
         pair = preview_json(preview, "-f", "s3.yaml", "--explain", "s3", "--profile", profile)["status"]["pair"]
         assert [change["kind"] for change in pair] == ["request", "selector"]
-    write(files / "nodes.yaml", cordoned)
+    write_yaml(files / "nodes.yaml", cordoned)
     for profile in ("kube32", "kestrel"):
         pair = preview_json(preview, "-f", "s3.yaml", "--explain", "s3", "--profile", profile)["status"]["pair"]
         kinds = ["request", "uncordon"]
@@ -126,24 +118,25 @@ def test_explain_suggests_two_changes_for_oversized_pod_and_cordoned_node(files:
 def test_explain_suggests_fixes_for_cordoned_and_unready_node(files: Path, preview) -> None:
     dead = {**board_in_zone("a", "left"), "spec": {"unschedulable": True}}
     dead["status"]["conditions"] = [{"type": "Ready", "status": "Unknown"}]
-    write(files / "nodes.yaml", dead)
-    write(files / "huge.yaml", objects.sized_pod("huge", "90Ki", nodeSelector={"topology.kubernetes.io/zone": "left"}))
+    write_yaml(files / "nodes.yaml", dead)
+    write_yaml(
+        files / "huge.yaml", objects.sized_pod("huge", "90Ki", nodeSelector={"topology.kubernetes.io/zone": "left"})
+    )
     (change,) = preview_json(preview, "-f", "huge.yaml", "--explain", "huge")["status"]["changes"]
     assert change["text"] == "add one atoms3-lite board in zone left"
-    write(files / "huge.yaml", objects.sized_pod("huge", "90Ki", nodeSelector={"kubernetes.io/hostname": "a"}))
+    write_yaml(files / "huge.yaml", objects.sized_pod("huge", "90Ki", nodeSelector={"kubernetes.io/hostname": "a"}))
     pair = preview_json(preview, "-f", "huge.yaml", "--explain", "huge")["status"]["pair"]
     assert [(change["kind"], change["object"]) for change in pair] == [("uncordon", "node/a"), ("ready", "node/a")]
 
 
 def test_explain_reports_when_no_change_helps(files: Path, preview) -> None:
-    write(files / "lost.yaml", objects.sized_pod("lost", "900Ki", nodeSelector={"board": "p4", "color": "red"}))
+    write_yaml(files / "lost.yaml", objects.sized_pod("lost", "900Ki", nodeSelector={"board": "p4", "color": "red"}))
     result = preview("-f", "lost.yaml", "--explain", "lost")
     assert result.exit_code == 1
     assert result.stdout.endswith("No single change helps, and no pair of changes was found.\n")
 
 
 @pytest.mark.sample(2)
-@pytest.mark.usefixtures("files")
 @pytest.mark.parametrize(
     ("arguments", "message"),
     [
@@ -167,7 +160,7 @@ def test_invalid_pod_or_count_exits_with_1(arguments: list[str], message: str, p
 
 @pytest.mark.slow
 def test_explain_and_how_many_work_against_running_server(tmp_path: Path, run_cli) -> None:
-    write(tmp_path / "web.yaml", objects.sized_deployment("web", 1, "100Ki"))
+    write_yaml(tmp_path / "web.yaml", objects.sized_deployment("web", 1, "100Ki"))
     with running_server(tmp_path, "--nodes", "2", "--board", "esp32-c3", "--authorization-mode", "RBAC") as server:
         http = server.http()
         http.post("/api/v1/namespaces/default/pods", objects.sized_pod("big", "300Ki"))
@@ -183,7 +176,6 @@ def test_explain_and_how_many_work_against_running_server(tmp_path: Path, run_cl
         http.close()
 
 
-@pytest.mark.usefixtures("files")
 def test_how_many_option_prints_count_and_limiting_factor(preview) -> None:
     result = preview("-f", "web.yaml", "--how-many")
     assert result.exit_code == 0
@@ -197,12 +189,11 @@ def test_how_many_option_keeps_existing_pods_of_workload(files: Path, preview) -
     owned = {**objects.sized_pod("web-x", "90Ki", nodeName="b"), "status": {"phase": "Pending"}}
     owner = {"apiVersion": "apps/v1", "kind": "Deployment", "name": "web", "uid": "1", "controller": True}
     owned["metadata"]["ownerReferences"] = [owner]
-    write(files / "nodes.yaml", board_in_zone("a", "left"), board_in_zone("b", "right"), owned)
+    write_yaml(files / "nodes.yaml", board_in_zone("a", "left"), board_in_zone("b", "right"), owned)
     result = preview_json(preview, "-f", "web.yaml", "--how-many")
     assert result["status"]["capacity"]["templates"][0]["more"] == 2
 
 
-@pytest.mark.usefixtures("files")
 @pytest.mark.parametrize("profile", ["kube32", "kestrel"])
 def test_how_many_option_reports_each_workload(profile: str, preview) -> None:
     result = preview_json(
@@ -215,7 +206,6 @@ def test_how_many_option_reports_each_workload(profile: str, preview) -> None:
     assert capacity["stop"]["template"] == "Deployment/db"
 
 
-@pytest.mark.usefixtures("files")
 def test_wide_output_includes_per_node_tables(preview) -> None:
     result = preview("-f", "web.yaml", "-f", "db.yaml", "--how-many", "--survive", "node", "-o", "wide")
     assert result.exit_code == 1
@@ -226,8 +216,8 @@ def test_wide_output_includes_per_node_tables(preview) -> None:
 
 
 def test_how_many_option_reports_unlimited_capacity(files: Path, preview) -> None:
-    write(files / "nodes.yaml", machine("a"), machine("b"))
-    write(files / "idle.yaml", objects.sized_pod("idle", "0"))
+    write_yaml(files / "nodes.yaml", machine("a"), machine("b"))
+    write_yaml(files / "idle.yaml", objects.sized_pod("idle", "0"))
     arguments = ("-f", "idle.yaml", "--how-many", "--survive", "node", "--profile", "kestrel")
     status = preview_json(preview, *arguments)["status"]
     assert status["capacity"]["bounded"] is False
@@ -244,26 +234,23 @@ def test_how_many_option_reports_unlimited_capacity(files: Path, preview) -> Non
 @pytest.mark.parametrize("output", ["table", "wide"])
 @pytest.mark.parametrize("options", [[], ["--how-many"]])
 def test_zone_names_are_escaped_for_terminal(options: list[str], output: str, files: Path, preview) -> None:
-    write(files / "nodes.yaml", board_in_zone("a", "z\x1b[2J"), board_in_zone("b", "z\x1b[2J"))
+    write_yaml(files / "nodes.yaml", board_in_zone("a", "z\x1b[2J"), board_in_zone("b", "z\x1b[2J"))
     result = preview("-f", "db.yaml", *options, "--survive", "zone", "-o", output)
     assert result.exit_code == 1
     assert "\\x1b[2J" in result.stdout
     assert "\x1b" not in result.stdout
 
 
-@pytest.mark.usefixtures("files")
 @pytest.mark.parametrize("domain", ["node", "zone"])
 def test_how_many_and_survive_options_report_failure_tolerant_capacity(domain: str, preview) -> None:
-    survival = preview_json(preview, "-f", "db.yaml", "--how-many", "--count", "db=1", "--survive", domain)["status"][
-        "survival"
-    ]
+    document = preview_json(preview, "-f", "db.yaml", "--how-many", "--count", "db=1", "--survive", domain)
+    survival = document["status"]["survival"]
     assert survival["of"] == domain
     assert survival["survives"] is True
     assert survival["rounds"] == 2
     assert survival["worst"]["stranded"]
 
 
-@pytest.mark.usefixtures("files")
 def test_survive_option_reports_whether_pods_fit_after_failure(preview) -> None:
     result = preview("-f", "db.yaml", "--survive", "node")
     assert result.exit_code == 0
@@ -280,10 +267,9 @@ def test_survive_option_reports_whether_pods_fit_after_failure(preview) -> None:
 def test_survive_option_does_not_move_daemonset_pods(profile: str, files: Path, preview) -> None:
     daemonset = {**objects.sized_deployment("agent", 1, "20Ki"), "kind": "DaemonSet"}
     del daemonset["spec"]["replicas"]
-    write(files / "agent.yaml", daemonset)
-    survival = preview_json(preview, "-f", "agent.yaml", "--survive", "node", "--profile", profile)["status"][
-        "survival"
-    ]
+    write_yaml(files / "agent.yaml", daemonset)
+    document = preview_json(preview, "-f", "agent.yaml", "--survive", "node", "--profile", profile)
+    survival = document["status"]["survival"]
     assert survival["survives"] is True
     assert [loss["moved"] for loss in survival["losses"]] == [1, 0]  # only the existing pod moves
 

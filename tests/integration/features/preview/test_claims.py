@@ -45,12 +45,9 @@ def test_nodes_needed_copies_the_devices_of_a_node(preview_files):
     assert needed["nodes"] == [{"like": "b", "count": 2, "daemonSetPods": 0}]
 
 
-def test_replacement_of_a_running_pod_gets_a_new_claim(run_cli):
-    with Cluster(profile="kubernetes", clock="virtual") as cluster:
-        for obj in (*one_gpu_on("linux-0", "linux-1"), web(1, resourceClaims=CLAIMS)):
-            cluster.apply(obj)
-        cluster.advance(10)
-        result = run_cli("preview", "--server", cluster.url, "--survive", "node", "-o", "json")
+def test_replacement_of_a_running_pod_gets_a_new_claim(preview_simulator):
+    existing = [*one_gpu_on("linux-0", "linux-1"), web(1, resourceClaims=CLAIMS)]
+    result = preview_simulator(existing, [], "--survive", "node", "-o", "json")
     survival = status_of(result)["survival"]
     assert survival["survives"] is True
     assert sum(loss["moved"] for loss in survival["losses"]) == 1

@@ -16,8 +16,7 @@ from kube32_sim.cli.commands import preview_manifests
 from kube32_sim.kestrel.operations import count_steps
 from tests.integration.features.preview.helpers import status_of, web
 from tests.support import objects
-from tests.support.servers import CLONE, command_environment, running_server
-from tests.support.waiting import WAIT_TIMEOUT
+from tests.support.servers import CLONE, command_environment, run_python, running_server
 
 NODE = {
     "apiVersion": "v1",
@@ -33,7 +32,7 @@ REPLAY = [["add_node", "n", {"cpu": 5, "mem": 5, "zone": "z"}], ["submit", "p", 
 
 
 @pytest.fixture
-def preview(run_cli):
+def preview(files, run_cli):
     return partial(run_cli, "preview")
 
 
@@ -133,7 +132,6 @@ def test_count_steps_counts_invalid_bulk_operation_as_one() -> None:
     )
 
 
-@pytest.mark.usefixtures("files")
 def test_default_output_is_placement_table(preview) -> None:
     result = preview("-f", "app.yaml", "--nodes", "nodes.yaml")
     assert result.exit_code == 1
@@ -149,7 +147,6 @@ def test_default_output_is_placement_table(preview) -> None:
     ]
 
 
-@pytest.mark.usefixtures("files")
 def test_json_output_includes_per_node_results(preview) -> None:
     result = preview("-f", "app.yaml", "--nodes", "nodes.yaml", "-o", "json")
     assert result.exit_code == 1
@@ -161,13 +158,10 @@ def test_json_output_includes_per_node_results(preview) -> None:
     assert node_result["feasible"] is True
     assert node_result["percentages"] == {"memory": 55, "esp32.io/gpio": 100}
     (node_result,) = last["nodes"]
-    assert (node_result["reason"], node_result["detail"]) == (
-        "Insufficient memory",
-        "45Ki requested, 10Ki free of 100Ki",
-    )
+    assert node_result["reason"] == "Insufficient memory"
+    assert node_result["detail"] == "45Ki requested, 10Ki free of 100Ki"
 
 
-@pytest.mark.usefixtures("files")
 def test_kestrel_profile_places_pods(preview) -> None:
     result = preview("-f", "app.yaml", "--nodes", "nodes.yaml", "--profile", "kestrel")
     assert result.exit_code == 1
@@ -175,7 +169,6 @@ def test_kestrel_profile_places_pods(preview) -> None:
     assert nodes == ["n1", "n1", "<none>"]
 
 
-@pytest.mark.usefixtures("files")
 def test_verify_is_ignored_with_a_notice(preview) -> None:
     result = preview("-f", "app.yaml", "--nodes", "nodes.yaml", "--verify")
     assert result.exit_code == 1
@@ -192,7 +185,6 @@ def test_missing_or_invalid_nodes_file_exits_with_1(files: Path, preview) -> Non
     assert "the file contains no Node" in result.stderr
 
 
-@pytest.mark.usefixtures("files")
 def test_json_output_rejects_too_many_node_results(preview, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(preview_manifests, "MAX_NODE_RESULTS", 2)
     result = preview("-f", "app.yaml", "--nodes", "nodes.yaml", "-o", "json")
@@ -201,7 +193,6 @@ def test_json_output_rejects_too_many_node_results(preview, monkeypatch: pytest.
     assert preview("-f", "fits.yaml", "--nodes", "nodes.yaml").exit_code == 0
 
 
-@pytest.mark.usefixtures("files")
 def test_limit_shows_only_best_nodes(files: Path, preview, monkeypatch: pytest.MonkeyPatch) -> None:
     nodes = [{**NODE, "metadata": {**NODE["metadata"], "name": name}} for name in ("n3", "n2", "n1")]  # type: ignore[dict-item]
     (files / "nodes.yaml").write_text(yaml.safe_dump_all(nodes))
@@ -251,27 +242,17 @@ def test_closed_standard_streams_exit_with_1(
 
 
 def test_incomplete_owner_references_are_accepted(files: Path, preview) -> None:
-    owned = {"name": "p", "ownerReferences": [{"kind": "ReplicaSet", "controller": True}]}
-    pod = {"apiVersion": "v1", "kind": "Pod", "metadata": owned, "spec": {"containers": [{"name": "c", "image": "i"}]}}
-    pod["spec"]["nodeSelector"] = {"fits": "nowhere"}
+    pod = objects.named_pod("p", nodeSelector={"fits": "nowhere"})
+    pod["metadata"]["ownerReferences"] = [{"kind": "ReplicaSet", "controller": True}]
     (files / "nodes.yaml").write_text(yaml.safe_dump_all([NODE, pod]))
     result = preview("-f", "fits.yaml", "--nodes", "nodes.yaml")
     assert result.exit_code == 0, result.stderr
 
 
-@pytest.mark.usefixtures("files")
 def test_unreachable_server_exits_with_1(preview) -> None:
     result = preview("-f", "app.yaml", "--server", "http://127.0.0.1:9")
     assert result.exit_code == 1
     assert result.stderr.startswith("kube32-sim: cannot reach the cluster: ")
-
-
-def command(*arguments: str, directory: Path) -> subprocess.CompletedProcess[str]:
-    command_line = [sys.executable, "-m", "kube32_sim", "preview", *arguments]
-    environment = command_environment()
-    return subprocess.run(
-        command_line, cwd=directory, env=environment, capture_output=True, text=True, check=False, timeout=WAIT_TIMEOUT
-    )
 
 
 @pytest.mark.slow
@@ -279,7 +260,7 @@ def test_preview_against_server_creates_no_pods(files: Path) -> None:
     with running_server(files, "--board", "esp32-s3") as server:
         http = server.http()
         before = http.get("/api/v1/pods")["items"]
-        process = command("-f", "app.yaml", "--server", server.url, directory=files)
+        process = run_python("-m", "kube32_sim", "preview", "-f", "app.yaml", "--server", server.url)
         assert http.get("/api/v1/pods")["items"] == before
         http.close()
     assert process.returncode == 0, process.stderr
@@ -324,6 +305,5 @@ def test_preview_does_not_import_heavy_modules() -> None:
         "heavy = {'numpy', 'aiohttp', 'asyncio', 'yaml', 'rich'} & set(sys.modules)\n"
         "sys.exit(', '.join(heavy) or None)"
     )
-    command_line = [sys.executable, "-c", code]
-    process = subprocess.run(command_line, cwd=CLONE, env=command_environment(), capture_output=True, check=False)
+    process = run_python("-c", code)
     assert process.returncode == 0, process.stderr

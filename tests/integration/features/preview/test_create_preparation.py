@@ -8,10 +8,11 @@ import pytest
 
 from kube32_sim import Cluster
 from kube32_sim.client import PODS, Resource
-from kube32_sim.client.manifests import read_manifests
 from kube32_sim.features.preview.source.reading import read_cluster
 from kube32_sim.features.preview.source.state import ClusterState
-from tests.integration.features.preview.helpers import simulate
+from tests.integration.features.preview.exports import write_export
+from tests.integration.features.preview.helpers import simulate, to_manifests
+from tests.support.objects import job, with_kind
 from tests.support.snapshots import load_files
 
 TERM = {"topologyKey": "zone", "labelSelector": {"matchLabels": {"app": "web"}}, "matchLabelKeys": ["version"]}
@@ -29,18 +30,7 @@ TEMPLATE = {
     },
 }
 POD = {"apiVersion": "v1", "kind": "Pod", **TEMPLATE}
-JOB = {
-    "apiVersion": "batch/v1",
-    "kind": "Job",
-    "metadata": {"name": "web"},
-    "spec": {"completions": 2, "parallelism": 2, "template": TEMPLATE},
-}
-
-
-def write(directory: Path, obj: Any) -> str:
-    path = directory / "manifest.json"
-    path.write_text(json.dumps(obj))
-    return str(path)
+JOB = with_kind("Job", job("web", TEMPLATE, completions=2, parallelism=2))
 
 
 def get_selectors(pod: Any) -> list[Any]:
@@ -51,27 +41,27 @@ def get_selectors(pod: Any) -> list[Any]:
 @pytest.mark.parametrize("exported", [False, True])
 @pytest.mark.parametrize(("resource", "manifest"), [(PODS, POD), (Resource("batch", "v1", "jobs"), JOB)])
 async def test_preview_produces_the_selectors_that_the_server_stores(
-    tmp_path: Path, resource: Resource, manifest: Any, exported: bool
+    resource: Resource, manifest: Any, exported: bool
 ) -> None:
     async with Cluster(clock="virtual") as cluster:
         state = await read_cluster(cluster.access)
         stored = await cluster.client.create(resource, "default", manifest)
         await cluster.advance(2)
         expected = [get_selectors(pod) for pod in (await cluster.client.list(PODS)).items]
-    prediction = await simulate(state, read_manifests([write(tmp_path, stored if exported else manifest)]))
+    prediction = await simulate(state, to_manifests(stored if exported else manifest))
     assert [get_selectors(placement.pod.obj) for placement in prediction.placements] == expected
 
 
-async def test_preview_rejects_a_new_pod_whose_selector_repeats_a_label_key(tmp_path: Path) -> None:
+async def test_preview_rejects_a_new_pod_whose_selector_repeats_a_label_key() -> None:
     pod = json.loads(json.dumps(POD))
     selector = pod["spec"]["topologySpreadConstraints"][0]["labelSelector"]
     selector["matchExpressions"] = [{"key": "version", "operator": "In", "values": ["1"]}]
-    (rejection,) = (await simulate(ClusterState([], []), read_manifests([write(tmp_path, pod)]))).rejections
+    (rejection,) = (await simulate(ClusterState([], []), to_manifests(pod))).rejections
     assert "exists in both matchLabelKeys and labelSelector" in rejection
 
 
 async def test_snapshot_load_preserves_merged_selectors(tmp_path: Path) -> None:
     async with Cluster(clock="virtual") as source, Cluster(clock="virtual") as target:
         stored = await source.client.create(PODS, "default", POD)
-        await load_files(target, write(tmp_path, stored))
+        await load_files(target, write_export(tmp_path / "pod.json", [stored]))
         assert get_selectors(await target.client.get(PODS, "default", "web")) == get_selectors(stored)

@@ -2,7 +2,6 @@
 
 import pytest
 
-from kube32_sim import Cluster
 from tests.integration.features.preview.exports import (
     bound_claim,
     build_object,
@@ -15,11 +14,10 @@ from tests.integration.features.preview.exports import (
     updated,
     workload,
 )
-from tests.integration.features.preview.helpers import DRAIN, READY, SURVIVE, budget, machine
+from tests.integration.features.preview.helpers import DRAIN, NODES, READY, SURVIVE, budget, machine
 from tests.support import objects
 from tests.support.objects import named_pod
 
-NODES = [machine("a"), machine("b")]
 WEB = running("web", "a")
 STUCK = failing("other", "b", reason="ContainerCreating")
 
@@ -32,20 +30,15 @@ def vertical_autoscaler(mode):
 
 
 DOUBTFUL_DRAINS = {
-    "may change the requests": [*NODES, *WEB, vertical_autoscaler("Recreate")],
-    "(node port)": [*NODES, *WEB, service("web", type="NodePort")],
-    "(volume provisioner)": [
-        *NODES,
-        *running("disks", "a", containers=[objects.container(image="local-path-provisioner")]),
-    ],
+    "may change the requests": [*WEB, vertical_autoscaler("Recreate")],
+    "(node port)": [*WEB, service("web", type="NodePort")],
+    "(volume provisioner)": running("disks", "a", containers=[objects.container(image="local-path-provisioner")]),
     "(file server)": [
-        *NODES,
         *WEB,
         service("web", clusterIP="10.96.0.9"),
         *bound_claim(nfs={"server": "10.96.0.9", "path": "/"}),
     ],
     "(image registry)": [
-        *NODES,
         *WEB,
         service("web"),
         *running("app", "b", containers=[objects.container(image="web.default.svc:443/app")]),
@@ -61,7 +54,7 @@ HARMLESS_DRAINS = {
 
 @pytest.mark.parametrize(("warning", "existing"), DOUBTFUL_DRAINS.items(), ids=DOUBTFUL_DRAINS)
 def test_drain_names_the_sign_of_trouble(preview_files, warning, existing):
-    result = preview_files(existing, [], *DRAIN)
+    result = preview_files([*NODES, *existing], [], *DRAIN)
     assert result.exit_code == 0, result.stderr
     assert warning in result.stderr
     assert result.stderr.count("Warning") == 1
@@ -103,15 +96,11 @@ def test_survive_names_what_is_lost_with_a_node(preview_files, existing, warning
     assert err.count("Warning") == count
 
 
-def test_ingresses_are_read_from_a_running_cluster(run_cli):
+def test_ingresses_are_read_from_a_running_cluster(preview_simulator):
     path = {"path": "/", "pathType": "Prefix", "backend": {"service": {"name": "web", "port": {"number": 443}}}}
     ingress = build_object("networking.k8s.io/v1", "Ingress", "shop", rules=[{"http": {"paths": [path]}}])
-    with Cluster(profile="kubernetes", clock="virtual") as cluster:
-        for obj in (workload("web"), service("web"), ingress):
-            cluster.apply(obj)
-        cluster.advance(30)
-        result = run_cli("preview", "--server", cluster.url, *SURVIVE)
-        assert result.exit_code == 0
+    result = preview_simulator([workload("web"), service("web"), ingress], [], *SURVIVE)
+    assert result.exit_code == 0
     assert "(Ingress shop)" in result.stderr
 
 

@@ -3,18 +3,25 @@
 import pytest
 
 from kube32_sim import Cluster
-from tests.integration.features.preview.exports import webhook
-from tests.integration.features.preview.helpers import NOW, budget, machine, nodes_of, requesting, status_of, web
+from tests.integration.features.preview.exports import mounting, webhook
+from tests.integration.features.preview.helpers import (
+    NODES,
+    NOW,
+    budget,
+    machine,
+    nodes_of,
+    requesting,
+    status_of,
+    unready_machine,
+    web,
+)
 from tests.support import objects
 from tests.support.objects import named_pod
 
-MACHINES = [machine("a"), machine("b")]
 READY = {"type": "Ready", "status": "True"}
-INJECTOR = webhook("inject", kind="Mutating", clientConfig={"url": "https://injector.example.com"})
-SWITCHED_OFF = {
-    **INJECTOR,
-    "webhooks": [{**INJECTOR["webhooks"][0], "objectSelector": {"matchLabels": {"mesh": "on"}}}],
-}
+EXTERNAL = {"url": "https://injector.example.com"}
+INJECTOR = webhook("inject", kind="Mutating", clientConfig=EXTERNAL)
+SWITCHED_OFF = webhook("inject", kind="Mutating", clientConfig=EXTERNAL, objectSelector={"matchLabels": {"mesh": "on"}})
 
 
 def owned_pod(name, node, kind="Broker", api_version="example.com/v1", conditions=(READY,), **spec):
@@ -32,7 +39,7 @@ def replicas(template, *nodes, **fields):
 
 
 def drain(preview_files, *existing):
-    return preview_files([*MACHINES, *existing], [], "--drain", "a")
+    return preview_files([*NODES, *existing], [], "--drain", "a")
 
 
 @pytest.mark.parametrize(
@@ -52,9 +59,7 @@ def test_budget_works_without_the_owner_of_its_pods(preview_files, status, code,
 
 
 def test_replacement_of_a_custom_owner_has_what_the_running_pod_needs(preview_files):
-    volumes = [{"name": "config", "configMap": {"name": "not-exported"}}]
-    mounting = [objects.container(volumeMounts=[{"name": "config", "mountPath": "/config"}])]
-    assert drain(preview_files, owned_pod("mq-0", "a", volumes=volumes, containers=mounting)).exit_code == 0
+    assert drain(preview_files, owned_pod("mq-0", "a", **mounting(configMap={"name": "not-exported"}))).exit_code == 0
 
 
 @pytest.mark.parametrize(
@@ -113,7 +118,7 @@ def test_new_template_gets_the_sidecar_but_keeps_its_own_requests(preview_files)
     sidecar = requesting("1", name="proxy", restartPolicy="Always")
     existing = replicas({"containers": requesting("500m")}, "a", initContainers=sidecar, containers=requesting("100m"))
     larger = {**web(3, containers=requesting("2")), "kind": "ReplicaSet"}
-    assert nodes_of(status_of(preview_files([*MACHINES, INJECTOR, *existing], [larger]))) == ["b", None]
+    assert nodes_of(status_of(preview_files([*NODES, INJECTOR, *existing], [larger]))) == ["b", None]
 
 
 def test_replacement_runs_with_an_injected_runtime_class_that_was_not_exported(preview_files):
@@ -123,15 +128,13 @@ def test_replacement_runs_with_an_injected_runtime_class_that_was_not_exported(p
 def test_how_many_counts_the_sidecar_of_an_existing_workload(preview_files):
     sidecar = requesting("2", name="proxy", restartPolicy="Always")
     existing = replicas({"containers": requesting("1")}, "a", initContainers=sidecar)
-    out = preview_files([*MACHINES, INJECTOR, *existing], existing[:1], "--how-many", output="table").stdout
+    out = preview_files([*NODES, INJECTOR, *existing], existing[:1], "--how-many", output="table").stdout
     assert out.splitlines()[1].split() == ["ReplicaSet/web", "1"]
 
 
 @pytest.mark.parametrize("ready", ["False", "Unknown"])
 def test_handwritten_node_that_is_not_ready_gets_no_pods(preview_files, ready):
-    down = machine("a")
-    down["status"]["conditions"] = [{"type": "Ready", "status": ready}]
-    result = preview_files([down, machine("b")], [web(2)])
+    result = preview_files([unready_machine("a", ready), machine("b")], [web(2)])
     assert result.exit_code == 0
     assert nodes_of(status_of(result)) == ["b", "b"]
 
@@ -161,8 +164,7 @@ def test_doubt_about_a_replacement_is_named(preview_files, template, running, wa
 
 
 def test_pods_on_a_node_that_is_not_ready_are_named(preview_files):
-    down = machine("c")
-    down["status"]["conditions"] = [{"type": "Ready", "status": "Unknown"}]
+    down = unready_machine("c")
     large = {"containers": requesting("3")}
     err = preview_files([machine("a"), down, owned_pod("mq-0", "c", **large)], [named_pod("p", **large)]).stderr
     assert "may soon need room on the others: default/mq-0" in err

@@ -15,8 +15,9 @@ from kube32_sim.client import DAEMONSETS, DEPLOYMENTS, JOBS, PODS
 from kube32_sim.client.manifests import Manifest
 from kube32_sim.features.preview.results import Placement
 from kube32_sim.features.preview.source.reading import read_cluster
-from tests.integration.features.preview.helpers import simulate
+from tests.integration.features.preview.helpers import simulate, web
 from tests.integration.features.preview.random_cluster import ONLY_SCHEDULER, RandomCluster, unschedulable_message
+from tests.support.objects import container
 from tests.support.seeds import seeds
 
 RETRY_SECONDS = 10  # longer than the scheduler's interval
@@ -45,16 +46,7 @@ async def test_pods_are_scheduled_as_previewed(seed: int) -> None:
 
 
 async def test_deployment_pods_are_scheduled_as_previewed() -> None:
-    template = {
-        "metadata": {"labels": {"app": "web"}},
-        "spec": {
-            "containers": [
-                {"name": "c", "image": "i", "resources": {"requests": {"memory": "33Ki", "esp32.io/gpio": "3"}}}
-            ]
-        },
-    }
-    spec = {"replicas": 11, "selector": {"matchLabels": {"app": "web"}}, "template": template}
-    deployment = {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "web"}, "spec": spec}
+    deployment = web(11, containers=[container(resources={"requests": {"memory": "33Ki", "esp32.io/gpio": "3"}})])
     async with Cluster(ServeOptions(port=0, nodes=4, clock="virtual")) as cluster:
         await cluster.clock.advance(60)
         placements = await run_preview(cluster, [Manifest(deployment, "test", "default")])

@@ -28,26 +28,23 @@ from tests.unit.kestrel.shorthand import node, pod, term
 
 GPU = [{"key": "hw", "value": "gpu", "effect": "NoSchedule"}]
 EXAMPLE = [
-    ["add_node", "n-b", {"cpu": 4000, "mem": 8192, "zone": "a"}],
-    ["add_node", "n-a", {"cpu": 4000, "mem": 8192, "zone": "b"}],
-    ["add_node", "gpu-1", {"cpu": 8000, "mem": 16384, "zone": "a", "labels": {"hw": "gpu"}, "taints": GPU}],
-    ["submit", "api-1", {"requests": {"cpu": 1000, "mem": 1024}, "limits": {"cpu": 2000, "mem": 2048}}],
-    ["submit", "api-2", {"requests": {"cpu": 1000, "mem": 1024}, "limits": {"cpu": 2000, "mem": 2048}}],
-    [
-        "submit",
-        "train",
-        {
-            "requests": {"cpu": 6000, "mem": 4096},
-            "selector": {"hw": "gpu"},
-            "tolerations": [{"key": "hw", "operator": "Exists"}],
-        },
-    ],
-    ["submit", "train-2", {"requests": {"cpu": 6000, "mem": 4096}, "selector": {"hw": "gpu"}}],
+    node("n-b", 4000, 8192, zone="a"),
+    node("n-a", 4000, 8192, zone="b"),
+    node("gpu-1", 8000, 16384, zone="a", labels={"hw": "gpu"}, taints=GPU),
+    pod("api-1", 1000, 1024, limits={"cpu": 2000, "mem": 2048}),
+    pod("api-2", 1000, 1024, limits={"cpu": 2000, "mem": 2048}),
+    pod("train", 6000, 4096, selector={"hw": "gpu"}, tolerations=[{"key": "hw", "operator": "Exists"}]),
+    pod("train-2", 6000, 4096, selector={"hw": "gpu"}),
 ]
 
 
 def nodes_of(actual):
     return [placement.node for placement in actual]
+
+
+def sized_pod(name, cpu, mem=0, **fields):
+    """Build a Pod that requests millicores and MiB. The `fields` are those of a Kestrel pod."""
+    return pod_from_kestrel(name, {"requests": {"cpu": cpu, "mem": mem}, **fields})
 
 
 def test_filter_and_score_example_matches_kestrel():
@@ -61,16 +58,11 @@ def test_filter_and_score_example_matches_kestrel():
 
 
 def test_affinity_example_matches_kestrel():
-    apart = {"pod_anti_affinity": [{"match": {"app": "db"}, "topology": "zone"}]}
-    near = {"pod_affinity": [{"match": {"app": "db"}, "topology": "zone"}]}
-    together = {"pod_affinity": [{"match": {"app": "web"}, "topology": "node"}]}
-    small = {"cpu": 500, "mem": 512}
-    database = {"requests": small, "labels": {"app": "db"}, "affinity": apart}
     operations = [
         *(node(name, 4000, 8192, zone) for name, zone in (("a1", "east"), ("a2", "east"), ("b1", "west"))),
-        *(["submit", f"db-{number}", database] for number in (1, 2, 3)),
-        ["submit", "cache-1", {"requests": small, "labels": {"app": "cache"}, "affinity": near}],
-        ["submit", "web-1", {"requests": small, "labels": {"app": "web"}, "affinity": together}],
+        *(pod(f"db-{number}", 500, 512, app="db", apart=[term("zone", app="db")]) for number in (1, 2, 3)),
+        pod("cache-1", 500, 512, app="cache", near=[term("zone", app="db")]),
+        pod("web-1", 500, 512, app="web", near=[term("node", app="web")]),
     ]
     assert nodes_of(preview_operations(operations)) == ["a1", "b1", "", "a2", "a1"]
     # Both zones already contain a db pod.
@@ -80,21 +72,12 @@ def test_affinity_example_matches_kestrel():
 
 
 def test_high_priority_pod_preempts_existing_pod():
-    old, new = ({"requests": {"cpu": cpu, "mem": 512}} for cpu in (2500, 500))
-    state = ClusterState(
-        [
-            node_object("n1", {"cpu": 4000, "mem": 8192, "zone": "a"}),
-            node_object(
-                "n2",
-                {"cpu": 1000, "mem": 8192, "zone": "b", "taints": [{"key": "dedicated", "effect": "NoSchedule"}]},
-            ),
-        ],
-        [
-            on_node(pod_from_kestrel("new", new), "n1", "2026-01-01T00:00:02Z"),
-            on_node(pod_from_kestrel("old", old), "n1", "2026-01-01T00:00:01Z"),
-        ],
+    state = state_of(
+        [node("n1", 4000, 8192), node("n2", 1000, 8192, "b", taints=[{"key": "dedicated", "effect": "NoSchedule"}])],
+        on_node(sized_pod("new", cpu=500, mem=512), "n1", "2026-01-01T00:00:02Z"),
+        on_node(sized_pod("old", cpu=2500, mem=512), "n1", "2026-01-01T00:00:01Z"),
     )
-    urgent = pod_from_kestrel("urgent", {"requests": {"cpu": 2000, "mem": 512}, "priority": 100})
+    urgent = sized_pod("urgent", cpu=2000, mem=512, priority=100)
     [actual] = placements(state, urgent, details=True)
     assert (actual.node, actual.score, actual.victims) == ("n1", None, (Victim("default/old", 0),))
     assert actual.message == "Successfully assigned default/urgent to n1 after evicting 1 pod"
@@ -121,12 +104,8 @@ def test_victims_are_listed_in_eviction_order():
 
 
 def test_victim_is_rescheduled_to_other_node():
-    moved = {"requests": {"cpu": 3, "mem": 0}}
-    state = ClusterState(
-        [node_object("n1", {"cpu": 10, "mem": 10, "zone": "a"}), node_object("n2", {"cpu": 4, "mem": 10, "zone": "a"})],
-        [on_node(pod_from_kestrel("moved", moved), "n1")],
-    )
-    [actual] = placements(state, pod_from_kestrel("big", {"requests": {"cpu": 9, "mem": 0}, "priority": 7}))
+    state = state_of([node("n1", 10), node("n2", 4)], on_node(sized_pod("moved", cpu=3), "n1"))
+    [actual] = placements(state, sized_pod("big", cpu=9, priority=7))
     assert (actual.node, actual.victims) == ("n1", (Victim("default/moved", 0, "n2"),))
 
 
@@ -142,7 +121,7 @@ def test_node_results_give_reason_or_score_per_node():
             node_object("plain", capacity),
             node_object("taken", {**capacity, "labels": ssd}),
         ],
-        [on_node(pod_from_kestrel("db", {"requests": {"cpu": 0, "mem": 0}, "labels": {"app": "db"}}), "taken")],
+        [on_node(sized_pod("db", cpu=0, labels={"app": "db"}), "taken")],
     )
     [actual] = placements(state, pod_from_kestrel("web", spec), details=True)
     assert actual.node_results == (
@@ -156,7 +135,7 @@ def test_node_results_give_reason_or_score_per_node():
 
 
 def test_empty_cluster_reports_no_nodes_available():
-    [actual] = placements(ClusterState([], []), pod_from_kestrel("p", {"requests": {"cpu": 1, "mem": 1}}))
+    [actual] = placements(ClusterState([], []), sized_pod("p", cpu=1, mem=1))
     assert (actual.node, actual.message) == ("", "no nodes available to schedule pods")
 
 
@@ -253,10 +232,7 @@ def eviction_order(*pods):
     """Return the order in which pods of equal priority are evicted from a full node."""
     size = len(pods)
     state = ClusterState([node_object("n", {"cpu": size, "mem": 1, "zone": "a"})], pods)
-    urgent = [
-        pod_from_kestrel(f"urgent-{number}", {"requests": {"cpu": 1, "mem": 0}, "priority": 9})
-        for number in range(size)
-    ]
+    urgent = [sized_pod(f"urgent-{number}", cpu=1, priority=9) for number in range(size)]
     return [placement.victims[0].pod for placement in placements(state, *urgent)]
 
 
@@ -305,10 +281,8 @@ def test_only_bound_unfinished_pods_use_resources():
 
 
 def test_overcommitted_node_reports_negative_free_amount():
-    state = state_of(
-        [node("n1", 4, 8), node("n2", 4, 8)], on_node(pod_from_kestrel("p", {"requests": {"cpu": 9, "mem": 1}}), "n1")
-    )
-    [actual] = placements(state, pod_from_kestrel("q", {"requests": {"cpu": 1, "mem": 1}}), details=True)
+    state = state_of([node("n1", 4, 8), node("n2", 4, 8)], on_node(sized_pod("p", cpu=9, mem=1), "n1"))
+    [actual] = placements(state, sized_pod("q", cpu=1, mem=1), details=True)
     assert actual.node_results[0] == NodeResult("n1", "Insufficient cpu", detail="1m requested, -5m free of 4m")
     assert actual.node == "n2"
 
@@ -323,29 +297,21 @@ def warnings_of(state, *pods):
     return format_warnings(place_pods(state, *pods)[0].warnings)
 
 
-TINY = {"requests": {"cpu": 1, "mem": 1}}
-
-
 def test_supported_pods_produce_no_warnings():
-    assert (
-        warnings_of(state_of([node("n1"), node("n2")]), pod_from_kestrel("a", TINY), pod_from_kestrel("b", TINY)) == []
-    )
+    state = state_of([node("n1"), node("n2")])
+    assert warnings_of(state, sized_pod("a", cpu=1, mem=1), sized_pod("b", cpu=1, mem=1)) == []
 
 
 def test_exceeding_node_pod_limit_warns():
-    state = state_of([node("n1"), node("n2")], on_node(pod_from_kestrel("there", TINY), "n1"))
+    state = state_of([node("n1"), node("n2")], on_node(sized_pod("there", cpu=1, mem=1), "n1"))
     state.nodes[0]["status"]["allocatable"]["pods"] = 2
     state.nodes[1]["status"]["allocatable"]["pods"] = "110"
-    pods = [
-        pod_from_kestrel(f"p{number}", {**TINY, "selector": {"kubernetes.io/hostname": "n1"}}) for number in range(3)
-    ]
+    pods = [sized_pod(f"p{number}", cpu=1, mem=1, selector={"kubernetes.io/hostname": "n1"}) for number in range(3)]
     assert warnings_of(state, *pods[:1]) == []
     expected = ["node n1 would exceed its pod limit of 2, which the kestrel profile does not enforce"]
     assert warnings_of(state, *pods) == expected
-    crowd = [
-        pod_from_kestrel(f"p{number}", {**TINY, "selector": {"kubernetes.io/hostname": "n2"}}) for number in range(2)
-    ]
-    urgent = pod_from_kestrel("urgent", {"requests": {"cpu": 10, "mem": 0}, "priority": 1})
+    crowd = [sized_pod(f"p{number}", cpu=1, mem=1, selector={"kubernetes.io/hostname": "n2"}) for number in range(2)]
+    urgent = sized_pod("urgent", cpu=10, priority=1)
     state.nodes[1]["status"]["allocatable"]["pods"] = 2
     placer, actual = place_pods(state, *crowd, urgent)
     assert actual[-1].victims == (Victim("default/there", 0, "n2"),)
@@ -355,14 +321,12 @@ def test_exceeding_node_pod_limit_warns():
 
 
 def test_unsupported_fields_of_bound_pod_warn_only_on_eviction():
-    victim = on_node(pod_from_kestrel("hopeful", {"requests": {"cpu": 6, "mem": 0}}), "n1")
+    victim = on_node(sized_pod("hopeful", cpu=6), "n1")
     victim["spec"]["topologySpreadConstraints"] = [{"topologyKey": "zone"}]
     victim["spec"]["affinity"] = {"podAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": [{"weight": 1}]}}
     state = state_of([node("n1")], victim)
-    assert (
-        warnings_of(state, pod_from_kestrel("p", TINY), pod_from_kestrel("q", {"requests": {"cpu": 9, "mem": 0}})) == []
-    )
-    placer, [actual] = place_pods(state, pod_from_kestrel("p", {"requests": {"cpu": 9, "mem": 0}, "priority": 1}))
+    assert warnings_of(state, sized_pod("p", cpu=1, mem=1), sized_pod("q", cpu=9)) == []
+    placer, [actual] = place_pods(state, sized_pod("p", cpu=9, priority=1))
     assert actual.victims == (Victim("default/hopeful", 0),)
     assert format_warnings(placer.warnings) == [
         "for default/hopeful, Kestrel ignores PodDisruptionBudgets",
@@ -380,38 +344,37 @@ def expression_term(key, *values):
 
 
 def test_unsupported_anti_affinity_matters_only_for_pods_it_selects():
-    loner = on_node(pod_from_kestrel("loner", TINY), "n2")
+    loner = on_node(sized_pod("loner", cpu=1, mem=1), "n2")
     loner["spec"]["affinity"] = {"podAntiAffinity": {REQUIRED: [expression_term("app", "db")]}}
-    database = on_node(pod_from_kestrel("db", {"requests": {"cpu": 6, "mem": 0}, "labels": {"app": "db"}}), "n1")
+    database = on_node(sized_pod("db", cpu=6, labels={"app": "db"}), "n1")
     state = state_of([node("n1"), node("n2", 8)], loner, database)
-    assert warnings_of(state, pod_from_kestrel("p", TINY)) == []
-    placer, [actual] = place_pods(state, pod_from_kestrel("p", {"requests": {"cpu": 10, "mem": 0}, "priority": 1}))
+    assert warnings_of(state, sized_pod("p", cpu=1, mem=1)) == []
+    placer, [actual] = place_pods(state, sized_pod("p", cpu=10, priority=1))
     assert actual.victims == (Victim("default/db", 0, "n2"),)
     field = f"spec.affinity.podAntiAffinity.{REQUIRED}[0].labelSelector.matchExpressions of pod default/loner"
     text = f"for default/db, Kestrel ignores {field}"
     assert text in format_warnings(placer.warnings)
     state.nodes[1]["spec"]["unschedulable"] = True
-    placer, [actual] = place_pods(state, pod_from_kestrel("p", {"requests": {"cpu": 10, "mem": 0}, "priority": 1}))
+    placer, [actual] = place_pods(state, sized_pod("p", cpu=10, priority=1))
     assert actual.victims == (Victim("default/db", 0),)
     assert text not in format_warnings(placer.warnings)
     state.nodes[1]["spec"]["unschedulable"] = False
-    selected = pod_from_kestrel("p", {**TINY, "labels": {"app": "db"}})
+    selected = sized_pod("p", cpu=1, mem=1, labels={"app": "db"})
     with pytest.raises(PreviewError, match=r"^pod default/loner on node n2: spec\.affinity\.podAntiAffinity"):
         PodPlacer(state, [CandidatePod(selected)])
 
 
 def test_pods_with_duplicate_names_are_all_counted():
-    state = state_of([node("n1", 4)], on_node(pod_from_kestrel("web-0", {"requests": {"cpu": 2, "mem": 0}}), "n1"))
-    duplicate = pod_from_kestrel("web-0", {"requests": {"cpu": 2, "mem": 0}})
-    _, actual = place_pods(state, duplicate, pod_from_kestrel("web-1", {"requests": {"cpu": 1, "mem": 0}}))
+    state = state_of([node("n1", 4)], on_node(sized_pod("web-0", cpu=2), "n1"))
+    duplicate = sized_pod("web-0", cpu=2)
+    _, actual = place_pods(state, duplicate, sized_pod("web-1", cpu=1))
     assert nodes_of(actual) == ["n1", ""]
-    urgent = pod_from_kestrel("urgent", {"requests": {"cpu": 4, "mem": 0}, "priority": 1})
+    urgent = sized_pod("urgent", cpu=4, priority=1)
     assert {victim.pod for victim in place_pods(state, duplicate, urgent)[1][-1].victims} == {"default/web-0"}
 
 
 def test_new_placer_has_no_warnings():
-    placer = PodPlacer(ClusterState([], []), [])
-    assert not format_warnings(placer.warnings)
+    assert warnings_of(ClusterState([], [])) == []
 
 
 def test_anti_affinity_shorthand_separates_pods():
@@ -420,15 +383,9 @@ def test_anti_affinity_shorthand_separates_pods():
 
 
 def test_finalize_shows_evicted_pod_as_pending():
-    low, high = (
-        objects.pod("low", namespace="default", requests={"cpu": "3"}),
-        objects.pod("high", namespace="default", requests={"cpu": "3"}),
-    )
-    high["spec"]["priority"] = 10
-    nodes = [simple_node("n1", 4000)]
-    candidates = [CandidatePod(low), CandidatePod(high)]
-    placer = PodPlacer(ClusterState(nodes, []), candidates)
-    placed = [placer.place(item, details=False) for item in candidates]
+    low = sized_pod("low", cpu=3)
+    high = sized_pod("high", cpu=3, priority=10)
+    placer, placed = place_pods(state_of([node("n1", 4)]), low, high)
     assert [placement.node for placement in placed] == ["n1", "n1"]
     first, second = placer.finalize(placed)
     assert (first.node, first.score, first.note) == ("", None, "evicted from n1 for default/high, now pending")
@@ -437,15 +394,10 @@ def test_finalize_shows_evicted_pod_as_pending():
 
 
 def test_finalize_shows_evicted_pod_on_its_new_node():
-    low, high = (
-        objects.pod("low", namespace="default", requests={"cpu": "3"}),
-        objects.pod("high", namespace="default", requests={"cpu": "4"}),
-    )
-    high["spec"] |= {"priority": 10, "nodeSelector": {"kubernetes.io/hostname": "n1"}}
-    nodes = [simple_node("n1", 4000), simple_node("n2", 3000)]
-    candidates = [CandidatePod(low), CandidatePod(high)]
-    placer = PodPlacer(ClusterState(nodes, []), candidates)
-    first, _ = placer.finalize([placer.place(item, details=False) for item in candidates])
+    low = sized_pod("low", cpu=3)
+    high = sized_pod("high", cpu=4, priority=10, selector={"kubernetes.io/hostname": "n1"})
+    placer, placed = place_pods(state_of([node("n1", 4), node("n2", 3)]), low, high)
+    first, _ = placer.finalize(placed)
     assert (first.node, first.note) == ("n2", "evicted from n1 for default/high")
     assert first.message == "Successfully assigned default/low to n2"
 
@@ -453,24 +405,17 @@ def test_finalize_shows_evicted_pod_on_its_new_node():
 def test_priority_class_resolves_priority_of_existing_pod():
     existing = {**objects.pod("old", namespace="default", requests={"cpu": "3"}), "status": {"phase": "Running"}}
     existing["spec"] |= {"nodeName": "n1", "priorityClassName": "low"}
-    candidate = objects.pod("new", namespace="default", requests={"cpu": "3"})
-    candidate["spec"]["priority"] = 5
-    state = ClusterState([simple_node("n1", 4000)], [existing])
+    candidate = sized_pod("new", cpu=3000, priority=5)
+    state = state_of([node("n1", 4000)], existing)
     assert "unknown PriorityClass 'low'; the node is excluded" in format_warnings(PodPlacer(state).warnings)[-1]
     placer = PodPlacer(replace(state, objects={"PriorityClass": [{"metadata": {"name": "low"}, "value": 4}]}), [])
     assert placer.place(CandidatePod(candidate), details=False).victims == (Victim("default/old", 4),)
 
 
 def test_unready_nodes_warn():
-    unready = simple_node("n1", 4000)
+    unready = node_object("n1", {"cpu": 4000, "mem": 4096, "zone": "z"})
     unready["status"]["conditions"] = [{"type": "Ready", "status": "Unknown"}]
-    warnings = format_warnings(
-        PodPlacer(ClusterState([unready], [objects.pod("w", namespace="default", requests={"cpu": "1"})]), []).warnings
-    )
+    warnings = warnings_of(ClusterState([unready], [sized_pod("w", cpu=1000)]))
     assert "for n1, Kestrel ignores that the node is not Ready, because it checks only taints" in warnings
     unready["spec"] = {"taints": [{"key": "node.kubernetes.io/unreachable", "effect": "NoSchedule"}]}
-    assert format_warnings(PodPlacer(ClusterState([unready], []), []).warnings) == []
-
-
-def simple_node(name, cpu):
-    return node_object(name, {"cpu": cpu, "mem": 4096, "zone": "z"})
+    assert warnings_of(ClusterState([unready], [])) == []

@@ -18,7 +18,6 @@ from tests.support.seeds import seeds
 from tests.unit.kestrel.sequences import PRESETS, SequenceGenerator
 
 CLASSES = Resource("scheduling.k8s.io", "v1", "priorityclasses")
-TESTED_PRESETS = ("mixed", "preemption", "affinity", "repelled", "stacks", "lonely", "static")
 
 
 def class_name(spec: JsonObject) -> str:

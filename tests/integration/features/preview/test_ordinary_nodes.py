@@ -4,7 +4,6 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-import yaml
 
 from kube32_sim import Cluster
 from kube32_sim.apis.core.node_state import reports_free_resources
@@ -12,6 +11,7 @@ from kube32_sim.client import NODES, PODS
 from kube32_sim.kubelet.takeover.nodes import resolve_node_type
 from kube32_sim.scheduler.algorithms import load_algorithm
 from kube32_sim.scheduler.cache import SchedulerCache
+from tests.integration.features.preview.exports import write_yaml
 from tests.integration.features.preview.helpers import PREVIEWS, machine
 from tests.support import objects
 from tests.support.snapshots import load_files
@@ -26,11 +26,6 @@ def node_with_15_gib(name: str = "linux-0", labels: dict[str, str] | None = None
 def running_pod(name: str, memory: str, node: str) -> dict[str, Any]:
     body = objects.pod(name, namespace="default", requests={"memory": memory}, spec={"nodeName": node})
     return objects.with_kind("Pod", body) | {"status": {"phase": "Running"}}
-
-
-def write(path: Path, *objects: Any) -> str:
-    path.write_text(yaml.safe_dump_all(objects))
-    return str(path)
 
 
 RUNNING_POD = running_pod("resident", "10Gi", "linux-0")
@@ -60,29 +55,21 @@ def test_only_board_nodes_report_free_resources(
 @pytest.mark.sample(3)
 @PROFILES
 @pytest.mark.parametrize(
-    ("name", "memory", "options", "expected", "exit_code"),
+    ("memory", "options", "expected", "exit_code"),
     [
-        ("new", "10Gi", [], "2 Insufficient memory", 1),
-        ("new", "5Gi", ["-o", "json"], '"node": "linux-0"', 0),
-        ("new", "10Gi", ["--explain", "new"], "2 Insufficient memory", 1),
-        ("new", "2Gi", ["--how-many"], "pod/new    4\n", 0),
-        ("new", "1Gi", ["--survive", "node"], "2 of 2 node failures would leave pods pending", 1),
+        ("10Gi", [], "2 Insufficient memory", 1),
+        ("5Gi", ["-o", "json"], '"node": "linux-0"', 0),
+        ("10Gi", ["--explain", "new"], "2 Insufficient memory", 1),
+        ("2Gi", ["--how-many"], "pod/new    4\n", 0),
+        ("1Gi", ["--survive", "node"], "2 of 2 node failures would leave pods pending", 1),
     ],
 )
 def test_preview_of_a_file_subtracts_running_pods(
-    tmp_path: Path, run_cli, profile: str, name: str, memory: str, options: list[str], expected: str, exit_code
+    preview_files, profile: str, memory: str, options: list[str], expected: str, exit_code
 ) -> None:
-    nodes = write(
-        tmp_path / "nodes.yaml",
-        node_with_15_gib(),
-        RUNNING_POD,
-        node_with_15_gib("other"),
-        running_pod("peer", "10Gi", "other"),
-    )
-    manifest = write(tmp_path / "pod.yaml", objects.sized_pod(name, memory))
-    result = run_cli("preview", "-f", manifest, "--nodes", nodes, "--profile", profile, *options)
-    out = result.stdout
-    assert expected in out
+    existing = [node_with_15_gib(), RUNNING_POD, node_with_15_gib("other"), running_pod("peer", "10Gi", "other")]
+    result = preview_files(existing, [objects.sized_pod("new", memory)], "--profile", profile, *options, output="table")
+    assert expected in result.stdout
     assert result.exit_code == exit_code
 
 
@@ -94,7 +81,7 @@ async def test_live_scheduler_and_previews_subtract_running_pods(tmp_path: Path,
     async with Cluster(nodes=count, board="linux", clock="virtual", scheduler_profile=profile) as cluster:
         client = cluster.client
         if source == "imported":
-            await load_files(cluster, write(tmp_path / "state.yaml", node_with_15_gib(), RUNNING_POD))
+            await load_files(cluster, write_yaml(tmp_path / "state.yaml", node_with_15_gib(), RUNNING_POD))
         else:
             await client.create(PODS, "default", RUNNING_POD)
         if source == "hand-written":
@@ -132,7 +119,7 @@ async def test_external_board_does_not_subtract_pods_twice_after_import(tmp_path
     board = node_with_15_gib("board", memory="300Ki")
     board["status"]["allocatable"]["memory"] = "180Ki"
     async with Cluster(nodes=0, clock="virtual") as cluster:
-        await load_files(cluster, write(tmp_path / "state.yaml", board, running_pod("resident", "100Ki", "board")))
+        await load_files(cluster, write_yaml(tmp_path / "state.yaml", board, running_pod("resident", "100Ki", "board")))
         await cluster.advance(12)
         node = await cluster.client.patch(NODES, "", "board", {"metadata": {"annotations": None}})
         assert node["status"]["allocatable"]["memory"] == "180Ki"
@@ -158,12 +145,11 @@ SIDECAR = {"name": "sidecar", "image": "i", "resources": {"requests": {"memory":
 )
 @pytest.mark.parametrize("profile", ["kube32", "kubernetes"])
 def test_preview_counts_sidecars_pod_level_resources_and_overhead(
-    tmp_path: Path, run_cli, spec: dict[str, Any], used_gib: int, profile: str
+    preview_files, spec: dict[str, Any], used_gib: int, profile: str
 ) -> None:
     resident = running_pod("resident", "1Gi", "linux-0")
     resident["spec"] |= spec
-    nodes = write(tmp_path / "nodes.yaml", node_with_15_gib(), resident)
-    manifest = write(tmp_path / "pod.yaml", objects.sized_pod("new", "1Gi"))
-    result = run_cli("preview", "-f", manifest, "--nodes", nodes, "--how-many", "--profile", profile)
+    options = ("--how-many", "--profile", profile)
+    result = preview_files([node_with_15_gib(), resident], [objects.sized_pod("new", "1Gi")], *options, output="table")
     assert result.exit_code == 0
     assert f"pod/new    {15 - used_gib}\n" in result.stdout

@@ -3,8 +3,10 @@
 import pytest
 
 from kube32_sim import Cluster
+from tests.integration.features.preview.exports import default_storage_class, job, updated
 from tests.integration.features.preview.helpers import (
     HOSTNAME,
+    NODES,
     WEB,
     autoscaler,
     budget,
@@ -17,7 +19,6 @@ from tests.integration.features.preview.helpers import (
 from tests.support import objects
 from tests.support.objects import named_pod
 
-MACHINES = [machine("a"), machine("b")]
 AGENT = {**web(1, containers=requesting("1")), "kind": "DaemonSet", "metadata": {"name": "agent"}}
 del AGENT["spec"]["replicas"]
 
@@ -36,15 +37,15 @@ del AGENT["spec"]["replicas"]
     ],
 )
 def test_survive_fails_nodes_as_they_really_fail(preview_files, app, survives, exit_code):
-    result = preview_files(MACHINES, [app], "--survive", "node")
+    result = preview_files(NODES, [app], "--survive", "node")
     assert status_of(result)["survival"]["survives"] == survives
     assert result.exit_code == exit_code
 
 
-@pytest.mark.parametrize("workload", [objects.pod_manifest(), web(1)])
-def test_running_pod_survives_on_kube32_because_it_is_moved(run_cli, workload):
+@pytest.mark.parametrize("app", [objects.pod_manifest(), web(1)])
+def test_running_pod_survives_on_kube32_because_it_is_moved(run_cli, app):
     with Cluster(nodes=2, clock="virtual") as cluster:
-        cluster.apply(workload)
+        cluster.apply(app)
         cluster.advance(10)
         result = run_cli("preview", "--server", cluster.url, "--survive", "node", "-o", "json")
         (before,) = cluster.list("pods", fields="status.phase=Running")
@@ -56,7 +57,7 @@ def test_running_pod_survives_on_kube32_because_it_is_moved(run_cli, workload):
 
 
 def test_stateful_set_survives_only_with_a_warning_about_fencing(preview_files):
-    result = preview_files(MACHINES, [{**web(1), "kind": "StatefulSet"}], "--survive", "node")
+    result = preview_files(NODES, [{**web(1), "kind": "StatefulSet"}], "--survive", "node")
     assert status_of(result)["survival"]["survives"] is True
     assert "out-of-service" in result.stderr
 
@@ -65,7 +66,7 @@ def test_pod_of_an_unknown_controller_is_assumed_to_be_replaced(preview_files):
     pod = objects.pod_manifest(nodeName="a")
     owner = {"apiVersion": "example.com/v1", "kind": "Database", "name": "db", "uid": "1", "controller": True}
     pod["metadata"]["ownerReferences"] = [owner]
-    result = preview_files([*MACHINES, pod], [], "--survive", "node")
+    result = preview_files([*NODES, pod], [], "--survive", "node")
     assert status_of(result)["survival"]["survives"] is True
     assert "replaced by Database/db" in result.stderr
 
@@ -89,7 +90,7 @@ def test_pod_of_an_unknown_controller_is_assumed_to_be_replaced(preview_files):
     ],
 )
 def test_drain_reports_what_blocks_it(preview_files, manifests, blocker, stranded, exit_code, completes):
-    result = preview_files(MACHINES, manifests, "--drain", "a")
+    result = preview_files(NODES, manifests, "--drain", "a")
     drain = status_of(result)["drain"]
     assert result.exit_code == exit_code
     assert drain["completes"] == completes
@@ -98,8 +99,8 @@ def test_drain_reports_what_blocks_it(preview_files, manifests, blocker, strande
 
 
 def test_drain_accepts_a_selector(preview_files):
-    assert status_of(preview_files(MACHINES, [], "--drain", f"{HOSTNAME} in (a, b)"))["drain"]["nodes"] == ["a", "b"]
-    result = preview_files(MACHINES, [], "--drain", "c")
+    assert status_of(preview_files(NODES, [], "--drain", f"{HOSTNAME} in (a, b)"))["drain"]["nodes"] == ["a", "b"]
+    result = preview_files(NODES, [], "--drain", "c")
     assert result.exit_code == 1
     assert 'no node has the name or labels "c"' in result.stderr
 
@@ -116,27 +117,22 @@ def test_drain_accepts_a_selector(preview_files):
     ],
 )
 def test_nodes_needed_counts_daemon_set_pods(preview_files, manifests, total, fits):
-    needed = status_of(preview_files(MACHINES, manifests, "--nodes-needed"))["nodesNeeded"]
+    needed = status_of(preview_files(NODES, manifests, "--nodes-needed"))["nodesNeeded"]
     assert (needed["total"], needed["fits"]) == (total, fits)
 
 
 def test_nodes_needed_selects_the_node_that_pods_can_use(preview_files):
-    fast = machine("fast")
-    fast["metadata"]["labels"]["disk"] = "ssd"
+    fast = machine("fast", {"disk": "ssd"})
     app = web(3, containers=requesting("3"), nodeSelector={"disk": "ssd"})
-    needed = status_of(preview_files([*MACHINES, fast], [app], "--nodes-needed"))["nodesNeeded"]
+    needed = status_of(preview_files([*NODES, fast], [app], "--nodes-needed"))["nodesNeeded"]
     assert needed["nodes"] == [{"like": "fast", "count": 2, "daemonSetPods": 0}]
 
 
 def test_how_many_is_limited_by_a_storage_quota(preview_files):
     stateful = {**web(1), "kind": "StatefulSet"}
     stateful["spec"]["volumeClaimTemplates"] = [objects.claim_manifest("data")]
-    storage_class = {"apiVersion": "storage.k8s.io/v1", "kind": "StorageClass", "provisioner": "ebs.csi.aws.com"}
-    storage_class["metadata"] = {
-        "name": "standard",
-        "annotations": {"storageclass.kubernetes.io/is-default-class": "true"},
-    }
-    result = preview_files([*MACHINES, storage_class, quota(persistentvolumeclaims="3")], [stateful], "--how-many")
+    storage_class = default_storage_class("ebs.csi.aws.com")
+    result = preview_files([*NODES, storage_class, quota(persistentvolumeclaims="3")], [stateful], "--how-many")
     capacity = status_of(result)["capacity"]
     assert capacity["rounds"] == 3
     assert "exceeded quota" in capacity["stop"]["first"]
@@ -144,7 +140,7 @@ def test_how_many_is_limited_by_a_storage_quota(preview_files):
 
 def test_how_many_shares_a_quota_between_workloads(preview_files):
     manifests = [web(2), objects.pod_manifest()]
-    assert status_of(preview_files([*MACHINES, quota(pods="7")], manifests, "--how-many"))["capacity"]["rounds"] == 2
+    assert status_of(preview_files([*NODES, quota(pods="7")], manifests, "--how-many"))["capacity"]["rounds"] == 2
 
 
 def test_explain_omits_a_reduction_that_admission_rejects(preview_files):
@@ -158,13 +154,13 @@ def test_explain_omits_a_reduction_that_admission_rejects(preview_files):
 
 def test_explain_does_not_suggest_giving_up_nearly_all_of_a_request(preview_files):
     pod = objects.pod_manifest(containers=requesting("64"))
-    status = status_of(preview_files(MACHINES, [pod], "--explain", "p"))
+    status = status_of(preview_files(NODES, [pod], "--explain", "p"))
     assert status["fits"] is False
     assert status["changes"] == []
 
 
 def test_explain_does_not_suggest_scaling_below_an_autoscalers_minimum(preview_files):
-    existing = [*MACHINES, web(2, containers=requesting("3")), {**autoscaler(2, 2), "status": {"desiredReplicas": 2}}]
+    existing = [*NODES, web(2, containers=requesting("3")), {**autoscaler(2, 2), "status": {"desiredReplicas": 2}}]
     pod = objects.pod_manifest(containers=requesting("2"))
     changes = status_of(preview_files(existing, [pod], "--explain", "p"))["changes"]
     assert "delete" not in [change["kind"] for change in changes]
@@ -173,12 +169,12 @@ def test_explain_does_not_suggest_scaling_below_an_autoscalers_minimum(preview_f
 def test_explain_suggests_deleting_only_the_last_pod_of_a_stateful_set(preview_files):
     stateful = {**web(2, containers=requesting("3")), "kind": "StatefulSet"}
     pod = objects.pod_manifest(containers=requesting("2"))
-    changes = status_of(preview_files([*MACHINES, stateful], [pod], "--explain", "p"))["changes"]
+    changes = status_of(preview_files([*NODES, stateful], [pod], "--explain", "p"))["changes"]
     assert [change["from"] for change in changes if change["kind"] == "delete"] == ["web-1"]
 
 
 def test_explain_admits_that_it_tried_nothing_for_a_denied_pod(preview_files):
-    out = preview_files([*MACHINES, quota(pods="0")], [web(1)], "--explain", "web-0", output="table").stdout
+    out = preview_files([*NODES, quota(pods="0")], [web(1)], "--explain", "web-0", output="table").stdout
     assert "No changes were tried" in out
 
 
@@ -193,24 +189,24 @@ def test_nodes_needed_continues_after_a_hook_that_needs_a_node(preview_files):
 
 
 def test_how_many_names_the_maximum_of_an_autoscaler(preview_files):
-    err = preview_files(MACHINES, [web(1, containers=requesting("2")), autoscaler(1, 3)], "--how-many").stderr
+    err = preview_files(NODES, [web(1, containers=requesting("2")), autoscaler(1, 3)], "--how-many").stderr
     assert "limits Deployment/web to 3 replicas" in err
 
 
 def test_quota_stops_counting_the_pods_of_a_failed_node(preview_files):
-    result = preview_files(MACHINES, [quota(pods="2"), web(2)], "--survive", "node")
+    result = preview_files(NODES, [quota(pods="2"), web(2)], "--survive", "node")
     assert result.exit_code == 0
     assert "Deployment/web exceeds a quota until other pods are gone" in result.stderr
 
 
 @pytest.mark.parametrize("question", [["--survive", "node"], ["--drain", "a"]])
 def test_stranded_pod_gets_a_reason(preview_files, question):
-    err = preview_files(MACHINES, [web(2, containers=requesting("3"))], *question).stderr
+    err = preview_files(NODES, [web(2, containers=requesting("3"))], *question).stderr
     assert "a pod of Deployment/web would not run: 0/2 nodes are available: 1 Insufficient cpu" in err
 
 
 def test_nodes_needed_names_the_missing_pods_of_an_existing_workload(preview_files):
-    result = preview_files([*MACHINES, quota(pods="1"), web(2)], [], "--nodes-needed")
+    result = preview_files([*NODES, quota(pods="1"), web(2)], [], "--nodes-needed")
     assert status_of(result)["nodesNeeded"]["fits"] is False
     assert "exceeded quota" in result.stderr
 
@@ -232,7 +228,7 @@ def test_nodes_needed_prefers_the_smallest_node_that_works(preview_files, cpu, l
     [([web(1, containers=requesting("5"))], True), ([web(1, schedulerName="volcano")], False)],
 )
 def test_nodes_needed_rules_out_more_nodes_only_after_trying_them(preview_files, manifests, is_shown):
-    result = preview_files(MACHINES, manifests, "--nodes-needed", output="table")
+    result = preview_files(NODES, manifests, "--nodes-needed", output="table")
     assert result.exit_code == 1
     assert ("would not help" in result.stdout) == is_shown
     assert "default/web-0" in result.stdout
@@ -255,15 +251,15 @@ def test_explain_suggests_a_node_like_the_existing_ones(preview_files):
 
 def test_drain_evicts_nothing_from_a_node_with_a_bare_pod(preview_files):
     manifests = [named_pod("bare", nodeName="a"), web(4), budget(minAvailable=4)]
-    drain = status_of(preview_files(MACHINES, manifests, "--drain", "a"))["drain"]
+    drain = status_of(preview_files(NODES, manifests, "--drain", "a"))["drain"]
     assert {item["podDisruptionBudget"] for item in drain["blocked"]} == {None, "default/web"}
-    assert status_of(preview_files(MACHINES, manifests[:2], "--drain", "a"))["drain"]["evicted"] == []
+    assert status_of(preview_files(NODES, manifests[:2], "--drain", "a"))["drain"]["evicted"] == []
 
 
 def test_drain_refuses_a_pod_whose_owner_is_not_a_controller(preview_files):
     pod = named_pod("owned", nodeName="a")
     pod["metadata"]["ownerReferences"] = [{"apiVersion": "example.com/v1", "kind": "Run", "name": "r", "uid": "1"}]
-    result = preview_files([*MACHINES, pod], [], "--drain", "a")
+    result = preview_files([*NODES, pod], [], "--drain", "a")
     assert result.exit_code == 1
     assert len(status_of(result)["drain"]["blocked"]) == 1
     assert status_of(result)["drain"]["evicted"] == []
@@ -271,12 +267,12 @@ def test_drain_refuses_a_pod_whose_owner_is_not_a_controller(preview_files):
 
 def test_drain_waits_for_a_long_grace_period(preview_files):
     lingering = [objects.container(lifecycle={"preStop": {"sleep": {"seconds": 1500}}})]
-    result = preview_files(MACHINES, [web(2, containers=lingering, terminationGracePeriodSeconds=1800)], "--drain", "a")
+    result = preview_files(NODES, [web(2, containers=lingering, terminationGracePeriodSeconds=1800)], "--drain", "a")
     assert result.exit_code == 0
 
 
 def test_how_many_exits_with_1_if_no_pod_fits(preview_files):
-    assert preview_files(MACHINES, [web(1, containers=requesting("5"))], "--how-many").exit_code == 1
+    assert preview_files(NODES, [web(1, containers=requesting("5"))], "--how-many").exit_code == 1
 
 
 @pytest.mark.parametrize(
@@ -284,9 +280,7 @@ def test_how_many_exits_with_1_if_no_pod_fits(preview_files):
     [({"podReplacementPolicy": "Failed"}, 0, ""), ({"backoffLimit": 0}, 1, "would fail with BackoffLimitExceeded")],
 )
 def test_drain_interrupts_a_running_job(preview_files, spec, code, warning):
-    template = objects.pod_template("task", restartPolicy="Never")
-    job = objects.with_kind("Job", {"metadata": {"name": "task"}, "spec": {"template": template, **spec}})
-    result = preview_files(MACHINES, [job], "--drain", "a")
+    result = preview_files(NODES, [updated(job("task"), "spec", **spec)], "--drain", "a")
     assert result.exit_code == code
     assert warning in result.stderr
 
@@ -306,7 +300,7 @@ def test_drain_leaves_a_mirror_pod_alone(preview_files, has_owner):
     mirror["metadata"]["annotations"] = {"kubernetes.io/config.mirror": "1"}
     owner = {"apiVersion": "v1", "kind": "Node", "name": "a", "uid": "node-a", "controller": True}
     mirror["metadata"]["ownerReferences"] = [owner] if has_owner else []
-    result = preview_files([*MACHINES, mirror], [web(2)], "--drain", "a")
+    result = preview_files([*NODES, mirror], [web(2)], "--drain", "a")
     drain = status_of(result)["drain"]
     assert result.exit_code == 0
     assert drain["evicted"] == ["default/web-1"]

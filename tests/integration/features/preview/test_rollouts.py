@@ -144,10 +144,8 @@ def test_quota_limits_new_pods_and_capacity(preview_files, profile):
     result = preview_files(MACHINES, [quota(cpu="1"), app(4, "500m")], "--profile", profile)
     assert result.exit_code == 1
     assert list(map(bool, nodes_of(status_of(result)))) == [True, True, False, False]
-    assert (
-        "exceeded quota: q, requested: cpu=500m, used: cpu=1, limited: cpu=1"
-        in status_of(result)["placements"][2]["message"]
-    )
+    message = status_of(result)["placements"][2]["message"]
+    assert "exceeded quota: q, requested: cpu=500m, used: cpu=1, limited: cpu=1" in message
     status = status_of(preview_files([*MACHINES, quota(cpu="1")], [app(1, "500m")], "--profile", profile, "--how-many"))
     assert status["capacity"]["rounds"] == 2
 
@@ -159,7 +157,7 @@ def test_removed_field_is_detected_from_the_workload(preview_files):
 
 
 def test_unchanged_pod_and_existing_job_cause_no_placements(preview_files):
-    job = with_kind("Job", objects.job("j", objects.pod_template("j", restartPolicy="Never")))
+    job = exports.job("j")
     result = preview_files(
         [*MACHINES, job, objects.pod_manifest(nodeName="b")], [objects.pod_manifest(), job], output="table"
     )
@@ -209,8 +207,7 @@ def test_changed_selector_is_rejected(preview_files):
 
 
 def test_existing_hook_job_runs_again(preview_files):
-    job = with_kind("Job", objects.job("j", objects.pod_template("j", restartPolicy="Never")))
-    job["metadata"]["annotations"] = {"helm.sh/hook": "pre-upgrade"}
+    job = exports.job("j", hook="pre-upgrade")
     assert nodes_of(status_of(preview_files([*MACHINES, job], [job]))) == ["a"]
 
 

@@ -3,8 +3,15 @@
 import pytest
 
 from kube32_sim import Cluster
-from tests.integration.features.preview.exports import build_object, workload, write_export
-from tests.integration.features.preview.helpers import autoscaler, nodes_of, requesting, status_of, web
+from tests.integration.features.preview.exports import build_object, storage_object, workload, write_export
+from tests.integration.features.preview.helpers import (
+    autoscaler,
+    bin_packing_config,
+    nodes_of,
+    requesting,
+    status_of,
+    web,
+)
 from tests.support import objects
 from tests.support.objects import named_pod
 
@@ -34,24 +41,15 @@ def preview_server(request, tmp_path, run_cli):
 
 
 def test_scheduler_config_applies(preview_server):
-    fit = {"name": "NodeResourcesFit", "args": {"scoringStrategy": {"type": "MostAllocated"}}}
-    plugins = {"score": {"disabled": [{"name": "*"}], "enabled": [{"name": "NodeResourcesFit"}]}}
-    config = {
-        "apiVersion": "kubescheduler.config.k8s.io/v1",
-        "kind": "KubeSchedulerConfiguration",
-        "profiles": [{"plugins": plugins, "pluginConfig": [fit]}],
-    }
     app = web(2, containers=requesting("1"))
-    result = preview_server([app], profile="kubernetes", scheduler_config=config)
+    result = preview_server([app], profile="kubernetes", scheduler_config=bin_packing_config())
     assert nodes_of(status_of(result)) == ["linux-0", "linux-0"]
 
 
 @pytest.mark.parametrize(("provisioners", "code"), [([], 1), (["ebs.csi.aws.com"], 0)])
 def test_storage_provisioners_apply(preview_server, provisioners, code):
-    storage_class = {"apiVersion": "storage.k8s.io/v1", "kind": "StorageClass", "metadata": {"name": "ebs"}}
-    storage_class["provisioner"] = "ebs.csi.aws.com"
-    claim = objects.claim_manifest("data")
-    claim["spec"]["storageClassName"] = "ebs"
+    storage_class = storage_object("StorageClass", "ebs", provisioner="ebs.csi.aws.com")
+    claim = objects.claim_manifest("data", storageClassName="ebs")
     app = web(1, volumes=[{"name": "data", "persistentVolumeClaim": {"claimName": "data"}}])
     manifests = [storage_class, claim, app]
     assert preview_server(manifests, profile="kubernetes", storage_provisioners=provisioners).exit_code == code

@@ -19,11 +19,10 @@ from tests.integration.features.preview.exports import (
     workload,
     write_export,
 )
-from tests.integration.features.preview.helpers import DRAIN, SURVIVE, machine, requesting, status_of
-from tests.support import objects
+from tests.integration.features.preview.helpers import DRAIN, NODES, SURVIVE, machine, requesting, status_of
+from tests.support import crds, objects
 from tests.support.objects import named_pod
 
-NODES = [machine("a"), machine("b")]
 ON_A = {"nodeSelector": {"kubernetes.io/hostname": "a"}}
 GATEWAY = "gateway.networking.k8s.io"
 INTERRUPTED = "internal Services would have no endpoints until a new pod is ready: default/api"
@@ -36,20 +35,8 @@ def route(kind="HTTPRoute", version="v1", /, **reference):
 
 
 def definition(group, kind, version="v1"):
-    plural = f"{kind.lower()}s"
-    schema = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}
-    versions = [{"name": version, "served": True, "storage": True, "schema": schema}]
-    return {
-        "apiVersion": "apiextensions.k8s.io/v1",
-        "kind": "CustomResourceDefinition",
-        "metadata": {"name": f"{plural}.{group}", "annotations": {"api-approved.kubernetes.io": "unapproved"}},
-        "spec": {
-            "group": group,
-            "names": {"kind": kind, "plural": plural},
-            "scope": "Namespaced",
-            "versions": versions,
-        },
-    }
+    crd = crds.definition_manifest(f"{kind.lower()}s", kind, crds.version(version), group=group)
+    return updated(crd, "metadata", annotations={"api-approved.kubernetes.io": "unapproved"})
 
 
 @pytest.mark.parametrize("question", [DRAIN, SURVIVE])

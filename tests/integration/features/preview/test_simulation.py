@@ -13,52 +13,32 @@ from kube32_sim.features.preview.cluster_copy import running as simulator
 from kube32_sim.features.preview.cluster_copy.opening import open_copy
 from kube32_sim.features.preview.questions.apply.prediction import predict
 from kube32_sim.features.preview.source.state import ClusterState
+from tests.integration.features.preview.exports import job, pod_denying_policy, webhook
 from tests.integration.features.preview.helpers import (
+    NODES,
     autoscaler,
+    bin_packing_config,
     machine,
     names_of,
     nodes_of,
     preview,
+    quota,
     requesting,
     status_of,
     to_manifests,
     web,
 )
 from tests.support import objects
-from tests.support.objects import named_pod, with_kind
-
-ADMISSION = "admissionregistration.k8s.io/v1"
-POD_RULE = {"apiGroups": [""], "apiVersions": ["v1"], "operations": ["CREATE"], "resources": ["pods"]}
-MACHINES = [machine("a"), machine("b")]
-
-
-def named(api_version, kind, name, **fields):
-    return {"apiVersion": api_version, "kind": kind, "metadata": {"name": name}, **fields}
-
-
-def job(name, cpu, hook=""):
-    obj = with_kind(
-        "Job", objects.job(name, objects.pod_template(name, restartPolicy="Never", containers=requesting(cpu)))
-    )
-    if hook:
-        obj["metadata"]["annotations"] = {"helm.sh/hook": hook}
-    return obj
+from tests.support.objects import named_pod
 
 
 def test_admission_policy_of_the_cluster_denies_pods(preview_files):
-    spec = {
-        "matchConstraints": {"resourceRules": [POD_RULE]},
-        "validations": [{"expression": "false", "message": "no"}],
-    }
-    policy = named(ADMISSION, "ValidatingAdmissionPolicy", "p", spec=spec)
-    binding = named(
-        ADMISSION, "ValidatingAdmissionPolicyBinding", "p", spec={"policyName": "p", "validationActions": ["Deny"]}
-    )
-    result = preview_files([*MACHINES, policy, binding], [web(2)])
+    policy, binding = pod_denying_policy()
+    result = preview_files([*NODES, policy, binding], [web(2)])
     assert result.exit_code == 1
     assert nodes_of(status_of(result)) == [None, None]
     assert "denied request: no" in status_of(result)["placements"][0]["message"]
-    assert preview_files([*MACHINES, policy, binding], [objects.pod_manifest()]).exit_code == 1
+    assert preview_files([*NODES, policy, binding], [objects.pod_manifest()]).exit_code == 1
 
 
 @pytest.mark.parametrize("manifest", [web(1), objects.pod_manifest()])
@@ -66,11 +46,10 @@ async def test_matching_webhook_is_named_and_never_called(manifest):
     connections = []
     server = await asyncio.start_server(lambda reader, writer: connections.append(writer.close()), "127.0.0.1", 0)
     url = f"https://127.0.0.1:{server.sockets[0].getsockname()[1]}/"
-    hook = {"name": "inject.example.com", "clientConfig": {"url": url}, "rules": [POD_RULE]}
-    hook |= {"sideEffects": "None", "admissionReviewVersions": ["v1"]}
+    injector = webhook("inject", kind="Mutating", clientConfig={"url": url})
     resource = Resource("admissionregistration.k8s.io", "v1", "mutatingwebhookconfigurations")
     async with server, Cluster(profile="kubernetes", clock="virtual") as cluster:
-        await cluster.client.create(resource, "", {"metadata": {"name": "inject"}, "webhooks": [hook]})
+        await cluster.client.create(resource, "", injector)
         await cluster.settle()
         status = await preview(cluster, objects=[manifest])
     assert nodes_of(status) == ["linux-0"]
@@ -82,17 +61,17 @@ async def test_matching_webhook_is_named_and_never_called(manifest):
 
 def test_custom_resource_with_a_pod_template_is_named(preview_files):
     rollout = {**web(3), "apiVersion": "argoproj.io/v1alpha1", "kind": "Rollout"}
-    result = preview_files(MACHINES, [rollout])
+    result = preview_files(NODES, [rollout])
     assert result.exit_code == 0
     assert "Rollout/web: its controller is not simulated" in result.stderr
 
 
 def test_missing_config_map_fails_only_if_config_maps_are_known(preview_files):
     app = web(1, containers=[objects.container(envFrom=[{"configMapRef": {"name": "settings"}}])])
-    result = preview_files(MACHINES, [app])
+    result = preview_files(NODES, [app])
     assert result.exit_code == 0
     assert 'ConfigMap "settings" was not found' in result.stderr
-    result = preview_files([*MACHINES, objects.manifest("ConfigMap", "other")], [app])
+    result = preview_files([*NODES, objects.manifest("ConfigMap", "other")], [app])
     assert result.exit_code == 1
     assert 'configmap "settings" not found' in status_of(result)["placements"][0]["note"]
 
@@ -107,34 +86,35 @@ def test_pending_pod_of_another_workload_takes_its_room_first(preview_files):
 
 async def test_running_job_keeps_its_resources():
     async with Cluster(profile="kubernetes", nodes=1, clock="virtual") as cluster:
-        await cluster.client.create(JOBS, "default", job("train", "3"))
+        await cluster.client.create(JOBS, "default", job("train", containers=requesting("3")))
         await cluster.settle()
         status = await preview(cluster, objects=[web(2, containers=requesting("600m"))])
     assert nodes_of(status) == ["linux-0", None]
 
 
 def test_new_job_keeps_its_resources(preview_files):
-    result = preview_files([machine("a")], [job("one", "3"), job("two", "3")])
+    result = preview_files([machine("a")], [job(name, containers=requesting("3")) for name in ("one", "two")])
     assert result.exit_code == 1
     assert nodes_of(status_of(result)) == ["a", None]
 
 
 def test_hooks_run_in_their_phases(preview_files):
-    hooks = [job(event, "3", event) for event in ("post-install", "test", "pre-upgrade", "pre-install", "pre-delete")]
+    events = ("post-install", "test", "pre-upgrade", "pre-install", "pre-delete")
+    hooks = [job(event, hook=event, containers=requesting("3")) for event in events]
     result = preview_files([machine("a")], [*hooks, web(1)])
     assert result.exit_code == 0
     assert names_of(status_of(result)) == ["pre-install-0", "web-0", "post-install-0"]
 
 
 def test_hook_that_cannot_run_ends_the_release(preview_files):
-    result = preview_files([machine("a")], [job("big", "5", "pre-install"), web(1)])
+    result = preview_files([machine("a")], [job("big", "pre-install", containers=requesting("5")), web(1)])
     assert result.exit_code == 1
     assert names_of(status_of(result)) == ["big-0"]
     assert "the hook Job/big would not complete" in result.stderr
 
 
 def test_pod_that_its_kubelet_rejects_is_not_replaced_forever(preview_files):
-    result = preview_files(MACHINES, [web(1, nodeName="a", containers=requesting("5"))])
+    result = preview_files(NODES, [web(1, nodeName="a", containers=requesting("5"))])
     assert result.exit_code == 1
     assert "OutOfcpu" in status_of(result)["placements"][0]["note"]
 
@@ -143,7 +123,7 @@ def test_simulation_that_does_not_settle_says_so(preview_files, monkeypatch):
     monkeypatch.setattr(simulator, "SETTLE_LIMIT", 25.0)
     crashing = web(1)
     crashing["spec"]["template"]["metadata"]["annotations"] = {"sim.kube32.io/run-seconds": "5"}
-    result = preview_files(MACHINES, [crashing])
+    result = preview_files(NODES, [crashing])
     assert result.exit_code == 1
     assert "did not settle" in result.stderr
 
@@ -178,21 +158,15 @@ def test_list_of_operations_points_to_the_operations_option(tmp_path, run_cli):
 
 
 def test_scheduler_config_changes_the_placement(preview_files, tmp_path):
-    fit = {"name": "NodeResourcesFit", "args": {"scoringStrategy": {"type": "MostAllocated"}}}
-    plugins = {"score": {"disabled": [{"name": "*"}], "enabled": [{"name": "NodeResourcesFit"}]}}
-    config = {"apiVersion": "kubescheduler.config.k8s.io/v1", "kind": "KubeSchedulerConfiguration"}
-    (tmp_path / "config.json").write_text(
-        json.dumps({**config, "profiles": [{"plugins": plugins, "pluginConfig": [fit]}]})
-    )
+    (tmp_path / "config.json").write_text(json.dumps(bin_packing_config()))
     app = web(2, containers=requesting("1"))
-    assert nodes_of(status_of(preview_files(MACHINES, [app]))) == ["a", "b"]
-    result = preview_files(MACHINES, [app], "--scheduler-config", str(tmp_path / "config.json"))
+    assert nodes_of(status_of(preview_files(NODES, [app]))) == ["a", "b"]
+    result = preview_files(NODES, [app], "--scheduler-config", str(tmp_path / "config.json"))
     assert nodes_of(status_of(result)) == ["a", "a"]
 
 
 def test_controller_that_is_denied_another_object_fails_the_preview(preview_files):
-    quota = objects.manifest("ResourceQuota", "q", spec={"hard": {"count/replicasets.apps": "0"}})
-    result = preview_files([*MACHINES, quota], [web(1)])
+    result = preview_files([*NODES, quota(**{"count/replicasets.apps": "0"})], [web(1)])
     assert result.exit_code == 1
     assert "exceeded quota" in result.stderr
 
@@ -206,22 +180,20 @@ def test_node_under_pressure_keeps_its_taint(preview_files):
 
 @pytest.mark.parametrize(("pods", "is_delayed", "exit_code"), [("5", True, 1), ("20", False, 0)])
 def test_rollout_that_a_quota_stalls_fails(preview_files, pods, is_delayed, exit_code):
-    quota = objects.manifest("ResourceQuota", "q", spec={"hard": {"pods": pods}})
-    result = preview_files([*MACHINES, quota, web(5)], [web(5, containers=requesting("500m"))])
+    result = preview_files([*NODES, quota(pods=pods), web(5)], [web(5, containers=requesting("500m"))])
     assert result.exit_code == exit_code
     assert ("Deployment/web exceeds a quota until other pods are gone" in result.stderr) == is_delayed
 
 
 def test_rollout_whose_old_pods_compete_for_the_quota_fails(preview_files):
-    quota = objects.manifest("ResourceQuota", "q", spec={"hard": {"pods": "5"}})
-    result = preview_files([*MACHINES, quota, web(2)], [web(5, containers=requesting("500m"))])
+    result = preview_files([*NODES, quota(pods="5"), web(2)], [web(5, containers=requesting("500m"))])
     assert result.exit_code == 1
     assert "which may use up the quota" in result.stderr
 
 
 async def predict_last(*changes):
     """Apply changes in turn to two machines with four CPUs each, and return the problems of the last."""
-    async with open_copy(ClusterState(MACHINES, []), "kubernetes", PreviewControlPlane) as running:
+    async with open_copy(ClusterState(NODES, []), "kubernetes", PreviewControlPlane) as running:
         for change in changes:
             prediction = await predict(running, to_manifests(change))
     return "; ".join(prediction.list_problems())
@@ -246,40 +218,33 @@ def test_pod_that_its_owner_would_delete_is_named(preview_files):
     pod = named_pod("extra")
     pod["metadata"]["labels"] = {"app": "web"}
     replica_set = {**web(0), "kind": "ReplicaSet"}
-    assert "Pod/extra: creates no pods: a controller deletes it" in preview_files(MACHINES, [replica_set, pod]).stderr
+    assert "Pod/extra: creates no pods: a controller deletes it" in preview_files(NODES, [replica_set, pod]).stderr
 
 
 def test_idle_autoscaler_restores_its_minimum(preview_files):
     idle = {**autoscaler(3, 3), "status": {"desiredReplicas": 3}}
-    assert preview_files([*MACHINES, web(3), idle], [web(1, containers=requesting("3"))]).exit_code == 1
+    assert preview_files([*NODES, web(3), idle], [web(1, containers=requesting("3"))]).exit_code == 1
 
 
 def test_job_keeps_running_past_its_deadline(preview_files):
-    brief = job("brief", "3")
+    brief = job("brief", containers=requesting("3"))
     brief["spec"]["activeDeadlineSeconds"] = 5
     result = preview_files([machine("a")], [brief, web(1, containers=requesting("3"))])
     assert nodes_of(status_of(result)) == ["a", None]
 
 
-def test_standalone_pod_that_a_taint_evicts_is_named(preview_files):
-    tainted = machine("a", taints=[{"key": "retired", "effect": "NoExecute"}])
-    err = preview_files([*MACHINES, named_pod("resident", nodeName="a")], [tainted]).stderr
-    assert "would be deleted for good: default/resident" in err
-
-
 def test_template_of_a_paused_deployment_is_reported_as_untried(preview_files):
     paused = web(1, containers=requesting("50"))
     paused["spec"]["paused"] = True
-    assert "a new one is not tried" in preview_files([*MACHINES, web(1)], [paused]).stderr
+    assert "a new one is not tried" in preview_files([*NODES, web(1)], [paused]).stderr
 
 
 def test_pod_with_an_invalid_image_name_does_not_start(preview_files):
     pod = named_pod("p", containers=[objects.container(image="Registry App")])
-    assert "InvalidImageName" in status_of(preview_files(MACHINES, [pod]))["placements"][0]["note"]
+    assert "InvalidImageName" in status_of(preview_files(NODES, [pod]))["placements"][0]["note"]
 
 
 def test_quota_that_a_manifest_raises_only_delays_the_waiting_pods(preview_files):
-    low, high = (objects.manifest("ResourceQuota", "q", spec={"hard": {"pods": pods}}) for pods in ("1", "9"))
-    result = preview_files([*MACHINES, low, web(3)], [high])
+    result = preview_files([*NODES, quota(pods="1"), web(3)], [quota(pods="9")])
     assert result.exit_code == 0
     assert "exceeds a quota" in result.stderr

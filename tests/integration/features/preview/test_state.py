@@ -4,7 +4,6 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-import yaml
 
 from kube32_sim import Cluster, ServeOptions
 from kube32_sim.apimachinery.types import JsonObject
@@ -14,29 +13,26 @@ from kube32_sim.features.preview.output.warnings import format_warnings
 from kube32_sim.features.preview.results import PreviewError
 from kube32_sim.features.preview.scheduling.profiles import create_dry_run
 from kube32_sim.features.preview.source.reading import read_cluster, read_file
+from kube32_sim.features.preview.source.state import ClusterState
+from tests.integration.features.preview.exports import write_yaml
 from tests.support import objects
 from tests.support.objects import manifest
 
 
-def write_state(directory: Path, *objects: JsonObject) -> str:
-    path = directory / "nodes.yaml"
-    path.write_text(yaml.safe_dump_all(objects))
-    return str(path)
+def read_state(directory: Path, *documents: JsonObject) -> ClusterState:
+    return read_file(write_yaml(directory / "nodes.yaml", *documents))
 
 
 def test_namespace_is_defaulted_and_quantities_are_normalized(tmp_path: Path) -> None:
-    state = read_file(
-        write_state(
-            tmp_path, manifest("Node", "n1", status={"allocatable": {"cpu": 2}}), objects.pod_manifest(nodeName="n1")
-        )
-    )
+    node = manifest("Node", "n1", status={"allocatable": {"cpu": 2}})
+    state = read_state(tmp_path, node, objects.pod_manifest(nodeName="n1"))
     assert state.nodes[0]["status"]["allocatable"] == {"cpu": "2"}
     assert state.pods[0]["metadata"]["namespace"] == "default"
     assert format_warnings(state.warnings) == []
 
 
 def test_unknown_suffix_in_state_is_an_error_only_upstream(tmp_path: Path) -> None:
-    state = read_file(write_state(tmp_path, manifest("Node", "n1", status={"allocatable": {"memory": "1Mb"}})))
+    state = read_state(tmp_path, manifest("Node", "n1", status={"allocatable": {"memory": "1Mb"}}))
     assert state.nodes[0]["status"]["allocatable"] == {"memory": "0"}
     with pytest.raises(PreviewError, match=r'document 1 .*status\.allocatable\.memory: quantity "1Mb"'):
         create_dry_run(state, "kestrel", [])
@@ -60,7 +56,7 @@ def test_unknown_suffix_in_state_is_an_error_only_upstream(tmp_path: Path) -> No
 )
 def test_invalid_objects_are_reported_with_location(tmp_path: Path, invalid: JsonObject, expected: str) -> None:
     with pytest.raises(PreviewError) as caught:
-        read_file(write_state(tmp_path, manifest("Node", "other"), invalid))
+        read_state(tmp_path, manifest("Node", "other"), invalid)
     (line,) = str(caught.value).splitlines()
     assert line.startswith(f"{tmp_path}/nodes.yaml, document 2 (")
     assert expected in line
@@ -68,19 +64,18 @@ def test_invalid_objects_are_reported_with_location(tmp_path: Path, invalid: Jso
 
 def test_duplicate_object_is_rejected(tmp_path: Path) -> None:
     with pytest.raises(PreviewError, match=r"document 3 \(Node n1\): duplicate of the object in .*document 1"):
-        read_file(write_state(tmp_path, manifest("Node", "n1"), manifest("Node", "n2"), manifest("Node", "n1")))
+        read_state(tmp_path, manifest("Node", "n1"), manifest("Node", "n2"), manifest("Node", "n1"))
 
 
 def test_unknown_fields_produce_warnings(tmp_path: Path) -> None:
-    (warning,) = format_warnings(
-        read_file(write_state(tmp_path, manifest("Node", "n1", status={"allocateable": {"cpu": 2}}))).warnings
-    )
+    state = read_state(tmp_path, manifest("Node", "n1", status={"allocateable": {"cpu": 2}}))
+    (warning,) = format_warnings(state.warnings)
     assert warning == f'{tmp_path}/nodes.yaml, document 1 (Node n1): unknown field "status.allocateable"'
 
 
 def test_file_without_nodes_is_rejected(tmp_path: Path) -> None:
     with pytest.raises(PreviewError, match="the file contains no Node"):
-        read_file(write_state(tmp_path, objects.pod_manifest(nodeName="n1")))
+        read_state(tmp_path, objects.pod_manifest(nodeName="n1"))
 
 
 async def test_nodes_and_pods_are_read_at_same_revision(monkeypatch: pytest.MonkeyPatch) -> None:

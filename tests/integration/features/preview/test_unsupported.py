@@ -152,8 +152,7 @@ async def test_stateful_set_volume_errors_point_to_source_fields():
     ("spec", "field", "reason"), UNSUPPORTED_CASES, ids=[field for _, field, _ in UNSUPPORTED_CASES]
 )
 def test_unsupported_field_is_rejected_with_its_path(spec, field, reason):
-    obj = pod_to_translate(container({"cpu": "1"}))
-    obj["spec"] |= spec
+    obj = pod_to_translate(container({"cpu": "1"}), **spec)
     source = "app.yaml, document 1 (Deployment web)"
     lines = preview_errors(STATE, CandidatePod(obj, "Deployment/web", source))
     assert f"{source}: spec.template.{field}: Kestrel {reason}; remove it" in lines
@@ -193,8 +192,7 @@ INVALID_CASES = [
 
 @pytest.mark.parametrize(("spec", "line"), INVALID_CASES)
 def test_invalid_field_error_has_no_removal_hint(spec, line):
-    obj = pod_to_translate()
-    obj["spec"] |= spec
+    obj = pod_to_translate(**spec)
     assert preview_errors(STATE, CandidatePod(obj)) == [f"pod default/p: {line}"]
 
 
@@ -209,8 +207,7 @@ def test_invalid_field_error_has_no_removal_hint(spec, line):
     ],
 )
 def test_empty_and_irrelevant_fields_are_accepted(spec):
-    obj = pod_to_translate()
-    obj["spec"] |= spec
+    obj = pod_to_translate(**spec)
     assert validate_new_pod(obj, translate_pod(obj)) == ()
 
 
@@ -231,9 +228,7 @@ def test_errors_are_reported_together_without_duplicates():
 
 
 def bound_pod(**spec):
-    obj = pod_to_translate(container({"cpu": "1"}))
-    obj["spec"] |= spec
-    return on_node(obj, "n")
+    return on_node(pod_to_translate(container({"cpu": "1"}), **spec), "n")
 
 
 @pytest.mark.parametrize(

@@ -8,6 +8,7 @@ from kube32_sim import Cluster
 from kube32_sim.client import DAEMONSETS, DEPLOYMENTS, EXPLANATIONS, JOBS, NODES, PODS
 from kube32_sim.features.preview.source.reading import read_cluster
 from tests.conformance.scheduler.results import RECORDED_CASES, cluster_objects, load_case
+from tests.integration.features.preview.exports import default_storage_class
 from tests.integration.features.preview.helpers import HOSTNAME, WEB, machine, nodes_of, preview, status_of, web
 from tests.integration.features.preview.preview_objects import workload
 from tests.support import objects
@@ -134,9 +135,7 @@ def test_claim_templates_use_volumes_or_default_class(preview_files):
     )
     volume["spec"]["hostPath"] = {"path": "/data"}
     assert nodes_of(status_of(preview_files([machine("a")], [stateful, volume]))) == ["a", None]
-    metadata = {"name": "fast", "annotations": {"storageclass.kubernetes.io/is-default-class": "true"}}
-    default = {"apiVersion": "storage.k8s.io/v1", "kind": "StorageClass", "metadata": metadata, "provisioner": "csi"}
-    result = preview_files([machine("a"), default], [stateful])
+    result = preview_files([machine("a"), default_storage_class("csi")], [stateful])
     assert result.exit_code == 0, result.stderr
     assert nodes_of(status_of(result)) == ["a", "a"], result.stderr
 

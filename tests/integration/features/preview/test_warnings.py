@@ -15,10 +15,8 @@ from tests.integration.features.preview.exports import (
     webhook,
     workload,
 )
-from tests.integration.features.preview.helpers import DRAIN, machine, requesting, status_of
+from tests.integration.features.preview.helpers import DRAIN, NODES, requesting, status_of
 from tests.support.objects import named_pod
-
-NODES = [machine("a"), machine("b")]
 
 
 def test_summary_shows_the_four_most_serious_kinds_and_describes_the_others():

@@ -23,11 +23,15 @@ def limit_range(**limit):
     return manifest("v1", "LimitRange", "limits", spec={"limits": [{"type": "Container", **limit}]})
 
 
+def pod(name, **spec):
+    return manifest("v1", "Pod", name, spec=pod_spec(**spec))
+
+
 @pytest.mark.sample(2)
 @pytest.mark.parametrize(
     ("source", "expected"),
     [
-        (manifest("v1", "Pod", "a-", spec=pod_spec()), ["a-0"]),
+        (pod("a-"), ["a-0"]),
         (workload("Deployment", replicas=3), ["web-0", "web-1", "web-2"]),
         (workload("ReplicaSet", replicas=2), ["web-0", "web-1"]),
         (workload("StatefulSet", replicas=2, ordinals={"start": 5}), ["web-5", "web-6"]),
@@ -49,8 +53,8 @@ def test_generated_names_skip_names_in_use(run):
     manifests = [
         workload("Deployment", replicas=3),
         workload("StatefulSet", ordinals={"start": 1}),
-        manifest("v1", "Pod", "x-", spec=pod_spec()),
-        manifest("v1", "Pod", "x-", spec=pod_spec()),
+        pod("x-"),
+        pod("x-"),
     ]
     existing = [named_pod(name, nodeName="a") for name in ("web-2", "x-0")]
     result = run(*manifests, existing=existing)
@@ -94,17 +98,11 @@ def test_kind_without_a_kube32_controller_fails(run):
 @pytest.mark.parametrize(
     ("invalid", "message"),
     [
-        (manifest("v1", "Pod", "a", spec=pod_spec(containers=[])), "(Pod a): spec.containers: Required value"),
-        (manifest("v1", "Pod", "a", spec=pod_spec(nodeSelecter={})), '(Pod a): unknown field "spec.nodeSelecter"'),
-        (manifest("v1", "Pod", "a", spec=pod_spec(nodeSelector={"a": 1})), "(Pod a): json: cannot unmarshal number"),
-        (
-            manifest("v1", "Pod", "a", spec=pod_spec(overhead={"cpu": "much"})),
-            "(Pod a): spec.overhead.cpu: quantities must match",
-        ),
-        (
-            manifest("v1", "Pod", "a", spec=pod_spec(priorityClassName="none")),
-            "no PriorityClass with name none was found",
-        ),
+        (pod("a", containers=[]), "(Pod a): spec.containers: Required value"),
+        (pod("a", nodeSelecter={}), '(Pod a): unknown field "spec.nodeSelecter"'),
+        (pod("a", nodeSelector={"a": 1}), "(Pod a): json: cannot unmarshal number"),
+        (pod("a", overhead={"cpu": "much"}), "(Pod a): spec.overhead.cpu: quantities must match"),
+        (pod("a", priorityClassName="none"), "no PriorityClass with name none was found"),
         (workload("Deployment", replicas=-1), "(Deployment web): spec.replicas: Invalid value: -1"),
         (workload("Deployment", replicas=2_000_000_000), "a preview is limited to 50000"),
         (manifest("apps/v1", "Deployment", spec=[]), "(Deployment web): json: cannot unmarshal array"),
@@ -122,14 +120,14 @@ def test_rejected_manifest_gets_the_api_server_error(run, invalid, message):
 
 
 def test_other_manifests_are_applied_after_a_rejection(run):
-    result = run(manifest("v1", "Service", spec={}), manifest("v1", "Pod", "a", spec=pod_spec()))
+    result = run(manifest("v1", "Service", spec={}), pod("a"))
     assert result.exit_code == 1
     assert nodes_of(status_of(result)) == ["a"]
     assert "spec.ports: Required value" in status_of(result)["warnings"][0]
 
 
 def test_duplicate_workload_is_rejected(run):
-    result = run(manifest("v1", "Pod", "a", spec=pod_spec()), manifest("v1", "Pod", "a", spec=pod_spec()))
+    result = run(pod("a"), pod("a"))
     assert "duplicate of the object in" in result.stderr
 
 
@@ -150,7 +148,7 @@ def test_changed_priority_class_value_is_rejected(run):
 
 
 def test_missing_namespace_is_rejected_only_if_namespaces_are_known(run):
-    elsewhere = manifest("v1", "Pod", "a", spec=pod_spec())
+    elsewhere = pod("a")
     elsewhere.obj["metadata"]["namespace"] = "mine"
     result = run(elsewhere)
     assert result.exit_code == 0
@@ -163,7 +161,7 @@ def test_missing_namespace_is_rejected_only_if_namespaces_are_known(run):
 
 
 def test_exported_pod_can_be_previewed(run):
-    exported = manifest("v1", "Pod", "a", spec=pod_spec(ephemeralContainers=[CONTAINER]))
+    exported = pod("a", ephemeralContainers=[CONTAINER])
     exported.obj["metadata"] |= {"resourceVersion": "7", "uid": "x", "deletionTimestamp": "2026-01-01T00:00:00Z"}
     exported.obj["status"] = {"phase": "Running"}
     assert nodes_of(status_of(run(exported))) == ["a"]
