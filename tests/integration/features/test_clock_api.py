@@ -143,11 +143,9 @@ async def test_advance_responds_after_due_timers_have_run(virtual: RawConnection
     response = await virtual("POST", ADVANCE, advance("1m1.5s"))
     assert response.status == 201
     created = response.json()
-    assert (created["kind"], created["spec"], created["metadata"]["name"]) == (
-        "ClockAdvance",
-        {"duration": "1m1.5s"},
-        "cluster",
-    )
+    assert created["kind"] == "ClockAdvance"
+    assert created["spec"] == {"duration": "1m1.5s"}
+    assert created["metadata"]["name"] == "cluster"
     assert created["status"] == {"mode": "Virtual", "now": "2026-01-01T00:01:01.500000Z"}
     assert await elapsed_seconds(virtual) == 61.5
     lease = await virtual_cluster.client.get(LEASES, "kube-node-lease", "esp32-node-01")
@@ -247,7 +245,8 @@ async def test_long_advance_allows_other_requests_and_stops_on_disconnect(
     first = await elapsed_seconds(virtual)
     await eventually(lambda: virtual_cluster.clock.now() - EPOCH > first + 60, "time passes")
     created = await virtual("POST", "/api/v1/namespaces/default/pods", pod("p"))
-    assert (created.status, "nodeName" in created.json()["spec"]) == (201, True)
+    assert created.status == 201
+    assert "nodeName" in created.json()["spec"]
 
     requester.abort()
     await eventually(lambda: not advance_tasks(), "the advance ends")

@@ -20,14 +20,9 @@ async def explain(cluster, kind, name):
     return (await cluster.client.create(EXPLANATIONS, "", body))["status"]
 
 
-def large_deployment():
-    deployment = objects.deployment("web", 2)
-    deployment["spec"]["template"]["spec"]["containers"][0]["resources"] = {"requests": {"memory": "128Mi"}}
-    return deployment
-
-
 async def test_oversized_deployment_gets_the_hint_on_creation_in_why_and_in_the_report(cluster, api):
-    created = await api("POST", "/apis/apps/v1/namespaces/default/deployments", large_deployment())
+    large = objects.sized_deployment("web", 2, "128Mi")
+    created = await api("POST", "/apis/apps/v1/namespaces/default/deployments", large)
     assert HINT in created.header("Warning")
     await cluster.advance(2)
     status = await explain(cluster, "Deployment", "web")
@@ -103,9 +98,8 @@ async def test_not_ready_timeout_applies_to_simulated_boards_and_why_names_the_f
         assert status["summary"] == "NotReady, injected fault stopped, type cardputer"
         assert {"FaultChanged", "LeaseExpired"} <= {cause["reason"] for cause in status["causes"]}
         await cluster.advance(27)
-        assert (
-            "tainted node.kubernetes.io/unreachable:NoExecute" in (await explain(cluster, "Node", WORKER))["problems"]
-        )
+        status = await explain(cluster, "Node", WORKER)
+        assert "tainted node.kubernetes.io/unreachable:NoExecute" in status["problems"]
 
 
 async def test_why_explains_a_failed_and_a_deleted_job(cluster, api):

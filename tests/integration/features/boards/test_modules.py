@@ -11,6 +11,7 @@ from kube32_sim.apiserver.endpoints import node_storage
 from kube32_sim.client import BLOBS, NODES, PODS
 from tests.integration.controllers.kube32_api.helpers import CONTROL_PLANE, WORKER, also_strict, set_fault, wasm_pod
 from tests.support import objects
+from tests.support.rbac import grant_to_user, rule
 from tests.support.wire import connected
 
 POD_PATH = "/api/v1/namespaces/default/pods"
@@ -130,21 +131,10 @@ async def test_storage_requires_permission_for_the_verb_and_the_node(tmp_path):
             methods = ("PUT", "GET", "DELETE")
             return [(await api(method, path, b"x", Authorization="Bearer ann")).status for method in methods]
 
-        async def grant(name, **rule):
-            rbac = "/apis/rbac.authorization.k8s.io/v1"
-            role = {"metadata": {"name": name}, "rules": [{"apiGroups": [""], **rule}]}
-            binding = {
-                "metadata": {"name": name},
-                "roleRef": {"apiGroup": "rbac.authorization.k8s.io", "kind": "ClusterRole", "name": name},
-                "subjects": [{"kind": "User", "name": "ann"}],
-            }
-            for plural, body in (("clusterroles", role), ("clusterrolebindings", binding)):
-                assert (await api("POST", f"{rbac}/{plural}", body, Authorization="Bearer admin")).status == 201
-
         assert (await api("GET", STORAGE)).status in (401, 403)
-        await grant("nodes", resources=["nodes"], verbs=["*"])
+        await grant_to_user(cluster.client, "ann", rule("*", "nodes"))
         assert await try_verbs(f"{STORAGE}/a") == [403, 403, 403]
-        await grant("upload", resources=["nodes/proxy"], resourceNames=[WORKER], verbs=["update"])
+        await grant_to_user(cluster.client, "ann", rule("update", "nodes/proxy", names=WORKER))
         assert await try_verbs(f"{STORAGE}/a") == [201, 403, 403]
         other = f"{CONTROL_PLANE}/proxy/storage/a"
         assert await try_verbs(f"/api/v1/nodes/{other}") == [403, 403, 403]

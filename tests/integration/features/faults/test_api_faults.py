@@ -21,13 +21,15 @@ from kube32_sim.kubelet.node_types import get_builtin_node_types
 from kube32_sim.options import HeartbeatConfig, OptionError
 from tests.support.faults import SCENARIO, SCENARIOS, rule, scenario
 from tests.support.loop_time import skip_time
-from tests.support.objects import MAPS
+from tests.support.objects import MAPS, pod
 from tests.support.stores import check_consistency
 from tests.support.waiting import NEVER, Stopwatch, eventually
 from tests.support.wire import RawConnection, RawResponse, connected
 
 MAPS_PATH = "/api/v1/namespaces/default/configmaps"
 FAULT_HEADER = "Sim-Kube32-Fault"
+BARE = {"nodes": 0, "controllers": "none", "profile": "kubernetes"}
+INITIAL_EVENTS = "&sendInitialEvents=true&allowWatchBookmarks=true&resourceVersionMatch=NotOlderThan"
 
 
 @pytest_asyncio.fixture
@@ -37,11 +39,9 @@ async def other(bare: Cluster) -> AsyncIterator[RawConnection]:
         yield opened
 
 
-async def set_faults(wire: RawConnection, *rules: JsonObject, seed: int = 0) -> JsonObject:
+async def set_faults(wire: RawConnection, *rules: JsonObject, seed: int = 0) -> None:
     response = await wire("PUT", SCENARIO, scenario(*rules, seed=seed))
     assert response.status == 200, response.body
-    obj: JsonObject = response.json()
-    return obj
 
 
 async def create(wire: RawConnection, name: str) -> RawResponse:
@@ -75,7 +75,8 @@ async def test_patch_updates_scenario_and_resets_counters(wire: RawConnection) -
     applied = await wire(
         "PATCH", f"{SCENARIO}?fieldManager=x", scenario(rule()), Content_Type="application/apply-patch+yaml"
     )
-    assert (applied.status, "server-side apply" in applied.json()["message"]) == (415, True)
+    assert applied.status == 415
+    assert "server-side apply" in applied.json()["message"]
 
 
 async def test_dry_run_does_not_change_scenario(wire: RawConnection) -> None:
@@ -94,7 +95,8 @@ async def test_invalid_scenario_is_rejected_with_field_path(wire: RawConnection,
     (cause,) = rejected.json()["details"]["causes"]
     assert cause["field"] == "spec.rules[1].effect.status"
     unknown = await wire(method, path, scenario(rule(bogus=0.5)))
-    assert (unknown.status, 'unknown field "spec.rules[0].bogus"' in unknown.json()["message"]) == (400, True)
+    assert unknown.status == 400
+    assert 'unknown field "spec.rules[0].bogus"' in unknown.json()["message"]
     assert (await wire("GET", SCENARIO)).status == 404
 
 
@@ -238,7 +240,8 @@ async def test_latency_uses_real_time_with_virtual_clock(virtual_cluster: Cluste
             stopwatch = Stopwatch()
             response = await send()
             assert stopwatch.reached(0.06)
-            assert (response.status < 300, response.header(FAULT_HEADER)) == (True, "late")
+            assert response.status < 300
+            assert response.header(FAULT_HEADER) == "late"
         assert virtual_cluster.clock.now() == pytest.approx(1767225600.0)
 
 
@@ -281,7 +284,7 @@ async def test_injected_410_ends_watch_with_error_event(wire: RawConnection, oth
     revision = (await create(wire, "a")).json()["metadata"]["resourceVersion"]
     await set_faults(wire, rule("compacted", {"status": 410}, {"verbs": ["watch"]}))
     response = await other("GET", f"{MAPS_PATH}?watch=1&resourceVersion={revision}")
-    (event,) = [response.json()]
+    event = response.json()
     assert (response.status, response.header(FAULT_HEADER), event["type"]) == (200, "compacted", "ERROR")
     assert (event["object"]["code"], event["object"]["reason"]) == (410, "Expired")
     assert event["object"]["message"].startswith("too old resource version: ")
@@ -306,8 +309,7 @@ async def test_watch_event_limit_counts_live_events(
 ) -> None:
     await set_faults(wire, rule("cut", {"watch": {"afterEvents": 3, "ending": ending}}))
     seen = []
-    async for event in await other.watch(f"{MAPS_PATH}?watch=1&sendInitialEvents=true&allowWatchBookmarks=true"
-                                   "&resourceVersionMatch=NotOlderThan"):  # fmt: skip
+    async for event in await other.watch(f"{MAPS_PATH}?watch=1{INITIAL_EVENTS}"):
         seen.append(event)
         if event["type"] == "BOOKMARK":
             for number in range(5):
@@ -323,7 +325,7 @@ async def test_watch_and_after_write_faults_work_with_sqlite(tmp_path: Path, end
     """SQLite delivers events in a later event loop iteration, once they are durable."""
     store = f"sqlite:{tmp_path / 'store'}"
     async with (
-        Cluster(nodes=0, controllers="none", profile="kubernetes", store=store) as cluster,
+        Cluster(**BARE, store=store) as cluster,
         connected(cluster.port) as wire,
         connected(cluster.port) as other,
     ):
@@ -410,8 +412,7 @@ async def test_incomplete_initial_events_get_no_end_bookmark(wire: RawConnection
     for name in ("a", "b"):
         await create(wire, name)
     await set_faults(wire, rule("cut", {"watch": limit}))
-    query = "&allowWatchBookmarks=true&sendInitialEvents=true&resourceVersionMatch=NotOlderThan"
-    assert [event["type"] for event in await collect_events(wire, query)] == ["ADDED"]
+    assert [event["type"] for event in await collect_events(wire, INITIAL_EVENTS)] == ["ADDED"]
 
 
 async def test_outage_ends_streams_and_fails_requests_until_it_is_over(
@@ -458,9 +459,10 @@ async def test_outage_spares_clients_that_its_rule_does_not_select(
 
 async def test_drop_bookmarks_keeps_initial_events_end_bookmark(wire: RawConnection, other: RawConnection) -> None:
     await create(wire, "a")
-    query = "&allowWatchBookmarks=true&timeoutSeconds=1&sendInitialEvents=true&resourceVersionMatch=NotOlderThan"
+    query = f"{INITIAL_EVENTS}&timeoutSeconds=1"
     usual = [event["type"] for event in await collect_events(other, query)]
-    assert (usual[:2], len(usual) > 2) == (["ADDED", "BOOKMARK"], True)
+    assert usual[:2] == ["ADDED", "BOOKMARK"]
+    assert len(usual) > 2
     await set_faults(wire, rule("quiet", {"watch": {"dropBookmarks": True}}))
     assert [event["type"] for event in await collect_events(other, query)] == ["ADDED", "BOOKMARK"]
 
@@ -480,7 +482,8 @@ async def test_watch_fault_does_not_affect_other_watchers(
 
 async def test_unauthorized_user_cannot_set_scenario(wire: RawConnection) -> None:
     rejected = await wire("PUT", SCENARIO, scenario(rule()), Impersonate_User="bob")
-    assert (rejected.status, "faultscenarios.sim.kube32.io" in rejected.json()["message"]) == (403, True)
+    assert rejected.status == 403
+    assert "faultscenarios.sim.kube32.io" in rejected.json()["message"]
 
 
 async def test_transcript_records_requests_with_malformed_user_agents(
@@ -494,34 +497,27 @@ async def test_transcript_records_requests_with_malformed_user_agents(
     await other.send(b"GET %b/%%ff%%00 HTTP/1.1\r\nHost: localhost\r\n\r\n" % MAPS_PATH.encode())
     assert (await other.read_response()).status in (400, 503)
     response = await wire("GET", SCENARIO)
-    assert (response.status, len(response.json()["status"]["transcript"]) >= 4) == (200, True)
+    assert response.status == 200
+    assert len(response.json()["status"]["transcript"]) >= 4
 
 
 async def test_http_kubelet_recovers_from_faults() -> None:
     async with Cluster(nodes=0, reconcile_interval=0.1) as cluster:
-        kubelets_only = {"userAgents": ["kubelet/*"]}
+        kubelets = {"userAgents": ["kubelet/*"]}
         cluster.faults.set(
             scenario(
-                rule("broken", {"status": 500}, {**kubelets_only, "verbs": ["create", "update", "patch"]}, times=1),
-                rule(
-                    "lost", {"status": 504, "when": "After"}, {**kubelets_only, "verbs": ["create", "patch"]}, times=2
-                ),
-                rule("reset", {"reset": True}, {**kubelets_only, "verbs": ["list"]}, times=1),
-                rule("cut", {"watch": {"afterEvents": 1, "after": "300ms", "ending": "Expired"}}, kubelets_only),
+                rule("broken", {"status": 500}, {**kubelets, "verbs": ["create", "update", "patch"]}, times=1),
+                rule("lost", {"status": 504, "when": "After"}, {**kubelets, "verbs": ["create", "patch"]}, times=2),
+                rule("reset", {"reset": True}, {**kubelets, "verbs": ["list"]}, times=1),
+                rule("cut", {"watch": {"afterEvents": 1, "after": "300ms", "ending": "Expired"}}, kubelets),
             )
         )
         async with HttpClient(cluster.access, program="kubelet") as client:
-            kubelet = Kubelet(
-                client,
-                cluster.clock,
-                IdGenerator(1),
-                "esp32-node-01",
-                get_builtin_node_types()["esp32-s3"],
-                HeartbeatConfig(report_interval=0.5),
-            )
+            board = get_builtin_node_types()["esp32-s3"]
+            heartbeat = HeartbeatConfig(report_interval=0.5)
+            kubelet = Kubelet(client, cluster.clock, IdGenerator(1), "esp32-node-01", board, heartbeat)
             kubelet.start()
-            pod = {"metadata": {"name": "p"}, "spec": {"containers": [{"name": "c", "image": "i"}]}}
-            await cluster.client.create(PODS, "default", pod)
+            await cluster.client.create(PODS, "default", pod("p"))
 
             def is_running() -> bool:
                 stored = cluster.store.get(("", "pods"), "default/p")
@@ -537,8 +533,7 @@ async def test_http_kubelet_recovers_from_faults() -> None:
 async def test_in_process_controllers_and_kubelets_are_exempt() -> None:
     async with Cluster(nodes=1, clock="virtual") as cluster:
         cluster.faults.set(scenario(rule(effect={"status": 500})))
-        pod = {"metadata": {"name": "p"}, "spec": {"containers": [{"name": "c", "image": "i"}]}}
-        await cluster.client.create(PODS, "default", pod)
+        await cluster.client.create(PODS, "default", pod("p"))
         await cluster.advance(60)
         assert (await cluster.client.get(PODS, "default", "p"))["status"]["phase"] == "Running"
         status = next(iter(cluster.faults.list_objects()))["status"]
@@ -556,16 +551,13 @@ async def test_python_api_sets_and_clears_faults(bare: Cluster, wire: RawConnect
 async def test_faults_option_loads_file_at_startup(tmp_path: Any) -> None:
     file = tmp_path / "faults.yaml"
     file.write_text(json.dumps(scenario(rule("a"))))
-    async with (
-        Cluster(nodes=0, controllers="none", profile="kubernetes", faults=file) as cluster,
-        connected(cluster.port) as wire,
-    ):
+    async with Cluster(**BARE, faults=file) as cluster, connected(cluster.port) as wire:
         assert (await wire("GET", MAPS_PATH)).header(FAULT_HEADER) == "a"
     file.write_text(file.read_text().replace("503", "302"))
     with pytest.raises(OptionError, match=r"--faults .*: spec.rules\[0\].effect.status: Unsupported value: 302"):
-        await Cluster(nodes=0, controllers="none", profile="kubernetes", faults=file).start()
+        await Cluster(**BARE, faults=file).start()
     with pytest.raises(OptionError, match=r"--faults .*missing: No such file"):
-        await Cluster(nodes=0, controllers="none", profile="kubernetes", faults=tmp_path / "missing").start()
+        await Cluster(**BARE, faults=tmp_path / "missing").start()
 
 
 async def run_requests(seed: int) -> tuple[list[int], JsonObject]:
@@ -575,7 +567,7 @@ async def run_requests(seed: int) -> tuple[list[int], JsonObject]:
         rule("lost", {"status": 500, "when": "After"}, {"resources": ["configmaps"]}, probability=0.3),
         rule("busy", {"status": 429}, {"userAgents": ["teller/*"]}, every=5),
     )
-    async with Cluster(nodes=0, controllers="none", profile="kubernetes", clock="virtual", seed=1) as cluster:
+    async with Cluster(**BARE, clock="virtual", seed=1) as cluster:
         async with connected(cluster.port) as wire:
             await set_faults(wire, *rules, seed=seed)
             statuses = []

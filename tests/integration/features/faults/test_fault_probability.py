@@ -91,11 +91,9 @@ def test_transcript_is_bounded_and_counts_dropped_entries() -> None:
     for _ in range(MAX_TRANSCRIPT_ENTRIES + 5):
         scenario.evaluate(REQUEST, "/p" * 10_000)
     status = scenario.build_status()
-    assert (len(status["transcript"]), status["forgotten"], status["requests"]) == (
-        MAX_TRANSCRIPT_ENTRIES,
-        5,
-        MAX_TRANSCRIPT_ENTRIES + 5,
-    )
+    assert len(status["transcript"]) == MAX_TRANSCRIPT_ENTRIES
+    assert status["forgotten"] == 5
+    assert status["requests"] == MAX_TRANSCRIPT_ENTRIES + 5
     assert status["transcript"][0]["n"] == 6
     assert all(len(str(fault)) < 1500 for fault in status["transcript"])
 
@@ -129,9 +127,8 @@ def test_same_seed_and_requests_produce_same_faults(
     requests: list[RequestAttributes], seed: int, rules: list[JsonObject]
 ) -> None:
     first, second = start_scenario(*rules, seed=seed), start_scenario(*rules, seed=seed)
-    assert [first.evaluate(request, "/p") for request in requests] == [
-        second.evaluate(request, "/p") for request in requests
-    ]
+    for request in requests:
+        assert first.evaluate(request, "/p") == second.evaluate(request, "/p")
     status = first.build_status()
     assert status == second.build_status()
     assert sum(counts["hit"] for counts in status["rules"]) == len(status["transcript"])

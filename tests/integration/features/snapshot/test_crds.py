@@ -13,29 +13,21 @@ from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import Resource
 from kube32_sim.options import CommandError
+from tests.support.crds import definition_manifest, object_schema, version
 from tests.support.snapshots import load_objects
 
 THINGS = Resource("example.com", "v1", "things")
-SCHEMA = {"type": "object", "properties": {"spec": {"type": "object", "properties": {"size": {"type": "integer"}}}}}
+SCHEMA = object_schema(spec=object_schema(size={"type": "integer"}))
 SCALE = {"specReplicasPath": ".spec.size", "statusReplicasPath": ".status.size"}
 COLUMN = {"name": "Size", "type": "integer", "jsonPath": ".spec.size"}
-DEFINITION: JsonObject = {
-    "apiVersion": "apiextensions.k8s.io/v1",
-    "kind": "CustomResourceDefinition",
-    "metadata": {"name": "things.example.com"},
-    "spec": {
-        "group": "example.com",
-        "scope": "Namespaced",
-        "names": {"plural": "things", "singular": "thing", "kind": "Thing", "listKind": "ThingList"},
-        "versions": [
-            {
-                "name": "v1", "served": True, "storage": True, "schema": {"openAPIV3Schema": SCHEMA},
-                "subresources": {"status": {}, "scale": SCALE},
-                "additionalPrinterColumns": [COLUMN], "selectableFields": [{"jsonPath": ".spec.size"}],
-            },
-        ],
-    },
-}  # fmt: skip
+VERSION = version(
+    schema=SCHEMA,
+    subresources={"status": {}, "scale": SCALE},
+    additionalPrinterColumns=[COLUMN],
+    selectableFields=[{"jsonPath": ".spec.size"}],
+)
+DEFINITION = definition_manifest("things", "Thing", VERSION)
+DEFINITION["spec"]["names"] |= {"singular": "thing", "listKind": "ThingList"}
 THING = {"apiVersion": "example.com/v1", "kind": "Thing", "metadata": {"name": "a", "namespace": "default"}}
 EMPTY_NAMES = {"kind": "", "plural": ""}
 FULL_NAMES = DEFINITION["spec"]["names"]
@@ -54,15 +46,14 @@ FULL_NAMES = DEFINITION["spec"]["names"]
         {"acceptedNames": FULL_NAMES, "storedVersions": ["v1"]},
     ],
 )
-async def test_crd_and_its_objects_load_with_any_status(status: JsonObject | None) -> None:
+async def test_crd_and_its_objects_load_with_any_status(cluster: Cluster, status: JsonObject | None) -> None:
     definition = deepcopy(DEFINITION) if status is None else {**deepcopy(DEFINITION), "status": status}
     objects = [definition, THING]
-    async with Cluster(nodes=0, port=0, clock="virtual") as cluster:
-        dry_run = await load_objects(cluster, objects, dry_run=True)
-        assert (dry_run.loaded, dry_run.notes) == (2, [])
-        result = await load_objects(cluster, objects)
-        assert (result.loaded, result.notes) == (2, [])
-        assert [item["metadata"]["name"] for item in (await cluster.client.list(THINGS, "default")).items] == ["a"]
+    dry_run = await load_objects(cluster, objects, dry_run=True)
+    assert (dry_run.loaded, dry_run.notes) == (2, [])
+    result = await load_objects(cluster, objects)
+    assert (result.loaded, result.notes) == (2, [])
+    assert [item["metadata"]["name"] for item in (await cluster.client.list(THINGS, "default")).items] == ["a"]
 
 
 def corruptions(value: Any, path: tuple[Any, ...] = ()) -> Iterator[tuple[tuple[Any, ...], Any]]:
@@ -83,15 +74,14 @@ def corruptions(value: Any, path: tuple[Any, ...] = ()) -> Iterator[tuple[tuple[
 
 
 @pytest.mark.slow
-async def test_malformed_crd_fails_with_clean_error() -> None:
+async def test_malformed_crd_fails_with_clean_error(cluster: Cluster) -> None:
     errors: dict[str, str] = {}
-    async with Cluster(nodes=0, port=0, clock="virtual") as cluster:
-        for location, definition in corruptions(DEFINITION):
-            try:
-                await load_objects(cluster, [definition, THING], dry_run=True)
-            except CommandError as error:
-                errors[str(location)] = str(error)
-            except ApiError as error:
-                errors[str(location)] = f"{error.code} {error.message}"
+    for location, definition in corruptions(DEFINITION):
+        try:
+            await load_objects(cluster, [definition, THING], dry_run=True)
+        except CommandError as error:
+            errors[str(location)] = str(error)
+        except ApiError as error:
+            errors[str(location)] = f"{error.code} {error.message}"
     assert len(errors) > 100
     assert not [(location, text) for location, text in errors.items() if "nothing was loaded" not in text]

@@ -74,22 +74,15 @@ async def test_reused_encoding_matches_normal_create(cluster: Cluster, prepared:
     assert stored.raw == expected.raw
     assert stored.get_raw_metadata() == expected.get_raw_metadata()
     assert orjson.loads(stored.get_raw_metadata())["uid"] == UID
-    assert (stored.get_attributes(), stored.namespace, stored.name) == (
-        expected.get_attributes(),
-        expected.namespace,
-        expected.name,
-    )
+    assert stored.get_attributes() == expected.get_attributes()
+    assert stored.namespace == expected.namespace
+    assert stored.name == expected.name
     check_consistency(cluster.store)  # type: ignore[attr-defined]
 
 
 async def test_identical_labels_are_shared(cluster: Cluster) -> None:
-    await load_objects(
-        cluster,
-        [
-            namespaced_config_map("a", uid=UID, labels={"a": "b"}),
-            namespaced_config_map("b", uid=OTHER, labels={"a": "b"}),
-        ],
-    )
+    labeled = [namespaced_config_map(name, uid=uid, labels={"a": "b"}) for name, uid in (("a", UID), ("b", OTHER))]
+    await load_objects(cluster, labeled)
     first, second = (cluster.store.get(MAPS, f"default/{name}") for name in "ab")
     assert first is not None
     assert second is not None
@@ -103,15 +96,7 @@ async def test_identical_labels_are_shared(cluster: Cluster) -> None:
         (namespaced_config_map("a", uid=UID, ownerReferences=[owner_reference("gone", OTHER)]), {}),
         (exported_pod(ownerReferences=[{**owner_reference("b", OTHER), "kind": "ReplicaSet"}]), {"complete": True}),
         ({"apiVersion": "v1", "kind": "Node", "metadata": {"name": "a", "uid": UID}}, {}),
-        (
-            {
-                "apiVersion": "v1",
-                "kind": "Service",
-                "metadata": {"name": "a", "namespace": "default", "uid": UID},
-                "spec": {"ports": [{"port": 80}]},
-            },
-            {},
-        ),
+        (objects.with_metadata(objects.service_manifest(), name="a", namespace="default", uid=UID), {}),
     ],
 )
 async def test_objects_that_may_need_changes_are_decoded(

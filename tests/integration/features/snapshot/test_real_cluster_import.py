@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-from collections.abc import AsyncIterator
 from pathlib import Path
 
 import pytest
@@ -13,19 +12,13 @@ from kube32_sim import Cluster
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import DEPLOYMENTS, EVENTS, NODES, PODS, SERVICES, Resource
+from tests.integration.features.preview.exports import write_export
+from tests.support.faults import set_node_fault
+from tests.support.objects import MAPS
 from tests.support.snapshots import KIND, load_files
 
 OVENS = Resource("example.com", "v1", "ovens")
-CONFIG_MAPS = Resource("", "v1", "configmaps")
 ADDRESSES = Resource("networking.k8s.io", "v1", "ipaddresses")
-KIND_EXPORT = Path(KIND).read_text()
-FAULT = "sim.kube32.io/fault"
-
-
-@pytest.fixture
-async def cluster() -> AsyncIterator[Cluster]:
-    async with Cluster(nodes=0, clock="virtual") as cluster:
-        yield cluster
 
 
 async def placements(cluster: Cluster) -> dict[str, tuple[str, str]]:
@@ -80,10 +73,8 @@ async def test_imported_pods_stay_on_their_nodes(cluster: Cluster) -> None:
     web = await cluster.client.get(DEPLOYMENTS, "shop", "web")
     assert web["status"]["updatedReplicas"] == web["status"]["availableReplicas"] == 3
     assert web["metadata"]["annotations"]["deployment.kubernetes.io/revision"] == "2"
-    restarts = [
-        status["restartCount"] for status in (await pod_status(cluster, "web-6b7f8d9c5-aaaaa"))["containerStatuses"]
-    ]
-    assert restarts == [1]
+    (container,) = (await pod_status(cluster, "web-6b7f8d9c5-aaaaa"))["containerStatuses"]
+    assert container["restartCount"] == 1
 
 
 async def pod_status(cluster: Cluster, name: str) -> JsonObject:
@@ -91,10 +82,14 @@ async def pod_status(cluster: Cluster, name: str) -> JsonObject:
     return status
 
 
+def read_kind_export() -> list[JsonObject]:
+    return yaml.safe_load(Path(KIND).read_text())["items"]
+
+
 async def test_pods_are_rescheduled_when_imported_node_fails(cluster: Cluster) -> None:
     await load_files(cluster, KIND)
     before = await placements(cluster)
-    await cluster.client.patch(NODES, "", "kind-worker", {"metadata": {"annotations": {FAULT: "stopped"}}})
+    await set_node_fault(cluster.client, "kind-worker", "stopped")
     await cluster.advance("325s")
     assert await placements(cluster) == before
     await cluster.advance("15s")
@@ -107,7 +102,7 @@ async def test_pods_are_rescheduled_when_imported_node_fails(cluster: Cluster) -
 
 async def test_not_ready_node_recovers_when_fault_is_cleared(cluster: Cluster) -> None:
     await load_files(cluster, KIND)
-    await cluster.client.patch(NODES, "", "kind-worker3", {"metadata": {"annotations": {FAULT: None}}})
+    await set_node_fault(cluster.client, "kind-worker3", None)
     await cluster.advance("30s")
     node = await cluster.client.get(NODES, "", "kind-worker3")
     assert (await readiness(cluster))["kind-worker3"] == "True"
@@ -163,10 +158,10 @@ async def test_custom_resources_keep_spec_and_status(cluster: Cluster) -> None:
 async def test_terminating_object_waits_for_its_finalizer(cluster: Cluster) -> None:
     await load_files(cluster, KIND)
     await cluster.advance("5m")
-    held = await cluster.client.get(CONFIG_MAPS, "shop", "held")
+    held = await cluster.client.get(MAPS, "shop", "held")
     assert held["metadata"]["deletionTimestamp"] == "2026-03-02T10:00:00Z"
-    await cluster.client.patch(CONFIG_MAPS, "shop", "held", {"metadata": {"finalizers": None}})
-    assert "held" not in [item["metadata"]["name"] for item in (await cluster.client.list(CONFIG_MAPS)).items]
+    await cluster.client.patch(MAPS, "shop", "held", {"metadata": {"finalizers": None}})
+    assert "held" not in [item["metadata"]["name"] for item in (await cluster.client.list(MAPS)).items]
 
 
 async def test_leave_nodes_option_starts_no_kubelets(cluster: Cluster) -> None:
@@ -179,18 +174,9 @@ async def test_leave_nodes_option_starts_no_kubelets(cluster: Cluster) -> None:
     assert "kind-worker" in involved
 
 
-@pytest.fixture
-def partial_snapshot(tmp_path: Path) -> str:
-    """Write a snapshot that contains only pods and nodes."""
-    snapshot = yaml.safe_load(Path(KIND).read_text())
-    snapshot["items"] = [item for item in snapshot["items"] if item["kind"] in ("Pod", "Node")]
-    file = tmp_path / "part.yaml"
-    file.write_text(yaml.safe_dump(snapshot))
-    return str(file)
-
-
-async def test_pods_with_missing_owners_survive_partial_import(cluster: Cluster, partial_snapshot: str) -> None:
-    result = await load_files(cluster, partial_snapshot)
+async def test_pods_with_missing_owners_survive_partial_import(cluster: Cluster, tmp_path: Path) -> None:
+    items = [item for item in read_kind_export() if item["kind"] in ("Pod", "Node")]
+    result = await load_files(cluster, write_export(tmp_path / "export.json", items))
     assert "Pod: dropped 9 dangling owner references" in result.notes
     assert "created namespaces that are missing from the snapshot: shop" in result.notes
     before = await placements(cluster)
@@ -201,12 +187,9 @@ async def test_pods_with_missing_owners_survive_partial_import(cluster: Cluster,
 @pytest.mark.sample(1)
 @pytest.mark.parametrize("omitted", ["", "ReplicaSet"])
 async def test_kubernetes_profile_keeps_imported_pods_in_replica_sets(omitted: str, tmp_path: Path) -> None:
-    documents = yaml.safe_load_all(KIND_EXPORT)
-    items = [item for document in documents for item in document.get("items", [document]) if item["kind"] != omitted]
-    file = tmp_path / "export.json"
-    file.write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": items}))
+    items = [item for item in read_kind_export() if item["kind"] != omitted]
     async with Cluster(profile="kubernetes", nodes=0, clock="virtual") as cluster:
-        await load_files(cluster, str(file))
+        await load_files(cluster, write_export(tmp_path / "export.json", items))
         await cluster.advance(10)
         pods = (await cluster.client.list(PODS, label_selector="pod-template-hash")).items
     assert [pod["metadata"]["ownerReferences"][0]["kind"] for pod in pods] == ["ReplicaSet"] * 5

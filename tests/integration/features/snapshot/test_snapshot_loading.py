@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
-from collections.abc import AsyncIterator
 from inspect import getclosurevars
 from typing import Any
 
@@ -13,31 +11,32 @@ from kube32_sim import Cluster
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.sim import GROUP
-from kube32_sim.client import NAMESPACES, PODS, Resource
+from kube32_sim.client import NAMESPACES, PODS, SERVICES
 from kube32_sim.client.http import HttpClient
 from kube32_sim.features.snapshot.importer import resource
 from kube32_sim.options import CommandError
-from tests.support.http import Http
-from tests.support.objects import namespaced_config_map
+from tests.support.objects import MAPS, manifest, named_pod, namespaced_config_map, service, with_kind, with_metadata
 from tests.support.servers import CLONE
 from tests.support.snapshots import load_files, load_objects, owner_reference
 from tests.support.stores import check_consistency
 from tests.support.waiting import eventually
+from tests.support.wire import connected
 
-CONFIG_MAPS = Resource("", "v1", "configmaps")
 PATH = "/apis/sim.kube32.io/v1alpha1/snapshots"
 UID, OTHER = "11111111-2222-4333-8444-555555555555", "66666666-7777-4888-8999-000000000000"
+UNNAMED_CONTAINER = {"spec": {"containers": [{"image": "x"}]}}
 
 
-@pytest.fixture
-async def cluster() -> AsyncIterator[Cluster]:
-    async with Cluster(nodes=0, clock="virtual") as cluster:
-        yield cluster
+async def get_config_map(cluster: Cluster, name: str) -> JsonObject:
+    return await cluster.client.get(MAPS, "default", name)
 
 
-async def find_config_map(cluster: Cluster, name: str) -> JsonObject | None:
-    items = (await cluster.client.list(CONFIG_MAPS, "default")).items
-    return next((obj for obj in items if obj["metadata"]["name"] == name), None)
+def has_config_map(cluster: Cluster, name: str) -> bool:
+    return cluster.store.get(MAPS.group_resource, f"default/{name}") is not None
+
+
+def in_default_namespace(obj: JsonObject) -> JsonObject:
+    return with_metadata(obj, namespace="default")
 
 
 @pytest.mark.sample(4)
@@ -53,17 +52,9 @@ async def find_config_map(cluster: Cluster, name: str) -> JsonObject | None:
         (namespaced_config_map("a") | {"data": {"a": 7}}, "ConfigMap default/a: json: cannot unmarshal number"),
         (namespaced_config_map("a") | {"data": {"a": "x" * 1_600_000}}, "--max-object-bytes"),
         (namespaced_config_map("a", creationTimestamp="today"), "today"),
+        (in_default_namespace(manifest("Pod", "a", spec={})), "spec.containers: Required value"),
         (
-            {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "a", "namespace": "default"}, "spec": {}},
-            "spec.containers: Required value",
-        ),
-        (
-            {
-                "apiVersion": "apps/v1",
-                "kind": "Deployment",
-                "metadata": {"name": "a", "namespace": "default"},
-                "spec": {"template": {"spec": {"containers": [{"image": "x"}]}}},
-            },
+            in_default_namespace(manifest("Deployment", "a", spec={"template": UNNAMED_CONTAINER})),
             "spec.template.spec.containers[0].name: Required value",
         ),
         (
@@ -96,9 +87,7 @@ async def test_invalid_container_behavior_aborts_the_load(cluster: Cluster) -> N
 
 async def test_load_reports_every_invalid_object(cluster: Cluster) -> None:
     with pytest.raises(CommandError) as caught:
-        await load_objects(
-            cluster, [namespaced_config_map("A"), namespaced_config_map("fine"), namespaced_config_map("B")]
-        )
+        await load_objects(cluster, map(namespaced_config_map, ("A", "fine", "B")))
     assert [line.partition(":")[0] for line in str(caught.value).splitlines()] == [
         "test.jsonl, line 1",
         "test.jsonl, line 3",
@@ -114,59 +103,51 @@ async def test_duplicate_names_and_uids_are_rejected(cluster: Cluster) -> None:
 
 
 async def test_existing_object_aborts_the_load(cluster: Cluster) -> None:
-    await cluster.client.create(CONFIG_MAPS, "default", namespaced_config_map("old"))
+    await cluster.client.create(MAPS, "default", namespaced_config_map("old"))
     with pytest.raises(CommandError, match=r"test.jsonl, line 2: ConfigMap default/old already exists"):
         await load_objects(cluster, [namespaced_config_map("new"), namespaced_config_map("old")])
-    assert await find_config_map(cluster, "new") is None
+    assert not has_config_map(cluster, "new")
 
 
 async def test_skip_keeps_existing_object_and_remaps_owner_references(cluster: Cluster) -> None:
-    old = await cluster.client.create(CONFIG_MAPS, "default", namespaced_config_map("owner") | {"data": {"old": "1"}})
+    old = await cluster.client.create(MAPS, "default", namespaced_config_map("owner") | {"data": {"old": "1"}})
     child = namespaced_config_map("child", ownerReferences=[owner_reference("owner", UID)])
     result = await load_objects(cluster, [child, namespaced_config_map("owner", uid=UID)], on_conflict="Skip")
     assert result.notes == ["ConfigMap: skipped 1 existing object"]
-    owner, loaded = await find_config_map(cluster, "owner"), await find_config_map(cluster, "child")
+    owner, loaded = await get_config_map(cluster, "owner"), await get_config_map(cluster, "child")
     assert owner == old
-    assert loaded is not None
     assert loaded["metadata"]["ownerReferences"][0]["uid"] == old["metadata"]["uid"]
     await cluster.advance("1m")
-    assert await find_config_map(cluster, "child") == loaded
+    assert await get_config_map(cluster, "child") == loaded
 
 
 async def test_skip_assigns_distinct_uids_to_objects_without_one(cluster: Cluster) -> None:
-    old = await cluster.client.create(CONFIG_MAPS, "default", namespaced_config_map("old"))
-    await load_objects(
-        cluster,
-        [namespaced_config_map("old"), namespaced_config_map("a"), namespaced_config_map("b")],
-        on_conflict="Skip",
-    )
-    loaded = [await find_config_map(cluster, name) for name in ("a", "b")]
-    assert len({old["metadata"]["uid"], *(obj["metadata"]["uid"] for obj in loaded if obj is not None)}) == 3
+    old = await cluster.client.create(MAPS, "default", namespaced_config_map("old"))
+    await load_objects(cluster, map(namespaced_config_map, ("old", "a", "b")), on_conflict="Skip")
+    loaded = [await get_config_map(cluster, name) for name in ("a", "b")]
+    assert len({old["metadata"]["uid"], *(obj["metadata"]["uid"] for obj in loaded)}) == 3
 
 
 async def test_replace_overwrites_existing_object(cluster: Cluster) -> None:
-    await cluster.client.create(CONFIG_MAPS, "default", namespaced_config_map("old") | {"data": {"old": "1"}})
+    await cluster.client.create(MAPS, "default", namespaced_config_map("old") | {"data": {"old": "1"}})
     result = await load_objects(cluster, [namespaced_config_map("old", uid=UID)], on_conflict="Replace")
     assert (result.loaded, result.replaced) == (1, 1)
-    loaded = await find_config_map(cluster, "old")
-    assert loaded is not None
+    loaded = await get_config_map(cluster, "old")
     assert (loaded["metadata"]["uid"], loaded["data"]) == (UID, {"a": "b"})
     second_result = await load_objects(
         cluster, [namespaced_config_map("old", uid=UID) | {"data": {"new": "1"}}], on_conflict="Replace"
     )
     assert second_result.replaced == 1
-    assert (await find_config_map(cluster, "old") or {})["data"] == {"new": "1"}
+    assert (await get_config_map(cluster, "old"))["data"] == {"new": "1"}
     check_consistency(cluster.store)  # type: ignore[attr-defined]
 
 
 async def test_colliding_uid_is_remapped(cluster: Cluster) -> None:
-    taken = await cluster.client.create(CONFIG_MAPS, "default", namespaced_config_map("old"))
+    taken = await cluster.client.create(MAPS, "default", namespaced_config_map("old"))
     uid = taken["metadata"]["uid"]
     child = namespaced_config_map("child", ownerReferences=[owner_reference("new", uid)])
     await load_objects(cluster, [child, namespaced_config_map("new", uid=uid)])
-    new, loaded = await find_config_map(cluster, "new"), await find_config_map(cluster, "child")
-    assert new is not None
-    assert loaded is not None
+    new, loaded = await get_config_map(cluster, "new"), await get_config_map(cluster, "child")
     assert loaded["metadata"]["ownerReferences"][0]["uid"] == new["metadata"]["uid"] != uid
     check_consistency(cluster.store)  # type: ignore[attr-defined]
 
@@ -178,15 +159,15 @@ async def test_missing_owner_references_are_dropped_only_for_partial_snapshots(c
     garbage = namespaced_config_map("garbage", ownerReferences=[owner_reference("gone", OTHER)])
     await load_objects(cluster, [garbage], {"complete": True, "foreign": False})
     await cluster.advance("1m")
-    assert await find_config_map(cluster, "child") is not None
-    assert await find_config_map(cluster, "garbage") is None
+    assert has_config_map(cluster, "child")
+    assert not has_config_map(cluster, "garbage")
 
 
 async def test_dependent_listed_before_owner_is_not_garbage_collected(cluster: Cluster) -> None:
     child = namespaced_config_map("child", ownerReferences=[owner_reference("owner", UID)])
     await load_objects(cluster, [child, namespaced_config_map("owner", uid=UID)], {"complete": True})
     await cluster.advance("1m")
-    assert await find_config_map(cluster, "child") is not None
+    assert has_config_map(cluster, "child")
 
 
 async def test_missing_namespaces_are_created(cluster: Cluster) -> None:
@@ -209,16 +190,16 @@ async def test_unknown_types_and_fields_are_skipped_unless_strict(cluster: Clust
     with pytest.raises(CommandError) as caught:
         await load_objects(cluster, objects, strict=True)
     assert str(caught.value).splitlines() == [*notes, "nothing was loaded"]
-    assert await find_config_map(cluster, "a") is None
+    assert not has_config_map(cluster, "a")
     assert (await load_objects(cluster, objects)).notes == notes
-    assert await find_config_map(cluster, "a") is not None
+    assert has_config_map(cluster, "a")
 
 
 async def test_strict_load_accepts_computed_endpoints(cluster: Cluster) -> None:
     endpoints = {"apiVersion": "v1", "kind": "Endpoints", "metadata": {"name": "web"}}
     result = await load_objects(cluster, [endpoints, namespaced_config_map("a")], strict=True)
     assert result.notes == ["Endpoints (v1): skipped 1 object because this type is computed from Services and Pods"]
-    assert await find_config_map(cluster, "a") is not None
+    assert has_config_map(cluster, "a")
 
 
 async def test_dry_run_loads_nothing(cluster: Cluster) -> None:
@@ -232,18 +213,29 @@ async def test_dry_run_loads_nothing(cluster: Cluster) -> None:
 
 
 async def test_service_without_cluster_ip_is_allocated_one(cluster: Cluster) -> None:
-    meta = {"name": "web", "namespace": "default"}
-    spec = {"ports": [{"port": 80}], "selector": {"app": "web"}}
-    await load_objects(cluster, [{"apiVersion": "v1", "kind": "Service", "metadata": meta, "spec": spec}])
-    service = await cluster.client.get(Resource("", "v1", "services"), "default", "web")
-    assert service["spec"]["clusterIP"].startswith("10.96.")
+    await load_objects(cluster, [in_default_namespace(with_kind("Service", service("web", {"app": "web"})))])
+    web = await cluster.client.get(SERVICES, "default", "web")
+    assert web["spec"]["clusterIP"].startswith("10.96.")
+
+
+def service_at(name: str, address: str) -> JsonObject:
+    return in_default_namespace(with_kind("Service", service(name, None, clusterIP=address, clusterIPs=[address])))
+
+
+@pytest.mark.parametrize(("address", "holder"), [("10.96.0.1", "kubernetes"), ("10.96.0.77", "first")])
+async def test_cluster_ip_conflict_aborts_import(cluster: Cluster, address: str, holder: str) -> None:
+    objects = [namespaced_config_map("a"), service_at("first", "10.96.0.77"), service_at("second", address)]
+    message = f"Service default/second: Service default/{holder} already has cluster IP {address}"
+    with pytest.raises(CommandError, match=message):
+        await load_objects(cluster, objects)
+    assert not has_config_map(cluster, "a")
+    await load_objects(cluster, objects[:2])
+    assert cluster.store.get(("networking.k8s.io", "ipaddresses"), "10.96.0.77") is not None
 
 
 async def test_unbound_pod_is_scheduled_after_load() -> None:
     async with Cluster(nodes=1, clock="virtual") as cluster:
-        spec = {"containers": [{"name": "a", "image": "a"}]}
-        meta = {"name": "late", "namespace": "default"}
-        await load_objects(cluster, [{"apiVersion": "v1", "kind": "Pod", "metadata": meta, "spec": spec}])
+        await load_objects(cluster, [in_default_namespace(named_pod("late"))])
         await cluster.advance("10s")
         pod = await cluster.client.get(PODS, "default", "late")
         assert (pod["spec"]["nodeName"], pod["status"]["phase"]) == ("esp32-node-01", "Running")
@@ -261,10 +253,10 @@ LINE = '{"apiVersion":"v1","kind":"ConfigMap","metadata":{"name":"%s","namespace
 async def test_snapshot_parts_are_staged_until_last_part_arrives(cluster: Cluster) -> None:
     staged = await post(cluster, "one", part=0, more=True, lines=LINE % "a")
     assert staged["status"]["phase"] == "Staged"
-    assert await find_config_map(cluster, "a") is None
+    assert not has_config_map(cluster, "a")
     result = await post(cluster, "one", part=1, lines=LINE % "b")
     assert (result["status"]["phase"], result["status"]["loaded"]) == ("Loaded", 2)
-    assert await find_config_map(cluster, "a") is not None
+    assert has_config_map(cluster, "a")
 
 
 async def test_out_of_order_part_and_invalid_options_are_rejected(cluster: Cluster) -> None:
@@ -284,7 +276,7 @@ async def test_invalid_part_fails_later_parts(cluster: Cluster) -> None:
         await post(cluster, "one", part=0, more=True, lines='{"kind":')
     with pytest.raises(ApiError, match="an earlier part was invalid; nothing was loaded"):
         await post(cluster, "one", part=1, lines=LINE % "b")
-    assert await find_config_map(cluster, "b") is None
+    assert not has_config_map(cluster, "b")
 
 
 async def test_oldest_staged_load_is_evicted(cluster: Cluster) -> None:
@@ -318,20 +310,17 @@ async def test_keys_of_failed_load_count_toward_staging_limit(
 @pytest.mark.parametrize("query", ["", "?dryRun=All"])
 async def test_response_includes_load_name_and_count(cluster: Cluster, query: str) -> None:
     body = {"metadata": {"name": "one"}, "spec": {"lines": LINE % "a"}}
-    http = Http(cluster.url)
-    status, response = await asyncio.to_thread(http.request, "POST", PATH + query, body)
-    http.close()
-    assert (status, response["metadata"]["name"], response["status"]["loaded"]) == (201, "one", 1)
+    async with connected(cluster.port) as wire:
+        response = await wire("POST", PATH + query, body)
+    assert response.status == 201
+    assert response.json()["metadata"]["name"] == "one"
+    assert response.json()["status"]["loaded"] == 1
 
 
-async def test_load_is_forbidden_for_non_admin() -> None:
-    async with Cluster(nodes=0) as cluster:
-        body = {"apiVersion": "sim.kube32.io/v1alpha1", "kind": "Snapshot", "metadata": {"name": "a"}, "spec": {}}
-        jane = {"Impersonate-User": "jane"}
-        http = Http(cluster.url)
-        status, response = await asyncio.to_thread(http.request, "POST", PATH, body, jane)
-        http.close()
-        assert (status, response["reason"]) == (403, "Forbidden")
+async def test_load_is_forbidden_for_non_admin(cluster: Cluster) -> None:
+    async with connected(cluster.port) as wire:
+        response = await wire("POST", PATH, {"metadata": {"name": "a"}, "spec": {}}, Impersonate_User="jane")
+    assert (response.status, response.json()["reason"]) == (403, "Forbidden")
 
 
 async def test_example_for_previews_loads_with_its_pod_in_the_default_namespace(cluster: Cluster) -> None:

@@ -16,11 +16,10 @@ from kube32_sim.features.snapshot.importer.transaction import BATCH_SIZE
 from kube32_sim.storage.etcd.store import EtcdStore
 from kube32_sim.storage.interface import StoreUnavailableError
 from tests.support.etcd import Etcd, fresh_prefix
-from tests.support.objects import namespaced_config_map
-from tests.support.snapshots import KIND, load_files, load_objects, save_all
+from tests.support.objects import manifest, namespaced_config_map, with_metadata
+from tests.support.snapshots import KIND, load_files, load_objects, owner_reference, save_all
 from tests.support.waiting import WAIT_TIMEOUT, eventually
 
-OWNER = {"apiVersion": "v1", "kind": "ConfigMap", "name": "a"}
 LEASES = ("coordination.k8s.io", "leases")
 
 
@@ -43,10 +42,7 @@ async def test_leader_runs_loaded_nodes_and_objects_persist(etcd: Etcd) -> None:
 
 
 ACCOUNTS, MAPS = ("", "serviceaccounts"), ("", "configmaps")
-ACCOUNT: JsonObject = {
-    "apiVersion": "v1", "kind": "ServiceAccount",
-    "metadata": {"name": "default", "namespace": "default", "uid": "of-the-snapshot"},
-}  # fmt: skip
+ACCOUNT = with_metadata(manifest("ServiceAccount", "default"), namespace="default", uid="of-the-snapshot")
 
 
 def inject_concurrent_create(monkeypatch: pytest.MonkeyPatch, key: str, times: int = 1) -> None:
@@ -85,7 +81,7 @@ async def test_concurrently_created_default_service_account_is_replaced(
 async def test_concurrent_create_follows_conflict_policy(
     etcd: Etcd, monkeypatch: pytest.MonkeyPatch, policy: str, expected_uid: str
 ) -> None:
-    child = namespaced_config_map("child", ownerReferences=[{**OWNER, "uid": "mine"}])
+    child = namespaced_config_map("child", ownerReferences=[owner_reference("a", "mine")])
     async with Cluster(nodes=0, store=etcd.url + fresh_prefix(), controllers="none") as cluster:
         inject_concurrent_create(monkeypatch, "default/a")
         result = await load_objects(cluster, [namespaced_config_map("a", uid="mine"), child], on_conflict=policy)
@@ -104,10 +100,7 @@ async def test_interrupted_load_explains_how_to_resume(
     etcd: Etcd, monkeypatch: pytest.MonkeyPatch, policy: str
 ) -> None:
     objects = [namespaced_config_map("a", uid="a"), namespaced_config_map("b", uid="b"), ACCOUNT]
-    objects += [
-        namespaced_config_map(f"late-{n}", uid=f"{n}", ownerReferences=[{**OWNER, "name": "b", "uid": "b"}])
-        for n in "12"
-    ]
+    objects += [namespaced_config_map(f"late-{n}", uid=n, ownerReferences=[owner_reference("b", "b")]) for n in "12"]
     async with Cluster(nodes=0, store=etcd.url + fresh_prefix(), controllers="none") as cluster:
         with monkeypatch.context() as patched:
             inject_concurrent_create(patched, "default/a")

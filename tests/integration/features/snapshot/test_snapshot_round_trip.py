@@ -12,48 +12,31 @@ from hypothesis import strategies as st
 
 from kube32_sim import Cluster
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.core.node_state import is_node_ready
 from kube32_sim.client import DEPLOYMENTS, JOBS, NAMESPACES, NODES, PODS, SERVICES, Resource
 from kube32_sim.features.snapshot.files import open_writer
-from tests.support.objects import namespaced_config_map
+from tests.support.crds import CRDS, definition_manifest
+from tests.support.faults import set_node_fault
+from tests.support.objects import MAPS, job, namespaced_config_map, service, sized_deployment, sized_pod, with_kind
 from tests.support.snapshots import by_identity, load_files, load_objects, save_all
 from tests.support.stores import check_consistency
 
-CRDS = Resource("apiextensions.k8s.io", "v1", "customresourcedefinitions")
 TUNES = Resource("example.com", "v1", "tunes")
 BARE: JsonObject = {"nodes": 0, "controllers": "none", "clock": "virtual"}
-TEMPLATE: JsonObject = {
-    "metadata": {"labels": {"app": "web"}},
-    "spec": {"containers": [{"name": "web", "image": "web:1", "resources": {"requests": {"memory": "8Ki"}}}]},
-}
-
-
-def definition() -> JsonObject:
-    schema = {
-        "type": "object",
-        "properties": {"spec": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}},
-    }
-    version = {"name": "v1", "served": True, "storage": True, "schema": {"openAPIV3Schema": schema}}
-    names = {"plural": "tunes", "singular": "tune", "kind": "Tune", "listKind": "TuneList"}
-    spec = {"group": "example.com", "names": names, "scope": "Namespaced", "versions": [version]}
-    return {"metadata": {"name": "tunes.example.com"}, "spec": spec}
 
 
 async def populate(cluster: Cluster) -> None:
     """Create objects of several kinds in various states."""
     client = cluster.client
-    await client.create(CRDS, "", definition())
+    await client.create(CRDS, "", definition_manifest("tunes", "Tune"))
     await client.create(TUNES, "default", {"metadata": {"name": "first"}, "spec": {"notes": ["c", {"d": 1.5}]}})
-    spec = {"selector": {"matchLabels": {"app": "web"}}, "template": TEMPLATE, "replicas": 3}
-    await client.create(DEPLOYMENTS, "default", {"metadata": {"name": "web"}, "spec": spec})
-    service = {"selector": {"app": "web"}, "ports": [{"port": 80}], "type": "NodePort"}
-    await client.create(SERVICES, "default", {"metadata": {"name": "web"}, "spec": service})
-    once: JsonObject = {"metadata": {"annotations": {"sim.kube32.io/run-seconds": "100"}}, "spec": {**TEMPLATE["spec"]}}
-    once["spec"]["restartPolicy"] = "Never"
-    await client.create(JOBS, "default", {"metadata": {"name": "once"}, "spec": {"template": once}})
-    held = namespaced_config_map("held", finalizers=["example.com/hold"])
-    config_maps = Resource("", "v1", "configmaps")
-    await client.create(config_maps, "default", held)
-    await client.delete(config_maps, "default", "held")
+    await client.create(DEPLOYMENTS, "default", sized_deployment("web", 3, "8Ki"))
+    await client.create(SERVICES, "default", service("web", {"app": "web"}, type="NodePort"))
+    spec = sized_pod("once", "8Ki", restartPolicy="Never")["spec"]
+    template = {"metadata": {"annotations": {"sim.kube32.io/run-seconds": "100"}}, "spec": spec}
+    await client.create(JOBS, "default", job("once", template))
+    await client.create(MAPS, "default", namespaced_config_map("held", finalizers=["example.com/hold"]))
+    await client.delete(MAPS, "default", "held")
 
 
 async def test_round_trip_preserves_all_objects() -> None:
@@ -71,7 +54,7 @@ async def test_round_trip_preserves_all_objects() -> None:
     before, after = by_identity(saved), by_identity(resaved)
     assert before.keys() == after.keys()
     assert {key: after[key] for key in before if after[key] != before[key]} == {}
-    assert {"Tune", "Job", "Event", "Lease", "Secret", "APIService"} - {kind for kind, _, _ in before} <= {"Secret"}
+    assert {"Tune", "Job", "Event", "Lease", "APIService"} <= {kind for kind, _, _ in before}
 
 
 async def test_restored_cluster_resumes_pods_jobs_and_node_failures() -> None:
@@ -81,7 +64,7 @@ async def test_restored_cluster_resumes_pods_jobs_and_node_failures() -> None:
         job_pod = (await first.client.list(PODS, label_selector="batch.kubernetes.io/job-name=once")).items[0]
         healthy = job_pod["spec"]["nodeName"]
         lost = "esp32-node-01" if healthy == "esp32-node-02" else "esp32-node-02"
-        await first.client.patch(NODES, "", lost, {"metadata": {"annotations": {"sim.kube32.io/fault": "stopped"}}})
+        await set_node_fault(first.client, lost, "stopped")
         await first.advance("20s")
         saved = await save_all(first)
         placements = await pod_nodes(first)
@@ -105,8 +88,8 @@ async def pod_nodes(cluster: Cluster) -> dict[str, str]:
 
 
 async def job_done(cluster: Cluster) -> bool:
-    job = await cluster.client.get(JOBS, "default", "once")
-    return bool(job["status"].get("succeeded"))
+    once = await cluster.client.get(JOBS, "default", "once")
+    return bool(once["status"].get("succeeded"))
 
 
 async def test_loaded_nodes_get_simulated_kubelets() -> None:
@@ -117,9 +100,7 @@ async def test_loaded_nodes_get_simulated_kubelets() -> None:
         await second.advance("1m")
         node = await second.client.get(NODES, "", "esp32-node-01")
         assert node["metadata"]["annotations"]["sim.kube32.io/runs-as"] == "esp32-c3"
-        assert [condition["status"] for condition in node["status"]["conditions"] if condition["type"] == "Ready"] == [
-            "True"
-        ]
+        assert is_node_ready(node)
 
 
 async def test_loaded_nodes_keep_running_after_restart(tmp_path: Path) -> None:
@@ -133,9 +114,7 @@ async def test_loaded_nodes_keep_running_after_restart(tmp_path: Path) -> None:
         assert third.clock.now() == now
         await third.advance("1m")
         node = await third.client.get(NODES, "", "esp32-node-01")
-        assert [condition["status"] for condition in node["status"]["conditions"] if condition["type"] == "Ready"] == [
-            "True"
-        ]
+        assert is_node_ready(node)
 
 
 names = st.from_regex(r"[a-z]([a-z0-9.]{0,20}[a-z0-9])?", fullmatch=True).filter(lambda name: ".." not in name)
@@ -154,12 +133,7 @@ def config_maps(draw: st.DrawFn) -> JsonObject:
     if draw(st.booleans()):
         metadata["finalizers"] = ["example.com/hold"]
         metadata["deletionTimestamp"] = "2025-12-31T23:59:59Z"
-    return {
-        "apiVersion": "v1",
-        "kind": "ConfigMap",
-        "metadata": metadata,
-        "data": draw(st.dictionaries(data_keys, texts)),
-    }
+    return with_kind("ConfigMap", {"metadata": metadata, "data": draw(st.dictionaries(data_keys, texts))})
 
 
 def _normalize(obj: JsonObject) -> JsonObject:
@@ -203,14 +177,13 @@ async def test_round_trip_works_in_every_file_format(tmp_path: Path) -> None:
         assert resaved == by_identity(orjson.loads(orjson.dumps(saved))), name
 
 
-async def test_crd_does_not_take_uid_of_object_that_is_replaced_later() -> None:
-    async with Cluster(nodes=0, clock="virtual") as cluster:
-        uid = (await cluster.client.get(NAMESPACES, "", "default"))["metadata"]["uid"]
-        crd = {"apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition", **definition()}
-        crd["metadata"]["uid"] = uid
-        namespace = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "default", "uid": "other"}}
-        await load_objects(cluster, [crd, namespace])
-        check_consistency(cluster.store)  # type: ignore[attr-defined]
+async def test_crd_does_not_take_uid_of_object_that_is_replaced_later(cluster: Cluster) -> None:
+    uid = (await cluster.client.get(NAMESPACES, "", "default"))["metadata"]["uid"]
+    crd = definition_manifest("tunes", "Tune")
+    crd["metadata"]["uid"] = uid
+    namespace = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "default", "uid": "other"}}
+    await load_objects(cluster, [crd, namespace])
+    check_consistency(cluster.store)  # type: ignore[attr-defined]
 
 
 async def test_skip_keeps_later_changes_to_the_servers_own_nodes() -> None:

@@ -16,7 +16,16 @@ from kube32_sim.client import EVENTS, PODS, Resource
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.cluster.sync.operations import ClusterOperations
 from kube32_sim.features.strict.ignored_fields import describe_ignored_fields
-from tests.support.objects import config_map, deployment, pod, pod_template, replica_set, service, with_kind
+from tests.support.objects import (
+    config_map,
+    config_map_manifest,
+    deployment,
+    pod,
+    pod_template,
+    replica_set,
+    service,
+    with_kind,
+)
 from tests.support.servers import admin_token_file
 from tests.support.snapshots import load_objects, save_all
 from tests.support.wire import RawConnection, RawResponse, connected
@@ -25,18 +34,13 @@ CORE, APPS = "/api/v1/namespaces/default", "/apis/apps/v1/namespaces/default"
 MAPS = f"{CORE}/configmaps"
 CONFIG_MAPS = Resource("", "v1", "configmaps")
 MERGE = {"Content_Type": "application/merge-patch+json"}
+APPLY = {"Content_Type": "application/apply-patch+yaml"}
 PROTOBUF = {"Content_Type": "application/vnd.kubernetes.protobuf"}
 NAMED_PROTOBUF = b"k8s\0\x12\x05\x0a\x03\x0a\x01p"  # an object of any kind with the name p
 REJECTED_WRITES: list[tuple[int, str, str, Any, dict[str, str]]] = [
     (404, "POST", f"{APPS}/replicasets", replica_set("r"), {}),
     (404, "PATCH", f"{CORE}/status", {}, MERGE),
-    (
-        415,
-        "PATCH",
-        f"{MAPS}/a?fieldManager=m",
-        with_kind("ConfigMap", config_map("a")),
-        {"Content_Type": "application/apply-patch+yaml"},
-    ),
+    (415, "PATCH", f"{MAPS}/a?fieldManager=m", config_map_manifest("a"), APPLY),
     (415, "POST", "/api/v1/nodes", NAMED_PROTOBUF, PROTOBUF),
     (405, "DELETE", MAPS, None, {}),
     (400, "POST", MAPS, {"metadata": {"generateName": "a-"}}, {}),
@@ -187,9 +191,8 @@ async def test_strict_services_have_no_addresses() -> None:
         assert "clusterIP" not in spec
         assert "nodePort" not in spec["ports"][0]
         for plural in ("services", "endpoints"):
-            assert [obj["metadata"]["name"] for obj in (await wire("GET", f"{CORE}/{plural}")).json()["items"]] == [
-                "web"
-            ]
+            (only,) = (await wire("GET", f"{CORE}/{plural}")).json()["items"]
+            assert only["metadata"]["name"] == "web"
 
 
 async def test_full_store_rejects_growth_until_space_is_freed() -> None:
@@ -253,7 +256,7 @@ async def test_watch_expires_if_client_does_not_read() -> None:
 
 async def test_helpers_snapshots_and_clock_work_in_strict_mode() -> None:
     async with serving() as (cluster, wire), serving() as (other, other_wire):
-        await ClusterOperations(cluster).apply(with_kind("ConfigMap", config_map("c")), "missing")
+        await ClusterOperations(cluster).apply(config_map_manifest("c"), "missing")
         advance = "/apis/sim.kube32.io/v1alpha1/clocks/cluster/advance"
         assert (await wire("POST", advance, {"spec": {"duration": "1s"}})).status == 201
         header, *objects = await save_all(cluster)
@@ -264,18 +267,18 @@ async def test_helpers_snapshots_and_clock_work_in_strict_mode() -> None:
 async def test_helpers_reject_objects_that_kube32_rejects() -> None:
     async with serving() as (cluster, _):
         helpers = ClusterOperations(cluster)
-        await helpers.apply(with_kind("ConfigMap", config_map("c")))
+        await helpers.apply(config_map_manifest("c"))
         await cluster.settle()
         revision, text = cluster.store.revision, "x" * 65536
         for write in (helpers.apply, helpers.create):
             with pytest.raises(ApiError, match="does not serve replicasets"):
                 await write(replica_set("r") | {"apiVersion": "apps/v1", "kind": "ReplicaSet"})
             with pytest.raises(ApiError, match="limits an object"):
-                await write(with_kind("ConfigMap", config_map("large", text=text)))
+                await write(config_map_manifest("large", text=text))
         with pytest.raises(ApiError, match="generateName"):
             await helpers.create(with_kind("ConfigMap", {"metadata": {"generateName": "a-"}}))
         with pytest.raises(ApiError, match="limits an object"):
-            await helpers.apply(with_kind("ConfigMap", config_map("c", text=text)))
+            await helpers.apply(config_map_manifest("c", text=text))
         with pytest.raises(ApiError, match="limits an object"):
             await helpers.patch("configmap/c", {"data": {"text": text}})
         with pytest.raises(ApiError, match="does not serve namespaces/status"):
@@ -288,7 +291,7 @@ async def test_full_store_rejects_apply_but_accepts_faults(monkeypatch: pytest.M
         monkeypatch.setattr("kube32_sim.features.strict.surface.MAX_STORE_BYTES", 0)
         helpers = ClusterOperations(cluster)
         with pytest.raises(ApiError, match="object store is full"):
-            await helpers.apply(with_kind("ConfigMap", config_map("c")))
+            await helpers.apply(config_map_manifest("c"))
         await helpers.fault("esp32-node-01")
 
 

@@ -7,12 +7,13 @@ from collections.abc import AsyncIterator, Sequence
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.client import DAEMONSETS, DEPLOYMENTS, JOBS, NAMESPACES, NODES, PODS, Client
+from kube32_sim.client import DAEMONSETS, DEPLOYMENTS, JOBS, NAMESPACES, NODES, PODS
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.features.why.causal_chain import CausalLink, build_causal_chain
 from kube32_sim.features.why.journal_index import JournalIndex
+from tests.support.faults import set_node_fault
 from tests.support.objects import pod
-from tests.support.scenario import FAULT, FINISHES, template, workload
+from tests.support.scenario import FINISHES, template, workload
 
 
 @pytest.fixture
@@ -22,30 +23,26 @@ async def cluster(request: pytest.FixtureRequest) -> AsyncIterator[Cluster]:
         yield cluster
 
 
-async def pods(client: Client, namespace: str = "default") -> list[JsonObject]:
-    return (await client.list(PODS, namespace)).items
+async def list_pods(cluster: Cluster, namespace: str = "default") -> list[JsonObject]:
+    return (await cluster.client.list(PODS, namespace)).items
 
 
 async def deploy(cluster: Cluster, replicas: int = 3, namespace: str = "default") -> list[JsonObject]:
     await cluster.client.create(DEPLOYMENTS, namespace, workload("web", template("web"), replicas=replicas))
     await cluster.advance("20s")
-    return await pods(cluster.client, namespace)
-
-
-def chain(cluster: Cluster, uid: str) -> list[CausalLink]:
-    return build_causal_chain(JournalIndex(cluster.journal), uid)
+    return await list_pods(cluster, namespace)
 
 
 def chain_of(cluster: Cluster, obj: JsonObject) -> list[CausalLink]:
-    return chain(cluster, obj["metadata"]["uid"])
+    return build_causal_chain(JournalIndex(cluster.journal), obj["metadata"]["uid"])
 
 
 def summarize(links: Sequence[CausalLink]) -> list[tuple[str, str]]:
     return [(link.about.kind, link.reason) for link in links]
 
 
-def ancestor_reasons(links: Sequence[CausalLink], index: int) -> list[str]:
-    """Return the reasons of a link's causes, nearest first."""
+def ancestor_reasons(links: Sequence[CausalLink], index: int = -1) -> list[str]:
+    """Return the reasons of the causes of a link, by default the last one, nearest first."""
     reasons = []
     while links[index].cause_indexes:
         index = links[index].cause_indexes[0]
@@ -63,9 +60,9 @@ async def test_chain_covers_rollout_node_failure_and_rescheduling(cluster: Clust
     change = {"spec": {"template": template("web", "j")}}
     changed = await client.patch(DEPLOYMENTS, "default", "web", change)
     await cluster.advance("30s")
-    lost = (await pods(client))[0]
+    lost = (await list_pods(cluster))[0]
     node_name = lost["spec"]["nodeName"]
-    await client.patch(NODES, "", node_name, {"metadata": {"annotations": {FAULT: "stopped"}}})
+    await set_node_fault(client, node_name, "stopped")
     await cluster.advance("400s")
     moved = await client.get(PODS, "default", lost["metadata"]["name"])
     links = chain_of(cluster, lost)
@@ -91,7 +88,7 @@ async def test_chain_covers_rollout_node_failure_and_rescheduling(cluster: Clust
 async def test_scheduled_link_reports_score_and_runner_up(cluster: Cluster) -> None:
     for name in ("a", "b", "c"):
         await cluster.client.create(PODS, "default", pod(name))
-    tied, second = (chain_of(cluster, obj)[-1].message for obj in (await pods(cluster.client))[:2])
+    tied, second = (chain_of(cluster, obj)[-1].message for obj in (await list_pods(cluster))[:2])
     assert "score" in tied
     assert "tied with esp32-node-02 and first by name" in tied
     assert second.startswith("bound to esp32-node-02 with score ")
@@ -106,7 +103,7 @@ async def test_preempting_scheduler_reports_runner_up_unless_node_was_nominated(
             spec = {"containers": containers, "priorityClassName": priority}
             await cluster.client.create(PODS, "default", pod(name, spec=spec))
             await cluster.advance(60)
-            messages[name] = last_link(cluster, (await pods(cluster.client))[-1]).message
+            messages[name] = last_link(cluster, (await list_pods(cluster))[-1]).message
     assert "tied with linux-1" in messages["a"]
     assert messages["b"].endswith("the only feasible node")
     assert messages["c"] in ("bound to linux-0", "bound to linux-1")
@@ -114,8 +111,7 @@ async def test_preempting_scheduler_reports_runner_up_unless_node_was_nominated(
 
 async def test_scheduled_link_reports_only_feasible_node(cluster: Cluster) -> None:
     spec = {"nodeSelector": {"kubernetes.io/hostname": "esp32-node-03"}}
-    await cluster.client.create(PODS, "default", pod("a", spec=spec))
-    (obj,) = await pods(cluster.client)
+    obj = await cluster.client.create(PODS, "default", pod("a", spec=spec))
     assert last_link(cluster, obj).message.endswith(", the only feasible node")
 
 
@@ -128,11 +124,10 @@ async def test_failed_scheduling_is_linked_to_pod_creation(cluster: Cluster) -> 
 
 
 async def test_chain_includes_failed_scheduling_before_success(cluster: Cluster) -> None:
-    await cluster.client.create(PODS, "default", pod("a", spec={"nodeSelector": {"new": "yes"}}))
+    obj = await cluster.client.create(PODS, "default", pod("a", spec={"nodeSelector": {"new": "yes"}}))
     await cluster.advance("5s")
     await cluster.client.patch(NODES, "", "esp32-node-02", {"metadata": {"labels": {"new": "yes"}}})
     await cluster.advance("20s")
-    (obj,) = await pods(cluster.client)
     links = chain_of(cluster, obj)
     assert [link.reason for link in links] == ["Created", "FailedScheduling", "Scheduled"]
     assert "didn't match Pod's node affinity/selector" in links[1].message
@@ -140,17 +135,15 @@ async def test_chain_includes_failed_scheduling_before_success(cluster: Cluster)
 
 
 async def test_external_binding_is_attributed_to_its_user(cluster: Cluster) -> None:
-    await cluster.client.create(PODS, "default", pod("a", spec={"nodeSelector": {"no": "match"}}))
+    obj = await cluster.client.create(PODS, "default", pod("a", spec={"nodeSelector": {"no": "match"}}))
     target = {"metadata": {"name": "a"}, "target": {"kind": "Node", "name": "esp32-node-03"}}
     await cluster.client.create(PODS, "default", target, subresource="binding", name="a")
-    (obj,) = await pods(cluster.client)
     link = last_link(cluster, obj)
     assert (link.reason, link.node, link.actor) == ("Bound", "esp32-node-03", "system:admin")
 
 
 async def test_spec_node_name_appears_as_a_link(cluster: Cluster) -> None:
-    await cluster.client.create(PODS, "default", pod("a", spec={"nodeName": "esp32-node-03"}))
-    (obj,) = await pods(cluster.client)
+    obj = await cluster.client.create(PODS, "default", pod("a", spec={"nodeName": "esp32-node-03"}))
     assert [(link.reason, link.node) for link in chain_of(cluster, obj)] == [
         ("Created", ""),
         ("NodeNamed", "esp32-node-03"),
@@ -164,8 +157,8 @@ async def test_replacement_pod_links_to_client_deletion(cluster: Cluster) -> Non
     deleted_chain = chain_of(cluster, first)
     assert [link.reason for link in deleted_chain[-2:]] == ["Deleted", "Removed"]
     assert deleted_chain[-2].message == "deleted by kube32-sim as system:admin"
-    assert ancestor_reasons(deleted_chain, len(deleted_chain) - 1) == ["Deleted"]
-    newest = max(await pods(cluster.client), key=lambda obj: int(obj["metadata"]["creationTimestamp"][-3:-1]))
+    assert ancestor_reasons(deleted_chain) == ["Deleted"]
+    newest = max(await list_pods(cluster), key=lambda obj: int(obj["metadata"]["creationTimestamp"][-3:-1]))
     links = chain_of(cluster, newest)
     assert summarize(links) == [("Pod", "Deleted"), ("Pod", "Missing"), ("Pod", "Scheduled")]
     assert links[1].message.endswith(f"replaces {first['metadata']['name']}")
@@ -175,10 +168,10 @@ async def test_deletion_is_traced_to_scale_down(cluster: Cluster) -> None:
     original = await deploy(cluster)
     await cluster.client.patch(DEPLOYMENTS, "default", "web", {"spec": {"replicas": 2}}, subresource="scale")
     await cluster.advance("20s")
-    remaining = {obj["metadata"]["uid"] for obj in await pods(cluster.client)}
+    remaining = {obj["metadata"]["uid"] for obj in await list_pods(cluster)}
     (deleted,) = [obj for obj in original if obj["metadata"]["uid"] not in remaining]
     links = chain_of(cluster, deleted)
-    assert ancestor_reasons(links, len(links) - 1) == ["ScaledDown", "Scaled"]
+    assert ancestor_reasons(links) == ["ScaledDown", "Scaled"]
     assert "spec.replicas 3 -> 2" in next(link.message for link in links if link.reason == "Scaled")
 
 
@@ -187,7 +180,7 @@ async def test_deletion_is_traced_to_deleted_owner(cluster: Cluster) -> None:
     await cluster.client.delete(DEPLOYMENTS, "default", "web")
     await cluster.advance("20s")
     links = chain_of(cluster, original[0])
-    assert ancestor_reasons(links, len(links) - 1) == ["OwnerGone", "Deleted"]
+    assert ancestor_reasons(links) == ["OwnerGone", "Deleted"]
     assert links[-3].about.kind == "Deployment"
 
 
@@ -197,7 +190,7 @@ async def test_deletion_is_traced_to_deleted_namespace(cluster: Cluster) -> None
     await cluster.client.delete(NAMESPACES, "", "shop")
     await cluster.advance("60s")
     links = chain_of(cluster, original[0])
-    reasons = ancestor_reasons(links, len(links) - 1)
+    reasons = ancestor_reasons(links)
     assert reasons[-1] == "Deleted"
     assert "NamespaceDeleted" in reasons
     assert next(link for link in links if link.about.kind == "Namespace").about.name == "shop"
@@ -217,9 +210,8 @@ async def test_deletion_is_traced_to_eviction_request(cluster: Cluster) -> None:
 async def test_rescheduling_or_deletion_is_traced_to_deleted_node(cluster: Cluster, last: str) -> None:
     node = {"metadata": {"name": "old"}, "status": {"capacity": {"memory": "1Gi"}, "allocatable": {"memory": "1Gi"}}}
     await cluster.client.create(NODES, "", node)
-    await cluster.client.create(PODS, "default", pod("a", spec={"nodeName": "old"}))
+    obj = await cluster.client.create(PODS, "default", pod("a", spec={"nodeName": "old"}))
     await cluster.client.delete(NODES, "", "old")
-    (obj,) = await pods(cluster.client)
     await cluster.advance("90s")
     links = chain_of(cluster, obj)
     assert links[-1].reason == last
@@ -231,21 +223,21 @@ async def test_deletion_is_traced_to_job_ttl(cluster: Cluster) -> None:
     spec = {"template": template("batch", annotations=FINISHES, restartPolicy="Never"), "ttlSecondsAfterFinished": 10}
     await cluster.client.create(JOBS, "default", {"metadata": {"name": "batch"}, "spec": spec})
     await cluster.advance("3s")
-    (obj,) = await pods(cluster.client)
+    (obj,) = await list_pods(cluster)
     await cluster.advance("60s")
     links = chain_of(cluster, obj)
     assert summarize(links)[:3] == [("Job", "Created"), ("Pod", "Missing"), ("Pod", "Scheduled")]
-    assert "TTLAfterFinished" in ancestor_reasons(links, len(links) - 1)
+    assert "TTLAfterFinished" in ancestor_reasons(links)
 
 
 async def test_daemonset_pod_replaces_predecessor_on_same_node(cluster: Cluster) -> None:
     await cluster.client.create(DAEMONSETS, "default", workload("agent", template("agent")))
     await cluster.advance("10s")
-    first = await pods(cluster.client)
+    first = await list_pods(cluster)
     await cluster.client.patch(DAEMONSETS, "default", "agent", {"spec": {"template": template("agent", "j")}})
     await cluster.advance("60s")
     by_node = {obj["spec"]["nodeName"]: obj["metadata"]["name"] for obj in first}
-    for obj in await pods(cluster.client):
+    for obj in await list_pods(cluster):
         creation = next(link for link in chain_of(cluster, obj) if link.about.uid == obj["metadata"]["uid"])
         assert creation.message.endswith(f"replaces {by_node[obj['spec']['nodeName']]}")
 
@@ -254,11 +246,11 @@ async def test_recreate_rollout_pairs_old_and_new_pods(cluster: Cluster) -> None
     deployment = workload("web", template("web"), replicas=2, strategy={"type": "Recreate"})
     await cluster.client.create(DEPLOYMENTS, "default", deployment)
     await cluster.advance("10s")
-    original = {obj["metadata"]["name"] for obj in await pods(cluster.client)}
+    original = {obj["metadata"]["name"] for obj in await list_pods(cluster)}
     await cluster.client.patch(DEPLOYMENTS, "default", "web", {"spec": {"template": template("web", "j")}})
     await cluster.advance("60s")
     replaced = set()
-    for obj in await pods(cluster.client):
+    for obj in await list_pods(cluster):
         links = chain_of(cluster, obj)
         assert links[0].reason == "TemplateChanged"
         replaced.add(next(link for link in links if link.reason == "OldTemplate").about.name)
@@ -270,8 +262,8 @@ async def test_deletion_is_traced_to_node_power_loss() -> None:
         original = await deploy(cluster)
         node_name = original[0]["spec"]["nodeName"]
         for fault in ("stopped", None):
-            await cluster.client.patch(NODES, "", node_name, {"metadata": {"annotations": {FAULT: fault}}})
+            await set_node_fault(cluster.client, node_name, fault)
             await cluster.advance("30s")
         links = chain_of(cluster, original[0])
         assert links[-1].message == f"deleted by the kubelet of {node_name} after the node lost the pod"
-        assert ancestor_reasons(links, len(links) - 1) == ["FaultChanged"]
+        assert ancestor_reasons(links) == ["FaultChanged"]

@@ -7,9 +7,9 @@ from collections.abc import Iterator
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.cli.main import main
 from kube32_sim.client import DEPLOYMENTS, JOBS, PODS, Resource
 from kube32_sim.cluster.cluster import Cluster
+from tests.support.commands import RunCommand
 from tests.support.explanations import explain
 from tests.support.objects import container, deployment, job, pod
 
@@ -141,12 +141,12 @@ def test_board_shows_exit_code_and_log() -> None:
 
 
 def test_command_and_timeout_lead_with_the_failure_and_escape_control_characters(
-    cluster: Cluster, capsys: pytest.CaptureFixture[str]
+    cluster: Cluster, run_cli: RunCommand
 ) -> None:
     run_pod(cluster, {}, {"runs": [{"exitCode": 3, "log": "\x1b[2Jgone\n", "message": "\x1b]0;title\x07"}]})
-    with pytest.raises(SystemExit, match=r"^0$"):
-        main(["why", "p", "--server", cluster.url])
-    output = capsys.readouterr().out
+    result = run_cli("why", "p", "--server", cluster.url)
+    assert result.exit_code == 0
+    output = result.stdout
     with pytest.raises(TimeoutError) as timeout:
         cluster.wait_for("pod/p", "jsonpath={.status.phase}=Succeeded", timeout="1s")
     assert output.index("code 3") < output.index("gone") < output.index("Scheduled")

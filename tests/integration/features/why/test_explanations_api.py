@@ -8,16 +8,18 @@ from typing import Any
 import pytest
 import pytest_asyncio
 
-from kube32_sim.client import DEPLOYMENTS, PODS, Resource
+from kube32_sim.client import DEPLOYMENTS, PODS
 from kube32_sim.cluster.cluster import Cluster
 from tests.support.etcd import Etcd
 from tests.support.objects import pod
+from tests.support.rbac import grant_to_user, rule
 from tests.support.restart import RestartableCluster
 from tests.support.scenario import template, workload
 from tests.support.waiting import eventually
 from tests.support.wire import RawConnection, RawResponse, connected
 
 PATH = "/apis/sim.kube32.io/v1alpha1/explanations"
+NOT_FOUND = "not found in namespace default or in the recorded history"
 UNSCHEDULABLE = {"nodeSelector": {"no": "where"}}
 
 
@@ -91,13 +93,12 @@ async def test_explanation_notes_other_scheduler_or_scheduling_gates(
 ) -> None:
     await cluster.client.create(PODS, "default", pod("p", spec=spec))
     status = await explain(wire, "p")
-    assert (status["notes"], "nodes" in status) == ([note], False)
+    assert status["notes"] == [note]
+    assert "nodes" not in status
 
 
 async def test_explanation_covers_terminating_and_deleted_pod(cluster: Cluster, wire: RawConnection) -> None:
-    held = pod("p")
-    held["metadata"]["finalizers"] = ["example.com/held"]
-    await cluster.client.create(PODS, "default", held)
+    await cluster.client.create(PODS, "default", pod("p", finalizers=["example.com/held"]))
     await cluster.advance("5s")
     await cluster.client.delete(PODS, "default", "p")
     status = await explain(wire, "p")
@@ -126,14 +127,13 @@ async def test_unknown_pod_returns_404_with_suggestions(cluster: Cluster, wire: 
     await cluster.client.create(PODS, "kube-system", pod("lone"))
     near, elsewhere, unrelated = [(await post(wire, {"pod": {"name": name}})) for name in ("sensor", "lone", "zzz")]
     assert (near.status, near.json()["reason"]) == (404, "NotFound")
-    not_found = "not found in namespace default or in the recorded history"
-    assert near.json()["message"] == f'pods "sensor" {not_found}; did you mean sensor-one?'
+    assert near.json()["message"] == f'pods "sensor" {NOT_FOUND}; did you mean sensor-one?'
     assert (
-        elsewhere.json()["message"] == f'pods "lone" {not_found}; a pod with this name exists in namespace kube-system'
+        elsewhere.json()["message"] == f'pods "lone" {NOT_FOUND}; a pod with this name exists in namespace kube-system'
     )
-    assert unrelated.json()["message"] == f'pods "zzz" {not_found}'
+    assert unrelated.json()["message"] == f'pods "zzz" {NOT_FOUND}'
     other = await post(wire, {"pod": {"name": "sensor-one", "uid": "no"}})
-    assert other.json()["message"] == f'pods "sensor-one" {not_found} (UID no)'
+    assert other.json()["message"] == f'pods "sensor-one" {NOT_FOUND} (UID no)'
 
 
 @pytest.mark.parametrize("spec", [{}, None, {"pod": {}}, {"pod": None}, {"pod": {"name": ""}}])
@@ -169,11 +169,9 @@ async def test_history_before_restart_is_inferred_from_pod_and_events(tmp_path: 
                 f"recorded history starts at {since}; earlier steps are inferred from the pod and its events"
             ]
             created, scheduled = status["causes"]
-            assert (created["reason"], created["source"], created["actor"]) == (
-                "Created",
-                "Object",
-                "kube-controller-manager",
-            )
+            assert created["reason"] == "Created"
+            assert created["source"] == "Object"
+            assert created["actor"] == "kube-controller-manager"
             assert created["message"] == "created by kube-controller-manager for Deployment web, which owns it"
             assert (scheduled["source"], scheduled["node"]) == ("Event", item["spec"]["nodeName"])
             waiting = await explain(wire, "nowhere")
@@ -226,32 +224,12 @@ async def test_causes_are_recorded_on_etcd(etcd: Etcd) -> None:
             ]
 
 
-GROUP = "rbac.authorization.k8s.io"
-CREATE_EXPLANATIONS = {"apiGroups": ["sim.kube32.io"], "resources": ["explanations"], "verbs": ["create"]}
-Rules = list[dict[str, Any]]
-
-
-async def allow(cluster: Cluster, rules: Rules, namespace: str = "") -> None:
-    """Grant `rules` to the user mary, cluster-wide or in a namespace."""
-    kind, name = ("Role" if namespace else "ClusterRole"), f"may-{cluster.store.revision}"
-    plural = kind.lower() + "s"
-    await cluster.client.create(Resource(GROUP, "v1", plural), namespace, {"metadata": {"name": name}, "rules": rules})
-    role = {"kind": kind, "name": name, "apiGroup": GROUP}
-    binding = {
-        "metadata": {"name": name},
-        "roleRef": role,
-        "subjects": [{"kind": "User", "name": "mary", "apiGroup": GROUP}],
-    }
-    await cluster.client.create(Resource(GROUP, "v1", f"{kind.lower()}bindings"), namespace, binding)
+CREATE_EXPLANATIONS = rule("create", "explanations", "sim.kube32.io")
 
 
 async def explain_as_mary(wire: RawConnection, name: str, namespace: str = "default") -> RawResponse:
     body = {"spec": {"pod": {"name": name, "namespace": namespace}}}
     return await wire("POST", PATH, body, Impersonate_User="mary")
-
-
-def core_rule(verb: str, resource: str) -> dict[str, Any]:
-    return {"apiGroups": [""], "resources": [resource], "verbs": [verb]}
 
 
 @pytest_asyncio.fixture
@@ -265,25 +243,28 @@ async def rbac_cluster() -> AsyncIterator[Cluster]:
 async def test_explanation_requires_create_and_get_pod_permissions(rbac_cluster: Cluster) -> None:
     async with connected(rbac_cluster.port) as wire:
         assert (await explain_as_mary(wire, "p")).status == 403
-        await allow(rbac_cluster, [CREATE_EXPLANATIONS])
+        await grant_to_user(rbac_cluster.client, "mary", CREATE_EXPLANATIONS)
         denied = await explain_as_mary(wire, "p")
         message = 'cannot get resource "pods" in API group "" in the namespace "default"'
         message += ", which an explanation would reveal"
-        assert (denied.status, message in denied.json()["message"]) == (403, True)
+        assert denied.status == 403
+        assert message in denied.json()["message"]
         assert (await explain_as_mary(wire, "none")).status == 403
-        await allow(rbac_cluster, [core_rule("get", "pods")], "default")
+        await grant_to_user(rbac_cluster.client, "mary", rule("get", "pods"), namespace="default")
         assert (await explain_as_mary(wire, "p")).status == 201
         assert (await explain_as_mary(wire, "other", "kube-system")).status == 403
 
 
 async def test_node_reasons_require_list_nodes_permission(rbac_cluster: Cluster) -> None:
     async with connected(rbac_cluster.port) as wire:
-        await allow(rbac_cluster, [CREATE_EXPLANATIONS, core_rule("get", "pods")])
+        await grant_to_user(rbac_cluster.client, "mary", CREATE_EXPLANATIONS, rule("get", "pods"))
         status = (await explain_as_mary(wire, "p")).json()["status"]
-        assert ("nodes" in status, "list nodes" in status["notes"][-1]) == (False, True)
-        await allow(rbac_cluster, [core_rule("list", "nodes")])
+        assert "nodes" not in status
+        assert "list nodes" in status["notes"][-1]
+        await grant_to_user(rbac_cluster.client, "mary", rule("list", "nodes"))
         status = (await explain_as_mary(wire, "p")).json()["status"]
-        assert ([item["name"] for item in status["nodes"]], "notes" in status) == (["esp32-node-01"], False)
+        assert [item["name"] for item in status["nodes"]] == ["esp32-node-01"]
+        assert "notes" not in status
 
 
 async def test_log_lines_require_permission_to_read_the_log(rbac_cluster: Cluster) -> None:
@@ -292,27 +273,23 @@ async def test_log_lines_require_permission_to_read_the_log(rbac_cluster: Cluste
     await rbac_cluster.client.create(PODS, "default", failing)
     await rbac_cluster.advance("5s")
     async with connected(rbac_cluster.port) as wire:
-        await allow(rbac_cluster, [CREATE_EXPLANATIONS, core_rule("get", "pods")])
+        await grant_to_user(rbac_cluster.client, "mary", CREATE_EXPLANATIONS, rule("get", "pods"))
         status = (await explain_as_mary(wire, "failing")).json()["status"]
         assert "code 3" in status["problems"][0]
         assert "password" not in str(status)
         assert status["notes"] == ["details require permission to get pods/log and list events"]
-        await allow(rbac_cluster, [core_rule("get", "pods/log")], "default")
+        await grant_to_user(rbac_cluster.client, "mary", rule("get", "pods/log"), namespace="default")
         assert (await explain_as_mary(wire, "failing")).json()["status"]["logs"][0]["lines"] == ["password"]
 
 
 async def test_name_suggestions_require_list_pods_permission(rbac_cluster: Cluster) -> None:
     async with connected(rbac_cluster.port) as wire:
-        await allow(rbac_cluster, [CREATE_EXPLANATIONS, core_rule("get", "pods")])
-        not_found = "not found in namespace default or in the recorded history"
-        assert (await explain_as_mary(wire, "other")).json()["message"] == f'pods "other" {not_found}'
-        assert (await explain_as_mary(wire, "p1")).json()["message"] == f'pods "p1" {not_found}'
-        await allow(rbac_cluster, [core_rule("list", "pods")], "default")
-        assert (await explain_as_mary(wire, "other")).json()["message"] == f'pods "other" {not_found}'
+        await grant_to_user(rbac_cluster.client, "mary", CREATE_EXPLANATIONS, rule("get", "pods"))
+        assert (await explain_as_mary(wire, "other")).json()["message"] == f'pods "other" {NOT_FOUND}'
+        assert (await explain_as_mary(wire, "p1")).json()["message"] == f'pods "p1" {NOT_FOUND}'
+        await grant_to_user(rbac_cluster.client, "mary", rule("list", "pods"), namespace="default")
+        assert (await explain_as_mary(wire, "other")).json()["message"] == f'pods "other" {NOT_FOUND}'
         assert (await explain_as_mary(wire, "p1")).json()["message"].endswith("; did you mean p?")
-        await allow(rbac_cluster, [core_rule("list", "pods")])
-        assert (
-            (await explain_as_mary(wire, "other"))
-            .json()["message"]
-            .endswith("; a pod with this name exists in namespace kube-system")
-        )
+        await grant_to_user(rbac_cluster.client, "mary", rule("list", "pods"))
+        message = (await explain_as_mary(wire, "other")).json()["message"]
+        assert message.endswith("; a pod with this name exists in namespace kube-system")

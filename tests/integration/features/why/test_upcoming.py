@@ -12,23 +12,14 @@ from kube32_sim.apimachinery.util.clock import parse_time
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.testing import Kube32
 from kube32_sim.testing.report import describe_cluster
-from tests.support.objects import job, node, pod, pod_template, with_kind
+from tests.support.explanations import explain
+from tests.support.objects import job, named_pod, node, pod, pod_template, with_kind
 
 
 @pytest.fixture(params=["kube32", "kubernetes"])
 def cluster(request: pytest.FixtureRequest) -> Iterator[Kube32]:
     with Cluster(profile=request.param, clock="virtual") as cluster:
         yield cluster
-
-
-def build_explanation(kind: str, name: str) -> dict[str, Any]:
-    spec = {"object": {"kind": kind, "name": name}}
-    return {"apiVersion": "sim.kube32.io/v1alpha1", "kind": "Explanation", "spec": spec}
-
-
-def explain(cluster: Kube32, kind: str, name: str) -> dict[str, Any]:
-    status: dict[str, Any] = cluster.create(build_explanation(kind, name))["status"]
-    return status
 
 
 def assert_happens_on_time(cluster: Kube32, line: str, reference: str, condition: Any) -> None:
@@ -38,7 +29,7 @@ def assert_happens_on_time(cluster: Kube32, line: str, reference: str, condition
 
 
 def start_pod(cluster: Kube32) -> str:
-    cluster.create(with_kind("Pod", pod("p")))
+    cluster.create(named_pod("p"))
     name: str = cluster.wait_for("pod/p", "condition=Ready")[0]["spec"]["nodeName"]
     return name
 
@@ -81,7 +72,7 @@ def test_lease_expiry_of_an_external_node_is_forecast_and_its_failure_is_explain
 
 def test_end_of_a_crash_loop_back_off_is_forecast(cluster: Kube32) -> None:
     cluster.set_behavior(duration="1s", exit_code=1)
-    cluster.create(with_kind("Pod", pod("p")))
+    cluster.create(named_pod("p"))
     cluster.advance("50s")
     (line,) = explain(cluster, "Pod", "p")["upcoming"]
     assert line.startswith("the back-off of container c in pod p ends at ")
@@ -141,7 +132,7 @@ def test_eviction_from_a_slow_node_is_not_stated_as_certain(cluster: Kube32) -> 
 @pytest.mark.parametrize("cluster", ["kube32"], indirect=True)
 def test_eviction_counts_from_the_last_renewal_of_a_node_that_stayed_unknown(cluster: Kube32) -> None:
     cluster.create(with_kind("Node", node("desk")))
-    cluster.create(with_kind("Pod", pod("p", spec={"nodeName": "desk"})))
+    cluster.create(named_pod("p", nodeName="desk"))
     cluster.advance("2m")
     lease = {"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": {"name": "desk"}}
     cluster.create(lease | {"spec": {"renewTime": "2026-01-01T00:02:00.000000Z"}}, "kube-node-lease")

@@ -16,13 +16,6 @@ def spec_errors(*rules: JsonObject, **spec: Any) -> dict[str, str]:
     return {error.field: error.message for error in parse_spec({"rules": list(rules), **spec})[1]}
 
 
-def effect_errors(**effect: Any) -> dict[str, str]:
-    return {
-        field.removeprefix("spec.rules[0].effect"): message
-        for field, message in spec_errors(rule(effect=effect)).items()
-    }
-
-
 def parse_rule(effect: JsonObject | None = None, **match: Any) -> Rule:
     scenario, errors = parse_spec({"rules": [rule(effect=effect or {"latency": "1s"}, match=match)]})
     assert not errors
@@ -67,9 +60,7 @@ def request(verb: str = "get", resource: str = "pods", **overrides: Any) -> Requ
     ],
 )
 def test_invalid_effect_is_rejected(effect: JsonObject, field: str, message: str) -> None:
-    errors = effect_errors(**effect)
-    assert field in errors
-    assert message in errors[field]
+    assert message in spec_errors(rule(effect=effect))[f"spec.rules[0].effect{field}"]
 
 
 @pytest.mark.parametrize(
@@ -152,10 +143,7 @@ def test_rule_matches_request_attributes(match: JsonObject, attributes: JsonObje
 
 def test_rule_matches_only_within_time_window() -> None:
     timed = parse_rule(**{"from": "10s", "until": "1m"})
-    assert [timed.matches(request(), elapsed) for elapsed in (0, 9.9, 10, 59.9, 60, 3600)] == [
-        *(False, False, True),
-        *(True, False, False),
-    ]
+    assert [elapsed for elapsed in (0, 9.9, 10, 59.9, 60, 3600) if timed.matches(request(), elapsed)] == [10, 59.9]
 
 
 @pytest.mark.parametrize("status", STATUSES)
@@ -179,4 +167,4 @@ def test_fault_effect_is_formatted_as_summary() -> None:
             "watch": {"afterEvents": 3, "after": "10s", "ending": "Expired", "dropBookmarks": True}
         },
     }
-    assert {parse_rule(effect).effect.summary for effect in expected.values()} == set(expected)
+    assert [parse_rule(effect).effect.summary for effect in expected.values()] == list(expected)
