@@ -19,6 +19,12 @@ VERSIONS = [
 ]
 
 
+class QuietKubectl(Kubectl):
+    """A kubectl whose calls also fail if they print a warning, which may reveal an incompatibility with its version."""
+
+    __call__ = Kubectl.run_without_warnings
+
+
 @pytest.fixture(scope="package")
 def full_server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Server]:
     """A shared server with the kubernetes profile, because these clients use the whole upstream API."""
@@ -31,4 +37,4 @@ def kubectl(request: pytest.FixtureRequest, full_server: Server, namespace: str,
     """Return each kubectl version, configured for the shared server and the test's namespace."""
     home = tmp_path / "home"
     home.mkdir()
-    return Kubectl(full_server.kubeconfig, home, namespace, programs.KUBECTL[request.param].path(), request.param)
+    return QuietKubectl(full_server.kubeconfig, home, namespace, programs.KUBECTL[request.param].path(), request.param)

@@ -13,12 +13,11 @@ import pytest_asyncio
 from kr8s.asyncio.objects import ConfigMap, Deployment, Pod
 
 from kube32_sim.version import KUBERNETES
-from tests.support.objects import config_map_manifest, with_metadata
+from tests.support.objects import config_map_manifest, deployment_manifest, named_pod, with_metadata
 from tests.support.servers import Server
 from tests.support.waiting import WAIT_TIMEOUT, eventually
 
 pytestmark = pytest.mark.filterwarnings("ignore:Kubernetes version .* is not supported. Supported versions for kr8s")
-CONTAINER = {"name": "led", "image": "blinky:1"}
 
 
 @pytest_asyncio.fixture
@@ -70,18 +69,7 @@ async def test_watch_receives_added_modified_and_deleted_events(api):
 
 
 async def test_deployment_can_be_scaled_awaited_and_deleted(api):
-    labels = {"app": "web"}
-    web = await Deployment(
-        {
-            "apiVersion": "apps/v1", "kind": "Deployment",
-            "metadata": {"name": "web", "namespace": api.namespace},
-            "spec": {
-                "replicas": 1, "selector": {"matchLabels": labels},
-                "template": {"metadata": {"labels": labels}, "spec": {"containers": [CONTAINER]}},
-            },
-        },
-        api=api,
-    )  # fmt: skip
+    web = await Deployment(with_metadata(deployment_manifest("web"), namespace=api.namespace), api=api)
     await web.create()
     await web.scale(2)
     await web.wait("condition=Available", timeout=WAIT_TIMEOUT)
@@ -93,13 +81,8 @@ async def test_deployment_can_be_scaled_awaited_and_deleted(api):
 
 
 async def test_logs_of_ready_pod_can_be_read(api):
-    pod = await Pod(
-        {
-            "apiVersion": "v1", "kind": "Pod", "spec": {"containers": [CONTAINER]},
-            "metadata": {"name": "one", "namespace": api.namespace, "annotations": {"sim.kube32.io/log": "LED on"}},
-        },
-        api=api,
-    )  # fmt: skip
+    body = with_metadata(named_pod("one"), namespace=api.namespace, annotations={"sim.kube32.io/log": "LED on"})
+    pod = await Pod(body, api=api)
     await pod.create()
     await pod.wait("condition=Ready", timeout=WAIT_TIMEOUT)
     assert [line async for line in pod.logs()] == ["LED on"]

@@ -23,50 +23,46 @@ def test_version_and_discovery_commands_describe_the_server(kubectl, full_server
     assert (skew in result.stderr) == (abs(kubectl.minor - 36) > 1)
     assert len(result.stderr.splitlines()) <= 1
 
-    resources = {
-        (line["NAME"], line["APIVERSION"]): line for line in rows(kubectl.run_without_warnings("api-resources"))
-    }
+    resources = {(line["NAME"], line["APIVERSION"]): line for line in rows(kubectl("api-resources"))}
     assert resources["deployments", "apps/v1"]["SHORTNAMES"] == "deploy"
     assert resources["nodes", "v1"]["NAMESPACED"] == "false"
-    wide = rows(kubectl.run_without_warnings("api-resources", "-o", "wide", "--api-group=batch"))
+    wide = rows(kubectl("api-resources", "-o", "wide", "--api-group=batch"))
     assert [line["NAME"] for line in wide] == ["cronjobs", "jobs"]
     assert "patch" in wide[0]["VERBS"]
-    assert {"v1", "apps/v1", "batch/v1"} <= set(kubectl.run_without_warnings("api-versions").split())
-    assert full_server.url in kubectl.run_without_warnings("cluster-info")
-    assert kubectl.run_without_warnings("get", "--raw", "/readyz") == "ok"
+    assert {"v1", "apps/v1", "batch/v1"} <= set(kubectl("api-versions").split())
+    assert full_server.url in kubectl("cluster-info")
+    assert kubectl("get", "--raw", "/readyz") == "ok"
 
 
 def test_auth_commands_report_admin_permissions(kubectl):
-    assert kubectl.run_without_warnings("auth", "can-i", "create", "deployments") == "yes\n"
-    assert "*.*" in kubectl.run_without_warnings("auth", "can-i", "--list")
+    assert kubectl("auth", "can-i", "create", "deployments") == "yes\n"
+    assert "*.*" in kubectl("auth", "can-i", "--list")
     if kubectl.minor >= 28:
-        assert "system:masters" in kubectl.run_without_warnings("auth", "whoami")
+        assert "system:masters" in kubectl("auth", "whoami")
 
 
 def test_get_supports_output_formats_and_selectors(kubectl, namespace):
     start_pod(kubectl, LINUX_POD)
-    kubectl.run_without_warnings("create", "configmap", "settings", "--from-literal=a=b")
-    assert rows(kubectl.run_without_warnings("get", "pods"))[0]["STATUS"] == "Running"
-    assert rows(kubectl.run_without_warnings("get", "pods", "-o", "wide", "--show-labels"))[0]["LABELS"] == "app=blinky"
-    assert kubectl.run_without_warnings("get", "pod/blinky", "-o", "name") == "pod/blinky\n"
-    assert "\n  name: blinky\n" in kubectl.run_without_warnings("get", "pod/blinky", "-o", "yaml")
-    assert "managedFields" not in kubectl.run_without_warnings("get", "pod/blinky", "-o", "yaml")
-    assert kubectl.run_without_warnings("get", "pods", "-o", "jsonpath={.items[*].spec.containers[*].name}") == "led"
+    kubectl("create", "configmap", "settings", "--from-literal=a=b")
+    assert rows(kubectl("get", "pods"))[0]["STATUS"] == "Running"
+    assert rows(kubectl("get", "pods", "-o", "wide", "--show-labels"))[0]["LABELS"] == "app=blinky"
+    assert kubectl("get", "pod/blinky", "-o", "name") == "pod/blinky\n"
+    assert "\n  name: blinky\n" in kubectl("get", "pod/blinky", "-o", "yaml")
+    assert "managedFields" not in kubectl("get", "pod/blinky", "-o", "yaml")
+    assert kubectl.get_field("pods", ".items[*].spec.containers[*].name") == "led"
     columns = "custom-columns=N:.metadata.name,I:.spec.containers[0].image"
-    assert kubectl.run_without_warnings("get", "pods", "-o", columns).split() == ["N", "I", "blinky", "blinky:1.0"]
-    listed = json.loads(kubectl.run_without_warnings("get", "pods,configmaps", "-o", "json"))["items"]
+    assert kubectl("get", "pods", "-o", columns).split() == ["N", "I", "blinky", "blinky:1.0"]
+    listed = kubectl.json("get", "pods,configmaps")["items"]
     assert {("Pod", "blinky"), ("ConfigMap", "settings")} <= {(i["kind"], i["metadata"]["name"]) for i in listed}
-    everywhere = kubectl.run_without_warnings(
-        "get", "pods", "-A", "--no-headers", "--chunk-size=1", "--sort-by=.metadata.name"
-    )
+    everywhere = kubectl("get", "pods", "-A", "--no-headers", "--chunk-size=1", "--sort-by=.metadata.name")
     assert f"{namespace} " in everywhere
-    assert "pod/blinky" in kubectl.run_without_warnings("get", "all", "-o", "name")
+    assert "pod/blinky" in kubectl("get", "all", "-o", "name")
     for option, value, matches in [("-l", "app=blinky", True), ("-l", "app notin (blinky)", False),
                                  ("--field-selector", "status.phase=Running", True),
                                  ("--field-selector", "status.phase!=Running", False)]:  # fmt: skip
         assert (kubectl("get", "pods", option, value, "-o", "name") == "pod/blinky\n") is matches, (option, value)
     assert kubectl.stderr_of("get", "pods", "-l", "app=none") == f"No resources found in {namespace} namespace.\n"
-    assert kubectl.run_without_warnings("get", "pods", "none", "--ignore-not-found") == ""
+    assert kubectl("get", "pods", "none", "--ignore-not-found") == ""
     assert kubectl.fails("get", "pod/none") == 'Error from server (NotFound): pods "none" not found\n'
     assert kubectl.fails("get", "blinkies") == 'error: the server doesn\'t have a resource type "blinkies"\n'
     assert "Unable to find" in kubectl.fails("get", "pods", "--field-selector", "spec.image=a")
@@ -76,7 +72,7 @@ def test_get_watch_streams_changes(kubectl):
     with kubectl.streaming("get", "pods", "-w") as lines:
         start_pod(kubectl, LINUX_POD)
         lines.wait_for(lambda line: "Running" in line and "1/1" in line, "running pod")
-        kubectl.run_without_warnings("delete", "pod", "blinky", "--wait=false")
+        kubectl("delete", "pod", "blinky", "--wait=false")
         lines.wait_for(lambda line: line.startswith("blinky") and "Terminating" in line, "terminating pod")
     assert lines.seen[0].split() == ["NAME", "READY", "STATUS", "RESTARTS", "AGE"]
     with kubectl.streaming("get", "configmaps", "--watch-only", "--output-watch-events", "-o", "name") as lines:
@@ -89,7 +85,7 @@ def test_get_watch_streams_changes(kubectl):
         stopwatch = Stopwatch()
         while not lines.seen and not stopwatch.reached(WAIT_TIMEOUT):
             created += 1
-            kubectl.run_without_warnings("create", "configmap", f"later-{created}")
+            kubectl("create", "configmap", f"later-{created}")
             lines.poll(is_added_config_map)
     assert lines.seen, f"none of {created} new ConfigMaps was shown"
 
@@ -198,11 +194,11 @@ ENDPOINTS_WARNING = "Warning: v1 Endpoints is deprecated in v1.33+; use discover
 
 
 def test_describe_prints_details_of_common_kinds(kubectl, namespace):
-    kubectl.run_without_warnings("create", "-f", "-", stdin=SUPPORTED_OBJECTS)
+    kubectl("create", "-f", "-", stdin=SUPPORTED_OBJECTS)
     warnings = kubectl.stderr_of("create", "-f", "-", stdin=STORED_ONLY).splitlines()
     assert warnings
     assert all(line.startswith("Warning: kube32-sim stores ") for line in warnings), warnings
-    kubectl.run_without_warnings("rollout", "status", "deployment/web")
+    kubectl("rollout", "status", "deployment/web")
     expected = {
         "sa/keeper": "keeper", "secret/key": "1 bytes", "configmap/settings": "Data\n====\na:",
         "deployment/web": "2 desired | 2 updated | 2 total | 2 available", "daemonset/agent": "Desired Number",
@@ -211,17 +207,15 @@ def test_describe_prints_details_of_common_kinds(kubectl, namespace):
         "networkpolicy/wall": "Allowing ingress traffic", "pvc/disk": "Pending", "hpa/web": "Deployment/web",
         "cronjob/often": "* * * * *", "statefulset/store": "app=store", f"ns/{namespace}": "Resource Quotas",
     }  # fmt: skip
-    text = kubectl.run_without_warnings("describe", *expected)
+    text = kubectl("describe", *expected)
     assert [resource for resource, fragment in expected.items() if fragment not in text] == []
-    assert "Controlled By:  " in kubectl.run_without_warnings("describe", "pods")
+    assert "Controlled By:  " in kubectl("describe", "pods")
     for resource, fragment in (("service", "10.96."), ("ingress", "web.example")):
         result = kubectl.run("describe", resource)
         assert fragment in result.stdout
         assert set(result.stderr.splitlines(True)) <= ({ENDPOINTS_WARNING} if kubectl.minor < 31 else set())
-    kubectl.run_without_warnings(
-        "delete", "pvc/disk"
-    )  # The claim is unused, so PVC protection does not block deletion.
-    node = kubectl.run_without_warnings("describe", "node", "linux-0")
+    kubectl("delete", "pvc/disk")  # The claim is unused, so PVC protection does not block deletion.
+    node = kubectl("describe", "node", "linux-0")
     assert f"{namespace} " in section(node, "Non-terminated Pods")
 
 
@@ -231,32 +225,26 @@ def test_explain_prints_field_documentation(kubectl):
         "hpa --api-version=autoscaling/v2": "autoscaling", "service.spec.ports": "The list of ports",
         "networkpolicy.spec.ingress.from": "podSelector", "crd.spec": "versions",
     }.items():  # fmt: skip
-        assert fragment in kubectl.run_without_warnings("explain", *path.split()), path
-    recursive = kubectl.run_without_warnings("explain", "deployment", "--recursive")
+        assert fragment in kubectl("explain", *path.split()), path
+    recursive = kubectl("explain", "deployment", "--recursive")
     assert "ephemeralContainers" in recursive
     assert "timeoutSeconds" in recursive
     assert kubectl.fails("explain", "pod.spec.none").splitlines()[-1] == 'error: field "none" does not exist'
     assert "the server doesn't have a resource type" in kubectl.fails("explain", "blinky")
     if kubectl.minor >= 27:
-        assert kubectl.run_without_warnings("explain", "pod.spec", "--output=plaintext-openapiv2").startswith(
-            "KIND:     Pod"
-        )
+        assert kubectl("explain", "pod.spec", "--output=plaintext-openapiv2").startswith("KIND:     Pod")
 
 
 def test_logs_and_events_are_available_for_running_pod(kubectl):
     start_pod(kubectl, LINUX_POD)
-    assert kubectl.run_without_warnings("logs", "blinky") == "LED on\nLED off\n"
-    assert kubectl.run_without_warnings("logs", "blinky", "-c", "led", "--tail=1") == "LED off\n"
-    assert (
-        kubectl.run_without_warnings("logs", "-l", "app=blinky", "--prefix", "--tail=1") == "[pod/blinky/led] LED off\n"
-    )
+    assert kubectl("logs", "blinky") == "LED on\nLED off\n"
+    assert kubectl("logs", "blinky", "-c", "led", "--tail=1") == "LED off\n"
+    assert kubectl("logs", "-l", "app=blinky", "--prefix", "--tail=1") == "[pod/blinky/led] LED off\n"
     with kubectl.streaming("logs", "-f", "blinky") as lines:
         lines.wait_for(lambda line: line == "LED off", "last line")
-    assert "Scheduled" in kubectl.run_without_warnings(
-        "get", "events", "--field-selector", "involvedObject.name=blinky"
-    )
+    assert "Scheduled" in kubectl("get", "events", "--field-selector", "involvedObject.name=blinky")
     if kubectl.minor >= 26:
-        assert "Scheduled" in kubectl.run_without_warnings("events", "--for", "pod/blinky")
+        assert "Scheduled" in kubectl("events", "--for", "pod/blinky")
 
 
 def test_port_forward_fails_with_a_reason(kubectl):
@@ -267,10 +255,10 @@ def test_port_forward_fails_with_a_reason(kubectl):
 
 def test_top_lists_pods_and_nodes(kubectl):
     start_pod(kubectl, LINUX_POD)
-    assert [row["NAME"] for row in rows(kubectl.run_without_warnings("top", "pods"))] == ["blinky"]
-    assert rows(kubectl.run_without_warnings("top", "nodes"))[0]["CPU(cores)"].endswith("m")
+    assert [row["NAME"] for row in rows(kubectl("top", "pods"))] == ["blinky"]
+    assert rows(kubectl("top", "nodes"))[0]["CPU(cores)"].endswith("m")
 
 
 @pytest.mark.parametrize("resource", ["nodes", "namespaces"])
 def test_cluster_scoped_resources_can_be_listed(kubectl, resource):
-    assert rows(kubectl.run_without_warnings("get", resource))
+    assert rows(kubectl("get", resource))

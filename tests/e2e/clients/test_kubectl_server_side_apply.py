@@ -12,14 +12,14 @@ from tests.support.manifests import POD_WITH_UNKNOWN_FIELD, SETTINGS, WEB
 
 
 def apply_on_server(kubectl: Kubectl, manifest: str, *options: str) -> str:
-    return kubectl.run_without_warnings("apply", "--server-side", *options, "-f", "-", stdin=manifest)
+    return kubectl("apply", "--server-side", *options, "-f", "-", stdin=manifest)
 
 
 @pytest.mark.slow
 def test_server_side_apply_tracks_ownership_and_conflicts(kubectl):
     for _ in range(2):
         assert apply_on_server(kubectl, WEB) == "deployment.apps/web serverside-applied\n"
-    deployment = json.loads(kubectl.run_without_warnings("get", "deploy/web", "-o", "json", "--show-managed-fields"))
+    deployment = kubectl.json("get", "deploy/web", "--show-managed-fields")
     applied = [entry for entry in deployment["metadata"]["managedFields"] if entry["operation"] == "Apply"]
     assert [entry["manager"] for entry in applied] == ["kubectl"]
     env = applied[0]["fieldsV1"]["f:spec"]["f:template"]["f:spec"]["f:containers"]['k:{"name":"web"}']["f:env"]
@@ -33,25 +33,21 @@ def test_server_side_apply_tracks_ownership_and_conflicts(kubectl):
     assert 'conflict with "other"' in kubectl.fails("apply", "--server-side", "-f", "-", stdin=WEB)
 
     apply_on_server(kubectl, other.replace(', {name: B, value: "2"}', ""), "--field-manager=other")
-    both = kubectl.run_without_warnings(
-        "get", "deploy/web", "-o", "jsonpath={.spec.template.spec.containers[0].env[*].name}"
-    )
+    both = kubectl.get_field("deploy/web", ".spec.template.spec.containers[0].env[*].name")
     assert both == "A B"  # The first manager still owns B.
     apply_on_server(kubectl, other.replace(', {name: B, value: "2"}', ""))
-    remaining = kubectl.run_without_warnings(
-        "get", "deploy/web", "-o", "jsonpath={.spec.template.spec.containers[0].env[*].name}"
-    )
+    remaining = kubectl.get_field("deploy/web", ".spec.template.spec.containers[0].env[*].name")
     assert remaining == "A"
     assert apply_on_server(kubectl, SETTINGS, "--dry-run=server").endswith("(server dry run)\n")
-    assert kubectl.run_without_warnings("get", "cm/settings", "--ignore-not-found") == ""
+    assert kubectl("get", "cm/settings", "--ignore-not-found") == ""
 
 
 @pytest.mark.slow
 def test_client_side_applied_object_migrates_to_server_side_apply(kubectl):
-    kubectl.run_without_warnings("apply", "-f", "-", stdin=SETTINGS)
+    kubectl("apply", "-f", "-", stdin=SETTINGS)
     apply_on_server(kubectl, SETTINGS.replace(', b: "2"', ""))
-    data = json.loads(kubectl.run_without_warnings("get", "cm/settings", "-o", "json"))["data"]
-    output = kubectl.run_without_warnings("get", "cm/settings", "-o", "json", "--show-managed-fields")
+    data = kubectl.json("get", "cm/settings")["data"]
+    output = kubectl("get", "cm/settings", "-o", "json", "--show-managed-fields")
     managers = {entry["manager"]: entry["operation"] for entry in json.loads(output)["metadata"]["managedFields"]}
     assert managers.pop("kubectl") == "Apply"
     if kubectl.minor < 26:  # Older kubectl does not migrate its managed fields, so b keeps its owner.
@@ -73,4 +69,4 @@ def test_server_side_diff_shows_changed_image(kubectl):
     assert (result.returncode, result.stderr) == (1, ""), result
     changed = [line[1:].strip(" -") for line in result.stdout.splitlines() if re.match(r"[-+] .*image: ", line)]
     assert changed == ["image: web:1", "image: web:2"]
-    assert kubectl.run_without_warnings("diff", "--server-side", "-f", "-", stdin=WEB) == ""
+    assert kubectl("diff", "--server-side", "-f", "-", stdin=WEB) == ""

@@ -9,11 +9,9 @@ import pytest
 import pytest_asyncio
 from kubernetes_asyncio import client, config, dynamic, watch
 
-from tests.support.objects import config_map_model
+from tests.support.objects import config_map_manifest, config_map_model, deployment_manifest
 from tests.support.servers import Server
 from tests.support.waiting import WAIT_TIMEOUT
-
-LABELS = {"app": "test"}
 
 
 @pytest_asyncio.fixture
@@ -45,10 +43,9 @@ async def test_config_map_can_be_created_patched_listed_and_deleted(core, namesp
 
 
 async def test_server_side_apply_conflicts_unless_forced(core, namespace):
-    body = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "a"}, "data": {"led": "1"}}
 
     async def apply(led: str, **options: object) -> client.V1ConfigMap:
-        manifest = {**body, "data": {"led": led}}
+        manifest = config_map_manifest("a", led=led)
         return await core.patch_namespaced_config_map(
             "a", namespace, manifest, _content_type="application/apply-patch+yaml", **options
         )
@@ -84,11 +81,7 @@ async def test_watch_delivers_added_modified_and_deleted_events(core, namespace)
 async def test_dynamic_client_discovers_and_applies_deployments(api, namespace):
     async with dynamic.DynamicClient(api) as dynamic_client:
         deployments = await dynamic_client.resources.get(api_version="apps/v1", kind="Deployment")
-        template = {"metadata": {"labels": LABELS}, "spec": {"containers": [{"name": "c", "image": "i"}]}}
-        body = {
-            "apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "web"},
-            "spec": {"selector": {"matchLabels": LABELS}, "template": template},
-        }  # fmt: skip
+        body = deployment_manifest("web")
         applied = await deployments.server_side_apply(body, "web", namespace, field_manager="dynamic")
         assert applied.metadata.managedFields[0].manager == "dynamic"
         await deployments.delete("web", namespace)

@@ -12,21 +12,10 @@ from lightkube.resources.apps_v1 import Deployment
 from lightkube.resources.core_v1 import ConfigMap, Node, Pod
 from lightkube.types import CascadeType, PatchType
 
+from tests.support.objects import deployment_manifest
 from tests.support.servers import Server
 
 pytestmark = pytest.mark.slow
-
-WEB = """
-apiVersion: apps/v1
-kind: Deployment
-metadata: {name: web}
-spec:
-  replicas: 1
-  selector: {matchLabels: {app: web}}
-  template:
-    metadata: {labels: {app: web}}
-    spec: {containers: [{name: web, image: "web:1"}]}
-"""
 
 
 @pytest.fixture
@@ -58,7 +47,7 @@ def test_config_map_can_be_created_replaced_patched_and_deleted(client):
 
 
 def test_server_side_apply_conflicts_unless_forced(client):
-    (web,) = codecs.load_all_yaml(WEB)
+    web = codecs.from_dict(deployment_manifest("web"))
     assert isinstance(client.apply(web), Deployment)
     web.spec.template.spec.containers[0].image = "web:2"
     with pytest.raises(ApiError) as caught:

@@ -10,6 +10,7 @@ from kubernetes import client, config, dynamic, watch
 from kubernetes.informer import ADDED, DELETED, MODIFIED, SharedInformer
 
 from kube32_sim.version import KUBERNETES
+from tests.support import objects
 from tests.support.objects import config_map_model
 from tests.support.servers import Server
 from tests.support.waiting import WAIT_TIMEOUT, until
@@ -46,9 +47,8 @@ def test_config_map_can_be_created_replaced_patched_and_deleted(core, namespace)
     assert (caught.value.status, caught.value.reason) == (409, "Conflict")
     patched = core.patch_namespaced_config_map("a", namespace, {"data": {"pin": "4"}})
     assert patched.data == {"led": "2", "pin": "4"}
-    assert [
-        item.metadata.name for item in core.list_namespaced_config_map(namespace, label_selector="app=test").items
-    ] == ["a"]
+    listed = core.list_namespaced_config_map(namespace, label_selector="app=test")
+    assert [item.metadata.name for item in listed.items] == ["a"]
     core.delete_namespaced_config_map("a", namespace)
     with pytest.raises(client.ApiException) as caught:
         core.read_namespaced_config_map("a", namespace)
@@ -174,9 +174,8 @@ def test_dynamic_client_supports_crud_and_watch(api, namespace):
         name="a", namespace=namespace, body={"data": {"led": "2"}}, content_type="application/merge-patch+json"
     )
     assert patched.data.led == "2"
-    assert [item.metadata.name for item in config_maps.get(namespace=namespace, label_selector="app=test").items] == [
-        "a"
-    ]
+    listed = config_maps.get(namespace=namespace, label_selector="app=test")
+    assert [item.metadata.name for item in listed.items] == ["a"]
     seen = config_maps.watch(namespace=namespace, name="a", timeout=1)
     assert [(event["type"], event["object"].data.led) for event in seen] == [("ADDED", "2")]
     config_maps.delete(name="a", namespace=namespace)
@@ -210,3 +209,37 @@ def test_informer_keeps_cache_in_sync(core, namespace):
         assert informer.cache.get_by_key(f"{namespace}/a").data == {"x": "y"}
     finally:
         informer.stop()
+
+
+def service(port: int) -> dict[str, object]:
+    return objects.with_kind(
+        "Service", objects.service("web", {"app": "web"}, ports=[{"name": f"http-{port}", "port": port}])
+    )
+
+
+def test_dynamic_client_apply_merges_ports_and_detects_conflicts(api, namespace):
+    services = dynamic.DynamicClient(api).resources.get(api_version="v1", kind="Service")
+    applied = services.server_side_apply(body=service(80), name="web", namespace=namespace, field_manager="one")
+    assert [entry.manager for entry in applied.metadata.managedFields] == ["one"]
+    other = service(81)
+    applied = services.server_side_apply(body=other, name="web", namespace=namespace, field_manager="two")
+    assert [port.port for port in applied.spec.ports] == [80, 81]  # Ports are keyed by number and protocol.
+    other["spec"]["selector"] = {"app": "other"}
+    with pytest.raises(dynamic.exceptions.ConflictError, match=r'conflict with \\"one\\": \.spec\.selector'):
+        services.server_side_apply(body=other, name="web", namespace=namespace, field_manager="two")
+    forced = services.server_side_apply(
+        body=other, name="web", namespace=namespace, field_manager="two", force_conflicts=True
+    )
+    assert forced.spec.selector.to_dict() == {"app": "other"}
+    services.delete(name="web", namespace=namespace)
+
+
+def test_typed_client_apply_requires_field_manager(api, namespace):
+    core = client.CoreV1Api(api)
+    kind = {"_content_type": "application/apply-patch+yaml"}
+    created = core.patch_namespaced_service("web", namespace, service(80), field_manager="one", **kind)
+    assert created.metadata.managed_fields[0].operation == "Apply"
+    with pytest.raises(client.ApiException) as caught:
+        core.patch_namespaced_service("web", namespace, service(80), **kind)
+    assert caught.value.status == 422
+    core.delete_namespaced_service("web", namespace)

@@ -9,13 +9,11 @@ import pytest
 import pytest_asyncio
 from kubernetes.aio import client, config, dynamic, watch
 
-from tests.support.objects import config_map_model
+from tests.support.objects import config_map_model, deployment
 from tests.support.servers import Server
 from tests.support.waiting import WAIT_TIMEOUT
 
 pytestmark = pytest.mark.slow
-
-LABELS = {"app": "test"}
 
 
 @pytest_asyncio.fixture
@@ -102,9 +100,7 @@ async def test_concurrent_creates_get_distinct_revisions(core, namespace):
 async def test_dynamic_client_supports_crud(api, namespace):
     dynamic_client = await dynamic.DynamicClient(api)
     deployments = await dynamic_client.resources.get(api_version="apps/v1", kind="Deployment")
-    template = {"metadata": {"labels": LABELS}, "spec": {"containers": [{"name": "c", "image": "i"}]}}
-    spec = {"replicas": 0, "selector": {"matchLabels": LABELS}, "template": template}
-    created = await deployments.create(body={"metadata": {"name": "web"}, "spec": spec}, namespace=namespace)
+    created = await deployments.create(body=deployment("web", 0), namespace=namespace)
     assert created.spec.strategy.type == "RollingUpdate"
     patched = await deployments.patch(
         name="web",

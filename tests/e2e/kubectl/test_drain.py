@@ -47,10 +47,7 @@ def kubectl(server: Server, tmp_path_factory: pytest.TempPathFactory) -> Iterato
 
 def workload(kind: str, **spec: Any) -> dict[str, Any]:
     """Build a Deployment or DaemonSet whose name and `app` label are its lowercase kind."""
-    name = kind.lower()
-    template = objects.pod_template(name)
-    full_spec = {"selector": {"matchLabels": {"app": name}}, "template": template, **spec}
-    return {"apiVersion": "apps/v1", "kind": kind, "metadata": {"name": name}, "spec": full_spec}
+    return objects.with_kind(kind, objects.workload(kind.lower(), **spec))
 
 
 def create(kubectl: Kubectl, *objects: dict[str, Any]) -> None:

@@ -11,8 +11,8 @@ import pytest
 
 from tests.support.etcd import Etcd, running_etcd
 from tests.support.kubectl import Kubectl
-from tests.support.servers import FAST, running_server
-from tests.support.waiting import WAIT_TIMEOUT, until
+from tests.support.servers import FAST, run_python, running_server
+from tests.support.waiting import until
 
 
 @pytest.fixture
@@ -62,14 +62,10 @@ def test_cluster_survives_etcd_outage_and_server_restart(own_etcd: Etcd, tmp_pat
 
 @pytest.mark.slow
 def test_server_exits_with_one_line_error_when_etcd_is_unreachable(tmp_path: Path) -> None:
-    from tests.support.servers import clean_up_process, start_command
-
-    process = start_command(["serve", "--port", "0", "--store", "etcd://127.0.0.1:1"], tmp_path / "log")
-    try:
-        assert process.wait(timeout=WAIT_TIMEOUT) == 1
-    finally:
-        clean_up_process(process)
-    log = (tmp_path / "log").read_text()
+    options = ("--port", "0", "--store", "etcd://127.0.0.1:1", "--kubeconfig", tmp_path / "kubeconfig")
+    result = run_python("-m", "kube32_sim", "serve", *options)
+    assert result.returncode == 1
+    log = result.stderr
     assert "--store: etcd at 127.0.0.1:1 cannot be reached: " in log
     assert "Traceback" not in log
     assert len(log.strip().splitlines()) == 1

@@ -5,7 +5,7 @@ import json
 import pytest
 
 from tests.support.kubectl import Kubectl
-from tests.support.objects import with_kind, workload
+from tests.support.objects import sized_deployment, with_kind, workload
 from tests.support.servers import FAST, running_server
 from tests.support.text import rows
 
@@ -132,10 +132,8 @@ def test_rollout_undo_restores_a_daemonset_revision(upstream_kubectl):
 
 def test_rollout_status_fails_after_progress_deadline(upstream_kubectl):
     kubectl = upstream_kubectl
-    container = {"name": "c", "image": "i", "resources": {"requests": {"memory": "1Ti"}}}
-    template = {"metadata": {"labels": {"app": "stuck"}}, "spec": {"containers": [container]}}
-    spec = {"progressDeadlineSeconds": 1, "selector": {"matchLabels": {"app": "stuck"}}, "template": template}
-    obj = {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "stuck"}, "spec": spec}
+    obj = sized_deployment("stuck", 1, "1Ti")
+    obj["spec"]["progressDeadlineSeconds"] = 1
     kubectl("create", "-f", "-", stdin=json.dumps(obj))
     assert kubectl.fails("rollout", "status", "deployment/stuck") == (
         'error: deployment "stuck" exceeded its progress deadline\n'

@@ -6,6 +6,7 @@ import stat
 
 import pytest
 
+from tests.support.objects import deployment_manifest, pod_template
 from tests.support.text import rows, section
 from tests.support.waiting import until
 
@@ -98,15 +99,10 @@ def test_apply_creates_then_configures_then_changes_nothing(kubectl):
 
 
 @pytest.mark.slow
-def test_apply_merges_lists_of_containers_by_name(kubectl, web):
+def test_apply_merges_lists_of_containers_by_name(kubectl):
     """Apply updates its own fields and preserves those set by others."""
-    applied = {
-        "apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "two"},
-        "spec": {"selector": {"matchLabels": {"app": "two"}}, "template": {
-            "metadata": {"labels": {"app": "two"}},
-            "spec": {"containers": [{"name": "a", "image": "a:1"}, {"name": "b", "image": "b:1"}]},
-        }},
-    }  # fmt: skip
+    template = pod_template("two", containers=[{"name": "a", "image": "a:1"}, {"name": "b", "image": "b:1"}])
+    applied = deployment_manifest("two", template=template)
     kubectl("apply", "-f", "-", stdin=json.dumps(applied))
     kubectl("set", "env", "deployment/two", "-c", "b", "KEY=value")
     applied["spec"]["template"]["spec"]["containers"][0]["image"] = "a:2"
