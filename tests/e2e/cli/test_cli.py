@@ -1,47 +1,31 @@
 """Test the command line's help, usage errors and exit codes."""
 
 import socket
-import subprocess
-import sys
-from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
 import pytest
 
-from kube32_sim.cli import main
 from kube32_sim.cli.arguments import COMMANDS, PROGRAM_ENV_VAR
 from kube32_sim.cli.failures import MAX_ERROR_LINES
 from kube32_sim.cluster.controller_table import CONTROLLERS
 from kube32_sim.version import VERSION
-from tests.support.servers import command_environment
-from tests.support.waiting import WAIT_TIMEOUT
+from tests.support.commands import RunCommand
+from tests.support.servers import run_python
 
 COMMAND_LIST = ", ".join(COMMANDS)
 
 
-def run_python(*arguments: str) -> subprocess.CompletedProcess[str]:
-    command = [sys.executable, *arguments]
-    return subprocess.run(
-        command, capture_output=True, text=True, env=command_environment(), check=False, timeout=WAIT_TIMEOUT
-    )
-
-
-def run(*arguments: str) -> subprocess.CompletedProcess[str]:
-    return run_python("-m", "kube32_sim", *arguments)
-
-
-def run_invalid(arguments: Sequence[str], capsys: pytest.CaptureFixture[str]) -> str:
+def run_invalid(run_cli: RunCommand, arguments: str) -> str:
     """Run a command in process, assert exit code 2, and return stderr."""
-    with pytest.raises(SystemExit) as caught:
-        main.run(arguments)
-    assert caught.value.code == 2
-    return capsys.readouterr().err
+    result = run_cli(*arguments.split())
+    assert result.exit_code == 2
+    return result.stderr
 
 
-def usage_error(arguments: str, capsys: pytest.CaptureFixture[str]) -> str:
+def usage_error(run_cli: RunCommand, arguments: str) -> str:
     """Return a command's usage error without the program name."""
-    return run_invalid(arguments.split(), capsys).splitlines()[-1].partition("error: ")[2]
+    return run_invalid(run_cli, arguments).splitlines()[-1].partition("error: ")[2]
 
 
 @pytest.mark.parametrize(
@@ -71,19 +55,19 @@ def usage_error(arguments: str, capsys: pytest.CaptureFixture[str]) -> str:
     ],
 )
 def test_usage_error_suggests_correction(
-    typed: str, problem: str, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+    typed: str, problem: str, monkeypatch: pytest.MonkeyPatch, run_cli: RunCommand
 ) -> None:
     monkeypatch.delenv(PROGRAM_ENV_VAR, raising=False)
-    assert usage_error(typed, capsys) == problem
+    assert usage_error(run_cli, typed) == problem
 
 
 @pytest.mark.parametrize(("typed", "suggestion"), [("server", "serve"), ("tests", "test"), ("start", "serve")])
 def test_suggestions_include_run_py_commands(
-    typed: str, suggestion: str, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+    typed: str, suggestion: str, monkeypatch: pytest.MonkeyPatch, run_cli: RunCommand
 ) -> None:
     monkeypatch.setenv(PROGRAM_ENV_VAR, "python3 run.py")
     problem = f'invalid value "{typed}" for COMMAND: must be one of {COMMAND_LIST}, test'
-    assert usage_error(typed, capsys) == f'{problem}; did you mean "{suggestion}"?'
+    assert usage_error(run_cli, typed) == f'{problem}; did you mean "{suggestion}"?'
 
 
 @pytest.fixture
@@ -112,18 +96,18 @@ def test_version_and_help_do_not_import_server() -> None:
         assert result.stdout.endswith("[]\n")
 
 
-@pytest.mark.parametrize("command", ["serve", "kubelet"])
-def test_command_help_shows_defaults_and_examples(command: str, capsys: pytest.CaptureFixture[str]) -> None:
-    with pytest.raises(SystemExit) as caught:
-        main.run([command, "--help"])
-    assert caught.value.code == 0
-    text = capsys.readouterr().out
-    assert "examples:" in text
-    defaults = {
-        "serve": "generic for the first node and cardputer for the others, or linux for all",
-        "kubelet": "generic, or linux",
-    }
-    assert f"(default: {defaults[command]} with --profile kubernetes)" in " ".join(text.split())
+@pytest.mark.parametrize(
+    ("command", "board"),
+    [
+        ("serve", "generic for the first node and cardputer for the others, or linux for all"),
+        ("kubelet", "generic, or linux"),
+    ],
+)
+def test_command_help_shows_defaults_and_examples(command: str, board: str, run_cli: RunCommand) -> None:
+    result = run_cli(command, "--help")
+    assert result.exit_code == 0
+    assert "examples:" in result.stdout
+    assert f"(default: {board} with --profile kubernetes)" in " ".join(result.stdout.split())
 
 
 @pytest.mark.parametrize(
@@ -135,20 +119,7 @@ def test_command_help_shows_defaults_and_examples(command: str, capsys: pytest.C
         ("serve --nod 3", "unrecognized arguments: --nod; did you mean --nodes?"),
         ("serve --profle=kubernetes", "unrecognized arguments: --profle=kubernetes; did you mean --profile?"),
         ("--verison", "unrecognized arguments: --verison; did you mean --version?"),
-        ("serve --port many", 'invalid value "many" for --port: must be an integer'),
-        ("serve --port 70000", 'invalid value "70000" for --port: must be between 0 and 65535'),
-        ("serve --nodes -1", 'invalid value "-1" for --nodes: must be between 0 and 32768'),
-        (
-            "serve --nodes many",
-            'invalid value "many" for --nodes: must be a number or a list such as esp32-s3=20,esp32-c3=5',
-        ),
         ("serve --nodes esp32=1 --board esp32", "--board cannot be used when --nodes lists node types (esp32=1)"),
-        ("serve --board arduino", 'invalid value "arduino" for --board: must be one of generic, '),
-        (
-            "serve --eviction-timeout soon",
-            'invalid value "soon" for --eviction-timeout: must be a non-negative duration such as 500ms, 15s or '
-            "1m30s, or a number of milliseconds",
-        ),
         (
             "serve --controllers -job",
             'argument --controllers: expected one argument (use OPTION=VALUE if the value starts with "-")',
@@ -159,28 +130,10 @@ def test_command_help_shows_defaults_and_examples(command: str, capsys: pytest.C
             "or a number of milliseconds",
         ),
         (
-            "serve --node-lease-duration-seconds 0",
-            'invalid value "0" for --node-lease-duration-seconds: must be between 1 and 2147483647',
-        ),
-        (
             "serve --node-status-update-frequency 1ms",
             'invalid value "0.001s" for --node-status-update-frequency: must be at least 100ms',
         ),
-        (
-            "kubelet --name a --node-lease-duration-seconds 0",
-            'invalid value "0" for --node-lease-duration-seconds: must be between 1 and 2147483647',
-        ),
-        (
-            "serve --controllers everything",
-            'invalid value "everything" for --controllers: must be one of assumed-secrets, ',
-        ),
-        (
-            "serve --store file:x",
-            'invalid value "file:x" for --store: must be memory, sqlite:PATH or '
-            "etcd://HOST:PORT[,HOST:PORT...][/PREFIX]",
-        ),
         ("serve --etcd-cafile x", "--etcd-cafile requires --store etcd://HOST:PORT, not memory"),
-        ("serve --clock wall", 'invalid value "wall" for --clock: must be one of real, virtual'),
         (
             "serve --host 0.0.0.0",
             "--host 0.0.0.0 would give other machines administrator access without authentication",
@@ -189,34 +142,53 @@ def test_command_help_shows_defaults_and_examples(command: str, capsys: pytest.C
         (f"serve --host {'a' * 64}.example", ".example': not a valid hostname"),
         ("serve --tls-cert x.pem", "--tls-cert and --tls-key must be used together"),
         ("kubelet", "the following arguments are required: --name"),
-        ("kubelet --name a --count 0", 'invalid value "0" for --count: must be at least 1'),
-        ("kubelet --name a --board x", 'invalid value "x" for --board: must be one of generic, '),
-        (
-            "kubelet --name Not_A_Name",
-            'invalid value "Not_A_Name" for --name: must be a lowercase RFC 1123 subdomain such as node-1',
-        ),
         ("kubelet --name a --server http://x --kubeconfig y", "not allowed with argument --server"),
     ],
 )
 @pytest.mark.usefixtures("no_name_server")
-def test_invalid_option_prints_usage_and_error(
-    arguments: str, message: str, capsys: pytest.CaptureFixture[str]
-) -> None:
-    usage, last = run_invalid(arguments.split(), capsys).splitlines()
+def test_invalid_option_prints_usage_and_error(arguments: str, message: str, run_cli: RunCommand) -> None:
+    usage, last = run_invalid(run_cli, arguments).splitlines()
     command = arguments.split()[:1] if arguments.startswith(("serve", "kubelet")) else []
     assert usage.startswith(" ".join(["usage: kube32-sim", *command]))
     assert last.startswith(" ".join(["kube32-sim", *command]) + ": error: ")
     assert message in last
 
 
+@pytest.mark.parametrize(
+    ("arguments", "requirement"),
+    [
+        ("serve --port many", "an integer"),
+        ("serve --port 70000", "between 0 and 65535"),
+        ("serve --nodes -1", "between 0 and 32768"),
+        ("serve --nodes many", "a number or a list such as esp32-s3=20,esp32-c3=5"),
+        ("serve --board arduino", "one of generic, "),
+        (
+            "serve --eviction-timeout soon",
+            "a non-negative duration such as 500ms, 15s or 1m30s, or a number of milliseconds",
+        ),
+        ("serve --node-lease-duration-seconds 0", "between 1 and 2147483647"),
+        ("kubelet --name a --node-lease-duration-seconds 0", "between 1 and 2147483647"),
+        ("serve --controllers everything", "one of assumed-secrets, "),
+        ("serve --store file:x", "memory, sqlite:PATH or etcd://HOST:PORT[,HOST:PORT...][/PREFIX]"),
+        ("serve --clock wall", "one of real, virtual"),
+        ("kubelet --name a --count 0", "at least 1"),
+        ("kubelet --name a --board x", "one of generic, "),
+        ("kubelet --name Not_A_Name", "a lowercase RFC 1123 subdomain such as node-1"),
+    ],
+)
+def test_invalid_value_is_named_with_its_flag(arguments: str, requirement: str, run_cli: RunCommand) -> None:
+    command, *_, flag, value = arguments.split()
+    usage, error = run_invalid(run_cli, arguments).splitlines()
+    assert usage.startswith(f"usage: kube32-sim {command}")
+    assert error.startswith(f'kube32-sim {command}: error: invalid value "{value}" for {flag}: must be {requirement}')
+
+
 @pytest.mark.parametrize("command", [[], ["serve"], ["kubelet"]])
 def test_usage_shows_invoked_program_name(
-    command: list[str], monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+    command: list[str], monkeypatch: pytest.MonkeyPatch, run_cli: RunCommand
 ) -> None:
     monkeypatch.setenv(PROGRAM_ENV_VAR, "python3 run.py")
-    with pytest.raises(SystemExit):
-        main.run([*command, "--help"])
-    text = capsys.readouterr().out
+    text = run_cli(*command, "--help").stdout
     assert text.startswith(" ".join(["usage: python3 run.py", *command]))
     assert "kube32-sim serve" not in text
     assert "kube32-sim COMMAND" not in text
@@ -236,7 +208,7 @@ def test_unusable_files_produce_short_errors(tmp_path: Path) -> None:
         (("serve", "--port", "0", "--kubeconfig", foreign), 1, f"{foreign} contains other clusters (prod)"),
         (("kubelet", "--name", "a", "--kubeconfig", missing), 1, f"cannot read the kubeconfig {missing}"),
     ):
-        result = run(*(str(argument) for argument in arguments))
+        result = run_python("-m", "kube32_sim", *arguments)
         assert result.returncode == code, result.stderr
         assert message in result.stderr.splitlines()[-1]
         assert len(result.stderr.splitlines()) <= 2
@@ -247,7 +219,7 @@ def test_unusable_files_produce_short_errors(tmp_path: Path) -> None:
 def test_port_in_use_error_suggests_alternatives(tmp_path: Path) -> None:
     with socket.create_server(("127.0.0.1", 0)) as taken:
         port = taken.getsockname()[1]
-        result = run("serve", "--port", str(port), "--kubeconfig", str(tmp_path / "kubeconfig"))
+        result = run_python("-m", "kube32_sim", "serve", "--port", str(port), "--kubeconfig", tmp_path / "kubeconfig")
     assert result.returncode == 1
     (line,) = result.stderr.splitlines()
     assert f"127.0.0.1:{port}" in line
@@ -256,15 +228,16 @@ def test_port_in_use_error_suggests_alternatives(tmp_path: Path) -> None:
     assert not (tmp_path / "kubeconfig").exists()
 
 
-def test_invalid_controllers_error_lists_all_controllers(capsys: pytest.CaptureFixture[str]) -> None:
-    text = run_invalid(["serve", "--controllers", "x"], capsys)
+def test_invalid_controllers_error_lists_all_controllers(run_cli: RunCommand) -> None:
+    text = run_invalid(run_cli, "serve --controllers x")
     assert all(row.name in text for row in CONTROLLERS)
 
 
-def test_long_error_output_is_truncated(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_long_error_output_is_truncated(tmp_path: Path, run_cli: RunCommand) -> None:
     file = tmp_path / "many.yaml"
     file.write_text("---\n".join(["apiVersion: v1\nkind: Pod\nmetadata: {}\n"] * 200), encoding="utf-8")
-    assert main.run(["preview", "-f", str(file), "--nodes", str(file)]) == 1
-    lines = capsys.readouterr().err.splitlines()
+    result = run_cli("preview", "-f", file, "--nodes", file)
+    assert result.exit_code == 1
+    lines = result.stderr.splitlines()
     assert len(lines) == MAX_ERROR_LINES + 1
     assert lines[-1].startswith("kube32-sim: and ")

@@ -6,9 +6,9 @@ from pathlib import Path
 
 import pytest
 
-from kube32_sim.cli import main
 from kube32_sim.cli.arguments import COMMANDS
 from kube32_sim.cli.arguments.completion import SHELLS
+from tests.support.commands import RunCommand
 from tests.support.waiting import WAIT_TIMEOUT
 
 COMPLETION_DRIVER = """
@@ -19,9 +19,10 @@ printf '%s\\n' "${COMPREPLY[@]}"
 """
 
 
-def generate_script(shell: str, capsys: pytest.CaptureFixture[str]) -> str:
-    assert main.run(["completion", shell]) == 0
-    return capsys.readouterr().out
+def generate_script(shell: str, run_cli: RunCommand) -> str:
+    result = run_cli("completion", shell)
+    assert result.exit_code == 0
+    return result.stdout
 
 
 @pytest.mark.skipif(shutil.which("bash") is None, reason="bash is not installed")
@@ -37,10 +38,10 @@ def generate_script(shell: str, capsys: pytest.CaptureFixture[str]) -> str:
     ],
 )
 def test_bash_completes_commands_actions_options_and_values(
-    words: list[str], expected: set[str], capsys: pytest.CaptureFixture[str], tmp_path: Path
+    words: list[str], expected: set[str], run_cli: RunCommand, tmp_path: Path
 ) -> None:
     path = tmp_path / "completion.bash"
-    path.write_text(generate_script("bash", capsys), encoding="utf-8")
+    path.write_text(generate_script("bash", run_cli), encoding="utf-8")
     arguments = ["bash", "--norc", "-c", COMPLETION_DRIVER, "-", str(path), "kube32-sim", *words]
     result = subprocess.run(arguments, capture_output=True, text=True, check=True, timeout=WAIT_TIMEOUT)
     assert expected <= set(result.stdout.split()), result
@@ -48,14 +49,13 @@ def test_bash_completes_commands_actions_options_and_values(
 
 
 @pytest.mark.parametrize("shell", SHELLS)
-def test_script_for_each_shell_lists_all_commands(shell: str, capsys: pytest.CaptureFixture[str]) -> None:
-    text = generate_script(shell, capsys)
+def test_script_for_each_shell_lists_all_commands(shell: str, run_cli: RunCommand) -> None:
+    text = generate_script(shell, run_cli)
     assert text.endswith("\n")
     assert [name for name in COMMANDS if name not in text] == []
 
 
-def test_unknown_shell_gets_suggestion(capsys: pytest.CaptureFixture[str]) -> None:
-    with pytest.raises(SystemExit) as caught:
-        main.run(["completion", "fihs"])
-    assert caught.value.code == 2
-    assert 'did you mean "fish"?' in capsys.readouterr().err
+def test_unknown_shell_gets_suggestion(run_cli: RunCommand) -> None:
+    result = run_cli("completion", "fihs")
+    assert result.exit_code == 2
+    assert 'did you mean "fish"?' in result.stderr

@@ -10,7 +10,6 @@ from pathlib import Path
 import pytest
 import yaml
 
-from kube32_sim.cli import main
 from kube32_sim.cluster.cluster import Cluster
 from tests.support.commands import CommandResult, RunCommand
 from tests.support.faults import SCENARIO, rule, scenario
@@ -19,7 +18,7 @@ from tests.support.objects import pod
 from tests.support.servers import Server, running_server
 from tests.support.waiting import until
 
-NODE = "/api/v1/nodes/esp32-node-0"
+NODES = "/api/v1/nodes"
 
 
 @pytest.fixture(scope="module")
@@ -49,8 +48,8 @@ def file(tmp_path: Path) -> Path:
     return path
 
 
-def get_node_fault(http: Http, number: int) -> str | None:
-    annotations = http.get(f"{NODE}{number + 1}")["metadata"].get("annotations") or {}
+def get_node_fault(http: Http, name: str) -> str | None:
+    annotations = http.get(f"{NODES}/{name}")["metadata"].get("annotations") or {}
     fault: str | None = annotations.get("sim.kube32.io/fault")
     return fault
 
@@ -59,18 +58,18 @@ def test_board_command_sets_and_clears_node_faults(faults: RunCommand, http: Htt
     assert faults("node", "esp32-node-01", "esp32-node-02", "slow:1ms") == CommandResult(
         0, stdout="node/esp32-node-01 slow:1ms\nnode/esp32-node-02 slow:1ms\n"
     )
-    assert (get_node_fault(http, 0), get_node_fault(http, 1)) == ("slow:1ms", "slow:1ms")
+    assert (get_node_fault(http, "esp32-node-01"), get_node_fault(http, "esp32-node-02")) == ("slow:1ms", "slow:1ms")
     assert faults("node", "esp32-node-01", "esp32-node-02", "none") == CommandResult(
         0, stdout="node/esp32-node-01 healed\nnode/esp32-node-02 healed\n"
     )
-    assert (get_node_fault(http, 0), get_node_fault(http, 1)) == (None, None)
+    assert (get_node_fault(http, "esp32-node-01"), get_node_fault(http, "esp32-node-02")) == (None, None)
 
 
 def test_unknown_node_leaves_all_nodes_unchanged(faults: RunCommand, http: Http) -> None:
     result = faults("node", "esp32-node-01", "esp32-node-08", "stopped")
     assert result.exit_code == 1
     assert result.stderr == "kube32-sim: node not found: esp32-node-08; nothing was changed\n"
-    assert get_node_fault(http, 0) is None
+    assert get_node_fault(http, "esp32-node-01") is None
 
 
 def test_pod_command_kills_a_container_of_a_running_pod(faults: RunCommand, http: Http) -> None:
@@ -93,7 +92,7 @@ def test_boards_refuse_node_pressure(faults: RunCommand, http: Http) -> None:
     result = faults("node", "esp32-node-01", "disk-pressure")
     assert result.exit_code == 1
     assert "cannot inject disk-pressure into node esp32-node-01: it is a board" in result.stderr
-    assert get_node_fault(http, 0) is None
+    assert get_node_fault(http, "esp32-node-01") is None
 
 
 @pytest.mark.parametrize(
@@ -105,23 +104,21 @@ def test_boards_refuse_node_pressure(faults: RunCommand, http: Http) -> None:
         (["node", "linux-0", "shutdown"], "node/linux-0 shutdown\n", "Terminated"),
     ],
 )
-def test_linux_fault_ends_a_pod(
-    arguments: list[str], output: str, reason: str, capsys: pytest.CaptureFixture[str]
-) -> None:
+def test_linux_fault_ends_a_pod(arguments: list[str], output: str, reason: str, run_cli: RunCommand) -> None:
     with Cluster(profile="kubernetes", nodes=1, clock="virtual") as cluster:
         cluster.create({"apiVersion": "v1", "kind": "Pod", **pod("p")})
         cluster.advance(1)
-        assert main.run(["faults", *arguments, "--server", cluster.url]) == 0
-        assert capsys.readouterr() == (output, "")
+        assert run_cli("faults", *arguments, "--server", cluster.url) == CommandResult(0, stdout=output)
         cluster.advance(1)
         status = cluster.get("pod/p")["status"]
         assert (status["phase"], status["reason"]) == ("Failed", reason)
 
 
-def test_pressure_warns_that_kube32_taints_no_node(capsys: pytest.CaptureFixture[str]) -> None:
+def test_pressure_warns_that_kube32_taints_no_node(run_cli: RunCommand) -> None:
     with Cluster(nodes="linux=1", clock="virtual") as cluster:
-        assert main.run(["faults", "node", "linux-0", "disk-pressure", "--server", cluster.url]) == 0
-        assert capsys.readouterr().err.startswith("Warning: kube32 does not taint a node under pressure")
+        result = run_cli("faults", "node", "linux-0", "disk-pressure", "--server", cluster.url)
+        assert result.exit_code == 0
+        assert result.stderr.startswith("Warning: kube32 does not taint a node under pressure")
         warnings = cluster.cluster.log_requests()
         warnings.pop_warnings()
         cluster.fault("linux-0", "memory-pressure")
@@ -130,7 +127,7 @@ def test_pressure_warns_that_kube32_taints_no_node(capsys: pytest.CaptureFixture
 
 def test_set_warns_about_a_resource_that_is_not_served(faults: RunCommand, http: Http, file: Path) -> None:
     file.write_text(json.dumps(scenario(rule(match={"resources": ["podz"]}))))
-    result = faults("set", str(file))
+    result = faults("set", file)
     assert result.exit_code == 0
     assert result.stderr.startswith('Warning: no resource "podz" is served')
 
@@ -143,10 +140,10 @@ def test_unknown_fault_is_rejected(faults: RunCommand) -> None:
 
 def test_fault_scenario_can_be_set_shown_and_cleared(faults: RunCommand, http: Http, file: Path) -> None:
     assert faults("show") == CommandResult(0, stdout="no API faults are set\n")
-    result = faults("set", str(file))
+    result = faults("set", file)
     assert result.exit_code == 0
     assert result.stdout.splitlines()[0].startswith("seed 4, 0 requests since ")
-    assert [http.request("GET", f"{NODE}1")[0] for _ in range(4)] == [200, 429, 200, 429]
+    assert [http.request("GET", f"{NODES}/esp32-node-01")[0] for _ in range(4)] == [200, 429, 200, 429]
     result = faults("show")
     assert result.stdout.splitlines()[1:] == ["RULE   EFFECT   MATCHED   HIT", "busy   429      4         2"]
     assert json.loads(faults("show", "-o", "json").stdout)["status"]["transcript"][0]["n"] == 2
@@ -167,7 +164,7 @@ def test_set_reads_scenario_from_stdin(
 
 def test_cli_is_exempt_from_scenario_that_fails_all_requests(faults: RunCommand, file: Path) -> None:
     file.write_text(json.dumps(scenario(rule(effect={"reset": True}))))
-    assert faults("set", str(file)).exit_code == 0
+    assert faults("set", file).exit_code == 0
     assert faults("board", "esp32-node-01", "none").exit_code == 0
     assert faults("clear").exit_code == 0
 
@@ -188,7 +185,7 @@ def test_cli_is_exempt_from_scenario_that_fails_all_requests(faults: RunCommand,
 )
 def test_set_rejects_invalid_scenario(faults: RunCommand, http: Http, file: Path, text: str, problem: str) -> None:
     file.write_text(text)
-    result = faults("set", str(file))
+    result = faults("set", file)
     assert result.exit_code == 2
     assert result.stdout == ""
     assert problem in result.stderr.splitlines()[-1], result.stderr
@@ -201,31 +198,32 @@ def test_set_reports_missing_file(faults: RunCommand, tmp_path: Path) -> None:
     assert result.stderr.splitlines()[-1].endswith("missing.yaml: No such file or directory")
 
 
-def test_unreachable_server_is_reported(capsys: pytest.CaptureFixture[str]) -> None:
-    assert main.run(["faults", "clear", "--server", "http://127.0.0.1:9"]) == 1
-    assert capsys.readouterr().err.startswith("kube32-sim: cannot reach the simulator: ")
+def test_unreachable_server_is_reported(run_cli: RunCommand) -> None:
+    result = run_cli("faults", "clear", "--server", "http://127.0.0.1:9")
+    assert result.exit_code == 1
+    assert result.stderr.startswith("kube32-sim: cannot reach the simulator: ")
 
 
-def test_serve_rejects_invalid_faults_file(file: Path, capsys: pytest.CaptureFixture[str], tmp_path: Path) -> None:
+def test_serve_rejects_invalid_faults_file(file: Path, run_cli: RunCommand, tmp_path: Path) -> None:
     file.write_text(json.dumps(scenario(rule(effect={"status": 302}))))
-    with pytest.raises(SystemExit) as stop:
-        main.run(["serve", "--port", "0", "--kubeconfig", str(tmp_path / "k"), "--nodes", "0", "--faults", str(file)])
-    assert stop.value.code == 2
-    assert "--faults" in (stderr := capsys.readouterr().err.splitlines()[-1])
+    result = run_cli("serve", "--port", "0", "--kubeconfig", str(tmp_path / "k"), "--nodes", "0", "--faults", file)
+    assert result.exit_code == 2
+    assert "--faults" in (stderr := result.stderr.splitlines()[-1])
     assert "spec.rules[0].effect.status: Unsupported value: 302" in stderr
 
 
-def test_set_reports_malformed_json_on_one_line(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_set_reports_malformed_json_on_one_line(tmp_path: Path, run_cli: RunCommand) -> None:
     file = tmp_path / "half.json"
     file.write_text('{"kind":"Pod"\n', encoding="utf-8")
-    with pytest.raises(SystemExit):
-        main.run(["faults", "set", str(file)])
-    usage, stderr = capsys.readouterr().err.splitlines()
+    result = run_cli("faults", "set", file)
+    assert result.exit_code == 2
+    usage, stderr = result.stderr.splitlines()
     assert usage.startswith("usage: ")
     assert "unexpected end of JSON input" in stderr
 
 
-def test_set_reports_closed_stdin(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
+def test_set_reports_closed_stdin(monkeypatch: pytest.MonkeyPatch, run_cli: RunCommand) -> None:
     monkeypatch.setattr("sys.stdin", None)
-    assert main.run(["faults", "set", "-"]) == 1
-    assert "standard input is closed" in capsys.readouterr().err
+    result = run_cli("faults", "set", "-")
+    assert result.exit_code == 1
+    assert "standard input is closed" in result.stderr

@@ -3,16 +3,16 @@
 import re
 import signal
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from pathlib import Path
-from typing import Any
 
 import pytest
 
+from kube32_sim.apis.core.node_state import is_node_ready
 from tests.support import objects
 from tests.support.http import Http
 from tests.support.ports import reserve_port
-from tests.support.servers import Server, running_server, start_command
+from tests.support.servers import running_server, start_command
 from tests.support.waiting import WAIT_TIMEOUT, until
 
 PODS = "/api/v1/namespaces/default/pods"
@@ -81,30 +81,17 @@ def running_kubelets(directory: Path, *options: str) -> Iterator[None]:
     assert "Traceback" not in log.read_text()
 
 
-@contextmanager
-def http_client(server: Server) -> Iterator[Http]:
-    http = server.http()
-    try:
-        yield http
-    finally:
-        http.close()
-
-
 def ready_nodes(http: Http) -> set[str]:
-    return {node["metadata"]["name"] for node in http.get("/api/v1/nodes")["items"] if is_ready(node)}
-
-
-def is_ready(node: dict[str, Any]) -> bool:
-    return any(c["type"] == "Ready" and c["status"] == "True" for c in node["status"].get("conditions", ()))
+    return {node["metadata"]["name"] for node in http.get("/api/v1/nodes")["items"] if is_node_ready(node)}
 
 
 def test_kubelet_process_registers_nodes_and_runs_pods(tmp_path: Path) -> None:
     names = {"bench-0", "bench-1", "bench-2"}
-    with running_server(tmp_path, "--nodes", "0") as server, http_client(server) as http:
+    with running_server(tmp_path, "--nodes", "0") as server, closing(server.http()) as http:
         options = ("--name", "bench", "--count", "3", "--board", "esp32-c6", "--kubeconfig", str(server.kubeconfig))
         with running_kubelets(tmp_path, *options):
             until(lambda: ready_nodes(http) == names, "three boards are Ready")
-            http.post(PODS, {"metadata": {"name": "a"}, "spec": {"containers": [{"name": "app", "image": "app:1"}]}})
+            http.post(PODS, objects.pod("a"))
             until(lambda: http.get(f"{PODS}/a")["status"]["phase"] == "Running", "the pod runs")
             http("DELETE", f"{PODS}/a")
             until(lambda: http.request("GET", f"{PODS}/a")[0] == 404, "the pod is deleted")
@@ -114,7 +101,7 @@ def test_kubelet_process_registers_nodes_and_runs_pods(tmp_path: Path) -> None:
 def test_kubelet_profile_selects_node_type_lease_and_volume_checks(tmp_path: Path) -> None:
     with (
         running_server(tmp_path, "--profile", "kubernetes", "--nodes", "0") as server,
-        http_client(server) as http,
+        closing(server.http()) as http,
         running_kubelets(tmp_path, "--profile", "kubernetes", "--name", "a", "--kubeconfig", str(server.kubeconfig)),
     ):
         mounts = [{"name": "settings", "mountPath": "/etc/app"}]
@@ -135,7 +122,7 @@ def test_kubelet_waits_for_server_and_reconnects_after_restart(tmp_path: Path) -
             (tmp_path / start).mkdir()
             with (
                 running_server(tmp_path / start, "--nodes", "0", "--port", port) as server,
-                http_client(server) as http,
+                closing(server.http()) as http,
             ):
                 until(lambda http=http: ready_nodes(http) == {"bench"}, "the board is Ready")  # type: ignore[misc]
     log_text = (tmp_path / "kubelet.log").read_text()

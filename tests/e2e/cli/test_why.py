@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterator
+from contextlib import closing
 from functools import partial
 from pathlib import Path
 
@@ -12,6 +13,7 @@ import yaml
 
 from kube32_sim.cli.commands.why import MAX_NODES, _format_node_reasons
 from tests.support.commands import RunCommand
+from tests.support.objects import pod
 from tests.support.servers import Server, running_server
 
 PODS = "/api/v1/namespaces/default/pods"
@@ -21,10 +23,8 @@ PODS = "/api/v1/namespaces/default/pods"
 def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Server]:
     """Start a server with two nodes, a virtual clock and a pod named `one`."""
     with running_server(tmp_path_factory.mktemp("why"), "--clock", "virtual", "--board", "esp32-s3") as server:
-        spec = {"containers": [{"name": "c", "image": "i"}]}
-        http = server.http()
-        http.post(PODS, {"metadata": {"name": "one"}, "spec": spec})
-        http.close()
+        with closing(server.http()) as http:
+            http.post(PODS, pod("one"))
         yield server
 
 

@@ -9,7 +9,7 @@ from threading import Thread
 
 import pytest
 
-from kube32_sim.cli import main
+from tests.support.commands import RunCommand
 
 COMMANDS = [
     "why pod/x",
@@ -48,30 +48,29 @@ def server() -> Iterator[ThreadingHTTPServer]:
     http_server.server_close()
 
 
-def run_failing_command(
-    command: str, server: ThreadingHTTPServer, file: Path, capsys: pytest.CaptureFixture[str]
-) -> str:
+def run_failing_command(command: str, server: ThreadingHTTPServer, file: Path, run_cli: RunCommand) -> str:
     arguments = [str(file) if word == "FILE" else word for word in command.split()]
-    assert main.run([*arguments, "--server", f"http://127.0.0.1:{server.server_port}"]) == 1
+    result = run_cli(*arguments, "--server", f"http://127.0.0.1:{server.server_port}")
+    assert result.exit_code == 1
     assert not file.exists()
-    (line,) = capsys.readouterr().err.splitlines()
+    (line,) = result.stderr.splitlines()
     return line
 
 
 @pytest.mark.parametrize("command", COMMANDS)
 def test_command_reports_cluster_without_sim_api(
-    command: str, server: ThreadingHTTPServer, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+    command: str, server: ThreadingHTTPServer, tmp_path: Path, run_cli: RunCommand
 ) -> None:
     """An API server returns this response for a group that it does not serve."""
     server.response = 404, b"404 page not found\n"  # type: ignore[attr-defined]
-    assert "it is not kube32-sim, or " in run_failing_command(command, server, tmp_path / "x", capsys)
+    assert "it is not kube32-sim, or " in run_failing_command(command, server, tmp_path / "x", run_cli)
 
 
 @pytest.mark.parametrize("command", [*COMMANDS, "snapshot save FILE", "preview --explain x"])
 def test_command_reports_non_kubernetes_json_response(
-    command: str, server: ThreadingHTTPServer, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+    command: str, server: ThreadingHTTPServer, tmp_path: Path, run_cli: RunCommand
 ) -> None:
     server.response = 200, b'{"items": [1, null], "kind": 5}'  # type: ignore[attr-defined]
-    line = run_failing_command(command, server, tmp_path / "x", capsys)
+    line = run_failing_command(command, server, tmp_path / "x", run_cli)
     assert line.startswith("kube32-sim: cannot reach the ")
     assert "the response " in line
