@@ -15,7 +15,7 @@ from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.client import PODS
 from kube32_sim.client.http import HttpClient
 from kube32_sim.cluster.cluster import Cluster
-from kube32_sim.features.faults.named import build_effect
+from kube32_sim.features.faults.named import build_effect, build_rule
 from kube32_sim.kubelet.kubelet import Kubelet
 from kube32_sim.kubelet.node_types import get_builtin_node_types
 from kube32_sim.options import HeartbeatConfig, OptionError
@@ -180,32 +180,10 @@ async def test_injected_502_is_not_a_status(wire: RawConnection) -> None:
     assert (response.status, response.body, response.header(FAULT_HEADER)) == (502, b"Bad Gateway\n", "proxy")
 
 
-@pytest.mark.parametrize(
-    ("match", "effect", "message"),
-    [
-        ({"resources": ["pods", "pod"]}, None, 'resources[1]: Invalid value: "pod": can never match: use the plural'),
-        ({"resources": ["deployments.apps"]}, None, "use the plural name, deployments"),
-        ({"resources": ["ConfigMap"]}, None, "use the plural name, configmaps"),
-        ({"resources": ["pods/logs"]}, None, "the subresources of pods are: "),
-        ({"resources": ["jobs"], "groups": ["apps"]}, None, "have no such resource"),
-        ({"groups": ["apps/v1"]}, None, "without a version"),
-        ({"groups": ["core"]}, None, "the core group is"),
-        ({"resources": ["pods/status"], "verbs": ["list"]}, None, "the possible verbs are: get, patch, update"),
-        ({"verbs": ["list", "watch"], "names": ["web"]}, None, "no name in their URL"),
-        ({"resources": ["pods"], "verbs": ["create"], "names": ["web"]}, None, "no name in their URL"),
-        ({"resources": ["nodes"], "namespaces": ["default"]}, None, "cluster-scoped"),
-        ({"resources": ["pods/status"]}, {"watch": {"after": "1s"}}, "the effect applies to no request"),
-        ({"resources": ["pods/log"]}, {"watch": {"afterEvents": 1}}, "the effect applies to no request"),
-        ({"resources": ["pods"], "verbs": ["get"]}, {"watch": {"after": "1s"}}, "the possible verbs are: watch"),
-    ],
-)
-@pytest.mark.sample(4)
-async def test_rule_that_can_never_match_is_rejected(
-    wire: RawConnection, match: JsonObject, effect: JsonObject | None, message: str
-) -> None:
-    response = await wire("PUT", SCENARIO, scenario(rule(effect=effect, match=match)))
+async def test_rule_that_can_never_match_returns_422(wire: RawConnection) -> None:
+    response = await wire("PUT", SCENARIO, scenario(rule(match={"resources": ["pod"]})))
     assert response.status == 422
-    assert message in response.json()["message"]
+    assert "can never match" in response.json()["message"]
 
 
 async def test_rule_for_unserved_resource_gets_a_warning(wire: RawConnection) -> None:
@@ -277,6 +255,10 @@ async def test_injected_410_affects_only_historical_lists(wire: RawConnection) -
         "GET", f"{MAPS_PATH}?resourceVersion={first['metadata']['resourceVersion']}&resourceVersionMatch=Exact"
     )
     assert (exact.status, exact.json()["message"]) == (410, "The resourceVersion for the provided list is too old.")
+    at_revision = f"{MAPS_PATH}?resourceVersion={first['metadata']['resourceVersion']}"
+    assert (await wire("GET", at_revision)).status == 200
+    assert (await wire("GET", f"{at_revision}&limit=1")).status == 410  # A limit implies an exact match.
+    assert (await wire("GET", f"{MAPS_PATH}?resourceVersion=0&limit=1")).status == 200
     assert (await wire("GET", f"{MAPS_PATH}?continue=nonsense")).status == 400
 
 
@@ -546,6 +528,15 @@ async def test_python_api_sets_and_clears_faults(bare: Cluster, wire: RawConnect
     assert (await wire("GET", MAPS_PATH)).status == 503
     bare.faults.clear()
     assert (await wire("GET", MAPS_PATH)).status == 200
+
+
+async def test_unused_rules_are_reported_even_after_their_removal(bare: Cluster, wire: RawConnection) -> None:
+    bare.faults.add_rule(build_rule("create", "configmaps", "conflict"))
+    assert 'on resourcequotas "injected-quota"' in (await create(wire, "a")).json()["message"]
+    bare.faults.add_rule(build_rule("list", "pods", "500"))
+    bare.faults.clear()
+    (unused,) = bare.faults.describe_unused_rules()
+    assert unused == "fault rule fault-2 (500 for list pods) injected nothing: 0 requests matched"
 
 
 async def test_faults_option_loads_file_at_startup(tmp_path: Any) -> None:

@@ -8,6 +8,9 @@ import pytest
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.builtin import build_builtin_table
+from kube32_sim.features.faults.named import build_effect, build_rule
+from kube32_sim.features.faults.reachability import check_rule
 from kube32_sim.features.faults.scenario import STATUSES, VERBS, RequestAttributes, Rule, decode_scenario, parse_spec
 from tests.support.faults import rule
 
@@ -78,6 +81,7 @@ def test_invalid_effect_is_rejected(effect: JsonObject, field: str, message: str
         ({"match": {"first": 0}}, "match.first", "at least 1"),
         ({"match": {"from": "x"}}, "match.from", "invalid duration"),
         ({"match": {"from": "2s", "until": "1s"}}, "match.until", "later than `match.from`"),
+        ({"match": {"from": "2s", "until": "2s"}}, "match.until", "later than `match.from`"),
         ({"match": {"verbs": ["get", "post"]}}, "match.verbs[1]", "Unsupported value"),
         ({"match": {"verbs": ["get"]}, "effect": {"status": 409}}, "match.verbs[0]", "create, update, patch, delete"),
         ({"match": {"verbs": ["get"]}, "effect": {"status": 410}}, "match.verbs[0]", "verbs: list, watch"),
@@ -95,11 +99,42 @@ def test_invalid_rule_is_rejected(broken: JsonObject, field: str, message: str) 
     assert message in errors[f"spec.rules[0].{field}"]
 
 
+def test_values_at_the_limits_are_accepted() -> None:
+    effect = {"latency": "10m", "latencyMost": "10m", "status": 429, "retryAfter": 0}
+    assert spec_errors(rule("a" * 63, effect, {"first": 2, "names": ["n" * 253] * 100}, every=2)) == {}
+    assert spec_errors(*(rule(f"r{number}") for number in range(100))) == {}
+
+
 def test_invalid_scenario_is_rejected() -> None:
     assert spec_errors() == {"spec.rules": "Required value: must contain at least one rule"}
     assert spec_errors(rule("a"), rule("a")) == {"spec.rules[1].name": 'Duplicate value: "a"'}
     assert "spec.rules" in spec_errors(*(rule(f"r{number}") for number in range(101)))
     assert spec_errors(rule(), seed=-1) == {"spec.seed": "Invalid value: -1: must be at least 0"}
+
+
+@pytest.mark.parametrize(
+    ("match", "effect", "message"),
+    [
+        ({"resources": ["pods", "pod"]}, None, 'resources[1]: Invalid value: "pod": can never match: use the plural'),
+        ({"resources": ["deployments.apps"]}, None, "use the plural name, deployments"),
+        ({"resources": ["ConfigMap"]}, None, "use the plural name, configmaps"),
+        ({"resources": ["pods/logs"]}, None, "the subresources of pods are: "),
+        ({"resources": ["jobs"], "groups": ["apps"]}, None, "have no such resource"),
+        ({"groups": ["apps/v1"]}, None, "without a version"),
+        ({"groups": ["core"]}, None, "the core group is"),
+        ({"resources": ["pods/status"], "verbs": ["list"]}, None, "the possible verbs are: get, patch, update"),
+        ({"verbs": ["list", "watch"], "names": ["web"]}, None, "no name in their URL"),
+        ({"resources": ["pods"], "verbs": ["create"], "names": ["web"]}, None, "no name in their URL"),
+        ({"resources": ["nodes"], "namespaces": ["default"]}, None, "cluster-scoped"),
+        ({"resources": ["nodes"], "verbs": ["create"]}, {"status": 409}, "conflicts only over a ResourceQuota"),
+        ({"resources": ["pods/status"]}, {"watch": {"after": "1s"}}, "the effect applies to no request"),
+        ({"resources": ["pods/log"]}, {"watch": {"afterEvents": 1}}, "the effect applies to no request"),
+        ({"resources": ["pods"], "verbs": ["get"]}, {"watch": {"after": "1s"}}, "the possible verbs are: watch"),
+    ],
+)
+def test_rule_that_can_never_match_is_rejected(match: JsonObject, effect: JsonObject | None, message: str) -> None:
+    (error,) = check_rule("rule", parse_rule(effect, **match), build_builtin_table())
+    assert message in f"{error.field}: {error.message}"
 
 
 def test_unknown_field_is_rejected_with_its_path() -> None:
@@ -154,6 +189,47 @@ def test_status_applies_only_to_verbs_that_can_return_it(status: int) -> None:
         verb for verb in VERBS if parse_rule({"status": status}).matches(request(verb, reads_history=True), 0.0)
     }
     assert matched_historical == {409: {"update", "patch", "delete"}, 410: {"list", "watch"}}.get(status, set(VERBS))
+
+
+def test_conflict_applies_only_to_creates_that_a_quota_can_count() -> None:
+    conflict = parse_rule({"status": 409}, verbs=["create"])
+    assert conflict.matches(request("create"), 0.0)
+    assert not conflict.matches(request("create", "nodes", namespace=""), 0.0)
+    assert not conflict.matches(request("create", "pods/eviction"), 0.0)
+
+
+def test_watch_effect_applies_to_a_log_only_if_it_is_named_and_followed() -> None:
+    close = {"watch": {"after": "1s"}}
+    followed = request("get", "pods/log", is_stream=True)
+    assert parse_rule(close, resources=["pods/log"]).matches(followed, 0.0)
+    assert not parse_rule(close, resources=["*"]).matches(followed, 0.0)
+    assert not parse_rule(close, resources=["pods/log"]).matches(request("get", "pods/log"), 0.0)
+
+
+@pytest.mark.parametrize(
+    ("name", "summary"),
+    [
+        ("429", "429"),
+        ("conflict", "409"),
+        ("reset", "reset"),
+        ("lost-response", "reset after"),
+        ("slow:2s", "latency 2s"),
+        ("reset:2s", "watch Reset after 2s"),
+        ("close:2s", "watch Close after 2s"),
+        ("late:2s", "watch 2s late"),
+        ("expire:2s", "watch Expired after 0s, silent for 2s first"),
+    ],
+)
+def test_short_name_stands_for_an_effect(name: str, summary: str) -> None:
+    assert parse_rule(build_effect(name)).effect.summary == summary
+
+
+def test_rule_for_the_nth_request_fires_once() -> None:
+    match = {"verbs": ["get"], "resources": ["pods"], "names": ["web"]}
+    built = build_rule("get", "pods", "500", name="web", nth=3)
+    assert built == {"match": match, "effect": {"status": 500}, "every": 3, "times": 1}
+    with pytest.raises(ValueError, match="cannot be combined with times"):
+        build_rule("get", "pods", "500", nth=3, times=2)
 
 
 def test_fault_effect_is_formatted_as_summary() -> None:
