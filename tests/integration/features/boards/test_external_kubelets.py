@@ -38,6 +38,15 @@ async def test_fault_fails_only_the_requests_of_the_kubelet(cluster, api, fault)
     await set_fault(cluster, "desk", fault)
     assert [response.status for response in await send_kubelet_requests(api)] == [503] * 5
     assert (await api("GET", OWN_PODS)).status == 200
+    assert (await api("GET", LEASE)).status == 404
+    for path in (f"{NODE}/status", f"{POD_PATH}/p/status"):
+        assert (await api("GET", path)).status == 200, path
+    assert (await api("GET", NODE, User_Agent="kubelet/v1.33.0")).status == 503
+    assert (await api("GET", f"{OWN_PODS}&inlineImages=false")).status == 503
+    assert (await api("POST", f"{POD_PATH}/p/log", b"hello")).status == 503
+    lease = {"metadata": {"name": "desk"}}
+    assert (await api("POST", LEASE.removesuffix("/desk"), lease)).status == 503
+    assert (await api("POST", "/apis/coordination.k8s.io/v1/namespaces/default/leases", lease)).status == 201
     healed = await api("PATCH", NODE, {"metadata": {"annotations": {"sim.kube32.io/fault": None}}})
     assert healed.status == 200
     assert [response.status for response in await send_kubelet_requests(api)] == [200] * 5
@@ -81,6 +90,18 @@ async def test_script_that_only_renews_its_lease_is_warned(api):
     assert not (await api("PATCH", NODE, {"metadata": {"labels": {"a": "b"}}})).header("Warning")
     renewals = [await api("PUT", LEASE, {"metadata": {"name": "desk"}}) for _ in range(3)]
     assert ["overcommit" in renewal.header("Warning") for renewal in renewals] == [False, False, True]
+
+
+async def test_pod_that_has_not_started_need_not_be_subtracted(api):
+    assert not (await api("PATCH", NODE, {"status": {"conditions": READY}})).header("Warning")
+
+
+async def test_repeated_renew_time_gets_a_warning_once_the_clock_has_moved(cluster, api):
+    lease = {"metadata": {"name": "desk"}, "spec": {"renewTime": "2026-01-01T00:00:00.000000Z"}}
+    await api("PUT", LEASE, lease)
+    assert not (await api("PUT", LEASE, lease)).header("Warning")
+    await cluster.advance(1)
+    assert "spec.renewTime is unchanged" in (await api("PUT", LEASE, lease)).header("Warning")
 
 
 async def test_board_may_subtract_a_pod_before_it_reports_the_pod_as_running(api):

@@ -30,6 +30,10 @@ async def test_oversized_deployment_gets_the_hint_on_creation_in_why_and_in_the_
     assert any("Insufficient memory" in problem for problem in status["problems"])
     assert [HINT in hint for hint in status["hints"]] == [True]
     assert any(HINT in line for line in await describe_cluster(cluster, 0))
+    web = "/apis/apps/v1/namespaces/default/deployments/web"
+    scaled = await api("PATCH", web, {"spec": {"replicas": 3}}, Content_Type="application/merge-patch+json")
+    assert not scaled.header("Warning"), "the template has not changed"
+    assert scaled.json()["status"]["readyReplicas"] == 0, "kube32 does not omit zero counts"
 
 
 def test_wait_for_repeats_the_hint(kube32):
@@ -58,6 +62,11 @@ async def test_pod_of_an_operator_gets_the_hint(api):
     pod = wasm_pod(requests={"memory": "128Mi"})
     pod["metadata"]["ownerReferences"] = [{"apiVersion": "example.com/v1", "kind": "Widget", "name": "w", "uid": "1"}]
     assert HINT in (await api("POST", POD_PATH, pod)).header("Warning")
+
+
+async def test_hint_names_a_limit_that_is_too_large(api):
+    pod = wasm_pod(container={"resources": {"requests": {"memory": "1540Ki"}, "limits": {"memory": "1541Ki"}}})
+    assert "memory limit of 1541Ki is more than any board has" in (await api("POST", POD_PATH, pod)).header("Warning")
 
 
 async def test_why_reveals_container_images_and_unreachable_nodes(cluster):

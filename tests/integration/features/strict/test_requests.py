@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from base64 import b64encode
 from collections.abc import AsyncIterator
 from contextlib import AsyncExitStack, asynccontextmanager
 from pathlib import Path
@@ -15,6 +16,7 @@ from kube32_sim.apimachinery.util.clock import VirtualClock
 from kube32_sim.client import EVENTS, PODS, Resource
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.cluster.sync.operations import ClusterOperations
+from kube32_sim.features.strict import surface
 from kube32_sim.features.strict.ignored_fields import describe_ignored_fields
 from tests.support.objects import (
     config_map,
@@ -64,13 +66,28 @@ async def send_rejected_writes(wire: RawConnection) -> list[RawResponse]:
     return [await wire(method, path, body, **headers) for _, method, path, body, headers in REJECTED_WRITES]
 
 
-@pytest.mark.parametrize(("padding", "expected"), [(0, 201), (2 << 20, 413)])
-async def test_chunked_body_is_accepted_up_to_the_size_limit(padding: int, expected: int) -> None:
-    body = b'{"metadata":{"name":"c"}}' + b" " * padding
+@pytest.mark.parametrize(("size", "expected"), [(2 << 20, 201), ((2 << 20) + 1, 413)])
+async def test_chunked_body_is_accepted_up_to_the_size_limit(size: int, expected: int) -> None:
+    body = b'{"metadata":{"name":"c"}}'.ljust(size)
     async with serving() as (_, wire):
         await wire.send_request("POST", MAPS, Transfer_Encoding="chunked", Content_Type="application/json")
         await wire.send(b"%x\r\n%s\r\n0\r\n\r\n" % (len(body), body))
         assert (await wire.read_response()).status == expected
+
+
+@pytest.mark.parametrize(("size", "expected"), [(4096, 200), (4097, 431)])
+async def test_head_is_accepted_up_to_4_kib(size: int, expected: int) -> None:
+    head = b"GET /version HTTP/1.1\r\nHost: localhost\r\nPadding: ".ljust(size - 4, b"x") + b"\r\n\r\n"
+    async with serving() as (_, wire):
+        await wire.send(head)
+        assert (await wire.read_response()).status == expected
+
+
+def test_object_is_accepted_up_to_64_kib_without_its_bookkeeping() -> None:
+    assert surface.check_object_size(65536) is None
+    assert surface.check_object_size(65537) is not None
+    obj = {"metadata": {"resourceVersion": "7", "managedFields": []}}
+    assert surface.estimate_stored_size(obj) == len('{"metadata":{}}')
 
 
 async def test_strict_mode_rejects_writes_and_stores_nothing() -> None:
@@ -106,6 +123,10 @@ async def test_only_kube32_profile_adds_one_warning(profile: str) -> None:
         ("pods", pod(requests={"esp32.io/gpio": "5"}), ""),
         ("pods", {"spec": {"containers": [1, {"resources": []}]}}, ""),
         ("nodes", {"spec": {"taints": [{"key": "a", "effect": "NoSchedule"}]}}, "spec.taints"),
+        ("nodes", {"spec": {"taints": [{"key": "a", "effect": "PreferNoSchedule"}]}}, "spec.taints"),
+        ("nodes", {"status": {"allocatable": {"memory": 1024, "esp32.io/gpio": 0}}}, "must quote memory"),
+        ("pods", [{"op": "replace", "path": "/spec/containers/0/resources/limits/esp.io~1i2c", "value": 1}], "i2c"),
+        ("apps/deployments", deployment("d", revisionHistoryLimit=10), "spec.revisionHistoryLimit"),
         ("nodes", {"spec": {"taints": [{"key": "node.kubernetes.io/unreachable", "effect": "NoSchedule"}]}}, ""),
         ("apps/deployments", deployment("d", strategy={"type": "Recreate"}), "spec.strategy.type"),
         ("apps/deployments", deployment("d", template=pod_template("d", priority=1)), "spec.template.spec.priority"),
@@ -139,6 +160,11 @@ async def test_strict_mode_describes_and_serves_only_kube32_api() -> None:
         assert (await wire("GET", f"{CORE}/endpoints?watch=true")).status == 405
         assert (await wire("GET", "/apis/discovery.k8s.io/v1/endpointslices?watch=true")).status == 405
         assert (await wire("POST", MAPS, NAMED_PROTOBUF, **PROTOBUF)).status == 201
+        assert (await wire("PUT", f"{APPS}/deployments/p/scale", NAMED_PROTOBUF, **PROTOBUF)).status == 415
+        assert (await wire("GET", "/api/v1/watch/pods?timeoutSeconds=1")).status == 404
+        assert (await wire("GET", MAPS, Accept="text/html")).json()["kind"] == "ConfigMapList"
+        event = {"metadata": {"generateName": "e-"}, "involvedObject": {"namespace": "default"}}
+        assert (await wire("POST", f"{CORE}/events", event)).status == 201
         assert (await wire("PATCH", f"{MAPS}/p", [], Content_Type="application/json-patch+json")).status == 200
 
 
@@ -208,6 +234,20 @@ async def test_full_store_rejects_growth_until_space_is_freed() -> None:
         assert (await wire("PATCH", f"{MAPS}/c0", {"data": {"text": "x" * 50_000}}, **MERGE)).status == 200
         await wire("DELETE", f"{MAPS}/c1")
         assert (await wire("POST", MAPS, config_map("c8", text="x" * 60_000))).status == 201
+
+
+async def test_inline_module_uses_space_once_until_its_last_pod_is_deleted() -> None:
+    async def create_pod(name: str, content: bytes) -> int:
+        annotations = {"kube32.io/wasm-base64": b64encode(content * 250_000).decode()}
+        return (await wire("POST", f"{CORE}/pods", pod(name, annotations=annotations))).status
+
+    async with serving() as (_, wire):
+        assert await create_pod("first", b"a") == 201
+        assert await create_pod("second", b"a") == 201
+        await wire("DELETE", f"{CORE}/pods/first")
+        assert await create_pod("other", b"b") == 500
+        await wire("DELETE", f"{CORE}/pods/second")
+        assert await create_pod("other", b"b") == 201
 
 
 async def test_strict_mode_drops_least_recently_written_event() -> None:
@@ -288,8 +328,10 @@ async def test_helpers_reject_objects_that_kube32_rejects() -> None:
 
 async def test_full_store_rejects_apply_but_accepts_faults(monkeypatch: pytest.MonkeyPatch) -> None:
     async with serving(nodes=1) as (cluster, _):
-        monkeypatch.setattr("kube32_sim.features.strict.surface.MAX_STORE_BYTES", 0)
         helpers = ClusterOperations(cluster)
+        await helpers.create(config_map_manifest("old", led="1"))
+        monkeypatch.setattr(surface, "MAX_STORE_BYTES", 0)
+        await helpers.patch("configmap/old", {"data": {"led": "2"}})  # This needs no more space.
         with pytest.raises(ApiError, match="object store is full"):
             await helpers.apply(config_map_manifest("c"))
         await helpers.fault("esp32-node-01")
