@@ -100,6 +100,8 @@ def test_reasons_are_aggregated_for_many_nodes() -> None:
     *_, first, second, more = _format_node_reasons({"nodes": nodes, "nodesLeftOut": 5})
     assert (first.split(), second.split()) == (["10", "nodes:", "full"], ["1", "node:", "odd"])
     assert more.strip() == "and 5 more"
+    assert _format_node_reasons({"nodes": nodes[:10]})[-1].split() == ["n9", "full"]
+    assert _format_node_reasons({"nodes": nodes[:11]})[-1].split() == ["1", "node:", "odd"]
 
 
 def test_namespace_defaults_to_kubeconfig_context(server: Server, why: RunCommand, tmp_path: Path) -> None:

@@ -56,6 +56,13 @@ async def test_crd_and_its_objects_load_with_any_status(cluster: Cluster, status
     assert [item["metadata"]["name"] for item in (await cluster.client.list(THINGS, "default")).items] == ["a"]
 
 
+async def test_existing_crd_conflicts_only_if_its_spec_differs(cluster: Cluster) -> None:
+    await load_objects(cluster, [DEFINITION])
+    assert (await load_objects(cluster, [DEFINITION, THING])).loaded == 1
+    with pytest.raises(CommandError, match="already exists"):
+        await load_objects(cluster, [definition_manifest("things", "Thing")])
+
+
 def corruptions(value: Any, path: tuple[Any, ...] = ()) -> Iterator[tuple[tuple[Any, ...], Any]]:
     """Yield (path, copy) pairs in which one nested value is removed or replaced."""
     parts = value.items() if isinstance(value, dict) else enumerate(value) if isinstance(value, list) else ()

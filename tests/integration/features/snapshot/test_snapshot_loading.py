@@ -11,7 +11,7 @@ from kube32_sim import Cluster
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.sim import GROUP
-from kube32_sim.client import NAMESPACES, PODS, SERVICES
+from kube32_sim.client import NAMESPACES, NODES, PODS, SERVICES
 from kube32_sim.client.http import HttpClient
 from kube32_sim.features.snapshot.importer import resource
 from kube32_sim.options import CommandError
@@ -109,6 +109,12 @@ async def test_existing_object_aborts_the_load(cluster: Cluster) -> None:
     assert not has_config_map(cluster, "new")
 
 
+async def test_node_without_a_simulated_kubelet_is_not_replaced(cluster: Cluster) -> None:
+    await cluster.client.create(NODES, "", manifest("Node", "desk"))
+    with pytest.raises(CommandError, match="Node desk already exists"):
+        await load_objects(cluster, [manifest("Node", "desk")])
+
+
 async def test_skip_keeps_existing_object_and_remaps_owner_references(cluster: Cluster) -> None:
     old = await cluster.client.create(MAPS, "default", namespaced_config_map("owner") | {"data": {"old": "1"}})
     child = namespaced_config_map("child", ownerReferences=[owner_reference("owner", UID)])
@@ -161,6 +167,13 @@ async def test_missing_owner_references_are_dropped_only_for_partial_snapshots(c
     await cluster.advance("1m")
     assert has_config_map(cluster, "child")
     assert not has_config_map(cluster, "garbage")
+
+
+async def test_partial_snapshot_keeps_owners_that_exist_or_are_not_served(cluster: Cluster) -> None:
+    old = await cluster.client.create(MAPS, "default", namespaced_config_map("old"))
+    kept = [owner_reference("old", old["metadata"]["uid"]), owner_reference("tune", OTHER) | {"kind": "Tune"}]
+    await load_objects(cluster, [namespaced_config_map("child", ownerReferences=[*kept, owner_reference("gone", UID)])])
+    assert (await get_config_map(cluster, "child"))["metadata"]["ownerReferences"] == kept
 
 
 async def test_dependent_listed_before_owner_is_not_garbage_collected(cluster: Cluster) -> None:

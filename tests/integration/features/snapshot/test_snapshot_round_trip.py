@@ -57,6 +57,14 @@ async def test_round_trip_preserves_all_objects() -> None:
     assert {"Tune", "Job", "Event", "Lease", "APIService"} <= {kind for kind, _, _ in before}
 
 
+async def test_save_reads_all_pages(cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
+    header, *objects = await save_all(cluster)
+    assert header["spec"]["complete"] is True
+    assert header["spec"]["foreign"] is False
+    monkeypatch.setattr("kube32_sim.features.snapshot.save.PAGE_SIZE", 3)
+    assert (await save_all(cluster))[1:] == objects
+
+
 async def test_restored_cluster_resumes_pods_jobs_and_node_failures() -> None:
     async with Cluster(nodes=2, clock="virtual") as first:
         await populate(first)

@@ -175,6 +175,17 @@ async def test_deletion_is_traced_to_scale_down(cluster: Cluster) -> None:
     assert "spec.replicas 3 -> 2" in next(link.message for link in links if link.reason == "Scaled")
 
 
+async def test_node_changes_are_described_with_old_and_new_values(cluster: Cluster) -> None:
+    node = await cluster.client.patch(NODES, "", "esp32-node-02", {"spec": {"unschedulable": True}})
+    taint = {"key": "room", "value": "lab", "effect": "NoSchedule"}
+    await cluster.client.patch(NODES, "", "esp32-node-02", {"spec": {"taints": [taint]}})
+    await cluster.client.patch(NODES, "", "esp32-node-02", {"metadata": {"labels": {"not": "recorded"}}})
+    assert [(link.reason, link.message.partition(": ")[2]) for link in chain_of(cluster, node)[1:]] == [
+        ("CordonChanged", "spec.unschedulable false -> true"),
+        ("TaintsChanged", "spec.taints (none) -> room=lab:NoSchedule"),
+    ]
+
+
 async def test_deletion_is_traced_to_deleted_owner(cluster: Cluster) -> None:
     original = await deploy(cluster)
     await cluster.client.delete(DEPLOYMENTS, "default", "web")

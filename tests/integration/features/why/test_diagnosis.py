@@ -96,6 +96,7 @@ def test_running_container_shows_the_log_of_the_run_that_failed(cluster: Cluster
     status = run_pod(cluster, {}, {"runs": runs})
     assert status["problems"] == ["container c last exited with code 2 (Error), restart count 1"]
     assert status["logs"][0]["lines"] == ["broken"]
+    assert status["summary"] == "Running on linux-0"
 
 
 def test_probe_that_stopped_an_earlier_run_is_not_blamed_for_a_later_exit(cluster: Cluster) -> None:
@@ -138,6 +139,7 @@ def test_board_shows_exit_code_and_log() -> None:
         status = run_pod(cluster, {}, {"runs": [{"exitCode": 3, "log": "trap\n"}]})
     assert "exited with code 3" in status["problems"][0]
     assert status["logs"][0]["lines"] == ["trap"]
+    assert "fail the image i with ErrImagePull" in status["hints"][0]
 
 
 def test_command_and_timeout_lead_with_the_failure_and_escape_control_characters(

@@ -144,6 +144,11 @@ async def test_missing_pod_name_returns_422(wire: RawConnection, spec: Any) -> N
     assert (cause["field"], cause["reason"]) == ("spec.pod.name", "FieldValueRequired")
 
 
+async def test_object_must_be_the_only_target_and_of_a_known_kind(wire: RawConnection) -> None:
+    response = await post(wire, {"pod": {"name": "p"}, "object": {"kind": "Secret", "name": "s"}})
+    assert [cause["field"] for cause in response.json()["details"]["causes"]] == ["spec.pod", "spec.object.kind"]
+
+
 @pytest.mark.parametrize("spec", [[], "p", {"pod": []}, {"pod": {"name": 5}}, {"pod": {"name": "p", "uid": {}}}])
 async def test_malformed_spec_returns_400(wire: RawConnection, spec: Any) -> None:
     assert (await post(wire, spec)).status == 400

@@ -8,10 +8,10 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.client import DAEMONSETS, DEPLOYMENTS, NODES, PODS, STATEFUL_SETS, Resource
+from kube32_sim.client import DAEMONSETS, DEPLOYMENTS, JOBS, NODES, PODS, STATEFUL_SETS, Resource
 from kube32_sim.cluster.cluster import Cluster
 from tests.support.explanations import explain
-from tests.support.objects import container, node, pod, pod_template, workload
+from tests.support.objects import container, job, node, pod, pod_template, workload
 
 HOSTNAME = "kubernetes.io/hostname"
 TOO_LARGE = "8Mi"
@@ -116,6 +116,30 @@ def test_daemonset_names_the_selector_that_matches_no_node(fleet: Cluster) -> No
     assert explain(fleet, "DaemonSet", "app")["problems"] == [
         "the nodeSelector room=attic matches no node; no node has the label room"
     ]
+
+
+def test_failed_node_and_its_pods_are_explained_until_it_recovers(fleet: Cluster) -> None:
+    fleet.client.create(PODS, "default", pod("p", spec=wasm_template(nodeName="esp32-node-02")["spec"]))
+    fleet.fault("esp32-node-02", "partitioned")
+    fleet.advance(70)
+    status = explain(fleet, "Node", "esp32-node-02")
+    assert status["summary"] == "NotReady, injected fault partitioned, type generic"
+    assert "pod p: the status is stale, because esp32-node-02 is unreachable" in status["problems"]
+    assert "tainted node.kubernetes.io/unreachable:NoExecute" in status["problems"]
+    assert any(problem.startswith("Ready is Unknown") for problem in status["problems"])
+    assert "hints" not in status
+    fleet.heal("esp32-node-02")
+    fleet.advance(30)
+    assert "problems" not in explain(fleet, "Node", "esp32-node-02")
+
+
+def test_completed_job_has_no_problems(fleet: Cluster) -> None:
+    fleet.set_behavior(duration="1s", exit_code=0)
+    fleet.client.create(JOBS, "default", job("app", wasm_template(restartPolicy="Never"), completions=2))
+    fleet.advance(30)
+    status = explain(fleet, "Job", "app")
+    assert status["summary"] == "Complete, 2 of 2 completions, 0 active, 0 failed"
+    assert "problems" not in status
 
 
 def test_daemonset_names_the_taint_of_its_only_node(upstream: Cluster) -> None:

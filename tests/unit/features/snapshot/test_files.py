@@ -104,6 +104,19 @@ def test_time_is_inferred_for_file_without_header() -> None:
     assert (objects.time, objects.is_from_real_cluster, objects.is_complete) == ("2026-03-02T10:15:03Z", True, False)
 
 
+def test_combined_snapshots_keep_only_the_latest_time_and_a_common_profile(tmp_path: Path) -> None:
+    def write(year: str, profile: str) -> str:
+        spec = {"time": f"{year}-01-01T00:00:00Z", "profile": profile, "complete": True}
+        (tmp_path / year).write_bytes(lines({"apiVersion": "sim.kube32.io/v1alpha1", "kind": "Snapshot", "spec": spec}))
+        return str(tmp_path / year)
+
+    boards = [write("2026", "kube32"), write("2027", "kube32")]
+    assert read_snapshot(boards).header == {"time": "2027-01-01T00:00:00Z", "profile": "kube32"}
+    assert not read_snapshot([boards[0], KIND]).is_complete
+    with pytest.raises(CommandError, match="different profiles cannot be combined"):
+        read_snapshot([*boards, write("2028", "kubernetes")])
+
+
 def test_file_is_written_atomically(tmp_path: Path) -> None:
     file = tmp_path / "state.jsonl"
     with open_writer(str(file)) as writer:
