@@ -15,7 +15,6 @@ from kube32_sim.apimachinery.managedfields.entries import ManagedFields, Manager
 from kube32_sim.apimachinery.managedfields.fieldset import (
     compute_difference,
     compute_intersection,
-    compute_union,
     iter_paths,
     parse_fields_v1,
     sort_field_set,
@@ -114,12 +113,8 @@ def test_merge_is_idempotent_and_includes_config(live, config):
         value == {} for value in _walk(config)
     )
     changed, removed = compare_values(SHAPE, live, merged)
-    assert (
-        compute_difference(
-            include_struct_members(SHAPE, changed), include_struct_members(SHAPE, compute_union(specified, changed))
-        )
-        == {}
-    )
+    in_config, _ = compare_values(SHAPE, {}, config)
+    assert compute_difference(changed, in_config) == {}, "only the config's fields change"
     assert all(path[0] == "f:free" for path in iter_paths(removed)), "only a change of type removes fields"
 
 
