@@ -27,7 +27,8 @@ from kube32_sim.apis.apiextensions.decoding import decode_custom_resource
 from kube32_sim.apiserver.admission.request import UPDATE
 from kube32_sim.apiserver.endpoints import bodies
 from kube32_sim.apiserver.endpoints.patch import Patcher
-from kube32_sim.apiserver.registry import reviews, subresources
+from kube32_sim.apiserver.endpoints.reviews import handle_review
+from kube32_sim.apiserver.registry import subresources
 from kube32_sim.apiserver.registry.deletion import build_success_status
 from kube32_sim.apiserver.registry.dynamic_admission import DynamicAdmission
 from kube32_sim.apiserver.registry.interfaces import WriteRequest, WriteResult
@@ -336,13 +337,10 @@ class LocalClient(EventClient, HeartbeatClient):
             return self._convert_write_result(resource_type, await self._registry.virtual.create(request, decoded))
         if not resource_type.is_stored:
             registry = self._registry
-            handler = registry.virtual.get_post_handler(resource_type)
-            if handler is not None:
-                response: JsonObject = orjson.loads(orjson.dumps(await handler(request, decoded)))
-                return response
             tokens = BearerTokenAuthenticator(None, registry.clock.now, registry.lookup, registry.signing_key)
-            context = reviews.ReviewContext(self._user, registry.clock.now_rfc3339(), registry.authorizer, tokens)
-            return reviews.review(resource_type, decoded, context)
+            response = await handle_review(registry, request, decoded, self._user, tokens)
+            copy: JsonObject = orjson.loads(orjson.dumps(response))
+            return copy
         return self._convert_write_result(resource_type, await self._registry.create(request, decoded))
 
     async def create_event(self, event: JsonObject) -> None:

@@ -198,6 +198,19 @@ async def test_access_review_returns_result_without_being_stored(client: Client,
     assert cluster.store.revision == before
 
 
+async def test_local_access_review_takes_the_namespace_of_its_request(client: Client) -> None:
+    reviews = Resource("authorization.k8s.io", "v1", "localsubjectaccessreviews")
+    spec = {"user": "ann", "resourceAttributes": {"namespace": "default", "verb": "get", "resource": "pods"}}
+    assert (await client.create(reviews, "default", {"spec": spec}))["metadata"]["namespace"] == "default"
+
+
+async def test_legacy_binding_binds_its_pod(client: Client) -> None:
+    await client.create(PODS, "default", pod("a", spec={"schedulerName": "other"}))
+    binding = {"metadata": {"name": "a"}, "target": {"name": "n"}}
+    await client.create(Resource("", "v1", "bindings"), "default", binding)
+    assert (await client.get(PODS, "default", "a"))["spec"]["nodeName"] == "n"
+
+
 FailingRequest = Callable[[Client], Awaitable[Any]]
 FAILURES: dict[str, FailingRequest] = {
     "not found": lambda c: c.get(MAPS, "default", "none"),
