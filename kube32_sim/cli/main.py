@@ -5,6 +5,8 @@ The exit code is 0 on success, 1 on a runtime error and 2 on a usage error.
 
 from __future__ import annotations
 
+import atexit
+import gc
 import io
 import os
 import sys
@@ -21,6 +23,7 @@ EXIT_INTERRUPTED = 130  # the shell convention for SIGINT
 
 def main(arguments: Sequence[str] | None = None) -> NoReturn:
     """Run the command line and exit. This is the console script's entry point."""
+    atexit.register(gc.freeze)  # The interpreter would scan all objects for garbage several times while it exits.
     if sys.platform == "win32":
         _use_utf8_output()
     try:

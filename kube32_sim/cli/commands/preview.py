@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import argparse
-import atexit
 import gc
 import json
 import sys
@@ -43,7 +42,6 @@ def _limit_garbage_collection(*, has_trials: bool) -> Iterator[None]:
 
     Only trials leave much garbage. Without them, a collection would scan the whole cluster and free almost nothing.
     """
-    atexit.register(gc.freeze)  # This spares the objects the collection that the interpreter runs when it exits.
     thresholds = gc.get_threshold()
     gc.set_threshold(ALLOCATIONS_PER_COLLECTION if has_trials else 0)  # A threshold of 0 disables collections.
     try:
