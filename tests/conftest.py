@@ -23,6 +23,7 @@ from tests.support.cpu_times import (  # noqa: F401 - hooks
     pytest_terminal_summary,
 )
 from tests.support.etcd import Etcd, running_etcd
+from tests.support.rare_collections import pytest_collection_finish  # noqa: F401 - a hook
 from tests.support.servers import ADMIN_TOKEN, Server, admin_token_file, running_server
 from tests.support.suites import (  # noqa: F401 - hooks
     is_default_suite,
@@ -43,8 +44,8 @@ settings.register_profile(
 )
 settings.register_profile("quick", settings.get_profile("reproducible"), max_examples=20)
 settings.load_profile("reproducible")
-gc.set_threshold(100_000, 20, 50)  # Frequent garbage collections slow down the import of the test modules.
 os.environ.setdefault("GOGC", "400")  # With Go's default, each kubectl command takes a quarter more CPU time.
+os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")  # Its idle threads spin in each process that imports NumPy.
 
 
 def pytest_configure(config: pytest.Config) -> None:
@@ -69,11 +70,6 @@ def _initialize_hypothesis(_: None) -> None:
 
 def pytest_collection() -> None:
     _initialize_hypothesis()  # It scans the heap, which is still small.
-
-
-def pytest_collection_finish() -> None:
-    """Freeze the objects created during collection. Scanning them took an eighth of the CPU time."""
-    gc.freeze()
 
 
 @pytest.fixture(autouse=True)

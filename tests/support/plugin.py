@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import shutil
 import tomllib
 from pathlib import Path
 
@@ -35,6 +36,7 @@ class Suite:
         self.home = pytester.path
         self._pytester = pytester
         folders = (CLONE, CLONE / "controllers", install_entry_points(entry))
+        shutil.copy(Path(__file__).with_name("rare_collections.py"), entry)
         monkeypatch.setenv("PYTHONPATH", os.pathsep.join(map(str, folders)), prepend=os.pathsep)
         monkeypatch.setenv("PATH", str(Path(DEFAULT_KUBECTL.path()).parent), prepend=os.pathsep)
         for name in ("KUBECONFIG", "KUBECACHEDIR", "PYTEST_ADDOPTS"):
@@ -48,4 +50,4 @@ class Suite:
         self._pytester.makepyfile(**files)
 
     def run(self, *options: str) -> pytest.RunResult:
-        return self._pytester.runpytest_subprocess(*DISABLED_PLUGINS, *options)
+        return self._pytester.runpytest_subprocess("-prare_collections", *DISABLED_PLUGINS, *options)

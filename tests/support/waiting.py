@@ -36,12 +36,16 @@ class Stopwatch:
         """Return whether at least `seconds` have passed."""
         return time.monotonic() - self._started >= seconds
 
+    def choose_interval(self, minimum: float) -> float:
+        """Return the seconds until the next poll. They grow, because polling takes CPU time from what is awaited."""
+        return min(minimum + (time.monotonic() - self._started) / 10, 0.25)
+
 
 def poll(condition: Callable[[], T], timeout: float = WAIT_TIMEOUT) -> T:
     """Call `condition` until its result is true or the timeout expires, and return the last result."""
     stopwatch = Stopwatch()
     while not (result := condition()) and not stopwatch.reached(timeout):
-        time.sleep(0.02)
+        time.sleep(stopwatch.choose_interval(0.02))
     return result
 
 
@@ -62,7 +66,7 @@ async def eventually(condition: Callable[[], T | Awaitable[T]], description: str
         if result:
             return result
         assert not stopwatch.reached(timeout), f"timed out after {timeout:.0f} s: {description} (got {result!r})"
-        await asyncio.sleep(interval)
+        await asyncio.sleep(stopwatch.choose_interval(interval))
 
 
 async def step_until(clock: Clock, condition: Callable[[], Awaitable[T]], description: str, within: float) -> T:
