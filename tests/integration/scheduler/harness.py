@@ -2,15 +2,19 @@
 
 from __future__ import annotations
 
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
 from typing import Any
 
 from kube32_sim import Cluster
+from kube32_sim.apimachinery.meta import find_condition
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import EVENTS, NODES, PODS, PRIORITY_CLASSES
 
 ZONE, HOSTNAME = "topology.kubernetes.io/zone", "kubernetes.io/hostname"
 REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
 PRIORITIES = {"low": 10, "middle": 50, "high": 100}
+SCHEDULER_ONLY = {"nodes": 0, "clock": "virtual", "controllers": "scheduler"}
 
 
 class SchedulerHarness:
@@ -18,10 +22,6 @@ class SchedulerHarness:
 
     def __init__(self, cluster: Cluster) -> None:
         self.cluster, self.client = cluster, cluster.client
-
-    async def create_priority_classes(self) -> None:
-        for name, value in PRIORITIES.items():
-            await self.client.create(PRIORITY_CLASSES, "", {"metadata": {"name": name}, "value": value})
 
     async def node(self, name: str, cpu: str = "2", memory: str = "4Gi", zone: str = "a", **spec: Any) -> None:
         labels = {HOSTNAME: name, **({ZONE: zone} if zone else {})}
@@ -64,12 +64,19 @@ class SchedulerHarness:
         return [event for event in (await self.client.list(EVENTS)).items if event["reason"] == reason]
 
 
-def condition(pod: JsonObject, kind: str = "PodScheduled") -> JsonObject:
-    return next((item for item in pod["status"].get("conditions", ()) if item["type"] == kind), {})
+@asynccontextmanager
+async def start_harness(**options: Any) -> AsyncIterator[SchedulerHarness]:
+    """Start a cluster with the classes in `PRIORITIES` and one node, `n1`, that has two CPUs."""
+    async with Cluster(**SCHEDULER_ONLY, **options) as cluster:
+        for name, value in PRIORITIES.items():
+            await cluster.client.create(PRIORITY_CLASSES, "", {"metadata": {"name": name}, "value": value})
+        harness = SchedulerHarness(cluster)
+        await harness.node("n1")
+        yield harness
 
 
 def scheduling_message(pod: JsonObject) -> str:
-    return str(condition(pod).get("message", ""))
+    return str(find_condition(pod, "PodScheduled").get("message", ""))
 
 
 def affinity_spec(topology: str, kind: str = "podAntiAffinity", **match: str) -> JsonObject:

@@ -11,12 +11,13 @@ from kubernetes import client, config
 
 from kube32_sim import Cluster
 from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.meta import find_condition
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.resource.expressions import encode_device, match_device
 from kube32_sim.apis.resource.pod_claims import FINALIZER
 from kube32_sim.client import EXPLANATIONS
 from kube32_sim.cluster.sync.handle import BlockingCluster
-from tests.integration.scheduler.harness import condition, scheduling_message
+from tests.integration.scheduler.harness import scheduling_message
 from tests.support import objects
 
 DRIVER = "gpu.example.com"
@@ -52,7 +53,7 @@ def cluster(tmp_path: Path) -> Iterator[BlockingCluster]:
 
 def start_pod(cluster: BlockingCluster, name: str, *claims: JsonObject, **spec: Any) -> JsonObject:
     entries = [{"name": f"c{index}", **claim} for index, claim in enumerate(claims or [{"resourceClaimName": "gpu"}])]
-    cluster.apply(objects.with_kind("Pod", objects.pod(name, spec={"resourceClaims": entries, **spec})))
+    cluster.apply(objects.named_pod(name, resourceClaims=entries, **spec))
     cluster.advance(5)
     return cluster.get(f"pod/{name}")
 
@@ -108,7 +109,7 @@ def test_pod_that_bypasses_the_scheduler_waits_until_its_claim_is_allocated(clus
 
 def test_pod_waits_for_template_and_official_client_reads_the_results(cluster: BlockingCluster) -> None:
     cluster.apply(build_slice(1))
-    assert not condition(start_pod(cluster, "p", {"resourceClaimTemplateName": "gpu"}))
+    assert not find_condition(start_pod(cluster, "p", {"resourceClaimTemplateName": "gpu"}), "PodScheduled")
     assert "FailedResourceClaimCreation" in [event["reason"] for event in cluster.list("events")]
     cluster.apply(build("ResourceClaimTemplate", "gpu", spec={"devices": exactly()}))
     cluster.advance(5)
@@ -163,7 +164,7 @@ def test_why_compares_an_unallocated_claim_with_the_devices(cluster: BlockingClu
 
 def test_failing_selector_is_a_scheduler_error(cluster: BlockingCluster) -> None:
     cluster.apply([build_slice(1), build("ResourceClaim", "gpu", devices=exactly(f"{GPU}.unknown"))])
-    scheduled = condition(start_pod(cluster, "p"))
+    scheduled = find_condition(start_pod(cluster, "p"), "PodScheduled")
     assert scheduled["reason"] == "SchedulerError"
     assert scheduled["message"].endswith("claim default/gpu: selector #0: CEL runtime error: no such key: unknown")
 

@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 
 from kube32_sim import Cluster
+from kube32_sim.apimachinery.meta import find_condition
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.client import NODES, PODS, PRIORITY_CLASSES
@@ -16,40 +17,35 @@ from tests.integration.scheduler.harness import (
     HOSTNAME,
     PRIORITIES,
     REQUIRED,
+    SCHEDULER_ONLY,
     ZONE,
     SchedulerHarness,
     affinity_spec,
-    condition,
     scheduling_message,
+    start_harness,
 )
 from tests.support import objects
-
-SCHEDULER_ONLY = {"nodes": 0, "clock": "virtual", "controllers": "scheduler", "scheduler_profile": "kestrel"}
 
 
 @pytest.fixture
 async def harness() -> AsyncIterator[SchedulerHarness]:
-    async with Cluster(**SCHEDULER_ONLY) as cluster:
-        instance = SchedulerHarness(cluster)
-        await instance.create_priority_classes()
+    async with start_harness(scheduler_profile="kestrel") as instance:
         yield instance
 
 
 async def test_cpu_requests_limit_placement(harness: SchedulerHarness) -> None:
-    await harness.node("n1", cpu="1500m")
-    assert (await harness.pod("first", cpu="1"))["spec"]["nodeName"] == "n1"
+    assert (await harness.pod("first", cpu="1500m"))["spec"]["nodeName"] == "n1"
     assert scheduling_message(await harness.pod("second", cpu="501m")) == "0/1 nodes are available: 1 Insufficient cpu."
     assert (await harness.pod("third", cpu="500m"))["spec"]["nodeName"] == "n1"
 
 
 async def test_least_allocated_node_is_preferred(harness: SchedulerHarness) -> None:
-    await harness.node("n1")
     await harness.node("n2", cpu="4")
     assert [(await harness.pod(f"p{i}"))["spec"]["nodeName"] for i in range(4)] == ["n2", "n1", "n2", "n2"]
 
 
 async def test_taint_blocks_pods_without_toleration(harness: SchedulerHarness) -> None:
-    await harness.node("n1", taints=[{"key": "hw", "value": "gpu", "effect": "NoSchedule"}])
+    await harness.set_node_spec("n1", taints=[{"key": "hw", "value": "gpu", "effect": "NoSchedule"}])
     assert scheduling_message(await harness.pod("p")) == "0/1 nodes are available: 1 node(s) had untolerated taint(s)."
     tolerant = await harness.pod("q", tolerations=[{"key": "hw", "operator": "Exists"}])
     assert tolerant["spec"]["nodeName"] == "n1"
@@ -62,7 +58,6 @@ async def test_taint_blocks_pods_without_toleration(harness: SchedulerHarness) -
 async def test_anti_affinity_spreads_pods_across_zones(harness: SchedulerHarness, monkeypatch, max_scan_nodes) -> None:
     monkeypatch.setattr(selection, "MAX_SCAN_NODES", max_scan_nodes)
     monkeypatch.setattr(selection, "NUMPY_IMPORT_THRESHOLD", 0)
-    await harness.node("n1", zone="a")
     await harness.node("n2", zone="a")
     await harness.node("n3", zone="b")
     placed = [await harness.pod(f"p{i}", labels={"app": "x"}, **affinity_spec(ZONE, app="x")) for i in range(3)]
@@ -71,7 +66,6 @@ async def test_anti_affinity_spreads_pods_across_zones(harness: SchedulerHarness
 
 
 async def test_pod_affinity_colocates_pods_on_node(harness: SchedulerHarness) -> None:
-    await harness.node("n1")
     await harness.node("n2")
     near = affinity_spec(HOSTNAME, "podAffinity", app="db")
     assert "didn't match pod affinity rules" in scheduling_message(await harness.pod("web", cpu="0", **near))
@@ -81,7 +75,6 @@ async def test_pod_affinity_colocates_pods_on_node(harness: SchedulerHarness) ->
 
 
 async def test_zone_relabel_moves_pods_to_new_affinity_domain(harness: SchedulerHarness) -> None:
-    await harness.node("n1", zone="a")
     await harness.node("n2", zone="b")
     await harness.pod("one", labels={"app": "x"}, **affinity_spec(ZONE, app="x"))
     await harness.client.patch(NODES, "", "n1", {"metadata": {"labels": {ZONE: "b"}}})
@@ -89,7 +82,6 @@ async def test_zone_relabel_moves_pods_to_new_affinity_domain(harness: Scheduler
 
 
 async def test_deleting_pod_releases_resources_and_anti_affinity(harness: SchedulerHarness) -> None:
-    await harness.node("n1")
     await harness.pod("one", cpu="2", labels={"app": "x"}, **affinity_spec(HOSTNAME, app="x"))
     await harness.pod("two", cpu="2", labels={"app": "x"})
     await harness.force_delete("one")
@@ -98,7 +90,6 @@ async def test_deleting_pod_releases_resources_and_anti_affinity(harness: Schedu
 
 
 async def test_higher_priority_pod_preempts_lower_priority_pod(harness: SchedulerHarness) -> None:
-    await harness.node("n1")
     await harness.pod("old", cpu="2", level="low")
     since = (await harness.client.list(PODS)).resource_version
     urgent = await harness.pod("urgent", cpu="2", level="high")
@@ -107,7 +98,7 @@ async def test_higher_priority_pod_preempts_lower_priority_pod(harness: Schedule
     await harness.cluster.advance("1s")
     old = await harness.get("old")
     assert old["metadata"]["deletionGracePeriodSeconds"] == 30
-    target = condition(old, "DisruptionTarget")
+    target = find_condition(old, "DisruptionTarget")
     assert (target["status"], target["reason"]) == ("True", "PreemptionByScheduler")
     assert target["message"] == "default-scheduler: preempting to accommodate a higher priority pod"
     assert await harness.node_of("urgent") == ""
@@ -131,7 +122,6 @@ async def test_higher_priority_pod_preempts_lower_priority_pod(harness: Schedule
 
 
 async def test_nomination_reserves_freed_capacity(harness: SchedulerHarness) -> None:
-    await harness.node("n1")
     await harness.pod("old", cpu="2", level="low")
     await harness.pod("urgent", cpu="2", level="high")
     await harness.cluster.advance("1s")
@@ -144,7 +134,6 @@ async def test_nomination_reserves_freed_capacity(harness: SchedulerHarness) -> 
 
 
 async def test_higher_priority_pod_takes_over_nomination_without_new_victims(harness: SchedulerHarness) -> None:
-    await harness.node("n1")
     await harness.pod("old", cpu="2", level="low")
     await harness.pod("urgent", cpu="2", level="middle")
     await harness.cluster.advance("1s")
@@ -158,10 +147,9 @@ async def test_higher_priority_pod_takes_over_nomination_without_new_victims(har
 
 
 async def test_preemption_evicts_only_necessary_victims(harness: SchedulerHarness) -> None:
-    await harness.node("n1", cpu="4")
     for name, level in (("a", "low"), ("b", ""), ("c", "low"), ("d", "middle")):
-        await harness.pod(name, level=level)
-    await harness.pod("urgent", cpu="2", level="high")
+        await harness.pod(name, cpu="500m", level=level)
+    await harness.pod("urgent", cpu="1", level="high")
     await harness.cluster.advance("1s")
     assert await harness.terminating() == ["b", "c"]  # Among equal priorities, the newest is evicted.
     await harness.cluster.advance("20s")
@@ -172,7 +160,6 @@ async def test_preemption_policy_never_evicts_nothing(harness: SchedulerHarness)
     await harness.client.create(
         PRIORITY_CLASSES, "", {"metadata": {"name": "patient"}, "value": 500, "preemptionPolicy": "Never"}
     )
-    await harness.node("n1")
     await harness.pod("old", cpu="2")
     await harness.pod("patient", cpu="2", level="patient")
     await harness.cluster.advance("5s")
@@ -181,7 +168,6 @@ async def test_preemption_policy_never_evicts_nothing(harness: SchedulerHarness)
 
 
 async def test_highest_priority_pending_pod_is_scheduled_first(harness: SchedulerHarness) -> None:
-    await harness.node("n1")
     await harness.pod("old", cpu="2", level="high")
     for level in ("low", "high", "middle"):
         await harness.pod(f"of-{level}", cpu="2", level=level)
@@ -191,7 +177,6 @@ async def test_highest_priority_pending_pod_is_scheduled_first(harness: Schedule
 
 
 async def test_nominated_pod_binds_to_another_free_node(harness: SchedulerHarness) -> None:
-    await harness.node("n1")
     await harness.pod("old", cpu="2")
     await harness.pod("urgent", cpu="2", level="high")
     await harness.cluster.advance("1s")
@@ -201,7 +186,6 @@ async def test_nominated_pod_binds_to_another_free_node(harness: SchedulerHarnes
 
 
 async def test_deleting_node_clears_nomination(harness: SchedulerHarness) -> None:
-    await harness.node("n1")
     await harness.pod("old", cpu="2")
     await harness.pod("urgent", cpu="2", level="high")
     await harness.client.delete(NODES, "", "n1")
@@ -211,7 +195,6 @@ async def test_deleting_node_clears_nomination(harness: SchedulerHarness) -> Non
 
 
 async def test_dry_run_does_not_preempt(harness: SchedulerHarness) -> None:
-    await harness.node("n1")
     await harness.pod("old", cpu="2")
     body = objects.pod("urgent", requests={"cpu": "2"}, spec={"priorityClassName": "high"})
     registry = harness.cluster.registry
@@ -247,9 +230,8 @@ async def test_dry_run_does_not_preempt(harness: SchedulerHarness) -> None:
 async def test_unsupported_field_keeps_pod_pending_and_is_named(
     harness: SchedulerHarness, spec: JsonObject, field: str
 ) -> None:
-    await harness.node("n1")
     pod = await harness.pod("p", **spec)
-    assert condition(pod)["reason"] == "Unschedulable"
+    assert find_condition(pod, "PodScheduled")["reason"] == "Unschedulable"
     assert scheduling_message(pod).startswith(field)
     await harness.cluster.advance("2s")
     assert await harness.node_of("p") == ""
@@ -258,7 +240,7 @@ async def test_unsupported_field_keeps_pod_pending_and_is_named(
 
 
 async def test_zone_affinity_requires_zone_labels(harness: SchedulerHarness) -> None:
-    await harness.node("n1", zone="")
+    await harness.client.patch(NODES, "", "n1", {"metadata": {"labels": {ZONE: None}}})
     assert scheduling_message(await harness.pod("p", **affinity_spec(ZONE, app="x"))) == (
         f"node n1 has no {ZONE} label, which the pod's affinity terms require"
     )
@@ -269,7 +251,6 @@ async def test_zone_affinity_requires_zone_labels(harness: SchedulerHarness) -> 
 
 
 async def test_duplicate_hostname_labels_block_hostname_affinity(harness: SchedulerHarness) -> None:
-    await harness.node("n1")
     await harness.node("n2")
     await harness.client.patch(NODES, "", "n2", {"metadata": {"labels": {HOSTNAME: "n1"}}})
     assert scheduling_message(await harness.pod("p", **affinity_spec(HOSTNAME, app="x"))).startswith(
@@ -278,7 +259,6 @@ async def test_duplicate_hostname_labels_block_hostname_affinity(harness: Schedu
 
 
 async def test_unsupported_anti_affinity_of_bound_pod_blocks_matching_pods(harness: SchedulerHarness) -> None:
-    await harness.node("n1")
     await harness.pod("odd", nodeName="n1", **affinity_spec("rack", app="x"))
     assert (await harness.pod("other", labels={"app": "y"}))["spec"]["nodeName"] == "n1"
     pending = await harness.pod("p", cpu="0", labels={"app": "x"})
@@ -289,7 +269,6 @@ async def test_unsupported_anti_affinity_of_bound_pod_blocks_matching_pods(harne
 
 
 async def test_node_with_uncountable_pod_accepts_no_new_pods(harness: SchedulerHarness) -> None:
-    await harness.node("n1")
     await harness.pod("odd", nodeName="n1", resources={"requests": {"cpu": "1"}})
     assert scheduling_message(await harness.pod("p", cpu="0")) == (
         "0/1 nodes are available: 1 node(s) had a pod whose requests Kestrel cannot count "
@@ -321,24 +300,21 @@ async def test_running_pods_are_not_counted_twice_on_boards() -> None:
 
 
 async def test_nominations_and_victim_order_survive_restart(tmp_path: Path) -> None:
-    options = {**SCHEDULER_ONLY, "store": f"sqlite:{tmp_path / 'store'}"}
-    async with Cluster(**options) as cluster:
-        harness = SchedulerHarness(cluster)
-        await harness.create_priority_classes()
-        await harness.node("n1", cpu="3")
+    options = {"scheduler_profile": "kestrel", "store": f"sqlite:{tmp_path / 'store'}"}
+    async with start_harness(**options) as harness:
         for name in ("c", "a", "b"):
-            await harness.pod(name)
-            await cluster.advance("1s")
-        await harness.pod("urgent", level="high")
-        await cluster.advance("1s")
+            await harness.pod(name, cpu="600m")
+            await harness.cluster.advance("1s")
+        await harness.pod("urgent", cpu="600m", level="high")
+        await harness.cluster.advance("1s")
         assert await harness.terminating() == ["b"]
-    async with Cluster(**options) as cluster:
+    async with Cluster(**SCHEDULER_ONLY, **options) as cluster:
         harness = SchedulerHarness(cluster)
         await harness.force_delete("b")
-        assert (await harness.pod("thief"))["spec"].get("nodeName") is None
-        await cluster.advance("2s")
+        assert (await harness.pod("thief", cpu="600m"))["spec"].get("nodeName") is None
+        await harness.cluster.advance("2s")
         assert await harness.node_of("urgent") == "n1"
         await harness.force_delete("thief")
-        await harness.pod("next", level="middle")
-        await cluster.advance("1s")
+        await harness.pod("next", cpu="600m", level="middle")
+        await harness.cluster.advance("1s")
         assert await harness.terminating() == ["a"]

@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 
 from kube32_sim import Cluster
+from kube32_sim.apimachinery.meta import find_condition
 from kube32_sim.client import (
     BUDGETS,
     CLAIMS,
@@ -21,24 +22,19 @@ from kube32_sim.client import (
 from tests.integration.scheduler.harness import (
     HOSTNAME,
     REQUIRED,
+    SCHEDULER_ONLY,
     SchedulerHarness,
     affinity_spec,
     build_scheduler_config,
-    condition,
     scheduling_message,
+    start_harness,
 )
 from tests.support import objects
-
-OPTIONS = {"profile": "kubernetes", "nodes": 0, "clock": "virtual", "controllers": "scheduler"}
 
 
 @pytest.fixture
 async def harness() -> AsyncIterator[SchedulerHarness]:
-    """Yield a cluster with one node, `n1`, that has two CPUs."""
-    async with Cluster(**OPTIONS) as cluster:
-        instance = SchedulerHarness(cluster)
-        await instance.create_priority_classes()
-        await instance.node("n1")
+    async with start_harness(profile="kubernetes") as instance:
         yield instance
 
 
@@ -116,7 +112,7 @@ async def test_resource_claims_block_only_their_own_pod(harness: SchedulerHarnes
     await harness.pod("claiming", resourceClaims=claims)
     await harness.pod("plain")
     assert await placements(harness, "claiming", "plain") == ["", "n1"]
-    assert not condition(await harness.get("claiming"))
+    assert not find_condition(await harness.get("claiming"), "PodScheduled")
 
 
 async def test_preemptor_reserves_node_until_victim_is_deleted(harness: SchedulerHarness) -> None:
@@ -126,7 +122,7 @@ async def test_preemptor_reserves_node_until_victim_is_deleted(harness: Schedule
     assert await placements(harness, "p", "small") == ["", ""]
     assert (await harness.nominated("p"), await harness.terminating()) == ("n1", ["victim"])
     assert scheduling_message(await harness.get("p")).endswith("due to a terminating pod on the nominated node.")
-    assert condition(await harness.get("victim"), "DisruptionTarget")["reason"] == "PreemptionByScheduler"
+    assert find_condition(await harness.get("victim"), "DisruptionTarget")["reason"] == "PreemptionByScheduler"
     assert [event["message"] for event in await harness.events("Preempted")] == [f"Preempted by pod {uid} on node n1"]
     await harness.force_delete("victim")
     assert await placements(harness, "p", "small") == ["n1", ""]
@@ -154,10 +150,7 @@ async def test_higher_priority_preemptor_takes_over_nomination(harness: Schedule
 async def test_preemption_avoids_violating_disruption_budget(enough_candidates: int) -> None:
     args = {"minCandidateNodesAbsolute": enough_candidates}
     config = build_scheduler_config({"pluginConfig": [{"name": "DefaultPreemption", "args": args}]})
-    async with Cluster(**OPTIONS, scheduler_config=config) as cluster:
-        harness = SchedulerHarness(cluster)
-        await harness.create_priority_classes()
-        await harness.node("n1")
+    async with start_harness(profile="kubernetes", scheduler_config=config) as harness:
         await harness.node("n2")
         await harness.pod("protected", level="low", labels={"app": "db"}, nodeName="n1")
         await harness.pod("other", level="middle", nodeName="n2")
@@ -221,7 +214,7 @@ async def test_only_same_host_port_conflicts(harness: SchedulerHarness) -> None:
 
 
 async def test_service_spreads_pods_after_restart_until_it_is_deleted(tmp_path: Path) -> None:
-    options, labels = {**OPTIONS, "store": f"sqlite:{tmp_path}/db"}, {"app": "web"}
+    options, labels = {**SCHEDULER_ONLY, "profile": "kubernetes", "store": f"sqlite:{tmp_path}/db"}, {"app": "web"}
     async with Cluster(**options) as cluster:
         harness = SchedulerHarness(cluster)
         await harness.node("large", cpu="64")

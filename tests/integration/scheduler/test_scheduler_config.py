@@ -12,9 +12,13 @@ from kube32_sim import Cluster
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.options import OptionError, ServeOptions
 from kube32_sim.scheduler.kubernetes.config import parse_scheduler_config
-from tests.integration.scheduler.harness import SchedulerHarness, build_scheduler_config, scheduling_message
+from tests.integration.scheduler.harness import (
+    SchedulerHarness,
+    build_scheduler_config,
+    scheduling_message,
+    start_harness,
+)
 
-OPTIONS = {"profile": "kubernetes", "nodes": 0, "clock": "virtual", "controllers": "scheduler"}
 MOST_ALLOCATED = {"type": "MostAllocated"}
 
 
@@ -33,14 +37,12 @@ def with_plugins(point: str, enabled: str = "", disabled: str = "") -> JsonObjec
     return {"plugins": {point: {key: [{"name": name} for name in names] for key, names in lists.items()}}}
 
 
-async def place_two_pods(cluster: Cluster, scheduler: str = "default-scheduler") -> list[str]:
-    harness = SchedulerHarness(cluster)
-    await harness.node("n1")
+async def place_two_pods(harness: SchedulerHarness, scheduler: str = "default-scheduler") -> list[str]:
     await harness.node("n2")
     nodes = []
     for name in ("a", "b"):
         await harness.pod(name, cpu="200m", schedulerName=scheduler)
-        await cluster.advance(0)
+        await harness.cluster.advance(0)
         nodes.append(await harness.node_of(name))
     return nodes
 
@@ -56,30 +58,28 @@ async def test_pod_uses_profile_of_its_scheduler_name(scheduler: str, expected: 
         {"schedulerName": "most", **unbalanced, **with_args("NodeResourcesFit", scoringStrategy=MOST_ALLOCATED)},
         {"schedulerName": "ratio", **unbalanced, **with_shape((0, 0), (100, 10))},
     )
-    async with Cluster(**OPTIONS, scheduler_config=config) as cluster:
-        assert await place_two_pods(cluster, scheduler) == expected
-        events = await SchedulerHarness(cluster).events("Scheduled")
+    async with start_harness(profile="kubernetes", scheduler_config=config) as harness:
+        assert await place_two_pods(harness, scheduler) == expected
+        events = await harness.events("Scheduled")
         assert [event["source"]["component"] for event in events] == [scheduler for node in expected if node]
 
 
 async def test_copy_keeps_config_after_file_is_deleted(tmp_path: Path) -> None:
     path = tmp_path / "scheduler.yaml"
     path.write_text(yaml.safe_dump(build_scheduler_config(with_plugins("score", disabled="*"))))
-    async with Cluster(**OPTIONS, scheduler_config=path) as cluster:
+    async with start_harness(profile="kubernetes", scheduler_config=path) as harness:
         path.unlink()
-        async with cluster.copy() as copy:
-            assert await place_two_pods(copy) == ["n1", "n1"]
+        async with harness.cluster.copy() as copy:
+            assert await place_two_pods(SchedulerHarness(copy)) == ["n1", "n1"]
 
 
 async def test_disabled_plugins_neither_filter_nor_preempt() -> None:
     config = build_scheduler_config(with_plugins("multiPoint", disabled="TaintToleration DefaultPreemption"))
-    async with Cluster(**OPTIONS, scheduler_config=config) as cluster:
-        harness = SchedulerHarness(cluster)
-        await harness.create_priority_classes()
-        await harness.node("n1", taints=[{"key": "k", "effect": "NoSchedule"}])
+    async with start_harness(profile="kubernetes", scheduler_config=config) as harness:
+        await harness.set_node_spec("n1", taints=[{"key": "k", "effect": "NoSchedule"}])
         for level in ("low", "high"):
             await harness.pod(level, cpu="2", level=level)
-            await cluster.advance(0)
+            await harness.cluster.advance(0)
         assert await harness.node_of("low") == "n1"
         assert await harness.terminating() == []
         message = "0/1 nodes are available: 1 Insufficient cpu. no new claims to deallocate"
