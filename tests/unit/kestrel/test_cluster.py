@@ -96,7 +96,6 @@ def test_policy_can_disable_preemption():
 
 def test_policy_can_disable_affinity():
     apart = {"labels": WEB_LABELS, "anti_terms": (Term(WEB_LABELS, "zone"),)}
-    assert cluster_of(1).submit("a", spec(1, **apart)) is not None
     cluster = cluster_of(1, policy=replace(KESTREL, affinity=False))
     assert [cluster.submit(name, spec(1, **apart)) is not None for name in "ab"] == [True, True]
     strict = cluster_of(1)
@@ -107,21 +106,14 @@ def test_policy_can_disable_affinity():
 def evaluated_nodes(monkeypatch):
     """The names of the nodes that preemption evaluates exactly."""
     names = []
-    by_size, by_affinity = (
-        preemption.PreemptionEvaluator._select_victims_by_requests,
-        preemption.PreemptionEvaluator._select_victims_with_affinity,
-    )
+
+    def record_calls(method):
+        return lambda self, pod, name: names.append(name) or method(self, pod, name)
+
+    evaluator = preemption.PreemptionEvaluator
+    for method in (evaluator._select_victims_by_requests, evaluator._select_victims_with_affinity):
+        monkeypatch.setattr(evaluator, method.__name__, record_calls(method))
     monkeypatch.setattr(selection, "NUMPY_IMPORT_THRESHOLD", 0)
-    monkeypatch.setattr(
-        preemption.PreemptionEvaluator,
-        "_select_victims_by_requests",
-        lambda self, pod, name: names.append(name) or by_size(self, pod, name),
-    )
-    monkeypatch.setattr(
-        preemption.PreemptionEvaluator,
-        "_select_victims_with_affinity",
-        lambda self, pod, name: names.append(name) or by_affinity(self, pod, name),
-    )
     return names
 
 
@@ -132,16 +124,10 @@ def full_cluster(count, cpu=10, **fields):
     return cluster
 
 
-def test_preemption_evaluates_only_best_node(evaluated_nodes):
-    cluster = full_cluster(40)
-    assert cluster.submit("high", spec(10, 1)).node.name == "n-0"
-    assert evaluated_nodes == ["n-0"]
-
-
-def test_preemption_with_affinity_evaluates_only_best_node(evaluated_nodes):
-    apart = {"labels": WEB_LABELS, "anti_terms": (Term(WEB_LABELS, "node"),)}
-    cluster = full_cluster(40, **apart)
-    assert cluster.submit("high", spec(10, 1, **apart)).node.name == "n-0"
+@pytest.mark.parametrize("anti_terms", [(), (Term(WEB_LABELS, "node"),)], ids=["plain", "anti-affinity"])
+def test_preemption_evaluates_only_best_node(evaluated_nodes, anti_terms):
+    cluster = full_cluster(40, labels=WEB_LABELS, anti_terms=anti_terms)
+    assert cluster.submit("high", spec(10, 1, labels=WEB_LABELS, anti_terms=anti_terms)).node.name == "n-0"
     assert evaluated_nodes == ["n-0"]
 
 

@@ -6,7 +6,7 @@ import pytest
 
 from kube32_sim.kestrel import run
 from kube32_sim.kestrel.operations import count_steps
-from tests.unit.kestrel.shorthand import LONG, UNSCHEDULABLE, last, node, pod, term
+from tests.unit.kestrel.shorthand import LONG, UNSCHEDULABLE, last, node, placed, pod, term
 
 INVALID = "error: invalid arguments"
 NODES = {"prefix": "n", "count": 3, "zones": 2, "cpu": 10, "mem": 10}
@@ -69,11 +69,8 @@ def test_nodes_are_numbered_and_assigned_zones_round_robin():
 
 def test_generated_nodes_have_given_capacity_and_no_labels():
     assert last(nodes(), pod("p", selector={"zone": "zone-0"})) == UNSCHEDULABLE
-    assert run([nodes(cpu=3, mem=4, count=1), pod("p", 3, 5), pod("p", 4, 4), pod("p", 3, 4)])[1:] == [
-        UNSCHEDULABLE,
-        UNSCHEDULABLE,
-        "n-0",
-    ]
+    small = nodes(cpu=3, mem=4, count=1)
+    assert placed(small, pod("p", 3, 5), pod("p", 4, 4), pod("p", 3, 4)) == [UNSCHEDULABLE, UNSCHEDULABLE, "n-0"]
 
 
 def test_generated_nodes_share_zones_with_manual_nodes():
@@ -198,22 +195,15 @@ DIGITS = "9" * 5000
 
 @pytest.mark.parametrize("name", [f"b-{DIGITS}", "b-\u00b2", "b-007", "b-+1", "b- 1", "b-1_0", "b-"])
 def test_similar_names_do_not_conflict(name):
-    nodes = [["add_node", f"x{number}", {"cpu": 1, "mem": 1, "zone": "z"}] for number in range(3)]
-    spec = {"cpu": 1, "mem": 1, "zone": "z"}
-    params = {"prefix": "b", "count": 40, "zones": 1, "cpu": 1, "mem": 1}
-    assert run([*nodes, ["add_node", name, spec], ["bulk_nodes", params]])[-1] == 40
+    assert last(node("x0"), node("x1"), node("x2"), node(name), nodes(prefix="b", count=40)) == 40
 
 
 def test_conflict_is_detected_for_5000_digit_index():
-    spec = {"cpu": 1, "mem": 1, "zone": "z"}
-    count = int("1" + "0" * 4000) * 10**1500
-    params = {"prefix": "b", "count": count, "zones": 1, "cpu": 1, "mem": 1}
-    assert run([["add_node", f"b-{DIGITS}", spec], ["bulk_nodes", params]])[-1] == "error: node exists"
+    assert last(node(f"b-{DIGITS}"), nodes(prefix="b", count=10**5500)) == "error: node exists"
 
 
 def test_limit_below_5000_digit_request_is_invalid():
-    spec = {"requests": {"cpu": 10**5000, "mem": 0}, "limits": {"cpu": 1}}
-    assert run([["submit", "p", spec]]) == ["error: invalid pod spec"]
+    assert last(pod("p", 10**5000, limits={"cpu": 1})) == "error: invalid pod spec"
 
 
 @pytest.mark.parametrize(("operation", "steps"), [(nodes(), 3), (pods(), 12), (pods(count=0), 1), (["events", 5], 1)])

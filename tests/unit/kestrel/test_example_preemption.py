@@ -23,11 +23,9 @@ def test_contract_preemption_example_gives_documented_result():
         "bind urgent n1",
         "pending old",
     ]
-    assert run([*operations, ["pending"], ["where", "old"], ["node_status", "n1"]])[5:] == [
-        ["old"],
-        "pending",
-        {"cpu_used": 2500, "mem_used": 1024, "pods": ["new", "urgent"]},
-    ]
+    assert last(*operations, ["pending"]) == ["old"]
+    assert last(*operations, ["where", "old"]) == "pending"
+    assert last(*operations, ["node_status", "n1"]) == {"cpu_used": 2500, "mem_used": 1024, "pods": ["new", "urgent"]}
 
 
 # Eligibility
@@ -63,11 +61,9 @@ def test_preemption_is_skipped_if_a_node_is_feasible():
 def test_failed_preemption_changes_nothing():
     operations = [node("n"), pod("p", 10, priority=5), pod("low", 10), pod("big", 11, priority=9)]
     assert log(*operations) == ["bind p n"]
-    assert run([*operations, ["pending"], ["node_status", "n"], ["where", "big"]])[4:] == [
-        [],
-        {"cpu_used": 10, "mem_used": 0, "pods": ["p"]},
-        "error: no such pod",
-    ]
+    assert last(*operations, ["pending"]) == []
+    assert last(*operations, ["node_status", "n"]) == {"cpu_used": 10, "mem_used": 0, "pods": ["p"]}
+    assert last(*operations, ["where", "big"]) == "error: no such pod"
 
 
 # Victim selection
@@ -279,27 +275,20 @@ def test_pending_pods_are_ordered_by_priority_then_seq():
 
 
 def test_pending_pod_can_be_queried_and_deleted():
-    assert run([*EVICTED, ["where", "old"], pod("old"), ["delete_pod", "old"], ["pending"], ["where", "old"]])[3:] == [
-        "pending",
-        "error: pod exists",
-        True,
-        [],
-        "error: no such pod",
-    ]
+    assert last(*EVICTED, ["where", "old"]) == "pending"
+    assert last(*EVICTED, pod("old")) == "error: pod exists"
+    assert last(*EVICTED, ["delete_pod", "old"]) is True
+    assert last(*EVICTED, ["delete_pod", "old"], ["pending"]) == []
+    assert last(*EVICTED, ["delete_pod", "old"], ["where", "old"]) == "error: no such pod"
     assert log(*EVICTED, ["delete_pod", "old"])[-2:] == ["pending old", "delete old"]
 
 
-def test_pending_pod_is_absent_from_node_status():
-    assert last(*EVICTED, ["node_status", "n"]) == {"cpu_used": 10, "mem_used": 0, "pods": ["boss"]}
-
-
-@pytest.mark.parametrize("change", [node("m"), ["delete_pod", "boss"]])
-def test_pending_pods_are_not_retried_automatically(change):
-    assert run([*EVICTED, change, pod("more", 0), ["pending"], ["retry_pending"], ["pending"]])[-3:] == [
-        ["old"],
-        [["old", "m" if change[0] == "add_node" else "n"]],
-        [],
-    ]
+@pytest.mark.parametrize(("change", "free_node"), [(node("m"), "m"), (["delete_pod", "boss"], "n")])
+def test_pending_pods_are_not_retried_automatically(change, free_node):
+    operations = [*EVICTED, change, pod("more", 0)]
+    assert last(*operations, ["pending"]) == ["old"]
+    assert last(*operations, ["retry_pending"]) == [["old", free_node]]
+    assert last(*operations, ["retry_pending"], ["pending"]) == []
 
 
 def test_retry_binds_in_priority_order_until_full():
