@@ -45,23 +45,20 @@ def owned_pod(owner, kind, *, ready=False, phase=None, age=100.0, name=None, lab
     return pod
 
 
+def _workload_metadata(generation, age):
+    identity = {"name": "web", "namespace": "default", "uid": "uid-web", "resourceVersion": "5"}
+    return {**identity, "generation": generation, "creationTimestamp": format_rfc3339(NOW - age)}
+
+
 def make_deployment(replicas=3, *, image="app:1", **spec):
-    pods = template(image)
     return {
-        "metadata": {
-            "name": "web",
-            "namespace": "default",
-            "uid": "uid-web",
-            "resourceVersion": "5",
-            "generation": 1,
-            "creationTimestamp": format_rfc3339(NOW - 1000),
-        },
+        "metadata": _workload_metadata(generation=1, age=1000),
         "spec": {
             "replicas": replicas,
             "selector": {"matchLabels": {"app": "web"}},
             "strategy": {"type": "RollingUpdate", "rollingUpdate": {"maxUnavailable": "25%", "maxSurge": "25%"}},
             "progressDeadlineSeconds": 600,
-            "template": pods,
+            "template": template(image),
             **spec,
         },
         "status": {},
@@ -137,14 +134,7 @@ def reconcile_daemonset(daemonset, pods, nodes, *args, **kwargs):
 
 def make_daemonset(*, image="app:1", update="RollingUpdate", max_unavailable=1, **spec):
     return {
-        "metadata": {
-            "name": "web",
-            "namespace": "default",
-            "uid": "uid-web",
-            "resourceVersion": "5",
-            "generation": 3,
-            "creationTimestamp": format_rfc3339(NOW - 10_000),
-        },
+        "metadata": _workload_metadata(generation=3, age=10_000),
         "spec": {
             "selector": {"matchLabels": {"app": "web"}},
             "updateStrategy": {"type": update, "rollingUpdate": {"maxUnavailable": max_unavailable}},

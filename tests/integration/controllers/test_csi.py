@@ -27,6 +27,7 @@ from tests.support import objects
 from tests.support.objects import claim_manifest
 
 CAPACITIES = Resource("storage.k8s.io", "v1", "csistoragecapacities")
+HOST_PORTS = [{"containerPort": 80, "hostPort": 80}]
 GROWN = {"requests": {"storage": "2Gi"}}
 
 
@@ -35,12 +36,12 @@ def storage_class(provisioner=SIMULATED_DRIVER, **fields):
     return {"apiVersion": "storage.k8s.io/v1", "kind": "StorageClass", "metadata": {"name": "disk"}} | defaults | fields
 
 
-def consumer(name, node="", claim="data", **spec):
+def consumer(name, node="", claim="data", ports=(), **spec):
     if node:
         spec["nodeSelector"] = {HOSTNAME_LABEL: node}
-    mounts = {"volumeMounts": [{"name": "v", "mountPath": "/data"}]}
+    container = objects.container(volumeMounts=[{"name": "v", "mountPath": "/data"}], ports=list(ports))
     volumes = [{"name": "v", "persistentVolumeClaim": {"claimName": claim}}]
-    return objects.pod_manifest(mounts, volumes=volumes, **spec) | {"metadata": {"name": name}}
+    return objects.named_pod(name, containers=[container], volumes=volumes, **spec)
 
 
 async def create_claim(sim, provisioner=SIMULATED_DRIVER, **spec):
@@ -212,9 +213,7 @@ async def test_pod_waits_for_storage_capacity(sim):
 async def test_pod_that_waits_for_its_volume_holds_its_node_until_the_timeout(sim):
     await create_claim(sim, "disk.example.com")
     for name in ("a", "b"):
-        pod = consumer(name, "linux-0")
-        pod["spec"]["containers"][0]["ports"] = [{"containerPort": 80, "hostPort": 80}]
-        await sim.create(PODS, pod)
+        await sim.create(PODS, consumer(name, "linux-0", ports=HOST_PORTS))
     await sim.client.patch(PODS, "default", "a", {"metadata": {"labels": {"edited": "yes"}}})
     await sim.advance(1)
     (message,) = await list_messages(sim, "FailedScheduling")
@@ -227,10 +226,8 @@ async def test_pod_that_waits_for_its_volume_holds_its_node_until_the_timeout(si
 
 async def test_pod_that_waits_for_its_volume_can_be_preempted(sim):
     await create_claim(sim, "disk.example.com")
-    for name, spec in {"a": {}, "b": {"priorityClassName": "system-node-critical"}}.items():
-        pod = consumer(name, "linux-0", **spec)
-        pod["spec"]["containers"][0]["ports"] = [{"containerPort": 80, "hostPort": 80}]
-        await sim.create(PODS, pod)
+    await sim.create(PODS, consumer("a", "linux-0", ports=HOST_PORTS))
+    await sim.create(PODS, consumer("b", "linux-0", ports=HOST_PORTS, priorityClassName="system-node-critical"))
     assert list(await sim.read(PODS)) == ["b"]
 
 

@@ -8,6 +8,8 @@ from tests.integration.controllers.upstream_cluster import upstream_cluster
 from tests.support import objects
 from tests.support.objects import claim_manifest
 
+CLAIMED_VOLUMES = [{"name": "data", "persistentVolumeClaim": {"claimName": "files"}}]
+
 
 def volume(name, size="2Gi", path="/data", **spec):
     defaults = {"storageClassName": "manual", "accessModes": ["ReadWriteOnce"], "hostPath": {"path": path}}
@@ -56,9 +58,7 @@ async def test_delayed_claim_binds_for_its_pod_and_is_lost_with_its_volume(sim):
     await sim.create(VOLUMES, volume("disk", storageClassName="standard"))
     await sim.create(CLAIMS, claim_manifest("files"))
     assert await sim.phases(CLAIMS) == {"files": "Pending"}
-    await sim.create(
-        PODS, objects.pod_manifest(volumes=[{"name": "data", "persistentVolumeClaim": {"claimName": "files"}}])
-    )
+    await sim.create(PODS, objects.pod_manifest(volumes=CLAIMED_VOLUMES))
     assert await sim.phases(VOLUMES) == {"disk": "Bound"}
     await sim.client.patch(VOLUMES, "", "disk", {"metadata": {"finalizers": None}})
     await sim.delete(VOLUMES, "disk")
@@ -120,9 +120,7 @@ async def test_delayed_claim_binds_to_an_accessible_volume_under_the_kube32_sche
         )
         await sim.create(CLAIMS, claim_manifest("files"))
         assert await sim.phases(CLAIMS) == {"files": "Pending"}
-        await sim.create(
-            PODS, objects.pod_manifest(volumes=[{"name": "data", "persistentVolumeClaim": {"claimName": "files"}}])
-        )
+        await sim.create(PODS, objects.pod_manifest(volumes=CLAIMED_VOLUMES))
         assert await sim.phases(CLAIMS) == {"files": "Bound"}
         assert (await sim.phases(VOLUMES))["disk"] == ("Bound" if operator == "Exists" else "Available")
 

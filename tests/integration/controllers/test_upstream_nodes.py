@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator
 from typing import Any
 
 import pytest
-import pytest_asyncio
 from kube32_controllers.upstream.node_zones import ZoneRateLimiter
 
 from kube32_sim.apimachinery.types import JsonObject
@@ -28,34 +26,28 @@ from kube32_sim.client import (
     SERVICE_ACCOUNTS,
     Resource,
 )
-from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.kubelet.pods.missing_objects import CERTIFICATES
+from tests.integration.controllers.upstream_cluster import UpstreamCluster
+from tests.support.crd_objects import crd
 from tests.support.objects import claim_manifest, config_map, container, deployment, job, node, pod, pod_template
 
 
-@pytest_asyncio.fixture
-async def cluster() -> AsyncIterator[Cluster]:
-    async with Cluster(profile="kubernetes", clock="virtual") as started:
-        await started.settle()
-        yield started
+async def patch_node(sim: UpstreamCluster, name: str = "linux-0", **patch: Any) -> None:
+    await sim.client.patch(NODES, "", name, patch, subresource="status" if "status" in patch else "")
+    await sim.cluster.settle()
 
 
-async def patch_node(cluster: Cluster, name: str = "linux-0", **patch: Any) -> None:
-    await cluster.client.patch(NODES, "", name, patch, subresource="status" if "status" in patch else "")
-    await cluster.settle()
-
-
-async def taints(cluster: Cluster, name: str = "linux-0") -> set[str]:
-    spec = (await cluster.client.get(NODES, "", name))["spec"]
+async def taints(sim: UpstreamCluster, name: str = "linux-0") -> set[str]:
+    spec = (await sim.client.get(NODES, "", name))["spec"]
     return {f"{taint['key'].removeprefix('node.kubernetes.io/')}:{taint['effect']}" for taint in spec.get("taints", ())}
 
 
-async def pods(cluster: Cluster, selector: str = "") -> dict[str, JsonObject]:
-    return {item["metadata"]["name"]: item for item in (await cluster.client.list(PODS, field_selector=selector)).items}
+async def pods(sim: UpstreamCluster, selector: str = "") -> dict[str, JsonObject]:
+    return {item["metadata"]["name"]: item for item in (await sim.client.list(PODS, field_selector=selector)).items}
 
 
 async def start_with_volume(
-    cluster: Cluster, volume: JsonObject, name: str = "p", account: str = "default"
+    sim: UpstreamCluster, volume: JsonObject, name: str = "p", account: str = "default"
 ) -> JsonObject:
     spec = {
         "nodeName": "linux-0",
@@ -63,32 +55,31 @@ async def start_with_volume(
         "volumes": [{"name": "v", **volume}],
         "containers": [container(volumeMounts=[{"name": "v", "mountPath": "/v"}])],
     }
-    await cluster.client.create(PODS, "default", pod(name, spec=spec))
-    await cluster.advance(1)
-    return dict((await pods(cluster))[name]["status"])
+    await sim.create(PODS, pod(name, spec=spec), wait=1)
+    return dict((await pods(sim))[name]["status"])
 
 
-async def test_taints_follow_conditions_and_cordoning(cluster: Cluster) -> None:
+async def test_taints_follow_conditions_and_cordoning(sim: UpstreamCluster) -> None:
     conditions = [{"type": "Ready", "status": "False"}, {"type": "DiskPressure", "status": "True"}]
-    await cluster.client.create(NODES, "", node("n", conditions=conditions))
-    await patch_node(cluster, "n", spec={"unschedulable": True})
-    assert await taints(cluster, "n") == {
+    await sim.client.create(NODES, "", node("n", conditions=conditions))
+    await patch_node(sim, "n", spec={"unschedulable": True})
+    assert await taints(sim, "n") == {
         "not-ready:NoSchedule",
         "not-ready:NoExecute",
         "disk-pressure:NoSchedule",
         "unschedulable:NoSchedule",
     }
-    await patch_node(cluster, "n", spec={"unschedulable": False})
+    await patch_node(sim, "n", spec={"unschedulable": False})
     for _ in range(3):  # Status reports count as heartbeats.
-        ready = {"type": "Ready", "status": "True", "lastHeartbeatTime": cluster.clock.now_rfc3339()}
-        await patch_node(cluster, "n", status={"conditions": [ready]})
-        await cluster.advance(40)
-        assert await taints(cluster, "n") == set()
-    await cluster.advance(11)
-    assert await taints(cluster, "n") == {"unreachable:NoSchedule", "unreachable:NoExecute"}
+        ready = {"type": "Ready", "status": "True", "lastHeartbeatTime": sim.cluster.clock.now_rfc3339()}
+        await patch_node(sim, "n", status={"conditions": [ready]})
+        await sim.advance(40)
+        assert await taints(sim, "n") == set()
+    await sim.advance(11)
+    assert await taints(sim, "n") == {"unreachable:NoSchedule", "unreachable:NoExecute"}
 
 
-async def test_no_execute_taint_deletes_pods_as_tolerations_expire(cluster: Cluster) -> None:
+async def test_no_execute_taint_deletes_pods_as_tolerations_expire(sim: UpstreamCluster) -> None:
     for name, fields in {
         "other": {"value": "x"},
         "a": {"tolerationSeconds": 10},
@@ -96,65 +87,61 @@ async def test_no_execute_taint_deletes_pods_as_tolerations_expire(cluster: Clus
         "c": {},
     }.items():
         spec = {"nodeName": "linux-0", "tolerations": [{"key": "k", "value": "v", "effect": "NoExecute"} | fields]}
-        await cluster.client.create(PODS, "default", pod(name, spec=spec))
-    await cluster.advance(30)
-    await patch_node(cluster, spec={"taints": [{"key": "k", "value": "v", "effect": "NoExecute"}]})
-    await cluster.advance(9)
-    assert set(await pods(cluster)) == {"a", "b", "c"}
-    await cluster.advance(1)
-    await patch_node(cluster, spec={"taints": None})
-    await cluster.advance(30)
-    assert set(await pods(cluster)) == {"b", "c"}
+        await sim.client.create(PODS, "default", pod(name, spec=spec))
+    await sim.advance(30)
+    await patch_node(sim, spec={"taints": [{"key": "k", "value": "v", "effect": "NoExecute"}]})
+    await sim.advance(9)
+    assert set(await pods(sim)) == {"a", "b", "c"}
+    await sim.advance(1)
+    await patch_node(sim, spec={"taints": None})
+    await sim.advance(30)
+    assert set(await pods(sim)) == {"b", "c"}
 
 
-async def test_pod_of_lost_node_is_replaced_and_terminates_until_out_of_service(cluster: Cluster) -> None:
-    await cluster.client.create(DEPLOYMENTS, "default", deployment("web"))
-    await cluster.advance(1)
-    await patch_node(cluster, metadata={"annotations": {FAULT: "stopped"}})
-    await cluster.advance(345)
-    (name,) = await pods(cluster)
-    await cluster.advance(60)
-    old = (await pods(cluster, "spec.nodeName=linux-0"))[name]
+async def test_pod_of_lost_node_is_replaced_and_terminates_until_out_of_service(sim: UpstreamCluster) -> None:
+    await sim.create(DEPLOYMENTS, deployment("web"), wait=1)
+    await patch_node(sim, metadata={"annotations": {FAULT: "stopped"}})
+    await sim.advance(345)
+    (name,) = await pods(sim)
+    await sim.advance(60)
+    old = (await pods(sim, "spec.nodeName=linux-0"))[name]
     assert "deletionTimestamp" in old["metadata"]
     assert old["status"]["conditions"][-1]["reason"] == "DeletionByTaintManager"
-    await patch_node(cluster, spec={"taints": [{"key": "node.kubernetes.io/out-of-service", "effect": "NoExecute"}]})
-    assert [item["spec"]["nodeName"] for item in (await pods(cluster)).values()] == ["linux-1"]
+    await patch_node(sim, spec={"taints": [{"key": "node.kubernetes.io/out-of-service", "effect": "NoExecute"}]})
+    assert [item["spec"]["nodeName"] for item in (await pods(sim)).values()] == ["linux-1"]
 
 
-async def test_pod_that_is_stuck_on_a_lost_node_leaves_its_quota_to_a_replacement(cluster: Cluster) -> None:
+async def test_pod_that_is_stuck_on_a_lost_node_leaves_its_quota_to_a_replacement(sim: UpstreamCluster) -> None:
     quota = {"metadata": {"name": "q"}, "spec": {"hard": {"pods": "1"}}}
-    await cluster.client.create(QUOTAS, "default", quota)
-    await cluster.client.create(DEPLOYMENTS, "default", deployment("web", 1))
-    await cluster.advance(5)
-    await patch_node(cluster, metadata={"annotations": {FAULT: "stopped"}})
-    await cluster.advance("10m")
-    assert sorted(item["spec"]["nodeName"] for item in (await pods(cluster)).values()) == ["linux-0", "linux-1"]
+    await sim.client.create(QUOTAS, "default", quota)
+    await sim.create(DEPLOYMENTS, deployment("web", 1), wait=5)
+    await patch_node(sim, metadata={"annotations": {FAULT: "stopped"}})
+    await sim.advance("10m")
+    assert sorted(item["spec"]["nodeName"] for item in (await pods(sim)).values()) == ["linux-0", "linux-1"]
 
 
-async def test_eviction_pauses_while_no_node_is_ready(cluster: Cluster) -> None:
+async def test_eviction_pauses_while_no_node_is_ready(sim: UpstreamCluster) -> None:
     for name in ("linux-0", "linux-1"):
-        await patch_node(cluster, name, metadata={"annotations": {FAULT: "partitioned"}})
-    await cluster.advance(60)
-    assert await taints(cluster) == {"unreachable:NoSchedule"}
-    await patch_node(cluster, "linux-1", metadata={"annotations": {FAULT: None}})
-    assert "unreachable:NoExecute" in await taints(cluster)
+        await patch_node(sim, name, metadata={"annotations": {FAULT: "partitioned"}})
+    await sim.advance(60)
+    assert await taints(sim) == {"unreachable:NoSchedule"}
+    await patch_node(sim, "linux-1", metadata={"annotations": {FAULT: None}})
+    assert "unreachable:NoExecute" in await taints(sim)
 
 
 @pytest.mark.parametrize(("runs_as", "cpu"), [("linux", "4"), ("{}", "64")])
-async def test_annotation_gives_hand_written_node_a_kubelet(cluster: Cluster, runs_as: str, cpu: str) -> None:
+async def test_annotation_gives_hand_written_node_a_kubelet(sim: UpstreamCluster, runs_as: str, cpu: str) -> None:
     metadata = {"name": "big", "labels": {"size": "big"}, "annotations": {RUNS_AS: runs_as}}
-    await cluster.client.create(
-        NODES, "", {"metadata": metadata, "status": {"capacity": {"cpu": "64", "memory": "1Ti", "pods": "10"}}}
+    await sim.create(
+        NODES, {"metadata": metadata, "status": {"capacity": {"cpu": "64", "memory": "1Ti", "pods": "10"}}}, wait=60
     )
-    await cluster.advance(60)
-    await cluster.client.create(
-        PODS, "default", pod("p", requests={"cpu": cpu, "memory": "1Gi"}, spec={"nodeSelector": {"size": "big"}})
+    await sim.create(
+        PODS, pod("p", requests={"cpu": cpu, "memory": "1Gi"}, spec={"nodeSelector": {"size": "big"}}), wait=1
     )
-    await cluster.advance(1)
-    assert (await pods(cluster))["p"]["status"]["phase"] == "Running"
+    assert (await pods(sim))["p"]["status"]["phase"] == "Running"
 
 
-async def test_pod_waits_for_required_volume_sources(cluster: Cluster) -> None:
+async def test_pod_waits_for_required_volume_sources(sim: UpstreamCluster) -> None:
     missing: dict[str, JsonObject] = {
         'configmap "c" not found': {"configMap": {"name": "c"}},
         'secret "s" not found': {"projected": {"sources": [{"secret": {"name": "s"}}]}},
@@ -162,12 +149,13 @@ async def test_pod_waits_for_required_volume_sources(cluster: Cluster) -> None:
         'persistentvolumeclaims "c" not found': {"persistentVolumeClaim": {"claimName": "c"}},
     }
     for number, (message, volume) in enumerate(missing.items()):
-        status = await start_with_volume(cluster, volume, f"p{number}")
+        status = await start_with_volume(sim, volume, f"p{number}")
         assert status["containerStatuses"][0]["state"] == {"waiting": {"reason": "ContainerCreating"}}
-        events = await cluster.client.list(EVENTS, field_selector=f"reason=FailedMount,involvedObject.name=p{number}")
+        events = await sim.client.list(EVENTS, field_selector=f"reason=FailedMount,involvedObject.name=p{number}")
         assert events.items[0]["message"].endswith(message)
-    await start_with_volume(cluster, {"secret": {"secretName": "s", "optional": True}}, "optional")
-    async with cluster.copy() as copy:
+    await start_with_volume(sim, {"secret": {"secretName": "s", "optional": True}}, "optional")
+    async with sim.cluster.copy() as copied:
+        copy = UpstreamCluster(copied)
         await copy.advance(1)
         await copy.client.create(CONFIG_MAPS, "default", config_map("c"))
         await copy.client.delete(PODS, "default", "p3")
@@ -188,11 +176,11 @@ async def test_pod_waits_for_required_volume_sources(cluster: Cluster) -> None:
     ],
 )
 async def test_secret_is_assumed_only_for_the_installation_that_could_create_it(
-    cluster: Cluster, verb: str, kind: str, workload: Resource, creator: str, running: set[str]
+    sim: UpstreamCluster, verb: str, kind: str, workload: Resource, creator: str, running: set[str]
 ) -> None:
     for name, instance in {"a1": "a", "a2": "a", "b1": "b", "plain": ""}.items():
         metadata = {"name": name, "labels": {"app.kubernetes.io/instance": instance}}
-        await cluster.client.create(SERVICE_ACCOUNTS, "default", {"metadata": metadata})
+        await sim.client.create(SERVICE_ACCOUNTS, "default", {"metadata": metadata})
     roles, bindings, scope = (
         (ROLES, ROLE_BINDINGS, "default") if kind == "Role" else (CLUSTER_ROLES, CLUSTER_ROLE_BINDINGS, "")
     )
@@ -206,43 +194,38 @@ async def test_secret_is_assumed_only_for_the_installation_that_could_create_it(
         (workload, "default"): job("hook", template) if workload == JOBS else template,
     }
     for collection, body in hook.items():
-        await cluster.client.create(*collection, {**body, "metadata": {"name": "hook"}})
-        await cluster.settle()
+        await sim.client.create(*collection, {**body, "metadata": {"name": "hook"}})
+        await sim.cluster.settle()
     for collection in hook:
-        await cluster.client.delete(*collection, "hook")
+        await sim.client.delete(*collection, "hook")
     for account in ("a2", "b1", "plain", "default"):
-        await start_with_volume(cluster, {"secret": {"secretName": "s"}}, account, account)
-    assert set(await pods(cluster, "status.phase=Running")) == running
+        await start_with_volume(sim, {"secret": {"secretName": "s"}}, account, account)
+    assert set(await pods(sim, "status.phase=Running")) == running
 
 
-async def test_certificate_secret_is_assumed_to_exist_unless_namespace_opts_out(cluster: Cluster) -> None:
-    schema = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}
-    spec = {
-        "group": "cert-manager.io",
-        "scope": "Namespaced",
-        "names": {"plural": "certificates", "kind": "Certificate"},
-        "versions": [{"name": "v1", "served": True, "storage": True, "schema": schema}],
-    }
+async def test_certificate_secret_is_assumed_to_exist_unless_namespace_opts_out(sim: UpstreamCluster) -> None:
+    schema = {"type": "object", "x-kubernetes-preserve-unknown-fields": True}
+    spec = crd(schema, group="cert-manager.io", names={"plural": "certificates", "kind": "Certificate"})["spec"]
     crds = Resource("apiextensions.k8s.io", "v1", "customresourcedefinitions")
-    await cluster.client.create(crds, "", {"metadata": {"name": "certificates.cert-manager.io"}, "spec": spec})
+    await sim.client.create(crds, "", {"metadata": {"name": "certificates.cert-manager.io"}, "spec": spec})
     certificate = {"apiVersion": "cert-manager.io/v1", "kind": "Certificate", "spec": {"secretName": "tls"}}
-    await cluster.client.create(CERTIFICATES, "default", {**certificate, "metadata": {"name": "c"}})
+    await sim.client.create(CERTIFICATES, "default", {**certificate, "metadata": {"name": "c"}})
     cases = [(None, "tls", "Running"), (None, "s", "Pending"), ("false", "tls", "Pending"), ("true", "s", "Running")]
     for number, (override, secret, phase) in enumerate(cases):
-        await cluster.client.patch(NAMESPACES, "", "default", {"metadata": {"annotations": {ASSUME_SECRETS: override}}})
-        assert (await start_with_volume(cluster, {"secret": {"secretName": secret}}, f"p{number}"))["phase"] == phase
+        await sim.client.patch(NAMESPACES, "", "default", {"metadata": {"annotations": {ASSUME_SECRETS: override}}})
+        assert (await start_with_volume(sim, {"secret": {"secretName": secret}}, f"p{number}"))["phase"] == phase
 
 
-async def test_pod_waits_for_its_own_bound_ephemeral_claim(cluster: Cluster) -> None:
+async def test_pod_waits_for_its_own_bound_ephemeral_claim(sim: UpstreamCluster) -> None:
     claim = claim_manifest("foreign-v", storageClassName="none")
-    await cluster.client.create(CLAIMS, "default", claim)
+    await sim.client.create(CLAIMS, "default", claim)
     held = {"name": "deleted-v", "finalizers": ["example.com/hold"]}
-    await cluster.client.create(CLAIMS, "default", claim | {"metadata": held})
-    await cluster.client.delete(CLAIMS, "default", "deleted-v")
+    await sim.client.create(CLAIMS, "default", claim | {"metadata": held})
+    await sim.client.delete(CLAIMS, "default", "deleted-v")
     for name, message in {"own": "is not bound", "foreign": "(pod is not owner)", "deleted": "being deleted"}.items():
-        status = await start_with_volume(cluster, {"ephemeral": {"volumeClaimTemplate": {"spec": claim["spec"]}}}, name)
+        status = await start_with_volume(sim, {"ephemeral": {"volumeClaimTemplate": {"spec": claim["spec"]}}}, name)
         assert (status["phase"], "hostIP" in status, "podIP" in status) == ("Pending", True, False)
-        events = await cluster.client.list(EVENTS, field_selector=f"reason=FailedMount,involvedObject.name={name}")
+        events = await sim.client.list(EVENTS, field_selector=f"reason=FailedMount,involvedObject.name={name}")
         assert events.items[-1]["message"].endswith(message)
 
 
@@ -255,65 +238,63 @@ async def test_pod_waits_for_its_own_bound_ephemeral_claim(cluster: Cluster) -> 
     ],
 )
 async def test_kubelet_rejects_pod_while_another_holds_its_resources(
-    cluster: Cluster, fields: JsonObject, reason: str
+    sim: UpstreamCluster, fields: JsonObject, reason: str
 ) -> None:
     spec = {"nodeName": "linux-0", "containers": [container(**fields)]}
     for name in ("a", "b"):
-        await cluster.client.create(PODS, "default", pod(name, spec=spec))
-    await cluster.settle()
-    await cluster.client.delete(PODS, "default", "a")
-    await cluster.client.create(PODS, "default", pod("c", spec=spec))
-    await cluster.advance(1)
-    statuses = [item["status"] for item in (await pods(cluster)).values()]
+        await sim.client.create(PODS, "default", pod(name, spec=spec))
+    await sim.cluster.settle()
+    await sim.client.delete(PODS, "default", "a")
+    await sim.create(PODS, pod("c", spec=spec), wait=1)
+    statuses = [item["status"] for item in (await pods(sim)).values()]
     assert [(status["phase"], status.get("reason")) for status in statuses] == [("Failed", reason), ("Running", None)]
 
 
-async def test_kubelet_enforces_node_affinity_and_pod_limit(cluster: Cluster) -> None:
+async def test_kubelet_enforces_node_affinity_and_pod_limit(sim: UpstreamCluster) -> None:
     metadata = {"name": "n", "annotations": {RUNS_AS: "{}"}}
-    await cluster.client.create(NODES, "", {"metadata": metadata, "status": {"capacity": {"pods": "1"}}})
+    await sim.client.create(NODES, "", {"metadata": metadata, "status": {"capacity": {"pods": "1"}}})
     terms = {"nodeSelectorTerms": [{"matchExpressions": [{"key": "k", "operator": "Exists"}]}]}
     affinity = {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": terms}}
     specs: list[JsonObject] = [{"nodeSelector": {"k": "v"}}, {"affinity": affinity}, {}, {}]
     for number, spec in enumerate(specs):
-        await cluster.client.create(PODS, "default", pod(f"p{number}", spec={"nodeName": "n", **spec}))
-        await cluster.advance(1)
-    reasons = [item["status"].get("reason") for item in (await pods(cluster)).values()]
+        await sim.create(PODS, pod(f"p{number}", spec={"nodeName": "n", **spec}), wait=1)
+    reasons = [item["status"].get("reason") for item in (await pods(sim)).values()]
     assert reasons == ["NodeAffinity", "NodeAffinity", None, "OutOfpods"]
 
 
 @pytest.mark.parametrize("resource", ["example.com/gpu", "esp32.io/uart"])
-async def test_allocatable_follows_extended_resource_in_capacity(cluster: Cluster, resource: str) -> None:
+async def test_allocatable_follows_extended_resource_in_capacity(sim: UpstreamCluster, resource: str) -> None:
     spec = {"containers": [container(resources={"limits": {resource: "1", "memory": "1Gi"}})]}
     for name in ("a", "b", "c"):
-        await cluster.client.create(PODS, "default", pod(name, spec=spec))
+        await sim.client.create(PODS, "default", pod(name, spec=spec))
     for amount, running in (("1", 1), ("2", 2), (None, 2)):
-        await patch_node(cluster, status={"capacity": {resource: amount}})
-        await cluster.advance(15)
-        allocatable = (await cluster.client.get(NODES, "", "linux-0"))["status"]["allocatable"]
+        await patch_node(sim, status={"capacity": {resource: amount}})
+        await sim.advance(15)
+        allocatable = (await sim.client.get(NODES, "", "linux-0"))["status"]["allocatable"]
         assert (allocatable.get(resource), allocatable["memory"]) == (amount, "15Gi")
-        assert len(await pods(cluster, "status.phase=Running")) == running
+        assert len(await pods(sim, "status.phase=Running")) == running
 
 
-async def test_pod_of_deleted_job_still_finishes(cluster: Cluster) -> None:
-    await cluster.client.create(JOBS, "default", job("j", pod_template("j", restartPolicy="Never")))
-    await cluster.settle()
-    await cluster.client.delete(JOBS, "default", "j", options={"propagationPolicy": "Orphan"})
-    await cluster.advance(2)
-    assert len(await pods(cluster, "status.phase=Succeeded")) == 1
+async def test_pod_of_deleted_job_still_finishes(sim: UpstreamCluster) -> None:
+    await sim.client.create(JOBS, "default", job("j", pod_template("j", restartPolicy="Never")))
+    await sim.cluster.settle()
+    await sim.client.delete(JOBS, "default", "j", options={"propagationPolicy": "Orphan"})
+    await sim.advance(2)
+    assert len(await pods(sim, "status.phase=Succeeded")) == 1
 
 
 @pytest.mark.parametrize(("healthy", "tainted"), [(3, [1, 2, 3]), (1, [1, 1, 1]), (0, [1, 2, 3])])
 async def test_zone_taints_one_node_every_ten_seconds_unless_most_but_not_all_have_failed(
-    cluster: Cluster, healthy: int, tainted: list[int]
+    sim: UpstreamCluster, healthy: int, tainted: list[int]
 ) -> None:
     metadata = {"labels": {"topology.kubernetes.io/zone": "east"}}
     for number in range(3 + healthy):
-        await cluster.client.create(NODES, "", node(f"n{number}", metadata=metadata))
+        await sim.client.create(NODES, "", node(f"n{number}", metadata=metadata))
     for number in range(3):
-        await patch_node(cluster, f"n{number}", status={"conditions": [{"type": "Ready", "status": "False"}]})
+        await patch_node(sim, f"n{number}", status={"conditions": [{"type": "Ready", "status": "False"}]})
     for count in tainted:
-        await cluster.advance(9)
-        assert sum(["not-ready:NoExecute" in await taints(cluster, f"n{number}") for number in range(3)]) == count
+        await sim.advance(9)
+        assert sum(["not-ready:NoExecute" in await taints(sim, f"n{number}") for number in range(3)]) == count
 
 
 def test_large_unhealthy_zone_is_tainted_ten_times_more_slowly() -> None:
@@ -335,51 +316,84 @@ def test_next_failed_node_is_tainted_unless_its_small_zone_becomes_unhealthy(
     assert limiter.would_taint(f"n{failed}") is expected
 
 
-async def test_node_without_status_has_a_minute_to_start(cluster: Cluster) -> None:
-    await cluster.client.create(NODES, "", {"metadata": {"name": "n"}})
-    await cluster.advance(59)
-    assert await taints(cluster, "n") == set()
-    await cluster.advance(2)
-    assert "unreachable:NoSchedule" in await taints(cluster, "n")
+async def test_node_without_status_has_a_minute_to_start(sim: UpstreamCluster) -> None:
+    await sim.create(NODES, {"metadata": {"name": "n"}}, wait=59)
+    assert await taints(sim, "n") == set()
+    await sim.advance(2)
+    assert "unreachable:NoSchedule" in await taints(sim, "n")
 
 
-async def test_pod_of_node_that_reports_failure_stays_ready_until_node_is_out_of_service(cluster: Cluster) -> None:
+async def test_pod_of_node_that_reports_failure_stays_ready_until_node_is_out_of_service(sim: UpstreamCluster) -> None:
     ready = [{"type": "Ready", "status": "True"}]
-    await cluster.client.create(NODES, "", node("n"))
-    await cluster.client.create(PODS, "default", pod("p", spec={"nodeName": "n"}, finalizers=["example.com/hold"]))
-    await cluster.client.patch(PODS, "default", "p", {"status": {"conditions": ready}}, subresource="status")
+    await sim.client.create(NODES, "", node("n"))
+    await sim.client.create(PODS, "default", pod("p", spec={"nodeName": "n"}, finalizers=["example.com/hold"]))
+    await sim.client.patch(PODS, "default", "p", {"status": {"conditions": ready}}, subresource="status")
     for status in ("False", "True", "False"):
-        await patch_node(cluster, "n", status={"conditions": [{"type": "Ready", "status": status}]})
-        await cluster.advance(1)
-    events = await cluster.client.list(EVENTS, field_selector="involvedObject.name=p")
+        await patch_node(sim, "n", status={"conditions": [{"type": "Ready", "status": status}]})
+        await sim.advance(1)
+    events = await sim.client.list(EVENTS, field_selector="involvedObject.name=p")
     assert [event["message"] for event in events.items] == ["Cancelling deletion of Pod default/p"]
-    assert (await pods(cluster))["p"]["status"]["conditions"][0]["status"] == "True"
-    await patch_node(
-        cluster, "n", spec={"taints": [{"key": "node.kubernetes.io/out-of-service", "effect": "NoExecute"}]}
-    )
-    assert (await pods(cluster))["p"]["status"]["phase"] == "Failed"
+    assert (await pods(sim))["p"]["status"]["conditions"][0]["status"] == "True"
+    await patch_node(sim, "n", spec={"taints": [{"key": "node.kubernetes.io/out-of-service", "effect": "NoExecute"}]})
+    assert (await pods(sim))["p"]["status"]["phase"] == "Failed"
 
 
-async def test_toleration_of_late_pod_counts_from_its_binding(cluster: Cluster) -> None:
-    await patch_node(cluster, spec={"taints": [{"key": "a", "effect": "NoExecute"}]})
+async def test_toleration_of_late_pod_counts_from_its_binding(sim: UpstreamCluster) -> None:
+    await patch_node(sim, spec={"taints": [{"key": "a", "effect": "NoExecute"}]})
     tolerations = [{"key": "a", "effect": "NoExecute", "operator": "Exists", "tolerationSeconds": 60}]
     spec = {"tolerations": tolerations, "nodeSelector": {"late": "true"}}
-    await cluster.client.create(PODS, "default", pod("p", spec=spec))
-    await cluster.advance(100)
-    await patch_node(cluster, metadata={"labels": {"late": "true"}})
-    await cluster.advance(59)
-    assert "deletionTimestamp" not in (await pods(cluster))["p"]["metadata"]
-    await cluster.advance(40)
-    assert not await pods(cluster)
+    await sim.create(PODS, pod("p", spec=spec), wait=100)
+    await patch_node(sim, metadata={"labels": {"late": "true"}})
+    await sim.advance(59)
+    assert "deletionTimestamp" not in (await pods(sim))["p"]["metadata"]
+    await sim.advance(40)
+    assert not await pods(sim)
 
 
-async def test_disruption_target_is_reset_if_pod_is_not_deleted(cluster: Cluster) -> None:
-    await cluster.client.create(PODS, "default", pod("p"))
-    await cluster.advance(5)
-    target = {"type": "DisruptionTarget", "status": "True", "lastTransitionTime": cluster.clock.now_rfc3339()}
+async def test_disruption_target_is_reset_if_pod_is_not_deleted(sim: UpstreamCluster) -> None:
+    await sim.create(PODS, pod("p"), wait=5)
+    target = {"type": "DisruptionTarget", "status": "True", "lastTransitionTime": sim.cluster.clock.now_rfc3339()}
     patch = {"status": {"conditions": [target]}}
-    await cluster.client.patch(PODS, "default", "p", patch, subresource="status", kind="strategic")
+    await sim.client.patch(PODS, "default", "p", patch, subresource="status", kind="strategic")
     for seconds, expected in ((119, "True"), (2, "False")):
-        await cluster.advance(seconds)
-        conditions = (await cluster.client.get(PODS, "default", "p"))["status"]["conditions"]
+        await sim.advance(seconds)
+        conditions = (await sim.client.get(PODS, "default", "p"))["status"]["conditions"]
         assert [item["status"] for item in conditions if item["type"] == "DisruptionTarget"] == [expected]
+
+
+async def test_deployment_replaces_pods_of_deleted_node(sim: UpstreamCluster) -> None:
+    await sim.create(DEPLOYMENTS, deployment("w", 2), wait=10)
+    before = list(await pods(sim))
+    await sim.client.delete(NODES, "", "linux-0")
+    await sim.advance(39)
+    assert list(await pods(sim)) == before
+    await sim.advance(50)
+    after = await sim.read(PODS, "spec", "nodeName")
+    assert list(after.values()) == ["linux-1", "linux-1"]
+    assert len(set(before) & set(after)) == 1
+
+
+async def test_pods_bound_to_nonexistent_node_are_failed_and_deleted(sim: UpstreamCluster) -> None:
+    await sim.client.create(PODS, "default", pod("p", spec={"nodeName": "nowhere"}))
+    await sim.create(PODS, pod("held", spec={"nodeName": "nowhere"}, finalizers=["example.com/hold"]), wait=39)
+    assert list(await pods(sim)) == ["held", "p"]
+    await sim.advance(50)
+    held = await sim.client.get(PODS, "default", "held")
+    assert held["status"]["phase"] == "Failed"
+    target = next(condition for condition in held["status"]["conditions"] if condition["type"] == "DisruptionTarget")
+    assert (target["reason"], target["message"]) == ("DeletionByPodGC", "PodGC: node no longer exists")
+    await sim.advance(100)
+    assert await sim.client.get(PODS, "default", "held") == held
+    await sim.client.patch(PODS, "default", "held", {"metadata": {"finalizers": None}})
+    assert list(await pods(sim)) == []
+
+
+async def test_pods_keep_running_if_node_is_recreated_in_time(sim: UpstreamCluster) -> None:
+    await sim.create(PODS, pod("p", spec={"nodeName": "linux-0"}), wait=30)
+    before = await sim.client.get(PODS, "default", "p")
+    await sim.client.delete(NODES, "", "linux-0")
+    await sim.advance(30)
+    await sim.create(NODES, {"metadata": {"name": "linux-0"}}, wait=200)
+    after = await sim.client.get(PODS, "default", "p")
+    assert (after["metadata"]["uid"], after["status"]["phase"]) == (before["metadata"]["uid"], "Running")
+    assert after["status"]["containerStatuses"] == before["status"]["containerStatuses"]

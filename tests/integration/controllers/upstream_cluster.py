@@ -37,7 +37,7 @@ class UpstreamCluster:
 
 
 def _namespace(resource):
-    return "" if resource.plural == "persistentvolumes" or resource.group == "storage.k8s.io" else "default"
+    return "" if resource.plural in ("nodes", "persistentvolumes") or resource.group == "storage.k8s.io" else "default"
 
 
 @asynccontextmanager

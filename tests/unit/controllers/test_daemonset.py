@@ -120,26 +120,21 @@ def test_oldest_duplicate_pod_is_kept():
     assert deleted(reconcile_daemonset(make_daemonset(), pods, nodes("a"), NOW)) == ["pod-1", "pod-0"]
 
 
-def test_rolling_update_replaces_one_node_at_a_time():
-    pods = [daemon_pod(name, ready=True) for name in "abc"]
+@pytest.mark.parametrize(
+    ("on_first_node", "created", "removed"),
+    [
+        pytest.param([daemon_pod("a", ready=True)], [], ["web-a"], id="outdated"),
+        pytest.param([daemon_pod("a", ready=True, deleting=True)], [], [], id="terminating"),
+        pytest.param([], ["a"], [], id="gone"),
+        pytest.param([daemon_pod("a", "app:2")], [], [], id="starting"),
+        pytest.param([daemon_pod("a", "app:2", ready=True)], [], ["web-b"], id="replaced"),
+    ],
+)
+def test_rolling_update_replaces_one_node_at_a_time(on_first_node, created, removed):
+    pods = [*on_first_node, daemon_pod("b", ready=True), daemon_pod("c", ready=True)]
     result = reconcile_daemonset(make_daemonset(image="app:2"), pods, nodes(*"abc"), NOW)
-    assert deleted(result) == ["web-a"]
-    assert created_on(result) == []
-
-
-def test_rolling_update_waits_for_replacement_to_be_ready():
-    fleet = nodes(*"abc")
-    rest = [daemon_pod(name, ready=True) for name in "bc"]
-    daemonset = make_daemonset(image="app:2")
-    terminating = daemon_pod("a", ready=True, deleting=True)
-    result = reconcile_daemonset(daemonset, [terminating, *rest], fleet, NOW)
-    assert (created_on(result), deleted(result)) == ([], [])
-    result = reconcile_daemonset(daemonset, rest, fleet, NOW)
-    assert (created_on(result), deleted(result)) == (["a"], [])
-    result = reconcile_daemonset(daemonset, [daemon_pod("a", "app:2"), *rest], fleet, NOW)
-    assert (created_on(result), deleted(result)) == ([], [])
-    result = reconcile_daemonset(daemonset, [daemon_pod("a", "app:2", ready=True), *rest], fleet, NOW)
-    assert deleted(result) == ["web-b"]
+    assert created_on(result) == created
+    assert deleted(result) == removed
 
 
 def test_not_ready_pods_are_replaced_first():

@@ -16,7 +16,7 @@ from kube32_sim.client import BUDGETS, DEPLOYMENTS, EVENTS, JOBS, PODS
 from kube32_sim.client.runtime.controller import Emit, Update
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import ServeOptions
-from tests.support.objects import deployment
+from tests.support.objects import deployment, with_metadata
 from tests.support.workload_objects import NOW, FakeLister, make_deployment, owned_pod
 
 OWNER = make_deployment(4)
@@ -207,9 +207,7 @@ def test_scale_is_resolved_from_top_level_controller():
 
 
 def test_changes_enqueue_only_matching_budgets():
-    other = budget(minAvailable=1)
-    other["metadata"] = {**other["metadata"], "name": "other"}
-    other["spec"] = {"selector": {"matchLabels": {"app": "other"}}}
+    other = with_metadata(budget(selector={"matchLabels": {"app": "other"}}), name="other")
     lister = FakeLister({BUDGETS: [budget(), other]})
     controller = DisruptionController(build_builtin_table())
     assert controller.map_to_keys(PODS, pods(1)[0], lister) == ["default/web"]

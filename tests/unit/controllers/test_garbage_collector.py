@@ -4,6 +4,7 @@ import pytest
 from kube32_controllers.common.garbage_collector import PRUNE_THRESHOLD, GarbageCollector
 from kube32_controllers.common.util.pod_control import BURST
 
+from kube32_sim.apimachinery.patch.merge import apply_merge_patch
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.util.clock import VirtualClock
 from kube32_sim.apis.builtin import build_builtin_table
@@ -40,10 +41,7 @@ class CollectorHarness:
 
     async def change(self, stored, **metadata):
         def changed(current):
-            obj = current.copy()
-            obj["metadata"].update(metadata)
-            obj["metadata"] = {key: value for key, value in obj["metadata"].items() if value is not None}
-            return obj
+            return apply_merge_patch(current.copy(), {"metadata": metadata})
 
         await self.store.update(stored.group_resource, stored.key, changed)
 
@@ -78,6 +76,7 @@ def delete(name, propagation="Background"):
 
 
 DELETING = {"deletionTimestamp": "2026-01-01T00:00:00Z"}
+IN_FOREGROUND = {**DELETING, "finalizers": ["foregroundDeletion"]}
 
 
 async def test_object_with_existing_owner_is_not_enqueued(harness):
@@ -96,16 +95,12 @@ async def test_dependents_of_deleted_owner_are_deleted(harness):
     assert harness.reconcile("uid-d") == (delete("d"),)
 
 
-async def test_an_object_created_with_an_absent_owner_is_deleted(harness):
-    await harness.add("d", owner("never"))
+@pytest.mark.parametrize("reference", [owner("never"), owner("o", uid="uid-earlier")])
+async def test_object_created_with_an_absent_owner_is_deleted(harness, reference):
+    await harness.add("o")
+    await harness.add("d", reference)
     assert harness.pop_keys() == ["uid-d"]
     assert harness.reconcile("uid-d") == (delete("d"),)
-
-
-async def test_owner_with_different_uid_counts_as_absent(harness):
-    await harness.add("o")
-    await harness.add("d", owner("o", uid="uid-earlier"))
-    assert harness.reconcile(harness.pop_keys()[0]) == (delete("d"),)
 
 
 async def test_dangling_reference_is_removed_if_another_owner_exists(harness):
@@ -180,7 +175,7 @@ async def test_foreground_deletion_waits_for_blocking_dependents(harness):
     top = await harness.add("o")
     blocking = await harness.add("b", owner("o", block=True))
     await harness.add("n", owner("o"))
-    await harness.change(top, finalizers=["foregroundDeletion"], **DELETING)
+    await harness.change(top, **IN_FOREGROUND)
     assert harness.pop_keys() == ["uid-o"]
     assert harness.reconcile("uid-o") == (delete("b"), delete("n"))
     await harness.change(blocking, finalizers=["x.example/y"], **DELETING)
@@ -200,14 +195,14 @@ async def test_foreground_deletion_keeps_other_finalizers(harness):
 
 
 async def test_foreground_deletion_propagates_recursively(harness):
-    await harness.add("o", finalizers=["foregroundDeletion"], **DELETING)
+    await harness.add("o", **IN_FOREGROUND)
     await harness.add("m", owner("o", block=True))
     await harness.add("leaf", owner("m"))
     assert harness.reconcile("uid-o") == (delete("m", "Foreground"),)
 
 
 async def test_foreground_deletion_spares_dependent_with_other_owner(harness):
-    await harness.add("o", finalizers=["foregroundDeletion"], **DELETING)
+    await harness.add("o", **IN_FOREGROUND)
     await harness.add("p")
     await harness.add("d", owner("o", block=True), owner("p"))
     (patch,) = harness.reconcile("uid-o")
@@ -216,7 +211,7 @@ async def test_foreground_deletion_spares_dependent_with_other_owner(harness):
 
 
 async def test_orphan_deletion_removes_references_before_finalizer(harness):
-    await harness.add("o", finalizers=["orphan"], **DELETING)
+    parent = await harness.add("o", finalizers=["orphan"], **DELETING)
     stored = await harness.add("d", owner("o"))
     (patch,) = harness.reconcile("uid-o")
     assert (patch.name, patch.patch["metadata"]["ownerReferences"]) == ("d", None)
@@ -225,12 +220,7 @@ async def test_orphan_deletion_removes_references_before_finalizer(harness):
     assert harness.pop_keys() == ["uid-o"]
     (patch,) = harness.reconcile("uid-o")
     assert (patch.name, patch.patch["metadata"]["finalizers"]) == ("o", None)
-
-
-async def test_patches_have_resource_version_precondition(harness):
-    stored = await harness.add("o", finalizers=["orphan"], **DELETING)
-    (patch,) = harness.reconcile("uid-o")
-    assert patch.patch["metadata"]["resourceVersion"] == str(stored.revision)
+    assert patch.patch["metadata"]["resourceVersion"] == str(parent.revision)
 
 
 async def test_terminating_objects_are_skipped(harness):
@@ -266,16 +256,12 @@ async def test_only_relevant_events_wake_the_runner(harness):
     assert len(woken) == 1
 
 
-async def _add_deleting(harness, name, *owners):
-    return await harness.add(name, *owners, finalizers=["foregroundDeletion"], **DELETING)
-
-
 async def test_foreground_ownership_cycle_is_unblocked(harness):
-    await _add_deleting(harness, "a", owner("c", block=True), owner("other", block=True))
-    await _add_deleting(harness, "b", owner("a", block=True))
+    await harness.add("a", owner("c", block=True), owner("other", block=True), **IN_FOREGROUND)
+    await harness.add("b", owner("a", block=True), **IN_FOREGROUND)
     last = await harness.add("c", owner("b", block=True))
     assert harness.reconcile("uid-a") == ()
-    await harness.change(last, finalizers=["foregroundDeletion"], **DELETING)
+    await harness.change(last, **IN_FOREGROUND)
     harness.pop_keys()
     (patch,) = harness.reconcile("uid-a")
     assert patch.patch["metadata"]["ownerReferences"] == [owner("c"), owner("other")]
@@ -287,17 +273,17 @@ async def test_foreground_ownership_cycle_is_unblocked(harness):
 
 
 async def test_objects_outside_cycle_keep_blocking(harness):
-    await _add_deleting(harness, "top")
-    await _add_deleting(harness, "a", owner("b", block=True), owner("top", block=True))
-    await _add_deleting(harness, "b", owner("a", block=True))
-    await _add_deleting(harness, "leaf", owner("b", block=True))
+    await harness.add("top", **IN_FOREGROUND)
+    await harness.add("a", owner("b", block=True), owner("top", block=True), **IN_FOREGROUND)
+    await harness.add("b", owner("a", block=True), **IN_FOREGROUND)
+    await harness.add("leaf", owner("b", block=True), **IN_FOREGROUND)
     await harness.add("pod", owner("leaf", block=True), **DELETING)
     assert harness.reconcile("uid-top") == ()
     assert harness.reconcile("uid-leaf") == ()
 
 
 async def test_many_dependents_are_deleted_in_batches(harness):
-    await _add_deleting(harness, "o")
+    await harness.add("o", **IN_FOREGROUND)
     for number in range(BURST + 1):
         await harness.add(f"d{number:03}", owner("o"))
     result = harness.collector.reconcile("uid-o", None, 5.0)
@@ -331,6 +317,6 @@ async def test_foreground_deletion_waits_only_for_dependents_that_block_this_own
     await harness.add(
         "child", owner("parent", block=blocks), owner("other", block=True), finalizers=["a/b"], **DELETING
     )
-    parent = await harness.add("parent", finalizers=["foregroundDeletion"], **DELETING)
+    parent = await harness.add("parent", **IN_FOREGROUND)
     actions = [action for key in harness.pop_keys() for action in harness.reconcile(key)]
     assert any(isinstance(action, Patch) and action.name == parent.name for action in actions) is not blocks

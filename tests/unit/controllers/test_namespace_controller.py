@@ -12,6 +12,7 @@ from kube32_sim.cluster.cluster import Cluster
 from tests.support.objects import MAPS
 from tests.support.workload_objects import NOW, FakeLister
 
+DELETED = "2026-01-01T00:00:00Z"
 TABLE = build_builtin_table()
 POD_TYPE = TABLE.get_by_kind("", "v1", "Pod")
 DEPLOYMENT_TYPE = TABLE.get_by_kind("apps", "v1", "Deployment")
@@ -20,22 +21,17 @@ DEPLOYMENT_TYPE = TABLE.get_by_kind("apps", "v1", "Deployment")
 def make_namespace(*, deleting=True, finalizers=("kubernetes",)):
     metadata = {"name": "a", "uid": "uid-a", "resourceVersion": "9"}
     if deleting:
-        metadata["deletionTimestamp"] = "2026-01-01T00:00:00Z"
+        metadata["deletionTimestamp"] = DELETED
     return {"metadata": metadata, "spec": {"finalizers": list(finalizers)}, "status": {"phase": "Terminating"}}
 
 
-def item(name, *, deleting=False, finalizers=()):
-    metadata = {"name": name, "namespace": "a", "uid": f"uid-{name}"}
-    if deleting:
-        metadata["deletionTimestamp"] = "2026-01-01T00:00:00Z"
-    if finalizers:
-        metadata["finalizers"] = list(finalizers)
-    return {"metadata": metadata}
+def item(name, **metadata):
+    return {"metadata": {"name": name, "namespace": "a", "uid": f"uid-{name}", **metadata}}
 
 
 def test_terminating_namespace_content_is_deleted():
     content = [
-        RemainingObjects(POD_TYPE, [item("p"), item("q", deleting=True)]),
+        RemainingObjects(POD_TYPE, [item("p"), item("q", deletionTimestamp=DELETED)]),
         RemainingObjects(DEPLOYMENT_TYPE, [item("d")]),
     ]
     *deletes, patch = reconcile_namespace(make_namespace(), content, NOW).actions
@@ -68,10 +64,11 @@ def test_active_or_finalized_namespace_is_skipped():
 
 
 def test_remaining_content_is_reported_in_conditions_once():
+    held = {"deletionTimestamp": DELETED, "finalizers": ["x.example/y"]}
     namespace = make_namespace()
     content = [
-        RemainingObjects(POD_TYPE, [item("p", deleting=True, finalizers=["x.example/y"]), item("q", deleting=True)]),
-        RemainingObjects(DEPLOYMENT_TYPE, [item("d", deleting=True, finalizers=["x.example/y"])]),
+        RemainingObjects(POD_TYPE, [item("p", **held), item("q", deletionTimestamp=DELETED)]),
+        RemainingObjects(DEPLOYMENT_TYPE, [item("d", **held)]),
     ]
     (patch,) = reconcile_namespace(namespace, content, NOW).actions
     assert isinstance(patch, Patch)
@@ -97,8 +94,7 @@ def test_remaining_content_is_reported_in_conditions_once():
 def test_pods_are_reported_only_once_they_outlast_their_grace_period():
     namespace = make_namespace()
     deleted = parse_time(namespace["metadata"]["deletionTimestamp"])
-    pod = item("p", deleting=True)
-    pod["metadata"]["deletionGracePeriodSeconds"] = 30
+    pod = item("p", deletionTimestamp=DELETED, deletionGracePeriodSeconds=30)
 
     def list_true_conditions(now):
         result = reconcile_namespace(namespace, [RemainingObjects(POD_TYPE, [pod])], now, awaits_pods=True)

@@ -1,12 +1,9 @@
 """Tests for collecting orphaned, unscheduled terminating and excess finished pods."""
 
-import pytest
 from kube32_controllers.common.pod_garbage_collector import PodGarbageCollector, plan_unscheduled_pod_cleanup
 
-from kube32_sim import Cluster
-from kube32_sim.client import DEPLOYMENTS, NODES, PODS
+from kube32_sim.client import NODES, PODS
 from kube32_sim.client.runtime.controller import Delete, Patch
-from tests.support import objects
 from tests.support.workload_objects import NOW, FakeLister, deployment_pod, make_deployment, make_node
 
 OWNER = make_deployment()
@@ -111,60 +108,3 @@ def test_finished_pod_collection_is_enqueued_only_above_threshold():
     deleted = objects[PODS].pop()
     assert list(collector.map_to_keys(PODS, deleted, lister)) == []
     assert list(collector.map_to_keys(PODS, pods[0], lister)) == []
-
-
-@pytest.fixture
-async def cluster():
-    async with Cluster(profile="kubernetes", clock="virtual") as cluster:
-        yield cluster
-
-
-async def pod_names(cluster):
-    return [item["metadata"]["name"] for item in (await cluster.client.list(PODS, "default")).items]
-
-
-async def test_deployment_replaces_pods_of_deleted_node(cluster):
-    client = cluster.client
-    await client.create(DEPLOYMENTS, "default", objects.deployment("w", 2))
-    await cluster.advance(10)
-    before = await pod_names(cluster)
-    await client.delete(NODES, "", "linux-0")
-    await cluster.advance(39)
-    assert await pod_names(cluster) == before
-    await cluster.advance(50)
-    pods = (await client.list(PODS, "default")).items
-    assert [item["spec"]["nodeName"] for item in pods] == ["linux-1", "linux-1"]
-    assert len(set(before) & {item["metadata"]["name"] for item in pods}) == 1
-
-
-async def test_pods_bound_to_nonexistent_node_are_failed_and_deleted(cluster):
-    client = cluster.client
-    await client.create(PODS, "default", objects.pod("p", spec={"nodeName": "nowhere"}))
-    await client.create(
-        PODS, "default", objects.pod("held", spec={"nodeName": "nowhere"}, finalizers=["example.com/hold"])
-    )
-    await cluster.advance(39)
-    assert await pod_names(cluster) == ["held", "p"]
-    await cluster.advance(50)
-    held = await client.get(PODS, "default", "held")
-    assert held["status"]["phase"] == "Failed"
-    target = next(condition for condition in held["status"]["conditions"] if condition["type"] == "DisruptionTarget")
-    assert (target["reason"], target["message"]) == ("DeletionByPodGC", "PodGC: node no longer exists")
-    await cluster.advance(100)
-    assert await client.get(PODS, "default", "held") == held
-    await client.patch(PODS, "default", "held", {"metadata": {"finalizers": None}})
-    assert await pod_names(cluster) == []
-
-
-async def test_pods_keep_running_if_node_is_recreated_in_time(cluster):
-    client = cluster.client
-    await client.create(PODS, "default", objects.pod("p", spec={"nodeName": "linux-0"}))
-    await cluster.advance(30)
-    before = await client.get(PODS, "default", "p")
-    await client.delete(NODES, "", "linux-0")
-    await cluster.advance(30)
-    await client.create(NODES, "", {"metadata": {"name": "linux-0"}})
-    await cluster.advance(200)
-    after = await client.get(PODS, "default", "p")
-    assert (after["metadata"]["uid"], after["status"]["phase"]) == (before["metadata"]["uid"], "Running")
-    assert after["status"]["containerStatuses"] == before["status"]["containerStatuses"]
