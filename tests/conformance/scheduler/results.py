@@ -27,6 +27,7 @@ from tests.support.objects import with_kind
 
 RECORDING = Path(__file__).with_name("cases.jsonl.gz")
 RECORDED_CASES = 150
+RANDOM_RECORDING = Path(__file__).with_name("random_cases.jsonl.xz")  # written by test_differential.py
 
 
 @cache

@@ -3,10 +3,13 @@
 Each seed starts one scheduler and runs 100 cases: ten pods in a row on each of ten clusters. Set
 `KUBE32_SIM_SCHEDULER_SEEDS` to run more seeds. kube-scheduler logs only its node and pod events, so all other objects
 are created before it starts. The pods use its default profile and three random ones, and some claim devices.
+
+Set `UPDATE_SCHEDULER_RESULTS=1` to save the cases, which `test_recorded.py` replays in the default suite.
 """
 
 from __future__ import annotations
 
+import lzma
 import os
 from collections.abc import Iterator
 from itertools import count
@@ -22,7 +25,7 @@ from kube32_sim.scheduler.kubernetes.profiles import SchedulerConfig
 from tests.conformance.scheduler.config_generator import RESOURCE_API, ConfiguredGenerator
 from tests.conformance.scheduler.generator import NODE_NAMES, ObjectGenerator, build, namespaces
 from tests.conformance.scheduler.real_scheduler import BACKOFF, FEATURE_GATES, LOG_LEVELS, read_result
-from tests.conformance.scheduler.results import build_algorithm, put_objects, simulate
+from tests.conformance.scheduler.results import RANDOM_RECORDING, build_algorithm, put_objects, simulate
 from tests.integration.scheduler.harness import build_scheduler_config
 from tests.support.objects import pod_spec, with_kind
 from tests.support.real_control_plane import Component, RealControlPlane, object_path, running_control_plane
@@ -153,10 +156,14 @@ def run_seed(plane: RealControlPlane, seed: int) -> Iterator[JsonObject]:
 
 def test_decisions_match_kube_scheduler(plane: RealControlPlane) -> None:
     outcomes = set()
+    lines = []
     for seed in range(SEEDS):
         for case in list(run_seed(plane, seed)):
             outcomes.add(case["expected"]["outcome"])
             if case["actual"] != case["expected"]:
                 (plane.directory / "case.json").write_bytes(orjson.dumps(case))
             assert case["actual"] == case["expected"], f"seed {seed}; the input is in {plane.directory}/case.json"
+            lines.append(orjson.dumps({key: value for key, value in case.items() if key != "actual"}))
     assert outcomes == {"scheduled", "unschedulable", "preempts"}
+    if os.environ.get("UPDATE_SCHEDULER_RESULTS") == "1":
+        RANDOM_RECORDING.write_bytes(lzma.compress(b"\n".join(lines)))

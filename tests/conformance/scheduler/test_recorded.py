@@ -2,9 +2,21 @@
 
 from __future__ import annotations
 
+import lzma
+
+import orjson
 import pytest
 
-from tests.conformance.scheduler.results import RECORDED_CASES, build_algorithm, cluster_objects, load_case, simulate
+from kube32_sim.scheduler.kubernetes.config import parse_scheduler_config
+from tests.conformance.scheduler.results import (
+    RANDOM_RECORDING,
+    RECORDED_CASES,
+    build_algorithm,
+    cluster_objects,
+    load_case,
+    simulate,
+)
+from tests.integration.scheduler.harness import build_scheduler_config
 
 
 @pytest.mark.parametrize("number", range(RECORDED_CASES))
@@ -15,3 +27,10 @@ def test_decision_matches_recorded_case(number: int) -> None:
         if found := classes.get(pod["spec"].get("priorityClassName")):
             pod["spec"] |= {"priority": found["value"], "preemptionPolicy": found.get("preemptionPolicy")}
     assert simulate(build_algorithm(cluster_objects(case)), case["pod"]) == case["expected"]
+
+
+def test_decisions_with_volumes_devices_and_profiles_match_recorded_cases() -> None:
+    with lzma.open(RANDOM_RECORDING) as lines:
+        for number, case in enumerate(map(orjson.loads, lines), start=1):
+            config = parse_scheduler_config(build_scheduler_config(*case["profiles"]))
+            assert simulate(build_algorithm(case["objects"], config), case["pod"]) == case["expected"], f"line {number}"
