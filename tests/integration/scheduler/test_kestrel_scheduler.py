@@ -256,11 +256,16 @@ async def test_duplicate_hostname_labels_block_hostname_affinity(harness: Schedu
     assert scheduling_message(await harness.pod("p", **affinity_spec(HOSTNAME, app="x"))).startswith(
         "nodes n1, n2 share kubernetes.io/hostname=n1"
     )
+    assert (await harness.pod("plain"))["spec"]["nodeName"] == "n1"
+    await harness.pod("loner", nodeName="n1", **affinity_spec(HOSTNAME, app="x"))
+    assert scheduling_message(await harness.pod("q")).startswith("nodes n1, n2 share")
 
 
 async def test_unsupported_anti_affinity_of_bound_pod_blocks_matching_pods(harness: SchedulerHarness) -> None:
     await harness.pod("odd", nodeName="n1", **affinity_spec("rack", app="x"))
     assert (await harness.pod("other", labels={"app": "y"}))["spec"]["nodeName"] == "n1"
+    elsewhere = await harness.client.create(PODS, "kube-system", objects.pod("p", labels={"app": "x"}))
+    assert elsewhere["spec"]["nodeName"] == "n1"
     pending = await harness.pod("p", cpu="0", labels={"app": "x"})
     assert scheduling_message(pending).startswith("pod default/odd on node n1: spec.affinity.podAntiAffinity")
     await harness.force_delete("odd")

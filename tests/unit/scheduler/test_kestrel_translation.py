@@ -225,6 +225,21 @@ def test_field_that_kestrel_cannot_schedule_by_is_reported(pod, field):
     assert [problem.field for problem in check_pod_spec(pod["spec"])] == [f"spec.{field}"]
 
 
+@pytest.mark.parametrize(
+    ("fields", "field"),
+    [
+        ({"labelSelector": {"matchExpressions": [{"key": "a", "operator": "Exists"}]}}, "matchExpressions"),
+        ({"matchLabelKeys": ["a"]}, "matchLabelKeys"),
+        ({"mismatchLabelKeys": ["a"]}, "mismatchLabelKeys"),
+        ({"namespaceSelector": {"matchLabels": {"a": "b"}}}, "namespaceSelector"),
+        ({"namespaces": ["a", "b"]}, "namespaces"),
+    ],
+)
+def test_affinity_term_that_kestrel_cannot_express_is_reported(fields, field):
+    (problem,) = translate_pod(pod_to_translate(affinity=affinity(term(**fields)))).placement_problems
+    assert problem.field.endswith(f".{field}")
+
+
 def test_affinity_terms_are_translated_with_namespace():
     spec = translate_pod(
         pod_to_translate(
