@@ -231,6 +231,16 @@ async def test_pod_that_waits_for_its_volume_can_be_preempted(sim):
     assert list(await sim.read(PODS)) == ["b"]
 
 
+async def test_pod_is_scheduled_again_if_the_provisioner_rejects_its_node(sim):
+    await create_claim(sim, "disk.example.com")
+    await sim.create(PODS, consumer("a"))
+    await sim.client.patch(CLAIMS, "default", "data", {"metadata": {"annotations": {SELECTED_NODE: None}}})
+    await sim.advance(1)
+    (message,) = await list_messages(sim, "FailedScheduling")
+    assert message.endswith('provisioning failed for PVC "data"')
+    assert await sim.read(CLAIMS, "metadata", "annotations", SELECTED_NODE) == {"data": "linux-0"}
+
+
 async def test_pod_is_bound_once_an_external_provisioner_creates_its_volume(sim):
     await create_claim(sim, "disk.example.com")
     await sim.create(PODS, consumer("a"))

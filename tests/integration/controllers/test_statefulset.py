@@ -65,6 +65,12 @@ async def test_pods_below_partition_keep_the_current_revision(sim):
     assert [*await sim.read(REVISIONS)] == [(await sim.read(SETS, "status", "currentRevision"))["cache"]]
 
 
+async def test_parallel_update_starts_at_the_highest_ordinal_and_waits_until_it_is_available(sim):
+    await sim.create(SETS, cache(podManagementPolicy="Parallel", minReadySeconds=20), wait=30)
+    await sim.patch(SETS, "cache", template=template("v2"))
+    assert await images(sim) == ["v1", "v2"]
+
+
 async def test_on_delete_updates_only_deleted_and_finished_pods(sim):
     await sim.create(SETS, cache(3, updateStrategy={"type": "OnDelete"}))
     await sim.patch(SETS, "cache", template=template("v2"))

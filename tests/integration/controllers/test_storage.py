@@ -24,6 +24,7 @@ async def test_claim_binds_to_smallest_matching_volume(sim):
     others = [volume("big", "3Gi"), volume("small", "1Mi"), volume("block", volumeMode="Block")]
     others += [volume("class", storageClassName="x"), volume("access", accessModes=["ReadOnlyMany"])]
     others += [volume("booked", claimRef={"namespace": "default", "name": "x"})]
+    others += [volume("versatile", "1Gi", accessModes=["ReadWriteOnce", "ReadWriteMany"])]
     for obj in (*others, volume("disk-a")):
         await sim.create(VOLUMES, obj, wait=1)
     await sim.create(CLAIMS, claim())

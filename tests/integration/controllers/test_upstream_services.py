@@ -54,6 +54,21 @@ async def test_terminating_pod_stays_in_slice_but_is_removed_from_endpoints(clus
     assert await settled(cluster, ENDPOINT_SLICES) == await settled(cluster, ENDPOINTS) == []
 
 
+async def test_slice_follows_the_selector_and_drops_finished_pods_and_missing_nodes(cluster: Cluster) -> None:
+    await cluster.client.create(SERVICES, "n", service("s", {"app": "old"}))
+    for name, node in {"kept": "linux-0", "failed": "linux-0", "lost": "linux-1"}.items():
+        await cluster.client.create(PODS, "n", pod(name, labels={"app": "x", "other": "y"}, spec={"nodeName": node}))
+    assert not (await settled(cluster, ENDPOINT_SLICES))[0].get("endpoints")
+    await cluster.client.patch(SERVICES, "n", "s", {"spec": {"selector": {"app": "x"}}})
+    assert len((await settled(cluster, ENDPOINT_SLICES))[0]["endpoints"]) == 3
+    await cluster.client.delete(NODES, "", "linux-1")
+    await cluster.client.patch(PODS, "n", "failed", {"status": {"phase": "Failed"}}, subresource="status")
+    (endpoint,) = (await settled(cluster, ENDPOINT_SLICES))[0]["endpoints"]
+    assert endpoint["targetRef"]["name"] == "kept"
+    await cluster.client.patch(PODS, "n", "kept", {"metadata": {"labels": None}})
+    assert not (await settled(cluster, ENDPOINT_SLICES))[0].get("endpoints")
+
+
 async def test_endpoints_of_selectorless_service_are_mirrored(cluster: Cluster) -> None:
     client = cluster.client
     subset = {"addresses": [{"ip": "10.0.0.1"}], "notReadyAddresses": [{"ip": "fd00::1"}], "ports": [{"port": 1}]}
@@ -98,7 +113,8 @@ async def test_root_ca_is_repaired_until_namespace_is_deleted(cluster: Cluster) 
     await cluster.client.delete(CONFIG_MAPS, "n", "kube-root-ca.crt")
     assert len(await settled(cluster, CONFIG_MAPS)) == 1
     await cluster.client.delete(NAMESPACES, "", "n")
-    await cluster.advance(10)
+    assert len(await settled(cluster, CONFIG_MAPS)) == 1, "the namespace controller waits five seconds"
+    await cluster.advance(5)
     assert await settled(cluster, CONFIG_MAPS) == []
 
 
@@ -154,3 +170,4 @@ async def test_mirroring_warns_about_skipped_addresses(cluster: Cluster) -> None
     (event,) = await settled(cluster, EVENTS)
     assert event["reason"] == "TooManyAddressesToMirror"
     assert event["message"].endswith("2 addresses were skipped")
+    assert len((await settled(cluster, ENDPOINT_SLICES))[0]["endpoints"]) == 1000

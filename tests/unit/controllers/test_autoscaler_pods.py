@@ -6,6 +6,9 @@ from kube32_controllers.upstream.autoscaler.replicas import PodSummary, ReplicaC
 from kube32_sim.apimachinery.util.clock import EPOCH, format_rfc3339
 from tests.support.objects import pod
 
+READY = PodSummary("p", "n", active=True, pending=False, unready=False, times=(0, 0), requests={})
+METRIC = {"type": "Resource", "resource": {"name": "cpu", "target": {"averageValue": "100m"}}}
+
 
 @pytest.mark.parametrize("ready", [True, False])
 def test_readiness_comes_from_ready_condition(ready):
@@ -29,8 +32,16 @@ def test_readiness_comes_from_ready_condition(ready):
     ],
 )
 def test_proposal_for_four_pods_with_a_target_of_100_millicores(millicores, replicas):
-    ready = PodSummary("", "n", active=True, pending=False, unready=False, times=(0, 0), requests={})
-    pods = [ready._replace(name=f"p{number}") for number in range(4)]
+    pods = [READY._replace(name=f"p{number}") for number in range(4)]
     usage = {f"p{number}": {"c": {"cpu": amount * 10**6}} for number, amount in enumerate(millicores)}
-    metric = {"type": "Resource", "resource": {"name": "cpu", "target": {"averageValue": "100m"}}}
-    assert ReplicaCalculator(pods, usage, current=4, behavior={}, now=15).propose(metric).replicas == replicas
+    assert ReplicaCalculator(pods, usage, current=4, behavior={}, now=15).propose(METRIC).replicas == replicas
+
+
+@pytest.mark.parametrize(
+    ("unready", "since", "now", "replicas"),
+    [(False, 30, 44, 2), (False, 30, 45, 4), (True, 30, 299, 2), (True, 30, 300, 4), (True, 29, 300, 2)],
+)
+def test_busy_pod_is_ignored_while_it_starts_or_if_it_was_never_ready(unready, since, now, replicas):
+    pods = [READY, READY._replace(name="busy", unready=unready, times=(0, since))]
+    usage = {"p": {"c": {"cpu": 100 * 10**6}}, "busy": {"c": {"cpu": 300 * 10**6}}}
+    assert ReplicaCalculator(pods, usage, current=2, behavior={}, now=now).propose(METRIC).replicas == replicas

@@ -35,7 +35,7 @@ def test_impossible_schedule_never_runs(schedule):
     assert parse_schedule(schedule)(0) == inf
 
 
-@pytest.mark.parametrize(("now", "expected"), [(59, (None, 0)), (60, (60, 1)), (6e8 + 5, (6e8, 1e7))])
+@pytest.mark.parametrize(("now", "expected"), [(59, (None, 0)), (60, (60, 1)), (120, (120, 2)), (6e8 + 5, (6e8, 1e7))])
 def test_most_recent_time_skips_missed_times(now, expected):
     assert find_most_recent_time(parse_schedule("* * * * *"), 0, now) == expected
 

@@ -20,12 +20,12 @@ from tests.support.workload_objects import (
 )
 
 
-def daemon_pod(node, image="app:1", *, bound=True, **options):
+def daemon_pod(node, image="app:1", *, bound=True, name="", **options):
     labels = {"controller-revision-hash": compute_template_hash(template(image))}
     spec = {"affinity": build_daemon_pod(make_daemonset(), node, "")["spec"]["affinity"]} | (
         {"nodeName": node} if bound else {}
     )
-    return owned_pod(make_daemonset(), "DaemonSet", labels=labels, name=f"web-{node}", **options, **spec)
+    return owned_pod(make_daemonset(), "DaemonSet", labels=labels, name=name or f"web-{node}", **options, **spec)
 
 
 def nodes(*names):
@@ -133,6 +133,24 @@ def test_oldest_duplicate_pod_is_kept():
 def test_rolling_update_replaces_one_node_at_a_time(on_first_node, created, removed):
     pods = [*on_first_node, daemon_pod("b", ready=True), daemon_pod("c", ready=True)]
     result = reconcile_daemonset(make_daemonset(image="app:2"), pods, nodes(*"abc"), NOW)
+    assert created_on(result) == created
+    assert deleted(result) == removed
+
+
+@pytest.mark.parametrize(
+    ("on_first_node", "created", "removed"),
+    [
+        pytest.param([daemon_pod("a", ready=True)], ["a"], [], id="outdated"),
+        pytest.param([daemon_pod("a")], ["a", "b"], [], id="unready-pod-needs-no-budget"),
+        pytest.param([daemon_pod("a", deleting=True)], ["a", "b"], [], id="terminating"),
+        pytest.param([daemon_pod("a", ready=True), daemon_pod("a", "app:2", name="new")], [], [], id="surging"),
+        pytest.param([daemon_pod("a"), daemon_pod("a", "app:2", name="new")], [], ["web-a"], id="both-unready"),
+    ],
+)
+def test_surge_is_rounded_up_and_limits_nodes_with_two_pods(on_first_node, created, removed):
+    daemonset = make_daemonset(image="app:2", max_unavailable=0)
+    daemonset["spec"]["updateStrategy"]["rollingUpdate"]["maxSurge"] = "10%"
+    result = reconcile_daemonset(daemonset, [*on_first_node, daemon_pod("b", ready=True)], nodes("a", "b"), NOW)
     assert created_on(result) == created
     assert deleted(result) == removed
 

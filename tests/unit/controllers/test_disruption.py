@@ -12,6 +12,7 @@ from kube32_controllers.common.disruption import (
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.util.clock import format_rfc3339
 from kube32_sim.apis.builtin import build_builtin_table
+from kube32_sim.apis.kube32 import RESTORE_FROM
 from kube32_sim.client import BUDGETS, DEPLOYMENTS, EVENTS, JOBS, PODS
 from kube32_sim.client.runtime.controller import Emit, Update
 from kube32_sim.cluster.cluster import Cluster
@@ -128,6 +129,26 @@ def test_disrupted_pods_are_excluded_for_two_minutes():
     assert "disruptedPods" not in later
     assert counts(later) == (2, 2, 1, 1)
     assert requeue_at is None
+
+
+@pytest.mark.parametrize(
+    ("metadata", "seconds", "healthy", "warnings"),
+    [
+        ({}, 119, 0, []),
+        ({}, 120, 1, ["NotDeleted"]),
+        ({"deletionTimestamp": format_rfc3339(NOW)}, 120, 0, []),
+        ({"annotations": {RESTORE_FROM: "c"}}, 119, 1, []),
+        ({"annotations": {RESTORE_FROM: "c"}}, 120, 1, []),
+    ],
+)
+def test_evicted_pod_that_neither_terminates_nor_moves_is_reported(metadata, seconds, healthy, warnings):
+    pod = with_metadata(owned_pod(OWNER, "Deployment", ready=True, name="p"), **metadata)
+    lister = FakeLister({PODS: [pod], BUDGETS: [budget({"disruptedPods": {"p": format_rfc3339(NOW)}})]})
+    update, *events = (
+        DisruptionController(build_builtin_table()).reconcile("default/web", lister, NOW + seconds).actions
+    )
+    assert update.obj["status"]["currentHealthy"] == healthy
+    assert [event.reason for event in events] == warnings
 
 
 def test_each_controller_scale_is_counted_once():

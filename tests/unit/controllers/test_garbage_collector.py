@@ -87,15 +87,21 @@ async def test_object_with_existing_owner_is_not_enqueued(harness):
     assert harness.reconcile("uid-d") == ()
 
 
-async def test_dependents_of_deleted_owner_are_deleted(harness):
+@pytest.mark.parametrize(
+    ("finalizer", "policy"), [("a/b", "Background"), ("orphan", "Orphan"), ("foregroundDeletion", "Foreground")]
+)
+async def test_dependents_of_deleted_owner_are_deleted(harness, finalizer, policy):
     parent = await harness.add("o")
-    await harness.add("d", owner("o"))
+    await harness.add("d", owner("o"), finalizers=[finalizer])
+    await harness.add("leaf", owner("d"))
     await harness.remove(parent)
     assert harness.pop_keys() == ["uid-d"]
-    assert harness.reconcile("uid-d") == (delete("d"),)
+    assert harness.reconcile("uid-d") == (delete("d", policy),)
 
 
-@pytest.mark.parametrize("reference", [owner("never"), owner("o", uid="uid-earlier")])
+@pytest.mark.parametrize(
+    "reference", [owner("never"), owner("o", uid="uid-earlier"), owner("x", uid="uid-o"), owner("o", kind="Secret")]
+)
 async def test_object_created_with_an_absent_owner_is_deleted(harness, reference):
     await harness.add("o")
     await harness.add("d", reference)
@@ -199,6 +205,7 @@ async def test_foreground_deletion_propagates_recursively(harness):
     await harness.add("m", owner("o", block=True))
     await harness.add("leaf", owner("m"))
     assert harness.reconcile("uid-o") == (delete("m", "Foreground"),)
+    assert harness.pop_keys() == ["uid-o", "uid-m"]
 
 
 async def test_foreground_deletion_spares_dependent_with_other_owner(harness):
@@ -226,6 +233,8 @@ async def test_orphan_deletion_removes_references_before_finalizer(harness):
 async def test_terminating_objects_are_skipped(harness):
     await harness.add("d", owner("gone"), finalizers=["x.example/y"], **DELETING)
     assert harness.reconcile("uid-d") == ()
+    await harness.add("leaf", owner("d"))
+    assert harness.reconcile("uid-leaf") == (), "a terminating owner still exists"
 
 
 async def test_computed_objects_are_skipped(harness):

@@ -9,6 +9,7 @@ from kube32_sim.apimachinery.util.clock import format_rfc3339
 from kube32_sim.apis.batch.indexes import format_indexes, parse_indexes, to_index_set
 from kube32_sim.client import JOBS, PODS
 from kube32_sim.client.runtime.controller import Create, Delete, Emit, Patch
+from tests.support.objects import with_metadata
 from tests.support.workload_objects import NOW, FakeLister, actions_of, template
 from tests.unit.controllers.job_helpers import conditions, job_pod, make_job, merge, step
 
@@ -121,10 +122,11 @@ def test_the_backoff_limit_is_six_by_default():
 
 
 @pytest.mark.parametrize(("limit", "restarts", "fails"), [(0, 0, False), (0, 1, True), (3, 2, False), (3, 3, True)])
-def test_container_restarts_count_against_backoff_limit(limit, restarts, fails):
+@pytest.mark.parametrize("field", ["containerStatuses", "initContainerStatuses"])
+def test_container_restarts_count_against_backoff_limit(field, limit, restarts, fails):
     job = make_job(backoffLimit=limit, template=template(restartPolicy="OnFailure"))
     pod = job_pod(job)
-    pod["status"]["containerStatuses"] = [{"name": "app", "restartCount": restarts}]
+    pod["status"][field] = [{"name": "app", "restartCount": restarts}]
     step(job, [pod])
     assert ("FailureTarget" in conditions(job)) == fails
     assert "failed" not in job["status"]
@@ -189,6 +191,13 @@ def test_lowering_parallelism_deletes_pods_without_counting_failures():
     assert "failed" not in job["status"]
 
 
+def test_surplus_pods_that_made_the_least_progress_are_deleted_first():
+    job = make_job(parallelism=0)
+    pods = [job_pod(job, name="a", ready=True), job_pod(job, name="b"), job_pod(job, "Pending", name="c")]
+    result = step(job, [*pods, job_pod(job, "Pending", name="d", node="")])
+    assert [action.name for action in actions_of(result, Delete)] == ["d", "c", "b", "a"]
+
+
 def test_job_without_completions_is_a_work_queue():
     job = make_job(parallelism=3)
     del job["spec"]["completions"]
@@ -234,6 +243,12 @@ def test_indexed_pods_get_index_in_name_metadata_and_env():
     ]
 
 
+def test_long_job_name_is_shortened_to_keep_the_index():
+    job = with_metadata(make_job(completionMode="Indexed"), name="x" * 60)
+    (create,) = actions_of(step(job, []), Create)
+    assert create.obj["metadata"]["generateName"] == "x" * 55 + "-0-"
+
+
 def test_indexed_job_tracks_completed_indexes():
     job = make_job(completionMode="Indexed", completions=4, parallelism=2)
     result = step(job, [job_pod(job, "Succeeded", index=1), job_pod(job, "Failed", index=0), job_pod(job, index=2)])
@@ -247,7 +262,7 @@ def test_indexed_job_tracks_completed_indexes():
 
 def test_duplicate_and_out_of_range_index_pods_are_deleted():
     job = make_job(completionMode="Indexed", completions=2, parallelism=2)
-    pods = [job_pod(job, index=0, age=50), job_pod(job, index=0, age=20), job_pod(job, index=7)]
+    pods = [job_pod(job, index=0, age=50), job_pod(job, index=0, age=20), job_pod(job, index=2), job_pod(job)]
     result = reconcile_job(job, pods, NOW)
     assert {action.name for action in actions_of(result, Delete)} == {pod["metadata"]["name"] for pod in pods[1:]}
     assert [create.obj["metadata"]["labels"][INDEX_ANNOTATION] for create in actions_of(result, Create)] == ["1"]

@@ -85,3 +85,12 @@ def test_pod_with_container_that_never_ran_backs_off_from_becoming_unready():
     pod["status"]["containerStatuses"].append({"name": "other", "state": {"waiting": {}}})
     pod["status"]["conditions"] = [{"type": "Ready", "status": "False", "lastTransitionTime": format_rfc3339(NOW - 2)}]
     assert compute_backoff_deadlines(job, [pod], NOW) == {WHOLE_JOB: NOW + 8}
+
+
+@pytest.mark.parametrize(("restart_policy", "wait"), [("Always", 10), (None, 6)])
+def test_backoff_counts_from_the_exit_of_an_init_container_only_if_it_is_a_sidecar(restart_policy, wait):
+    job = make_job()
+    pod = finished_pod(job, "Failed", 4, initContainers=[{"name": "i", "restartPolicy": restart_policy}])
+    state = {"terminated": {"finishedAt": format_rfc3339(NOW)}}
+    pod["status"]["initContainerStatuses"] = [{"name": "i", "state": state}]
+    assert compute_backoff_deadlines(job, [pod], NOW) == {WHOLE_JOB: NOW + wait}

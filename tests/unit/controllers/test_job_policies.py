@@ -34,6 +34,7 @@ def with_rules(*rules, **spec):
         (exit_rule("FailJob"), 1, "Count"),
         (exit_rule("FailJob", "NotIn"), 1, "FailJob"),
         (exit_rule("FailJob", "NotIn"), 42, "Count"),
+        (exit_rule("FailJob", "NotIn"), 0, "Count"),
         (exit_rule("Ignore", containerName="app"), 42, "Ignore"),
         (exit_rule("Ignore", containerName="other"), 42, "Count"),
     ],
@@ -73,6 +74,8 @@ def test_an_ignored_failure_is_replaced_and_not_counted():
     rule = {"action": "Ignore", "onPodConditions": [{"type": "DisruptionTarget"}]}
     job = with_rules(rule, backoffLimit=0)
     pod = failed_pod(job)
+    pod["status"]["conditions"] = [{"type": "DisruptionTarget", "status": "False"}]
+    assert match_pod_failure_policy(job, pod) == ("Count", "")
     pod["status"]["conditions"] = [{"type": "DisruptionTarget", "status": "True"}]
     assert len(actions_of(step(job, [pod]), Create)) == 1
     assert "finalizers" not in pod["metadata"]

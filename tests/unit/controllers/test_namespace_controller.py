@@ -9,7 +9,7 @@ from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.client import NAMESPACES, PODS
 from kube32_sim.client.runtime.controller import Create, Delete, Patch, Update
 from kube32_sim.cluster.cluster import Cluster
-from tests.support.objects import MAPS
+from tests.support.objects import MAPS, with_metadata
 from tests.support.workload_objects import NOW, FakeLister
 
 DELETED = "2026-01-01T00:00:00Z"
@@ -89,6 +89,9 @@ def test_remaining_content_is_reported_in_conditions_once():
     assert by_type["NamespaceDeletionContentFailure"][:2] == ("False", "ContentDeleted")
     namespace["status"]["conditions"] = conditions
     assert reconcile_namespace(namespace, content, NOW + 60).actions == ()
+    (patch,) = reconcile_namespace(with_metadata(namespace, finalizers=["a/b"]), [], NOW + 60).actions
+    changed = [new["reason"] for new in patch.patch["status"]["conditions"] if new not in conditions]
+    assert changed == ["ContentRemoved", "ContentHasNoFinalizers"]
 
 
 def test_pods_are_reported_only_once_they_outlast_their_grace_period():

@@ -22,6 +22,7 @@ def test_scale_down_applies_each_criterion_in_order():
     # Names increase in this order, so the final tie-break alone would give the opposite result.
     pods = [
         build(),
+        with_sidecar := build(initContainers=[{"name": "i", "restartPolicy": "Always"}]),
         restarted := build(),
         build(age=5),
         crowded := build(nodeName="b"),
@@ -32,6 +33,7 @@ def test_scale_down_applies_each_criterion_in_order():
         build(ready=False, nodeName="", age=1000),
     ]
     restarted["status"]["containerStatuses"] = [{"name": "app", "restartCount": 1}]
+    with_sidecar["status"]["initContainerStatuses"] = [{"name": "i", "restartCount": 2}]
     cheap["metadata"]["annotations"] = {DELETION_COST: "-1"}
     pods = list(map(summarize_workload_pod, pods))
     assert rank_for_deletion(pods, [summarize_workload_pod(crowded)], NOW) == pods[::-1]

@@ -18,6 +18,7 @@ from kube32_sim.apiserver.registry.tokens import BearerTokenAuthenticator
 from kube32_sim.client import SECRETS
 from kube32_sim.client.runtime.controller import Delete, Patch, ReconcileResult
 from kube32_sim.cluster.cluster import Cluster
+from tests.support.objects import with_metadata
 from tests.support.workload_objects import NOW, FakeLister
 
 KEY = SigningKey()
@@ -96,3 +97,12 @@ async def test_token_authenticates_only_while_stored_in_secret(virtual_cluster: 
     await client.delete(SERVICE_ACCOUNTS, "default", "robot")
     await virtual_cluster.settle()
     assert (await client.list(SECRETS, "default")).items == []
+
+
+def test_deleted_token_secret_is_removed_from_its_account() -> None:
+    account = with_metadata(ACCOUNT, resourceVersion="3") | {"secrets": [{"name": "s"}, {"name": "other"}]}
+    lister = FakeLister({SERVICE_ACCOUNTS: [account]})
+    controller = ServiceAccountTokenController("", KEY)
+    patch = {"metadata": {"resourceVersion": "3"}, "secrets": [{"name": "other"}]}
+    assert controller.reconcile("ns/s/sa", lister, NOW).actions == (Patch(SERVICE_ACCOUNTS, "ns", "sa", patch),)
+    assert controller.reconcile("ns/unlisted/sa", lister, NOW).actions == ()

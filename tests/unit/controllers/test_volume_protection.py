@@ -82,6 +82,9 @@ def test_non_terminating_claim_keeps_finalizer():
     lister = FakeLister({CLAIMS: [claim(deleting=False)]})
     assert ClaimProtectionController().reconcile("default/disk", lister, NOW).actions == ()
     assert ClaimProtectionController().reconcile("default/none", lister, NOW).actions == ()
+    lister.objects[CLAIMS][0]["metadata"]["finalizers"] = ["mine/too"]
+    (patch,) = ClaimProtectionController().reconcile("default/disk", lister, NOW).actions
+    assert patch.patch["metadata"]["finalizers"] == ["mine/too", "kubernetes.io/pvc-protection"]
 
 
 @pytest.mark.parametrize(("phase", "is_released"), [("Bound", False), ("Released", True), ("", True)])

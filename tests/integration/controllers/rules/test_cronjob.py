@@ -79,3 +79,12 @@ async def test_schedule_uses_the_time_zone(env):
     await env.wait(120)
     (created,) = (await env.client.list(JOBS)).items
     assert created["metadata"]["annotations"][SCHEDULED_TIMESTAMP].endswith(f"{minute:02}:00+05:30")
+
+
+async def test_deleted_job_no_longer_blocks_the_next_one(env):
+    start = await create(env, job(seconds=1000), concurrencyPolicy="Forbid")
+    await env.wait(60)
+    await env.client.delete(JOBS, "default", f"report-{start + 1}")
+    await env.wait(60)
+    assert [item["name"] for item in (await status(env))["active"]] == [f"report-{start + 2}"]
+    assert len(await events_of(env, "report", "MissingJob")) == 1
