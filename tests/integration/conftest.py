@@ -30,6 +30,13 @@ async def wire(bare: Cluster) -> AsyncIterator[RawConnection]:
 
 
 @pytest_asyncio.fixture
+async def api(cluster: Cluster) -> AsyncIterator[RawConnection]:
+    """A connection to the `cluster` that the test's module or folder defines."""
+    async with connected(cluster.port) as connection:
+        yield connection
+
+
+@pytest_asyncio.fixture
 async def hook() -> AsyncIterator[WebhookServer]:
     async with WebhookServer().serving() as serving:
         yield serving

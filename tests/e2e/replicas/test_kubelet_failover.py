@@ -10,8 +10,6 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.client import failover
-from kube32_sim.options import RENEWALS_PER_LEASE, HeartbeatConfig
 from tests.support.etcd import Etcd, fresh_prefix
 from tests.support.http import Http
 from tests.support.objects import pod
@@ -58,11 +56,6 @@ def containers(client: Http) -> dict[str, Any]:
 
 def renewals(client: Http) -> dict[str, str]:
     return {lease["metadata"]["name"]: lease["spec"]["renewTime"] for lease in client.get(LEASES)["items"]}
-
-
-def test_failover_timeout_leaves_time_to_renew_the_default_lease() -> None:
-    lease = HeartbeatConfig().lease_seconds
-    assert 2 * lease / RENEWALS_PER_LEASE + failover.FAILOVER_TIMEOUT < lease
 
 
 @pytest.mark.slow

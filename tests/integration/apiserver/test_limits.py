@@ -2,25 +2,15 @@
 
 from __future__ import annotations
 
-import dataclasses
-
 import pytest
 
 from kube32_sim.cli import main
 from kube32_sim.cli.arguments import build_parser
 from kube32_sim.cli.arguments.serve import build_serve_options
-from kube32_sim.options import DEFAULT_LIMITS, Limits, format_flag_name
+from kube32_sim.options import DEFAULT_LIMITS, Limits
 from kube32_sim.storage.interface import CompactedError
 from tests.support.apiserver import bare_cluster
 from tests.support.objects import MAPS
-
-NAMES = [limit.name for limit in dataclasses.fields(Limits)]
-
-
-@pytest.mark.parametrize("name", NAMES)
-def test_zero_limit_is_rejected(name: str) -> None:
-    with pytest.raises(ValueError, match=rf'^invalid value "0" for {format_flag_name(name)}: must be at least '):
-        Limits(**{name: 0})
 
 
 def test_flag_defaults_match_limits() -> None:

@@ -15,14 +15,12 @@ import pytest
 
 from kube32_sim import Cluster
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.apimachinery.util.clock import VirtualClock
 from kube32_sim.apimachinery.util.offload import (
     LARGE_INPUT_BYTES,
     MAX_INLINE_WORK,
     MAX_RESTARTED_STEPS,
     offload,
     report_work,
-    run_on_event_loop,
     run_step,
 )
 from kube32_sim.apis.apiextensions.resource_types import CustomResourceStrategy
@@ -199,14 +197,6 @@ async def test_expensive_schema_validation_of_a_small_object_is_offloaded(
     )
     await cluster.client.patch(crds.crd_resource(), "default", "w", {"texts": ["x" * 10] * 1000})
     assert threads[-1] is not threading.current_thread()
-
-
-async def test_offloaded_step_calls_decorated_function_on_the_event_loop() -> None:
-    assert await offload(run_on_event_loop(threading.current_thread)) is threading.current_thread()
-
-
-async def test_virtual_clock_task_does_not_offload_to_worker_thread() -> None:
-    assert await VirtualClock().spawn(offload(threading.current_thread), "controller") is threading.current_thread()
 
 
 async def test_cancelling_the_caller_interrupts_an_offloaded_step() -> None:

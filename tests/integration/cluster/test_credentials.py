@@ -6,6 +6,7 @@ import base64
 import ssl
 from collections.abc import AsyncIterator
 from pathlib import Path
+from typing import Any
 
 import pytest
 from cryptography import x509
@@ -20,12 +21,14 @@ from kube32_sim.apis.core.service_account_tokens import (
     build_legacy_claims,
     sign_token,
 )
+from kube32_sim.apiserver.server import tls
 from kube32_sim.apiserver.server.certificate_authority import issue_server_certificate
-from kube32_sim.client import SECRETS, SERVICE_ACCOUNTS, Resource
+from kube32_sim.client import NODES, SECRETS, SERVICE_ACCOUNTS, Resource
 from kube32_sim.client.http import HttpClient
 from kube32_sim.client.kubeconfig import Access
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.cluster.credentials import ensure_ca, get_last_revision
+from kube32_sim.options import ServeOptions
 from kube32_sim.storage.memory import MemoryStore
 from kube32_sim.storage.objects import Event
 from tests.support.objects import MAPS
@@ -238,3 +241,25 @@ async def test_last_revision_is_zero_for_empty_store() -> None:
     assert get_last_revision(memory_store) == 0
     await memory_store.create(("", "namespaces"), "a", {"metadata": {"name": "a", "uid": "u"}})
     assert get_last_revision(memory_store) == memory_store.revision > 0
+
+
+async def test_certificate_for_wildcard_host_covers_hostname_and_local_ips(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("kube32_sim.apimachinery.util.hosts.list_local_addresses", lambda: ["192.0.2.7", "2001:db8::7"])
+    monkeypatch.setattr("kube32_sim.apimachinery.util.hosts.get_local_hostname", lambda: "bench")
+    chains: list[bytes] = []
+    original = tls.create_self_signed_context
+
+    def recording_context(hosts: Any, now: float, authority: Any = None) -> Any:
+        chains.append(issue_server_certificate(hosts, now, authority)[0])
+        return original(hosts, now, authority)
+
+    monkeypatch.setattr(tls, "create_self_signed_context", recording_context)
+    options = ServeOptions(host="0.0.0.0", port=0, nodes=0, controllers="none", tls_self_signed=True)
+    async with Cluster(options) as cluster:
+        assert cluster.url == f"https://0.0.0.0:{cluster.port}"
+        assert cluster.access.server == f"https://127.0.0.1:{cluster.port}"
+        async with HttpClient(cluster.access) as client:
+            assert (await client.list(NODES)).items == []
+    names = x509.load_pem_x509_certificate(chains[0]).extensions.get_extension_for_class(x509.SubjectAlternativeName)
+    assert "bench" in names.value.get_values_for_type(x509.DNSName)
+    assert {"192.0.2.7", "2001:db8::7"} <= set(map(str, names.value.get_values_for_type(x509.IPAddress)))

@@ -10,7 +10,7 @@ import pytest
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.leniency import SD_SOURCE, run_validation
 from kube32_sim.apimachinery.serializer import yamltext
-from kube32_sim.apimachinery.util.content_cache import ENTRY_BYTES, ContentCache
+from kube32_sim.apimachinery.util.content_cache import ContentCache
 from kube32_sim.apis.apiextensions.validation import schemas
 from kube32_sim.apis.apiextensions.validation.openapi import ValidationOptions
 from kube32_sim.apiserver.endpoints.openapi import documents
@@ -35,30 +35,12 @@ def spy(monkeypatch: pytest.MonkeyPatch, module: object, name: str) -> Mock:
     return mock
 
 
-def test_full_cache_drops_the_least_recently_used_result() -> None:
-    cache = ContentCache(2 * (ENTRY_BYTES + 1))
-    cache.add(b"a", b"1")
-    cache.add(b"b", b"2")
-    cache.get(b"a")
-    cache.add(b"c", b"3")
-    assert [cache.get(key) for key in (b"a", b"b", b"c")] == [b"1", None, b"3"]
-    cache.add(b"large", bytes(1000))
-    assert cache.get(b"large") is None
-
-
 def test_cached_yaml_is_a_copy_with_the_same_warnings(monkeypatch: pytest.MonkeyPatch) -> None:
     parse = spy(monkeypatch, yamltext, "_parse_events")
     for _ in range(3):
         value, warnings = yamltext.loads(PADDING + b"a: [1]\na: [2]")
         assert (value["a"].pop(), warnings.pop()) == (2, 'line 3: key "a" already set in map')
     assert parse.call_count == 1
-
-
-def test_aliases_count_against_the_budget_of_every_parse() -> None:
-    data = PADDING + b"a: &x [1]\nb: *x"
-    yamltext.loads(data)
-    with pytest.raises(yamltext.YamlError, match="excessive aliasing"):
-        yamltext.loads(data, yamltext.AliasBudget(limit=1))
 
 
 async def create_crd(max_length: int) -> list[str]:

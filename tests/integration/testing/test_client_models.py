@@ -11,7 +11,6 @@ from kubernetes import client as official
 from kubernetes_asyncio import client as asynchronous
 
 from kube32_sim.client import CONFIG_MAPS
-from kube32_sim.client.manifests import load_objects
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.testing import Kube32, matching
 
@@ -64,19 +63,8 @@ async def test_every_method_that_takes_an_object_accepts_models(cluster: Kube32,
     assert created["metadata"]["name"] == "c"
 
 
-def test_custom_resource_may_have_a_field_with_a_python_name() -> None:
-    gateway = {"apiVersion": "example.com/v1", "kind": "Gateway", "metadata": {"name": "a"}, "api_version": "2"}
-    assert list(load_objects(gateway, ())) == [gateway]
-
-
 def test_model_that_is_not_a_manifest_is_explained(cluster: Kube32) -> None:
     with pytest.raises(ValueError, match="pass the model, not its to_dict"):
         cluster.apply(official.V1Pod(api_version="v1", kind="Pod").to_dict())
     with pytest.raises(ValueError, match="has no apiVersion"):
         cluster.apply(build_pod_spec(official))
-
-
-@pytest.mark.parametrize("items", [[], ["10.0.0.1"]])
-def test_named_object_with_items_is_not_taken_for_a_list(items: list[str]) -> None:
-    obj = {"apiVersion": "example.com/v1", "kind": "AllowList", "metadata": {"name": "a"}, "items": items}
-    assert list(load_objects(obj, ())) == [obj]

@@ -11,9 +11,10 @@ import pytest
 
 from kube32_sim.apimachinery.errors import ApiError, conflict
 from kube32_sim.apimachinery.util.clock import VirtualClock
-from kube32_sim.client import LEASES, PODS, UnreachableError, WatchEvent
+from kube32_sim.client import LEASES, PODS, UnreachableError, WatchEvent, failover
 from kube32_sim.client.failover import FAILOVER_TIMEOUT, OUTAGE_FAILOVER_TIMEOUT, FailoverClient
 from kube32_sim.client.http import HttpClient
+from kube32_sim.options import RENEWALS_PER_LEASE, HeartbeatConfig
 
 LEASE = {"metadata": {"name": "board", "resourceVersion": "5"}}
 UNAVAILABLE = ApiError(503, "ServiceUnavailable", "etcd does not answer")
@@ -193,3 +194,8 @@ async def test_broken_watch_ends_and_resumes_on_next_server() -> None:
     pool.servers[1].events = [WatchEvent("ADDED", {"n": 2})]
     async with pool.client.watch(PODS, resource_version="1") as events:
         assert [event.object async for event in events] == [{"n": 2}]
+
+
+def test_failover_timeout_leaves_time_to_renew_the_default_lease() -> None:
+    lease = HeartbeatConfig().lease_seconds
+    assert 2 * lease / RENEWALS_PER_LEASE + failover.FAILOVER_TIMEOUT < lease

@@ -195,3 +195,56 @@ def test_find_servers_combines_and_deduplicates_addresses(tmp_path: Path) -> Non
     assert urls([], []) == urls([""], [""]) == ["http://one"]
     with pytest.raises(OptionError, match=r"^--server: 'a,,b' contains an empty address"):
         urls(["a,,b"], [])
+
+
+def test_kubeconfig_is_rewritten_with_owner_only_permissions(tmp_path: Path) -> None:
+    access = Access("http://127.0.0.1:1", token="secret")
+    path = write_kubeconfig(tmp_path / "made" / "config", access)
+    assert stat.S_IMODE(path.parent.stat().st_mode) == 0o700
+    path.chmod(0o666)
+    before = path.stat().st_ino
+    write_kubeconfig(path, access)
+    assert stat.S_IMODE(path.stat().st_mode) == 0o600
+    assert path.stat().st_ino != before  # open handles still refer to the old file
+
+
+def test_kubeconfig_symlink_target_is_replaced_with_new_file(tmp_path: Path) -> None:
+    victim = tmp_path / "victim"
+    victim.touch(mode=0o644)
+    path = tmp_path / "config"
+    path.symlink_to(victim)
+    with victim.open() as reader:  # an open handle must not see the token
+        write_kubeconfig(path, Access("http://127.0.0.1:1", token="secret"))
+        assert reader.read() == ""
+    assert path.is_symlink()
+    assert stat.S_IMODE(victim.stat().st_mode) == 0o600
+    assert "secret" in victim.read_text()
+
+
+def test_temporary_kubeconfig_is_private_regardless_of_umask(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    seen = []
+    replace = os.replace
+
+    def record_mode(source: str, target: Path) -> None:
+        seen.append(stat.S_IMODE(os.stat(source).st_mode))
+        replace(source, target)
+
+    monkeypatch.setattr(os, "replace", record_mode)
+    before = os.umask(0)
+    try:
+        write_kubeconfig(tmp_path / "config", Access("http://127.0.0.1:1", token="secret"))
+    finally:
+        os.umask(before)
+    assert seen == [0o600]
+
+
+def test_access_repr_hides_credentials() -> None:
+    access = Access("http://x", token="marker-1", client_key=b"marker-2", password="marker-3")
+    assert "marker" not in repr(access)
+
+
+def test_url_credentials_are_stripped_from_server_address() -> None:
+    access = find_access("https://ann:mark%40er@sim.example.com:6443/base", "", {})
+    assert (access.server, access.username) == ("https://sim.example.com:6443/base", "ann")
+    assert access.password == "mark@er"
+    assert find_access("sim.example.com", "", {}) == Access("http://sim.example.com")

@@ -27,3 +27,14 @@ ALLOW_LIST = manifest("AllowList", "a", items=["x"])
 )
 def test_source_is_expanded_to_its_objects(source, objects):
     assert list(load_objects(source, ())) == objects
+
+
+def test_custom_resource_may_have_a_field_with_a_python_name() -> None:
+    gateway = {"apiVersion": "example.com/v1", "kind": "Gateway", "metadata": {"name": "a"}, "api_version": "2"}
+    assert list(load_objects(gateway, ())) == [gateway]
+
+
+@pytest.mark.parametrize("items", [[], ["10.0.0.1"]])
+def test_named_object_with_items_is_not_taken_for_a_list(items: list[str]) -> None:
+    obj = {"apiVersion": "example.com/v1", "kind": "AllowList", "metadata": {"name": "a"}, "items": items}
+    assert list(load_objects(obj, ())) == [obj]

@@ -13,6 +13,7 @@ from kube32_sim.options import (
     LINUX,
     MAX_BOARDS,
     MAX_LINUX_NODES,
+    EtcdTlsOptions,
     HeartbeatConfig,
     LeaderElectionOptions,
     OptionError,
@@ -240,3 +241,28 @@ def test_service_port_and_ip_ranges_are_parsed() -> None:
 
 def test_board_choices_match_builtin_node_types() -> None:
     assert set(BOARDS) == set(get_builtin_node_types())
+
+
+@pytest.mark.parametrize(
+    ("interval", "duration", "expected"),
+    [(None, None, (5, 15)), (1, None, (1, 15)), (10, None, (10, 30)), (None, 3, (1, 3)), (2, 60, (2, 60))],
+)
+def test_lease_interval_and_duration_default_to_each_other(interval, duration, expected) -> None:
+    options = ServeOptions(lease_interval=interval, node_lease_duration_seconds=duration)
+    assert (options.heartbeat.renew_interval, options.heartbeat.lease_seconds) == expected
+
+
+@pytest.mark.parametrize("interval", [0, 1e12])
+def test_lease_interval_out_of_range_is_rejected(interval: float) -> None:
+    with pytest.raises(OptionError, match="--lease-interval: must be between"):
+        ServeOptions(lease_interval=interval)
+
+
+def test_inconsistent_etcd_tls_options_are_rejected() -> None:
+    file = Path("x.pem")
+    with pytest.raises(ValueError, match="--etcd-certfile and --etcd-keyfile must be used together"):
+        EtcdTlsOptions(etcd_cafile=file, etcd_certfile=file)
+    with pytest.raises(ValueError, match="--etcd-certfile requires --etcd-cafile"):
+        EtcdTlsOptions(etcd_certfile=file, etcd_keyfile=file)
+    with pytest.raises(OptionError, match="--etcd-cafile requires --store etcd://HOST:PORT, not memory"):
+        ServeOptions(etcd=EtcdTlsOptions(etcd_cafile=file))

@@ -211,18 +211,3 @@ async def test_unusable_client_ca_file_is_reported(tmp_path: Path, text: str | N
     with pytest.raises(OptionError) as caught:
         await Cluster(options).start()
     assert str(caught.value) == f"--client-ca-file {path}: {message}"
-
-
-def test_client_ca_file_requires_tls(tmp_path: Path) -> None:
-    with pytest.raises(OptionError, match="--client-ca-file requires TLS"):
-        ServeOptions(client_ca_file=tmp_path / "ca.pem")
-
-
-@pytest.mark.parametrize("host", ["0.0.0.0", "::", "192.0.2.1", "example.org"])
-def test_non_loopback_host_requires_authentication(host: str, tmp_path: Path) -> None:
-    ServeOptions(host=host, allow_anonymous=True)
-    ServeOptions(host=host, token_file=tmp_path / "tokens.csv")
-    ServeOptions(host=host, tls_self_signed=True)
-    ServeOptions(host=host, tls_self_signed=True, client_ca_file=tmp_path / "ca.pem")
-    with pytest.raises(OptionError, match="--allow-anonymous"):
-        ServeOptions(host=host)

@@ -4,8 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import logging
-import os
-import stat
 from pathlib import Path
 
 import pytest
@@ -15,7 +13,6 @@ from kube32_sim.apiserver.authentication.authenticator import read_tokens, selec
 from kube32_sim.apiserver.filters.security_headers import DENY_ALL_CSP
 from kube32_sim.apiserver.registry.tokens import BearerTokenAuthenticator
 from kube32_sim.apiserver.server.exposure import check_exposure
-from kube32_sim.client.kubeconfig import Access, find_access, write_kubeconfig
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import OptionError, ServeOptions
 from tests.support.wire import RawConnection
@@ -63,59 +60,6 @@ def test_rbac_token_file_without_admin_logs_warning(tmp_path: Path, caplog: pyte
         assert [message.startswith(expected) for message in caplog.messages] == [True] * warns
         ending = f"the token of ann, who may lack permissions with --authorization-mode={mode}"
         assert all(message.endswith(ending) for message in caplog.messages)
-
-
-def test_kubeconfig_is_rewritten_with_owner_only_permissions(tmp_path: Path) -> None:
-    access = Access("http://127.0.0.1:1", token="secret")
-    path = write_kubeconfig(tmp_path / "made" / "config", access)
-    assert stat.S_IMODE(path.parent.stat().st_mode) == 0o700
-    path.chmod(0o666)
-    before = path.stat().st_ino
-    write_kubeconfig(path, access)
-    assert stat.S_IMODE(path.stat().st_mode) == 0o600
-    assert path.stat().st_ino != before  # open handles still refer to the old file
-
-
-def test_kubeconfig_symlink_target_is_replaced_with_new_file(tmp_path: Path) -> None:
-    victim = tmp_path / "victim"
-    victim.touch(mode=0o644)
-    path = tmp_path / "config"
-    path.symlink_to(victim)
-    with victim.open() as reader:  # an open handle must not see the token
-        write_kubeconfig(path, Access("http://127.0.0.1:1", token="secret"))
-        assert reader.read() == ""
-    assert path.is_symlink()
-    assert stat.S_IMODE(victim.stat().st_mode) == 0o600
-    assert "secret" in victim.read_text()
-
-
-def test_temporary_kubeconfig_is_private_regardless_of_umask(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    seen = []
-    replace = os.replace
-
-    def record_mode(source: str, target: Path) -> None:
-        seen.append(stat.S_IMODE(os.stat(source).st_mode))
-        replace(source, target)
-
-    monkeypatch.setattr(os, "replace", record_mode)
-    before = os.umask(0)
-    try:
-        write_kubeconfig(tmp_path / "config", Access("http://127.0.0.1:1", token="secret"))
-    finally:
-        os.umask(before)
-    assert seen == [0o600]
-
-
-def test_access_repr_hides_credentials() -> None:
-    access = Access("http://x", token="marker-1", client_key=b"marker-2", password="marker-3")
-    assert "marker" not in repr(access)
-
-
-def test_url_credentials_are_stripped_from_server_address() -> None:
-    access = find_access("https://ann:mark%40er@sim.example.com:6443/base", "", {})
-    assert (access.server, access.username) == ("https://sim.example.com:6443/base", "ann")
-    assert access.password == "mark@er"
-    assert find_access("sim.example.com", "", {}) == Access("http://sim.example.com")
 
 
 def test_tokens_are_compared_by_digest_only(tmp_path: Path) -> None:

@@ -12,7 +12,7 @@ import pytest_asyncio
 
 from kube32_sim.apiserver.filters.origins import OriginFilter, build_origin_filter
 from kube32_sim.cluster.cluster import Cluster
-from kube32_sim.options import OptionError, ServeOptions
+from kube32_sim.options import ServeOptions
 from tests.support.wire import RawConnection, connected, encode_head, request_once
 
 NAMESPACES = "/api/v1/namespaces"
@@ -249,18 +249,6 @@ def test_loopback_server_with_tokens_still_checks_host(host: str) -> None:
 
 def test_public_server_with_tokens_accepts_any_host() -> None:
     assert build_origin_filter(ServeOptions(host="0.0.0.0", token_file=Path("tokens.csv")))._any_host
-
-
-@pytest.mark.parametrize("host", ["", " ", "http://a", "a:80", "*", "*.example.com", "[::1]:80", "a b", "a/b"])
-def test_invalid_allowed_host_is_rejected(host: str) -> None:
-    with pytest.raises(OptionError, match="--allowed-host"):
-        ServeOptions(allowed_hosts=[host])
-
-
-@pytest.mark.parametrize("host", ["", "  "])
-def test_empty_host_option_is_rejected(host: str) -> None:
-    with pytest.raises(OptionError, match="--host: must not be empty"):
-        ServeOptions(host=host, allow_anonymous=True)
 
 
 async def test_allowed_host_localhost_permits_origins_on_other_ports() -> None:

@@ -9,7 +9,7 @@ import pytest
 
 from kube32_sim.apimachinery.users import User
 from kube32_sim.client import CLUSTER_ROLE_BINDINGS, CLUSTER_ROLES, NAMESPACES, NODES, PODS, SERVICES
-from kube32_sim.options import OptionError, ServeOptions
+from kube32_sim.options import OptionError
 from tests.support import rbac
 from tests.support.apiserver import bare_cluster
 from tests.support.objects import MAPS, node, pod
@@ -116,13 +116,6 @@ async def test_owner_references_need_permissions() -> None:
         orphan = {"metadata": {"ownerReferences": None}}
         error = await expect_api_error(jane.patch(MAPS, "default", "owned", orphan))
         assert "cannot set an ownerRef on a resource you can't delete" in error.message
-
-
-def test_unknown_and_conflicting_plugins_are_rejected() -> None:
-    with pytest.raises(OptionError, match='did you mean "LimitRanger"'):
-        ServeOptions(disable_admission_plugins="LimitRange")
-    with pytest.raises(OptionError, match="both list Priority"):
-        ServeOptions(enable_admission_plugins="Priority", disable_admission_plugins="Priority")
 
 
 async def test_unusable_key_files_stop_the_start(tmp_path: Path) -> None:

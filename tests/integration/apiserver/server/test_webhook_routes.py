@@ -6,7 +6,6 @@ import pytest
 
 from kube32_sim.client import PODS, SERVICES
 from kube32_sim.cluster.cluster import Cluster
-from kube32_sim.options import OptionError, ServeOptions, parse_webhook_routes
 from tests.support.apiserver import bare_cluster, patch_pod_status
 from tests.support.objects import MAPS, config_map, pod, service
 from tests.support.webhook import MUTATING, VALIDATING, WebhookServer, expect_api_error, rule
@@ -52,13 +51,3 @@ async def test_routed_service_port_is_called(port: str, called: list[str]) -> No
             await install(cluster, hook)
             await cluster.client.create(MAPS, "default", config_map("a"))
     assert hook.called == called
-
-
-def test_route_accepts_ipv6_address() -> None:
-    assert parse_webhook_routes(["a/b:1=[::1]:2"]) == {("a", "b", 1): ("::1", 2)}
-
-
-@pytest.mark.parametrize("routes", ["b=h:1", "a/b=h", "a/b=https://h:1", "a/b:0=h:1", "a/b=h:70000", "a/b=h:1 a/b=h:2"])
-def test_invalid_route_is_rejected(routes: str) -> None:
-    with pytest.raises(OptionError, match="--webhook-route"):
-        ServeOptions(webhook_routes=routes.split())

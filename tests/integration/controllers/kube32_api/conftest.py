@@ -3,7 +3,6 @@
 import pytest
 
 from kube32_sim import Cluster
-from tests.support.wire import connected
 
 
 @pytest.fixture
@@ -11,9 +10,3 @@ async def cluster(request):
     """The two reference boards on a virtual clock. An indirect parameter sets `strict`."""
     async with Cluster(clock="virtual", strict=getattr(request, "param", False)) as cluster:
         yield cluster
-
-
-@pytest.fixture
-async def api(cluster):
-    async with connected(cluster.port) as connection:
-        yield connection

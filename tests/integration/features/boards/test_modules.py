@@ -6,29 +6,17 @@ from collections import Counter
 import pytest
 
 from kube32_sim import Cluster
-from kube32_sim.apis.kube32.modules import find_load_error
 from kube32_sim.apiserver.endpoints import node_storage
 from kube32_sim.client import BLOBS, NODES, PODS
 from tests.integration.controllers.kube32_api.helpers import CONTROL_PLANE, WORKER, also_strict, set_fault, wasm_pod
 from tests.support import objects
 from tests.support.rbac import grant_to_user, rule
+from tests.support.wasm import build_module
 from tests.support.wire import connected
 
 POD_PATH = "/api/v1/namespaces/default/pods"
 STORAGE = f"/api/v1/nodes/{WORKER}/proxy/storage"
-HEADER = b"\0asm\1\0\0\0"
 strict = pytest.mark.parametrize("cluster", [True], indirect=True)
-
-
-def build_module(imports=(), exports=("k32_alloc", "k32_handle")):
-    def sized(data):
-        return bytes([len(data)]) + data
-
-    def section(number, entries):
-        return bytes([number]) + sized(bytes([len(entries)]) + b"".join(entries))
-
-    imported = [b"".join(sized(part.encode()) for part in name.split(".")) + b"\0\0" for name in imports]
-    return HEADER + section(2, imported) + section(7, [sized(name.encode()) + b"\0\0" for name in exports])
 
 
 def image_pod(image, name="p", module=b"", **spec):
@@ -41,30 +29,6 @@ async def run_pod(cluster, api, pod):
     assert response.status == 201, response
     await cluster.advance(1)
     return response.header("Warning"), (await cluster.client.get(PODS, "default", pod["metadata"]["name"]))["status"]
-
-
-@pytest.mark.parametrize(
-    ("module", "expected"),
-    [
-        (b"this is not wasm", "not a WebAssembly module"),
-        (build_module()[:-1], "truncated"),
-        (HEADER + b"\0\1\0" * 3000, "more than 2000 sections"),
-        (HEADER + b"\2\5\xff\xff\xff\xff\x0f", "more than 2000 imports"),
-        (build_module(["wasi_snapshot_preview1.fd_write"]), "wasi_snapshot_preview1.fd_write"),
-        (build_module(["env.k32_lgo"]), "env.k32_lgo"),
-        (build_module(exports=["run"]), "exports none of"),
-        (build_module(exports=["k32_handle"]), "k32_alloc"),
-        (build_module(exports=["_start"]), "PSRAM"),
-    ],
-    ids=lambda value: value if isinstance(value, str) else "",
-)
-def test_invalid_module_is_explained(module, expected):
-    assert expected in find_load_error(module, has_psram=False)
-
-
-def test_valid_modules_load():
-    assert not find_load_error(build_module(["env.k32_log"]), has_psram=False)
-    assert not find_load_error(build_module(exports=["_start"]), has_psram=True)
 
 
 @also_strict

@@ -145,3 +145,11 @@ def test_tag_directive_count_is_limited(encoding: str, line: str) -> None:
     text = "".join(f"%TAG !a{n}! b{line}" for n in range(30))
     with pytest.raises(YamlError, match="%TAG directives"):
         loads(f"{text}---{line}x: 1".encode(encoding))
+
+
+def test_aliases_count_against_the_budget_of_every_parse() -> None:
+    padding = b"#" * 5000 + b"\n"  # Small documents are not cached.
+    data = padding + b"a: &x [1]\nb: *x"
+    loads(data)
+    with pytest.raises(YamlError, match="excessive aliasing"):
+        loads(data, yamltext.AliasBudget(limit=1))

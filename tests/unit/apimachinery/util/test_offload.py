@@ -2,8 +2,14 @@
 
 import asyncio
 import sys
+import threading
 
-from kube32_sim.apimachinery.util.offload import offload, report_work
+from kube32_sim.apimachinery.util.clock import VirtualClock
+from kube32_sim.apimachinery.util.offload import (
+    offload,
+    report_work,
+    run_on_event_loop,
+)
 
 
 async def test_offloaded_step_lets_the_loop_run_without_forced_thread_switches() -> None:
@@ -23,3 +29,11 @@ async def test_offloaded_step_lets_the_loop_run_without_forced_thread_switches()
         assert await offload(step)
     finally:
         sys.setswitchinterval(interval)
+
+
+async def test_offloaded_step_calls_decorated_function_on_the_event_loop() -> None:
+    assert await offload(run_on_event_loop(threading.current_thread)) is threading.current_thread()
+
+
+async def test_virtual_clock_task_does_not_offload_to_worker_thread() -> None:
+    assert await VirtualClock().spawn(offload(threading.current_thread), "controller") is threading.current_thread()

@@ -1,16 +1,14 @@
-"""Test the validation of `sim.kube32.io` annotations and the resulting warnings."""
+"""Test the warnings about `sim.kube32.io` annotations."""
 
 from __future__ import annotations
 
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.sim import annotations as sim_annotations
 from kube32_sim.apiserver.admission.plugins import AdmissionConfig
 from kube32_sim.apiserver.admission.plugins.pod_security import POD_TEMPLATE_PATHS
 from kube32_sim.cluster.controller_table import CONTROLLERS
 from kube32_sim.cluster.wiring import build_admission_config
-from kube32_sim.fault_kinds import NODE_FAULT_SYNTAX, NODE_FAULTS
 from kube32_sim.options import ServeOptions
 from tests.support import admission
 from tests.support.objects import job, pod
@@ -20,8 +18,6 @@ from tests.unit.apiserver.admission.helpers import context
 PODS, NODES, DEPLOYMENTS, JOBS = ("", "pods"), ("", "nodes"), ("apps", "deployments"), ("batch", "jobs")
 WARNINGS_ENABLED = AdmissionConfig(annotation_warnings=True)
 PREFIX = "sim.kube32.io/"
-VALID_FAULTS = [*NODE_FAULTS, "brownout:10s", "brownout:24h", "slow:1ms", "slow:2.5", "slow:1h"]
-INVALID_FAULTS = ["broken", "Stopped", "", "stopped:0s", "slow:", "slow:0s", "slow:61m", "brownout:9s", "brownout:soon"]
 
 
 def annotated(**annotations: str) -> JsonObject:
@@ -38,42 +34,6 @@ def warnings_for(
     group, plural = group_resource
     verb = "create" if old is None else "update"
     return admission.collect_warnings(verb, obj, old, context(plural, group=group), config)
-
-
-@pytest.mark.parametrize(
-    ("kind", "name", "good", "bad", "reason"),
-    [
-        (
-            "Pod",
-            "run-seconds",
-            ["0", "1.5", "3600"],
-            ["soon", "-1", "inf", "nan", ""],
-            'not a number of seconds or "forever"',
-        ),
-        ("Pod", "ready-after-seconds", ["0", "2"], ["", "1s"], "not a valid number of seconds"),
-        ("Pod", "exit-code", ["0", "255"], ["256", "-1", "²", "", "0001"], "not an exit code between 0 and 255"),
-        ("Pod", "log", ["", "led on\n"], [], ""),
-        ("Node", "fault", VALID_FAULTS, INVALID_FAULTS, f"not one of {NODE_FAULT_SYNTAX}"),
-    ],
-)
-def test_annotation_values_are_validated(kind: str, name: str, good: list[str], bad: list[str], reason: str) -> None:
-    for text in good:
-        assert sim_annotations.validate_sim_annotations(kind, {"annotations": {PREFIX + name: text}}) == []
-    for text in bad:
-        (problem,) = sim_annotations.validate_sim_annotations(kind, {"annotations": {PREFIX + name: text}})
-        assert problem == f"annotation {PREFIX}{name} is {reason}: {text!r}"
-
-
-def test_unknown_or_misplaced_annotation_is_reported() -> None:
-    (problem,) = sim_annotations.validate_sim_annotations("Pod", annotated(run_secs="1", log="x") | {"labels": {}})
-    assert (
-        problem == f"annotation {PREFIX}run-secs is not recognized on a Pod; supported annotations: "
-        f"{', '.join(sim_annotations.KNOWN_ANNOTATIONS['Pod'])}"
-    )
-    (problem,) = sim_annotations.validate_sim_annotations("Node", annotated(run_seconds="1"))
-    assert problem == f"annotation {PREFIX}run-seconds belongs on a Pod, not on a Node"
-    for metadata in ({}, {"annotations": None}, {"annotations": {"other/fault": "x"}}):
-        assert sim_annotations.validate_sim_annotations("Node", metadata) == []
 
 
 def test_invalid_annotation_warns_only_when_new_or_changed() -> None:

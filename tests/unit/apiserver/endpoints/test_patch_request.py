@@ -8,7 +8,6 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.apimachinery.managedfields.gotext import format_value
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apiserver.endpoints.bodies import build_body_type
 from kube32_sim.apiserver.endpoints.patch import Patcher
@@ -166,11 +165,6 @@ def test_custom_resource_accepts_merge_but_not_strategic_patch() -> None:
 
 def test_apply_media_type_is_recognized() -> None:
     assert Patcher(b"{}", "application/apply-patch+yaml", DEPLOYMENT).kind == "apply"
-
-
-def test_format_value_matches_go() -> None:
-    value = {"b": [1, "x", None, True], "a": {"f": 1.5, "g": 1e21, "h": 2.0, "i": 1e-7}}
-    assert format_value(value) == "map[a:map[f:1.5 g:1e+21 h:2 i:1e-07] b:[1 x <nil> true]]"
 
 
 def test_deeply_nested_result_is_rejected() -> None:

@@ -9,7 +9,7 @@ import pytest
 from kube32_sim.apimachinery.util.clock import RealClock
 from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.cluster.store_factory import open_store
-from kube32_sim.options import EtcdTlsOptions, OptionError, ServeOptions
+from kube32_sim.options import EtcdTlsOptions, ServeOptions
 from kube32_sim.storage.interface import Store, StoreError
 from tests.support.certificates import CertificateAuthority, certificates_for
 from tests.support.etcd import running_etcd
@@ -45,13 +45,3 @@ async def test_etcd_connection_requires_valid_ca_and_client_certificate(tmp_path
                 await connect(bad)
         with pytest.raises(StoreError, match="--etcd-cafile /nowhere: No such file or directory"):
             await connect(EtcdTlsOptions(etcd_cafile=Path("/nowhere")))
-
-
-def test_inconsistent_etcd_tls_options_are_rejected() -> None:
-    file = Path("x.pem")
-    with pytest.raises(ValueError, match="--etcd-certfile and --etcd-keyfile must be used together"):
-        EtcdTlsOptions(etcd_cafile=file, etcd_certfile=file)
-    with pytest.raises(ValueError, match="--etcd-certfile requires --etcd-cafile"):
-        EtcdTlsOptions(etcd_certfile=file, etcd_keyfile=file)
-    with pytest.raises(OptionError, match="--etcd-cafile requires --store etcd://HOST:PORT, not memory"):
-        ServeOptions(etcd=EtcdTlsOptions(etcd_cafile=file))

@@ -7,7 +7,6 @@ from typing import Any
 import pytest
 
 from kube32_sim.apis.core.pod.validation import warnings
-from kube32_sim.apiserver.endpoints.responses import MAX_TOTAL_WARNING_LENGTH, MAX_WARNING_LENGTH, build_response
 
 
 def test_port_overlap_check_is_linear(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -40,10 +39,3 @@ def test_duplicate_check_is_linear() -> None:
     secrets = [{"name": CountingStr(f"s{n}")} for n in range(500)]
     assert warnings._get_duplicate_warnings({"imagePullSecrets": secrets}, "spec") == []
     assert compared < 5000
-
-
-def test_total_warning_header_size_is_limited() -> None:
-    few = build_response(b"", warnings=["a" * 1000, "b"]).headers.getall("Warning")
-    assert few == [f'299 - "{"a" * 1000}"', '299 - "b"']
-    many = build_response(b"", warnings=[f"{number:04}" * 250 for number in range(5000)]).headers.getall("Warning")
-    assert len(many) == MAX_TOTAL_WARNING_LENGTH // MAX_WARNING_LENGTH

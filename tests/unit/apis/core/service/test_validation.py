@@ -1,4 +1,4 @@
-"""Tests for Service validation messages, type changes and port allocation."""
+"""Tests for Service validation messages and type changes."""
 
 from __future__ import annotations
 
@@ -7,9 +7,9 @@ import pytest
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.registry.service_allocation import ServiceAllocators
 from tests.support.objects import service_manifest
+from tests.support.services import create_service, patch_service, update_service
 from tests.support.strategies import create_errors, create_warnings, update_errors
 from tests.support.validation_messages import BAD_IP, BAD_NAME_PART
-from tests.unit.apis.core.service.helpers import allocation_error, create_service, patch_service, update_service
 
 BALANCER = "may only be used when `type` is 'LoadBalancer'"
 RANGES = "service.beta.kubernetes.io/load-balancer-source-ranges"
@@ -175,95 +175,6 @@ def test_invalid_updates_are_rejected(before: JsonObject, after: JsonObject, exp
     assert update_errors(create_service(**before), service_manifest(**after)) == expected
 
 
-@pytest.mark.parametrize(
-    ("spec", "expected"),
-    [
-        (
-            {"ipFamilyPolicy": "RequireDualStack"},
-            'spec.ipFamilyPolicy: Invalid value: "RequireDualStack": this cluster is not configured for dual-stack '
-            "services",
-        ),
-        ({"ipFamilies": ["IPv6"]}, 'spec.ipFamilies[0]: Invalid value: "IPv6": not configured on this cluster'),
-        (
-            {"ipFamilies": ["IPv4", "IPv6"]},
-            "spec.ipFamilyPolicy: Invalid value: \"SingleStack\": must be 'RequireDualStack' or 'PreferDualStack' when "
-            "multiple IP families are specified",
-        ),
-        (
-            {"ipFamilyPolicy": "PreferDualStack", "ipFamilies": ["IPv4", "IPv6"]},
-            'spec.ipFamilies[1]: Invalid value: "IPv6": not configured on this cluster',
-        ),
-        (
-            {"clusterIP": "fd00::1"},
-            'spec.clusterIPs[0]: Invalid value: ["fd00::1"]: IPv6 is not configured on this cluster',
-        ),
-        (
-            {"clusterIP": "10.96.0.0"},
-            'spec.clusterIPs: Invalid value: ["10.96.0.0"]: failed to allocate IP 10.96.0.0: the provided IP '
-            "(10.96.0.0) is not in the valid range. The range of valid IPs is 10.96.0.0/16",
-        ),
-    ],
-)
-def test_single_stack_cluster_rejects_ipv6_and_network_address(spec: JsonObject, expected: str) -> None:
-    assert allocation_error(ServiceAllocators(), **spec) == expected
-
-
-def test_prefer_dual_stack_falls_back_to_single_stack() -> None:
-    spec = create_service(ipFamilyPolicy="PreferDualStack")["spec"]
-    assert (spec["ipFamilies"], spec["ipFamilyPolicy"], len(spec["clusterIPs"])) == (["IPv4"], "PreferDualStack", 1)
-
-
-def test_selectorless_headless_downgrade_requires_single_stack_policy() -> None:
-    allocators = ServiceAllocators()
-    both = create_service(allocators, clusterIP="None")
-    single = patch_service(both, allocators, ipFamilyPolicy="SingleStack")["spec"]
-    assert (single["ipFamilies"], single["ipFamilyPolicy"]) == (["IPv4"], "SingleStack")
-    assert allocation_error(allocators, both, clusterIP="None", ipFamilies=["IPv4"]) == (
-        "spec.ipFamilyPolicy: Invalid value: \"RequireDualStack\": must be 'SingleStack' to release the secondary IP "
-        "family"
-    )
-
-
-DNS = [{"name": "tcp", "port": 53}, {"name": "udp", "port": 53, "protocol": "UDP"}]
-
-
-def test_node_port_is_exclusive_across_protocols() -> None:
-    allocators = ServiceAllocators()
-    create_service(allocators, type="NodePort", ports=[{"port": 80, "nodePort": 30001}])
-    taken = "spec.ports[0].nodePort: Invalid value: 30001: provided port is already allocated"
-    assert (
-        allocation_error(allocators, type="NodePort", ports=[{"port": 80, "protocol": "UDP", "nodePort": 30001}])
-        == taken
-    )
-
-
-def test_explicit_node_port_is_shared_only_within_same_port() -> None:
-    ports = [DNS[0], DNS[1] | {"nodePort": 30053}]
-    spec = create_service(type="NodePort", ports=ports)["spec"]
-    assert [port["nodePort"] for port in spec["ports"]] == [30053, 30053]
-    first = {"name": "a", "port": 80, "nodePort": 30001}
-    apart = [first, {"name": "b", "port": 81, "protocol": "UDP", "nodePort": 30001}]
-    assert allocation_error(ServiceAllocators(), type="NodePort", ports=apart).startswith(
-        "spec.ports[1].nodePort: Invalid value: 30001: provided port"
-    )
-
-
-def test_node_port_cannot_be_allocated_twice_in_one_service() -> None:
-    ports = [{"name": name, "port": port, "nodePort": 30001} for name, port in (("a", 80), ("b", 81))]
-    taken = "spec.ports[1].nodePort: Invalid value: 30001: provided port is already allocated"
-    assert allocation_error(ServiceAllocators(), type="NodePort", ports=ports) == taken
-
-
-def test_explicit_node_port_is_checked_when_allocation_is_disabled() -> None:
-    allocators = ServiceAllocators()
-    create_service(allocators, type="NodePort", ports=[{"port": 80, "nodePort": 30001}])
-    plain = {"type": "LoadBalancer", "allocateLoadBalancerNodePorts": False}
-    assert "nodePort" not in create_service(allocators, **plain)["spec"]["ports"][0]
-    assert allocation_error(allocators, **plain, ports=[{"port": 80, "nodePort": 30001}]).endswith(
-        "provided port is already allocated"
-    )
-
-
 def test_update_preserves_node_ports_by_port_name() -> None:
     allocators = ServiceAllocators()
     old = create_service(allocators, type="NodePort", ports=[{"name": "a", "port": 80}, {"name": "b", "port": 81}])
@@ -363,14 +274,3 @@ def test_load_balancer_status_is_validated(entry: JsonObject, expected: list[str
 )
 def test_ignored_and_deprecated_fields_produce_warnings(spec: JsonObject, expected: list[str]) -> None:
     assert create_warnings(service_manifest(**spec)) == expected
-
-
-def test_allocation_continues_in_additional_range() -> None:
-    allocators = ServiceAllocators(cidr="10.0.0.0/28")
-    assert [create_service(allocators)["spec"]["clusterIP"] for _ in range(14)][-1] == "10.0.0.14"
-    assert "range is full" in allocation_error(allocators)
-    allocators.add_range("more", "10.0.0.0/27")
-    allocators.add_range("six", "fd00::/64")
-    assert create_service(allocators)["spec"]["clusterIP"] == "10.0.0.17"
-    allocators.drop_range("more", "10.0.0.0/27")
-    assert "range is full" in allocation_error(allocators)

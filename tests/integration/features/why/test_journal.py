@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import AsyncIterator
+
 import pytest
 
 from kube32_sim.apimachinery.errors import ApiError
@@ -10,13 +12,19 @@ from kube32_sim.client import DEPLOYMENTS, LEASES, NODES, PODS
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.features.why.journal import CHANGED, CREATED, DELETED, REMOVED, Journal, JournalEntry
 from tests.integration.apiserver.registry.helpers import write_request
+from tests.support.apiserver import bare_cluster
 from tests.support.objects import MAPS, config_map, node, pod
 from tests.support.scenario import template, workload
+from tests.support.stores import check_consistency
 
 
-@pytest.fixture(autouse=True)
-def forget_bootstrap_writes(cluster: Cluster) -> None:
-    cluster.journal.clear()
+@pytest.fixture
+async def cluster() -> AsyncIterator[Cluster]:
+    """A bare API server with an empty journal."""
+    async with bare_cluster(clock="virtual") as started:
+        started.journal.clear()
+        yield started
+        check_consistency(started.store)
 
 
 def pop_entries(cluster: Cluster) -> list[JournalEntry]:

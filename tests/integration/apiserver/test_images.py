@@ -22,6 +22,13 @@ MODULE = bytes(range(256))
 MERGE = {"Content_Type": "application/strategic-merge-patch+json"}
 
 
+@pytest.fixture
+async def cluster(request):
+    """The two reference boards on a virtual clock. An indirect parameter sets `strict`."""
+    async with Cluster(clock="virtual", strict=getattr(request, "param", False)) as cluster:
+        yield cluster
+
+
 def digest(module):
     return sha256(module).hexdigest()
 

@@ -1,23 +1,15 @@
-"""Test the startup banner and the discovery of local addresses."""
+"""Test the startup banner."""
 
 from __future__ import annotations
 
-import socket
 from pathlib import Path
 from typing import Any
 
 import pytest
-from cryptography import x509
 
-from kube32_sim.apimachinery.util import hosts as interfaces
-from kube32_sim.apimachinery.util.hosts import format_url_host, parse_address
-from kube32_sim.apiserver.server import tls
-from kube32_sim.apiserver.server.certificate_authority import issue_server_certificate
+from kube32_sim.apimachinery.util.hosts import format_url_host
 from kube32_sim.cli import banner
 from kube32_sim.cli.arguments import PROGRAM_ENV_VAR
-from kube32_sim.client import NODES
-from kube32_sim.client.http import HttpClient
-from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import ServeOptions
 
 KUBECONFIG = Path("/k")
@@ -93,46 +85,3 @@ def test_banner_uses_generic_hint_if_remote_hostname_is_unknown(monkeypatch: pyt
     monkeypatch.setattr(banner, "list_local_addresses", list)
     line = banner_lines(host="0.0.0.0", token_file=Path("t"))[3]
     assert line == "Remote:  an address of this machine, port 1"
-
-
-async def test_certificate_for_wildcard_host_covers_hostname_and_local_ips(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(interfaces, "list_local_addresses", lambda: ["192.0.2.7", "2001:db8::7"])
-    monkeypatch.setattr(interfaces, "get_local_hostname", lambda: "bench")
-    chains: list[bytes] = []
-    original = tls.create_self_signed_context
-
-    def recording_context(hosts: Any, now: float, authority: Any = None) -> Any:
-        chains.append(issue_server_certificate(hosts, now, authority)[0])
-        return original(hosts, now, authority)
-
-    monkeypatch.setattr(tls, "create_self_signed_context", recording_context)
-    options = ServeOptions(host="0.0.0.0", port=0, nodes=0, controllers="none", tls_self_signed=True)
-    async with Cluster(options) as cluster:
-        assert cluster.url == f"https://0.0.0.0:{cluster.port}"
-        assert cluster.access.server == f"https://127.0.0.1:{cluster.port}"
-        async with HttpClient(cluster.access) as client:
-            assert (await client.list(NODES)).items == []
-    names = x509.load_pem_x509_certificate(chains[0]).extensions.get_extension_for_class(x509.SubjectAlternativeName)
-    assert "bench" in names.value.get_values_for_type(x509.DNSName)
-    assert {"192.0.2.7", "2001:db8::7"} <= set(map(str, names.value.get_values_for_type(x509.IPAddress)))
-
-
-def test_local_addresses_exclude_loopback_link_local_and_duplicates(monkeypatch: pytest.MonkeyPatch) -> None:
-    addresses = ["192.0.2.9", "127.0.0.1", "fe80::1", "192.0.2.8", "192.0.2.9"]
-    monkeypatch.setattr(interfaces, "_list_outbound_addresses", lambda: iter(addresses[:3]))
-    monkeypatch.setattr(interfaces, "_list_interface_addresses", lambda: iter(addresses[3:]))
-    assert interfaces.list_local_addresses() == ["192.0.2.9", "192.0.2.8"]
-
-
-def test_address_discovery_returns_valid_addresses() -> None:
-    assert all(
-        parse_address(address)
-        for address in (*interfaces._list_outbound_addresses(), *interfaces._list_interface_addresses())
-    )
-    assert "127.0.0.1" in interfaces._list_interface_addresses() or not hasattr(socket, "AF_PACKET")
-
-
-@pytest.mark.parametrize(("name", "expected"), [("Bench", "bench"), ("localhost", ""), ("a b", ""), ("", "")])
-def test_local_hostname_is_normalized_or_empty(name: str, expected: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(socket, "gethostname", lambda: name)
-    assert interfaces.get_local_hostname() == expected

@@ -1,0 +1,33 @@
+"""Test the order and the cancellation of timers."""
+
+from __future__ import annotations
+
+from kube32_sim.apimachinery.util.clock import EPOCH, VirtualClock
+from kube32_sim.apimachinery.util.timers import SWEEP_THRESHOLD, TimerQueue
+
+
+async def test_cancelled_timers_are_removed_before_their_deadline() -> None:
+    clock, fired = VirtualClock(), []
+    for number in range(10_000):
+        clock.call_at(EPOCH + 1e6 + number, lambda: fired.append("never"))()
+        if number % 100 == 0:
+            clock.call_at(EPOCH + 2e6 - number, lambda number=number: fired.append(number))  # type: ignore[misc]
+    assert len(clock._due) <= 100 + SWEEP_THRESHOLD + 1
+    await clock.advance(3e6)
+    assert fired == list(range(9900, -1, -100))
+    assert not clock._due
+
+
+def test_timer_queue_fires_callbacks_once_in_deadline_order() -> None:
+    queue, fired = TimerQueue(), []
+    cancel = [
+        queue.add(deadline, deadline, lambda deadline=deadline: fired.append(deadline))
+        for deadline in (3.0, 1.0, 2.0, 1.0)
+    ]  # type: ignore[misc]
+    cancel[2]()
+    cancel[2]()
+    while (timer := queue.pop_due(3.0)) is not None:
+        timer[1]()
+    assert fired == [1.0, 1.0, 3.0]
+    cancel[0]()
+    assert len(queue) == 0
