@@ -17,7 +17,7 @@ from kube32_sim.apimachinery.util.clock import VirtualClock
 from kube32_sim.client import DAEMONSETS, DEPLOYMENTS, JOBS, NAMESPACES, NODES, PODS, SERVICES, Resource
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import ServeOptions
-from tests.support.objects import ENDPOINTS, MAPS, config_map, pod, pod_spec, service
+from tests.support.objects import ENDPOINTS, MAPS, config_map, pod, pod_spec, service, sized_deployment, workload
 from tests.support.seeds import seeds
 from tests.support.stores import check_consistency
 
@@ -27,13 +27,6 @@ EXPECTED_ERROR_CODES = (404, 409, 403, 422, 429)
 def template(app: str, **spec: Any) -> JsonObject:
     container = {"name": "c", "image": "i", "resources": {"requests": {"memory": "40Ki"}}}
     return {"metadata": {"labels": {"app": app}}, "spec": {**pod_spec(containers=[container]), **spec}}
-
-
-def workload(name: str, **spec: Any) -> JsonObject:
-    return {
-        "metadata": {"name": name},
-        "spec": {"selector": {"matchLabels": {"app": name}}, "template": template(name)} | spec,
-    }
 
 
 class RandomClients:
@@ -81,7 +74,7 @@ class RandomClients:
                 PODS, "default", pod_name, {"metadata": {"finalizers": rng.choice([None, ["x.example/f"]])}}
             ),
             lambda: client.patch(NODES, "", node, {"metadata": {"labels": {"pool": rng.choice([None, "spare"])}}}),
-            lambda: client.create(kind, "default", workload(app)),
+            lambda: client.create(kind, "default", workload(app, template=template(app))),
             lambda: client.delete(
                 kind, "default", app, options={"propagationPolicy": rng.choice(["Foreground", "Orphan"])}
             ),
@@ -177,7 +170,7 @@ async def test_namespace_deletion_removes_concurrently_created_objects(seed: int
                 name = f"o-{number}-{step}"
                 try:
                     await client.create(MAPS, "going", config_map(name))
-                    await client.create(DEPLOYMENTS, "going", workload(name, replicas=rng.randrange(3)))
+                    await client.create(DEPLOYMENTS, "going", sized_deployment(name, rng.randrange(3), "40Ki"))
                     await client.create(SERVICES, "going", service(name, {"app": name}))
                 except ApiError as error:
                     rejections[error.reason] += 1

@@ -17,16 +17,21 @@ from kube32_sim.client import (
     DEPLOYMENTS,
     DEVICES,
     FIRMWARE_ROLLOUTS,
+    INGRESSES,
     JOBS,
     NAMESPACES,
     NODES,
     PODS,
+    QUOTAS,
     REPLICATION_CONTROLLERS,
+    ROLE_BINDINGS,
+    ROLES,
     SERVICES,
     Resource,
 )
 from kube32_sim.cluster.cluster import Cluster
 from tests.support import policies
+from tests.support.apiserver import POLICIES, POLICY_BINDINGS
 from tests.support.crds import CRDS, crd_resource, custom_object, definition, object_schema, version
 from tests.support.firmware import stage_firmware
 from tests.support.objects import (
@@ -44,14 +49,6 @@ from tests.support.objects import (
 )
 from tests.support.scenario import FAULT, template, workload
 from tests.support.wire import RawConnection, connected
-
-ADMISSION = "admissionregistration.k8s.io"
-POLICIES = Resource(ADMISSION, "v1", "validatingadmissionpolicies")
-BINDINGS = Resource(ADMISSION, "v1", "validatingadmissionpolicybindings")
-ROLES = Resource("rbac.authorization.k8s.io", "v1", "roles")
-ROLE_BINDINGS = Resource("rbac.authorization.k8s.io", "v1", "rolebindings")
-QUOTAS = Resource("", "v1", "resourcequotas")
-INGRESSES = Resource("networking.k8s.io", "v1", "ingresses")
 
 
 class ChurnRound:
@@ -107,7 +104,7 @@ class ChurnRound:
         rules = [{"operations": ["*"], "apiGroups": ["*"], "apiVersions": ["*"], "resources": ["configmaps"]}]
         policy = policies.policy(f"object.metadata.name != 'no-{self._number}'", name=self._namespace, rules=rules)
         await self._create(POLICIES, policy, "")
-        await self._create(BINDINGS, policies.binding(self._namespace, self._namespace), "")
+        await self._create(POLICY_BINDINGS, policies.binding(self._namespace, self._namespace), "")
         with pytest.raises(ApiError):
             await self._create(MAPS, config_map(f"no-{self._number}"))
 
@@ -258,7 +255,7 @@ class ChurnRound:
 
     async def _clean_up(self) -> None:
         await self._client.delete(CRDS, "", f"{self._things.plural}.{self._group}")
-        await self._client.delete(BINDINGS, "", self._namespace)
+        await self._client.delete(POLICY_BINDINGS, "", self._namespace)
         await self._client.delete(POLICIES, "", self._namespace)
         await self._client.delete(NAMESPACES, "", self._namespace)
         await self._advance("2m")

@@ -76,7 +76,8 @@ class Replica:
         self.signal(signal.SIGTERM)
         code = self._process.wait(timeout=WAIT_TIMEOUT)
         text = self.log.read_text()
-        assert (code, "Traceback" in text) == (0, False), text
+        assert code == 0, text
+        assert "Traceback" not in text, text
 
     def has_logged(self, text: str) -> bool:
         return text in self.log.read_text()

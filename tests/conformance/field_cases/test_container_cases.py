@@ -1,20 +1,12 @@
 """Test the field cases about containers' commands, with the options that `serve --profile kubernetes` has."""
 
-from collections.abc import Iterator
 from urllib.request import urlopen
 
 import pytest
 
-from kube32_sim import Cluster
 from kube32_sim.cli import main
 from kube32_sim.cluster.sync.handle import BlockingCluster
 from tests.conformance.field_cases.helpers import apply_case
-
-
-@pytest.fixture
-def cluster() -> Iterator[BlockingCluster]:
-    with Cluster(profile="kubernetes", clock="virtual") as started:
-        yield started
 
 
 def list_exit_codes(cluster: BlockingCluster, name: str) -> list[int | None]:

@@ -4,7 +4,6 @@ Each file in `manifests/` is named after the problem that it once reproduced.
 """
 
 import re
-from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
@@ -18,12 +17,6 @@ from kube32_sim.cluster.sync.handle import BlockingCluster
 from tests.conformance.field_cases.helpers import apply_case, find_case
 from tests.support.objects import manifest, pod, with_kind
 from tests.support.snapshots import load_files
-
-
-@pytest.fixture
-def cluster() -> Iterator[BlockingCluster]:
-    with Cluster(profile="kubernetes", clock="virtual") as started:
-        yield started
 
 
 def list_running(cluster: BlockingCluster) -> dict[str, str]:

@@ -1,11 +1,8 @@
 """Test the field cases about the start of a pod, in the kubelet, in previews and in explanations."""
 
-from collections.abc import Iterator
-
 import pytest
 import yaml
 
-from kube32_sim import Cluster
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.cli import main
 from kube32_sim.client import CONFIG_MAPS
@@ -15,12 +12,6 @@ from tests.support.pod_cluster import running_pod_cluster
 from tests.support.scripts import execute
 
 PAYLOAD = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "payload"}, "data": {"PAYLOAD": "x" * 200_000}}
-
-
-@pytest.fixture
-def cluster() -> Iterator[BlockingCluster]:
-    with Cluster(profile="kubernetes", clock="virtual") as started:
-        yield started
 
 
 def get_container(cluster: BlockingCluster, name: str) -> JsonObject:

@@ -15,6 +15,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import DEPLOYMENTS, EVENTS, JOBS, NODES, PODS, Resource
 from kube32_sim.cluster.cluster import Cluster
 from tests.support import objects
+from tests.support.node_health import set_node_fault
 
 GENERIC, CARDPUTER = "esp32-node-01", "esp32-node-02"
 RUN_SECONDS, EXIT_CODE = "sim.kube32.io/run-seconds", "sim.kube32.io/exit-code"
@@ -47,7 +48,7 @@ async def status_after(cluster: Cluster, seconds: float, name: str = "p") -> Jso
 
 
 async def set_fault(cluster: Cluster, fault: str | None) -> None:
-    await cluster.client.patch(NODES, "", GENERIC, {"metadata": {"annotations": {"sim.kube32.io/fault": fault}}})
+    await set_node_fault(cluster, GENERIC, fault)
     await cluster.settle()
 
 

@@ -123,7 +123,8 @@ def test_higher_priority_peer_takes_over(admin: Kubectl, kubeconfig: Path) -> No
             low.wait_for_log("Pausing operations in favour of")
             admin("create", "-f", "-", stdin=blinky("second", 1))
             wait_for(admin, "blinky/second", ".status.lit", 1)
-            assert ("[default/second]" in low.read_log(), "[default/second]" in high.read_log()) == (False, True)
+            assert "[default/second]" in high.read_log()
+            assert "[default/second]" not in low.read_log()
         low.wait_for_log("Resuming operations after the pause")
 
 

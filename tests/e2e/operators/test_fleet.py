@@ -6,12 +6,12 @@ import json
 import signal
 from collections.abc import Iterator
 from contextlib import ExitStack
-from datetime import datetime, timedelta
 from pathlib import Path
 from typing import Any
 
 import pytest
 
+from kube32_sim.apimachinery.util.clock import parse_time
 from tests.support.kubectl import Kubectl
 from tests.support.operators import OPERATORS, Operator, kubeconfig_of, running_operator
 from tests.support.waiting import until
@@ -37,10 +37,6 @@ def lease(admin: Kubectl) -> dict[str, Any]:
     text = admin("get", "lease", "fleet-controller", "--ignore-not-found", "-o", "json")
     spec: dict[str, Any] = json.loads(text)["spec"] if text else {}
     return spec
-
-
-def parse_time(text: str) -> datetime:
-    return datetime.fromisoformat(text)
 
 
 @pytest.mark.slow
@@ -70,7 +66,7 @@ def test_standby_takes_over_after_killed_leaders_lease_expires(admin: Kubectl, k
         new_lease = lease(admin)
         assert new_lease["holderIdentity"] == other
         waited = parse_time(new_lease["acquireTime"]) - parse_time(old_lease["renewTime"])
-        assert waited > timedelta(seconds=old_lease["leaseDurationSeconds"])
+        assert waited > old_lease["leaseDurationSeconds"]
         until(
             lambda: owned_names(admin, "deployments") == {"deployment.apps/lamps-esp32-s3"}, "the new leader reconciles"
         )

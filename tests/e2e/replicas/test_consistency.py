@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import json
 import re
+from collections import Counter
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
-from typing import Any
 
 import pytest
 
+from tests.support.crds import ANY_OBJECT_SCHEMA, custom_object, definition, version
 from tests.support.etcd import Etcd
 from tests.support.http import Http
 from tests.support.kubectl import Kubectl
@@ -20,8 +21,9 @@ from tests.support.waiting import until
 pytestmark = pytest.mark.slow
 
 DEFINITIONS = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"
+SERVICES = "/api/v1/namespaces/default/services"
+MAPS = "/api/v1/namespaces/default/configmaps"
 PODS = "/api/v1/namespaces/default/pods"
-OPEN_SCHEMA = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}
 
 
 @pytest.fixture(scope="module")
@@ -39,44 +41,38 @@ def clients(replicas: Replicas) -> list[Http]:
     return [replica.http() for replica in (*replicas.others(leader), leader)]
 
 
-def versions(*names: str) -> list[dict[str, Any]]:
-    return [{"name": name, "served": True, "storage": name == names[0], "schema": OPEN_SCHEMA} for name in names]
-
-
-def definition(plural: str, *names: str) -> dict[str, Any]:
-    kind = plural[:-1].capitalize()
-    spec = {"group": "example.com", "scope": "Namespaced", "names": {"plural": plural, "kind": kind}}
-    return {"metadata": {"name": f"{plural}.example.com"}, "spec": {**spec, "versions": versions(*names)}}
-
-
 def status(client: Http, path: str) -> int:
     code: int = client.request("GET", path)[0]
     return code
 
 
+def wait_for_status(clients: list[Http], path: str, code: int) -> None:
+    until(lambda: all(status(client, path) == code for client in clients), f"{path} returns {code} on all replicas")
+
+
 def test_crd_changes_propagate_to_all_replicas(clients: list[Http]) -> None:
     first, second, leader = clients
-    first.post(DEFINITIONS, definition("lasers", "v1"))
+    v1 = version("v1", schema=ANY_OBJECT_SCHEMA)
+    v2 = version("v2", schema=ANY_OBJECT_SCHEMA, stored=False)
+    first.post(DEFINITIONS, definition("lasers", "Laser", v1))
     lasers = "/apis/example.com/v1/namespaces/default/lasers"
-    for client in clients:
-        until(lambda client=client: status(client, lasers) == 200, "the type is served")
-    second.post(lasers, {"apiVersion": "example.com/v1", "kind": "Laser", "metadata": {"name": "red"}, "power": 3})
+    wait_for_status(clients, lasers, 200)
+    second.post(lasers, custom_object("red", "Laser", power=3))
     assert until(lambda: leader.request("GET", f"{lasers}/red"), "the leader responds")[0] in (200, 404)
     until(lambda: status(leader, f"{lasers}/red") == 200, "the object is known")
 
-    leader("PATCH", f"{DEFINITIONS}/lasers.example.com", {"spec": {"versions": versions("v1", "v2")}})
+    leader("PATCH", f"{DEFINITIONS}/lasers.example.com", {"spec": {"versions": [v1, v2]}})
     until(lambda: status(first, lasers.replace("v1", "v2", 1)) == 200, "the new version is served")
     until(lambda: status(second, f"{lasers.replace('v1', 'v2', 1)}/red") == 200, "the object is served in v2")
-    services = "/apis/apiregistration.k8s.io/v1/apiservices"
-    assert {status(first, f"{services}/{version}.example.com") for version in ("v1", "v2")} == {200}
-    first("PATCH", f"{DEFINITIONS}/lasers.example.com", {"spec": {"versions": versions("v1")}})
+    api_services = "/apis/apiregistration.k8s.io/v1/apiservices"
+    assert {status(first, f"{api_services}/{name}.example.com") for name in ("v1", "v2")} == {200}
+    first("PATCH", f"{DEFINITIONS}/lasers.example.com", {"spec": {"versions": [v1]}})
     until(lambda: status(second, lasers.replace("v1", "v2", 1)) == 404, "v2 is no longer served")
-    until(lambda: status(leader, f"{services}/v2.example.com") == 404, "the v2 APIService is deleted")
+    until(lambda: status(leader, f"{api_services}/v2.example.com") == 404, "the v2 APIService is deleted")
 
     second("DELETE", f"{DEFINITIONS}/lasers.example.com")
-    for client in clients:
-        until(lambda client=client: status(client, lasers) == 404, "the type is gone")
-    until(lambda: status(first, f"{services}/v1.example.com") == 404, "the v1 APIService is deleted")
+    wait_for_status(clients, lasers, 404)
+    until(lambda: status(first, f"{api_services}/v1.example.com") == 404, "the v1 APIService is deleted")
     assert "lasers" not in json.dumps(
         first.get("/apis/example.com/v1") if status(first, "/apis/example.com/v1") == 200 else {}
     )
@@ -97,33 +93,28 @@ def test_replicas_generate_unique_pod_names_and_do_not_overcommit_nodes(clients:
 
 
 def test_replicas_allocate_unique_cluster_ips_and_node_ports(clients: list[Http]) -> None:
-    services = "/api/v1/namespaces/default/services"
     spec = {"type": "NodePort", "ports": [{"port": 80}], "selector": {"app": "x"}}
     created = [
-        client.post(services, {"metadata": {"generateName": "s-"}, "spec": spec})
+        client.post(SERVICES, {"metadata": {"generateName": "s-"}, "spec": spec})
         for _ in range(4)
         for client in clients
     ]
     assert len({service["spec"]["clusterIP"] for service in created}) == len(created)
     assert len({service["spec"]["ports"][0]["nodePort"] for service in created}) == len(created)
     names = [service["metadata"]["name"] for service in created]
+    wait_for_status(clients, f"{SERVICES}/{names[-1]}", 200)
     for client in clients:
-        until(lambda client=client: status(client, f"{services}/{names[-1]}") == 200, "the Service is visible")
         assert {status(client, f"/api/v1/namespaces/default/endpoints/{name}") for name in names} == {200}
-    assert (
-        len({clients[n].get(f"/api/v1/namespaces/default/endpoints/{names[0]}")["metadata"]["uid"] for n in range(3)})
-        == 1
-    )
+    endpoints = [client.get(f"/api/v1/namespaces/default/endpoints/{names[0]}") for client in clients]
+    assert len({item["metadata"]["uid"] for item in endpoints}) == 1
     for name in names:
-        clients[0]("DELETE", f"{services}/{name}")
+        clients[0]("DELETE", f"{SERVICES}/{name}")
 
 
 def test_only_one_concurrent_request_gets_a_specific_cluster_ip(clients: list[Http]) -> None:
-    services = "/api/v1/namespaces/default/services"
-
     def create(client: Http, name: str, address: str) -> int:
         body = {"metadata": {"name": name}, "spec": {"clusterIP": address, "ports": [{"port": 80}]}}
-        return int(client.request("POST", services, body)[0])
+        return int(client.request("POST", SERVICES, body)[0])
 
     with ThreadPoolExecutor(len(clients)) as pool:
         for number in range(1, 13):
@@ -133,11 +124,9 @@ def test_only_one_concurrent_request_gets_a_specific_cluster_ip(clients: list[Ht
 
 
 def test_concurrent_allocation_leaks_no_ip_addresses(clients: list[Http]) -> None:
-    services = "/api/v1/namespaces/default/services"
-
     def create(client: Http) -> list[str]:
         body = {"metadata": {"generateName": "many-"}, "spec": {"ports": [{"port": 80}]}}
-        return [client.post(services, body)["spec"]["clusterIP"] for _ in range(15)]
+        return [client.post(SERVICES, body)["spec"]["clusterIP"] for _ in range(15)]
 
     with ThreadPoolExecutor(len(clients)) as pool:
         assigned = [address for batch in pool.map(create, clients) for address in batch]
@@ -158,10 +147,7 @@ def test_concurrent_creates_do_not_exceed_quota(clients: list[Http], replicas: R
     secrets = "/api/v1/namespaces/tight/secrets"
     hard = {"metadata": {"name": "few"}, "spec": {"hard": {"secrets": "10"}}}
     clients[0].post("/api/v1/namespaces/tight/resourcequotas", hard)
-    for client in clients:
-        until(
-            lambda client=client: status(client, "/api/v1/namespaces/tight/resourcequotas/few") == 200, "quota synced"
-        )
+    wait_for_status(clients, "/api/v1/namespaces/tight/resourcequotas/few", 200)
 
     def create(replica: Replica) -> list[int]:
         client = replica.http()
@@ -169,7 +155,7 @@ def test_concurrent_creates_do_not_exceed_quota(clients: list[Http], replicas: R
 
     with ThreadPoolExecutor() as pool:
         codes = [code for batch in pool.map(create, [*replicas] * 3) for code in batch]
-    assert (codes.count(201), codes.count(403), len(codes)) == (10, 62, 72)
+    assert Counter(codes) == {201: 10, 403: 62}
     until(lambda: len(clients[1].get(secrets)["items"]) == 10, "all Secrets are visible")
 
 
@@ -182,15 +168,14 @@ def test_admission_policy_applies_on_all_replicas(clients: list[Http]) -> None:
     first.post(f"{group}/validatingadmissionpolicies", {"metadata": {"name": "good"}, "spec": spec})
     binding = {"policyName": "good", "validationActions": ["Deny"]}
     first.post(f"{group}/validatingadmissionpolicybindings", {"metadata": {"name": "good"}, "spec": binding})
-    maps = "/api/v1/namespaces/default/configmaps"
 
     def is_denied() -> bool:
-        code, response = second.request("POST", maps, {"metadata": {"generateName": "bad-"}})
+        code, response = second.request("POST", MAPS, {"metadata": {"generateName": "bad-"}})
         return code == 422 and "no bad ones" in response["message"]
 
     until(is_denied, "the policy is enforced")
     second("DELETE", f"{group}/validatingadmissionpolicies/good")
-    until(lambda: first.request("POST", maps, {"metadata": {"generateName": "bad-"}})[0] == 201, "the deletion applies")
+    until(lambda: first.request("POST", MAPS, {"metadata": {"generateName": "bad-"}})[0] == 201, "the deletion applies")
     first("DELETE", f"{group}/validatingadmissionpolicybindings/good")
 
 
@@ -232,11 +217,10 @@ def test_kubectl_works_with_any_replica(replicas: Replicas, tmp_path: Path) -> N
 
 
 def test_not_older_than_read_sees_write_from_another_replica(clients: list[Http]) -> None:
-    maps = "/api/v1/namespaces/default/configmaps"
     for number in range(20):
-        created = clients[number % 3].post(maps, {"metadata": {"name": f"m-{number}"}})
+        created = clients[number % 3].post(MAPS, {"metadata": {"name": f"m-{number}"}})
         revision = created["metadata"]["resourceVersion"]
-        listed = clients[(number + 1) % 3].get(f"{maps}?resourceVersion={revision}&resourceVersionMatch=NotOlderThan")
+        listed = clients[(number + 1) % 3].get(f"{MAPS}?resourceVersion={revision}&resourceVersionMatch=NotOlderThan")
         assert f"m-{number}" in {item["metadata"]["name"] for item in listed["items"]}
     for number in range(20):
-        clients[0]("DELETE", f"{maps}/m-{number}")
+        clients[0]("DELETE", f"{MAPS}/m-{number}")

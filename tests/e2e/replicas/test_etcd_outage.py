@@ -11,14 +11,13 @@ import pytest
 
 from tests.support.etcd import Etcd, running_etcd
 from tests.support.http import Http
+from tests.support.objects import workload
 from tests.support.replicas import STABLE, running_replicas
 from tests.support.waiting import WAIT_TIMEOUT, Stopwatch, until
 
 MAPS = "/api/v1/namespaces/default/configmaps"
 PODS = "/api/v1/namespaces/default/pods"
 DEPLOYMENTS = "/apis/apps/v1/namespaces/default/deployments"
-TEMPLATE = {"metadata": {"labels": {"app": "web"}}, "spec": {"containers": [{"name": "c", "image": "i"}]}}
-WEB = {"metadata": {"name": "web"}, "spec": {"selector": {"matchLabels": {"app": "web"}}, "template": TEMPLATE}}
 
 
 def write_is_rejected(client: Http, name: str) -> bool:
@@ -50,7 +49,7 @@ def test_replicas_serve_cached_reads_during_outage_and_recover_without_restart(
     with running_etcd(tmp_path) as etcd, running_replicas(tmp_path, etcd.url, 2, *options) as replicas:
         first = replicas.leader()
         clients = [item.http() for item in replicas]
-        clients[0].post(DEPLOYMENTS, WEB)
+        clients[0].post(DEPLOYMENTS, workload("web"))
         until(lambda: len(clients[1].get(PODS)["items"]) == 1, "controllers run")
         if mode == "stopped":  # stop gracefully: etcd 3.5.1 may lose acknowledged writes if killed
             os.kill(etcd.pid, signal.SIGTERM)

@@ -15,13 +15,13 @@ from kube32_sim.apiserver.registry import custom_types
 from kube32_sim.client import Resource
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import ServeOptions
-from tests.support.crds import crd_resource, custom_object, definition
+from tests.support.crds import CRDS, crd_resource, custom_object, definition
 from tests.support.etcd import Etcd
 from tests.support.replicas import ELECTION
 from tests.support.waiting import eventually
 
-DEFINITIONS = Resource("apiextensions.k8s.io", "v1", "customresourcedefinitions")
-STORED = (DEFINITIONS.group, DEFINITIONS.plural)
+STORED = (CRDS.group, CRDS.plural)
+WIDGETS = crd_resource()
 NAME = "widgets.example.com"
 
 
@@ -51,31 +51,27 @@ def stored_crd(cluster: Cluster) -> dict[str, Any] | None:
 
 async def test_leader_finishes_crd_deletion_after_follower_stops(pair: list[Cluster]) -> None:
     leader, follower = pair
-    await follower.client.create(DEFINITIONS, "", definition())
-    await eventually(lambda: crd_resource() in _served_resources(leader), "the leader serves the type")
-    await leader.client.create(
-        crd_resource(), "default", custom_object("held", metadata={"finalizers": ["example.com/hold"]})
-    )
-    await eventually(
-        lambda: follower.store.count((crd_resource().group, crd_resource().plural)) == 1, "the object is cached"
-    )
-    await follower.client.delete(DEFINITIONS, "", NAME)
+    await follower.client.create(CRDS, "", definition())
+    await eventually(lambda: WIDGETS in _served_resources(leader), "the leader serves the type")
+    await leader.client.create(WIDGETS, "default", custom_object("held", metadata={"finalizers": ["example.com/hold"]}))
+    await eventually(lambda: follower.store.count((WIDGETS.group, WIDGETS.plural)) == 1, "the object is cached")
+    await follower.client.delete(CRDS, "", NAME)
     await eventually(
         lambda: (stored_crd(leader) or {"metadata": {}})["metadata"].get("deletionTimestamp"), "the CRD is terminating"
     )
     await follower.stop()
     assert stored_crd(leader) is not None, "the object's finalizer blocks the deletion"
-    await leader.client.patch(crd_resource(), "default", "held", {"metadata": {"finalizers": None}})
+    await leader.client.patch(WIDGETS, "default", "held", {"metadata": {"finalizers": None}})
     await eventually(lambda: stored_crd(leader) is None, "the leader removes the CRD")
-    assert crd_resource() not in _served_resources(leader)
+    assert WIDGETS not in _served_resources(leader)
 
 
 async def test_leader_establishes_crd_whose_post_write_hooks_never_ran(pair: list[Cluster]) -> None:
     leader, follower = pair
     follower.registry._post_write_hooks.clear()
-    await follower.client.create(DEFINITIONS, "", definition())
+    await follower.client.create(CRDS, "", definition())
     await eventually(
-        lambda: crd_resource() in _served_resources(leader) and crd_resource() in _served_resources(follower),
+        lambda: WIDGETS in _served_resources(leader) and WIDGETS in _served_resources(follower),
         "both serve the type",
     )
 
@@ -84,9 +80,7 @@ async def test_only_one_concurrent_crd_with_same_kind_is_accepted(pair: list[Clu
     for number in range(4):
         kind = f"Kind{number}"
         crds = [definition(f"{letter}{number}s", kind) for letter in "ab"]
-        await asyncio.gather(
-            *(cluster.client.create(DEFINITIONS, "", crd) for cluster, crd in zip(pair, crds, strict=True))
-        )
+        await asyncio.gather(*(cluster.client.create(CRDS, "", crd) for cluster, crd in zip(pair, crds, strict=True)))
 
         def accepted(cluster: Cluster, names: list[str]) -> list[str]:
             stored = [cluster.store.get(STORED, name) for name in names]
@@ -107,5 +101,5 @@ def _all_have_status(cluster: Cluster, names: list[str]) -> bool:
 
 
 def _served_resources(cluster: Cluster) -> set[Resource]:
-    types = cluster.registry.table.list_resource_types(crd_resource().group)
+    types = cluster.registry.table.list_resource_types(WIDGETS.group)
     return {Resource(served.group, served.version, served.plural) for served in types}

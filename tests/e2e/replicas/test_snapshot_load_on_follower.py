@@ -8,15 +8,13 @@ import pytest
 
 from kube32_sim import Cluster
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.client import PODS, Resource
+from kube32_sim.client import DEPLOYMENTS, PODS
 from tests.support.etcd import Etcd
-from tests.support.objects import deployment, namespaced_config_map
+from tests.support.objects import MAPS, deployment, namespaced_config_map
 from tests.support.replicas import ELECTION
 from tests.support.snapshots import load_objects, owner_reference, save_all
 from tests.support.waiting import eventually
 
-DEPLOYMENTS = Resource("apps", "v1", "deployments")
-MAPS = Resource("", "v1", "configmaps")
 REPLICAS, DEPENDENTS = 80, 100
 OWNER = "10000000-0000-4000-8000-000000000000"
 

@@ -7,26 +7,15 @@ from typing import Any
 import pytest
 
 from kube32_sim import Cluster
-from kube32_sim.client import Resource
+from kube32_sim.client import SERVICES
 from kube32_sim.storage.interface import TransactionConflictError
 from tests.support.etcd import Etcd
-from tests.support.objects import namespaced_config_map
+from tests.support.objects import named_pod, namespaced_config_map, service_manifest, with_metadata
 from tests.support.snapshots import load_objects
 from tests.support.waiting import eventually
 
-SERVICES = Resource("", "v1", "services")
-POD: dict[str, Any] = {
-    "apiVersion": "v1",
-    "kind": "Pod",
-    "metadata": {"name": "loaded", "namespace": "default"},
-    "spec": {"nodeName": "n", "containers": [{"name": "c", "image": "i"}]},
-}
-SERVICE: dict[str, Any] = {
-    "apiVersion": "v1",
-    "kind": "Service",
-    "metadata": {"name": "loaded", "namespace": "default"},
-    "spec": {"ports": [{"port": 80}]},
-}
+POD = with_metadata(named_pod("loaded", nodeName="n"), namespace="default")
+SERVICE = with_metadata(service_manifest(), name="loaded", namespace="default")
 
 
 @pytest.mark.slow
@@ -45,7 +34,7 @@ async def test_load_with_concurrent_service_creates_allocates_unique_ips(etcd: E
     common = {"nodes": 0, "store": f"{etcd.url}/outrun"}
     names = [f"s{number}" for number in range(40)]
     async with Cluster(**common) as loader, Cluster(**common) as other:
-        loaded = [{**SERVICE, "metadata": {"name": name, "namespace": "default"}} for name in names]
+        loaded = [with_metadata(SERVICE, name=name) for name in names]
         created: list[str] = []
 
         def on_service(event: Any) -> None:  # create a competing Service for each loaded one

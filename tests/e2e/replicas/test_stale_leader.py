@@ -7,24 +7,16 @@ import logging
 
 import pytest
 
-from kube32_sim.client import LEASES, Resource
+from kube32_sim.client import DEPLOYMENTS, LEASES
 from kube32_sim.client.runtime.leader_election import LeaderElector
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import ServeOptions
 from tests.support.etcd import Etcd
+from tests.support.objects import deployment
 from tests.support.replicas import ELECTION
 from tests.support.waiting import eventually
 
-DEPLOYMENTS = ("apps", "deployments")
-WEBS = Resource("apps", "v1", "deployments")
 PODS = ("", "pods")
-SPEC = {"containers": [{"name": "c", "image": "i"}]}
-
-
-def options(etcd: Etcd, prefix: str, **overrides: object) -> ServeOptions:
-    store = f"{etcd.url}/{prefix}"
-    values = {"port": 0, "nodes": 1, "reconcile_interval": 0.05, "store": store, "election": ELECTION, **overrides}
-    return ServeOptions(**values)  # type: ignore[arg-type]
 
 
 async def test_stale_leader_writes_are_rejected(
@@ -32,7 +24,8 @@ async def test_stale_leader_writes_are_rejected(
 ) -> None:
     """The old leader's controllers keep running, so without fencing each pod would be created twice."""
     caplog.set_level(logging.DEBUG, "kube32_sim.client.runtime.runner")
-    async with Cluster(options(etcd, "deposed")) as old:
+    options = ServeOptions(port=0, nodes=1, reconcile_interval=0.05, store=f"{etcd.url}/deposed", election=ELECTION)
+    async with Cluster(options) as old:
         assert old.candidate is not None
         stale = old.candidate.elector
         await eventually(lambda: stale.is_leader, "the first leads")
@@ -48,7 +41,7 @@ async def test_stale_leader_writes_are_rejected(
         monkeypatch.setattr(LeaderElector, "_try_acquire_or_renew", blocked_renew)
         await eventually(blocked.is_set, "the first stops renewing")
         await old.client.patch(LEASES, "kube-system", "kube32-sim", {"spec": {"leaseDurationSeconds": 1}})
-        async with Cluster(options(etcd, "deposed")) as new:
+        async with Cluster(options) as new:
             assert new.candidate is not None
             second = new.candidate.elector
             await eventually(lambda: second.is_leader, "the second leads")
@@ -57,14 +50,10 @@ async def test_stale_leader_writes_are_rejected(
             new.store.subscribe(
                 lambda event: created.append(event.stored.name) if event.type == "ADDED" else None, [PODS]
             )
-            labels = {"app": "web"}
-            template = {"metadata": {"labels": labels}, "spec": SPEC}
-            spec = {"replicas": 5, "selector": {"matchLabels": labels}, "template": template}
-            web = {"metadata": {"name": "web"}, "spec": spec}
-            await old.client.create(WEBS, "default", web)
+            await old.client.create(DEPLOYMENTS, "default", deployment("web", 5))
 
             def available() -> bool:
-                stored = new.store.get(DEPLOYMENTS, "default/web")
+                stored = new.store.get(("apps", "deployments"), "default/web")
                 return stored is not None and stored.get_object()["status"].get("availableReplicas") == 5
 
             await eventually(available, "the new leader runs the Deployment")

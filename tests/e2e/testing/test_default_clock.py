@@ -7,8 +7,6 @@ import pytest
 from tests.support import programs
 from tests.support.plugin import Suite
 
-pytest_plugins = ["pytester"]
-
 TESTS = """
 import json
 import os

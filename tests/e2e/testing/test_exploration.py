@@ -16,8 +16,6 @@ import pytest
 from tests.support.plugin import DISABLED_PLUGINS, Suite
 from tests.support.waiting import until
 
-pytest_plugins = ["pytester"]
-
 PRELUDE = """
 import asyncio, http.client, os, pathlib, re, signal, socket, subprocess, threading, time
 import pytest

@@ -7,7 +7,6 @@ import pytest
 from tests.support.plugin import Suite
 
 pytestmark = pytest.mark.slow
-pytest_plugins = ["pytester"]
 
 APP = """
 import contextlib, threading, time, urllib.request

@@ -4,8 +4,6 @@ from __future__ import annotations
 
 from tests.support.plugin import Suite
 
-pytest_plugins = ["pytester"]
-
 GUESSES = """
 import asyncio, subprocess, threading
 import pytest

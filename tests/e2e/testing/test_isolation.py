@@ -13,8 +13,6 @@ from kube32_sim.testing import Kube32
 from tests.support.plugin import Suite
 from tests.support.programs import HELM
 
-pytest_plugins = ["pytester"]
-
 SELECTORS = (
     "KUBERNETES_SERVICE_PORT_HTTPS",
     "KUBERNETES_MASTER",

@@ -9,8 +9,6 @@ import pytest
 from tests.support.plugin import Suite
 from tests.support.programs import DEFAULT_KUBECTL
 
-pytest_plugins = ["pytester"]
-
 COMMANDS = """
 import atexit, json, os, pathlib, shutil, subprocess, yaml
 

@@ -15,7 +15,6 @@ from tests.support.seeds import choose_size
 from tests.support.servers import CLONE
 
 pytestmark = pytest.mark.slow
-pytest_plugins = ["pytester"]
 
 PLANTED = Path(__file__).with_name("planted")
 CONFTEST = """

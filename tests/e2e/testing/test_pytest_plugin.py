@@ -6,8 +6,6 @@ import pytest
 
 from tests.support.plugin import SETTINGS, Suite
 
-pytest_plugins = ["pytester"]
-
 POD = """
 import pytest
 

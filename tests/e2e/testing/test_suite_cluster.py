@@ -6,8 +6,6 @@ import pytest
 
 from tests.support.plugin import Suite
 
-pytest_plugins = ["pytester"]
-
 CONFTEST = """
 import atexit, os, pathlib, yaml
 

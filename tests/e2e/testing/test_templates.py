@@ -9,8 +9,6 @@ import pytest
 from tests.support.plugin import Suite
 from tests.support.servers import CLONE
 
-pytest_plugins = ["pytester"]
-
 EXAMPLE = (CLONE / "examples/templates/test_template.py").read_text()
 MORE_TESTS = """
 import os, pathlib, subprocess

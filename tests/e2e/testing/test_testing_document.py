@@ -13,7 +13,6 @@ from tests.support.servers import CLONE
 
 pytestmark = pytest.mark.slow
 
-pytest_plugins = ["pytester"]
 
 DOCUMENT = Page("docs/how-to/testing.md").text + Page("docs/reference/pytest.md").text
 EXAMPLES = CLONE / "examples/testing"

@@ -7,6 +7,7 @@ from collections.abc import Iterator
 import pytest
 
 from tests.e2e.ui.helpers import open_page
+from tests.e2e.ui.module_proxy import Modules, running_modules
 from tests.support.browser import Browser, start_browser
 from tests.support.fake_api import FakeApi, fake_api
 from tests.support.http import Http
@@ -88,4 +89,10 @@ def manual_timers(browser: Browser) -> Iterator[None]:
 @pytest.fixture
 def fake() -> Iterator[FakeApi]:
     with fake_api() as running:
+        yield running
+
+
+@pytest.fixture(scope="module")
+def modules() -> Iterator[Modules]:
+    with running_modules() as running:
         yield running

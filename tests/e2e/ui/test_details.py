@@ -7,11 +7,11 @@ from urllib.parse import quote, urlencode
 
 from selenium.webdriver import Keys
 
-from tests.e2e.ui.helpers import XSS, advance, open_page, open_tab, wait_for_text
+from tests.e2e.ui.helpers import XSS, advance, open_page, open_tab, set_fault, wait_for_text
 from tests.support.browser import Browser
 from tests.support.fake_api import FakeApi
 from tests.support.http import Http
-from tests.support.objects import pod, pod_template
+from tests.support.objects import deployment, pod, workload
 from tests.support.servers import running_server
 
 PODS = "/api/v1/namespaces/default/pods"
@@ -68,8 +68,7 @@ def test_keyboard_and_history_navigate_details(page: Browser) -> None:
 
 
 def test_workload_shows_rollout_progress_and_its_pods(page: Browser, api: Http) -> None:
-    spec = {"replicas": 2, "selector": {"matchLabels": {"app": "web"}}, "template": pod_template("web")}
-    api.post(DEPLOYMENTS, {"metadata": {"name": "web"}, "spec": spec})
+    api.post(DEPLOYMENTS, deployment("web", 2))
     try:
         wait_for_text(page, "#workloads", "0/2")
         advance(api, "30s")
@@ -86,10 +85,9 @@ def test_workload_shows_rollout_progress_and_its_pods(page: Browser, api: Http) 
 def test_workload_mentions_its_pods_on_unreachable_nodes(browser: Browser, tmp_path: Path) -> None:
     with running_server(tmp_path, "--clock", "virtual") as server:
         api = server.http()
-        spec = {"selector": {"matchLabels": {"app": "agent"}}, "template": pod_template("agent")}
-        api.post("/apis/apps/v1/namespaces/default/daemonsets", {"metadata": {"name": "agent"}, "spec": spec})
+        api.post("/apis/apps/v1/namespaces/default/daemonsets", workload("agent"))
         advance(api, "5s")
-        api("PATCH", "/api/v1/nodes/esp32-node-02", {"metadata": {"annotations": {"sim.kube32.io/fault": "stopped"}}})
+        set_fault(api, "esp32-node-02", "stopped")
         advance(api, "20s")
         open_page(browser, server.url)
         wait_for_text(browser, "#workloads", "Available, but 1 on an unreachable node")

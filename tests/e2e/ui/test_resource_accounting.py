@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Iterator
 from typing import Any
 
 import pytest
@@ -17,7 +16,7 @@ from kube32_sim.scheduler.cache import SchedulerCache
 from kube32_sim.scheduler.kube32.algorithm import Kube32Algorithm
 from kube32_sim.scheduler.kube32.model import KUBE32, compute_pod_request
 from kube32_sim.scheduler.kubernetes.requests import compute_pod_requests
-from tests.e2e.ui.module_proxy import Modules, running_modules
+from tests.e2e.ui.module_proxy import Modules
 
 pytestmark = pytest.mark.slow
 
@@ -26,12 +25,6 @@ RESOURCE_INDEXES = [KUBE32.fitted.index(name) for name in RESOURCES]
 HYPOTHESIS_SETTINGS = settings(
     suppress_health_check=[HealthCheck.function_scoped_fixture, HealthCheck.too_slow], max_examples=150, deadline=None
 )
-
-
-@pytest.fixture(scope="module")
-def modules() -> Iterator[Modules]:
-    with running_modules() as running:
-        yield running
 
 
 numbers = st.from_regex(r"[+-]?(0|[1-9][0-9]{0,5})(\.[0-9]{1,3})?", fullmatch=True)

@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
 from tests.e2e.ui.helpers import node
-from tests.e2e.ui.module_proxy import Modules, running_modules
+from tests.e2e.ui.module_proxy import Modules
 from tests.support.objects import pod
 
 pytestmark = pytest.mark.slow
@@ -18,12 +16,6 @@ JOB_FAILED = {"type": "Failed", "status": "True", "reason": "BackoffLimitExceede
 THREE = {"replicas": 3}
 OUTDATED_DAEMONS = {"desiredNumberScheduled": 500, "currentNumberScheduled": 500, "numberReady": 498}
 PARTITIONED = {"replicas": 3, "updateStrategy": {"rollingUpdate": {"partition": 2}}}
-
-
-@pytest.fixture(scope="module")
-def modules() -> Iterator[Modules]:
-    with running_modules() as running:
-        yield running
 
 
 def counts(current: int, updated: int, available: int) -> JsonObject:

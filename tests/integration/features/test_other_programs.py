@@ -37,7 +37,7 @@ from kube32_sim.cluster.sync.operations import ClusterOperations
 from kube32_sim.features import external_kubelets
 from kube32_sim.testing import Kube32
 from tests.support import kubelet_script
-from tests.support.faults import set_node_fault
+from tests.support.node_health import set_node_fault
 from tests.support.objects import deployment, job, node, pod, pod_template, with_kind
 from tests.support.waiting import NEVER, Stopwatch, eventually
 
@@ -191,7 +191,7 @@ async def test_clock_is_paused_until_a_renewal_which_counts_as_made_at_the_end_o
 
         await renew(cluster, now=cluster.clock.now)
         await advance
-        await set_node_fault(cluster.client, "desk", "stopped")
+        await set_node_fault(cluster, "desk", "stopped")
         await cluster.advance("1h")
         assert failures["desk"] == pytest.approx(paused_at + 3600 + NEVER + 0.25, abs=0.3, rel=0)
 
@@ -303,7 +303,7 @@ async def test_jump_does_not_wait_for_a_node_that_cannot_renew() -> None:
         failures = record_failures(cluster)
         for name in ("stopped", "deleted"):
             await register(cluster, name)
-        await set_node_fault(cluster.client, "stopped", "stopped")
+        await set_node_fault(cluster, "stopped", "stopped")
         advance = asyncio.create_task(cluster.advance("1h"))
         await asyncio.sleep(0)
         await cluster.client.delete(NODES, "", "deleted")
@@ -317,9 +317,9 @@ async def test_jump_after_healing_keeps_the_pods_only_of_a_script_that_reports_b
     async with build_cluster(LONG if renews else 1, profile=profile, nodes=1, lease_interval="500ms") as cluster:
         await register(cluster)
         await cluster.client.create(PODS, "default", pod("p", spec={"nodeName": "desk"}))
-        await set_node_fault(cluster.client, "desk", "partitioned")
+        await set_node_fault(cluster, "desk", "partitioned")
         await cluster.advance("2m")
-        await set_node_fault(cluster.client, "desk", None)
+        await set_node_fault(cluster, "desk", None)
         await cluster.settle()
         # Its real timeout has not passed, but healing a node is not a heartbeat.
         assert (await cluster.client.get(NODES, "", "desk"))["spec"]["taints"]
@@ -356,7 +356,7 @@ async def test_jump_over_short_outages_keeps_the_pods_of_a_script(profile: str, 
     async with build_cluster(LONG, profile=profile, nodes=1) as cluster:
         await register(cluster)
         await cluster.client.create(PODS, "default", pod("p", spec={"nodeName": "desk"}))
-        await set_node_fault(cluster.client, "desk", fault)
+        await set_node_fault(cluster, "desk", fault)
         async with repeat(lambda: report_unless_cut_off(cluster)):
             await cluster.advance("14m30s")
         await cluster.advance(1)
@@ -370,7 +370,7 @@ async def test_flapping_does_not_excuse_a_script_that_has_stopped() -> None:
     async with build_cluster(1) as cluster:
         await register(cluster)
         await cluster.client.create(PODS, "default", pod("p", spec={"nodeName": "desk"}))
-        await set_node_fault(cluster.client, "desk", "flapping")
+        await set_node_fault(cluster, "desk", "flapping")
         await cluster.advance("6m")
         assert (await cluster.client.list(PODS, field_selector="spec.nodeName=desk")).items == []
 
@@ -380,13 +380,13 @@ async def test_jump_after_a_long_fault_waits_for_a_script_that_kept_trying(monke
         script = kubelet_script.Script(cluster.port, LONG)
         await asyncio.to_thread(script.register)
         await cluster.client.create(PODS, "default", pod("p", spec={"nodeName": "desk"}))
-        await set_node_fault(cluster.client, "desk", "partitioned")
+        await set_node_fault(cluster, "desk", "partitioned")
         monotonic = RealClock.monotonic
         monkeypatch.setattr(RealClock, "monotonic", lambda clock: monotonic(clock) + 2 * LONG)
         with pytest.raises(AssertionError, match="partitioned by an injected fault"):
             await asyncio.to_thread(script.renew)
         await cluster.advance("2m")
-        await set_node_fault(cluster.client, "desk", None)
+        await set_node_fault(cluster, "desk", None)
 
         assert cluster.external_kubelets.get_unproven_expiry(REAL_CLOCK.monotonic()) < cluster.clock.now()
         advance = asyncio.create_task(cluster.advance("10m"))

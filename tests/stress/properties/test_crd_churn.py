@@ -14,7 +14,7 @@ import pytest
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.client import NAMESPACES, Resource
+from kube32_sim.client import CLUSTER_ROLES, NAMESPACES, Resource
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.storage.objects import Event
 from tests.support.crds import (
@@ -35,7 +35,6 @@ ADMISSION, RBAC = "admissionregistration.k8s.io", "rbac.authorization.k8s.io"
 KINDS = {"widgets": "Widget", "gadgets": "Gadget", "things": "Thing"}
 POLICIES = [Resource(ADMISSION, "v1", f"{kind}admissionpolicies") for kind in ("validating", "mutating")]
 BINDINGS = [Resource(ADMISSION, "v1", f"{kind}admissionpolicybindings") for kind in ("validating", "mutating")]
-CLUSTER_ROLES = Resource(RBAC, "v1", "clusterroles")
 SCHEMAS = [
     object_schema(spec=ANY_OBJECT_SCHEMA, status=ANY_OBJECT_SCHEMA),
     object_schema(spec=object_schema(a={"type": "integer", "default": 1}, replicas={"type": "integer"})),

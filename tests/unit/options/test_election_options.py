@@ -26,7 +26,7 @@ ETCD = "etcd://127.0.0.1:2379"
 )
 def test_invalid_election_durations_are_rejected(durations: tuple[float, float, float], message: str) -> None:
     names = ("leader_elect_lease_duration", "leader_elect_renew_deadline", "leader_elect_retry_period")
-    with pytest.raises(ValueError, match=message.replace("(", r"\(")):
+    with pytest.raises(ValueError, match=message):
         LeaderElectionOptions(**dict(zip(names, durations, strict=True)))  # type: ignore[arg-type]
 
 
@@ -51,7 +51,5 @@ def test_options_incompatible_with_store_are_rejected(values: dict[str, Any], me
     [("memory", None, False), ("memory", False, False), (ETCD, None, True), (ETCD, True, True), (ETCD, False, False)],
 )
 def test_leader_election_defaults_to_enabled_only_on_etcd(store: str, leader_elect: bool | None, enabled: bool) -> None:
-    assert (
-        ServeOptions(store=store, election=LeaderElectionOptions(leader_elect=leader_elect)).leader_election_enabled
-        is enabled
-    )
+    options = ServeOptions(store=store, election=LeaderElectionOptions(leader_elect=leader_elect))
+    assert options.leader_election_enabled is enabled

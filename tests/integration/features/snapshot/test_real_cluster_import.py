@@ -13,7 +13,7 @@ from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import DEPLOYMENTS, EVENTS, NODES, PODS, SERVICES, Resource
 from tests.integration.features.preview.exports import write_export
-from tests.support.faults import set_node_fault
+from tests.support.node_health import set_node_fault
 from tests.support.objects import MAPS
 from tests.support.snapshots import KIND, load_files
 
@@ -89,7 +89,7 @@ def read_kind_export() -> list[JsonObject]:
 async def test_pods_are_rescheduled_when_imported_node_fails(cluster: Cluster) -> None:
     await load_files(cluster, KIND)
     before = await placements(cluster)
-    await set_node_fault(cluster.client, "kind-worker", "stopped")
+    await set_node_fault(cluster, "kind-worker", "stopped")
     await cluster.advance("325s")
     assert await placements(cluster) == before
     await cluster.advance("15s")
@@ -102,7 +102,7 @@ async def test_pods_are_rescheduled_when_imported_node_fails(cluster: Cluster) -
 
 async def test_not_ready_node_recovers_when_fault_is_cleared(cluster: Cluster) -> None:
     await load_files(cluster, KIND)
-    await set_node_fault(cluster.client, "kind-worker3", None)
+    await set_node_fault(cluster, "kind-worker3", None)
     await cluster.advance("30s")
     node = await cluster.client.get(NODES, "", "kind-worker3")
     assert (await readiness(cluster))["kind-worker3"] == "True"

@@ -16,7 +16,7 @@ from kube32_sim.apis.core.node_state import is_node_ready
 from kube32_sim.client import DEPLOYMENTS, JOBS, NAMESPACES, NODES, PODS, SERVICES, Resource
 from kube32_sim.features.snapshot.files import open_writer
 from tests.support.crds import CRDS, definition_manifest
-from tests.support.faults import set_node_fault
+from tests.support.node_health import set_node_fault
 from tests.support.objects import MAPS, job, namespaced_config_map, service, sized_deployment, sized_pod, with_kind
 from tests.support.snapshots import by_identity, load_files, load_objects, save_all
 from tests.support.stores import check_consistency
@@ -72,7 +72,7 @@ async def test_restored_cluster_resumes_pods_jobs_and_node_failures() -> None:
         job_pod = (await first.client.list(PODS, label_selector="batch.kubernetes.io/job-name=once")).items[0]
         healthy = job_pod["spec"]["nodeName"]
         lost = "esp32-node-01" if healthy == "esp32-node-02" else "esp32-node-02"
-        await set_node_fault(first.client, lost, "stopped")
+        await set_node_fault(first, lost, "stopped")
         await first.advance("20s")
         saved = await save_all(first)
         placements = await pod_nodes(first)

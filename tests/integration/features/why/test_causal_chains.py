@@ -11,7 +11,7 @@ from kube32_sim.client import DAEMONSETS, DEPLOYMENTS, JOBS, NAMESPACES, NODES, 
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.features.why.causal_chain import CausalLink, build_causal_chain
 from kube32_sim.features.why.journal_index import JournalIndex
-from tests.support.faults import set_node_fault
+from tests.support.node_health import set_node_fault
 from tests.support.objects import pod
 from tests.support.scenario import FINISHES, template, workload
 
@@ -62,7 +62,7 @@ async def test_chain_covers_rollout_node_failure_and_rescheduling(cluster: Clust
     await cluster.advance("30s")
     lost = (await list_pods(cluster))[0]
     node_name = lost["spec"]["nodeName"]
-    await set_node_fault(client, node_name, "stopped")
+    await set_node_fault(cluster, node_name, "stopped")
     await cluster.advance("400s")
     moved = await client.get(PODS, "default", lost["metadata"]["name"])
     links = chain_of(cluster, lost)
@@ -273,7 +273,7 @@ async def test_deletion_is_traced_to_node_power_loss() -> None:
         original = await deploy(cluster)
         node_name = original[0]["spec"]["nodeName"]
         for fault in ("stopped", None):
-            await set_node_fault(cluster.client, node_name, fault)
+            await set_node_fault(cluster, node_name, fault)
             await cluster.advance("30s")
         links = chain_of(cluster, original[0])
         assert links[-1].message == f"deleted by the kubelet of {node_name} after the node lost the pod"
