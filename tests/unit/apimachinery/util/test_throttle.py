@@ -38,4 +38,5 @@ async def test_writes_admitted_together_are_all_processed_before_any_responds() 
 
     await asyncio.gather(*map(write, range(6)))
     assert steps[:2] == ["process 0", "respond 0"], "an uncontended write must not wait"
+    assert steps[2:6] == ["process 1", "process 2", "respond 1", "respond 2"]
     assert steps[6:] == ["process 3", "process 4", "process 5", "respond 3", "respond 4", "respond 5"]
