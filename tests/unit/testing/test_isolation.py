@@ -16,6 +16,7 @@ from unittest.mock import Mock, patch
 import pytest
 import uvloop
 
+from kube32_sim.client.kubeconfig import Access
 from kube32_sim.testing.isolation import connections
 from kube32_sim.testing.isolation.connections import ConnectionGuard, IsolationError
 from kube32_sim.testing.isolation.defaults import Defaults, Target
@@ -70,7 +71,11 @@ def test_server_is_refused_under_each_of_its_names(guard: ConnectionGuard, port:
 
 @pytest.mark.parametrize(
     ("field", "url", "port"),
-    [("server", "https://Prod.invalid/k8s", 443), ("proxy-url", "socks5://me:hunter2@prod.invalid", 1080)],
+    [
+        ("server", "https://Prod.invalid/k8s", 443),
+        ("proxy-url", "socks5://me:hunter2@prod.invalid", 1080),
+        ("server", "https://prod.invalid.", 443),
+    ],
 )
 def test_name_is_refused_before_it_is_resolved(guard: ConnectionGuard, field: str, url: str, port: int) -> None:
     protect(guard, url, field)
@@ -109,6 +114,20 @@ def test_other_host_is_allowed_on_a_listed_port(guard: ConnectionGuard, port: in
     protect(guard, f"https://a..invalid:{port}")  # This name fails to resolve without a DNS query.
     socket.create_connection(("127.0.0.1", port)).close()
     assert guard.pop_refusals() == ""
+
+
+def test_other_host_is_refused_on_the_port_of_an_own_cluster(guard: ConnectionGuard, port: int) -> None:
+    protect(guard, f"https://127.0.0.2:{port}")
+    guard.own_ports.add(port)
+    with pytest.raises(IsolationError):
+        socket.socket().connect_ex(("127.0.0.2", port))
+
+
+def test_server_is_foreign_unless_the_plugin_started_it(guard: ConnectionGuard, port: int) -> None:
+    Path("config").write_text(json.dumps({"clusters": [{"cluster": {"server": f"https://localhost:{port}"}}]}))
+    assert guard.has_foreign_servers()
+    guard.own_ports.add(port)
+    assert not guard.has_foreign_servers()
 
 
 def test_unix_socket_is_allowed(guard: ConnectionGuard) -> None:
@@ -166,3 +185,25 @@ def test_library_that_is_still_being_imported_is_configured(defaults: Defaults) 
     with patch("kube32_sim.testing.isolation.defaults.sys.modules", {"kubernetes.client.configuration": module}):
         defaults.enter()
     assert module.Configuration._default.host == connections.NOWHERE
+
+
+def test_library_gets_the_credentials_of_a_cluster_only_while_it_runs(defaults: Defaults, tmp_path: Path) -> None:
+    module = Namespace(Configuration=type("Configuration", (), {"_default": None}))
+    access = Access("https://127.0.0.1:1", token="secret", ca=b"certificate")
+    with patch("kube32_sim.testing.isolation.defaults.sys.modules", {"kubernetes.client.configuration": module}):
+        with defaults.lead_to(Target(tmp_path / "notes", access)):
+            configuration = module.Configuration._default
+        assert module.Configuration._default.api_key == {}
+    assert configuration.host == "https://127.0.0.1:1"
+    assert configuration.api_key == {"authorization": "Bearer secret", "BearerToken": "Bearer secret"}
+    assert Path(configuration.ssl_ca_cert).read_bytes() == b"certificate"
+
+
+@pytest.mark.parametrize(
+    "name",
+    ["KUBERNETES_MASTER", "HELM_KUBEAPISERVER", "K8S_AUTH_HOST", "KUBE_CONFIG_PATH", "KUBE_CONFIG_PATHS", "KUBE_HOST"],
+)
+def test_variable_that_selects_a_cluster_is_removed(defaults: Defaults, name: str) -> None:
+    os.environ[name] = "production"
+    defaults.enter()
+    assert name not in os.environ

@@ -78,6 +78,8 @@ def decide(fault: Fault, without_fault: ObjectRecord, outcome: Outcome) -> Verdi
         (run(pod(("Running", 1), ("Terminating", 7), success_step=8)), Verdict.WRONG_RESULT),
         (run(errors=[LOGGED]), Verdict.WRONG_RESULT),
         (run(disrupted=[DisruptedRequest("pods", is_own=True)]), Verdict.INCONCLUSIVE),
+        (run(KEPT, disrupted=[DisruptedRequest("pods", is_own=True)]), Verdict.INCONCLUSIVE),
+        (run(CLEANED_UP, disrupted=[DisruptedRequest("pods", is_own=True)]), Verdict.SURVIVED),
         (run(CLEANED_UP, errors=[LOGGED_CRASH]), Verdict.SURVIVED),
         (run(CLEANED_UP, errors=[LOGGED_CRASH._replace(is_fatal=True)]), Verdict.CRASH),
     ],
@@ -92,6 +94,7 @@ def test_passed_test_is_judged_by_its_pods_after_an_api_fault(outcome: Outcome, 
         ({"failure": ERROR}, Verdict.GAVE_UP),
         ({"failure": ERROR._replace(kind="crash")}, Verdict.CRASH),
         ({"failure": ERROR._replace(kind="skip")}, Verdict.INCONCLUSIVE),
+        ({"failure": ERROR._replace(kind="skip"), "errors": [LOGGED_CRASH]}, Verdict.INCONCLUSIVE),
         ({"failure": HANG, "simulator_error": "AttributeError"}, Verdict.INCONCLUSIVE),
         ({"failure": HANG}, Verdict.HANG),
         ({"failure": HANG, "disrupted": [*RETRIED, DisruptedRequest("pods", is_own=True)]}, Verdict.INCONCLUSIVE),
@@ -313,6 +316,10 @@ def test_pod_that_only_a_failed_run_creates_is_a_leak() -> None:
     assert judgment.evidence == "pods/p remained; without the fault, none did"
 
 
+def test_running_pod_of_a_killed_program_is_not_abandoned_work() -> None:
+    assert decide(KILLED, KEPT, run(STILL_RUNNING, failure=CHECK)) == Verdict.INCONCLUSIVE
+
+
 def test_pod_that_a_delay_lets_finish_is_not_repeated_work() -> None:
     assert judge(API_FAULT, Baseline([run(KEPT, STILL_RUNNING)]), run(KEPT, KEPT)).verdict == Verdict.SURVIVED
 
@@ -354,6 +361,7 @@ def test_pods_that_only_overlap_more_are_no_duplicates() -> None:
         (["Hang", "Not reached"], True, "Inconclusive"),
         (["Hang", "Leak"], True, None),
         (["Hang", "Leak", "Leak"], True, "Leak"),
+        (["Hang", "Leak", "Hang"], True, "Hang"),
         (["Hang", "Leak", "Crash"], True, "Inconclusive"),
         (["Hang", "Leak", "Survived"], True, "Inconclusive"),
     ],
@@ -368,6 +376,7 @@ def test_finding_needs_two_runs_that_agree(verdicts: list[str], was_cut_short: b
     [
         (run(KEPT), run(KEPT), ""),
         (run(KEPT), run(KEPT, failure=ERROR), "another run failed with TaskError"),
+        (run(KEPT), run(KEPT, failure=HANG._replace(text="")), "another run did not end"),
         (run(KEPT), run(CLEANED_UP), "only in some runs, pods/p remained"),
         (run(CLEANED_UP), run(CLEANED_UP, CLEANED_UP), "two runs started different numbers of pods"),
     ],
