@@ -65,7 +65,8 @@ def test_operator_handles_create_update_and_delete(admin: Kubectl, kubeconfig: P
         assert lamp["metadata"]["finalizers"] == [FINALIZER]
         assert lamp["metadata"]["generation"] == 1, "status writes must not increment the generation"
         (owner,) = deployment["metadata"]["ownerReferences"]
-        assert (owner["uid"], owner["controller"]) == (lamp["metadata"]["uid"], True)
+        assert owner["uid"] == lamp["metadata"]["uid"]
+        assert owner["controller"] is True
         for led in ("on", "off"):
             wait_for(admin, "blinky/lamp", ".status.led", led)
 

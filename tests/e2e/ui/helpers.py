@@ -61,3 +61,8 @@ def node(name: str, revision: int = 1, **fields: Any) -> JsonObject:
     metadata = {"resourceVersion": str(revision), "labels": {"kube32.io/board": "esp32"}}
     body = objects.node(name, metadata=metadata, conditions=[ready], capacity=amounts, allocatable=amounts)
     return {**body, "spec": {}, **fields}
+
+
+def wait_for_texts(browser: Browser, selector: str, expected: list[str]) -> None:
+    texts = f"[...document.querySelectorAll({json.dumps(selector)})].map((e) => e.innerText)"
+    browser.wait(f"{texts}.join('|') === {json.dumps('|'.join(expected))}")

@@ -15,6 +15,7 @@ from tests.support import programs
 from tests.support.browser import Browser
 from tests.support.fake_api import FakeApi
 from tests.support.http import Http
+from tests.support.objects import pod
 
 COLORS = (ui.STATIC_DIR / "colors.css").read_text(encoding="utf-8")
 TEXT_COLORS = ("text", "soft", "accent", "good", "waiting", "bad")
@@ -24,9 +25,7 @@ SHAPE_COLORS = ("edge", "bar", "bar-full", "good", "waiting", "bad", "done", "fo
 
 @pytest.mark.parametrize("theme", ["light", "dark"])
 def test_axe_reports_no_violations(page: Browser, api: Http, theme: str) -> None:
-    oversized = {"name": "c", "image": "i", "resources": {"requests": {"memory": "100Gi"}}}
-    body = {"metadata": {"name": "vast"}, "spec": {"containers": [oversized]}}
-    api.post("/api/v1/namespaces/default/pods", body)
+    api.post("/api/v1/namespaces/default/pods", pod("vast", requests={"memory": "100Gi"}))
     page.emulate(prefers_color_scheme=theme, prefers_reduced_motion="reduce")
     page.wait("document.querySelector('#waiting').innerText.includes('vast')")
     assert find_violations(page) == {}

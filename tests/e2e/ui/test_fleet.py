@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 from collections.abc import Iterator
 from contextlib import closing
 from pathlib import Path
@@ -10,7 +9,15 @@ from pathlib import Path
 import pytest
 from selenium.webdriver import Keys
 
-from tests.e2e.ui.helpers import advance, find_violations, open_page, renew_lease, set_fault, wait_for_text
+from tests.e2e.ui.helpers import (
+    advance,
+    find_violations,
+    open_page,
+    renew_lease,
+    set_fault,
+    wait_for_text,
+    wait_for_texts,
+)
 from tests.support.browser import Browser
 from tests.support.fake_api import FakeApi
 from tests.support.http import Http
@@ -28,11 +35,6 @@ LONG_NAME = "greenhouse-north-wall-temperature-and-humidity-07"
 def item(ref: str) -> str:
     """Return the selector of an object's tile, card or row."""
     return f":is(.tile, .board, .summary):has([data-ref='{ref}'])"
-
-
-def wait_for_texts(browser: Browser, selector: str, expected: list[str]) -> None:
-    texts = f"[...document.querySelectorAll({json.dumps(selector)})].map((e) => e.innerText)"
-    browser.wait(f"{texts}.join('|') === {json.dumps('|'.join(expected))}")
 
 
 @pytest.fixture(scope="module")

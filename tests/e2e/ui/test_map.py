@@ -8,7 +8,7 @@ from dataclasses import dataclass
 import pytest
 from selenium.webdriver import Keys
 
-from tests.e2e.ui.helpers import advance, find_violations, node, open_page, open_tab, wait_for_text
+from tests.e2e.ui.helpers import advance, find_violations, node, open_page, open_tab, set_fault, wait_for_text
 from tests.support.browser import Browser
 from tests.support.fake_api import FakeApi
 from tests.support.objects import pod
@@ -36,8 +36,7 @@ def sized(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFacto
         annotations = {"sim.kube32.io/log": "lamp is on"}
         lamp = pod("lamp", requests={"memory": "200Ki"}, spec={"nodeName": cluster.first}, annotations=annotations)
         api.post("/api/v1/namespaces/default/pods", lamp)
-        fault = {"metadata": {"annotations": {"sim.kube32.io/fault": "stopped"}}}
-        api("PATCH", f"/api/v1/nodes/{cluster.failed}", fault)
+        set_fault(api, cluster.failed, "stopped")
         advance(api, "45s")
         api.close()
         yield cluster

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-import json
 import re
 
 import pytest
 from selenium.webdriver import Keys
 
+from tests.e2e.ui.helpers import advance, set_fault, wait_for_text, wait_for_texts
 from tests.support.browser import Browser
 from tests.support.http import Http
 from tests.support.objects import pod
@@ -46,9 +46,7 @@ def test_bar_and_its_label_both_show_the_used_amount(page: Browser) -> None:
 
 def test_few_cards_fill_the_row_and_show_whole_pod_names(page: Browser, api: Http) -> None:
     for number in range(8):
-        body = pod(f"{'collector-' * 20}{number}", requests={})
-        body["spec"]["nodeName"] = "linux-0"
-        api.post(PODS, body)
+        api.post(PODS, pod(f"{'collector-' * 20}{number}", requests={}, spec={"nodeName": "linux-0"}))
     page.type("#filter", "linux-0")
     page.wait("document.querySelectorAll('.board').length === 1 && document.querySelectorAll('.pod').length === 8")
     page.wait("document.querySelector('#events .about')")
@@ -70,7 +68,7 @@ def test_scheduled_pod_appears_on_card_and_reduces_free_memory(page: Browser, ap
 
 def test_pending_pod_shows_reason(page: Browser, api: Http) -> None:
     api.post(PODS, pod("vast", requests={"memory": "100Gi"}))
-    page.wait("document.querySelector('#waiting').innerText.includes('Insufficient memory')")
+    wait_for_text(page, "#waiting", "Insufficient memory")
     assert page.texts("#waiting strong") == ["default/vast"]
     assert page.text("#waiting-count") == "1"
     api("DELETE", f"{PODS}/vast?gracePeriodSeconds=0")
@@ -124,7 +122,7 @@ def test_clock_reflects_advances_from_page_and_api(page: Browser, api: Http) -> 
     after = api.get(path)["status"]["now"]
     assert after > before
     page.wait(f"document.querySelector('#now').dateTime.startsWith('{after[:19]}')")
-    api.post(f"{path}/advance", {"spec": {"duration": "1h"}})
+    advance(api, "1h")
     moved = api.get(path)["status"]["now"][:19]
     page.wait(f"document.querySelector('#now').dateTime.startsWith('{moved}')")
 
@@ -133,7 +131,7 @@ def test_clock_reflects_advances_from_page_and_api(page: Browser, api: Http) -> 
 def test_invalid_duration_shows_error(page: Browser) -> None:
     page.type("#advance-by", "soon")
     page.press(Keys.ENTER)
-    page.wait("document.querySelector('#problems').innerText.includes('soon')")
+    wait_for_text(page, "#problems", "soon")
 
 
 def test_filter_matches_names_labels_and_pods(page: Browser, api: Http) -> None:
@@ -146,17 +144,14 @@ def test_filter_matches_names_labels_and_pods(page: Browser, api: Http) -> None:
         ("nothing like this", []),
     ]:
         page.type("#filter", query)
-        page.wait(f"JSON.stringify([...document.querySelectorAll('#boards h3')].map((e) => e.innerText)) === "
-                  f"{json.dumps(json.dumps(expected, separators=(',', ':')))}", query)  # fmt: skip
+        wait_for_texts(page, "#boards h3", expected)
     assert page.text("#no-boards") == "No nodes match the filter."
     assert page.text("#shown") == "0 of 4 nodes"
 
 
 def test_long_pod_list_is_collapsed(page: Browser, api: Http) -> None:
     for number in range(8):
-        body = pod(f"many-{number}", requests={})
-        body["spec"]["nodeName"] = "linux-0"
-        api.post(PODS, body)
+        api.post(PODS, pod(f"many-{number}", requests={}, spec={"nodeName": "linux-0"}))
     page.wait(f"{card('linux-0')}.innerText.includes('Show 2 more')")
     assert page.run(f"return {card('linux-0')}.querySelectorAll('.pods li').length") == 6
     page.run(f"{card('linux-0')}.querySelector('.quiet').click()")
@@ -169,15 +164,15 @@ def test_heartbeats_do_not_redraw_cards(page: Browser, api: Http) -> None:
             .observe(document.querySelector("#boards"), { subtree: true, childList: true, characterData: true,
                                                           attributes: true });""")
     before = api.get(NODE)["metadata"]["resourceVersion"]
-    api.post("/apis/sim.kube32.io/v1alpha1/clocks/cluster/advance", {"spec": {"duration": "30s"}})
+    advance(api, "30s")
     assert api.get(NODE)["metadata"]["resourceVersion"] != before
-    api("PATCH", NODE, {"metadata": {"annotations": {"sim.kube32.io/fault": "partitioned"}}})
+    set_fault(api, "esp32-s3-0", "partitioned")
     page.wait(f"{card('esp32-s3-0')}.innerText.includes('Disconnected')")
     others = f"[...document.querySelectorAll('.board')].filter((board) => board !== {card('esp32-s3-0')})"
     assert not page.run(f"return {others}.some((board) => window.seen.some((target) => board.contains(target)))")
     assert not page.run("return window.seen.includes(document.querySelector('#boards'))")
-    api("PATCH", NODE, {"metadata": {"annotations": {"sim.kube32.io/fault": None}}})
-    api.post("/apis/sim.kube32.io/v1alpha1/clocks/cluster/advance", {"spec": {"duration": "30s"}})
+    set_fault(api, "esp32-s3-0", None)
+    advance(api, "30s")
 
 
 MANIFESTS = """\
@@ -207,7 +202,7 @@ def test_preview_shows_plugin_scores_that_add_up(page: Browser) -> None:
     page.run("document.querySelector('#manifest').value = arguments[0]", MANIFESTS)
     page.run("document.querySelector('#profile').value = 'kubernetes'")
     page.click("#preview-form button")
-    page.wait("document.querySelector('#preview-status').innerText.includes('can be scheduled')")
+    wait_for_text(page, "#preview-status", "can be scheduled")
     page.click("#placements [data-placed=true] summary")
     opened = "#placements [data-placed=true][open]"
     assert {"Node Resources Fit", "Pod Topology Spread"} <= set(page.texts(f"{opened} thead th"))
@@ -219,7 +214,7 @@ def test_preview_shows_plugin_scores_that_add_up(page: Browser) -> None:
 def test_preview_shows_placements_and_yaml_errors(page: Browser) -> None:
     page.run("document.querySelector('#manifest').value = arguments[0]", MANIFESTS)
     page.click("#preview-form button")
-    page.wait("document.querySelector('#preview-status').innerText.includes('can be scheduled')")
+    wait_for_text(page, "#preview-status", "can be scheduled")
     assert page.text("#preview-status") == "2 of 3 pods can be scheduled. Nothing was created."
     titles = page.texts("#placements summary strong")
     assert sorted(re.sub(r" → .*", "", title) for title in titles) == ["vast: unschedulable", "web-0", "web-1"]

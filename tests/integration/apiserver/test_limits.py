@@ -1,4 +1,4 @@
-"""Test the validation and flags of `Limits`."""
+"""Test the flags of `Limits`."""
 
 from __future__ import annotations
 

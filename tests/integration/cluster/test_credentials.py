@@ -1,4 +1,4 @@
-"""Test that credentials survive a restart, and do not work in a copy, a loaded snapshot or another cluster."""
+"""Test a cluster's credentials: they survive a restart, and do not work in a copy, a snapshot or another cluster."""
 
 from __future__ import annotations
 

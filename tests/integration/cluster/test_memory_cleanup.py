@@ -1,4 +1,4 @@
-"""Test that cancelled timers, removed resource types and old events are released."""
+"""Test that removed resource types and old events are released."""
 
 from __future__ import annotations
 

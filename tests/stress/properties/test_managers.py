@@ -151,7 +151,8 @@ def test_apply_is_idempotent(api: Http, history: list[Apply | Update], step: App
         else:
             apply(api, name, earlier)
     status, once = apply(api, name, step)
-    assert (status, step.config.items() <= once["data"].items()) == (200, True)
+    assert status == 200
+    assert step.config.items() <= once["data"].items()
     assert apply(api, name, step._replace(force=False)) == (200, once)
 
 
