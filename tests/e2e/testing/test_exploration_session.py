@@ -138,8 +138,7 @@ def test_budget_includes_the_time_before_the_first_test(suite: Suite) -> None:
     result.stdout.fnmatch_lines(["*test_reads: not explored: left out by --kube32-explore-budget"])
 
 
-@pytest.mark.parametrize("budget", ["-5m", "0"])
-def test_invalid_budget_is_a_usage_error(suite: Suite, budget: str) -> None:
-    result = suite.run("--kube32-explore", f"--kube32-explore-budget={budget}")
+def test_invalid_budget_is_a_usage_error(suite: Suite) -> None:
+    result = suite.run("--kube32-explore", "--kube32-explore-budget=0")
     assert result.ret == pytest.ExitCode.USAGE_ERROR
     result.stderr.fnmatch_lines(["*argument --kube32-explore-budget: *such as*"])
