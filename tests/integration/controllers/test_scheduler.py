@@ -11,12 +11,14 @@ from kube32_controllers.common.scheduler import (
 from kube32_controllers.common.util.pod_conditions import with_condition
 
 from kube32_sim.client import EVENTS, PODS
-from kube32_sim.client.runtime.controller import Create, Emit, Patch, Update
+from kube32_sim.client.runtime.controller import Create, Emit, Patch, ReconcileResult, Update
 from kube32_sim.scheduler.cache import get_scheduled_condition
 from kube32_sim.scheduler.kube32.algorithm import Kube32Algorithm
+from kube32_sim.scheduler.kubernetes.algorithm import KubernetesAlgorithm
 from tests.support import objects
 from tests.support.rules.scheduling import NODE_RESOURCES, add_node
 from tests.support.scheduling_objects import defaulted_pod, stored_node
+from tests.support.workload_objects import FakeLister
 
 NOW = "2026-01-01T00:00:10Z"
 TOO_BIG = "0/1 nodes are available: 1 Insufficient memory."
@@ -72,6 +74,14 @@ def test_bound_pod_skips_scheduling(scheduler):
 )
 def test_fit_check_gives_the_reason_of_one_node(scheduler, memory, node, reason):
     assert scheduler.check_fit(defaulted_pod("p", {"memory": memory}), node) == reason
+
+
+def test_pod_that_waits_for_its_resource_claim_is_neither_reported_nor_retried():
+    scheduler = Scheduler(KubernetesAlgorithm())
+    scheduler.cache.put_node(objects.node("a"), 1)
+    obj = defaulted_pod("p", resourceClaims=[{"name": "gpu", "resourceClaimName": "missing"}])
+    scheduler.cache.put_pod(obj, 2)
+    assert scheduler.reconcile("default/p", FakeLister({PODS: [obj]}), 0.0) == ReconcileResult()
 
 
 def test_condition_keeps_transition_time_until_status_changes():

@@ -13,6 +13,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.client import NODES, PODS, PRIORITY_CLASSES
 from kube32_sim.kestrel import selection
+from kube32_sim.scheduler.kestrel.algorithm import KestrelAlgorithm
 from tests.integration.scheduler.harness import (
     HOSTNAME,
     PRIORITIES,
@@ -282,6 +283,20 @@ async def test_node_with_uncountable_pod_accepts_no_new_pods(harness: SchedulerH
     await harness.force_delete("odd")
     await harness.cluster.advance("2s")
     assert await harness.node_of("p") == "n1"
+
+
+@pytest.mark.parametrize(
+    ("cpu", "spec", "reason"),
+    [
+        ("many", {}, "node(s) had a field that Kestrel cannot parse (status.allocatable[cpu])"),
+        ("1", affinity_spec(ZONE, app="x"), f"node n has no {ZONE} label, which the pod's affinity terms require"),
+    ],
+)
+def test_explanation_names_what_kestrel_cannot_evaluate(cpu: str, spec: JsonObject, reason: str) -> None:
+    algorithm = KestrelAlgorithm()
+    algorithm.cache.put_node(objects.node("n", allocatable={"cpu": cpu}), 1)
+    pod = algorithm.cache.read_pod(objects.stored_pod("p", spec=spec))
+    assert algorithm.explain(pod, algorithm.cache.table.nodes.values()) == {"n": reason}
 
 
 async def test_running_pods_are_not_counted_twice_on_boards() -> None:

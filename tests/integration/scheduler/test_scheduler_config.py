@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import re
 from pathlib import Path
 
@@ -11,6 +12,8 @@ import yaml
 from kube32_sim import Cluster
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.options import OptionError, ServeOptions
+from kube32_sim.options.values import ConfigDocument
+from kube32_sim.scheduler.algorithms import create_algorithm
 from kube32_sim.scheduler.kubernetes.config import parse_scheduler_config
 from tests.integration.scheduler.harness import (
     SchedulerHarness,
@@ -140,3 +143,11 @@ def test_settings_without_effect_are_named_in_warnings() -> None:
         "profiles[0].plugins: pods with scheduling gates wait although SchedulingGates is disabled",
         "profiles[0].pluginConfig[0].args.filterTimeout of DynamicResources has no effect",
     )
+
+
+def test_warnings_are_logged_with_the_file_name(caplog: pytest.LogCaptureFixture) -> None:
+    config = build_scheduler_config(percentageOfNodesToScore=5)
+    create_algorithm("kubernetes", ConfigDocument(source="a.yaml", json=json.dumps(config)))
+    assert caplog.messages == [
+        "--scheduler-config a.yaml: percentageOfNodesToScore has no effect: all nodes are scored"
+    ]

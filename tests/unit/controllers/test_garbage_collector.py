@@ -4,6 +4,7 @@ import pytest
 from kube32_controllers.common.garbage_collector import PRUNE_THRESHOLD, GarbageCollector
 from kube32_controllers.common.util.pod_control import BURST
 
+from kube32_sim.apimachinery import resources
 from kube32_sim.apimachinery.patch.merge import apply_merge_patch
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.util.clock import VirtualClock
@@ -241,6 +242,17 @@ async def test_computed_objects_are_skipped(harness):
     await harness.add("s", owner("gone", kind="Service"), group_resource=("discovery.k8s.io", "endpointslices"))
     assert harness.pop_keys() == []
     assert harness.reconcile("uid-s") == ()
+
+
+@pytest.mark.parametrize(("finalizer", "written"), [("orphan", ["d"]), ("foregroundDeletion", ["d", "o"])])
+async def test_dependent_whose_kind_is_forgotten_is_skipped(harness, monkeypatch, finalizer, written):
+    monkeypatch.setattr(resources, "MAX_REMOVED_TYPES", 0)
+    harness.table.add(WIDGET_TYPE)
+    await harness.add("o", finalizers=[finalizer], **DELETING)
+    await harness.add("widget", owner("o", block=True), group_resource=WIDGETS)
+    await harness.add("d", owner("o"))
+    harness.table.remove(WIDGET_TYPE)
+    assert [action.name for action in harness.reconcile("uid-o")] == written
 
 
 async def test_first_sweep_finds_existing_dangling_objects(harness):

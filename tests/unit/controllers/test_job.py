@@ -9,7 +9,7 @@ from kube32_sim.apimachinery.util.clock import format_rfc3339
 from kube32_sim.apis.batch.indexes import format_indexes, parse_indexes, to_index_set
 from kube32_sim.client import JOBS, PODS
 from kube32_sim.client.runtime.controller import Create, Delete, Emit, Patch
-from tests.support.objects import with_metadata
+from tests.support.objects import container, with_metadata
 from tests.support.workload_objects import NOW, FakeLister, actions_of, template
 from tests.unit.controllers.job_helpers import conditions, job_pod, make_job, merge, step
 
@@ -243,6 +243,13 @@ def test_indexed_pods_get_index_in_name_metadata_and_env():
     ]
 
 
+def test_indexed_pod_keeps_its_own_index_variable():
+    env = {"name": "JOB_COMPLETION_INDEX", "value": "mine"}
+    job = make_job(completionMode="Indexed", template=template(containers=[container(env=[env])]))
+    (create,) = actions_of(step(job, []), Create)
+    assert create.obj["spec"]["containers"][0]["env"] == [env]
+
+
 def test_long_job_name_is_shortened_to_keep_the_index():
     job = with_metadata(make_job(completionMode="Indexed"), name="x" * 60)
     (create,) = actions_of(step(job, []), Create)
@@ -294,3 +301,6 @@ def test_orphaned_pod_loses_tracking_finalizer():
     (key,) = controller.map_to_keys(PODS, pod, lister)
     (release,) = controller.reconcile(key, lister, NOW).actions
     assert release.patch["metadata"]["finalizers"] is None
+    merge(pod, release.patch)
+    assert controller.reconcile(key, lister, NOW).actions == ()
+    assert controller.reconcile(key, FakeLister({}), NOW).actions == ()

@@ -49,6 +49,7 @@ def test_per_index_limit_gives_per_index_backoff():
     job = make_job(completionMode="Indexed", completions=3, parallelism=3, backoffLimit=99, backoffLimitPerIndex=9)
     pods = [finished_pod(job, "Failed", 0, index=1), finished_pod(job, "Failed", 10, index=2)]
     assert compute_backoff_deadlines(job, pods, NOW) == {1: NOW + 10}
+    assert compute_backoff_deadlines(job, [finished_pod(job, "Failed", 0, index=None)], NOW) == {}
     result = step(job, pods)
     assert sorted(create.obj["metadata"]["generateName"] for create in actions_of(result, Create)) == [
         "sum-0-",

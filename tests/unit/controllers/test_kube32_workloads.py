@@ -64,7 +64,7 @@ def outdated_daemon_pod(node):
 
 @pytest.mark.parametrize(
     ("max_unavailable", "nodes_with_pods", "replaced"),
-    [("50%", "abcde", 3), (0, "abcde", 1), (2, "abcd", 1), (1, "abc", 0)],
+    [("50%", "abcde", 3), (0, "abcde", 1), (2, "abcd", 1), ("2", "abcde", 2), (1, "abc", 0)],
 )
 def test_daemonset_replaces_ready_pods_within_the_rest_of_max_unavailable(max_unavailable, nodes_with_pods, replaced):
     pods = list(map(outdated_daemon_pod, nodes_with_pods))

@@ -340,6 +340,14 @@ def test_renewal_from_before_startup_is_trusted_only_within_the_nodes_lifetime(r
     assert controller.get_last_renewal_time(stored_node("n", creationTimestamp=format_rfc3339(EPOCH))) == expected
 
 
+def test_heartbeat_of_lease_in_another_namespace_is_not_a_renewal():
+    controller = NodeLifecycleController(lambda: NOW)
+    lease = Mock(namespace="default", get_object=lambda: {"spec": {"renewTime": format_rfc3339_micro(NOW)}})
+    lease.name = "n"
+    assert not controller.handle_heartbeat(Mock(stored=lease))
+    assert controller.get_last_renewal_time(stored_node("n")) is None
+
+
 def test_node_gets_a_full_lease_duration_after_a_store_outage():
     controller = NodeLifecycleController(lambda: NOW, NodeTimeouts(get_last_outage_time=lambda: NOW + 50))
     assert controller.reconcile("n", FakeLister({NODES: [stored_node("n")]}), NOW + 60) == ReconcileResult((), NOW + 65)

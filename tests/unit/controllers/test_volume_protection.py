@@ -4,6 +4,7 @@ import pytest
 from kube32_controllers.common.volume_protection import (
     AttributesClassProtectionController,
     ClaimProtectionController,
+    PodsByClaim,
     VolumeProtectionController,
 )
 
@@ -70,6 +71,14 @@ def test_late_event_for_replaced_pod_does_not_release_its_claim():
         assert controller.reconcile("default/disk", lister, NOW).actions == ()
 
 
+@pytest.mark.parametrize("pods", [[], [pod_with_volumes([])]], ids=["deleted", "replaced"])
+def test_index_omits_former_user_of_claim_before_its_event_arrives(pods):
+    index = PodsByClaim()
+    user = pod_with_volumes(MOUNTED)
+    index.observe(user, FakeLister({PODS: [user]}))
+    assert list(index.iter_pods("default", "disk", FakeLister({PODS: pods}))) == []
+
+
 def test_pod_deletion_enqueues_its_claims():
     controller = ClaimProtectionController()
     existing = pod_with_volumes(MOUNTED)
@@ -104,6 +113,14 @@ def test_attributes_class_keeps_finalizer_while_referenced():
     del lister.objects[CLAIMS]
     released = release_actions(VOLUME_ATTRIBUTES_CLASSES, attributes_class)
     assert controller.reconcile("fast", lister, NOW).actions == released
+
+
+@pytest.mark.parametrize("name", ["fast", "missing"])
+def test_attributes_class_that_is_not_terminating_is_left_alone(name):
+    lister = FakeLister(
+        {VOLUME_ATTRIBUTES_CLASSES: [protected("fast", "kubernetes.io/vac-protection", deleting=False)]}
+    )
+    assert AttributesClassProtectionController().reconcile(name, lister, NOW).actions == ()
 
 
 @pytest.mark.parametrize(("grace_period", "is_released"), [(30, False), (0, True)])
