@@ -137,8 +137,9 @@ class PodGarbageCollector(Controller):
         finished = [(namespace, name) for namespace, name in self._finished if lister.exists(PODS, namespace, name)]
         excess = max(0, len(finished) - self._terminated_threshold)
         for namespace, name in nsmallest(excess, finished, key=self._finished.__getitem__):
-            if pod := lister.get(PODS, namespace, name):
-                yield pod
+            pod = lister.get(PODS, namespace, name)
+            assert pod is not None
+            yield pod
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
         kind, _, rest = key.partition("/")

@@ -123,13 +123,11 @@ def reconcile_volume(volume: JsonObject | None) -> ReconcileResult:
     return ReconcileResult() if used else _plan_finalizer_removal(VOLUMES, volume)
 
 
-def reconcile_attributes_class(volume_class: JsonObject | None, users: Iterable[JsonObject]) -> ReconcileResult:
+def reconcile_attributes_class(volume_class: JsonObject, users: Iterable[JsonObject]) -> ReconcileResult:
     """Return a result that removes the protection finalizer of a terminating, unused VolumeAttributesClass.
 
     `users` holds the claims and volumes that may refer to the class.
     """
-    if volume_class is None or not _is_deletion_candidate(VOLUME_ATTRIBUTES_CLASSES, volume_class):
-        return ReconcileResult()
     name = volume_class["metadata"]["name"]
     used = any(name in list_attributes_class_names(user) for user in users)
     return ReconcileResult() if used else _plan_finalizer_removal(VOLUME_ATTRIBUTES_CLASSES, volume_class)
@@ -183,6 +181,6 @@ class AttributesClassProtectionController(Controller):
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
         volume_class = lister.get(VOLUME_ATTRIBUTES_CLASSES, "", key)
-        if not _is_deletion_candidate(VOLUME_ATTRIBUTES_CLASSES, volume_class):
+        if volume_class is None or not _is_deletion_candidate(VOLUME_ATTRIBUTES_CLASSES, volume_class):
             return _plan_finalizer_restoration(VOLUME_ATTRIBUTES_CLASSES, volume_class)
         return reconcile_attributes_class(volume_class, (*lister.list(CLAIMS), *lister.list(VOLUMES)))
