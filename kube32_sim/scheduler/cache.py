@@ -277,7 +277,8 @@ class SchedulerCache:
                 info.revision = stored.revision
                 if stored.key in self._outdated:
                     self._rebuild_node_entry(info)
-        elif kind := self.model.related_kinds.get(stored.group_resource):
+        else:
+            kind = self.model.related_kinds[stored.group_resource]
             namespace, _, name = stored.key.rpartition("/")
             self._set_object(kind, namespace, name, None if event.type == "DELETED" else stored.get_object())
 

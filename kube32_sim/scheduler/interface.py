@@ -104,10 +104,6 @@ class SchedulingAlgorithm(ABC):
         """Return a node and the pods to evict from it so that an unschedulable pod fits, or None."""
         return None
 
-    def compute_plugin_scores(self, spec: PodSpec) -> dict[str, dict[str, int]]:
-        """Return the weighted scores by plugin name and feasible node, or `{}` if there is only one score."""
-        return {}
-
     def count_rejections(self, spec: PodSpec) -> Counter[str]:
         """Count the rejected nodes by reason."""
         return Counter(self.run_filters(spec, self.cache.table.nodes.values()).values())

@@ -64,13 +64,13 @@ def put_objects(algorithm: SchedulingAlgorithm, objects: Iterable[JsonObject]) -
             algorithm.cache.put_object(obj["kind"], obj)
 
 
-def build_algorithm(objects: Iterable[JsonObject], config: SchedulerConfig = DEFAULT_CONFIG) -> SchedulingAlgorithm:
+def build_algorithm(objects: Iterable[JsonObject], config: SchedulerConfig = DEFAULT_CONFIG) -> KubernetesAlgorithm:
     algorithm = KubernetesAlgorithm(config)
     put_objects(algorithm, objects)
     return algorithm
 
 
-def simulate(algorithm: SchedulingAlgorithm, pod: JsonObject) -> JsonObject:
+def simulate(algorithm: KubernetesAlgorithm, pod: JsonObject) -> JsonObject:
     """Return the simulator's result for a new pod."""
     info = algorithm.cache.read_pod(pod)
     spec, decision = info.requirements.spec, algorithm.schedule(info)

@@ -20,6 +20,7 @@ from kube32_sim.kestrel.models import Node, PodSpec, Request
 from kube32_sim.scheduler.cache import ResourceModel, needs_scheduling
 from kube32_sim.scheduler.interface import SchedulingAlgorithm
 from kube32_sim.scheduler.kestrel.translation.resources import NANOS_PER_UNIT
+from kube32_sim.scheduler.kubernetes.algorithm import KubernetesAlgorithm
 from kube32_sim.scheduler.policy_algorithm import PolicyAlgorithm
 
 
@@ -95,6 +96,8 @@ class NodeEvaluator:
 
 class PluginEvaluator(NodeEvaluator):
     """A `NodeEvaluator` for the kubernetes profile that also reports each scheduler plugin's score."""
+
+    _algorithm: KubernetesAlgorithm
 
     def evaluate(self, spec: PodSpec, selected: str = "", limit: int = 0) -> tuple[NodeResult, ...]:
         nodes = self._algorithm.cache.table.nodes
