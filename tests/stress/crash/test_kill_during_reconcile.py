@@ -210,12 +210,15 @@ async def crash_repeatedly(directory: Path, rounds: int) -> DesiredState:
             await run_round(server.url, server.pid, desired, f"round {number}")
     with running_server(directory, *options) as server:
         await assert_converges(server.url, desired)
-    assert_store_consistent(directory / "store")
+    store = SqliteStore(directory / "store", build_builtin_table(), RealClock())
+    try:
+        assert_store_consistent(store)
+    finally:
+        await store.close()
     return desired
 
 
-def assert_store_consistent(path: Path) -> None:
-    store = SqliteStore(path, build_builtin_table(), RealClock())
+def assert_store_consistent(store: SqliteStore) -> None:
     check_consistency(store)
     addresses = Counter(item.get_object()["spec"]["clusterIP"] for item in store.list(("", "services")))
     assert max(addresses.values()) == 1
