@@ -164,15 +164,14 @@ class GarbageCollector(SweepingController):
     def _plan_orphaning(self, stored: StoredObject, resource_type: ResourceType) -> Iterator[Action]:
         """Yield patches that remove the object from its dependents' owner references.
 
-        If the object has no dependents left, yield a patch that removes its orphan finalizer instead.
+        If there is no dependent left to patch, yield a patch that removes its orphan finalizer instead.
         """
-        dependents = list(self._store.list_by_owner(stored.uid))
-        for dependent in dependents:
-            dependent_type = self._find_resource_type(dependent)
-            if dependent_type is not None:
-                yield _build_remove_owners_patch(dependent, dependent_type, {stored.uid})
-        if not dependents:
-            yield _build_remove_finalizer_patch(stored, resource_type, ORPHAN)
+        patches = [
+            _build_remove_owners_patch(dependent, dependent_type, {stored.uid})
+            for dependent in self._store.list_by_owner(stored.uid)
+            if (dependent_type := self._find_resource_type(dependent)) is not None
+        ]
+        yield from patches or [_build_remove_finalizer_patch(stored, resource_type, ORPHAN)]
 
     def _plan_foreground_deletion(self, stored: StoredObject, resource_type: ResourceType) -> Iterator[Action]:
         blocking = False

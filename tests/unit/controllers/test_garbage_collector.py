@@ -244,6 +244,13 @@ async def test_computed_objects_are_skipped(harness):
     assert harness.reconcile("uid-s") == ()
 
 
+@pytest.mark.parametrize("finalizer", ["orphan", "foregroundDeletion"])
+async def test_computed_dependent_does_not_hold_up_a_deletion(harness, finalizer):
+    await harness.add("o", finalizers=[finalizer], **DELETING)
+    await harness.add("s", owner("o", block=True), group_resource=("discovery.k8s.io", "endpointslices"))
+    assert [action.name for action in harness.reconcile("uid-o")] == ["o"]
+
+
 @pytest.mark.parametrize(("finalizer", "written"), [("orphan", ["d"]), ("foregroundDeletion", ["d", "o"])])
 async def test_dependent_whose_kind_is_forgotten_is_skipped(harness, monkeypatch, finalizer, written):
     monkeypatch.setattr(resources, "MAX_REMOVED_TYPES", 0)
