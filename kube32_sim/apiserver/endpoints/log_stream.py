@@ -131,7 +131,7 @@ class _LogWebSocket(websockets.OutputWebSocket):
         self._base64 = protocol == BASE64_PROTOCOL
         self._greeted = False
 
-    async def write(self, data: bytes | bytearray | memoryview[Any]) -> None:
+    async def write(self, data: Any) -> None:
         pieces = websockets.split_data(bytes(data))
         if not self._greeted:  # As in upstream, an empty message shows that the connection is established.
             self._greeted = True

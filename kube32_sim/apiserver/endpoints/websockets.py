@@ -95,7 +95,7 @@ class OutputWebSocket(WebSocket):
             self._input_task = asyncio.create_task(self._discard_input())
         return writer
 
-    async def write(self, data: bytes | bytearray | memoryview[Any]) -> None:
+    async def write(self, data: Any) -> None:  # aiohttp's type for a buffer depends on the version of Python.
         """Send messages that `encode_websocket_message` has framed."""
         await self._output.write(data)
 
