@@ -15,6 +15,9 @@ from tests.support.servers import CLONE
 SETTINGS = "[pytest]\nasyncio_default_fixture_loop_scope = function\n"
 _UNUSED_PLUGINS = ("schemathesis", "cacheprovider", "hypothesispytest", "pytest-kind", "pytest-kubernetes")
 DISABLED_PLUGINS = tuple(f"-pno:{name}" for name in _UNUSED_PLUGINS)
+_OWN_PLUGINS = ["rare_collections"]
+if "COVERAGE_PROCESS_CONFIG" in os.environ:
+    _OWN_PLUGINS.append("exploration_coverage")
 
 
 def install_entry_points(directory: Path) -> Path:
@@ -36,7 +39,8 @@ class Suite:
         self.home = pytester.path
         self._pytester = pytester
         folders = (CLONE, CLONE / "controllers", install_entry_points(entry))
-        shutil.copy(Path(__file__).with_name("rare_collections.py"), entry)
+        for name in _OWN_PLUGINS:
+            shutil.copy(Path(__file__).with_name(f"{name}.py"), entry)
         monkeypatch.setenv("PYTHONPATH", os.pathsep.join(map(str, folders)), prepend=os.pathsep)
         monkeypatch.setenv("PATH", str(Path(DEFAULT_KUBECTL.path()).parent), prepend=os.pathsep)
         for name in ("KUBECONFIG", "KUBECACHEDIR", "PYTEST_ADDOPTS"):
@@ -50,4 +54,4 @@ class Suite:
         self._pytester.makepyfile(**files)
 
     def run(self, *options: str) -> pytest.RunResult:
-        return self._pytester.runpytest_subprocess("-prare_collections", *DISABLED_PLUGINS, *options)
+        return self._pytester.runpytest_subprocess(*(f"-p{name}" for name in _OWN_PLUGINS), *DISABLED_PLUGINS, *options)

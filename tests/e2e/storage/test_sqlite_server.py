@@ -72,7 +72,8 @@ def renewals(http: Any) -> dict[str, str]:
 
 
 @pytest.mark.slow
-def test_startup_fails_cleanly_on_full_disk(tmp_path: Path) -> None:
+def test_startup_fails_cleanly_on_full_disk(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.delenv("COVERAGE_PROCESS_CONFIG", raising=False)  # coverage.py could not write its file either.
     path, log = tmp_path / "store", tmp_path / "log"
     with killable_server(tmp_path, "--store", f"sqlite:{path}") as server, closing(server.http()) as http:
         http.post(MAPS, config_map("before", room=""))
