@@ -247,8 +247,6 @@ def validate_match_resources(match: JsonObject | None, path: str) -> list[FieldE
         return []
     errors = validate_pointer_enum(match.get("matchPolicy"), _MATCH_POLICIES, f"{path}.matchPolicy")
     for field in ("namespaceSelector", "objectSelector"):
-        if match.get(field) is None:
-            errors.append(required(f"{path}.{field}"))
         errors += validate_label_selector(match.get(field), f"{path}.{field}")
     for field in ("resourceRules", "excludeResourceRules"):
         for index, rule in enumerate(match.get(field) or ()):

@@ -135,9 +135,7 @@ def validate_replication_controller(spec: JsonObject) -> list[FieldError]:
     selector = spec.get("selector")
     if not selector:
         errors.append(required("spec.selector"))
-    errors += (
-        [required("spec.replicas")] if spec.get("replicas") is None else validate_non_negative(spec, "spec", "replicas")
-    )
+    errors += validate_non_negative(spec, "spec", "replicas")
     template = spec.get("template")
     path = "spec.template"
     if template is None:
@@ -169,9 +167,7 @@ def _validate_daemon_set_strategy(strategy: JsonObject) -> list[FieldError]:
         formatted = _format_strategy(strategy)
         return [not_supported(path, formatted, ("RollingUpdate", "OnDelete"))]
     path += ".rollingUpdate"
-    rolling = strategy.get("rollingUpdate")
-    if rolling is None:
-        return [required(path)]
+    rolling = strategy["rollingUpdate"]
     unavailable = rolling.get("maxUnavailable", 0)
     surge = rolling.get("maxSurge", 0)
     errors = validate_int_or_percent(unavailable, f"{path}.maxUnavailable")
@@ -227,20 +223,16 @@ _RETENTION_POLICIES = ("Retain", "Delete")
 
 def _validate_stateful_set_policies(spec: JsonObject) -> list[FieldError]:
     errors: list[FieldError] = []
-    management = spec.get("podManagementPolicy", "")
-    if not management:
-        errors.append(required("spec.podManagementPolicy"))
-    elif management not in ("OrderedReady", "Parallel"):
+    management = spec["podManagementPolicy"]
+    if management not in ("OrderedReady", "Parallel"):
         reason = "must be 'OrderedReady' or 'Parallel'"
         errors.append(invalid_value("spec.podManagementPolicy", management, reason))
     errors += _validate_stateful_set_strategy(spec.get("updateStrategy") or {})
-    retention = spec.get("persistentVolumeClaimRetentionPolicy")
-    if retention is not None:
-        for field in ("whenDeleted", "whenScaled"):
-            path = "spec.persistentVolumeClaimRetentionPolicy"
-            value = retention.get(field, "")
-            if value not in _RETENTION_POLICIES:
-                errors.append(not_supported(f"{path}.{field}", value, _RETENTION_POLICIES))
+    for field in ("whenDeleted", "whenScaled"):
+        path = "spec.persistentVolumeClaimRetentionPolicy"
+        value = spec["persistentVolumeClaimRetentionPolicy"][field]
+        if value not in _RETENTION_POLICIES:
+            errors.append(not_supported(f"{path}.{field}", value, _RETENTION_POLICIES))
     return errors
 
 
@@ -251,8 +243,6 @@ def _validate_stateful_set_strategy(strategy: JsonObject) -> list[FieldError]:
     formatted = None
     if rolling is not None:
         formatted = {"Partition": rolling.get("partition", 0), "MaxUnavailable": rolling.get("maxUnavailable")}
-    if not kind:
-        return [required(path)]
     if kind == "OnDelete":
         reason = "only allowed for updateStrategy 'RollingUpdate'"
         return [] if rolling is None else [invalid_value(f"{path}.rollingUpdate", formatted, reason)]

@@ -139,10 +139,8 @@ _STRATEGIES = ("None", "Webhook")
 _ONLY_WEBHOOKS_MSG = "should not be set when strategy is not set to Webhook"
 
 
-def validate_conversion(conversion: JsonObject | None, *, preserve_unknown: bool) -> list[FieldError]:
+def validate_conversion(conversion: JsonObject, *, preserve_unknown: bool) -> list[FieldError]:
     """Validate `spec.conversion`."""
-    if conversion is None:
-        return []
     strategy = conversion.get("strategy", "")
     webhook = conversion.get("webhook") or {}
     errors: list[FieldError] = []
@@ -363,7 +361,7 @@ def _validate_spec(spec: JsonObject, ratchet: RatchetOptions) -> list[FieldError
     errors += _validate_version_list(internal)
     errors += _validate_required_names(spec.get("names") or {}) + _validate_names(spec.get("names") or {}, "spec.names")
     errors += _validate_shared_fields(internal, ratchet)
-    return errors + validate_conversion(spec.get("conversion"), preserve_unknown=preserve_unknown)
+    return errors + validate_conversion(spec["conversion"], preserve_unknown=preserve_unknown)
 
 
 def _validate_group(group: str) -> list[FieldError]:

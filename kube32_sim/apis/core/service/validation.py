@@ -255,27 +255,12 @@ def _validate_port(port: JsonObject, require_name: bool, seen: set[str], path: s
 
 def _validate_session_affinity(spec: JsonObject) -> list[FieldError]:
     errors = validate_enum(spec.get("sessionAffinity"), ("ClientIP", "None"), "spec.sessionAffinity")
-    config = spec.get("sessionAffinityConfig")
-    path = "spec.sessionAffinityConfig"
     if spec.get("sessionAffinity") == "ClientIP":
-        errors += _validate_client_ip_affinity(config, path)
-    elif spec.get("sessionAffinity") == "None" and config is not None:
-        errors.append(forbidden_field(path, "must not be set when session affinity is None"))
+        seconds = spec["sessionAffinityConfig"]["clientIP"]["timeoutSeconds"]
+        if not 0 < seconds <= _MAX_AFFINITY_SECONDS:
+            reason = f"must be greater than 0 and less than {_MAX_AFFINITY_SECONDS}"
+            errors.append(invalid_value("spec.sessionAffinityConfig.clientIP.timeoutSeconds", seconds, reason))
     return errors
-
-
-def _validate_client_ip_affinity(config: JsonObject | None, path: str) -> list[FieldError]:
-    if config is None:
-        return [required(path, "when session affinity type is ClientIP")]
-    client = config.get("clientIP")
-    if client is None:
-        return [required(f"{path}.clientIP", "when session affinity type is ClientIP")]
-    seconds = client.get("timeoutSeconds")
-    path += ".clientIP.timeoutSeconds"
-    if seconds is None:
-        return [required(path, "when session affinity type is ClientIP")]
-    reason = f"must be greater than 0 and less than {_MAX_AFFINITY_SECONDS}"
-    return [] if 0 < seconds <= _MAX_AFFINITY_SECONDS else [invalid_value(path, seconds, reason)]
 
 
 def _validate_port_numbers(ports: list[JsonObject], kind: str) -> list[FieldError]:

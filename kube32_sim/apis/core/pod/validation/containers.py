@@ -335,10 +335,7 @@ def _validate_action(kind: str, action: JsonObject, grace: int | None, path: str
 
 
 def _validate_http_get(action: JsonObject, path: str) -> list[FieldError]:
-    errors: list[FieldError] = []
-    if not action.get("path"):
-        errors.append(required(f"{path}.path"))
-    errors += validate_port(action.get("port", 0), f"{path}.port")
+    errors = validate_port(action.get("port", 0), f"{path}.port")
     if action.get("scheme") not in ("HTTP", "HTTPS"):
         errors.append(not_supported(f"{path}.scheme", action.get("scheme", ""), ("HTTP", "HTTPS")))
     for header in action.get("httpHeaders") or ():

@@ -147,9 +147,7 @@ def validate_pod_template(template: JsonObject, path: str) -> list[FieldError]:
 def validate_pod_spec(spec: JsonObject, path: str, *, pod_name: str = "", is_pod: bool = False) -> list[FieldError]:
     """Validate a PodSpec. For a Pod rather than a template, pass `pod_name` and set `is_pod`, which adds rules."""
     errors: list[FieldError] = []
-    grace = spec.get("terminationGracePeriodSeconds")
-    if grace is None:
-        errors.append(required(f"{path}.terminationGracePeriodSeconds"))
+    grace = spec["terminationGracePeriodSeconds"]
     volumes: dict[str, JsonObject] = {}
     if "volumes" in spec:
         volumes, volume_errors = validate_volumes(spec["volumes"] or (), pod_name, f"{path}.volumes", is_pod=is_pod)
