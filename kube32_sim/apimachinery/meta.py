@@ -59,22 +59,15 @@ def format_field_value(value: Any) -> str:
 
 
 def build_field_reader(resource_type: ResourceType) -> Callable[[JsonObject], tuple[str, ...]]:
-    """Build a function that extracts the values of `resource_type.fields`, in order, from a stored object.
-
-    The values come from `Strategy.compute_selectable_fields` if the kind implements it, or else are looked up by path.
-    """
+    """Build a function that extracts the values of `resource_type.fields`, in order, from a stored object."""
     if not resource_type.fields:
         return lambda _: ()
-    strategy_fields = resource_type.strategy.compute_selectable_fields
     paths = [(_FIELD_ALIASES.get(path, path).split("."), _ZERO_VALUES.get(path, "")) for path in resource_type.fields]
     readers = [(parts[0], parts[1:], zero) for parts, zero in paths]
     has_source = resource_type.kind == "Event" and "source" in resource_type.fields
     source = resource_type.fields.index("source") if has_source else None
 
     def read(obj: JsonObject) -> tuple[str, ...]:
-        computed = strategy_fields(obj)
-        if computed is not None:
-            return tuple(computed.get(path, "") for path in resource_type.fields)
         values = []
         for first, inner, zero in readers:
             value = obj.get(first)

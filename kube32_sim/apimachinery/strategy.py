@@ -213,7 +213,3 @@ class Strategy:
     def get_warnings(self, obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
         """Return messages for `Warning` headers. `old` is None on create."""
         return []
-
-    def compute_selectable_fields(self, obj: JsonObject) -> dict[str, str] | None:
-        """Compute the values of the selectable fields, or return None to look each one up by its path."""
-        return None

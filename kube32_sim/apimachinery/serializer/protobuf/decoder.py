@@ -26,7 +26,6 @@ from kube32_sim.apimachinery.serializer.protobuf.messages import (
 )
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import UNIX_EPOCH
-from kube32_sim.apimachinery.util.durations import format_duration
 
 Reader = Callable[[Any], Any]
 
@@ -136,10 +135,6 @@ def _read_micro_time(value: Any) -> str | None:
     return None if timestamp is None else timestamp.replace(tzinfo=None).isoformat(timespec="microseconds") + "Z"
 
 
-def _read_duration(value: Any) -> str:
-    return format_duration(value.f1 / 1e9)
-
-
 def _read_quantity(value: Any) -> str:
     return value.f1 or "0"
 
@@ -201,7 +196,6 @@ _readers: dict[str, Reader] = {
     f"{EXTENSIONS}.JSONSchemaPropsOrArray": _read_schema_or_list,
     f"{EXTENSIONS}.JSONSchemaPropsOrBool": _read_schema_or_bool,
     f"{EXTENSIONS}.JSONSchemaPropsOrStringArray": _read_schema_or_strings,
-    f"{META}.Duration": _read_duration,
     f"{META}.FieldsV1": _read_json,
     f"{META}.MicroTime": _read_micro_time,
     f"{META}.Time": _read_time,

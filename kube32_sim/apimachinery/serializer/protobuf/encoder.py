@@ -11,7 +11,6 @@ import orjson
 
 from kube32_sim.apimachinery.serializer.protobuf.messages import EXTENSIONS, META, RUNTIME, Field, get_message_fields
 from kube32_sim.apimachinery.util.clock import UNIX_EPOCH
-from kube32_sim.apimachinery.util.durations import parse_duration
 
 Writer = Callable[[Any, Any], None]  # takes the message to populate and the JSON value
 
@@ -85,10 +84,6 @@ def _write_micro_time(message: Any, value: str) -> None:
     message.f2 = timestamp.microsecond * 1000
 
 
-def _write_duration(message: Any, value: str) -> None:
-    message.f1 = round(parse_duration(value) * 1e9)
-
-
 def _write_quantity(message: Any, value: Any) -> None:
     message.f1 = str(value)
 
@@ -144,7 +139,6 @@ _writers: dict[str, Writer] = {
     f"{EXTENSIONS}.JSONSchemaPropsOrArray": _write_schema_or_list,
     f"{EXTENSIONS}.JSONSchemaPropsOrBool": _write_schema_or_bool,
     f"{EXTENSIONS}.JSONSchemaPropsOrStringArray": _write_schema_or_strings,
-    f"{META}.Duration": _write_duration,
     f"{META}.FieldsV1": _write_json,
     f"{META}.MicroTime": _write_micro_time,
     f"{META}.Time": _write_time,
