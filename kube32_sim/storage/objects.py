@@ -460,15 +460,6 @@ class Event:
         self.revision = stored.revision
         self.time = time
 
-    def build_tombstone(self) -> StoredObject:
-        """Return the object for the DELETED event that a watcher receives when its selectors no longer match.
-
-        This is the previous state under this event's revision, or `stored` if there is no previous state.
-        """
-        if self.type == "DELETED" or self.previous is None:
-            return self.stored
-        return self.previous.with_revision(self.revision)
-
     @property
     def retained_bytes(self) -> int:
         """The size in bytes of the superseded or deleted revisions that this event keeps in memory."""

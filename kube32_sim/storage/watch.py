@@ -93,12 +93,12 @@ class Selection:
 
         An object that enters the selection is reported as ADDED, and an object that leaves it as DELETED.
         """
-        before = event.previous is not None and self.matches(event.previous)
+        before = event.previous if event.previous is not None and self.matches(event.previous) else None
         if event.type == "DELETED":
             return ("DELETED", event.stored) if before else None
         if self.matches(event.stored):
             return ("MODIFIED" if before else "ADDED", event.stored)
-        return ("DELETED", event.build_tombstone()) if before else None
+        return ("DELETED", before.with_revision(event.revision)) if before else None
 
 
 class WatchGroup:

@@ -105,14 +105,8 @@ class AdmissionRequest:
         return True
 
     def get_namespace_object(self) -> JsonObject | None:
-        """Return the stored Namespace that contains the request's object, or None if there is none.
-
-        If the request targets a Namespace, return that Namespace.
-        """
-        name = self.namespace
-        if self.resource_type.group_resource == NAMESPACES:
-            name = self.name
-        namespace = self.cluster.get(NAMESPACES, "", name) if name else None
+        """Return the stored Namespace that contains the request's object, or None if there is none."""
+        namespace = self.cluster.get(NAMESPACES, "", self.namespace) if self.namespace else None
         return None if namespace is None else {"kind": "Namespace", "apiVersion": "v1", **namespace}
 
 

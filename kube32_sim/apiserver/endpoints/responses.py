@@ -47,9 +47,7 @@ def get_encoding(content_type: str) -> str:
 
 
 def transcode(body: bytes, encoding: str) -> bytes:
-    """Convert JSON to the encoding `json`, `pretty`, `yaml` or `protobuf`."""
-    if encoding == "json":
-        return body
+    """Convert JSON to the encoding `pretty`, `yaml` or `protobuf`."""
     obj = orjson.loads(body)
     if encoding == "pretty":
         return orjson.dumps(obj, option=orjson.OPT_INDENT_2)

@@ -26,8 +26,6 @@ _TO_STANDARD_BASE64 = str.maketrans("-_", "+/", " \t\r\n")
 def validate(obj: JsonObject, old: JsonObject | None, context: WriteContext) -> None:
     """Raise a 422 ApiError if a new or changed annotation is malformed."""
     resource_type = context.resource_type
-    if resource_type.group_resource not in ANNOTATION_PATHS:
-        return
     if causes := list(find_errors(resource_type.group_resource, obj, old, context.subresource)):
         raise errors.invalid(resource_type.group, resource_type.kind, obj["metadata"].get("name", ""), causes)
 
