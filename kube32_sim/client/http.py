@@ -6,6 +6,7 @@ The connection pool is unlimited, because every watch holds a connection.
 from __future__ import annotations
 
 import asyncio
+import base64
 import io
 import logging
 import ssl
@@ -73,7 +74,8 @@ class HttpClient:
         if access.token:
             headers["Authorization"] = f"Bearer {access.token}"
         elif access.username:
-            headers["Authorization"] = aiohttp.BasicAuth(access.username, access.password).encode()
+            credentials = base64.b64encode(f"{access.username}:{access.password}".encode()).decode()
+            headers["Authorization"] = f"Basic {credentials}"
         self._server_name = access.server_name or None
         tls = _create_ssl_context(access) if self._base.startswith("https:") else True
         self._session = aiohttp.ClientSession(

@@ -9,7 +9,7 @@ import orjson
 import pytest
 import pytest_asyncio
 from aiohttp import web
-from aiohttp.test_utils import TestServer
+from aiohttp.test_utils import RawTestServer, TestServer
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.util.key_pairs import load_key_pair
@@ -145,6 +145,18 @@ async def test_connection_failure_raises_unreachable() -> None:
             await client.get(NODES, "", "a")
         with pytest.raises(UnreachableError):
             await collect_events(client)
+
+
+async def test_password_is_sent_in_utf8() -> None:
+    async def echo_headers(request: web.BaseRequest) -> web.StreamResponse:
+        return web.json_response(dict(request.headers))
+
+    async with RawTestServer(echo_headers) as server:
+        access = Access(str(server.make_url("/")), username="a", password="€")
+        async with HttpClient(access) as client:
+            headers = await client.get(NODES, "", "a")
+
+    assert headers["Authorization"] == "Basic YTrigqw="
 
 
 async def test_requests_have_expected_method_path_and_body(serve: Serve) -> None:
