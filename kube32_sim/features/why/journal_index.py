@@ -147,7 +147,7 @@ class JournalIndex:
     def _find_creation_causes(self, write: IndexedEntry, cause: Cause, reference: ObjectRef) -> list[IndexedEntry]:
         """Return the causes of a pod's creation: a replaced pod, a change to its owner, or a new node."""
         owner = self._find_trigger(cause, reference, write.position)
-        predecessor = self.find_predecessor(write)
+        predecessor = self._find_predecessor(write, reference.uid)
         if predecessor is not None:
             return sorted({predecessor, owner} if owner and cause.reason == "RolledOut" else {predecessor})
         candidates = [
@@ -156,12 +156,8 @@ class JournalIndex:
         ]
         return sorted(item for item in candidates if item is not None)[-1:]
 
-    def find_predecessor(self, write: IndexedEntry) -> IndexedEntry | None:
+    def _find_predecessor(self, write: IndexedEntry, owner: str) -> IndexedEntry | None:
         """Return the deletion of the pod that the pod created by `write` replaces, or None if there is none."""
-        cause = write.entry.cause
-        if cause is None or cause.trigger is None:
-            return None
-        owner = cause.trigger.uid
         if owner not in self._pairs:
             self._pairs[owner] = self._pair_replacements(owner)
         return self._pairs[owner].get(write.position)

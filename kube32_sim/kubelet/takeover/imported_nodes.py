@@ -31,16 +31,12 @@ class ImportedNodeType(NodeType):
     `allocatable_amounts` omits CPU, ephemeral storage and the pod limit, so status reports leave them unchanged.
     """
 
-    total: Mapping[str, int] = field(default_factory=dict)
     allocatable_amounts: Mapping[str, int] = field(default_factory=dict)
     is_board: bool = False
 
     @property
     def reports_free_resources(self) -> bool:
         return self.is_board
-
-    def compute_capacity(self) -> Amounts:
-        return dict(self.total)
 
     def compute_allocatable(self) -> Amounts:
         return dict(self.allocatable_amounts)
@@ -101,7 +97,6 @@ def parse_runs_as_annotation(text: str, node: JsonObject) -> NodeType | None:
         chip=chip,
         host_ip=_get_host_ip(status),
         is_board=is_board,
-        total=total or allocatable,
         allocatable_amounts={name: amount for name, amount in allocatable.items() if name not in IGNORED_RESOURCES},
     )
 

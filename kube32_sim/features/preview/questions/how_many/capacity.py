@@ -126,7 +126,7 @@ class CapacityPlanner:
         self.scheduler: DryRunScheduler = create_dry_run(state, profile, [template.pod for template in templates])
         self._progress = progress
         self._free_before = _compute_free_by_node(self.scheduler)
-        divisor = gcd(*(template.count for template in templates)) or 1
+        divisor = gcd(*(template.count for template in templates))
         self.per_round = tuple(template.count // divisor for template in templates)
         self.rounds: list[list[BoundPod]] = []
         self.stop_reason: StopReason | None = None
@@ -193,8 +193,6 @@ class CapacityPlanner:
         If `MAX_PODS` is reached or the pods consume no capacity, stop and set `bounded` to False.
         """
         size = sum(self.per_round)
-        if not size:
-            return
         while (len(self.rounds) + 1) * size <= MAX_PODS:
             if self._limit is not None and len(self.rounds) == self._limit[0]:
                 self.stop_reason = self._limit[1]
