@@ -61,12 +61,12 @@ async def eventually(condition: Callable[[], T | Awaitable[T]], description: str
     stopwatch = Stopwatch()
     while True:
         result, interval = condition(), 0.001
-        if iscoroutine(result):
-            result, interval = await result, 0.05  # These conditions send requests, so poll less often.
+        if iscoroutine(result):  # These conditions send requests, so poll less often.
+            result, interval = await result, stopwatch.choose_interval(0.05)
         if result:
             return result
         assert not stopwatch.reached(timeout), f"timed out after {timeout:.0f} s: {description} (got {result!r})"
-        await asyncio.sleep(stopwatch.choose_interval(interval))
+        await asyncio.sleep(interval)
 
 
 async def step_until(clock: Clock, condition: Callable[[], Awaitable[T]], description: str, within: float) -> T:

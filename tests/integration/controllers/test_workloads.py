@@ -94,8 +94,8 @@ async def test_job_completes_and_counts_each_pod_once(env):
     assert finished["status"]["succeeded"] == len(pods) == 5
     assert jobs.conditions(finished) == [(kind, "True", *jobs.REACHED) for kind in ("SuccessCriteriaMet", "Complete")]
     assert all("finalizers" not in pod["metadata"] for pod in pods)
-    messages = sorted(event["message"] for event in await events_of(env, "sum"))
-    assert messages == [*(f"Created pod: {name}" for name in names(pods)), "Job completed"]
+    events = sorted(f"{event['reason']}: {event['message']}" for event in await events_of(env, "sum"))
+    assert events == ["Completed: Job completed", *(f"SuccessfulCreate: Created pod: {name}" for name in names(pods))]
     await env.client.delete(JOBS, "default", "sum", options={"propagationPolicy": "Background"})
     await env.wait(2)
     assert await pods_of(env) == []
