@@ -124,6 +124,7 @@ def compute_fingerprint() -> str:
     """Hash everything that determines the installation: versions, dependencies, interpreter and location."""
     files = [os.path.join(CLONE, name) for name in ("pyproject.toml", "setup.py", "kube32_sim/version.py")]
     files += [get_lock_file(group) for group in ("runtime", "dev")]
+    files += sorted(map(str, Path(CLONE, GENERATED_FILE).parent.glob("swagger-*.json")))  # See setup.py.
     contents = b"".join(Path(file).read_bytes() for file in files)
     return hashlib.sha256(contents + repr((sys.version, CLONE)).encode()).hexdigest()
 

@@ -76,7 +76,15 @@ def test_dev_venv_also_serves_runtime_commands(clone: Path, installed: list[str]
 
 
 @pytest.mark.parametrize(
-    "file", ["pyproject.toml", "setup.py", "kube32_sim/version.py", "requirements/runtime.txt", "requirements/dev.txt"]
+    "file",
+    [
+        "pyproject.toml",
+        "setup.py",
+        "kube32_sim/version.py",
+        "kube32_sim/apimachinery/swagger-v1.99.0.json",
+        "requirements/runtime.txt",
+        "requirements/dev.txt",
+    ],
 )
 def test_changed_dependencies_rebuild_the_venv_with_test_tools(file: str, clone: Path, installed: list[str]) -> None:
     run.ensure_dependencies("dev")

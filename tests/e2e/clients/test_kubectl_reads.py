@@ -6,7 +6,7 @@ import json
 
 import pytest
 
-from kube32_sim.version import KUBERNETES
+from kube32_sim.version import KUBERNETES, KUBERNETES_MINOR
 from tests.support.manifests import LINUX_POD, start_pod
 from tests.support.text import rows, section
 from tests.support.waiting import WAIT_TIMEOUT, Stopwatch
@@ -20,7 +20,7 @@ def test_version_and_discovery_commands_describe_the_server(kubectl, full_server
     assert versions["clientVersion"]["minor"] == str(kubectl.minor)
     assert versions["serverVersion"]["gitVersion"].startswith(KUBERNETES)
     skew = "exceeds the supported minor version skew"
-    assert (skew in result.stderr) == (abs(kubectl.minor - 36) > 1)
+    assert (skew in result.stderr) == (abs(kubectl.minor - KUBERNETES_MINOR) > 1)
     assert len(result.stderr.splitlines()) <= 1
 
     resources = {(line["NAME"], line["APIVERSION"]): line for line in rows(kubectl("api-resources"))}
