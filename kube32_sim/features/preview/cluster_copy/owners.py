@@ -111,7 +111,7 @@ def _reconstruct(planned: JsonObject, pods: Sequence[JsonObject]) -> JsonObject:
     spec = workload["spec"]
     if "replicas" in spec:
         spec["replicas"] = sum(map(is_active, pods))
-    if not _matches_template(pods[0], workload):
+    if not _matches_template(pods[0], workload) and workload["kind"] != "Job":
         spec["template"] = _derive_template(pods[0], workload)
     namespace, name = get_object_key(workload)
     uid = f"assumed-{workload['kind']}-{namespace}-{name}"

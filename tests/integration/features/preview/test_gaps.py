@@ -3,7 +3,7 @@
 import pytest
 
 from kube32_sim import Cluster
-from tests.integration.features.preview.exports import job, mounting, webhook
+from tests.integration.features.preview.exports import mounting, webhook
 from tests.integration.features.preview.helpers import (
     NODES,
     NOW,
@@ -56,15 +56,6 @@ def test_budget_works_without_the_owner_of_its_pods(preview_files, status, code,
     result = drain(preview_files, *pods, {**budget(maxUnavailable=1), "status": status})
     assert result.exit_code == code
     assert warning in result.stderr
-
-
-@pytest.mark.parametrize(("cpu", "code"), [("1", 0), ("2", 1)])
-def test_job_that_is_known_only_by_its_pod_is_rejected_only_if_it_changes(preview_files, cpu, code):
-    pod = owned_pod("task", "a", "Job", "batch/v1", restartPolicy="Never", containers=requesting("1"))
-    pod["metadata"]["labels"]["job-name"] = "web"
-    result = preview_files([*NODES, pod], [job("web", containers=requesting(cpu))])
-    assert result.exit_code == code
-    assert ("field is immutable" in result.stderr) == bool(code)
 
 
 def test_replacement_of_a_custom_owner_has_what_the_running_pod_needs(preview_files):

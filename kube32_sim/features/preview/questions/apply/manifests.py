@@ -264,9 +264,7 @@ class Applier:
         is_assumed = current["metadata"]["uid"].startswith("assumed-")
         if manifest.kind in WORKLOAD_KINDS and (_HELM_RELEASE in annotations or is_handwritten or is_assumed):
             template = current["spec"]["template"]
-            # A Job's template has generated labels, which no manifest sets.
-            sets_metadata = is_assumed and manifest.kind != "Job"
-            return {"spec": {"template": template if sets_metadata else {"spec": template["spec"]}}}
+            return {"spec": {"template": template if is_assumed else {"spec": template["spec"]}}}
         if manifest.kind == "Service" and (_HELM_RELEASE in annotations or is_handwritten):
             return {"spec": {"selector": get_nested(current, "spec.selector")}}
         return {}
