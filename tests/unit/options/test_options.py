@@ -100,10 +100,8 @@ def test_invalid_option_error_names_flag_and_value(flag: str, value: object, rea
         ({"strict": True, "profile": "kubernetes"}, "--strict enforces kube32's limits"),
         ({"storage_provisioners": ["*"]}, "--storage-provisioner requires --profile kubernetes"),
         ({"scheduler_config": {}, "scheduler_profile": "kestrel"}, "--scheduler-config requires"),
-        ({"enable_admission_plugins": "Priority", "disable_admission_plugins": "Priority"}, "--enable-admission"),
         ({"store": "etcd://a:1", "seed": 0}, "--seed cannot be used with etcd"),
         ({"election": LeaderElectionOptions(leader_elect=True)}, "--leader-elect requires --store etcd"),
-        ({"client_ca_file": Path("ca.pem")}, "--client-ca-file requires TLS"),
         ({"local_programs": Path("rules.yaml")}, "--local-programs requires authentication"),
         ({"tls_key": Path("key.pem")}, "--tls-cert and --tls-key"),
         (

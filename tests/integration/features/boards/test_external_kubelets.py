@@ -93,7 +93,9 @@ async def test_script_that_only_renews_its_lease_is_warned(api):
 
 
 async def test_pod_that_has_not_started_need_not_be_subtracted(api):
-    assert not (await api("PATCH", NODE, {"status": {"conditions": READY}})).header("Warning")
+    response = await api("PATCH", NODE, {"status": {"conditions": READY}})
+    assert response.status == 200
+    assert not response.header("Warning")
 
 
 async def test_repeated_renew_time_gets_a_warning_once_the_clock_has_moved(cluster, api):
