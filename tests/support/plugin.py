@@ -41,6 +41,7 @@ class Suite:
         folders = (CLONE, CLONE / "controllers", install_entry_points(entry))
         for name in _OWN_PLUGINS:
             shutil.copy(Path(__file__).with_name(f"{name}.py"), entry)
+        monkeypatch.setenv("PYTEST_PLUGINS", ",".join(_OWN_PLUGINS))  # With -p, reports would mention them.
         monkeypatch.setenv("PYTHONPATH", os.pathsep.join(map(str, folders)), prepend=os.pathsep)
         monkeypatch.setenv("PATH", str(Path(DEFAULT_KUBECTL.path()).parent), prepend=os.pathsep)
         for name in ("KUBECONFIG", "KUBECACHEDIR", "PYTEST_ADDOPTS"):
@@ -54,4 +55,4 @@ class Suite:
         self._pytester.makepyfile(**files)
 
     def run(self, *options: str) -> pytest.RunResult:
-        return self._pytester.runpytest_subprocess(*(f"-p{name}" for name in _OWN_PLUGINS), *DISABLED_PLUGINS, *options)
+        return self._pytester.runpytest_subprocess(*DISABLED_PLUGINS, *options)
