@@ -13,6 +13,8 @@ from pathlib import Path
 from kube32_sim.shell.programs import PROGRAMS
 from tests.conformance.shell import driver
 
+RECORDINGS = Path(__file__).with_name("recordings")
+
 _SYSTEM_PATH = "/usr/sbin:/usr/bin:/sbin:/bin"
 _DEVICES = ("null", "zero", "urandom")
 

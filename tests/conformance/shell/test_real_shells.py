@@ -1,7 +1,13 @@
-"""Compare the simulated shell with real ones. It must give the same exit code and output, or not simulate a script."""
+"""Compare the simulated shell with real ones. It must give the same exit code and output, or not simulate a script.
+
+Set `UPDATE_SHELL_RESULTS=1` to save the real results, which `test_recorded.py` replays in the default suite.
+"""
 
 from __future__ import annotations
 
+import json
+import lzma
+import os
 from collections.abc import Sequence
 from pathlib import Path
 from random import Random
@@ -11,11 +17,14 @@ import pytest
 from kube32_sim.shell import NotSimulated
 from kube32_sim.shell.language.dialects import Dialects
 from tests.conformance.shell.generator import generate_script
-from tests.conformance.shell.real_shells import create_root, run_scripts
+from tests.conformance.shell.real_shells import RECORDINGS, create_root, run_scripts
 from tests.support.seeds import choose_size
 from tests.support.shell import create_container, run
 
 pytestmark = [pytest.mark.slow, pytest.mark.parametrize("dialect", ["ash", "dash", "bash"])]
+
+# Replaying a case takes about 4 ms, and the default suite replays them all.
+MAX_RECORDED_CASES = {"ash": 350, "dash": 150, "bash": 200}
 
 # Each line is a script, in which a return symbol stands for a newline.
 WRITTEN = [line.replace("⏎", "\n") for line in Path(__file__).with_name("scripts.txt").read_text("utf-8").splitlines()]
@@ -30,7 +39,7 @@ def _presume_no_extensions_of_dash(monkeypatch: pytest.MonkeyPatch, dialect: str
         )
 
 
-def compare(root: Path, dialect: str, scripts: Sequence[str]) -> float:
+def compare(root: Path, dialect: str, scripts: Sequence[str], recording: str) -> float:
     """Assert that no result is wrong, also for an unknown image, and return the share of scripts that are simulated."""
     create_root(root, dialect)
     # A pattern such as `/*` must match the same names in both roots. The names of library directories vary by host.
@@ -51,13 +60,21 @@ def compare(root: Path, dialect: str, scripts: Sequence[str]) -> float:
         if result != real[script]
     ]
     assert not differences, "\n\n".join(differences)
+    if os.environ.get("UPDATE_SHELL_RESULTS") == "1":
+        cases = [
+            {"script": script, "status": real[script][0], "stdout": real[script][1].decode("latin-1")}
+            for script, image, _ in claims
+            if image == dialect
+        ]
+        text = json.dumps({"directories": directories, "cases": cases[: MAX_RECORDED_CASES[dialect]]})
+        (RECORDINGS / f"{recording}_{dialect}.json.xz").write_bytes(lzma.compress(text.encode()))
     return len(simulated) / len(set(scripts))
 
 
 def test_written_scripts_match_real_shell(tmp_path: Path, dialect: str) -> None:
-    assert compare(tmp_path, dialect, WRITTEN) >= {"ash": 0.85, "dash": 0.85, "bash": 1.0}[dialect]
+    assert compare(tmp_path, dialect, WRITTEN, recording="written") >= {"ash": 0.85, "dash": 0.85, "bash": 1.0}[dialect]
 
 
 def test_generated_scripts_match_real_shell(tmp_path: Path, dialect: str) -> None:
     scripts = [generate_script(Random(seed)) for seed in range(choose_size(1000, long=10_000))]
-    assert compare(tmp_path, dialect, scripts) >= 0.7
+    assert compare(tmp_path, dialect, scripts, recording="generated") >= 0.7
