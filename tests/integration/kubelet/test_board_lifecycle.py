@@ -35,6 +35,21 @@ async def test_exit_of_the_first_container_ends_the_pod_with_an_event(pods: PodC
     assert f"{reason}: Container main exited with code {code}" in await pods.count_events()
 
 
+async def test_pod_that_is_deleted_during_its_backoff_keeps_its_exit_code(pods: PodCluster) -> None:
+    await pods.create(metadata=sim_annotations(run_seconds="1", exit_code="3") | {"finalizers": ["example.com/keep"]})
+    await pods.advance(5)
+    await pods.delete()
+    await pods.advance(20)
+    assert await pods.get_state() == "Error:3"
+    assert (await pods.get_container())["restartCount"] == 0
+
+
+async def test_container_exits_on_time_before_it_becomes_ready(pods: PodCluster) -> None:
+    await pods.create(metadata=sim_annotations(run_seconds="2", ready_after_seconds="60"), restartPolicy="Never")
+    await pods.advance(2)
+    assert await pods.list_phases() == ["Succeeded"]
+
+
 async def test_pod_that_waits_for_memory_is_retried_every_five_seconds_with_one_event(pods: PodCluster) -> None:
     large = container(resources={"limits": {"memory": "200Ki"}})
     await pods.create(large, name="holder")

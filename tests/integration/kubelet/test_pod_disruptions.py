@@ -152,6 +152,15 @@ async def test_memory_pressure_evicts_one_pod_at_a_time_in_order_of_rank(pods: P
     assert order == ["d-greedy", "c-best-effort", "b-important", "a-within-request"]
 
 
+async def test_node_under_pressure_does_not_reject_a_running_pod_whose_image_changes(pods: PodCluster) -> None:
+    await pods.create(name="victim", metadata={"annotations": {"sim.kube32.io/memory-usage": "1Gi"}})
+    await pods.create()
+    await pods.fault(NODE, "memory-pressure")
+    await pods.patch({"containers": [container(image="main:2")]})
+    await pods.advance(2)
+    assert await list_failed(pods) == {"victim"}
+
+
 async def test_kubelet_keeps_the_pace_of_evictions_under_memory_pressure(pods: PodCluster) -> None:
     for name in "abc":
         await pods.create(name=name)

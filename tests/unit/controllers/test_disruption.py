@@ -151,6 +151,13 @@ def test_evicted_pod_that_neither_terminates_nor_moves_is_reported(metadata, sec
     assert [event.reason for event in events] == warnings
 
 
+def test_budget_is_requeued_when_its_first_disrupted_pod_expires():
+    selected = [owned_pod(OWNER, "Deployment", ready=True, name=name) for name in "ab"]
+    disrupted = {"a": format_rfc3339(NOW - 20), "b": format_rfc3339(NOW - 90)}
+    _, _, requeue_at = reconcile(budget({"disruptedPods": disrupted}), selected)
+    assert requeue_at == NOW + 30
+
+
 def test_each_controller_scale_is_counted_once():
     other = {"metadata": {"name": "db", "uid": "uid-db"}}
     selected = (

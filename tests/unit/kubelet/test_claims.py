@@ -63,6 +63,8 @@ def units(grant: ResourceGrant) -> set[str]:
         ([{"requests": {"memory": "1025"}}], 2),
         ([{"requests": {"memory": "8Ki"}, "limits": {"memory": "20Ki"}}], 20),
         ([{"requests": {"memory": "8Ki"}}, {"requests": {"memory": "3Ki"}}], 11),
+        ([{"limits": {"memory": "8Ki"}}, {"limits": {"memory": "3Ki"}}], 11),
+        ([{"limits": {PSRAM: "100Ki"}}, {"limits": {PSRAM: "50Ki"}}], 150),
         ([{"requests": {"memory": "32Ki", PSRAM: "768Ki"}}], 768),
         ([{"requests": {"esp.io/psram": "100Ki"}}], 100),
         ([{"requests": {"memory": "32Ki", PSRAM: "8Ki"}}], 32),
@@ -105,6 +107,7 @@ def test_memory_is_checked_before_claims() -> None:
         ("generic", pod_claiming(initContainers=pod_claiming("gpio-19")["spec"]["containers"]), ""),
         ("generic", sized({"requests": {"cpu": "9"}, "limits": {"esp32.io/gpio-19": "1"}}), ""),
         ("generic", sized({"limits": {"esp32.io/gpio-4": "1"}}), "gpio4"),
+        ("generic", sized({"limits": {"esp32.io/gpio": "1"}}, {"limits": {"esp32.io/gpio": "1"}}), "gpio1 gpio2"),
         ("cardputer", pod_claiming("gpio i2c"), "i2c0 gpio1 gpio2 gpio10"),
         ("cardputer", pod_claiming("rmt-tx"), "rmt-tx0 gpio44"),
         ("cardputer", pod_claiming(SD, volumes=volumes("a")), ""),
@@ -172,6 +175,12 @@ def test_restored_counted_claims_do_not_take_named_pins() -> None:
         ledger.add(grant := ledger.restore(obj))
         restored.append((obj, units(grant)))
     assert restored == [(pod_claiming("gpio-1"), {"gpio1"}), (pod_claiming("gpio"), {"gpio2"})]
+
+
+def test_restored_pod_gets_a_free_pin_if_its_own_is_taken() -> None:
+    ledger = board("generic")
+    admit(ledger, pod_claiming("gpio"))
+    assert units(ledger.restore(pod_claiming("gpio-1"))) == {"gpio2"}
 
 
 def test_imported_board_checks_only_counts() -> None:

@@ -104,6 +104,12 @@ def test_board_has_memory_pressure_below_24_kib(free: int, status: str) -> None:
     assert find_condition(node, "MemoryPressure")["status"] == status
 
 
+def test_last_report_is_outdated_once_allocatable_memory_changes() -> None:
+    node = C3_BUILDER.build_node("n", {"memory": 100 * KIB}, 60.0)
+    assert C3_BUILDER.get_last_report_time(node, {"memory": 100 * KIB}) == "1970-01-01T00:01:00Z"
+    assert C3_BUILDER.get_last_report_time(node, {"memory": 99 * KIB}) == ""
+
+
 def test_lease_is_owned_by_its_node() -> None:
     lease = build_lease({"metadata": {"name": "bench-1", "uid": "u"}}, 15, 1.5)
     assert lease["metadata"]["ownerReferences"] == [{"apiVersion": "v1", "kind": "Node", "name": "bench-1", "uid": "u"}]

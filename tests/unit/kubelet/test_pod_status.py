@@ -11,7 +11,7 @@ from kube32_sim.apimachinery.util.clock import format_rfc3339
 from kube32_sim.kubelet.linux.images import build_image_status
 from kube32_sim.kubelet.linux.restore import restore_pod_state
 from kube32_sim.kubelet.linux.status import generate_pod_status
-from kube32_sim.kubelet.pods.status import build_status_patch
+from kube32_sim.kubelet.pods.status import build_status_patch, format_image_id
 from kube32_sim.kubelet.pods.transitions import reject_pod
 from kube32_sim.kubelet.state.pod import PodState, create_pod_state
 from kube32_sim.kubelet.state.rejection import Rejection
@@ -80,6 +80,13 @@ def test_ready_condition_lists_unready_containers() -> None:
     assert times["Initialized"] == "2026-01-01T00:00:01Z"
 
 
+def test_readiness_gate_whose_condition_is_false_blocks_ready_condition() -> None:
+    obj = pending_pod(readinessGates=[{"conditionType": "example.com/lit"}])
+    obj["status"]["conditions"] = [{"type": "example.com/lit", "status": "False"}]
+    status = status_of(obj, simulate(obj, 1).state)
+    assert conditions(status)["Ready"] == ("False", "ReadinessGatesNotReady")
+
+
 def test_readiness_gate_blocks_ready_condition() -> None:
     obj = pending_pod(readinessGates=[{"conditionType": "example.com/lit"}])
     status = status_of(obj, simulate(obj, 1).state)
@@ -119,6 +126,11 @@ def test_container_in_backoff_reports_crash_loop_backoff() -> None:
     assert container["restartCount"] == 1
     assert container["lastState"]["terminated"]["exitCode"] == 1
     assert container["lastState"]["terminated"]["containerID"] == container["containerID"]
+
+
+@pytest.mark.parametrize("image", ["registry:5000/app", "registry:5000/app:1"])
+def test_image_id_keeps_the_port_of_the_registry(image: str) -> None:
+    assert format_image_id(image).startswith("registry:5000/app@sha256:")
 
 
 def test_restarted_container_gets_new_id() -> None:

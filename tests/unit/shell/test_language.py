@@ -36,6 +36,7 @@ UTILITIES = {
     "seq 1 2 5; seq 2 -1 1; seq 0": "1\n3\n5\n2\n1\n",
     "seq 5 >f; head -n 2 f; tail -n 2 f; tail -n +5 f; wc -w <f": "1\n2\n4\n5\n5\n5\n",
     "seq 12 >f; grep -c 1 f; grep -x 1 f; grep -vE '^.$|0' f; grep -q x f; echo $?": "4\n1\n11\n12\n1\n",
+    "echo a >f; grep a none; echo $?; grep a none f; echo $?; grep -q a none f; echo $?": "2\nf:a\n2\n0\n",
     r"echo aab | sed 's/a/x/'; echo aab | sed -E 's/(a)/<\1&>/g'": "xab\n<aa><aa>b\n",
     "seq 4 | sed -n 2,3p; seq 3 | sed '/1/d; $d'": "2\n3\n2\n",
     "echo a:b:c:d | cut -d: -f1,3-; echo abcd | cut -c2-3; echo ' a b  c' | awk '{print $2, $NF}'": "a:c:d\nbc\nb c\n",

@@ -94,6 +94,15 @@ def test_every_question_names_a_future_pod_without_room(preview_files, question)
     assert "scheduling gate: default/later" in result.stderr
 
 
+@pytest.mark.parametrize("phase", ["Succeeded", "Failed"])
+def test_finished_pod_of_a_cordoned_node_needs_no_room(preview_files, phase):
+    owner, finished = running("done", "c", **LARGE)
+    owner["spec"]["replicas"] = 0
+    finished["status"] = {"phase": phase}
+    existing = [machine("a"), machine("c", unschedulable=True), owner, finished]
+    assert "warnings" not in status_of(preview_files(existing, [named_pod("p", **LARGE)]))
+
+
 def test_future_pod_that_never_had_room_is_not_named(preview_files):
     assert "Warning" not in preview_files([machine("a"), *running("app", "a", **LARGE), GATED], [named_pod("p")]).stderr
 

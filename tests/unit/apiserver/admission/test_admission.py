@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import Any
 
 import pytest
@@ -108,6 +109,14 @@ def test_unknown_priority_class_and_explicit_priority_are_rejected() -> None:
     )
 
 
+def test_update_that_omits_priority_and_preemption_policy_keeps_them() -> None:
+    obj = pod_to_admit()
+    old = pod_to_admit(priority=7, preemptionPolicy="Never")
+    admission.mutate("update", obj, old, context("pods"), AdmissionConfig())
+    assert obj["spec"]["priority"] == 7
+    assert obj["spec"]["preemptionPolicy"] == "Never"
+
+
 def test_second_default_priority_class_is_rejected() -> None:
     first = {"metadata": {"name": "one"}, "value": 1, "globalDefault": True}
     write_context = context("priorityclasses", priority_classes(first), "scheduling.k8s.io", name="two")
@@ -169,6 +178,25 @@ def test_limit_range_accepts_its_bounds_and_keeps_explicit_values() -> None:
     obj = pod_to_admit(containers=[{"name": "app", "resources": {"requests": {"cpu": "1"}, "limits": {"cpu": "1"}}}])
     mutated(obj, context("pods", bounds))
     validate("create", obj, None, context("pods", bounds))
+
+
+def test_limit_range_sets_defaults_of_init_containers() -> None:
+    obj = pod_to_admit(initContainers=[{"name": "init"}])
+    mutated(obj, context("pods", limit_range(default={"cpu": "1"})))
+    assert obj["spec"]["initContainers"][0]["resources"] == {"limits": {"cpu": "1"}}
+
+
+def test_limit_range_rejects_init_container_outside_limits() -> None:
+    obj = pod_to_admit(initContainers=[{"name": "init", "resources": {"limits": {"cpu": "2"}}}])
+    error = admission_error(obj, context("pods", limit_range(default={"cpu": "1"}, max={"cpu": "1"})))
+    assert error.message.endswith("maximum cpu usage per Container is 1, but limit is 2")
+
+
+def test_limit_range_sets_no_defaults_on_existing_pods() -> None:
+    obj = pod_to_admit()
+    write_context = context("pods", limit_range(default={"cpu": "1"}))
+    admission.mutate("update", obj, pod_to_admit(), write_context, AdmissionConfig())
+    assert obj["spec"]["containers"][0]["resources"] == {}
 
 
 def test_limit_range_does_not_apply_to_updates_of_existing_pods() -> None:
@@ -333,6 +361,26 @@ def test_pod_gets_default_service_account_and_its_pull_secrets() -> None:
     bare = pod_to_admit()
     mutated(bare, context("pods"))
     assert "serviceAccountName" not in bare["spec"]
+
+
+TOKENS = replace(ACCOUNTS, token_volumes=True)
+TOKEN_PATH = "/var/run/secrets/kubernetes.io/serviceaccount"
+
+
+def test_token_volume_is_not_added_if_every_container_mounts_its_own_token() -> None:
+    containers = [{"name": "app", "volumeMounts": [{"name": "own", "mountPath": TOKEN_PATH}]}]
+    obj = pod_to_admit(containers=containers, volumes=[{"name": "own"}])
+    mutated(obj, context("pods"), TOKENS)
+    assert obj["spec"]["volumes"] == [{"name": "own"}]
+
+
+def test_existing_token_volume_is_mounted_in_containers_and_init_containers() -> None:
+    obj = pod_to_admit(initContainers=[{"name": "init"}], volumes=[{"name": "kube-api-access-x"}])
+    mutated(obj, context("pods"), TOKENS)
+    mount = {"name": "kube-api-access-x", "readOnly": True, "mountPath": TOKEN_PATH}
+    assert obj["spec"]["volumes"] == [{"name": "kube-api-access-x"}]
+    assert obj["spec"]["containers"][0]["volumeMounts"] == [mount]
+    assert obj["spec"]["initContainers"][0]["volumeMounts"] == [mount]
 
 
 def test_missing_service_account_is_rejected() -> None:

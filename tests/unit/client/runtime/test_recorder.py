@@ -120,6 +120,25 @@ async def test_deleted_event_is_recreated(recorder, client, clock):
     assert client.message_counts() == [("m", 1)]
 
 
+async def test_event_that_keeps_repeating_is_counted_for_more_than_an_hour(recorder, client, clock):
+    for _ in range(3):
+        recorder.record(emit())
+        await clock.advance(3599.0)
+    assert client.message_counts() == [("m", 3)]
+
+
+async def test_skipped_repeats_are_added_to_the_series_of_an_event_with_action(recorder, client, clock):
+    scheduling = Emit(POD, "Warning", "FailedScheduling", "m", "scheduler", action="Scheduling")
+    recorder.record(scheduling)
+    await clock.advance(60.0)
+    (first,) = client.events.values()
+    assert "series" not in first
+    recorder.repeat(scheduling, times=5, last_seen=EPOCH + 50)
+    await clock.settle()
+    (repeated,) = client.events.values()
+    assert repeated["series"] == {"count": 6, "lastObservedTime": "2026-01-01T00:00:50.000000Z"}
+
+
 async def test_repeat_after_an_hour_creates_new_event(recorder, client, clock):
     recorder.record(emit())
     await clock.advance(3600.0)
