@@ -6,7 +6,7 @@ from kube32_controllers.kube32.deployment import Kube32DeploymentController
 from kube32_controllers.kube32.job import reconcile_job
 
 from kube32_sim.apimachinery.meta import find_condition
-from kube32_sim.client import DEPLOYMENTS, PODS
+from kube32_sim.client import DEPLOYMENTS, NAMESPACES, PODS
 from kube32_sim.client.runtime.controller import Create, Delete, Patch
 from tests.support.objects import with_metadata
 from tests.support.workload_objects import (
@@ -58,6 +58,33 @@ def test_cause_of_new_pod_follows_from_previous_status(generation, replicas, upd
     assert creation.cause.reason == reason
 
 
+def test_rollout_counts_updated_and_unavailable_pods():
+    owner = make_deployment(3)
+    result = sync_deployment(owner, [deployment_pod(owner), deployment_pod(owner, "app:0", ready=True)])
+    (creation,) = actions_of(result, Create)
+    assert creation.cause.message == "Deployment web is rolling out a new template: 1 of 3 pods are updated"
+    assert status_patch(result)["status"]["unavailableReplicas"] == 2
+
+
+def test_controller_of_a_pod_takes_precedence_over_its_first_owner():
+    owner = make_deployment(1)
+    pod = deployment_pod(owner)
+    pod["metadata"]["ownerReferences"].insert(0, {"apiVersion": "v1", "kind": "ConfigMap", "name": "c", "uid": "1"})
+    assert actions_of(sync_deployment(owner, [pod]), Create) == []
+
+
+def test_deployment_in_terminating_namespace_is_left_alone():
+    namespace = {"metadata": {"name": "default", "deletionTimestamp": "2026-01-01T00:00:00Z"}}
+    lister = FakeLister({DEPLOYMENTS: [make_deployment()], NAMESPACES: [namespace]})
+    assert Kube32DeploymentController().reconcile("default/web", lister, NOW).actions == ()
+
+
+def test_daemon_pod_keeps_its_no_schedule_toleration_of_unreachable_nodes():
+    toleration = {"key": "node.kubernetes.io/unreachable", "operator": "Exists", "effect": "NoSchedule"}
+    (creation,) = actions_of(reconcile_daemonset(make_daemonset(tolerations=[toleration]), [], ["a"]), Create)
+    assert toleration in creation.obj["spec"]["tolerations"]
+
+
 def outdated_daemon_pod(node):
     return Kube32DaemonSetController.summarize(owned_pod(make_daemonset(), "DaemonSet", ready=True, nodeName=node))
 
@@ -80,8 +107,9 @@ def test_only_pod_that_is_bound_to_an_unmatched_node_is_misscheduled():
 def test_job_ignores_terminating_pods_and_keeps_surplus_ones():
     job = make_job(parallelism=1)
     pods = [job_pod(job, ready=True), job_pod(job), job_pod(job, "Succeeded", deleting=True)]
+    pods.append(job_pod(job, "Pending", ready=True))  # Only running pods count as ready.
     status = status_patch(reconcile_job(job, pods, NOW))["status"]
-    assert status == {"active": 2, "ready": 1, "succeeded": 0, "failed": 0, "startTime": "2026-01-01T00:00:00Z"}
+    assert status == {"active": 3, "ready": 1, "succeeded": 0, "failed": 0, "startTime": "2026-01-01T00:00:00Z"}
 
 
 def test_job_with_zero_completions_runs_one_pod_and_ignores_its_node_name():
@@ -93,3 +121,8 @@ def test_job_with_zero_completions_runs_one_pod_and_ignores_its_node_name():
 def test_terminating_job_creates_no_pods():
     job = with_metadata(make_job(), deletionTimestamp="2026-01-01T00:00:00Z")
     assert actions_of(reconcile_job(job, [], NOW), Create) == []
+
+
+def test_completed_job_keeps_its_running_pods():
+    job = make_job()
+    assert actions_of(reconcile_job(job, [job_pod(job, "Succeeded"), job_pod(job)], NOW), Delete) == []

@@ -79,6 +79,11 @@ def test_expired_lease_marks_node_unknown_and_adds_no_schedule_taint():
     assert result.requeue_at == NOW + 15
 
 
+def test_expired_lease_is_reported_even_if_node_is_already_tainted():
+    obj = stored_node("n") | {"spec": {"taints": [NO_SCHEDULE]}}
+    assert event_reasons(reconcile_node(NodeObservation(obj, NOW, None), 15.0, NOW)) == ["NodeNotReady"]
+
+
 def test_no_execute_taint_is_added_after_eviction_timeout():
     obj = unreachable_node(NO_SCHEDULE)
     assert reconcile_node(NodeObservation(obj, NOW, NOW), 15.0, NOW + 14) == ReconcileResult((), NOW + 15)

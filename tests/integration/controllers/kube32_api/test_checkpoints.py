@@ -72,6 +72,15 @@ async def test_move_recreates_pod_on_target_with_new_uid(cluster):
         uids.add(pod["metadata"]["uid"])
     assert len(uids) == 4
     assert {"Moving", "Moved"} <= await event_reasons(cluster)
+    await cluster.advance(3600)
+    assert await names(cluster, CHECKPOINTS) == []
+
+
+async def test_move_prefers_the_emptier_node():
+    async with Cluster(clock="virtual", nodes=3) as cluster:
+        await run_pod(cluster, wasm_pod(spec={"nodeName": CONTROL_PLANE}))
+        await run_pod(cluster, wasm_pod("neighbor", spec={"nodeName": WORKER}))
+        assert (await checkpoint(cluster, action="Move"))["targetNode"] == "esp32-node-03"
 
 
 async def test_explanation_traces_pod_move_to_its_checkpoint(cluster):
@@ -97,6 +106,7 @@ async def test_impossible_move_fails_and_leaves_pod_unchanged(cluster):
         assert status["phase"] == "Failed"
         assert message in status["message"]
     assert await cluster.client.get(PODS, "default", "p") == pod
+    assert "MoveFailed" in await event_reasons(cluster)
 
 
 def test_blockers_list_everything_that_ties_a_pod_to_its_node():
@@ -129,12 +139,15 @@ async def test_module_with_entry_point_blocks_pod_move(cluster):
 
 
 async def test_move_rolls_back_if_replacement_does_not_run(cluster):
-    await run_pod(cluster, wasm_pod())
+    await run_pod(cluster, wasm_pod(annotations={"team": "a"}))
     await set_fault(cluster, WORKER, "stopped")
     status = await checkpoint(cluster, 65, action="Move")
     assert status["message"] == f"the pod did not run on node {WORKER}: timed out after 60s"
     pod = await cluster.client.get(PODS, "default", "p")
     assert (status["phase"], pod["spec"]["nodeName"], pod["status"]["phase"]) == ("Failed", CONTROL_PLANE, "Running")
+    assert pod["metadata"]["annotations"] == {"team": "a"}
+    await cluster.advance(3590)  # The hour of retention starts when the move ends.
+    assert len(await names(cluster, CHECKPOINTS)) == 1
 
 
 async def test_drain_moves_deployment_pods_within_their_budget(cluster, api):
@@ -208,6 +221,15 @@ async def stalled_move(cluster):
 
 async def test_checkpoint_waits_while_its_pod_is_being_moved(cluster, stalled_move):
     assert (await checkpoint(cluster))["phase"] == "Pending"
+
+
+@pytest.mark.parametrize("phase", ["Moving", "Saving"], ids=["normal", "interrupted"])
+async def test_move_fails_as_soon_as_its_replacement_exits(cluster, stalled_move, phase):
+    await cluster.client.patch(CHECKPOINTS, "default", stalled_move, {"status": {"phase": phase}}, subresource="status")
+    await cluster.client.patch(PODS, "default", "p", {"status": {"phase": "Failed"}}, subresource="status")
+    await cluster.advance(1)
+    status = (await cluster.client.get(CHECKPOINTS, "default", stalled_move))["status"]
+    assert status["message"] == f"the pod did not run on node {WORKER}: it exited"
 
 
 async def test_move_fails_if_its_pod_is_deleted(cluster, stalled_move):

@@ -4,13 +4,12 @@ import json
 
 import pytest
 
-from kube32_sim.client import DEVICES, NODES, PODS, SERVICES
+from kube32_sim.client import DEVICES, EVENTS, NODES, PODS, SERVICES
 from tests.integration.controllers.kube32_api.helpers import (
     CONTROL_PLANE,
     GROUP,
     WORKER,
     also_strict,
-    event_reasons,
     first_row,
     names,
     read_manifest,
@@ -52,7 +51,7 @@ async def test_device_manifest_gets_a_service_and_driver_until_deleted(cluster, 
 
 @also_strict
 @pytest.mark.parametrize(("module", "interval"), [("camera", "5000ms"), ("interact", "500ms")])
-async def test_mosaico_driver_runs_once_a_node_matches(cluster, api, module, interval):
+async def test_mosaico_driver_runs_while_a_node_matches(cluster, api, module, interval):
     spec = {"driver": f"mosaico-{module}", "nodeSelector": {"slot": "filled"}, "activation": "Always"}
     assert (await api("POST", PATH, {"metadata": {"name": "d"}, "spec": spec})).status == 201
     assert (await status_after(cluster, 5))["phase"] == "Pending"
@@ -62,6 +61,8 @@ async def test_mosaico_driver_runs_once_a_node_matches(cluster, api, module, int
     assert pod["metadata"]["annotations"]["kube32.io/tick-interval"] == interval
     requests = pod["spec"]["containers"][0]["resources"]["requests"]
     assert requests == {"memory": "4Ki", "hardware.kube32.io/ipc": "1", f"hardware.kube32.io/{module}": "1"}
+    await cluster.client.patch(NODES, "", WORKER, {"metadata": {"labels": {"slot": "empty"}}})
+    assert (await status_after(cluster, 5))["message"] == "no ready node matches nodeSelector"
 
 
 async def test_invalid_device_error_names_the_field(api):
@@ -102,7 +103,9 @@ async def test_on_demand_driver_runs_until_idle_seconds_after_last_use(cluster, 
         assert (await status_after(cluster, seconds))["phase"] == "Running"
     assert (await status_after(cluster, 5))["phase"] == "Idle"
     assert await names(cluster, PODS) == []
-    assert {"Activated", "Idle"} <= await event_reasons(cluster)
+    events = {event["reason"]: event["message"] for event in (await cluster.client.list(EVENTS)).items}
+    assert events["Activated"] == "The Device is now Pending"
+    assert events["Idle"] == "The Device is now Idle"
 
 
 async def test_subscribed_pod_keeps_on_demand_driver_running(cluster):
@@ -111,6 +114,22 @@ async def test_subscribed_pod_keeps_on_demand_driver_running(cluster):
     assert (await status_after(cluster, 30))["phase"] == "Running"
     await cluster.client.delete(PODS, "default", "p")
     assert [(await status_after(cluster, seconds))["phase"] for seconds in (9, 2)] == ["Running", "Idle"]
+
+
+async def test_finished_subscriber_does_not_start_on_demand_driver(cluster):
+    subscriber = wasm_pod(annotations={"kube32.io/event-topics": "device.d"})
+    await cluster.client.create(PODS, "default", subscriber)
+    await cluster.client.patch(PODS, "default", "p", {"status": {"phase": "Succeeded"}}, subresource="status")
+    await cluster.client.create(DEVICES, "default", device())
+    assert (await status_after(cluster, 5))["phase"] == "Idle"
+
+
+async def test_terminating_device_gets_no_driver(cluster):
+    await cluster.client.create(DEVICES, "default", objects.with_metadata(device(), finalizers=["example.com/hold"]))
+    await cluster.client.delete(DEVICES, "default", "d")
+    await cluster.client.patch(DEVICES, "default", "d", {"spec": {"activation": "Always"}})
+    await cluster.advance(5)
+    assert await names(cluster, PODS) == []
 
 
 async def test_label_change_updates_driver_and_spec_change_replaces_it(cluster):
@@ -128,13 +147,15 @@ async def test_label_change_updates_driver_and_spec_change_replaces_it(cluster):
     assert pod["metadata"]["annotations"]["kube32.io/i2c-device"] == "bus=0,addr=0x76"
 
 
-async def test_failed_driver_is_replaced_with_backoff(cluster):
+async def test_failed_driver_is_replaced_with_backoff_unless_its_device_changes(cluster):
     await cluster.client.create(DEVICES, "default", device(driver="switch", pins={"pin": 19}, activation="Always"))
     uids = []
     for seconds in (5, 50, 15, 100, 25):
         assert (await status_after(cluster, seconds))["phase"] == "Failed"
         uids.append((await cluster.client.get(PODS, "default", "d-driver"))["metadata"]["uid"])
     assert [uids.index(uid) for uid in uids] == [0, 0, 2, 2, 4]
+    await cluster.client.patch(DEVICES, "default", "d", {"spec": {"pins": {"pin": 5}}})
+    assert (await status_after(cluster, 5))["phase"] == "Running"
 
 
 async def test_missing_node_and_foreign_service_are_reported(cluster):
@@ -145,25 +166,29 @@ async def test_missing_node_and_foreign_service_are_reported(cluster):
     assert await status_after(cluster, 1) == {"phase": "Pending", "message": "node missing not found"}
 
 
-CHIP = {"bus": 0, "mux": "0x70", "channel": 2, "address": "0x77", "driver": "bme688"}
+CHIP = {"bus": 0, "mux": "0x70", "channel": 2, "address": "0x77", "driver": "bme688", "chip": "BME680"}
 
 
 @pytest.mark.parametrize(
-    ("field", "key", "value"),
+    ("field", "key", "value", "chip"),
     [
-        ("labels", "i2c.kube32.io/0x77", "bus-0.mux-70.2"),
-        ("annotations", "kube32.io/i2c-devices", json.dumps([1, {}, CHIP | {"bus": 9}, CHIP])),
+        ("labels", "i2c.kube32.io/0x77", "bus-0.mux-70.2", "BME688"),
+        ("annotations", "kube32.io/i2c-devices", json.dumps([1, {}, CHIP | {"bus": 9}, CHIP]), "BME680"),
     ],
 )
-async def test_device_is_created_for_detected_chip_and_later_marked_absent(cluster, api, field, key, value):
+async def test_device_is_created_for_detected_chip_and_later_marked_absent(cluster, api, field, key, value, chip):
     name = f"bme688-{WORKER}-b0-m70c2-77"
     for reported, phase in ((value, "Idle"), (None, "Absent"), (value, "Idle")):
         await cluster.client.patch(NODES, "", WORKER, {"metadata": {field: {key: reported}}})
         assert (await status_after(cluster, 1, name))["phase"] == phase
     row = await first_row(api, "devices")
-    assert (row["Address"], row["Chip"], row["Node"]) == ("i2c0/0x70:2/0x77", "BME688", WORKER)
+    assert (row["Address"], row["Chip"], row["Node"]) == ("i2c0/0x70:2/0x77", chip, WORKER)
     await cluster.client.create(DEVICES, "default", device(nodeName=WORKER, i2c={"mux": {"channel": 2}}))
     await cluster.client.delete(DEVICES, "default", name)
+    await cluster.advance(1)
+    assert await names(cluster, DEVICES) == ["d"]
+    by_selector = {"nodeName": None, "nodeSelector": {"kubernetes.io/hostname": WORKER}}
+    await cluster.client.patch(DEVICES, "default", "d", {"spec": by_selector})
     await cluster.advance(1)
     assert await names(cluster, DEVICES) == ["d"]
 

@@ -5,7 +5,7 @@ from hashlib import sha256
 import pytest
 
 from kube32_sim import Cluster
-from kube32_sim.client import BLOBS, FIRMWARE_ROLLOUTS, NODES, PODS
+from kube32_sim.client import BLOBS, EVENTS, FIRMWARE_ROLLOUTS, NODES, PODS
 from tests.integration.controllers.kube32_api.helpers import (
     CONTROL_PLANE,
     GROUP,
@@ -135,6 +135,7 @@ async def test_unconfirmed_image_is_rolled_back_and_can_be_retried(cluster, api,
     await set_fault(cluster, WORKER, None)
     status = await status_after(cluster, 60)
     assert (status["phase"], status["node"], status["updatedNodes"]) == ("Failed", WORKER, 0)
+    assert status["message"].endswith(f"failed to update: image {DIGEST[:12]} was not confirmed and was rolled back")
     assert await firmware_of(cluster, WORKER) == ("RolledBack", "ota_0", "Confirmed")
     await roll_out(cluster, "retry")
     assert (await status_after(cluster, 80, "retry"))["phase"] == "Complete"
@@ -169,3 +170,12 @@ async def test_rollout_continues_after_restart_and_in_a_copy(tmp_path):
     async with Cluster(**options) as second, second.copy() as copy:
         for cluster in (copy, second):
             assert (await status_after(cluster, 80))["phase"] == "Complete"
+
+
+async def test_rollout_of_partly_uploaded_image_fails_with_a_warning(cluster, api):
+    await upload(api, IMAGE[:100])
+    await roll_out(cluster)
+    status = await status_after(cluster, 1)
+    assert status["message"] == f"image {DIGEST[:12]} is not staged; upload it and create the rollout again"
+    events = (await cluster.client.list(EVENTS)).items
+    assert [event["reason"] for event in events if event["type"] == "Warning"] == ["FirmwareRolloutFailed"]

@@ -199,3 +199,4 @@ async def test_large_scale_down_deletes_all_pods_but_limits_its_events(make_env:
     assert await pod_names(env) == []
     reasons = [event["reason"] for event in (await env.client.list(EVENTS, env.namespace)).items]
     assert reasons.count("SuccessfulDelete") == 2
+    assert reasons.count("SuccessfulCreate") == 2
