@@ -108,6 +108,7 @@ async def test_running_pod_reduces_allocatable(harness: KubeletHarness) -> None:
     assert status["hostIP"] == (await harness.node())["status"]["addresses"][0]["address"]
     assert await harness.allocatable() == "256Ki"
     assert await harness.allocatable("esp32.io/gpio") == "30"
+    assert await harness.allocatable("esp.io/gpio") == "30"
     assert await harness.events("a") == [("Created", 1), ("Pulled", 1), ("Started", 1)]
 
 

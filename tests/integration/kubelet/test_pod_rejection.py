@@ -9,7 +9,7 @@ import pytest
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import DAEMONSETS, DEPLOYMENTS, EVENTS, JOBS, NODES, PODS, Resource
 from tests.support.objects import deployment, job, pod_template, workload
-from tests.support.pod_cluster import PodCluster, container
+from tests.support.pod_cluster import PodCluster, container, sim_annotations
 
 with_upstream_controllers = pytest.mark.pod_cluster(nodes="generic=1", scheduler_profile="kube32")
 
@@ -50,6 +50,14 @@ async def test_pin_is_released_when_pod_is_deleted(pods: PodCluster) -> None:
     await pods.delete("a")
     await pods.create(claiming("esp32.io/gpio-5"), name="b")
     assert (await pods.get_status("b"))["phase"] == "Running"
+
+
+@pytest.mark.pod_cluster(profile="kube32", nodes=1)
+async def test_pin_is_released_when_pod_finishes(pods: PodCluster) -> None:
+    metadata = sim_annotations(run_seconds="0")
+    await pods.create(claiming("esp32.io/gpio-5"), name="a", metadata=metadata, restartPolicy="Never")
+    await pods.create(claiming("esp32.io/gpio-5"), name="b")
+    assert await pods.list_phases() == ["Running", "Succeeded"]
 
 
 @with_upstream_controllers

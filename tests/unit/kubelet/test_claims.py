@@ -134,12 +134,14 @@ def test_firewall_grants_requested_peripheral_units(name: str, obj: JsonObject, 
         ("generic", pod_claiming("rmt-tx"), "no default pins for rmt-tx"),
         ("generic", pod_claiming("rmt-tx", {"rmt-tx": "pin=44"}), "GPIO 44 (rmt-tx) is reserved"),
         ("generic", pod_claiming(SD, volumes=volumes("a")), "microSD"),
+        ("generic", pod_claiming(volumes=[{"name": "a", "kube32.io/sd": {}}, {"name": "b"}]), "microSD"),
         ("generic", pod_claiming(volumes=volumes("a", "b")), "only one volume claim"),
         ("generic", pod_claiming(volumes=volumes("a.b")), "1 to 32"),
         ("generic", pod_claiming(volumes=volumes("a" * 33)), "1 to 32"),
         ("generic", pod_claiming(volumes=volumes("-a")), "not start with"),
         ("cardputer", pod_claiming(SD), "requires a persistentVolumeClaim"),
         ("cardputer", pod_claiming(containers=[{"securityContext": {"capabilities": {"add": ["SD"]}}}]), "requires a"),
+        ("generic", pod_claiming(containers=[{"securityContext": {"capabilities": {"add": ["SD_CARD"]}}}]), "requires"),
         ("cardputer", pod_claiming("rmt-tx=2"), "only one channel"),
         ("cardputer", pod_claiming("rmt-rx", {"rmt-rx": "pin=44"}), "GPIO 44 (rmt-rx) is reserved"),
         ("cardputer", pod_claiming("adc1-channel-2"), "ADC1 channel 2 is reserved"),
@@ -194,14 +196,13 @@ def test_imported_board_checks_only_counts() -> None:
     ("name", "expected"),
     [
         ("esp32-c3", {"memory": 24 * KIB}),
+        ("generic", {"memory": 24 * KIB, PSRAM: 24 * KIB}),
         ("esp32-s3-psram8", {"memory": 21 * KIB, PSRAM: 4 * KIB}),
     ],
 )
 def test_runtime_overhead_is_added_to_the_memory_of_each_pod(name: str, expected: dict[str, int]) -> None:
     node_type = get_builtin_node_types()[name]
-    assert node_type.chip is not None
-    separate_pools = replace(node_type, chip=replace(node_type.chip, shared_pool=False))
-    assert admit(BoardLedger(separate_pools, overhead=20 * KIB), pod_claiming("psram=4Ki")).amounts == expected
+    assert admit(BoardLedger(node_type, overhead=20 * KIB), pod_claiming("psram=4Ki")).amounts == expected
 
 
 def test_board_usage_counts_the_pins_of_buses_only_for_a_known_board() -> None:

@@ -8,6 +8,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from kube32_sim.apimachinery.util.clock import format_rfc3339
+from kube32_sim.kubelet.board.restore import restore_board_state
 from kube32_sim.kubelet.linux.images import build_image_status
 from kube32_sim.kubelet.linux.restore import restore_pod_state
 from kube32_sim.kubelet.linux.status import generate_pod_status
@@ -268,3 +269,22 @@ def test_image_is_reported_as_by_containerd(image: str, reported: str, repositor
     status = build_image_status(image)
     assert re.fullmatch(reported, status["image"])
     assert status["imageID"].startswith(f"{repository}@sha256:")
+
+
+@pytest.mark.parametrize(
+    ("reported", "blocked", "admit_at"),
+    [
+        ({"waiting": {"reason": "ContainerCreating"}}, Rejection("ContainerCreating", ""), T0),
+        ({"waiting": {"reason": "PodInitializing"}}, None, T0),
+        ({"terminated": {"exitCode": 0}}, None, None),
+    ],
+)
+def test_board_admits_a_restored_pod_again_only_if_it_is_waiting(
+    reported: dict[str, Any], blocked: Rejection | None, admit_at: float | None
+) -> None:
+    obj = pending_pod(policy="Never")
+    obj["status"]["containerStatuses"] = [{"name": "app", "state": reported}]
+    state = restore_board_state(obj, T0)
+    assert state is not None
+    assert state.blocked == blocked
+    assert state.admit_at == admit_at
