@@ -275,12 +275,13 @@ async def test_unsupported_anti_affinity_of_bound_pod_blocks_matching_pods(harne
 
 
 async def test_node_with_uncountable_pod_accepts_no_new_pods(harness: SchedulerHarness) -> None:
-    await harness.pod("odd", nodeName="n1", resources={"requests": {"cpu": "1"}})
+    for name in ("odd", "odder"):
+        await harness.pod(name, nodeName="n1", resources={"requests": {"cpu": "1"}})
     assert scheduling_message(await harness.pod("p", cpu="0")) == (
         "0/1 nodes are available: 1 node(s) had a pod whose requests Kestrel cannot count "
         "(default/odd: spec.resources)."
     )
-    await harness.force_delete("odd")
+    await harness.force_delete("odd", "odder")
     await harness.cluster.advance("2s")
     assert await harness.node_of("p") == "n1"
 

@@ -3,6 +3,7 @@
 from dataclasses import replace
 
 from kube32_sim.kestrel import nodes
+from kube32_sim.kestrel.bindings import Bindings
 from kube32_sim.kestrel.models import Node
 from kube32_sim.kestrel.nodes import NodeTable
 from kube32_sim.kestrel.policies import KESTREL
@@ -91,3 +92,11 @@ def test_label_candidates_use_rarest_label():
     assert table.find_label_candidates((("gpu", "yes"),)) == set()
     table.drop("b")
     assert table.find_label_candidates((("os", "linux"),)) == {"a"}
+
+
+def test_bindings_add_and_remove_nodes_in_their_table():
+    bindings = Bindings(KESTREL)
+    bindings.put_node(node("a"))
+    assert bindings.table.nodes == {"a": node("a")}
+    bindings.drop_node("a")
+    assert bindings.table.nodes == {}

@@ -9,8 +9,9 @@ from kube32_sim.kestrel import ranking, selection
 from kube32_sim.kestrel.filters import evaluate_node, format_fit_error
 from kube32_sim.kestrel.models import PodSpec
 from kube32_sim.kestrel.score import build_rank_key
-from kube32_sim.scheduler.cache import SchedulerCache
+from kube32_sim.scheduler.cache import SchedulerCache, needs_scheduling
 from kube32_sim.scheduler.interface import Decision
+from kube32_sim.scheduler.kestrel.algorithm import KestrelAlgorithm
 from kube32_sim.scheduler.kube32.algorithm import Kube32Algorithm
 from kube32_sim.scheduler.kube32.model import KUBE32, compute_pod_request, read_node
 from tests.support.scheduling_objects import container, defaulted_pod, stored_node
@@ -135,6 +136,7 @@ def test_only_unbound_schedulable_pods_are_waiting(cache):
     cache.put_pod(defaulted_pod("a", schedulingGates=[{"name": "ignored"}]), 1)
     cache.put_pod(defaulted_pod("bound", node_name="n"), 4)
     cache.put_pod(defaulted_pod("done", phase="Failed"), 5)
+    assert not needs_scheduling(defaulted_pod("done", phase="Failed"))
     terminating = defaulted_pod("leaving")
     terminating["metadata"]["deletionTimestamp"] = "2026-01-01T00:00:00Z"
     cache.put_pod(terminating, 6)
@@ -152,13 +154,26 @@ def test_recreated_pod_replaces_old_requests(cache):
     assert cache.table.nodes["n"].free[0] == 50 * 1024
 
 
+def test_recreated_pod_is_the_newest_victim(cache):
+    cache.put_node(stored_node("n", allocatable=NODE_RESOURCES), 1)
+    for revision, name in enumerate(("a", "b", "a"), start=2):
+        pod = defaulted_pod(name, node_name="n")
+        pod["metadata"]["uid"] = f"uid-{revision}"
+        cache.put_pod(pod, revision)
+    assert [pod.name for pod in cache.bindings.list_pods_in_victim_order("n")] == ["default/a", "default/b"]
+
+
 @pytest.mark.parametrize(
     ("labels", "free_kib"), [({}, 80), ({"kubernetes.io/os": "linux"}, 50)], ids=["board", "linux"]
 )
-def test_only_linux_node_reserves_memory_for_init_containers(cache, labels, free_kib):
+@pytest.mark.parametrize(
+    "spec",
+    [{"initContainers": [container({"memory": "50Ki"})]}, {"resources": {"requests": {"memory": "50Ki"}}}],
+    ids=["init-container", "pod-level"],
+)
+def test_only_linux_node_reserves_memory_beyond_container_requests(cache, labels, free_kib, spec):
     cache.put_node(stored_node("n", allocatable=NODE_RESOURCES, labels=labels), 1)
-    init = container({"memory": "50Ki"})
-    cache.put_pod(defaulted_pod("a", {"memory": "20Ki"}, node_name="n", initContainers=[init]), 2)
+    cache.put_pod(defaulted_pod("a", {"memory": "20Ki"}, node_name="n", **spec), 2)
     assert cache.table.nodes["n"].free[0] == free_kib * 1024
 
 
@@ -179,6 +194,45 @@ def test_unchanged_node_does_not_advance_cache_position(cache):
     cache.put_node(stored_node("n", allocatable=NODE_RESOURCES), 2)
     assert cache.position == before
     assert cache._nodes["n"].revision == 2
+
+
+def test_restricting_node_marks_it_as_changed(cache):
+    cache.put_node(stored_node("n"), 1)
+    before = cache.table.position
+    cache.restrict_node("n", "node(s) failed", ())
+    assert list(cache.table.list_changed_since(before)) == ["n"]
+
+
+def test_topology_domains_follow_node_labels(cache):
+    for revision, rack in enumerate(("a", "b")):
+        cache.put_node(stored_node("n", labels={"rack": rack}), revision)
+        assert cache.get_topology_domains("rack") == {rack: ["n"]}
+
+
+def test_nomination_reserves_nothing_without_preemption(cache):
+    cache.put_node(stored_node("n", allocatable=NODE_RESOURCES), 1)
+    cache.put_pod(defaulted_pod("a", status={"nominatedNodeName": "n"}), 2)
+    assert cache.table.nodes["n"].free[0] == 100 * 1024
+
+
+def test_age_of_victim_counts_from_its_nomination():
+    cache = KestrelAlgorithm().cache
+    cache.put_node(stored_node("n", allocatable=NODE_RESOURCES), 1)
+    cache.put_pod(defaulted_pod("old", status={"nominatedNodeName": "n"}), 2)
+    cache.put_pod(defaulted_pod("new", node_name="n"), 3)
+    cache.put_pod(defaulted_pod("old", node_name="n"), 4)
+    assert [pod.name for pod in cache.bindings.list_pods_in_victim_order("n")] == ["default/new", "default/old"]
+
+
+def test_kestrel_adds_reported_pods_to_capacity_once_node_is_a_board():
+    cache = KestrelAlgorithm().cache
+    cache.put_node(stored_node("n", allocatable={"memory": "4Gi"}), 1)
+    cache.put_pod(defaulted_pod("a", {"memory": "1Gi"}, node_name="n", phase="Running"), 2)
+    assert cache.table.nodes["n"].capacity[1] == 4 * 1024**3
+    cache.put_node(stored_node("n", allocatable={"memory": "4Gi", "esp32.io/gpio": "10"}), 2)
+    assert cache.table.nodes["n"].capacity[1] == 5 * 1024**3
+    cache.drop_pod("default/a")
+    assert cache.table.nodes["n"].capacity[1] == 4 * 1024**3
 
 
 def record_evaluations(monkeypatch):
@@ -213,6 +267,17 @@ class HeartbeatEvent:
     def __init__(self, obj, revision):
         self.stored, self.key, self.revision = self, obj["metadata"]["name"], revision
         self.get_object = lambda: obj
+
+
+def test_heartbeat_accounts_for_pods_that_started_before_it(cache):
+    node = stored_node("n", allocatable=NODE_RESOURCES)
+    cache.put_node(node, 1)
+    cache.put_pod(defaulted_pod("a", {"memory": "20Ki"}, node_name="n", phase="Running"), 2)
+    cache.put_pod(defaulted_pod("b", {"memory": "30Ki"}, node_name="n", phase="Running"), 4)
+    cache.observe(HeartbeatEvent(node, 3))
+    assert cache.table.nodes["n"].free[0] == 70 * 1024
+    cache.observe(HeartbeatEvent(node, 5))
+    assert cache.table.nodes["n"].free[0] == 100 * 1024
 
 
 @pytest.mark.parametrize("mode", ["report", "heartbeat"])
