@@ -29,6 +29,7 @@ from kube32_sim.testing.exploration.outcome import (
     AFTER_TEST,
     BEFORE_TEARDOWN,
     BEFORE_TEST,
+    OTHER_THREAD,
     TEST_THREAD,
     Author,
     Failure,
@@ -229,7 +230,7 @@ class TestObserver:
 
     def _list_senders(self, methods: Sequence[str]) -> list[tuple[int, Frames]]:
         """Return the number and the stack of each thread that awaits a response, or whose test task does."""
-        numbers = {thread.ident: self._thread_numbers.get(thread, 0) for thread in threading.enumerate()}
+        numbers = {thread.ident: self._thread_numbers.get(thread, OTHER_THREAD) for thread in threading.enumerate()}
         numbers[self._thread] = TEST_THREAD
         stacks = [(self._thread, self._list_current_frames())]
         stacks += [(thread, list(traceback.walk_stack(top))[::-1]) for thread, top in sys._current_frames().items()]
@@ -238,7 +239,7 @@ class TestObserver:
             # Skip the server's own thread, whose aiohttp frames look like those of a client.
             if thread != threading.get_ident() and any(_get_method(frame) in methods for frame, _ in stack):
                 senders.setdefault(thread, stack)
-        return [(numbers.get(thread, 0), stack) for thread, stack in senders.items()]
+        return [(numbers.get(thread, OTHER_THREAD), stack) for thread, stack in senders.items()]
 
     def note_writers(self) -> None:
         """Remember the functions that are sending a write. They are code under test even in the test's own file."""
@@ -282,14 +283,15 @@ class TestObserver:
             return "unknown"
         thread, stack = senders[0]
         authors = self._list_authors(stack)
-        unrelated_threads = {TEST_THREAD} if "code" in authors else {TEST_THREAD, 0}
+        unrelated_threads = {TEST_THREAD} if "code" in authors else {TEST_THREAD, OTHER_THREAD}
         if thread > 0 and self.disrupted_threads and self.disrupted_threads <= unrelated_threads:
             return "test"
         if any(frame.f_code is threading.Timer.run.__code__ for frame, _ in stack):
             return "unknown" if "code" in authors else "test"
         if authors == {"test"} and self.is_in_body and "code" in self._list_authors(self._list_current_frames()):
             return "test"
-        return "code" if authors == {"code"} and thread in (TEST_THREAD, 0, *self.disrupted_threads) else "unknown"
+        code_threads = (TEST_THREAD, OTHER_THREAD, *self.disrupted_threads)
+        return "code" if authors == {"code"} and thread in code_threads else "unknown"
 
     def _list_authors(self, frames: Frames) -> set[Author]:
         """Return whose files a stack runs before it enters a client library."""

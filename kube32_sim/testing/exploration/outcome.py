@@ -21,6 +21,7 @@ POD_FAULTS = ("deleted", "evicted", "node-lost")
 PODS = "pods"
 JOBS = "jobs.batch"
 TEST_THREAD = -1  # the `Sender.thread` of the thread that runs the test function
+OTHER_THREAD = 0  # the `Sender.thread` of each further thread that the test function did not start
 CONNECTION_ERROR = 0  # takes the place of the HTTP status of a request that got no response
 
 FieldPath = tuple[str, ...]
@@ -65,7 +66,7 @@ class Sender(NamedTuple):
     Attributes:
         site: Identifies the place in the code across tests, or is "" if that is unknown.
         thread: A positive number for each thread that the test function started, which the threads that it starts in
-            turn share. It is TEST_THREAD for the test's own thread, 0 for all others, and None if it is unknown.
+            turn share. Otherwise, it is TEST_THREAD or OTHER_THREAD, or None if the thread is unknown.
     """
 
     site: str = ""
