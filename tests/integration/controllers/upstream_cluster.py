@@ -8,7 +8,9 @@ from kube32_sim.client import EVENTS
 
 class UpstreamCluster:
     def __init__(self, cluster):
-        self.cluster, self.client, self.advance = cluster, cluster.client, cluster.advance
+        self.cluster = cluster
+        self.client = cluster.client
+        self.advance = cluster.advance
 
     async def create(self, resource, obj, wait=10):
         await self.client.create(resource, _namespace(resource), obj)
