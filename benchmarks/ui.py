@@ -11,7 +11,6 @@ import json
 import os
 import re
 import statistics
-import tempfile
 import time
 from collections.abc import Awaitable, Callable
 from pathlib import Path
@@ -151,7 +150,7 @@ async def measure_cpu(bench: Bench) -> list[Measurement]:
     count = 20 if bench.quick else 1000
     async with bench.run_server("--board", "esp32-s3", "--nodes", str(count), "--clock", "virtual") as server:
         await create_outage(server, count // 2)
-        with tempfile.TemporaryDirectory() as folder, start_browser(Path(folder) / "profile", 1440, 1000) as browser:
+        with start_browser(1440, 1000) as browser:
 
             def read_cpu_seconds() -> tuple[float, float]:
                 return server.read_cpu_seconds(), sum_cpu_seconds(list(classify_processes(browser.service.process.pid)))
@@ -193,7 +192,7 @@ async def measure_page(bench: Bench, count: int) -> list[Measurement]:
     async with bench.run_server("--board", "esp32-s3", "--nodes", str(count)) as server:
         await bench.settle(SETTLE_SECONDS)
         alone, _ = await measure_idle_cpu(bench, server, {})
-        with tempfile.TemporaryDirectory() as folder, start_browser(Path(folder) / "profile", 1440, 1000) as browser:
+        with start_browser(1440, 1000) as browser:
             url = f"http://127.0.0.1:{server.port}/ui/?view=map"
             load_times = [await asyncio.to_thread(measure_load_time, browser, url) for _ in range(bench.runs)]
             await bench.settle(SETTLE_SECONDS)

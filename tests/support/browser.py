@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 import shutil
-from pathlib import Path
 from typing import Any
 
 from selenium.webdriver import ActionChains, Chrome, ChromeOptions, ChromeService
@@ -13,10 +12,12 @@ from selenium.webdriver.common.options import BaseOptions
 
 from tests.support.waiting import until
 
-BROWSERS = ("chromium", "chromium-browser", "google-chrome")
+BROWSERS = ("chromium-headless-shell", "chromium", "chromium-browser", "google-chrome")
+"""The headless shell has the same engine, and takes half the CPU time because it draws no tabs or toolbars."""
 FLAGS = (
     "--headless=new", "--disable-gpu", "--disable-dev-shm-usage", "--no-first-run", "--hide-scrollbars", "--lang=en",
     "--disable-background-networking", "--disable-component-update", "--disable-sync", "--disable-extensions",
+    "--remote-debugging-pipe",  # With a port, the headless shell would outlive the script that chromedriver kills.
 )  # fmt: skip
 SCRIPT_TIMEOUT_MS = 120_000
 
@@ -73,8 +74,8 @@ class Browser(Chrome):
         return [text for text in messages if "Failed to load resource" not in text and "net::ERR_" not in text]
 
 
-def start_browser(profile: Path, width: int = 1280, height: int = 900) -> Browser:
-    """Start a browser. Use the result as a context manager to stop it.
+def start_browser(width: int = 1280, height: int = 900) -> Browser:
+    """Start a browser with a temporary profile. Use the result as a context manager to stop it.
 
     Raises:
         RuntimeError: The browser or chromedriver is not on PATH.
@@ -93,7 +94,7 @@ def start_browser(profile: Path, width: int = 1280, height: int = 900) -> Browse
     BaseOptions.ignore_local_proxy_environment_variables(options)
     options.timeouts = {"script": SCRIPT_TIMEOUT_MS}
     options.set_capability("goog:loggingPrefs", {"browser": "ALL"})
-    for flag in (*FLAGS, f"--user-data-dir={profile}", f"--window-size={width},{height}"):
+    for flag in (*FLAGS, f"--window-size={width},{height}"):
         options.add_argument(flag)
     if os.geteuid() == 0:
         options.add_argument("--no-sandbox")  # Chromium does not start as root with its sandbox enabled.

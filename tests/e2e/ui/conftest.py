@@ -35,8 +35,8 @@ def pytest_itemcollected(item: pytest.Item) -> None:
 
 
 @pytest.fixture(scope="package")  # Otherwise the idle browser would use CPU until the last unit test ends.
-def window(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Browser]:
-    with start_browser(tmp_path_factory.mktemp("browser") / "profile") as running:
+def window() -> Iterator[Browser]:
+    with start_browser() as running:
         yield running
 
 

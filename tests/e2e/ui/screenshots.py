@@ -58,7 +58,7 @@ def main(folder: Path) -> None:
     folder.mkdir(exist_ok=True)
     with tempfile.TemporaryDirectory() as temporary:
         directory = Path(temporary)
-        with start_browser(directory / "profile", *SIZE) as browser:
+        with start_browser(*SIZE) as browser:
             with running_server(directory, *OPTIONS) as server, closing(server.http()) as api:
                 populate(api)
                 browser.emulate(prefers_color_scheme="light", prefers_reduced_motion="reduce")

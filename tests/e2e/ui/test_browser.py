@@ -14,4 +14,4 @@ def test_missing_program_fails_with_install_command(
     (tmp_path / installed).touch(mode=0o755)
     monkeypatch.setenv("PATH", str(tmp_path))
     with pytest.raises(RuntimeError, match="apt-get install chromium chromium-driver"):
-        start_browser(tmp_path / "profile")
+        start_browser()
