@@ -88,6 +88,17 @@ def isolate_process_state() -> Iterator[None]:
             pytest.fail("the test left garbage collection disabled")
 
 
+@pytest.fixture(autouse=True)
+def fail_on_logged_exception(request: pytest.FixtureRequest, caplog: pytest.LogCaptureFixture) -> Iterator[None]:
+    """Fail if the product logged an exception. Controllers and kubelets then retry, which would hide the bug."""
+    yield
+    if not request.node.get_closest_marker("logs_exception"):
+        records = [*caplog.get_records("setup"), *caplog.get_records("call"), *caplog.records]
+        errors = [record for record in records if record.exc_info and record.levelname == "ERROR"]
+        messages = [record.getMessage() for record in errors if record.name.startswith("kube32")]
+        assert not messages, "if the test provokes these exceptions, mark it `logs_exception`"
+
+
 @pytest.fixture(scope="session")
 def bare_server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Server]:
     """A shared API server with token authentication and no controllers or nodes."""

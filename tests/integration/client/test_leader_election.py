@@ -272,6 +272,7 @@ async def test_deleted_lease_is_recreated(election: Election) -> None:
 
 
 @pytest.mark.parametrize("stage", ["make", "start"])
+@pytest.mark.logs_exception
 async def test_failed_term_start_is_retried(election: Election, stage: str) -> None:
     attempts: list[str] = []
 
@@ -296,6 +297,7 @@ async def test_failed_term_start_is_retried(election: Election, stage: str) -> N
     assert election.terms == {}
 
 
+@pytest.mark.logs_exception
 async def test_repeatedly_failing_leader_yields_to_another_candidate(election: Election) -> None:
     attempts: list[str] = []
 
@@ -312,6 +314,7 @@ async def test_repeatedly_failing_leader_yields_to_another_candidate(election: E
     await elector.stop()
 
 
+@pytest.mark.logs_exception
 async def test_repeatedly_failing_leader_retries_without_other_candidates(election: Election) -> None:
     attempts: list[str] = []
 
@@ -330,6 +333,7 @@ async def test_repeatedly_failing_leader_retries_without_other_candidates(electi
     await elector.stop()
 
 
+@pytest.mark.logs_exception
 async def test_term_stops_all_components_even_if_one_fails(
     election: Election, caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -40,6 +40,7 @@ async def fetch(url: str) -> tuple[int, str]:
 
 @pytest.mark.parametrize("clock", ["virtual", "real"])
 @pytest.mark.parametrize("inject", [crash_task, crash_timer, crash_listener])
+@pytest.mark.logs_exception
 async def test_crash_is_logged_fails_readiness_and_is_raised(
     inject: Callable[[Cluster], None], clock: str, caplog: pytest.LogCaptureFixture
 ) -> None:
@@ -59,6 +60,7 @@ async def test_crash_is_logged_fails_readiness_and_is_raised(
         assert await fetch(f"{cluster.url}/livez") == (200, "ok")
 
 
+@pytest.mark.logs_exception
 async def test_advance_reports_a_crash_in_python_and_over_http(virtual_cluster: Cluster) -> None:
     virtual_cluster.clock.call_at(virtual_cluster.clock.now() + 5, crash)
     with pytest.raises(BackgroundTaskError, match="a timer crashed"):

@@ -127,6 +127,7 @@ async def test_files_of_all_pods_share_one_limit_and_are_freed_with_their_pods(p
     assert quota.used == 0
 
 
+@pytest.mark.logs_exception
 async def test_bug_in_the_shell_affects_only_its_container(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(Session, "run", lambda *arguments: 1 / 0)
     async with running_pod_cluster(on_unsimulated="fail") as pods:

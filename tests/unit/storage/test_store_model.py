@@ -142,6 +142,7 @@ async def test_deleted_object_has_revision_of_deletion(make_store) -> None:
     assert final.get_raw_metadata().startswith(b'{"resourceVersion":"%d"' % final.revision)
 
 
+@pytest.mark.logs_exception
 async def test_listener_exception_does_not_fail_write(make_store, caplog) -> None:
     store = make_store()
     received = []

@@ -272,6 +272,7 @@ async def test_webhook_echoing_secret_does_not_leak_it(
     assert ("failing open" in dump_logs(caplog)) is (policy == "Ignore")
 
 
+@pytest.mark.logs_exception
 async def test_internal_error_for_secret_is_redacted(
     rbac_cluster: Cluster, caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -254,6 +254,7 @@ async def test_later_function_is_asked_first_and_can_decline(cluster, http) -> N
         (lambda request: pytest.fail("no"), "no"),
     ],
 )
+@pytest.mark.logs_exception
 async def test_error_in_function_fails_the_command_and_is_remembered(cluster, http, function, problem) -> None:
     cluster.executor.functions.append(function)
     output = await run(http, "a")

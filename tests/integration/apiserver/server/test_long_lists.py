@@ -162,6 +162,7 @@ async def test_streamed_list_is_not_chunked_over_http_1_0(bare: Cluster, wire: R
 
 @pytest.mark.parametrize("error", [RuntimeError("broken"), errors.bad_request("broken")])
 @pytest.mark.parametrize("sent", [0, 1])
+@pytest.mark.logs_exception
 async def test_failure_in_a_streamed_list_closes_the_connection(
     bare: Cluster,
     wire: RawConnection,

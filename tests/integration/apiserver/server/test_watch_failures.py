@@ -59,6 +59,7 @@ def harness() -> WatchHarness:
     return WatchHarness()
 
 
+@pytest.mark.logs_exception
 async def test_encoding_error_disconnects_only_watchers_of_that_encoding(harness: WatchHarness, caplog: Any) -> None:
     seen: list[str] = []
     for name in ("one", "two"):
@@ -72,6 +73,7 @@ async def test_encoding_error_disconnects_only_watchers_of_that_encoding(harness
     assert "failed to encode a watch event for configmaps a/b" in caplog.text
 
 
+@pytest.mark.logs_exception
 async def test_delivery_error_disconnects_only_that_watcher(harness: WatchHarness, caplog: Any) -> None:
     seen: list[str] = []
 

@@ -112,6 +112,7 @@ async def test_conflict_requeues_key(env):
     assert env.client.calls[-1] == ("event", "Done", "")
 
 
+@pytest.mark.logs_exception
 async def test_exception_is_logged_and_other_keys_still_run(env, caplog):
     await env.put("a")
     await env.put("b")
@@ -172,6 +173,7 @@ async def test_failing_key_backs_off_exponentially_until_success(env):
     assert len(controller.seen) == seen
 
 
+@pytest.mark.logs_exception
 async def test_object_is_logged_and_skipped_if_computing_its_keys_fails(env, caplog):
     class FailingKeysController(FakeController):
         def map_to_keys(self, resource, obj, lister):
@@ -203,6 +205,7 @@ async def test_sweep_runs_each_pass_and_sees_earlier_reconciles(env):
     assert controller.seen[2:] == [(6.0, "x"), (6.0, "after-3")]
 
 
+@pytest.mark.logs_exception
 async def test_sweep_error_is_logged_and_due_keys_still_run(env, caplog):
     class FailingSweeper(FakeController, SweepingController):
         def sweep(self, lister, now):

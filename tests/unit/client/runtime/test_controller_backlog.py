@@ -120,6 +120,7 @@ async def test_slow_reconciliation_delays_the_next_one(env, monkeypatch, duratio
     assert (pauses, len(controller.seen)) == ([(1, pause)], 3)
 
 
+@pytest.mark.logs_exception
 async def test_repeated_failure_is_logged_once_until_it_changes_or_clears(env, caplog):
     await env.put("a")
     controller = FakeController(lambda key, now: ReconcileResult((Update(MAPS, "d", {"metadata": {"name": "a"}}),)))

@@ -156,6 +156,7 @@ async def test_repeat_after_an_hour_creates_new_event(recorder, client, clock):
         (OSError("down"), "failed to write event"),
     ],
 )
+@pytest.mark.logs_exception
 async def test_failed_event_is_dropped_and_later_events_are_written(recorder, client, clock, error, logged, caplog):
     client.write_error = error
     recorder.record(emit("a"))

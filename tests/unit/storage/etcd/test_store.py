@@ -369,6 +369,7 @@ META = '"metadata": {"name": "x", "namespace": "a", "uid": "u"'
         (f'{{{META}}}, "status": []}}', "status must be an object"),
     ],
 )
+@pytest.mark.logs_exception
 async def test_corrupt_value_is_logged_at_runtime_and_fails_open(
     stores: Stores, store: EtcdStore, caplog, value: str, message: str
 ) -> None:
@@ -391,6 +392,7 @@ async def test_custom_object_may_have_any_spec_and_status(stores: Stores) -> Non
     assert late.get(boards, "a/x").get_object()["spec"] == store.get(boards, "a/x").get_object()["spec"] == 7
 
 
+@pytest.mark.logs_exception
 async def test_malformed_key_fails_open(stores: Stores, store: EtcdStore) -> None:
     await put_raw(store, store.keys.objects + b"odd", b"{}")
     await create_map(store, "y")

@@ -126,6 +126,7 @@ def _failing_commit() -> None:
     st.lists(st.sampled_from(ACTIONS), min_size=3, max_size=14),
     st.sampled_from([{}, {"history_events": 7}, {"history_bytes": 2000}, {"history_seconds": 300}]),
 )
+@pytest.mark.logs_exception
 def test_reopened_store_matches_durable_state(seed: int, actions: list[str], history: dict[str, Any]) -> None:
     async def run_actions() -> None:
         with tempfile.TemporaryDirectory() as directory:
