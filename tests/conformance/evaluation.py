@@ -8,14 +8,16 @@ from __future__ import annotations
 import json
 from collections.abc import Mapping
 from dataclasses import dataclass
+from functools import cache
 from pathlib import Path
 from typing import Any
 
 import pytest
 
 from tests.conformance.kubectl_player import load_commands
-from tests.conformance.player import Result, load_cases
+from tests.conformance.player import Result, load_cases, play
 
+CASES = load_cases()
 KNOWN_GAPS: dict[str, dict[str, Any]] = json.loads(
     (Path(__file__).parent / "known_gaps.json").read_text(encoding="utf-8")
 )
@@ -26,7 +28,7 @@ Case = Mapping[str, Any]
 
 def all_cases() -> dict[str, dict[str, Any]]:
     """Return the HTTP and kubectl cases by ID (`area/name`)."""
-    return load_cases() | load_commands()
+    return CASES | load_commands()
 
 
 def count_compared_steps(case: Case) -> int:
@@ -73,3 +75,13 @@ def scores() -> dict[str, Score]:
         area = case_id.partition("/")[0]
         by_area.setdefault(area, Score()).count(case, len(KNOWN_GAPS.get(case_id, NO_GAP)["steps"]))
     return by_area
+
+
+def list_case_ids(*areas: str) -> list[str]:
+    return [case_id for case_id in CASES if case_id.partition("/")[0] in areas]
+
+
+@cache
+def replay(case_id: str, *, url: str, token: str) -> Result:
+    """Play an HTTP case only once, although the tests of several packages check it."""
+    return play(CASES[case_id], url, token)

@@ -1,7 +1,8 @@
 """Replay requests recorded against Kubernetes without controllers, and compare the responses.
 
-A case is `{about, namespace, namespaceLabels, requires, steps}`. Its own namespace `${ns}` and name suffix `${sfx}` let
-it run concurrently with others. A step is a `request` with the response to `expect`, or a `watch` (see
+A case is `{about, release, namespace, namespaceLabels, requires, steps}`. It has a `release` only if it was recorded
+with an older one than the simulator serves. Its own namespace `${ns}` and name suffix `${sfx}` let it run concurrently
+with others. A step is a `request` with the response to `expect`, or a `watch` (see
 `watch_steps.py`). `tools/record_conformance.py` writes `expect`. A step may also have these keys:
 
 - `capture`: Variables for later requests, each with a JSON pointer into the response.

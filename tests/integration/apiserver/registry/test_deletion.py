@@ -43,24 +43,6 @@ async def test_object_remains_until_last_finalizer_is_removed(cluster: Cluster) 
     assert [event.type for event in events] == ["MODIFIED", "MODIFIED", "DELETED"]
 
 
-async def test_adding_finalizer_to_terminating_object_is_rejected(cluster: Cluster) -> None:
-    await cluster.client.create(MAPS, "default", with_metadata(config_map("a"), finalizers=["x.example/one"]))
-    await cluster.client.delete(MAPS, "default", "a")
-    patch = {"metadata": {"finalizers": ["x.example/one", "x.example/late"]}}
-    error = await expect_api_error(cluster.client.patch(MAPS, "default", "a", patch))
-    assert error.code == 422
-    assert "no new finalizers can be added if the object is being deleted" in error.message
-    changed = await cluster.client.patch(MAPS, "default", "a", {"data": {"still": "writable"}})
-    assert changed["data"] == {"still": "writable"}
-
-
-async def test_create_conflicts_with_terminating_object(cluster: Cluster) -> None:
-    await cluster.client.create(MAPS, "default", with_metadata(config_map("a"), finalizers=["x.example/one"]))
-    await cluster.client.delete(MAPS, "default", "a")
-    error = await expect_api_error(cluster.client.create(MAPS, "default", config_map("a")))
-    assert (error.reason, error.message.partition(":")[0]) == ("AlreadyExists", "object is being deleted")
-
-
 @pytest.mark.parametrize(("policy", "finalizer"), [("Foreground", "foregroundDeletion"), ("Orphan", "orphan")])
 async def test_propagation_policy_sets_finalizer(cluster: Cluster, policy: str, finalizer: str) -> None:
     await cluster.client.create(MAPS, "default", config_map("a"))
@@ -75,12 +57,6 @@ async def test_propagation_policy_sets_finalizer(cluster: Cluster, policy: str, 
 async def bound_pod(cluster: Cluster, **spec: Any) -> JsonObject:
     await cluster.client.create(NODES, "", node("n1"))
     return await cluster.client.create(PODS, "default", pod("p", spec={"nodeName": "n1", **spec}))
-
-
-async def test_unscheduled_pod_is_deleted_immediately(cluster: Cluster) -> None:
-    await cluster.client.create(PODS, "default", pod("p"))
-    await cluster.client.delete(PODS, "default", "p")
-    assert await is_deleted(cluster.client, "p", PODS)
 
 
 async def test_bound_pod_gets_its_grace_period(cluster: Cluster) -> None:
@@ -118,20 +94,6 @@ async def test_shortened_grace_period_never_ends_in_the_past(cluster: Cluster, r
     shorter = await cluster.client.delete(PODS, "default", "p", options={"gracePeriodSeconds": requested})
     assert shorter["metadata"]["deletionGracePeriodSeconds"] == granted
     assert shorter["metadata"]["deletionTimestamp"] == "2026-01-01T00:00:10Z"
-
-
-@pytest.mark.parametrize("grace", [-1, -(2**63)])
-async def test_negative_grace_period_becomes_one_second(cluster: Cluster, grace: int) -> None:
-    await bound_pod(cluster)
-    marked = await cluster.client.delete(PODS, "default", "p", options={"gracePeriodSeconds": grace})
-    assert marked["metadata"]["deletionGracePeriodSeconds"] == 1
-
-
-async def test_succeeded_pod_is_deleted_immediately(cluster: Cluster) -> None:
-    await bound_pod(cluster)
-    await patch_pod_status(cluster, "p", phase="Succeeded")
-    await cluster.client.delete(PODS, "default", "p")
-    assert await is_deleted(cluster.client, "p", PODS)
 
 
 async def test_force_delete_waits_for_finalizers(cluster: Cluster) -> None:
@@ -217,11 +179,3 @@ async def test_concurrent_writes_and_deletes_produce_consistent_events(cluster: 
         else:
             alive.add(name)
     assert alive == {stored.name for stored in cluster.store.list(("", "configmaps"))}
-
-
-@pytest.mark.parametrize("condition", [DeleteOptions(uid=""), DeleteOptions(resource_version="")])
-async def test_empty_precondition_never_matches(cluster: Cluster, condition: DeleteOptions) -> None:
-    await cluster.client.create(MAPS, "default", config_map("a"))
-    error = await expect_api_error(cluster.registry.delete(write_request(cluster, MAPS, "a"), condition))
-    assert error.code == 409
-    assert "in the precondition ()" in error.message

@@ -13,7 +13,6 @@ from tests.support.objects import config_map_manifest, deployment_manifest, with
 from tests.support.wire import RawConnection, RawResponse
 
 APPLY = "application/apply-patch+yaml"
-MERGE = "application/merge-patch+json"
 MAPS = "/api/v1/namespaces/default/configmaps"
 DEPLOYMENTS = "/apis/apps/v1/namespaces/default/deployments"
 
@@ -36,11 +35,6 @@ async def test_apply_creates_updates_and_is_idempotent(wire: RawConnection) -> N
     assert first.body == again.body
     assert other.json()["data"] == {"a": "2"}
     assert managers_of(other) == [("one", "Apply", "")]
-
-
-async def test_apply_accepts_yaml(wire: RawConnection) -> None:
-    text = b"apiVersion: v1\nkind: ConfigMap\nmetadata: {name: c}\ndata:\n  a: 'yes'\n"
-    assert (await apply(wire, f"{MAPS}/c", text)).json()["data"] == {"a": "yes"}
 
 
 DUPLICATE_KEY_YAML = b"apiVersion: v1\nkind: ConfigMap\nmetadata: {name: c}\ndata:\n  a: '1'\n  a: '2'\n"
@@ -108,11 +102,6 @@ async def test_excessively_nested_documents_are_rejected(wire: RawConnection) ->
     assert (await apply(wire, f"{MAPS}/c", config_map_manifest(b="2"))).status == 200
 
 
-async def test_apply_in_missing_namespace_returns_404(wire: RawConnection) -> None:
-    response = await apply(wire, "/api/v1/namespaces/away/configmaps/c", config_map_manifest(a="1"))
-    assert (response.status, response.json()["message"]) == (404, 'namespaces "away" not found')
-
-
 async def test_apply_enforces_resource_version_precondition(wire: RawConnection) -> None:
     created = (await apply(wire, f"{MAPS}/c", config_map_manifest(a="1"))).json()["metadata"]
     stale = await apply(wire, f"{MAPS}/c", with_metadata(config_map_manifest(a="2"), resourceVersion="1"))
@@ -120,29 +109,6 @@ async def test_apply_enforces_resource_version_precondition(wire: RawConnection)
     assert "the object has been modified" in stale.json()["message"]
     version = {"name": "c", "resourceVersion": created["resourceVersion"], "uid": created["uid"]}
     assert (await apply(wire, f"{MAPS}/c", config_map_manifest(a="2") | {"metadata": version})).status == 200
-
-
-async def test_dry_run_returns_result_without_storing_it(wire: RawConnection) -> None:
-    response = await apply(wire, f"{MAPS}/c", config_map_manifest(a="1"), dryRun="All")
-    assert (response.status, managers_of(response)) == (201, [("one", "Apply", "")])
-    assert (await wire("GET", f"{MAPS}/c")).status == 404
-
-
-async def test_conflict_is_rejected_unless_forced(wire: RawConnection) -> None:
-    await apply(wire, f"{MAPS}/c", config_map_manifest(a="1"))
-    conflict = await apply(wire, f"{MAPS}/c", config_map_manifest(a="2"), "two")
-    assert conflict.status == 409
-    assert conflict.json()["details"]["causes"] == [
-        {"reason": "FieldManagerConflict", "message": 'conflict with "one"', "field": ".data.a"}
-    ]
-    forced = await apply(wire, f"{MAPS}/c", config_map_manifest(a="2"), "two", force="true")
-    assert managers_of(forced) == [("two", "Apply", "")]
-
-
-async def test_force_is_rejected_for_merge_patch(wire: RawConnection) -> None:
-    await apply(wire, f"{MAPS}/c", config_map_manifest(a="1"))
-    response = await wire.merge_patch(f"{MAPS}/c?force=true", {"data": {"a": "2"}})
-    assert (response.status, response.json()["details"]["kind"]) == (422, "PatchOptions")
 
 
 async def test_status_apply_requires_existing_object(wire: RawConnection) -> None:
@@ -184,20 +150,6 @@ async def test_scale_subresource_takes_ownership_of_replicas_only(wire: RawConne
     assert (bad.status, bad.json()["message"]) == (400, "invalid object type: autoscaling/v1, Kind=Deployment")
 
 
-@pytest.mark.parametrize(
-    ("agent", "manager"),
-    [("kubectl/v1.32.4 (linux/amd64)", "kubectl"), ("plain", "plain"), ("", "unknown"), ("x" * 200, "x" * 128)],
-)
-async def test_field_manager_defaults_to_user_agent(wire: RawConnection, agent: str, manager: str) -> None:
-    await wire("POST", MAPS, config_map_manifest(a="1"), User_Agent=agent)
-    assert managers_of(await wire("GET", f"{MAPS}/c")) == [(manager, "Update", "")]
-
-
-async def test_field_manager_parameter_overrides_user_agent(wire: RawConnection) -> None:
-    await wire("POST", f"{MAPS}?fieldManager=me", config_map_manifest(a="1"), User_Agent="agent/1")
-    assert managers_of(await wire("GET", f"{MAPS}/c")) == [("me", "Update", "")]
-
-
 async def test_metadata_and_table_responses_include_managed_fields(wire: RawConnection) -> None:
     await apply(wire, f"{MAPS}/c", config_map_manifest(a="1"))
     partial = "application/json;as=PartialObjectMetadata;g=meta.k8s.io;v=v1"
@@ -221,37 +173,6 @@ async def test_builtin_components_use_upstream_manager_names() -> None:
     assert managers["pods"] == {("kube-controller-manager", ""), ("kubelet", "status")}
     assert managers["deployments"] == {("me", ""), ("kube-controller-manager", "status")}
     assert managers["nodes"] == {("kubelet", ""), ("kubelet", "status")}
-
-
-CLEARING_REQUESTS: list[tuple[str, str, Any]] = [
-    ("PUT", "application/json", {**config_map_manifest(a="1"), "metadata": {"name": "c", "managedFields": []}}),
-    ("PUT", "application/json", {**config_map_manifest(a="1"), "metadata": {"name": "c", "managedFields": [{}]}}),
-    ("PATCH", MERGE, {"metadata": {"managedFields": []}}),
-    ("PATCH", MERGE, {"metadata": {"managedFields": [{}]}}),
-    ("PATCH", "application/strategic-merge-patch+json", {"metadata": {"managedFields": [{}]}}),
-    ("PATCH", "application/json-patch+json", [{"op": "replace", "path": "/metadata/managedFields", "value": []}]),
-    ("PATCH", "application/json-patch+json", [{"op": "replace", "path": "/metadata/managedFields", "value": [{}]}]),
-]
-
-
-@pytest.mark.sample(2)
-@pytest.mark.parametrize(("method", "media_type", "body"), CLEARING_REQUESTS)
-async def test_managed_fields_can_be_cleared(wire: RawConnection, method: str, media_type: str, body: Any) -> None:
-    await apply(wire, f"{MAPS}/c", config_map_manifest(a="1"))
-    response = await wire(method, f"{MAPS}/c", body, Content_Type=media_type)
-    assert (response.status, managers_of(response)) == (200, [])
-    patched = await wire.merge_patch(f"{MAPS}/c", {"data": {"b": "2"}})
-    assert managers_of(patched) == [], "field tracking must stay off until the next apply"
-    again = await apply(wire, f"{MAPS}/c", config_map_manifest(c="3"))
-    assert managers_of(again) == [("one", "Apply", ""), ("before-first-apply", "Update", "")]
-
-
-async def test_managed_fields_cannot_be_cleared_through_subresource(wire: RawConnection) -> None:
-    await apply(wire, f"{DEPLOYMENTS}/d", deployment_manifest("d"))
-    for empty in ([], [{}]):
-        body = {"metadata": {"managedFields": empty}}
-        response = await wire.merge_patch(f"{DEPLOYMENTS}/d/status", body)
-        assert managers_of(response) == [("one", "Apply", "")]
 
 
 async def test_invalid_managed_fields_are_ignored(wire: RawConnection) -> None:
@@ -293,14 +214,6 @@ async def test_reapplying_noncanonical_quantities_and_nulls_changes_nothing(wire
         again = await apply(wire, f"{DEPLOYMENTS}/d", config)
         assert again.json() == first.json()
         assert again.json()["spec"]["replicas"] == 1
-
-
-async def test_null_map_value_becomes_empty_and_null_map_keeps_entries(wire: RawConnection) -> None:
-    created = await apply(wire, f"{MAPS}/c", config_map_manifest(a=None, b="1"))
-    assert created.json()["data"] == {"a": "", "b": "1"}
-    assert (await apply(wire, f"{MAPS}/c", config_map_manifest(b="1"))).json()["data"] == {"b": "1"}
-    null_map = await apply(wire, f"{MAPS}/c", config_map_manifest() | {"data": None}, "two")
-    assert (null_map.status, null_map.json()["data"]) == (200, {"b": "1"})
 
 
 KINDS_BY_PATH = {

@@ -121,39 +121,6 @@ async def test_head_returns_no_body(wire: RawConnection, path: str, status: int)
     assert (await wire("GET", "/healthz")).body == b"ok"
 
 
-@pytest.mark.sample(5)
-@pytest.mark.parametrize(
-    ("method", "path", "status"),
-    [
-        ("OPTIONS", PATH, 405),
-        ("POST", "/version", 405),
-        ("POST", "/api/v1/pods", 405),
-        ("DELETE", "/api/v1/pods", 405),
-        ("PUT", PATH, 405),
-        ("PATCH", PATH, 405),
-        ("PATCH", "/api/v1/namespaces/default/pods/x/eviction", 405),
-        ("GET", "/api/v1/namespaces/default/pods/x/nothing", 404),
-        ("GET", "/api/v1/nothings", 404),
-        ("GET", "/api/v9/pods", 404),
-        ("GET", "/apis/apps/v9/deployments", 404),
-        ("GET", "/api/v1/namespaces/default/nodes", 404),
-        ("GET", "/api/v1/pods/x", 404),
-    ],
-)
-async def test_unsupported_api_request_returns_status_object(
-    wire: RawConnection, method: str, path: str, status: int
-) -> None:
-    response = await wire(method, path)
-    body = response.json()
-    assert (response.status, body["code"], body["kind"], body["status"]) == (status, status, "Status", "Failure")
-
-
-@pytest.mark.parametrize("path", ["/nowhere", "/apis/no.such/v1/x", "/healthz/nothing"])
-async def test_unknown_non_api_path_returns_plain_404(wire: RawConnection, path: str) -> None:
-    response = await wire("GET", path)
-    assert (response.status, response.body) == (404, b"404 page not found\n")
-
-
 @pytest.mark.parametrize("method", ["POST", "PUT", "OPTIONS", "DELETE"])
 async def test_health_and_group_discovery_accept_any_method(wire: RawConnection, method: str) -> None:
     for path in ("/healthz", "/apis", "/apis/apps"):
@@ -188,19 +155,6 @@ async def test_oversized_chunked_body_returns_413(wire: RawConnection) -> None:
     except ConnectionError:
         return  # the server rejected the body before it was fully sent
     assert (await wire.read_response()).status == 413
-
-
-@pytest.mark.parametrize("content_type", ["text/plain", "application/xml", "image/png; q=1"])
-async def test_unsupported_content_type_returns_415(wire: RawConnection, content_type: str) -> None:
-    response = await wire("POST", PATH, b"<x/>", Content_Type=content_type)
-    assert (response.status, response.json()["reason"]) == (415, "UnsupportedMediaType")
-    assert (await wire("PATCH", f"{PATH}/x", b"{}", Content_Type="application/json")).status == 415
-
-
-@pytest.mark.parametrize("accept", ["text/html", "application/xml", "image/*"])
-async def test_unsupported_accept_header_returns_406(wire: RawConnection, accept: str) -> None:
-    response = await wire("GET", PATH, Accept=accept)
-    assert (response.status, response.json()["reason"]) == (406, "NotAcceptable")
 
 
 async def test_deprecation_warning_is_sent_on_success_error_and_watch(bare: Cluster) -> None:

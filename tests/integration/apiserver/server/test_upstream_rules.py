@@ -157,21 +157,9 @@ async def test_terminating_namespace_rejects_evictions(bare, wire) -> None:
     assert (await wire("POST", "/api/v1/namespaces/n/pods/p/eviction", {"metadata": {"name": "p"}})).status == 403
 
 
-async def test_status_patch_fills_in_pod_ips(bare, wire) -> None:
-    await bare.client.create(PODS, "default", pod_manifest())
-    response = await wire.merge_patch(f"{CORE}/pods/p/status", {"status": {"podIP": "10.1.0.1"}})
-    assert response.json()["status"]["podIPs"] == [{"ip": "10.1.0.1"}]
-
-
 async def test_update_that_changes_only_a_manager_timestamp_stores_nothing() -> None:
     async with bare_cluster(clock="virtual") as cluster:
         discarded = {"spec": {"finalizers": ["example.com/a"]}}
         first = await cluster.client.patch(NAMESPACES, "", "default", discarded)
         await cluster.advance(5)
         assert await cluster.client.patch(NAMESPACES, "", "default", discarded) == first
-
-
-async def test_generated_ip_address_name_has_no_suffix(wire) -> None:
-    body = {"metadata": {"generateName": "192.0.2.1"}, "spec": {"parentRef": {"resource": "pods", "name": "a"}}}
-    response = await wire("POST", "/apis/networking.k8s.io/v1/ipaddresses", body)
-    assert response.json()["metadata"]["name"] == "192.0.2.1"

@@ -4,34 +4,34 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Iterator
-from concurrent.futures import Future, ThreadPoolExecutor
+from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 
 import pytest
 
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import ServeOptions
-from tests.conformance.evaluation import KNOWN_GAPS, all_cases, check_result
-from tests.conformance.player import Result, load_cases, play
+from tests.conformance.evaluation import CASES, KNOWN_GAPS, all_cases, check_result, replay
+from tests.conformance.player import Result, play
 from tests.support.servers import Server
 
-CASES = load_cases()
 SPECIAL = {identity for identity, case in CASES.items() if case.get("requires")}
 ORDINARY = sorted(CASES.keys() - SPECIAL)
-CONCURRENT_CASES = 16  # cases spend most of their time waiting
+WATCHING = {identity for identity, case in CASES.items() if any("watch" in step for step in case["steps"])}
+CONCURRENT_CASES = 16  # watches spend most of their time waiting
 
 Outcome = Callable[[str], Result]
 
 
 @pytest.fixture(scope="module")
 def outcome(request: pytest.FixtureRequest, bare_server: Server) -> Iterator[Outcome]:
-    """Replay the selected cases concurrently, and yield a function that returns a case's result."""
-    chosen = [item.callspec.params["identity"] for item in request.session.items if hasattr(item, "callspec")
-              and item.path == request.path]  # fmt: skip
+    """Yield a function that returns a case's result. The selected cases that have watches run concurrently."""
+    tests = [item for item in request.session.items if item.path == request.path and hasattr(item, "callspec")]
+    chosen = [test.callspec.params["identity"] for test in tests]
+    run = partial(replay, url=bare_server.url, token=bare_server.token)
     with ThreadPoolExecutor(CONCURRENT_CASES) as players:
-        results: dict[str, Future[Result]] = {
-            identity: players.submit(play, CASES[identity], bare_server.url, bare_server.token) for identity in chosen
-        }
-        yield lambda identity: results[identity].result()
+        started = {identity: players.submit(run, identity) for identity in chosen if identity in WATCHING}
+        yield lambda identity: started[identity].result() if identity in started else run(identity)
         players.shutdown(cancel_futures=True)
 
 
