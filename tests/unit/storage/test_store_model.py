@@ -174,3 +174,20 @@ async def test_decoded_object_cache_is_limited_by_total_size(make_store) -> None
     decoded = [state for state in states if state.decoded is not None]
     assert decoded[-1] is states[-1]
     assert sum(len(state.raw) for state in decoded) <= 16 << 20
+
+
+async def test_history_size_limit_counts_deleted_objects(make_store) -> None:
+    """The history retains two copies of a deleted object: its last version and the one in the event."""
+    store = make_store(history_bytes=10_000)
+    for number in range(40):
+        obj = {"metadata": {"name": "a", "namespace": "a", "uid": str(number)}, "data": {"k": "x" * 1000}}
+        await store.create(MAPS, "a/a", obj)
+        await store.delete(MAPS, "a/a", lambda _: None)
+        check_consistency(store)
+    retained = {
+        id(s): len(s.raw)
+        for e in store.list_events_since(MAPS, store.get_bucket(MAPS).oldest_revision)
+        for s in (e.stored, e.previous)
+        if s
+    }
+    assert sum(retained.values()) < 12_500

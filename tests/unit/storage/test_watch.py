@@ -1,6 +1,8 @@
 """Test that `WatchBroadcaster` delivers each matching change exactly once and in order."""
 
 import random
+from functools import partial
+from unittest.mock import Mock
 
 import pytest
 
@@ -238,3 +240,53 @@ async def test_watch_events_reproduce_list_after_random_writes(harness: WatchHar
                 assert (key in state) == (kind == "MODIFIED")
                 state[key] = revision
         assert state == {s.key: s.revision for s in harness.store.list(PODS) if selection.matches(s)}
+
+
+class FailingEncoder(TupleEncoder):
+    key = "failing"
+
+    def encode(self, kind, stored):
+        if stored.name == "b":
+            raise ValueError(stored.name)
+        return super().encode(kind, stored)
+
+
+@pytest.mark.logs_exception
+async def test_encoding_error_disconnects_only_watchers_of_that_encoding(harness: WatchHarness, caplog) -> None:
+    disconnected: list[str] = []
+    for name in ("one", "two"):
+        disconnect = partial(disconnected.append, name)
+        harness.broadcaster.add_watcher(PODS, Selection(), FailingEncoder(), Mock(), disconnect).go_live()
+    seen = harness.follow()
+    for name in "abc":
+        await harness.put("a", name)
+    await harness.settle()
+    assert disconnected == ["one", "two"]
+    assert [key for _, key, _ in seen] == ["a/a", "a/b", "a/c"]
+    assert harness.broadcaster.count_watchers() == 1
+    assert "failed to encode a watch event for pods a/b" in caplog.text
+
+
+@pytest.mark.logs_exception
+async def test_delivery_error_disconnects_only_that_watcher(harness: WatchHarness, caplog) -> None:
+    deliver, disconnect = Mock(side_effect=RuntimeError), Mock()
+    harness.broadcaster.add_watcher(PODS, Selection(), TupleEncoder(), deliver, disconnect).go_live()
+    seen = harness.follow()
+    for name in "ab":
+        await harness.put("a", name)
+        await harness.settle()
+    disconnect.assert_called_once()
+    assert [key for _, key, _ in seen] == ["a/a", "a/b"]
+    assert "failed to send events to a watcher of pods" in caplog.text
+
+
+async def test_backlog_limit_counts_events_not_batches(harness: WatchHarness) -> None:
+    overflow = Mock()
+    harness.watch(Selection(), [], overflow=overflow, limit=5)
+    for name in "abcde":
+        await harness.put("a", name)
+    await harness.settle()
+    overflow.assert_not_called()
+    await harness.put("a", "f")
+    await harness.settle()
+    overflow.assert_called_once()

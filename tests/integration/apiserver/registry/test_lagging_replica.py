@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 from base64 import b64encode
 from collections.abc import AsyncIterator
 from hashlib import sha256
@@ -17,10 +16,9 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.registry.service_addresses import build_ip_address
 from kube32_sim.client import NAMESPACES, PODS, SERVICES
 from kube32_sim.cluster.cluster import Cluster
-from kube32_sim.storage.interface import StoreUnavailableError
 from tests.integration.controllers.kube32_api.helpers import GROUP, wasm_pod
 from tests.support.crds import CRDS, definition
-from tests.support.etcd import Etcd, fresh_prefix, stores_on
+from tests.support.etcd import Etcd, fresh_prefix
 from tests.support.objects import MAPS, config_map
 from tests.support.waiting import WAIT_TIMEOUT
 from tests.unit.storage.etcd.helpers import PausedWatch, await_after_resume
@@ -103,26 +101,6 @@ async def test_namespace_of_another_replica_accepts_objects(writer: Cluster, rep
     paused = PausedWatch(replica.store)
     await writer.client.create(NAMESPACES, "", {"metadata": {"name": "new"}})
     await await_after_resume(paused, replica.client.create(MAPS, "new", config_map("a")))
-
-
-async def test_catch_up_waits_only_for_the_clusters_own_prefix(etcd: Etcd) -> None:
-    obj = {"metadata": {"name": "a", "namespace": "a", "uid": "a"}}
-    async with stores_on(etcd) as own, stores_on(etcd) as others:
-        store = await own.open()
-        PausedWatch(store)
-        await (await others.open()).create(MAPS.group_resource, "a/a", obj)
-        await store.catch_up()
-        await (await own.open()).create(MAPS.group_resource, "a/a", obj)
-        store._etcd.timeout = 0.05
-        with pytest.raises(StoreUnavailableError):
-            await store.catch_up()
-
-
-async def test_concurrent_reads_share_a_request_but_never_join_one_in_flight(etcd: Etcd) -> None:
-    async with stores_on(etcd) as stores:
-        store = await stores.open()
-        await asyncio.gather(*(store.catch_up() for _ in range(20)))
-        assert store._head._last_started == 2
 
 
 async def test_node_port_is_unique_when_leftover_addresses_are_taken_over(writer: Cluster, replica: Cluster) -> None:

@@ -1,16 +1,10 @@
-"""Tests for the exec and attach protocols, and for functions that answer exec."""
+"""Tests for the exec and attach protocols."""
 
 from __future__ import annotations
 
 import asyncio
-import io
-import json
-import tarfile
 import threading
 from collections.abc import AsyncIterator
-from dataclasses import dataclass
-from typing import Any
-from urllib.parse import urlencode
 
 import aiohttp
 import pytest
@@ -19,32 +13,17 @@ import pytest_asyncio
 from kube32_sim.apimachinery.util.clock import yield_to_loop
 from kube32_sim.apiserver.endpoints import channels
 from kube32_sim.apiserver.endpoints.watch import SLOW_READER_BYTES
-from kube32_sim.client import NODES, PODS
+from kube32_sim.client import PODS
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.cluster.sync.operations import ClusterOperations
 from kube32_sim.testing import ExecResult
-from tests.support.apiserver import bare_cluster, enforce_policy, set_container_state
+from tests.support.apiserver import bare_cluster, enforce_policy
+from tests.support.exec_sessions import SUCCESS, V4, V5, Output, build_path, get_error, read_output, run, start_pod
 from tests.support.loop_time import skip_time
-from tests.support.objects import container, node, pod
+from tests.support.objects import pod
 from tests.support.policies import policy
 from tests.support.waiting import NEVER, WAIT_TIMEOUT, eventually
 from tests.support.webhook import rule
-from tests.support.wire import request_once
-
-V4 = "v4.channel.k8s.io"
-V5 = "v5.channel.k8s.io"
-SUCCESS = {"metadata": {}, "status": "Success"}
-
-
-@dataclass
-class Output:
-    stdout: bytes = b""
-    stderr: bytes = b""
-    status: Any = None
-
-    @property
-    def exit_code(self) -> int:
-        return 0 if self.status == SUCCESS else int(self.status["details"]["causes"][0]["message"])
 
 
 @pytest_asyncio.fixture
@@ -59,43 +38,6 @@ async def cluster() -> AsyncIterator[Cluster]:
 async def http(cluster: Cluster) -> AsyncIterator[aiohttp.ClientSession]:
     async with aiohttp.ClientSession(cluster.url) as session:
         yield session
-
-
-async def start_pod(cluster: Cluster, name: str, **fields: Any) -> None:
-    await cluster.settle()
-    spec = {"containers": [container(**fields)], "restartPolicy": "Never"}
-    await cluster.client.create(PODS, "default", pod(name, spec=spec))
-    await cluster.advance(0.5)  # the start latency
-
-
-def build_path(*command: str, name: str = "p", **flags: Any) -> str:
-    query = urlencode({"command": command, "stdout": True, "stderr": True, **flags}, doseq=True)
-    return f"/api/v1/namespaces/default/pods/{name}/{'exec' if command else 'attach'}?{query}"
-
-
-async def read_output(socket: aiohttp.ClientWebSocketResponse) -> Output:
-    output = Output()
-    async for message in socket:
-        channel = message.data[0]
-        if channel == 1:
-            output.stdout += message.data[1:]
-        elif channel == 2:
-            output.stderr += message.data[1:]
-        elif message.data[1:]:
-            output.status = json.loads(message.data[1:])
-    return output
-
-
-async def run(http: aiohttp.ClientSession, *command: str, name: str = "p", **flags: Any) -> Output:
-    async with http.ws_connect(build_path(*command, name=name, **flags), protocols=[V4]) as socket:
-        return await read_output(socket)
-
-
-async def get_error(cluster: Cluster, path: str, method: str = "GET", **headers: str) -> tuple[int, str]:
-    response = await request_once(
-        cluster.port, method, path, **{"Upgrade": "websocket", "Connection": "Upgrade", **headers}
-    )
-    return response.status, response.json()["message"]
 
 
 @pytest.mark.parametrize("method", ["GET", "POST"])
@@ -198,13 +140,6 @@ async def test_attached_client_waits_for_a_command_that_does_not_read(cluster, h
         await sender
 
 
-async def test_unknown_program_fails_and_names_the_remedy(http) -> None:
-    output = await run(http, "psql", "-c", "select 1")
-    assert output.exit_code == 127
-    assert b'the program "psql" is not simulated' in output.stderr
-    assert b"ContainerBehavior" in output.stderr
-
-
 async def test_program_that_the_image_lacks_fails_to_start(cluster, http) -> None:
     await start_pod(cluster, "q", image="alpine", command=["sleep", "infinity"])
     output = await run(http, "bash", name="q")
@@ -237,33 +172,6 @@ async def test_terminal_has_a_prompt_and_handles_its_keys(cluster, http, command
         assert (await read_output(socket)).exit_code == 0
 
 
-async def test_later_function_is_asked_first_and_can_decline(cluster, http) -> None:
-    async def answer(request):
-        return "second" if request.command == ["b"] else None
-
-    cluster.executor.functions += [lambda request: f"{request.pod['metadata']['name']}/{request.container}", answer]
-    assert (await run(http, "a")).stdout == b"p/c"
-    assert (await run(http, "b")).stdout == b"second"
-
-
-@pytest.mark.parametrize(
-    ("function", "problem"),
-    [
-        (lambda request: 1 / 0, "division by zero"),
-        (lambda request: 0, "not int"),
-        (lambda request: pytest.fail("no"), "no"),
-    ],
-)
-@pytest.mark.logs_exception
-async def test_error_in_function_fails_the_command_and_is_remembered(cluster, http, function, problem) -> None:
-    cluster.executor.functions.append(function)
-    output = await run(http, "a")
-    assert output.exit_code == 1
-    assert problem.encode() in output.stderr
-    with pytest.raises(Exception, match=problem):
-        cluster.executor.raise_function_error()
-
-
 async def test_blocked_function_holds_up_neither_the_clock_nor_shutdown(cluster, http) -> None:
     release = threading.Event()
     cluster.executor.functions.append(lambda request: release.wait() and None)
@@ -284,28 +192,6 @@ async def test_command_is_killed_with_its_container(cluster, http) -> None:
         await cluster.advance("1m")
         assert (await read_output(socket)).exit_code == 137
     cluster.executor.raise_function_error()
-
-
-async def test_command_outlives_its_client_but_not_its_container_or_cluster(cluster, http) -> None:
-    async def send_and_disconnect(name: str, script: str) -> None:
-        async with http.ws_connect(build_path("sh", "-c", script, name=name, stdin=True), protocols=[V4]) as socket:
-            await socket.send_bytes(b"\x00data")
-        await eventually(lambda: cluster.watchers() == 0, "the session ends")
-
-    def list_commands() -> list[str]:
-        return [task.get_name() for task in asyncio.all_tasks() if task.get_name().startswith("exec in")]
-
-    await start_pod(cluster, "q", command=["sleep", "60"])
-    await send_and_disconnect("q", "cat > /tmp/a; sleep 5; mv /tmp/a /tmp/b")
-    await cluster.advance("5s")
-    assert (await run(http, "cat", "/tmp/b", name="q")).stdout == b"data"
-
-    await send_and_disconnect("p", "sleep infinity")
-    await send_and_disconnect("q", "sleep infinity")
-    await cluster.advance("1m")
-    assert list_commands() == ["exec in p"]
-    await cluster.stop()
-    await eventually(lambda: not list_commands(), "the command ends")
 
 
 SLOW_COMMAND = ("sh", "-c", "echo first; sleep $0; echo second; echo ok > /tmp/done; exit 4")
@@ -428,31 +314,6 @@ async def test_websocket_needs_the_create_permission(verbs, agent, problem) -> N
         assert problem in (await get_error(cluster, build_path("a"), **headers))[1]
 
 
-async def test_function_precedes_behavior_and_behavior_precedes_shell(cluster, http) -> None:
-    rules = [{"command": "echo a*", "stdout": "rule", "stderr": "!", "exit_code": 2}]
-    await ClusterOperations(cluster).set_behavior(exec=rules)
-    cluster.executor.functions.append(lambda request: "function" if request.command[1] == "aa" else None)
-    assert (await run(http, "echo", "aa")).stdout == b"function"
-    output = await run(http, "echo", "ab")
-    assert (output.stdout, output.stderr, output.exit_code) == (b"rule", b"!", 2)
-    assert (await run(http, "echo", "b")).stdout == b"b\n"
-
-
-async def test_sleeping_command_follows_the_virtual_clock(cluster, http) -> None:
-    async with http.ws_connect(build_path("sh", "-c", "echo a; sleep 600; echo b"), protocols=[V4]) as socket:
-        assert [await socket.receive_bytes() for _ in range(2)] == [b"\x01", b"\x01a\n"]
-        await cluster.advance("599s")
-        assert cluster.watchers() == 1
-        await cluster.advance("1s")
-        assert await read_output(socket) == Output(b"b\n", b"", SUCCESS)
-
-
-@pytest.mark.slow
-async def test_endless_output_is_limited(cluster, http) -> None:
-    async with http.ws_connect(build_path("sh", "-c", "while true; do echo y; done"), protocols=[V4]) as socket:
-        assert (await read_output(socket)).exit_code != 0
-
-
 async def test_attach_feeds_stdin_and_replays_the_output_of_a_stdin_once_container(cluster, http) -> None:
     script = "echo ready; read word; echo $word >&2; cat; exit 3"
     await start_pod(cluster, "q", command=["sh", "-c", script], stdin=True, stdinOnce=True)
@@ -462,16 +323,6 @@ async def test_attach_feeds_stdin_and_replays_the_output_of_a_stdin_once_contain
         assert await read_output(socket) == Output(b"ready\ntwo\n", b"one\n", SUCCESS)
     status = (await cluster.client.get(PODS, "default", "q"))["status"]
     assert status["containerStatuses"][0]["state"]["terminated"]["exitCode"] == 3
-
-
-async def test_attach_says_that_the_command_is_not_run(cluster, http) -> None:
-    await start_pod(cluster, "q", command=["curl", "http://db"], stdin=True, stdinOnce=True)
-    async with http.ws_connect(build_path(name="q", stdin=True), protocols=[V5]) as socket:
-        await socket.send_bytes(b"\xff\x00")
-        await cluster.advance("2s")
-        output = await read_output(socket)
-    assert output.stdout == b""
-    assert b"its command is not run" in output.stderr
 
 
 async def test_end_of_input_detaches_from_a_container_whose_stdin_stays_open(cluster, http) -> None:
@@ -491,64 +342,11 @@ async def test_attach_shows_only_new_output_of_other_containers(cluster, http) -
         assert await read_output(socket) == Output(b"b\n", b"", SUCCESS)
 
 
-def build_archive(name: str, data: bytes, mode: str = "w") -> bytes:
-    buffer = io.BytesIO()
-    with tarfile.open(fileobj=buffer, mode=mode) as archive:
-        info = tarfile.TarInfo(name)
-        info.size = len(data)
-        archive.addfile(info, io.BytesIO(data))
-    return buffer.getvalue()
-
-
-async def extract(http: aiohttp.ClientSession, archive: bytes, *command: str, name: str = "p") -> Output:
-    """Send an archive with version 4 of the protocol, which cannot close stdin."""
-    async with http.ws_connect(build_path("tar", *command, name=name, stdin=True), protocols=[V4]) as socket:
-        await socket.send_bytes(b"\x00" + archive)
-        return await read_output(socket)
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize(("options", "mode"), [("xvf", "w"), ("-xzvf", "w:gz")])
-async def test_tar_stops_at_the_end_of_the_archive(http, options, mode) -> None:
-    data = bytes(2048) + b"\xff"
-    assert await extract(http, build_archive("a/b", data, mode), options, "-", "-C", "/tmp") == Output(
-        b"a/b\n", b"", SUCCESS
-    )
-    with tarfile.open(fileobj=io.BytesIO((await run(http, "tar", "czf", "-", "-C", "/tmp", "a")).stdout)) as archive:
-        assert archive.getnames() == ["a", "a/b"]
-        assert archive.extractfile("a/b").read() == data
-
-
-async def test_exec_reports_that_it_lacks_the_image(http, caplog) -> None:
-    failed = await run(http, "sh", "-c", "test -f /app/x || echo no")
-    assert (failed.stdout, failed.exit_code) == (b"", 127)
-    assert b"/app/x" in failed.stderr
-    assert "ContainerBehavior" in failed.status["message"]
-
-    await run(http, "psql", stderr=False)
-    assert "`psql` in pod default/p" in caplog.text
-
-
 async def test_rejected_port_forward_is_logged_once(cluster, caplog) -> None:
     for _ in range(2):
         code, message = await get_error(cluster, "/api/v1/namespaces/default/pods/p/portforward?ports=80")
     assert code == 501
     assert caplog.text.count(message) == 1
-
-
-async def test_bad_archive_fails_only_its_own_command(cluster, http) -> None:
-    await start_pod(cluster, "q", image="busybox", command=["sleep", "infinity"])
-    for archive, directory in (
-        (b"x" * 512, "/tmp"),
-        (build_archive("a", b""), "/none"),
-        (build_archive("a/" * 2000 + "b", b""), "/tmp"),
-    ):
-        assert (await extract(http, archive, "xf", "-", "-C", directory, name="q")).exit_code != 0
-    assert b"/app" in (await run(http, "tar", "cf", "-", "/app/data")).stderr
-    await cluster.client.delete(PODS, "default", "q")
-    await cluster.advance("1m")
-    async with http.get("/readyz") as response:
-        assert response.status == 200
 
 
 async def test_input_is_not_lost_if_the_client_disconnects_after_sending_it(cluster, http) -> None:
@@ -564,36 +362,9 @@ async def test_input_is_not_lost_if_the_client_disconnects_after_sending_it(clus
     assert (await run(http, "cat", "/tmp/size")).stdout.strip() == b"%d" % (32 * len(data))
 
 
-async def test_copy_inherits_logs_and_answers_exec(cluster) -> None:
-    await start_pod(cluster, "q", command=["sh", "-c", "echo a; sleep 5; echo b; sleep infinity"])
-    async with cluster.copy() as copy, aiohttp.ClientSession(copy.url) as session:
-        assert await ClusterOperations(copy).logs("q") == "a\n"
-        assert (await run(session, "echo", "hi", name="q")).stdout == b"hi\n"
-        await copy.advance("5s")
-        assert await ClusterOperations(copy).logs("q") == "a\nb\n"
-    assert await ClusterOperations(cluster).logs("q") == "a\n"
-
-
 async def test_unreachable_node_fails_the_request(cluster) -> None:
     await ClusterOperations(cluster).fault("linux-0", "partitioned")
     assert await get_error(cluster, build_path("ls")) == (503, "error dialing backend: the node linux-0 is partitioned")
-
-
-async def test_pod_of_external_kubelet_is_rejected() -> None:
-    async with Cluster(nodes=0, clock="virtual") as cluster:
-        await cluster.client.create(NODES, "", node("desk"))
-        await cluster.client.create(PODS, "default", pod("p", spec={"nodeName": "desk"}))
-        await set_container_state(cluster, {"running": {}})
-        code, message = await get_error(cluster, build_path("ls"))
-    assert code == 501
-    assert "this server does not simulate the node desk" in message
-
-
-async def test_webassembly_container_has_no_shell() -> None:
-    async with Cluster(clock="virtual") as cluster, aiohttp.ClientSession(cluster.url) as session:
-        await start_pod(cluster, "p", image="wasm://blinky")
-        await cluster.advance("5s")
-        assert b"a WebAssembly image has no shell" in (await run(session, "sh")).stderr
 
 
 async def test_strict_mode_rejects_exec() -> None:

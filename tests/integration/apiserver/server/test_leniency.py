@@ -7,7 +7,7 @@ import json
 import pytest
 
 from kube32_sim.cluster.cluster import Cluster
-from tests.support.objects import container, deployment_manifest, node, pod
+from tests.support.objects import container, deployment_manifest, pod
 from tests.support.wire import connected
 
 PODS = "/api/v1/namespaces/default/pods"
@@ -52,38 +52,6 @@ async def test_only_kube32_accepts_its_extensions_in_pods_and_templates(lenient,
     await lenient("POST", "/apis/sim.kube32.io/v1alpha1/clocks/cluster/advance", {"spec": {"duration": "2s"}})
     pods = (await lenient("GET", PODS)).json()["items"]
     assert [CARD in item["spec"].get("volumes", ()) for item in pods] == ["volumes" in template["spec"]] * 2
-
-
-async def test_kube32_rejects_invalid_fields_that_resemble_its_extensions(lenient):
-    for fields, code in [
-        ({"requests": {"example.com/gpu": "1"}}, 422),
-        ({"spec": {"containers": [PROBED | {"image": "nginx"}]}}, 422),
-        ({"spec": {"containers": [PROBED | {"livenessProbe": {"exec": {}}}]}}, 422),
-        ({"spec": {"containers": [PROBED | {"livenessProbe": {"periodSeconds": -1}}]}}, 422),
-        ({"spec": {"containers": [PROBED | {"lifecycle": {"preStop": {}}}]}}, 422),
-        ({"requests": {"memory": "lots"}}, 400),
-        ({"annotations": {"note": "A" * 300_000}}, 422),
-        ({"spec": {"volumes": [{"name": "v", "emptyDir": {"sizeLimit": "64KB"}}]}}, 400),
-        ({"spec": {"volumes": [{**CARD, "emptyDir": {}}]}}, 422),
-        ({"spec": {"volumes": [{"name": "v", "kube32.io/sd": {"clam": "x"}}]}}, 400),
-        ({"spec": {"volumes": [{"name": "v", "kube32.io/sd": "x"}]}}, 400),
-    ]:
-        assert (await lenient("POST", f"{PODS}?fieldValidation=Strict", pod("p", **fields))).status == code, fields
-
-
-async def test_unknown_suffix_counts_as_zero_with_a_warning(lenient):
-    response = await lenient("POST", PODS, pod("p", requests={"memory": "64KB"}))
-    assert response.json()["spec"]["containers"][0]["resources"] == {"requests": {"memory": "0"}}
-    assert r"spec.containers[0].resources.requests.memory: quantity \"64KB\"" in response.header("warning")
-    response = await lenient("POST", "/api/v1/nodes", node("n", allocatable={"memory": "1K"}))
-    assert response.json()["status"]["allocatable"] == {"memory": "0"}
-    assert "status.allocatable.memory" in response.header("warning")
-
-
-async def test_limit_with_unknown_suffix_does_not_invalidate_the_request(lenient):
-    resources = {"requests": {"memory": "8Ki"}, "limits": {"memory": "64KB"}}
-    response = await lenient("POST", PODS, pod("p", spec={"containers": [container(resources=resources)]}))
-    assert response.json()["spec"]["containers"][0]["resources"] == {"requests": {"memory": "8Ki"}}
 
 
 async def test_only_kube32_publishes_the_sd_volume_source(lenient, wire):

@@ -7,6 +7,7 @@ import pytest
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.serializer import jsontext
+from kube32_sim.apimachinery.serializer.protobuf.wire import encode_bytes_field
 from kube32_sim.apiserver.endpoints.bodies import build_body_type, decode_body
 from kube32_sim.apiserver.endpoints.patch import Patcher
 
@@ -20,8 +21,7 @@ def test_excessive_nesting_is_rejected(media: str) -> None:
     resource_type = build_body_type("apps", "v1", "ControllerRevision")
     body = b'{"apiVersion":"apps/v1","kind":"ControllerRevision","metadata":{"name":"c"},"data":%b}' % nested(300)
     if media == "protobuf":
-        raw = nested(300)
-        field = b"\x12" + varint(len(raw) + 1 + len(varint(len(raw)))) + b"\x0a" + varint(len(raw)) + raw
+        field = encode_bytes_field(2, encode_bytes_field(1, nested(300)))
         body = b"k8s\0" + wrap_unknown("apps/v1", "ControllerRevision", b"\x0a\x03\x0a\x01c" + field)
     with pytest.raises(ApiError, match="exceeded max depth") as caught:
         decode_body(body, media, resource_type, "Strict")
@@ -53,18 +53,10 @@ def is_depth_allowed(depth: int) -> bool:
     return True
 
 
-def varint(number: int) -> bytes:
-    encoded = b""
-    while number > 127:
-        encoded += bytes([number & 127 | 128])
-        number >>= 7
-    return encoded + bytes([number])
-
-
 def wrap_unknown(api_version: str, kind: str, raw: bytes) -> bytes:
     """Wrap a protobuf message in a `runtime.Unknown` envelope."""
-    type_meta = b"\x0a" + varint(len(api_version)) + api_version.encode() + b"\x12" + varint(len(kind)) + kind.encode()
-    return b"\x0a" + varint(len(type_meta)) + type_meta + b"\x12" + varint(len(raw)) + raw
+    type_meta = encode_bytes_field(1, api_version) + encode_bytes_field(2, kind)
+    return encode_bytes_field(1, type_meta) + encode_bytes_field(2, raw)
 
 
 @pytest.mark.parametrize("media", ["json", "protobuf"])
@@ -74,7 +66,7 @@ def test_body_with_too_many_values_is_rejected(media: str) -> None:
     body = b'{"apiVersion":"v1","kind":"Pod","spec":{"containers":[%b]}}' % b",".join([b"{}"] * count)
     if media == "protobuf":
         spec = b"\x12\x00" * count
-        body = b"k8s\0" + wrap_unknown("v1", "Pod", b"\x12" + varint(len(spec)) + spec)
+        body = b"k8s\0" + wrap_unknown("v1", "Pod", encode_bytes_field(2, spec))
     with pytest.raises(ApiError, match="contains more than 300000 values") as caught:
         decode_body(body, media, resource_type, "Strict")
     assert caught.value.code == 400

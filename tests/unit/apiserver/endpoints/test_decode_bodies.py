@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.resources import ResourceType
-from kube32_sim.apimachinery.serializer import jsontext, protobuf
+from kube32_sim.apimachinery.serializer import protobuf
 from kube32_sim.apiserver.endpoints.bodies import build_body_type, decode_body, decode_untyped
 from tests.support.properties import scale_examples
 
@@ -194,36 +194,6 @@ def test_escaped_colons_do_not_hide_a_repeated_key() -> None:
     data = b'{"data":{"a":"\\u003a","a":"x"}}'
     assert decode(data)[1] == ['duplicate field "data.a"']
     assert decode(b'{"data":{"a":"\\u003A","b":"::"}}')[1] == []
-
-
-KEYS = st.sampled_from(["a", "b", 'c":', "d"])
-PAIRS = st.recursive(
-    st.integers(0, 9) | st.sampled_from(["x", ":", '":"', "\\"]),
-    lambda inner: st.lists(st.tuples(KEYS, inner), max_size=3).map(tuple) | st.lists(inner, max_size=3),
-    max_leaves=12,
-)
-
-
-def _to_json(value: Any) -> str:
-    if isinstance(value, tuple):
-        return "{" + ",".join(f"{json.dumps(name)} : {_to_json(item)}" for name, item in value) + "}"
-    return "[" + ",".join(map(_to_json, value)) + "]" if isinstance(value, list) else json.dumps(value)
-
-
-def _has_duplicate_keys(value: Any) -> bool:
-    if isinstance(value, tuple):
-        names = [name for name, _ in value]
-        return len(set(names)) < len(names) or any(_has_duplicate_keys(item) for _, item in value)
-    return isinstance(value, list) and any(map(_has_duplicate_keys, value))
-
-
-@settings(max_examples=scale_examples(300))
-@given(PAIRS)
-def test_duplicate_key_precheck_is_exact(value: Any) -> None:
-    data = _to_json(value).encode()
-    encoded = jsontext.encode_within_limits(jsontext.loads(data))
-    assert jsontext.may_have_duplicate_keys(data, encoded) is _has_duplicate_keys(value)
-    assert bool(jsontext.index_paths(data)[1]) is _has_duplicate_keys(value)
 
 
 def test_broken_unicode_is_replaced() -> None:

@@ -9,68 +9,47 @@ from hypothesis import strategies as st
 from tests.support.decoders import DECODERS, SEEDS, check_decoder
 from tests.support.properties import property_settings
 
-PIECES = [
-    *(
-        b"{",
-        b"}",
-        b"[",
-        b"]",
-        b'"',
-        b":",
-        b",",
-        b"\\u",
-        b"\\ud800",
-        b"null",
-        b"-",
-        b"e999",
-        b"1e",
-        b"0x",
-        b"\x00",
-        b"\xff",
-    ),
-    *(
-        b"&a",
-        b"*a",
-        b"<<:",
-        b"- ",
-        b"? ",
-        b"!!binary ",
-        b"|\n",
-        b"%TAG ! ! \n",
-        b"---\n",
-        b"\n",
-        b"  ",
-        b"~1",
-        b"~",
-        b"/",
-    ),
-    *(
-        b" in (",
-        b"notin",
-        b"!",
-        b"=",
-        b"==",
-        b"(",
-        b")",
-        b"m",
-        b"Ki",
-        b"E",
-        b"k8s\0",
-        b"\n\x0b",
-        b"\x12\x80\x80\x80\x01",
-    ),
-    *(b'"op":"copy","from":', b'"path":"/', b"%2F", b"%zz", b"?a=b&", b"/apis/", b"watch/", b"2026-01-01T00:00:00Z"),
-    *(
-        b"9" * 400,
-        b"[" * 1200,
-        b'{"a":' * 300,
-        b"(" * 500,
-        b"a" * 5000,
-        "é\u2028\U0001f600".encode(),
-        b".map(x, ",
-        b"has(",
-    ),
+JSON = [
+    b"{",
+    b"}",
+    b"[",
+    b"]",
+    b'"',
+    b":",
+    b",",
+    b"\\u",
+    b"\\ud800",
+    b"null",
+    b"-",
+    b"e999",
+    b"1e",
+    b"0x",
+    b"\x00",
+    b"\xff",
 ]
+YAML = [
+    b"&a",
+    b"*a",
+    b"<<:",
+    b"- ",
+    b"? ",
+    b"!!binary ",
+    b"|\n",
+    b"%TAG ! ! \n",
+    b"---\n",
+    b"\n",
+    b"  ",
+    b"~1",
+    b"~",
+    b"/",
+]
+SELECTORS = [b" in (", b"notin", b"!", b"=", b"==", b"(", b")"]
+QUANTITIES = [b"m", b"Ki", b"E"]
+PROTOBUF = [b"k8s\0", b"\n\x0b", b"\x12\x80\x80\x80\x01"]
+PATHS = [b'"op":"copy","from":', b'"path":"/', b"%2F", b"%zz", b"?a=b&", b"/apis/", b"watch/"]
+OVERSIZED = [b"9" * 400, b"[" * 1200, b'{"a":' * 300, b"(" * 500, b"a" * 5000]
+OTHERS = [b"2026-01-01T00:00:00Z", "é\u2028\U0001f600".encode(), b".map(x, ", b"has("]
+PIECES = JSON + YAML + SELECTORS + QUANTITIES + PROTOBUF + PATHS + OVERSIZED + OTHERS
 
 
 @pytest.mark.parametrize("name", sorted(DECODERS))
