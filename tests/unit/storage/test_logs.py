@@ -30,6 +30,7 @@ def test_only_the_last_two_attempts_are_kept() -> None:
         store.write(POD, "c", attempt, b"%d\n" % attempt, 0.0)
     store.write(POD, "c", 0, b"late\n", 0.0)
     assert [read(store, attempt) for attempt in range(3)] == [None, b"1\n", b"2\n"]
+    assert [store.get_tail(POD, "c", attempt) for attempt in range(3)] == [b"", b"1\n", b"2\n"]
 
 
 async def test_logs_exist_only_as_long_as_their_pod(make_store: MakeStore) -> None:
@@ -64,6 +65,7 @@ def test_oversized_write_keeps_its_end(text: bytes, kept: bytes) -> None:
     log.append(LogChunk(text, 0.0))
     log.trim(LogLimits(max_bytes=8, max_chunks=10))
     assert [chunk.text for chunk in log.chunks] == [kept]
+    assert log.size == 8
     assert log.truncated
 
 
@@ -103,9 +105,28 @@ def test_each_line_is_later_than_the_last_and_keeps_its_time_in_any_part_of_the_
             (b"g\nh\n", 1, "stdout"),
         ]
     ]
+    assert [chunk.text for chunk in log.chunks] == [b"a\nb\nc\n", b"d\ne\n", b"f\n", b"g\nh\n"]
     times = list_line_times(log.chunks)
     assert [round((time - EPOCH) * 1e6) for time in times] == [0, 1, 2, 3, 4, 5, 1_000_000, 1_000_001]
     assert list_line_times(followed) == times
     assert list_line_times(select_last_lines(log.chunks, 4)) == times[-4:]
     log.trim(LogLimits(max_bytes=14, max_chunks=10))
     assert list_line_times(log.chunks) == times[-7:]
+
+
+@pytest.mark.parametrize("limits", [LogLimits(max_bytes=10, max_chunks=9), LogLimits(max_bytes=99, max_chunks=2)])
+def test_either_limit_drops_the_oldest_line_entirely(limits: LogLimits) -> None:
+    store = LogStore()
+    for second, line in enumerate([b"one\n", b"two\n", b"six\n"]):
+        store.append(POD, "c", 0, LogChunk(line, second), limits)
+    assert read(store, 0) == b"two\nsix\n"
+
+
+def test_follower_receives_the_output_of_its_container_until_it_stops() -> None:
+    store, received = LogStore(), []
+    stop = store.follow("1", "c", lambda attempt, chunk: received.append((attempt, chunk.text)))
+    store.write(POD, "c", 3, b"a", 0.0)
+    store.write(POD, "other", 3, b"b", 0.0)
+    stop()
+    assert received == [(3, b"a")]
+    assert store.followers == {}

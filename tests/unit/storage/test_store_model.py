@@ -1,14 +1,18 @@
 """Test each store backend against a reference model, and test its history limits."""
 
 import random
+from unittest.mock import Mock
 
 import pytest
 
 from kube32_sim.apimachinery.util.clock import VirtualClock
+from kube32_sim.apis.builtin import build_builtin_table
+from kube32_sim.storage.clone import ClonedStore
 from kube32_sim.storage.interface import CompactedError
+from tests.support.objects import stored_config_map
 from tests.support.seeds import seeds
 from tests.support.store_model import MAPS, NAMESPACES, NODES, PODS, Model, step
-from tests.support.stores import check_consistency, create_map
+from tests.support.stores import check_consistency, create_map, dump_store
 
 
 @pytest.mark.parametrize("seed", seeds(range(12)))
@@ -116,6 +120,7 @@ async def test_namespace_excludes_others_that_start_with_its_name(make_store) ->
         await store.create(MAPS, f"{name}/x", {"metadata": {"name": "x", "namespace": name, "uid": name}})
     assert [stored.key for stored in store.list(MAPS, "a")] == ["a/x"]
     assert store.count_in_namespace(MAPS, "a") == 1
+    assert store.count_in_namespace(MAPS, "") == 4
 
 
 async def test_compaction_keeps_newer_events(make_store) -> None:
@@ -191,3 +196,31 @@ async def test_history_size_limit_counts_deleted_objects(make_store) -> None:
         if s
     }
     assert sum(retained.values()) < 12_500
+
+
+async def test_failed_check_prevents_deletion(make_store) -> None:
+    store = make_store()
+    created = await create_map(store, "x")
+    with pytest.raises(PermissionError):
+        await store.delete(MAPS, "a/x", Mock(side_effect=PermissionError))
+    assert store.get(MAPS, "a/x") is created
+
+
+@pytest.mark.parametrize(("value", "changed"), [(1, False), (True, True), (1.0, True)])
+async def test_update_is_a_change_only_if_the_json_differs(make_store, value, changed: bool) -> None:
+    store = make_store()
+    await store.create(MAPS, "a/x", stored_config_map("x", k=1))
+    result = await store.update(MAPS, "a/x", lambda current: stored_config_map("x", k=value))
+    assert result.changed == changed
+
+
+async def test_clone_starts_equal_and_does_not_see_later_writes(make_store) -> None:
+    rng = random.Random(1)
+    store, model = make_store(history_events=10), Model()
+    for _ in range(40):
+        await step(rng, store, model)
+    before = dump_store(store)
+    clone = ClonedStore(store, build_builtin_table(), VirtualClock(), omit_private=lambda name: False)
+    for _ in range(40):
+        await step(rng, store, model)
+    assert dump_store(clone) == before

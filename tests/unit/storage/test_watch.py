@@ -50,10 +50,10 @@ class WatchHarness:
             PODS, selection, TupleEncoder(), seen.extend, options.pop("overflow", lambda: None), **options
         )
 
-    def follow(self, labels="", fields="") -> list:
+    def follow(self, **criteria) -> list:
         """Start a live watch, and return the list that receives its events."""
         seen: list = []
-        self.watch(self.selection(labels=labels, fields=fields), seen).go_live()
+        self.watch(self.selection(**criteria), seen).go_live()
         return seen
 
     async def settle(self) -> None:
@@ -290,3 +290,16 @@ async def test_backlog_limit_counts_events_not_batches(harness: WatchHarness) ->
     await harness.put("a", "f")
     await harness.settle()
     overflow.assert_called_once()
+
+
+async def test_each_watcher_receives_only_its_selection(harness: WatchHarness) -> None:
+    in_namespace = harness.follow(namespace="a")
+    named = harness.follow(namespace="b", fields="metadata.name=p")
+    bound = harness.follow(fields="spec.nodeName!=")
+    elsewhere = harness.follow(fields="spec.nodeName!=n1")
+    await harness.put("a", "p", node="n1")
+    await harness.put("b", "p")
+    await harness.settle()
+    assert in_namespace == bound == [("ADDED", "a/p", 2)]
+    assert named == elsewhere == [("ADDED", "b/p", 3)]
+    assert harness.broadcaster.events_sent == {PODS: 4}
