@@ -235,7 +235,6 @@ async def test_disconnecting_ends_the_session(cluster, http) -> None:
     await cluster.settle()
 
 
-@pytest.mark.sample(2)
 @pytest.mark.parametrize(
     ("path", "headers", "code", "message"),
     [

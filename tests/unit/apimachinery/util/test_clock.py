@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import asyncio
 import math
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 
+from kube32_sim.apimachinery.util import ticking_clock
 from kube32_sim.apimachinery.util.clock import (
     EPOCH,
     MAX_TIME,
@@ -17,7 +19,9 @@ from kube32_sim.apimachinery.util.clock import (
     parse_time,
     yield_to_loop,
 )
-from tests.support.waiting import WAIT_TIMEOUT
+from kube32_sim.apimachinery.util.clock_driver import ClockDriver
+from kube32_sim.apimachinery.util.crashes import BackgroundTaskError
+from tests.support.waiting import WAIT_TIMEOUT, eventually
 
 
 async def test_sleepers_wake_by_due_time_then_registration_order() -> None:
@@ -201,3 +205,47 @@ async def test_external_wait_in_untracked_task_does_not_block_advance() -> None:
     clock.spawn(clock.sleep(1), "sleeper")
     await clock.advance(1)
     assert not clock.task_counter.is_busy
+
+
+@pytest.mark.logs_exception
+async def test_first_crash_of_a_task_or_timer_is_raised(caplog: pytest.LogCaptureFixture) -> None:
+    clock = VirtualClock()
+    clock.spawn(AsyncMock(side_effect=KeyError)(), "worker")
+    clock.call_at(EPOCH + 1, Mock(side_effect=ValueError))
+    for move in (clock.advance, clock.step):
+        with pytest.raises(BackgroundTaskError, match='"worker" crashed with KeyError'):
+            await move(1)
+    assert caplog.messages == ['the background task "worker" crashed', "a timer crashed"]
+
+
+async def test_driver_stops_at_the_timer_that_fulfills_its_condition() -> None:
+    clock, fired = VirtualClock(), []
+    clock.call_periodically(EPOCH + 1, 2, lambda: fired.append(clock.now() - EPOCH))
+    driver = ClockDriver(clock)
+    await driver.skip(60, lambda: len(fired) == 2)
+    assert clock.now() == EPOCH + 3
+    assert await driver.step(EPOCH + 5)
+    assert not await driver.step(EPOCH + 6)
+    assert fired == [1, 3, 5]
+
+
+async def test_ticking_clock_follows_real_time_except_at_its_ceiling(monkeypatch: pytest.MonkeyPatch) -> None:
+    real, fired = VirtualClock(0), []
+    monkeypatch.setattr(ticking_clock, "RealClock", lambda: real)
+    clock = ticking_clock.TickingClock(start=100, speed=2)
+    clock.start()
+    clock.call_at(101, lambda: fired.append(clock.now()))
+    real.jump_forward(2)
+    assert clock.now() == 101, "time waits for a timer that has not fired"
+    await eventually(lambda: clock.now() == 104, "the clock catches up")
+    assert fired == [101]
+
+    assert await clock.advance(10) == 114
+    clock.set_ceiling("test", 115)
+    real.jump_forward(9)
+    assert clock.now() == 115
+    clock.set_ceiling("test", math.inf)
+    real.jump_forward(10)
+    await clock.stop()
+    real.jump_forward(99)
+    assert clock.now() == 117

@@ -1,10 +1,12 @@
 """Tests for parsing and formatting Go durations."""
 
+from datetime import timedelta
+
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kube32_sim.apimachinery.util.durations import format_duration, parse_duration
+from kube32_sim.apimachinery.util.durations import format_duration, parse_duration, to_seconds
 
 
 @pytest.mark.parametrize(
@@ -53,7 +55,10 @@ def test_error_for_days_gives_the_duration_in_hours() -> None:
         (0.5, "500ms"),
         (0.0000015, "1.5µs"),
         (1e-9, "1ns"),
+        (0.001, "1ms"),
         (-90, "-1m30s"),
+        (-90.5, "-1m30.5s"),
+        (251_635_075_199.0, "69898631h59m59s"),
     ],
 )
 def test_format_duration_matches_go(seconds: float, text: str) -> None:
@@ -65,6 +70,8 @@ def test_formatted_duration_round_trips(nanoseconds: int) -> None:
     assert parse_duration(format_duration(nanoseconds / 1e9)) == pytest.approx(nanoseconds / 1e9, abs=1e-9)
 
 
-def test_long_durations_are_exact() -> None:
-    assert format_duration(251_635_075_199.0) == "69898631h59m59s"
-    assert format_duration(-90.5) == "-1m30.5s"
+def test_duration_can_be_text_a_number_or_a_timedelta() -> None:
+    assert to_seconds("1m") == to_seconds(60) == to_seconds(timedelta(minutes=1)) == 60
+    for invalid in (-1, True, None):
+        with pytest.raises(ValueError, match="invalid duration"):
+            to_seconds(invalid)

@@ -28,3 +28,13 @@ def test_address_discovery_returns_valid_addresses() -> None:
 def test_local_hostname_is_normalized_or_empty(name: str, expected: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(socket, "gethostname", lambda: name)
     assert hosts.get_local_hostname() == expected
+
+
+@pytest.mark.parametrize(("header", "host"), [("A.b.:80", "a.b"), ("[0::1]:80", "::1"), ("a@b", ""), ("127.1", "")])
+def test_host_header_is_normalized_or_empty(header: str, host: str) -> None:
+    assert hosts.parse_host(header) == host
+
+
+@pytest.mark.parametrize(("bound", "host"), [("0.0.0.0", "127.0.0.1"), ("::", "[::1]"), ("192.0.2.1", "192.0.2.1")])
+def test_clients_reach_a_wildcard_address_on_loopback(bound: str, host: str) -> None:
+    assert hosts.get_client_host(bound) == host

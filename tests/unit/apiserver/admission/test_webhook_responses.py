@@ -33,7 +33,6 @@ RESPONSE = st.fixed_dictionaries(
 )
 
 
-@pytest.mark.slow
 @given(RESPONSE, st.sampled_from(REVIEW_VERSIONS), st.booleans())
 def test_arbitrary_response_is_parsed_or_rejected_cleanly(
     response: dict[str, Any], version: str, mutating: bool
@@ -126,3 +125,20 @@ def test_compile_webhooks_applies_settings_and_defaults() -> None:
         ("", 10, False, False, True),
     ]
     assert [hook.conditions is not None for hook in compiled] == [False, False, True]
+
+
+@pytest.mark.parametrize(
+    ("change", "message"),
+    [
+        ({"response": None}, "webhook response was absent"),
+        ({"response": {"uid": "other"}}, 'expected response.uid="u", got "other"'),
+        ({"response": {"uid": "u", "allowed": "false"}}, "cannot unmarshal"),
+        ({"kind": "Other"}, 'no kind "Other" is registered'),
+        ({"apiVersion": "v1"}, 'is registered for version "v1"'),
+        ({"apiVersion": "admission.k8s.io/v1beta1"}, "expected webhook response of admission.k8s.io/v1,"),
+    ],
+)
+def test_malformed_review_is_rejected(change: dict[str, Any], message: str) -> None:
+    body = {"kind": "AdmissionReview", "apiVersion": "admission.k8s.io/v1", "response": {"uid": "u"}} | change
+    with pytest.raises(review.InvalidResponseError, match=message):
+        review.parse_response(200, orjson.dumps(body), "u", "v1", mutating=False)
