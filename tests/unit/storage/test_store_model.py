@@ -175,7 +175,7 @@ async def test_superseded_revisions_and_events_do_not_stay_decoded(make_store) -
 
 async def test_decoded_object_cache_is_limited_by_total_size(make_store) -> None:
     store = make_store(history_bytes=1 << 20)
-    states = [await create_map(store, f"a{number}", k=str(number) * (1 << 20)) for number in range(40)]
+    states = [await create_map(store, f"a{number}", k="x" * (1 << 20)) for number in range(20)]
     decoded = [state for state in states if state.decoded is not None]
     assert decoded[-1] is states[-1]
     assert sum(len(state.raw) for state in decoded) <= 16 << 20

@@ -335,7 +335,7 @@ def test_claim_gets_protection_finalizer_and_newest_default_class() -> None:
     assert classless["spec"]["storageClassName"] == ""
 
 
-def test_ingress_gets_default_class() -> None:
+def test_ingress_gets_default_class_unless_it_has_one() -> None:
     annotations = {"ingressclass.kubernetes.io/is-default-class": "true"}
     objects: Objects = {
         ("networking.k8s.io", "ingressclasses"): [{"metadata": {"name": "c", "annotations": annotations}}]
@@ -343,6 +343,9 @@ def test_ingress_gets_default_class() -> None:
     ingress: JsonObject = {"metadata": {"name": "i"}, "spec": {}}
     mutated(ingress, context("ingresses", objects, "networking.k8s.io"))
     assert ingress["spec"] == {"ingressClassName": "c"}
+    ingress["spec"]["ingressClassName"] = "own"
+    mutated(ingress, context("ingresses", objects, "networking.k8s.io"))
+    assert ingress["spec"] == {"ingressClassName": "own"}
 
 
 ACCOUNTS = AdmissionConfig(plugins=frozenset(DEFAULT_PLUGINS))

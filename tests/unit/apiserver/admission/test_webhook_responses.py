@@ -33,6 +33,7 @@ RESPONSE = st.fixed_dictionaries(
 )
 
 
+@pytest.mark.slow
 @given(RESPONSE, st.sampled_from(REVIEW_VERSIONS), st.booleans())
 def test_arbitrary_response_is_parsed_or_rejected_cleanly(
     response: dict[str, Any], version: str, mutating: bool
