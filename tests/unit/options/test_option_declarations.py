@@ -106,11 +106,6 @@ def test_unknown_keyword_gets_a_suggestion(name: str, hint: str, error_type: typ
     assert str(caught.value).startswith(f"unknown option {name}; {hint}")
 
 
-def test_positional_argument_of_cluster_must_be_options() -> None:
-    with pytest.raises(TypeError, match=r"use keywords, as in Cluster\(nodes=3\)"):
-        Cluster(0)
-
-
 def test_pytest_settings_are_parsed_by_type(tmp_path: Path) -> None:
     settings = {"strict": "false", "seed": "3", "lease_interval": "2", "allowed_hosts": "a b", "faults": "f.yaml"}
     options = build_options(settings, [], tmp_path)

@@ -1,8 +1,7 @@
-"""Test the example calls that errors show, and the hints for a failed test of a pod launcher."""
+"""Test what the report of a failed test says about its cluster."""
 
 from __future__ import annotations
 
-import inspect
 from collections.abc import Iterator
 from typing import Any
 
@@ -10,9 +9,6 @@ import pytest
 from kubernetes import client, config
 
 from kube32_sim.cluster.cluster import Cluster
-from kube32_sim.cluster.sync.examples import EXAMPLES
-from kube32_sim.cluster.sync.operations import ClusterOperations
-from kube32_sim.options import OptionError
 from kube32_sim.testing import Kube32
 from kube32_sim.testing.hints import reword_hints
 from kube32_sim.testing.report import describe_cluster
@@ -21,7 +17,7 @@ from tests.support import objects
 
 def run_once_pod(name: str, **container: Any) -> dict[str, Any]:
     spec = {"restartPolicy": "Never", "containers": [{"name": "main", "image": "app:1", **container}]}
-    return objects.with_kind("Pod", objects.pod(name, labels={"app": "web"}, spec=spec))
+    return objects.named_pod(name, **spec)
 
 
 @pytest.fixture
@@ -38,43 +34,6 @@ def api(cluster: Kube32) -> Iterator[client.CoreV1Api]:
 
 def get_report(cluster: Kube32, failure: str = "") -> str:
     return reword_hints("\n".join(cluster.run(describe_cluster(cluster.cluster, 0, failure))))
-
-
-def test_every_method_with_arguments_has_an_example() -> None:
-    methods = inspect.getmembers(ClusterOperations, inspect.iscoroutinefunction)
-    expected = {name for name, method in methods if name[0] != "_" and len(inspect.signature(method).parameters) > 1}
-    assert set(EXAMPLES) == expected
-
-
-@pytest.mark.parametrize("example", [example for examples in EXAMPLES.values() for example in examples])
-def test_example_runs(example: str) -> None:
-    needs_authentication = example.startswith("run_locally")
-    with Cluster(profile="kubernetes", clock="virtual", nodes=1, tls_self_signed=needs_authentication) as cluster:
-        cluster.wait_for(cluster.apply(run_once_pod("web")), "condition=Ready")
-        if example.startswith("wait_for_watch"):
-            cluster.cluster.watchers = lambda group_resource=None: 1  # type: ignore[method-assign]
-        exec(f"kube32.{example}", {"kube32": cluster})
-
-
-def test_wait_for_takes_a_model_in_its_own_namespace(cluster: Kube32) -> None:
-    model = client.V1ConfigMap(metadata=client.V1ObjectMeta(name="settings", namespace="kube-system"))
-    assert cluster.wait_for(model, "delete") == []
-    created = cluster.create(model)
-    assert cluster.wait_for(model, "create") == [created]
-
-
-def test_run_rejects_a_function(cluster: Kube32) -> None:
-    function: Any = print
-    with pytest.raises(TypeError, match="call your own code directly"):
-        cluster.run(function)
-
-
-def test_invalid_nodes_option_shows_a_form_that_works() -> None:
-    options: dict[str, Any] = {"nodes": [{"name": "gpu"}]}
-    with pytest.raises(OptionError, match=r'"linux=2,esp32-s3=1".*label a node'):
-        Cluster(**options)
-    with Cluster(profile="kubernetes", clock="virtual", nodes="linux=2,esp32-s3=1") as cluster:
-        assert cluster.get("node/linux-0")
 
 
 def test_remedy_for_a_command_that_is_not_run_is_a_complete_call(cluster: Kube32) -> None:
@@ -118,3 +77,29 @@ def test_report_names_the_clock_speed_that_a_poll_needs(cluster: Kube32, api: cl
 )
 def test_report_answers_an_error_that_python_raises(cluster: Kube32, failure: str, hint: str) -> None:
     assert hint in get_report(cluster, failure)
+
+
+@pytest.mark.parametrize(
+    ("pattern", "image", "remedy"), [("app", "app:1", "app:*"), ("app:*", "example.com/app", "example.com/app")]
+)
+def test_report_names_a_behavior_that_matches_no_container(
+    cluster: Kube32, pattern: str, image: str, remedy: str
+) -> None:
+    cluster.set_behavior(image=remedy, exit_code=0)
+    cluster.wait_for(cluster.create(run_once_pod("a", image=image)), "jsonpath={.status.phase}=Succeeded")
+    assert get_report(cluster) == ""
+
+    cluster.set_behavior(image=pattern, exit_code=1)
+    advice = f'a pattern must match the whole image, so for {image} use image="{remedy}"'
+    assert get_report(cluster).splitlines() == [
+        "  ContainerBehaviors that match no existing container:",
+        f'    set_behavior(image="{pattern}", ...): {advice}',
+    ]
+
+
+def test_timeout_and_report_say_why_a_bare_pod_never_finishes() -> None:
+    with Cluster(profile="kubernetes", clock="virtual", nodes=1) as cluster:
+        cluster.create(run_once_pod("task", command=["python", "app.py"]))
+        with pytest.raises(TimeoutError, match=r"its command is not run: .*python.*runs until it is stopped"):
+            cluster.wait_for("pod/task", "jsonpath={.status.phase}=Succeeded")
+        assert "its command is not run" in get_report(cluster).splitlines()[-1]

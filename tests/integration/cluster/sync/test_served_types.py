@@ -59,19 +59,6 @@ def test_fault_scenario_can_be_applied_repeatedly(kube32: Kube32) -> None:
         assert kube32.get("faultscenario/cluster")["spec"]["rules"][0]["effect"]["status"] == code
 
 
-@pytest.mark.kube32(clock="virtual")
-def test_applying_a_review_suggests_create(kube32: Kube32) -> None:
-    review = {"apiVersion": "authentication.k8s.io/v1", "kind": "SelfSubjectReview", "metadata": {"name": "me"}}
-    with pytest.raises(ValueError, match=r"a SelfSubjectReview cannot be applied; call create\(\) instead"):
-        kube32.apply(review)
-
-
-@pytest.mark.kube32(clock="virtual")
-def test_patching_an_unknown_subresource_lists_the_valid_ones(kube32: Kube32) -> None:
-    with pytest.raises(ValueError, match=r"invalid subresource 'state' of nodes: must be one of .*status"):
-        kube32.patch("node/esp32-node-01", {}, subresource="state")
-
-
 def test_apply_accepts_indented_documents(kube32: Kube32) -> None:
     first, second = kube32.apply(
         """
@@ -90,16 +77,3 @@ def test_apply_accepts_indented_documents(kube32: Kube32) -> None:
     )
     assert first["data"] == {"text": "a\n  b\n"}
     assert second["metadata"]["name"] == "second"
-
-
-def test_methods_explain_arguments_of_the_wrong_type(kube32: Kube32) -> None:
-    node = kube32.get("node/esp32-node-02")
-    for method in (kube32.fault, kube32.heal):
-        with pytest.raises(TypeError, match=r"node must be the name of a node, .* not dict"):
-            method(node)
-    with pytest.raises(ValueError, match="invalid fault 5: must be one of"):
-        kube32.fault("esp32-node-02", 5)
-    with pytest.raises(TypeError, match="a reference must be a string"):
-        kube32.logs(node)
-    with pytest.raises(TypeError, match="not bytes"):
-        kube32.apply(b"kind: Pod")

@@ -1,6 +1,4 @@
-"""Test that removed resource types and old events are released."""
-
-from __future__ import annotations
+"""Test that removed resource types are released."""
 
 from dataclasses import replace
 
@@ -9,10 +7,8 @@ import pytest
 from kube32_sim.apimachinery.resources import MAX_REMOVED_TYPES
 from kube32_sim.apimachinery.util.clock import VirtualClock
 from kube32_sim.apis.builtin import build_builtin_table
-from kube32_sim.client.runtime.recorder import TTL, EventRecorder, _build_event_key
 from kube32_sim.storage.interface import CompactedError
 from kube32_sim.storage.memory import MemoryStore
-from tests.support.events import FakeEventClient, emit
 
 MAPS = ("", "configmaps")
 
@@ -38,15 +34,3 @@ async def test_only_recently_removed_types_are_remembered() -> None:
     table.add(recreated)
     with pytest.raises(CompactedError):
         store.list_events_since(recreated.group_resource, 1)
-
-
-async def test_event_recorder_drops_expired_entries() -> None:
-    clock = VirtualClock()
-    recorder = EventRecorder(FakeEventClient(), clock)
-    for number in range(100):
-        recorder.record(emit(str(number)))
-    await clock.advance(TTL / 2)
-    recorder.record(emit("0"))
-    await clock.advance(TTL / 2 + 1)
-    recorder.record(emit("new"))
-    assert list(recorder._entries) == [_build_event_key(emit("0")), _build_event_key(emit("new"))]

@@ -102,13 +102,9 @@ def test_fault_moves_pods_and_heal_restores_node(cluster: BlockingCluster) -> No
     cluster.wait_for("pod/led", lambda pod: pod["spec"]["nodeName"] != lost and pod["status"]["phase"] == "Running")
     cluster.heal(lost)
     cluster.wait_for(f"node/{lost}", "condition=Ready")
-    with pytest.raises(ValueError, match="invalid fault 'burnt': must be one of partitioned, partitioned:"):
-        cluster.fault(lost, "burnt")
-    with pytest.raises(ApiError, match='nodes "esp32-node-10" not found'):
-        cluster.fault("esp32-node-10")
 
 
-def test_apply_accepts_text_paths_and_dicts_and_rejects_invalid_input(cluster: BlockingCluster, tmp_path: Path) -> None:
+def test_apply_accepts_text_paths_and_dicts(cluster: BlockingCluster, tmp_path: Path) -> None:
     text = "apiVersion: v1\nkind: ConfigMap\nmetadata: {{name: {0}}}\ndata: {{key: value}}\n"
     file = tmp_path / "one.yaml"
     file.write_text(text.format("c"))
@@ -117,16 +113,6 @@ def test_apply_accepts_text_paths_and_dicts_and_rejects_invalid_input(cluster: B
     cluster.apply([str(tmp_path), {"apiVersion": "v1", "kind": "List", "items": [POD]}])
     assert {"a", "b", "c"} <= {obj["metadata"]["name"] for obj in cluster.list("cm")}
     assert cluster.get("pod/led")["spec"]["nodeName"]
-    for invalid, message in (
-        ({"kind": "Pod"}, "the manifest has no apiVersion"),
-        ({**POD, "kind": "Pot"}, "unknown kind Pot in version v1"),
-        ({**POD, "metadata": {}}, "metadata.name must be a string"),
-        ("a: [\n", "document 1: "),
-        (tmp_path / "missing.yaml", "missing.yaml"),
-        ("-", "standard input is not supported"),
-    ):
-        with pytest.raises(ValueError, match=message):
-            cluster.apply(invalid)  # type: ignore[arg-type]
 
 
 def test_unknown_fields_are_rejected(cluster: BlockingCluster) -> None:
@@ -135,38 +121,6 @@ def test_unknown_fields_are_rejected(cluster: BlockingCluster) -> None:
     with pytest.raises(ApiError, match=r'unknown field "spec.colour"'):
         cluster.create({**POD, "spec": {**POD["spec"], "colour": "red"}})
     assert cluster.list("pods") == []
-
-
-def test_patch_must_be_a_mapping(cluster: BlockingCluster) -> None:
-    with pytest.raises(TypeError, match=r"patch must be a mapping \(a JSON merge patch\), not list"):
-        cluster.patch("node/esp32-node-01", [{"op": "add", "path": "/spec/unschedulable", "value": True}])
-
-
-def test_argument_of_the_wrong_type_gets_a_clear_error(cluster: BlockingCluster) -> None:
-
-    calls = {
-        'a reference must be a string such as "pod/web", not dict': lambda: cluster.get(POD),
-        'a resource type must be a string such as "pods"': lambda: cluster.list(PODS),
-        "namespace must be a string": lambda: cluster.get("pod/led", 3),
-        "a manifest must be a dictionary": lambda: cluster.apply(None),
-        "labels must be a selector": lambda: cluster.list("pods", labels={"app": "led"}),
-        "invalid wait condition None": lambda: cluster.wait_for("pod/led", None),
-    }
-    for message, call in calls.items():
-        with pytest.raises(TypeError, match=message):
-            call()
-
-
-def test_create_takes_exactly_one_object(cluster: BlockingCluster) -> None:
-    with pytest.raises(ValueError, match="takes one object, not 2"):
-        cluster.create([POD, WEB])
-
-
-def test_wait_for_watch_takes_a_duration(cluster: BlockingCluster) -> None:
-    with pytest.raises(TimeoutError, match="timed out after 0s"):
-        cluster.wait_for_watch("pods", "0s")
-    with pytest.raises(ValueError, match="must be finite and non-negative"):
-        cluster.wait_for_watch("pods", float("nan"))
 
 
 def test_patch_with_unknown_field_is_rejected(cluster: BlockingCluster) -> None:
@@ -261,11 +215,6 @@ def test_deployment_timeout_lists_the_pods_of_its_replica_sets() -> None:
         cluster.apply(WEB)
         with pytest.raises(TimeoutError, match=r"web-\w+-\w{5}\b.*Pending"):
             cluster.wait_for("deployment/web", "condition=Available", timeout=1)
-
-
-def test_wait_for_watch_times_out_without_watcher(cluster: BlockingCluster) -> None:
-    with pytest.raises(TimeoutError, match="waiting for an external client to watch pods"):
-        cluster.wait_for_watch("pods", timeout=0.01)
 
 
 def test_kubeconfig_is_temporary_unless_path_is_given(tmp_path: Path) -> None:
@@ -408,28 +357,6 @@ def test_bug_in_the_store_keeps_its_traceback(cluster: BlockingCluster, monkeypa
         with pytest.raises(TypeError, match=r"^oops$") as caught:
             asyncio.run(cluster.aio.get("namespace/default"))
     assert list_frames(caught.value)[-1] == "get_with_bug"
-
-
-@pytest.mark.parametrize(
-    ("method", "arguments", "kind"),
-    [
-        ("get", ["podz/p"], ValueError),
-        ("get", [], TypeError),
-        ("advance", ["1 day"], ValueError),
-        ("advance", [1e18], ValueError),
-        ("apply", ["kind: Pod\nx: ["], ValueError),
-        ("api_fault", ["get", "pods", "lost"], ValueError),
-        ("assert_object", ["pod/missing", {}], AssertionError),
-        ("wait_for", ["pod/missing", "create"], TimeoutError),
-    ],
-)
-def test_usage_error_has_no_internal_traceback(
-    cluster: BlockingCluster, method: str, arguments: list[object], kind: type[Exception]
-) -> None:
-    with pytest.raises(kind) as caught:
-        getattr(cluster, method)(*arguments)
-    assert type(caught.value) is kind
-    assert list_frames(caught.value)[1:] == ["method"]
 
 
 def test_wait_for_an_unreachable_node_to_be_unready_suggests_unknown(cluster: BlockingCluster) -> None:

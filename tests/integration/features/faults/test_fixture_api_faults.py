@@ -120,5 +120,6 @@ def test_watch_fault_for_all_resources_spares_logs(kube32: Kube32, http: httpx.C
 def test_followed_log_ends_when_its_node_is_lost(kube32: Kube32, http: httpx.Client) -> None:
     with http.stream("GET", "/pods/long/log?follow=true") as response:
         kube32.fault(kube32.get("pod/long")["spec"]["nodeName"], "stopped")
+        kube32.advance("1m")  # A wait would be paced for the open stream.
         kube32.wait_for("pod/long", "condition=Ready=False")
         assert response.read()

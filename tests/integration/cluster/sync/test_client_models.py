@@ -68,3 +68,10 @@ def test_model_that_is_not_a_manifest_is_explained(cluster: Kube32) -> None:
         cluster.apply(official.V1Pod(api_version="v1", kind="Pod").to_dict())
     with pytest.raises(ValueError, match="has no apiVersion"):
         cluster.apply(build_pod_spec(official))
+
+
+def test_wait_for_takes_a_model_in_its_own_namespace(cluster: Kube32) -> None:
+    model = official.V1ConfigMap(metadata=official.V1ObjectMeta(name="settings", namespace="kube-system"))
+    assert cluster.wait_for(model, "delete") == []
+    created = cluster.create(model)
+    assert cluster.wait_for(model, "create") == [created]
