@@ -59,23 +59,6 @@ def test_script_that_ignores_signals_and_its_daemon_end_with_the_command(tmp_pat
     until(lambda: not any(map(psutil.pid_exists, pids)), "the processes end")
 
 
-@pytest.mark.parametrize(
-    ("arguments", "message"),
-    [
-        ("-- kubelet {name}", "the command must contain {url}"),
-        ("--only pod,jobs -- kubelet {url}", 'did you mean "job"?'),
-        ("--skip x -- kubelet {url}", "no-response"),
-        ("--only pod --skip pod -- kubelet {url}", "no check to run"),
-        ("--jobs 0 -- kubelet {url}", "must be greater than 0"),
-        ("--timeout 0s -- kubelet {url}", "must be greater than 0"),
-    ],
-)
-def test_invalid_arguments_are_a_usage_error(run_cli, arguments, message):
-    result = run_cli("check-kubelet", *arguments.split())
-    assert result.exit_code == 2
-    assert message in result.stderr
-
-
 def test_help_and_guide_list_every_check():
     assert ", ".join(CHECKS) in Page("docs/reference/commands.md").text.replace("\n", " ")
     assert re.findall(r"^\| `([a-z-]+)` \|", Page("docs/how-to/external-kubelet.md").text, re.M) == list(CHECKS)

@@ -1,5 +1,6 @@
 """Test the command line's help, usage errors and exit codes."""
 
+import re
 import socket
 from pathlib import Path
 from typing import Any
@@ -20,6 +21,7 @@ def run_invalid(run_cli: RunCommand, arguments: str) -> str:
     """Run a command in process, assert exit code 2, and return stderr."""
     result = run_cli(*arguments.split())
     assert result.exit_code == 2
+    assert result.stdout == ""
     return result.stderr
 
 
@@ -141,6 +143,22 @@ def test_command_help_shows_defaults_and_examples(command: str, board: str, run_
         ("serve --host no.such.name", "--host: cannot resolve 'no.such.name': Name or service not known"),
         (f"serve --host {'a' * 64}.example", ".example': not a valid hostname"),
         ("serve --tls-cert x.pem", "--tls-cert and --tls-key must be used together"),
+        ("clock", "the following arguments are required: ACTION (show, advance)"),
+        ("clock stop", 'invalid value "stop" for ACTION'),
+        ("clock advance", "the following arguments are required: DURATION"),
+        ("clock advance soon", 'invalid value "soon" for DURATION: must be a non-negative duration'),
+        ("clock advance -5", 'invalid value "-5" for DURATION: must be a non-negative duration'),
+        ("clock advance -5s", 'invalid value "-5s" for DURATION: must be a non-negative duration'),
+        ("clock show 5s", "unrecognized arguments: 5s"),
+        ("clock show --servr x", "unrecognized arguments: --servr; did you mean --server?"),
+        ("clock show --server x --kubeconfig y", "not allowed with argument --server"),
+        ("check-kubelet -- kubelet {name}", "the command must contain {url}"),
+        ("check-kubelet --only pod,jobs -- kubelet {url}", 'did you mean "job"?'),
+        ("check-kubelet --skip x -- kubelet {url}", "no-response"),
+        ("check-kubelet --only pod --skip pod -- kubelet {url}", "no check to run"),
+        ("check-kubelet --jobs 0 -- kubelet {url}", "must be greater than 0"),
+        ("check-kubelet --timeout 0s -- kubelet {url}", "must be greater than 0"),
+        ("completion fihs", 'did you mean "fish"?'),
         ("kubelet", "the following arguments are required: --name"),
         ("kubelet --name a --server http://x --kubeconfig y", "not allowed with argument --server"),
     ],
@@ -148,9 +166,9 @@ def test_command_help_shows_defaults_and_examples(command: str, board: str, run_
 @pytest.mark.usefixtures("no_name_server")
 def test_invalid_option_prints_usage_and_error(arguments: str, message: str, run_cli: RunCommand) -> None:
     usage, last = run_invalid(run_cli, arguments).splitlines()
-    command = arguments.split()[:1] if arguments.startswith(("serve", "kubelet")) else []
+    command = arguments.split()[:1] if arguments.startswith(tuple(COMMANDS)) else []
     assert usage.startswith(" ".join(["usage: kube32-sim", *command]))
-    assert last.startswith(" ".join(["kube32-sim", *command]) + ": error: ")
+    assert re.match(" ".join(["kube32-sim", *command]) + "( show| advance)?: error: ", last)
     assert message in last
 
 

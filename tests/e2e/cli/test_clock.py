@@ -113,30 +113,6 @@ def test_real_clock_can_be_shown_but_not_advanced(full_server: Server, clock: Ru
     assert line.startswith(f"kube32-sim: cannot advance the real clock of {full_server.url}")
 
 
-@pytest.mark.parametrize(
-    ("arguments", "message"),
-    [
-        ("", "the following arguments are required: ACTION (show, advance)"),
-        ("stop", 'invalid value "stop" for ACTION'),
-        ("advance", "the following arguments are required: DURATION"),
-        ("advance soon", 'invalid value "soon" for DURATION: must be a non-negative duration'),
-        ("advance -5", 'invalid value "-5" for DURATION: must be a non-negative duration'),
-        ("advance -5s", 'invalid value "-5s" for DURATION: must be a non-negative duration'),
-        ("show 5s", "unrecognized arguments: 5s"),
-        ("show --servr x", "unrecognized arguments: --servr; did you mean --server?"),
-        ("show -o wide", 'invalid value "wide" for --output'),
-        ("show --server x --kubeconfig y", "not allowed with argument --server"),
-    ],
-)
-def test_invalid_arguments_print_usage_error(arguments: str, message: str, clock: RunCommand) -> None:
-    result = clock(*arguments.split())
-    assert result.exit_code == 2
-    assert result.stdout == ""
-    usage, last = result.stderr.splitlines()
-    assert usage.startswith("usage: kube32-sim clock")
-    assert message in last
-
-
 def test_request_failure_names_the_server(clock: RunCommand, bare_server: Server, virtual_server: Server) -> None:
     for arguments, expected in (
         (("show", "--server", "127.0.0.1:1"), "cannot reach the simulator: GET http://127.0.0.1:1/apis/"),

@@ -53,9 +53,3 @@ def test_script_for_each_shell_lists_all_commands(shell: str, run_cli: RunComman
     text = generate_script(shell, run_cli)
     assert text.endswith("\n")
     assert [name for name in COMMANDS if name not in text] == []
-
-
-def test_unknown_shell_gets_suggestion(run_cli: RunCommand) -> None:
-    result = run_cli("completion", "fihs")
-    assert result.exit_code == 2
-    assert 'did you mean "fish"?' in result.stderr

@@ -40,19 +40,6 @@ def test_serve_exits_cleanly_on_signal(tmp_path: Path, signum: signal.Signals) -
 
 
 @pytest.mark.slow
-def test_banner_explains_virtual_clock(tmp_path: Path) -> None:
-    options = ("--port", "0", "--kubeconfig", "./kubeconfig", "--clock", "virtual", "--nodes", "0")
-    process = start_command(["serve", *options], tmp_path / "log")
-    assert process.stdout is not None
-    with process.stdout as stdout:
-        lines = [stdout.readline() for _ in range(5)]
-        process.send_signal(signal.SIGTERM)
-        assert (stdout.read(), process.wait(timeout=WAIT_TIMEOUT)) == ("", 0)
-    assert lines[3] == "Profile: kube32, with no simulated nodes\n"
-    assert lines[4] == "The clock is virtual. To advance it, run:  kube32-sim clock advance 10s\n"
-
-
-@pytest.mark.slow
 def test_serve_warns_when_replacing_kubeconfig_of_another_server(tmp_path: Path) -> None:
     (tmp_path / "second").mkdir()
     options = ("--nodes", "0", "--kubeconfig", str(tmp_path / "shared"))

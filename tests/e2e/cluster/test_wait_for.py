@@ -54,6 +54,7 @@ ROLLOUT_CASES = [
     *((kind, {}, STALE, WAITING) for kind in FINISHED),
     ("Deployment", {}, dict.fromkeys(REPLICAS, 1), WAITING),
     ("Deployment", {}, {"replicas": 3}, WAITING),
+    ("Deployment", {}, {"replicas": 3, "readyReplicas": 3, "availableReplicas": 3}, WAITING),
     ("Deployment", {}, {"availableReplicas": 1}, WAITING),
     ("Deployment", {}, {"conditions": [LATE]}, FAILED),
     ("Deployment", {}, {"conditions": [LATE], **STALE}, WAITING),
@@ -63,6 +64,7 @@ ROLLOUT_CASES = [
     ("StatefulSet", {}, {"readyReplicas": 1, "availableReplicas": 1}, WAITING),
     ("StatefulSet", {}, HALF_UPDATED, WAITING),
     ("StatefulSet", {"rollingUpdate": {"partition": 1}}, HALF_UPDATED, MET),
+    ("StatefulSet", {"type": "RollingUpdate"}, {"updatedReplicas": 0}, MET),
     ("StatefulSet", {"type": "RollingUpdate"}, HALF_UPDATED, WAITING),
 ]
 

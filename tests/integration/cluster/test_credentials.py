@@ -121,9 +121,11 @@ async def test_restoring_own_snapshot_keeps_stored_token_valid(original: Cluster
     assert await identify(original, token) == ROBOT
 
 
-async def test_service_account_token_is_rejected_by_other_cluster(tmp_path: Path) -> None:
-    options = {**BARE, "token_file": admin_token_file(tmp_path), "authorization_mode": "AlwaysAllow"}
-    async with Cluster(seed=1, **options) as primary, Cluster(seed=2, **options) as other:
+@pytest.mark.parametrize("store", ["memory", pytest.param("sqlite:{}", marks=pytest.mark.slow)])
+async def test_service_account_token_is_rejected_by_other_cluster(tmp_path: Path, store: str) -> None:
+    options = {**BARE, "seed": 1, "token_file": admin_token_file(tmp_path), "authorization_mode": "AlwaysAllow"}
+    primary, other = (Cluster(store=store.format(tmp_path / name), **options) for name in ("primary", "other"))
+    async with primary, other:
         for cluster in (primary, other):
             await create_robot(cluster)
         token = await request_token(primary)
@@ -140,7 +142,11 @@ async def test_kubeconfig_and_service_account_tokens_survive_restart(tmp_path: P
         token = await request_token(first)
         before = first.access
         key = first.registry.signing_key.public_key.id
+        secret = await first.client.get(SECRETS, "default", "robot")
+        assert secret["data"].keys() == {"token", "namespace", "ca.crt"}
         second = await server.restart(mode)
+        await second.settle()
+        assert await second.client.get(SECRETS, "default", "robot") == secret
         assert second.registry.signing_key.public_key.id == key
         assert await identify(second, before.token, before.ca) == "system:admin"
         assert await identify(second, token, before.ca) == ROBOT
@@ -154,31 +160,6 @@ async def test_memory_store_generates_new_credentials() -> None:
             created.append(cluster.access)
     assert created[0].token != created[1].token
     assert created[0].ca != created[1].ca
-
-
-@pytest.mark.slow
-async def test_token_from_another_cluster_is_rejected(tmp_path: Path) -> None:
-    for name in ("one", "other"):
-        (tmp_path / name).mkdir()
-    async with (
-        RestartableCluster(tmp_path / "one", **BARE) as first,
-        RestartableCluster(tmp_path / "other", **BARE) as second,
-    ):
-        for server in (first, second):
-            await create_robot(server.cluster)
-        token = await request_token(first.cluster)
-        assert await identify(first.cluster, token) == ROBOT
-        assert await identify(second.cluster, token) == REJECTED
-
-
-async def test_token_secret_is_unchanged_by_restart(tmp_path: Path) -> None:
-    async with RestartableCluster(tmp_path, **BARE, tls_self_signed=True) as server:
-        await create_robot(server.cluster)
-        before = await server.cluster.client.get(SECRETS, "default", "robot")
-        assert before["data"].keys() == {"token", "namespace", "ca.crt"}
-        cluster = await server.restart()
-        await cluster.settle()
-        assert await cluster.client.get(SECRETS, "default", "robot") == before
 
 
 def store() -> MemoryStore:

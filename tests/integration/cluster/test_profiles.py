@@ -12,7 +12,6 @@ from kube32_sim.client import NAMESPACES, NODES, PODS, SERVICES, Resource
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import CommandError
 from kube32_sim.storage.interface import StoreError
-from kube32_sim.testing.options import build_options
 from tests.support.objects import SLICES, container, namespaced_config_map, node, pod, service
 from tests.support.snapshots import load_objects, save_all
 
@@ -78,8 +77,3 @@ async def test_snapshot_of_another_profile_is_rejected() -> None:
             with pytest.raises(CommandError, match="start the server with --profile kube32"):
                 await load_objects(cluster, [namespaced_config_map("c")], dict(header))
         assert (await load_objects(cluster, [namespaced_config_map("c")], {"foreign": True})).loaded == 1
-
-
-def test_pytest_marker_overrides_profile_setting(tmp_path: Path) -> None:
-    options = build_options({"profile": "kubernetes", "strict": "true"}, [{"profile": "kube32"}], tmp_path)
-    assert (options.profile, options.strict) == ("kube32", True)

@@ -41,11 +41,12 @@ async def test_advance_accepts_strings_numbers_and_timedeltas(
     assert elapsed(virtual_cluster) == seconds
 
 
-@pytest.mark.sample(2)
 @pytest.mark.parametrize("duration", ["soon", "", "-5s", -1, timedelta(seconds=-1), float("nan"), float("inf")])
-async def test_advance_rejects_invalid_duration(virtual_cluster: Cluster, duration: Any) -> None:
+async def test_invalid_duration_is_rejected(virtual_cluster: Cluster, duration: Any) -> None:
     with pytest.raises(ValueError, match="invalid duration"):
         await virtual_cluster.advance(duration)
+    with pytest.raises(ValueError, match="invalid duration"):
+        await virtual_cluster.wait_for("pod/none", "create", timeout=duration)
     assert elapsed(virtual_cluster) == 0
 
 
@@ -93,23 +94,6 @@ async def test_wait_for_skips_idle_time_until_its_timeout(virtual_cluster: Clust
     assert len(checks) < 100  # The nodes send more than 8,000 heartbeats in that time.
 
 
-async def test_wait_for_propagates_condition_exception(virtual_cluster: Cluster) -> None:
-    def failing_condition(_: object) -> bool:
-        raise RuntimeError("there is none")
-
-    with pytest.raises(RuntimeError, match="there is none"):
-        await virtual_cluster.wait_for("namespace/default", failing_condition)
-    await virtual_cluster.advance("1s")
-    assert elapsed(virtual_cluster) == 1
-
-
-@pytest.mark.parametrize("timeout", ["soon", -1, float("nan"), float("inf")])
-async def test_wait_for_rejects_invalid_timeout(virtual_cluster: Cluster, timeout: Any) -> None:
-    with pytest.raises(ValueError, match="invalid duration"):
-        await virtual_cluster.wait_for("pod/none", "create", timeout=timeout)
-    assert elapsed(virtual_cluster) == 0
-
-
 async def test_wait_for_stops_at_maximum_time() -> None:
     async with Cluster(nodes=0, controllers="none", clock="virtual") as cluster:
         with pytest.raises(TimeoutError):
@@ -124,5 +108,5 @@ async def test_wait_for_works_with_real_clock(real_cluster: Cluster) -> None:
     await real_cluster.client.create(PODS, "default", pod("p", annotations=annotations))
     await real_cluster.wait_for("pod/p", "condition=Ready", timeout=WAIT_TIMEOUT)
     assert real_cluster.clock.now() - started >= 0.09
-    with pytest.raises(TimeoutError, match="was not met within 50ms"):
+    with pytest.raises(TimeoutError, match=r"was not met within 50ms \(real time\)"):
         await real_cluster.wait_for("pod/none", "create", timeout="50ms")

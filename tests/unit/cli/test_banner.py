@@ -52,6 +52,8 @@ def test_loopback_banner_shows_url_kubeconfig_and_ui() -> None:
     assert banner_lines() == [first, kubectl_line, ui_line, profile_line]
     clock_line = "The clock is virtual. To advance it, run:  kube32-sim clock advance 10s"
     assert banner_lines(clock="virtual") == [first, kubectl_line, ui_line, profile_line, clock_line]
+    assert banner_lines(nodes=0)[3] == "Profile: kube32, with no simulated nodes"
+    assert banner_lines(strict=True)[3].startswith("Profile: kube32 (strict), with ")
     assert banner_lines(profile="kubernetes", nodes=3)[3] == "Profile: kubernetes, with nodes: 3 linux"
 
 

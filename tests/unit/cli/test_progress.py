@@ -89,19 +89,13 @@ def test_bar_appears_after_delay_and_advances() -> None:
         assert "3/4" in written()
 
 
-def test_short_task_shows_no_progress_bar() -> None:
-    with terminal() as written:
-        with show_progress_bar(3, "placing pods", delay=NEVER) as advance:
-            for _ in range(3):
-                advance(1)
-        assert written() == ""
-
-
 @pytest.mark.usefixtures("_minutes")
-def test_the_last_step_shows_no_bar() -> None:
+@pytest.mark.parametrize(("delay", "steps"), [(NEVER, [1, 1, 1]), (1, [3])], ids=["short task", "last step"])
+def test_bar_does_not_appear_before_its_delay_or_at_the_end(delay: float, steps: list[int]) -> None:
     with terminal() as written:
-        with show_progress_bar(3, "placing pods") as advance:
-            advance(3)
+        with show_progress_bar(3, "placing pods", delay=delay) as advance:
+            for step in steps:
+                advance(step)
         assert written() == ""
 
 

@@ -10,18 +10,14 @@ import pytest
 from kube32_sim.options import Limits, OptionError, ServeOptions, format_flag_name, parse_webhook_routes
 
 
-def test_client_ca_file_requires_tls(tmp_path: Path) -> None:
-    with pytest.raises(OptionError, match="--client-ca-file requires TLS"):
-        ServeOptions(client_ca_file=tmp_path / "ca.pem")
-
-
 @pytest.mark.parametrize("host", ["0.0.0.0", "::", "192.0.2.1", "example.org"])
 def test_non_loopback_host_requires_authentication(host: str, tmp_path: Path) -> None:
     ServeOptions(host=host, allow_anonymous=True)
     ServeOptions(host=host, token_file=tmp_path / "tokens.csv")
     ServeOptions(host=host, tls_self_signed=True)
     ServeOptions(host=host, tls_self_signed=True, client_ca_file=tmp_path / "ca.pem")
-    with pytest.raises(OptionError, match="--allow-anonymous"):
+    problem = "would give other machines administrator access without authentication"
+    with pytest.raises(OptionError, match=f"^--host {host} {problem}.*--allow-anonymous"):
         ServeOptions(host=host)
 
 
@@ -29,19 +25,6 @@ def test_non_loopback_host_requires_authentication(host: str, tmp_path: Path) ->
 def test_invalid_allowed_host_is_rejected(host: str) -> None:
     with pytest.raises(OptionError, match="--allowed-host"):
         ServeOptions(allowed_hosts=[host])
-
-
-@pytest.mark.parametrize("host", ["", "  "])
-def test_empty_host_option_is_rejected(host: str) -> None:
-    with pytest.raises(OptionError, match="--host: must not be empty"):
-        ServeOptions(host=host, allow_anonymous=True)
-
-
-def test_unknown_and_conflicting_plugins_are_rejected() -> None:
-    with pytest.raises(OptionError, match='did you mean "LimitRanger"'):
-        ServeOptions(disable_admission_plugins="LimitRange")
-    with pytest.raises(OptionError, match="both list Priority"):
-        ServeOptions(enable_admission_plugins="Priority", disable_admission_plugins="Priority")
 
 
 def test_route_accepts_ipv6_address() -> None:

@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 import pytest
 
-from kube32_sim.options import LeaderElectionOptions, OptionError, ServeOptions
+from kube32_sim.options import LeaderElectionOptions, ServeOptions
 
 ETCD = "etcd://127.0.0.1:2379"
 
@@ -28,22 +26,6 @@ def test_invalid_election_durations_are_rejected(durations: tuple[float, float, 
     names = ("leader_elect_lease_duration", "leader_elect_renew_deadline", "leader_elect_retry_period")
     with pytest.raises(ValueError, match=message):
         LeaderElectionOptions(**dict(zip(names, durations, strict=True)))  # type: ignore[arg-type]
-
-
-@pytest.mark.parametrize(
-    ("values", "message"),
-    [
-        (
-            {"election": LeaderElectionOptions(leader_elect=True)},
-            "--leader-elect requires --store etcd://HOST:PORT, not memory",
-        ),
-        ({"store": ETCD, "clock": "virtual"}, "--clock virtual cannot be used with etcd"),
-        ({"store": ETCD, "seed": 1}, "--seed cannot be used with etcd"),
-    ],
-)
-def test_options_incompatible_with_store_are_rejected(values: dict[str, Any], message: str) -> None:
-    with pytest.raises(OptionError, match=message):
-        ServeOptions(**values)
 
 
 @pytest.mark.parametrize(

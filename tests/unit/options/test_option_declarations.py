@@ -86,11 +86,6 @@ def test_duration_string_without_a_unit_is_read_like_the_flag() -> None:
         ServeOptions(reconcile_interval="5")
 
 
-def test_string_is_not_a_list_of_hosts() -> None:
-    with pytest.raises(OptionError, match="--allowed-host: must be a list of strings"):
-        ServeOptions(allowed_hosts="example.org")
-
-
 @pytest.mark.parametrize(
     ("name", "hint"),
     [

@@ -44,6 +44,7 @@ from kube32_sim.options import (
         ("nodes", "linux=16385", "the linux count must be at most 16384"),
         ("board", "arduino", "must be one of generic, "),
         ("worker-board", "arduino", "must be one of generic, "),
+        ("host", "", "must not be empty"),
         ("host", " ", "must not be empty"),
         ("store", "sqlite:data/", "must name a file"),
         ("service-cluster-ip-range", "10.0.0.0/11", "prefix length must be between 12 and 28"),
@@ -101,17 +102,14 @@ def test_invalid_option_error_names_flag_and_value(flag: str, value: object, rea
         ({"storage_provisioners": ["*"]}, "--storage-provisioner requires --profile kubernetes"),
         ({"scheduler_config": {}, "scheduler_profile": "kestrel"}, "--scheduler-config requires"),
         ({"store": "etcd://a:1", "seed": 0}, "--seed cannot be used with etcd"),
-        ({"election": LeaderElectionOptions(leader_elect=True)}, "--leader-elect requires --store etcd"),
+        ({"store": "etcd://a:1", "clock": "virtual"}, "--clock virtual cannot be used with etcd"),
+        ({"election": LeaderElectionOptions(leader_elect=True)}, "--leader-elect requires --store etcd://HOST:PORT"),
+        ({"client_ca_file": Path("ca.pem")}, "--client-ca-file requires TLS"),
         ({"local_programs": Path("rules.yaml")}, "--local-programs requires authentication"),
         ({"tls_key": Path("key.pem")}, "--tls-cert and --tls-key"),
         (
             {"tls_cert": Path("c"), "tls_key": Path("k"), "tls_self_signed": True},
             "--tls-self-signed cannot be used with --tls-cert",
-        ),
-        ({"host": "0.0.0.0"}, "--host 0.0.0.0 would give other machines administrator access without authentication"),
-        (
-            {"host": "example.org"},
-            "--host example.org would give other machines administrator access without authentication",
         ),
         (
             {"service_cluster_ip_range": "10.96.0.0"},
@@ -142,10 +140,14 @@ def test_invalid_options_are_rejected(values: dict[str, Any], message: str) -> N
         ({"clock": "virtual", "start_time": "2020-05-06T07:08:09"}, "RFC 3339 time with a time zone"),
         ({"clock": "virtual", "start_time": "2026-02-30T00:00:00Z"}, "must be a valid time"),
         ({"clock": "virtual", "start_time": "1969-12-31T23:59:59Z"}, "1970 to 9998"),
+        *(({"lease_interval": seconds}, "--lease-interval: must be between") for seconds in (0, 1e12)),
+        ({"allowed_hosts": "example.org"}, "--allowed-host: must be a list of strings"),
+        ({"disable_admission_plugins": "LimitRange"}, 'did you mean "LimitRanger"'),
+        ({"enable_admission_plugins": "Priority", "disable_admission_plugins": "Priority"}, "both list Priority"),
         ({"clock": "ticking", "store": "etcd://127.0.0.1:1"}, "cannot be used with etcd"),
     ],
 )
-def test_meaningless_clock_options_are_rejected(options: dict[str, Any], message: str) -> None:
+def test_meaningless_options_are_rejected(options: dict[str, Any], message: str) -> None:
     with pytest.raises(OptionError, match=message):
         ServeOptions(**options)
 
@@ -157,11 +159,8 @@ def test_meaningless_clock_options_are_rejected(options: dict[str, Any], message
         {"host": "::1"},
         {"host": "127.0.0.2"},
         {"host": "localhost"},
-        {"host": "0.0.0.0", "allow_anonymous": True},
-        {"host": "0.0.0.0", "token_file": Path("tokens.csv")},
         {"tls_cert": Path("c"), "tls_key": Path("k")},
         {"clock": "virtual", "nodes": 0},
-        {"host": "0.0.0.0", "tls_self_signed": True},
         {"port": 65535, "store": "etcd://a:1,b:65535"},
         {"service_cluster_ip_range": "10.0.0.0/12", "service_node_port_range": "1-1"},
         {"service_cluster_ip_range": "10.0.0.0/28", "service_node_port_range": "1-65535"},
@@ -206,6 +205,9 @@ def test_boards_are_named_in_order(values: dict[str, Any], boards: list[tuple[st
         ({}, 15, 5, (15, 30)),
         ({"lease_interval": 1}, 15, 1, (15, 30)),
         ({"lease_interval": 5.1}, 16, 5.1, (15, 30)),
+        ({"lease_interval": 10}, 30, 10, (15, 30)),
+        ({"node_lease_duration_seconds": 3}, 3, 1, (15, 30)),
+        ({"lease_interval": 2, "node_lease_duration_seconds": 60}, 60, 2, (15, 30)),
         ({"not_ready_timeout": 2.1, "eviction_timeout": 0}, 3, 1, (2.1, 0)),
         ({"not_ready_timeout": 60}, 60, 5, (60, 30)),
         ({"not_ready_timeout": 60, "lease_interval": 1}, 15, 1, (60, 30)),
@@ -239,21 +241,6 @@ def test_service_port_and_ip_ranges_are_parsed() -> None:
 
 def test_board_choices_match_builtin_node_types() -> None:
     assert set(BOARDS) == set(get_builtin_node_types())
-
-
-@pytest.mark.parametrize(
-    ("interval", "duration", "expected"),
-    [(None, None, (5, 15)), (1, None, (1, 15)), (10, None, (10, 30)), (None, 3, (1, 3)), (2, 60, (2, 60))],
-)
-def test_lease_interval_and_duration_default_to_each_other(interval, duration, expected) -> None:
-    options = ServeOptions(lease_interval=interval, node_lease_duration_seconds=duration)
-    assert (options.heartbeat.renew_interval, options.heartbeat.lease_seconds) == expected
-
-
-@pytest.mark.parametrize("interval", [0, 1e12])
-def test_lease_interval_out_of_range_is_rejected(interval: float) -> None:
-    with pytest.raises(OptionError, match="--lease-interval: must be between"):
-        ServeOptions(lease_interval=interval)
 
 
 def test_inconsistent_etcd_tls_options_are_rejected() -> None:

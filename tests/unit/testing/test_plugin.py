@@ -16,10 +16,11 @@ from tests.support.objects import named_pod
 
 
 def test_closest_marker_overrides_other_markers_and_settings(tmp_path: Path) -> None:
-    settings = {"nodes": "5", "seed": "5", "clock": "virtual", "on_unsimulated": ""}
-    options = build_options(settings, [{"nodes": 1}, {"nodes": 3, "seed": 3}], tmp_path)
+    settings = {"nodes": "5", "clock": "virtual", "on_unsimulated": "", "profile": "kubernetes", "strict": "true"}
+    options = build_options(settings, [{"nodes": 1}, {"nodes": 3, "profile": "kube32"}], tmp_path)
     assert options.nodes == 1
-    assert options.seed == 3
+    assert options.profile == "kube32"
+    assert options.strict
     assert options.clock == "virtual"
     assert options.on_unsimulated == "fail"
 

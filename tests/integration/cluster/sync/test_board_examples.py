@@ -34,6 +34,7 @@ def test_pods_leave_a_lost_board_and_do_not_return(kube32: Kube32) -> None:
     kube32.fault("esp32-node-02", "stopped")
     kube32.advance("20s")
     kube32.assert_object("node/esp32-node-02", {"status": {"conditions": [{"type": "Ready", "status": "Unknown"}]}})
+    assert "NodeNotReady" in [event["reason"] for event in kube32.events("nodes", "kube-public")]
     assert "esp32-node-02" in dict(list_placements())
 
     kube32.advance("320s")

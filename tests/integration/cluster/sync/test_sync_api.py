@@ -50,21 +50,6 @@ def cluster(loop: None) -> Iterator[BlockingCluster]:
         yield cluster
 
 
-def test_advance_moves_virtual_time(cluster: BlockingCluster) -> None:
-    cluster.apply(WEB)
-    cluster.advance("5s")
-    assert [pod["status"]["phase"] for pod in cluster.list("pods", labels="app=web")] == ["Running"] * 2
-    assert cluster.now == datetime(2026, 1, 1, 0, 0, 5, tzinfo=UTC)
-
-
-def test_wait_for_advances_time_only_as_far_as_needed(cluster: BlockingCluster) -> None:
-    metadata = {"name": "led", "annotations": {"sim.kube32.io/run-seconds": "90"}}
-    cluster.apply({**POD, "metadata": metadata, "spec": {**POD["spec"], "restartPolicy": "Never"}})
-    (pod,) = cluster.wait_for("pod/led", "jsonpath={.status.phase}=Succeeded")
-    assert pod["status"]["phase"] == "Succeeded"
-    assert 90 <= (cluster.now - datetime(2026, 1, 1, tzinfo=UTC)).total_seconds() < 92
-
-
 def test_wait_for_covers_all_matching_objects(cluster: BlockingCluster) -> None:
     cluster.apply(WEB)
     results = cluster.wait_for("pods", "condition=Ready", labels="app=web")
@@ -83,14 +68,6 @@ def test_wait_for_times_out_with_diagnostics(cluster: BlockingCluster) -> None:
         TimeoutError, match="last seen: no matching object; existing objects: led\n  no external client"
     ):
         cluster.wait_for("pod/leg", "create", timeout=1)
-
-
-def test_wait_for_works_with_real_clock(loop: None) -> None:
-    with Cluster(nodes=1) as cluster:
-        cluster.apply(POD)
-        cluster.wait_for("pod/led", lambda pod: pod["status"]["phase"] == "Running")
-        with pytest.raises(TimeoutError, match=r"within 50ms \(real time\)"):
-            cluster.wait_for("pod/led", "delete", timeout=0.05)
 
 
 def test_fault_moves_pods_and_heal_restores_node(cluster: BlockingCluster) -> None:
@@ -206,8 +183,6 @@ def test_wait_for_predicate_may_access_missing_keys(cluster: BlockingCluster) ->
     cluster.wait_for("deployment/web", lambda web: web["status"]["readyReplicas"] == 2)
     with pytest.raises(TimeoutError, match="last seen: KeyError: 'colour'; status is"):
         cluster.wait_for("deployment/web", lambda web: web["status"]["colour"] == "red", timeout=1)
-    with pytest.raises(AttributeError):
-        cluster.wait_for("deployment/web", lambda web: web.status)  # type: ignore[attr-defined]
 
 
 def test_deployment_timeout_lists_the_pods_of_its_replica_sets() -> None:
@@ -315,7 +290,7 @@ def list_frames(error: BaseException) -> list[str]:
     return [frame.name for frame in traceback.extract_tb(error.__traceback__)]
 
 
-@pytest.mark.parametrize("kind", [ValueError, AssertionError])
+@pytest.mark.parametrize("kind", [ValueError, AssertionError, RuntimeError])
 def test_error_in_a_predicate_keeps_its_traceback(cluster: BlockingCluster, kind: type[Exception]) -> None:
     def is_broken(_: object) -> bool:
         raise kind("oops")
@@ -323,6 +298,8 @@ def test_error_in_a_predicate_keeps_its_traceback(cluster: BlockingCluster, kind
     with pytest.raises(kind, match=r"^oops$") as caught:
         cluster.wait_for("namespace/default", is_broken)
     assert list_frames(caught.value)[-1] == "is_broken"
+    cluster.advance("5s")
+    assert cluster.now == datetime(2026, 1, 1, 0, 0, 5, tzinfo=UTC)
 
 
 def test_predicate_that_expects_a_model_keeps_its_traceback(cluster: BlockingCluster) -> None:

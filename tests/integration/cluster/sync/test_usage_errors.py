@@ -13,6 +13,7 @@ from kube32_sim.client import PODS, ApiError
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.cluster.sync.examples import EXAMPLES
 from kube32_sim.cluster.sync.operations import ClusterOperations
+from kube32_sim.features.faults.inject import FaultError
 from kube32_sim.options import OptionError
 from kube32_sim.testing import Kube32
 from tests.support.objects import container, deployment_manifest, named_pod, with_metadata
@@ -53,7 +54,7 @@ def cluster() -> Iterator[Kube32]:
         ("fault(POD)", TypeError, 'node must be the name of a node, such as "esp32-node-02", not dict'),
         ('fault("linux-9")', ApiError, 'nodes "linux-9" not found'),
         ('fault("linux-0", 5)', ValueError, "invalid fault 5: must be one of"),
-        ('fault("linux-0", "burnt")', ValueError, "invalid fault 'burnt': must be one of partitioned, partitioned:"),
+        ('fault("linux-0", "burnt")', FaultError, "invalid fault 'burnt': must be one of partitioned, partitioned:"),
         ('fault("linux-0", container="main")', ValueError, "cannot inject stopped into linux-0"),
         ('fault("evict", "pod/task")', ValueError, "the target comes first"),
         ('fault("pods", labels="app=web")', ValueError, 'the target must be "nodes"'),
@@ -77,7 +78,7 @@ def cluster() -> Iterator[Kube32]:
         ('patch("pod/task", {}, subresource="log")', ValueError, "invalid subresource 'log' of pods"),
         ('requests("POST")', ValueError, "invalid verb 'POST': must be one of get, list"),
         ('requests("create", "podz")', ValueError, "unknown resource type 'podz'"),
-        ('run_locally(image="app:*")', ValueError, "authentication"),
+        ('run_locally(image="app:*")', OptionError, "local programs require authentication"),
         ("settle(timeout=5)", ValueError, "requires quiet"),
         ('wait_for([], "delete")', ValueError, "takes one object"),
         ('wait_for("task", "condition=Ready")', ValueError, "use TYPE/NAME"),
