@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from functools import partial
+
 import pytest
 
 from kube32_sim.client import ApiError
@@ -52,5 +54,7 @@ def test_pods_leave_a_lost_board_and_do_not_return(kube32: Kube32) -> None:
 def test_strict_methods_accept_a_missing_namespace_but_not_a_kind_that_kube32_lacks(kube32: Kube32) -> None:
     kube32.create({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "a"}}, namespace="missing")
     assert len(kube32.list("configmaps", "missing")) == 1
-    with pytest.raises(ApiError, match="kube32 does not serve serviceaccounts"):
-        kube32.apply({"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": "a"}})
+    assert kube32.list("configmaps") == []
+    for write in (kube32.apply, kube32.create, partial(kube32.patch, "sa/a")):
+        with pytest.raises(ApiError, match="kube32 does not serve serviceaccounts"):
+            write({"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": "a"}})

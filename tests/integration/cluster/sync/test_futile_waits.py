@@ -6,6 +6,7 @@ import asyncio
 from collections.abc import Iterator
 from typing import Any
 
+import httpx
 import pytest
 
 from kube32_sim.cluster.cluster import Cluster
@@ -103,3 +104,12 @@ async def test_timeout_of_a_blocking_wait_mentions_aio_if_tasks_were_starved(clu
     with pytest.raises(TimeoutError) as caught:
         await asyncio.to_thread(cluster.wait_for, "pod/other", "create", timeout=1)
     assert "aio" not in str(caught.value)
+
+
+def test_wait_continues_while_a_client_could_replace_the_finished_pod(cluster: Kube32) -> None:
+    cluster.wait_for(cluster.apply(POD), f"{PHASE}=Succeeded")
+    with (
+        httpx.stream("GET", f"{cluster.url}/api/v1/pods?watch=1", trust_env=False, timeout=None),
+        pytest.raises(TimeoutError, match="was not met within"),
+    ):
+        cluster.wait_for("pod/task", f"{PHASE}=Failed", timeout=0.1)

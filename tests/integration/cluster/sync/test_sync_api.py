@@ -21,7 +21,7 @@ from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.client import PODS
 from kube32_sim.client.http import HttpClient
 from kube32_sim.client.kubeconfig import read_access
-from kube32_sim.cluster.sync import BlockingCluster, acquire_loop, release_loop
+from kube32_sim.cluster.sync import BlockingCluster
 from kube32_sim.cluster.sync.event_loop import THREAD_NAME
 from kube32_sim.options import OptionError, ServeOptions
 from tests.support import objects
@@ -37,15 +37,8 @@ def loop_threads() -> list[str]:
     return [thread.name for thread in threading.enumerate() if thread.name == THREAD_NAME]
 
 
-@pytest.fixture(scope="module")
-def loop() -> Iterator[None]:
-    acquire_loop()
-    yield
-    release_loop()
-
-
 @pytest.fixture
-def cluster(loop: None) -> Iterator[BlockingCluster]:
+def cluster() -> Iterator[BlockingCluster]:
     with Cluster(clock="virtual") as cluster:
         yield cluster
 
@@ -77,7 +70,7 @@ def test_fault_moves_pods_and_heal_restores_node(cluster: BlockingCluster) -> No
     cluster.fault(lost)
     cluster.wait_for(f"node/{lost}", "condition=Ready=Unknown")
     cluster.wait_for("pod/led", lambda pod: pod["spec"]["nodeName"] != lost and pod["status"]["phase"] == "Running")
-    cluster.heal(lost)
+    cluster.heal("nodes", labels=f"kubernetes.io/hostname={lost}")
     cluster.wait_for(f"node/{lost}", "condition=Ready")
 
 
@@ -98,12 +91,9 @@ def test_unknown_fields_are_rejected(cluster: BlockingCluster) -> None:
     with pytest.raises(ApiError, match=r'unknown field "spec.colour"'):
         cluster.create({**POD, "spec": {**POD["spec"], "colour": "red"}})
     assert cluster.list("pods") == []
-
-
-def test_patch_with_unknown_field_is_rejected(cluster: BlockingCluster) -> None:
     with pytest.raises(ApiError, match=r'unknown field "spec.unschedulabel"'):
         cluster.patch("node/esp32-node-01", {"metadata": {"labels": {"a": "b"}}, "spec": {"unschedulabel": True}})
-    assert "a" not in cluster.get("node/esp32-node-01")["metadata"]["labels"]
+    assert cluster.list("nodes", labels="a=b") == []
 
 
 def test_custom_resource_can_be_applied_with_its_crd(cluster: BlockingCluster) -> None:
@@ -122,6 +112,7 @@ def test_events_can_be_filtered_by_object(cluster: BlockingCluster) -> None:
     cluster.apply([POD, WEB])
     cluster.advance(5)
     assert [event["reason"] for event in cluster.events("pod/led")] == ["Scheduled", "Pulled", "Created", "Started"]
+    assert cluster.events("pod/led", "kube-system") == []
     assert {event["involvedObject"]["kind"] for event in cluster.events()} == {"Pod", "Deployment", "Node"}
     assert [event["reason"] for event in cluster.events("node/esp32-node-01", None)] == ["Starting"]
 
@@ -154,7 +145,7 @@ async def test_cancelling_wait_stops_its_task() -> None:
         until(lambda: not cluster.run(is_waiting()), "the wait task has stopped")
 
 
-async def test_wait_for_paces_virtual_time_for_external_client(loop: None) -> None:
+async def test_wait_for_paces_virtual_time_for_external_client() -> None:
     """A slow external operator can react before the virtual timeout expires."""
     with Cluster(clock="virtual", nodes=1) as cluster:
 
@@ -185,11 +176,39 @@ def test_wait_for_predicate_may_access_missing_keys(cluster: BlockingCluster) ->
         cluster.wait_for("deployment/web", lambda web: web["status"]["colour"] == "red", timeout=1)
 
 
-def test_deployment_timeout_lists_the_pods_of_its_replica_sets() -> None:
-    with Cluster(profile="kubernetes", nodes=0, clock="virtual") as cluster:
-        cluster.apply(WEB)
-        with pytest.raises(TimeoutError, match=r"web-\w+-\w{5}\b.*Pending"):
-            cluster.wait_for("deployment/web", "condition=Available", timeout=1)
+def describe_timeout(cluster: BlockingCluster, reference: str, condition: str, timeout: str) -> pytest.LineMatcher:
+    with pytest.raises(TimeoutError) as caught:
+        cluster.wait_for(reference, condition, timeout=timeout)
+    return pytest.LineMatcher(str(caught.value).splitlines())
+
+
+def test_timeout_describes_the_first_objects_that_miss_the_condition(cluster: BlockingCluster) -> None:
+    cluster.apply([POD, *(objects.sized_pod(name, "1Gi") for name in "abcd")])
+    message = describe_timeout(cluster, "pods", "condition=Ready", "15s")
+    expected = [
+        "pods in default: condition=Ready was not met within 15s (simulated time, now 2026-01-01T00:00:15Z; *",
+        "  last seen: a: condition not found; existing conditions: PodScheduled",
+        "  status: phase Pending, qosClass Burstable",
+        "  conditions:",
+        "    PodScheduled=False (Unschedulable: 0/2 nodes are available: *)",
+        "  pods that are not ready or have restarted, in namespace default:",
+        "    pod a: Pending: 0/2 nodes are available: *",
+        "  hint: the nodes are ESP32 microcontrollers, *",
+        "  events:",
+        "    * Warning FailedScheduling pod/a: * (x?)",
+        "  last seen: b: *",
+    ]
+    message.fnmatch_lines(expected, consecutive=True)
+    assert message.lines[-1] == "  and 1 more"
+
+
+def test_deployment_timeout_describes_only_the_pods_of_its_replica_sets() -> None:
+    with Cluster(profile="kubernetes", nodes=1, clock="virtual") as cluster:
+        cluster.set_behavior(exit_code=1, log="boom\n", ready_after="1h")
+        cluster.apply([WEB, objects.named_pod("web")])
+        message = describe_timeout(cluster, "deployment/web", "rollout", "20s")
+    message.fnmatch_lines(["* web-*CrashLoopBackOff*", "      | boom", "* BackOff pod/web-*", "    and * earlier"])
+    message.no_re_match_line(r".*(pod/| )web[:,]")
 
 
 def test_kubeconfig_is_temporary_unless_path_is_given(tmp_path: Path) -> None:
@@ -336,7 +355,23 @@ def test_bug_in_the_store_keeps_its_traceback(cluster: BlockingCluster, monkeypa
     assert list_frames(caught.value)[-1] == "get_with_bug"
 
 
-def test_wait_for_an_unreachable_node_to_be_unready_suggests_unknown(cluster: BlockingCluster) -> None:
-    cluster.fault("node/esp32-node-02", "partitioned")
-    with pytest.raises(TimeoutError, match="for an unreachable node, use condition=Ready=Unknown"):
-        cluster.wait_for("node/esp32-node-02", "condition=Ready=False", timeout="1m")
+def test_timeout_for_an_unreachable_node_says_what_is_due_and_suggests_unknown(cluster: BlockingCluster) -> None:
+    cluster.fault("node/esp32-node-02", "partitioned", "5m")
+    message = describe_timeout(cluster, "node/esp32-node-02", "condition=Ready=False", "1m")
+    message.fnmatch_lines(["*for an unreachable node, use condition=Ready=Unknown", "  due next:", "* NodeNotReady *"])
+
+
+def test_deletion_skips_the_grace_period_only_on_request(cluster: BlockingCluster) -> None:
+    cluster.wait_for(cluster.apply(objects.with_metadata(POD, finalizers=["example.com/hold"])), "condition=Ready")
+    cluster.fault(cluster.get("pod/led")["spec"]["nodeName"])  # Its kubelet would finish the deletion.
+    cluster.delete("pod/led")
+    cluster.assert_object("pod/led", {"metadata": {"deletionGracePeriodSeconds": 30}})
+    cluster.delete("pod/led", grace_period=0)
+    cluster.assert_object("pod/led", {"metadata": {"deletionGracePeriodSeconds": 0}})
+    describe_timeout(cluster, "pod/led", "delete", "0s").fnmatch_lines(["*terminating*; finalizers: example.com/hold"])
+
+
+def test_warning_of_the_server_is_logged_and_kept(cluster: BlockingCluster, caplog: pytest.LogCaptureFixture) -> None:
+    cluster.apply(objects.sized_pod("big", "1Gi"))
+    assert caplog.messages[0].startswith("pod/big: the nodes are ESP32 microcontrollers")
+    assert cluster.cluster.log_requests().pop_warnings() == caplog.messages

@@ -45,6 +45,8 @@ def test_matching_accepts_subset_of_object(expected: Any) -> None:
         ({"status": {"ready": 1}}, ".status.ready", "1", "true"),
         ({"status": {"phase": None}}, ".status.phase", "nothing", '"Running"'),
         ({"status": {"message": ...}}, ".status.message", "anything", "null"),
+        ({"status": {"reason": ...}}, ".status.reason", "anything", "missing"),
+        ({"status": {"ready": []}}, ".status.ready", "[]", "true"),
         ({"status": {"reason": "x"}}, ".status.reason", '"x"', "missing"),
         ({"status": {"phase": {"a": 1}}}, ".status.phase", '{"a": 1}', '"Running"'),
         (

@@ -33,6 +33,7 @@ WEB: dict[str, Any] = {
         ("condition=Old", False),
         ("condition=Missing=Unknown", False),
         ("jsonpath={.status.replicas}=3", True),
+        ("jsonpath={.status.replicas}=131", False),
         ("jsonpath={.status.replicas}=30", False),
         ("jsonpath='{.status.replicas}'=3", True),
         ("jsonpath={.status.ready}='true'", True),
