@@ -63,24 +63,6 @@ def test_findings_are_grouped_into_an_ordinary_failure(suite: Suite) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("nodes", "is_evicted"), [("linux=1", True), ("1", False)])
-def test_only_pods_on_linux_nodes_are_evicted(suite: Suite, nodes: str, is_evicted: bool) -> None:
-    write_tests(
-        suite,
-        f"""
-        @pytest.mark.kube32(nodes="{nodes}")
-        def test_runs(kube32):
-            pod = '{{"metadata": {{"name": "p"}}, "spec": {{"containers": [{{"name": "c", "image": "i"}}]}}}}'
-            send(kube32, "POST", "pods", pod)
-            kube32.wait_for("pod/p", "condition=Ready")
-        """,
-    )
-    valid_faults = suite.run("--kube32-fault", "unknown").stdout.str()
-    assert "pod-1-running:deleted" in valid_faults
-    assert ("pod-1-running:evicted" in valid_faults) == is_evicted
-
-
-@pytest.mark.slow
 def test_xdist_workers_report_findings_and_summaries(suite: Suite) -> None:
     write_tests(suite, IGNORES_ERRORS)
     result = suite.run(*FIRST_FAULT, "-n", "1")

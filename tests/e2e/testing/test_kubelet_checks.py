@@ -1,8 +1,11 @@
 """Test the checks of `check-kubelet` with real scripts. They wait in real time, so one test runs many at once."""
 
 import asyncio
+import json
 import re
 import sys
+from contextlib import suppress
+from http.client import HTTPException
 from types import SimpleNamespace
 from unittest.mock import AsyncMock
 
@@ -14,6 +17,7 @@ from kube32_sim.testing.kubelet_checks.bench import Bench, CheckError
 from kube32_sim.testing.kubelet_checks.checks import CHECKS, join
 from kube32_sim.testing.kubelet_checks.runner import CheckRunner
 from tests.support.documents import Page, blocks
+from tests.support.flawed_kubelet import PODS, Kubelet
 from tests.support.programs import MICROPYTHON
 from tests.support.servers import CLONE
 from tests.support.waiting import WAIT_TIMEOUT
@@ -67,6 +71,43 @@ async def test_correct_scripts_pass(tmp_path):
         assert [each for each in results if each.result != "Passed"] == [], script
 
 
+async def run_check(name, bench):
+    await join(bench)
+    await CHECKS[name](bench)
+
+
+class SteppedBench(Bench):
+    """Takes turns between the flawed kubelet, which runs in this process, and a virtual clock."""
+
+    def __init__(self, cluster, flaw):
+        self.kubelet = Kubelet(cluster.url, flaw)
+        script = AsyncMock(exit_code=None, start=lambda: asyncio.to_thread(self.kubelet.register))
+        super().__init__(cluster, script, timeout=6)
+
+    def sync_kubelet(self):
+        with suppress(HTTPException):
+            for pod in json.load(self.kubelet.send("GET", PODS))["items"]:
+                self.kubelet.handle("MODIFIED", pod)
+            self.kubelet.heartbeat()
+
+    async def poll(self, condition, seconds):
+        for _ in range(3):
+            if not condition():
+                await asyncio.to_thread(self.sync_kubelet)
+                await self.cluster.advance(seconds / 3)
+        return await super().poll(condition, 0)
+
+
+@pytest.mark.parametrize("flaw", [flaw for flaw in FLAWS if FLAWS[flaw][0] not in ("reboot", "outage", "no-response")])
+async def test_check_that_needs_no_real_process_fails_only_a_kubelet_with_its_flaw(flaw):
+    check, (remedy, *_) = FLAWS[flaw]
+    async with Cluster(nodes=0, clock="virtual", eviction_timeout=15) as cluster:
+        await run_check(check, SteppedBench(cluster, ""))
+    async with Cluster(nodes=0, clock="virtual", eviction_timeout=15) as cluster:
+        with pytest.raises(CheckError, match=re.escape(remedy)):
+            await run_check(check, SteppedBench(cluster, flaw))
+
+
 async def create_bench_with_lease(cluster, seconds):
     bench = Bench(cluster, SimpleNamespace(exit_code=None), timeout=None)
     lease = {"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": {"name": "desk"}}
@@ -105,6 +146,8 @@ STATUS_AS_TEXT = ("PATCH", "/api/v1/namespaces/default/pods/check/status", "text
     [
         ("pod", [REGISTER_AS_TEXT, HEARTBEAT_AS_TEXT], "Content-Type: application/json.* POST /api/v1/nodes with 415"),
         ("pod", [("POST", "/api/v1/nodes", JSON, {"metadata": {"name": "A B"}}), HEARTBEAT], "422: .*metadata.name"),
+        ("pod", [], "no request arrived"),
+        ("lease", [REGISTER, HEARTBEAT], "has no Lease; create and renew it with PUT"),
         ("pod", [HEARTBEAT], "POST a Node"),
         ("pod", [REGISTER_AS_TEXT, REGISTER], "Ready=True .* PATCH /api/v1/nodes/NAME"),
         ("pod", [REGISTER, HEARTBEAT_AS_TEXT], "Content-Type: application/merge-patch"),
@@ -114,16 +157,12 @@ STATUS_AS_TEXT = ("PATCH", "/api/v1/namespaces/default/pods/check/status", "text
     ],
 )
 async def test_remedy_names_the_rejected_or_missing_request(check, requests, remedy):
-    async def run_check(bench):
-        await join(bench)
-        await CHECKS[check](bench)
-
     async with Cluster(nodes=0) as cluster, aiohttp.ClientSession(cluster.url) as session:
         bench = Bench(cluster, AsyncMock(exit_code=None), timeout=0.001)
         for method, path, content_type, body in requests:
             (await session.request(method, path, json=body, headers={"Content-Type": content_type})).release()
         with pytest.raises(CheckError, match=remedy):
-            await run_check(bench)
+            await run_check(check, bench)
 
 
 async def test_missing_program_is_reported_once():
@@ -144,6 +183,7 @@ async def test_script_is_pointed_only_at_its_own_cluster(monkeypatch):
         monkeypatch.setenv(name, "production.example")
     script = 'grep -q {url} "$KUBECONFIG" && echo "{name} $(env | grep production.example || echo unset)"'
     (result,) = await CheckRunner(["sh", "-c", script]).run(["pod"])
+    assert result.message.startswith("the script exited with status 0; fix any error in its output")
     assert result.message.endswith("Last output:\n  desk unset")
 
 

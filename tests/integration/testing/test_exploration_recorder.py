@@ -1,4 +1,4 @@
-"""Test what an exploration records about pods, writes and local programs."""
+"""Test what an exploration records about pods, writes and local programs, and how it injects a fault."""
 
 from __future__ import annotations
 
@@ -18,14 +18,17 @@ import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import list_all_container_statuses
-from kube32_sim.client import PODS
+from kube32_sim.client import CONFIG_MAPS, JOBS, PODS, ApiError
+from kube32_sim.client.http import HttpClient
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.cluster.sync.operations import ClusterOperations
 from kube32_sim.testing.exploration import observer
 from kube32_sim.testing.exploration.errors import ErrorRecorder
-from kube32_sim.testing.exploration.outcome import TEST_THREAD, LoggedError, Outcome
+from kube32_sim.testing.exploration.injector import Injector
+from kube32_sim.testing.exploration.outcome import TEST_THREAD, Fault, LoggedError, Outcome
 from kube32_sim.testing.exploration.recorder import Recorder
 from tests.support.local_programs import IMAGE, OPTIONS, build_local_pod
+from tests.support.objects import config_map, job, named_pod, pod_template
 
 WRITES_AND_CRASHES = """
 import http.client, json, os, ssl
@@ -43,10 +46,12 @@ IDLE = {"name": "idle", "image": "registry.k8s.io/pause:3.10"}
 
 
 @asynccontextmanager
-async def recording(**options: Any) -> AsyncIterator[Recorder]:
+async def recording(fault: Fault | None = None, **options: Any) -> AsyncIterator[Recorder]:
     async with Cluster(**OPTIONS | options) as cluster:
+        await cluster.settle()
         outcome = Outcome()
         recorder = Recorder(cluster, outcome, observer.TestObserver(), ErrorRecorder(outcome), spares_fixtures=False)
+        recorder.listener = Injector(fault, recorder) if fault else None
         recorder.start()
         yield recorder
 
@@ -57,21 +62,103 @@ async def run_until_crash(cluster: Cluster, **spec: Any) -> None:
     await cluster.wait_for("pod/p", lambda pod: "exitCode" in str(list_all_container_statuses(pod)))
 
 
+def connect(recorder: Recorder) -> HttpClient:
+    return HttpClient(recorder.cluster.access, program="app")  # The default program is exempt from faults.
+
+
+def list_timeline(recorder: Recorder) -> list[str]:
+    return [entry.text.strip() for entry in recorder.outcome.timeline]
+
+
 @pytest.mark.parametrize(
-    ("toleration", "can_lose_node"),
+    ("options", "tolerations", "inapplicable"),
     [
-        ({"operator": "Exists"}, False),
-        ({"operator": "Exists", "effect": "NoSchedule"}, True),
-        ({"key": "node.kubernetes.io/unreachable", "value": "other", "effect": "NoExecute"}, True),
+        ({}, [{"operator": "Exists"}], {"node-lost"}),
+        ({}, [{"operator": "Exists", "effect": "NoSchedule"}], set()),
+        ({}, [{"key": "node.kubernetes.io/unreachable", "value": "other", "effect": "NoExecute"}], set()),
+        ({"clock": "real"}, [], {"node-lost"}),
+        ({"profile": "kube32"}, [], {"evicted"}),
+        ({"profile": "kube32", "nodes": "linux=1"}, [], set()),
     ],
 )
-async def test_node_loss_is_left_out_only_if_the_pod_tolerates_it(toleration: JsonObject, can_lose_node: bool) -> None:
-    async with recording() as recorder:
-        pod = await recorder.cluster.client.create(PODS, "default", build_local_pod("", tolerations=[toleration]))
-        stored = recorder.cluster.store.get_by_uid(pod["metadata"]["uid"])
-        assert stored is not None
-        recorder.objects.add(stored, is_client=True, may_be_target=True)
-        assert ("node-lost" not in recorder.objects.records[stored.uid].inapplicable) == can_lose_node
+async def test_pod_is_spared_the_faults_that_would_not_remove_it(options, tolerations, inapplicable) -> None:
+    async with recording(**options) as recorder, connect(recorder) as client:
+        pod = await client.create(PODS, "default", named_pod("p", tolerations=tolerations))
+        assert recorder.objects.records[pod["metadata"]["uid"]].inapplicable == inapplicable
+
+
+@pytest.mark.parametrize(
+    ("name", "timeline"),
+    [
+        ("deleted", ["FAULT: the pod is deleted", "pods/p is Terminating", "pods/p is Gone"]),
+        ("evicted", ["FAULT: the pod is evicted", "pods/p is Failed (Evicted)"]),
+        (
+            "node-lost",
+            ["FAULT: the pod's node is lost", "pods/p is Terminating", "node linux-0 returns", "pods/p is Gone"],
+        ),
+    ],
+)
+async def test_pod_fault_hits_only_its_target(name: str, timeline: list[str]) -> None:
+    fault = Fault("pod-2-running", name, delay=5)
+    async with recording(fault, nodes=2) as recorder, connect(recorder) as client:
+        await client.create(PODS, "default", named_pod("other", nodeName="linux-1"))
+        await client.create(PODS, "default", named_pod("p", nodeName="linux-0"))
+        await recorder.cluster.advance("7m")
+        await recorder.listener.end_lasting_fault()
+        await recorder.cluster.advance("1m")
+        assert list_timeline(recorder)[recorder.outcome.fault_step :] == timeline
+        assert [record.name for record in recorder.outcome.objects if record.is_victim] == ["p"]
+        recorder.objects.take_final_state(["nodes"])
+        assert list(map(str, recorder.outcome.final_state)) == ["pods/other", "nodes/linux-0", "nodes/linux-1"]
+
+
+@pytest.mark.parametrize(("command", "ending"), [("true", "Succeeded"), ("false", "Failed")])
+async def test_job_is_followed_and_two_of_its_pods_are_targets(command: str, ending: str) -> None:
+    template = pod_template("j", restartPolicy="Never", containers=[IDLE | {"image": "busybox", "command": [command]}])
+    async with recording() as recorder, connect(recorder) as client:
+        await client.create(JOBS, "default", job("j", template, parallelism=3, backoffLimit=0, suspend=True))
+        await client.patch(JOBS, "default", "j", {"spec": {"suspend": False}})
+        await recorder.cluster.advance("1m")
+        record, *pods = recorder.outcome.objects
+        assert [change.state for change in record.history] == ["Suspended", "Running", ending]
+        assert [pod.target for pod in pods] == ["pod-1", "pod-2", ""]
+        assert pods[0].aliases >= {pods[0].name, "linux-0"}
+        assert [each for each in recorder.outcome.objects if each.is_collected] == pods
+        assert (pods[0].success_step is not None) == (ending == "Succeeded")
+
+
+async def test_request_fault_hits_only_its_target_and_the_retry_is_recorded() -> None:
+    async with recording(Fault("patch-configmaps-1", "500")) as recorder, connect(recorder) as client:
+        created = await client.create(CONFIG_MAPS, "default", config_map("a", color="red", size="1"))
+        with pytest.raises(ApiError):
+            await client.patch(CONFIG_MAPS, "default", "a", {})
+        await client.patch(CONFIG_MAPS, "default", "a", created | {"data": {"color": "blue"}})
+        await client.delete(CONFIG_MAPS, "default", "a")
+    outcome = recorder.outcome
+    assert [request.code for request in outcome.requests] == [201, 500, 200, 200]
+    assert [request.target for request in outcome.requests if request.is_conditional] == ["patch-configmaps-2"]
+    assert list_timeline(recorder)[outcome.disrupted[0].retry_step] == "patch configmaps/a in default: 200"
+    assert outcome.written_resources == {"configmaps"}
+    changes = [(write.path, write.value) for write in outcome.writes if outcome.is_after_fault(write.step)]
+    assert changes == [(("data", "color"), '"blue"'), ((), None)]
+
+
+async def test_watch_closes_just_before_the_targeted_event() -> None:
+    async with (
+        recording(Fault("watch-configmaps-deleted-1", "close-before")) as recorder,
+        connect(recorder) as client,
+    ):
+        await client.create(CONFIG_MAPS, "default", config_map("a"))
+        async with client.watch(CONFIG_MAPS, "default", field_selector="metadata.name=a") as events:
+            assert (await anext(events)).type == "ADDED"
+            assert recorder.open_streams == 1
+            await client.patch(CONFIG_MAPS, "default", "a", {"data": {"color": "blue"}})
+            await client.delete(CONFIG_MAPS, "default", "a")
+            assert (await anext(events)).type == "MODIFIED"
+            assert await anext(events, None) is None
+    assert recorder.outcome.watch_events == ["watch-configmaps-modified-1", "watch-configmaps-deleted-1"]
+    assert list_timeline(recorder)[recorder.outcome.fault_step - 1] == "delete configmaps/a in default: 200"
+    assert [request.resource for request in recorder.outcome.disrupted] == ["configmaps"]
 
 
 @pytest.mark.parametrize(

@@ -34,6 +34,7 @@ def test_remedy_names_the_marker(text: str, expected: str) -> None:
 
 def test_remedy_names_the_setting_for_the_session_fixture() -> None:
     expected = "use the pytest setting kube32_profile = kubernetes"
+    assert reword_hints("use --strict", "kube32_session") == "use the pytest setting kube32_strict = true"
     assert reword_hints("use --profile kubernetes", "kube32_session") == expected
 
 

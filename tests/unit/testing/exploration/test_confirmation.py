@@ -148,3 +148,16 @@ def test_group_that_splits_after_its_confirmation_is_confirmed_again(session: Se
 
     exploration.run_faults(exploration.faults[4:], lambda: None)
     assert pool.confirmations == [[secret], [job]]
+
+
+@pytest.mark.parametrize(
+    ("later_runs", "variation"),
+    [
+        ([run(requests=[RequestRecord("get-pods-1", "get")])], "two runs sent mostly different requests"),
+        ([run(requests=REQUESTS), run(failure=ERROR), run()], "another run failed with TaskError"),
+    ],
+)
+def test_flaky_test_gets_no_finding(session: Session, later_runs: list[Outcome], variation: str) -> None:
+    exploration = explore(session, "a", ScriptedPool({"": [run(requests=REQUESTS), *later_runs], FIRST: [hang()]}))
+    assert exploration.variation == variation
+    assert FIRST not in exploration.judgments

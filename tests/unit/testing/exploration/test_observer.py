@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import logging
+from functools import partial
 from typing import Any
 
 import pytest
@@ -75,6 +77,7 @@ def classify(body: str) -> Failure:
         ("fail(KeyError('pod'), OSError())", "error"),
         ("errors = catch(OSError()); assert not errors", "error"),
         ("errors = catch(TypeError()); assert not errors", "crash"),
+        ("errors = {'a': catch(TypeError())[0]}; assert not errors", "crash"),
         ("fail_in_library()", "error"),
         ("get(500)", "own-request"),
         ("call(lambda: get(500))", "error"),
@@ -91,7 +94,7 @@ def test_failure_is_classified_by_its_origin_and_not_by_its_text(body: str, kind
 
 @pytest.mark.parametrize(
     ("body", "status"),
-    [("get(429)", 429), ("fail(ValueError(), httpx.ReadError(''))", CONNECTION_ERROR), ("fail(ValueError(500))", None)],
+    [("get(400)", 400), ("fail(ValueError(), httpx.ReadError(''))", CONNECTION_ERROR), ("fail(ValueError(500))", None)],
 )
 def test_status_comes_from_the_exception_or_its_cause(body: str, status: int | None) -> None:
     assert classify(body).status == status
@@ -109,3 +112,16 @@ def test_errors_and_crashes_are_found_in_the_output_of_a_program() -> None:
     ErrorRecorder(outcome).scan_output("\n".join(lines))
     assert [error.is_crash for error in outcome.errors] == [False, False, False, True]
     assert outcome.errors[0].source == outcome.errors[1].source
+
+
+def test_logged_errors_are_attributed_to_the_code_or_the_simulator(request: pytest.FixtureRequest) -> None:
+    request.addfinalizer(partial(logging.setLogRecordFactory, logging.getLogRecordFactory()))
+    outcome = Outcome()
+    ErrorRecorder(outcome).observe_logging()
+    logging.Logger("app").warning("retrying")
+    logging.Logger("app").error("lost")
+    for name in ("app", "aiohttp.server", "kube32_sim.kubelet"):
+        logging.Logger(name).error("failed", exc_info=TypeError(name))
+    logging.Logger("kube32_sim").error("failed", exc_info=OSError())
+    assert [(error.text, error.is_crash) for error in outcome.errors] == [("lost", False), ("TypeError: app", True)]
+    assert outcome.simulator_error == "TypeError: kube32_sim.kubelet"
