@@ -195,7 +195,21 @@ def test_flags_without_effect_are_named_in_warnings(capsys: pytest.CaptureFixtur
     assert warned == ["authorization-mode", "feature-gates", "allow-privileged"]
 
 
-def test_repeated_plugin_flags_are_combined() -> None:
-    arguments = ["--disable-admission-plugins=ServiceAccount", "--disable-admission-plugins", "Priority,LimitRanger"]
-    assert build_options(Flags("", arguments)).disabled_plugins == {"ServiceAccount", "Priority", "LimitRanger"}
-    assert build_options(Flags("", [])).enabled_plugins == {"ServiceAccount"}
+@pytest.mark.parametrize(
+    ("arguments", "option", "value"),
+    [
+        ("", "enabled_plugins", {"ServiceAccount"}),
+        (
+            "--disable-admission-plugins=ServiceAccount --disable-admission-plugins Priority,LimitRanger,",
+            "disabled_plugins",
+            {"ServiceAccount", "Priority", "LimitRanger"},
+        ),
+        ("--profiling --secure-port 1 --secure_port=2 --secure-port= --logtostderr", "port", 2),
+        ("--cert-dir=missing", "tls_self_signed", True),
+        ("--tls-cert-file=cert --tls-private-key-file=key", "tls_key", Path("key")),
+        ("--authorization-mode=Webhook", "authorization_mode", "AlwaysDeny"),
+        ("--service-cluster-ip-range=fd00::/112,10.1.0.0/24", "service_cluster_ip_range", "10.1.0.0/24"),
+    ],
+)
+def test_flags_become_options(arguments: str, option: str, value: object) -> None:
+    assert getattr(build_options(Flags("", arguments.split(" "))), option) == value
