@@ -1,23 +1,22 @@
 """Test previews that once reported success for a change that fails on a real cluster, or the reverse."""
 
 import json
-from collections.abc import Iterator
+from pathlib import Path
 
 import pytest
 import yaml
 
-from kube32_sim import Cluster
+from kube32_sim.cli import main
 from kube32_sim.cluster.sync.handle import BlockingCluster
 from tests.conformance.field_cases.helpers import apply_case, find_case
 from tests.integration.features.preview.helpers import status_of
-from tests.support.objects import container, deployment, pod_manifest, pod_template, with_kind
+from tests.support.objects import container, deployment, pod, pod_manifest, pod_template, with_kind
 
 
 @pytest.fixture
-def cluster() -> Iterator[BlockingCluster]:
-    with Cluster(profile="kubernetes", clock="virtual") as started:
-        started.advance(5)
-        yield started
+def cluster(cluster: BlockingCluster) -> BlockingCluster:
+    cluster.advance(5)
+    return cluster
 
 
 @pytest.fixture
@@ -216,3 +215,10 @@ def test_unserved_kind_is_rejected_only_by_a_strict_preview(run_cli, options, ex
     result = run_cli("preview", "-f", find_case(91), "--nodes", "2", *options)
     assert result.exit_code == exit_code
     assert f"{prefix}: kube32 does not serve serviceaccounts" in result.stderr
+
+
+def test_preview_counts_running_pods(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    new = tmp_path / "new.yaml"
+    new.write_text(yaml.safe_dump(with_kind("Pod", pod("new", requests={"memory": "24Gi"}))))
+    assert main.run(["preview", "-f", str(new), "--nodes", str(find_case(10))]) == 1
+    assert "1 Insufficient memory" in capsys.readouterr().out

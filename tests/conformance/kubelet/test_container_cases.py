@@ -1,12 +1,15 @@
-"""Test the field cases about containers' commands, with the options that `serve --profile kubernetes` has."""
+"""Test the field cases about running containers, with the options that `serve --profile kubernetes` has."""
 
 from urllib.request import urlopen
 
 import pytest
 
+from kube32_sim import Cluster
 from kube32_sim.cli import main
+from kube32_sim.client import PODS
 from kube32_sim.cluster.sync.handle import BlockingCluster
-from tests.conformance.field_cases.helpers import apply_case
+from tests.conformance.field_cases.helpers import apply_case, find_case
+from tests.support.snapshots import load_files
 
 
 def list_exit_codes(cluster: BlockingCluster, name: str) -> list[int | None]:
@@ -101,3 +104,31 @@ def test_event_and_why_say_once_that_an_init_container_is_not_run(
     assert notice.startswith('Container check: its command is not run: the program "df"')
     assert main.run(["why", "pod/setup", "--server", cluster.url]) == 0
     assert capsys.readouterr().out.count(notice) == 1
+
+
+def test_metrics_api_reports_nodes_and_pods(cluster: BlockingCluster) -> None:
+    apply_case(cluster, 12)
+    assert len(cluster.list("nodes.metrics.k8s.io")) == 2
+    (metrics,) = cluster.list("pods.metrics.k8s.io")
+    assert metrics["containers"] == [{"name": "main", "usage": {"cpu": "1000000n", "memory": "32768Ki"}}]
+
+
+async def test_running_job_of_a_real_cluster_keeps_running_after_the_load() -> None:
+    async with Cluster(profile="kubernetes", clock="virtual") as cluster:
+        await load_files(cluster, str(find_case(30)))
+        await cluster.advance(60)
+        assert [item["status"]["phase"] for item in (await cluster.client.list(PODS)).items] == ["Running"]
+
+
+def test_container_status_shows_a_resize_and_a_new_image(cluster: BlockingCluster) -> None:
+    apply_case(cluster, 24)
+    resources = {"requests": {"cpu": "200m"}}
+    (container,) = cluster.get("pod/app")["spec"]["containers"]
+    container["resources"] = resources
+    cluster.patch("pod/app", {"spec": {"containers": [container]}}, subresource="resize")
+    container["image"] = "registry.example/app:2"
+    cluster.patch("pod/app", {"spec": {"containers": [container]}})
+    cluster.advance(3)
+    (status,) = cluster.get("pod/app")["status"]["containerStatuses"]
+    assert status["resources"] == resources
+    assert status["restartCount"] == 1

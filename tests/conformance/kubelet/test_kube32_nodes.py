@@ -16,7 +16,7 @@ from tests.support.objects import node, pod, with_kind
 from tests.support.servers import CLONE
 from tests.support.snapshots import load_files
 
-MANIFESTS = Path(__file__).with_name("manifests")
+MANIFESTS = Path(__file__).parents[1] / "kube32/manifests"
 CONTROL_PLANE, WORKER = "esp32-node-01", "esp32-node-02"
 
 

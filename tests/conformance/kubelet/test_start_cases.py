@@ -7,7 +7,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.cli import main
 from kube32_sim.client import CONFIG_MAPS
 from kube32_sim.cluster.sync.handle import BlockingCluster
-from tests.conformance.field_cases.helpers import apply_case, find_case
+from tests.conformance.field_cases.helpers import apply_case, find_case, list_running
 from tests.support.pod_cluster import running_pod_cluster
 from tests.support.scripts import execute
 
@@ -129,3 +129,33 @@ def test_events_are_short_and_leave_the_remedy_to_why(cluster: BlockingCluster, 
     assert len("".join(notices)) <= 500
     main.run(["why", "pod/agent", "--server", cluster.url])
     assert "use a ContainerBehavior" in capsys.readouterr().out
+
+
+def test_pod_runs_on_node_that_advertises_its_extended_resource(cluster: BlockingCluster) -> None:
+    gpu = {"example.com/gpu": "1"}
+    cluster.patch("node/linux-1", {"status": {"capacity": gpu, "allocatable": gpu}}, subresource="status")
+    apply_case(cluster, 9)
+    assert list_running(cluster) == {"trainer": "linux-1"}
+
+
+def test_pod_beyond_the_attachment_limit_waits_for_a_detachment(cluster: BlockingCluster) -> None:
+    apply_case(cluster, 20)
+    assert list_running(cluster) == {"first": "linux-0"}
+    assert "1 node(s) exceed max volume count" in cluster.get("pod/second")["status"]["conditions"][0]["message"]
+    cluster.delete("pod/first")
+    cluster.advance(5)
+    assert list_running(cluster) == {"second": "linux-0"}
+
+
+def test_replicas_run_while_devices_are_free(cluster: BlockingCluster) -> None:
+    apply_case(cluster, 22)
+    assert len(cluster.list("resourceclaims")) == 3
+    running = list_running(cluster)
+    assert list(running.values()) == ["linux-1", "linux-1"]
+    [pending] = cluster.list("pods", fields="status.phase=Pending")
+    assert "2 cannot allocate all claims" in pending["status"]["conditions"][0]["message"]
+
+    cluster.delete(f"pod/{min(running)}")
+    cluster.advance(60)
+    assert pending["metadata"]["name"] in list_running(cluster)
+    assert len(cluster.list("resourceclaims")) == 3

@@ -32,7 +32,7 @@ async def cluster(request: pytest.FixtureRequest) -> AsyncIterator[Cluster]:
 
 
 def load(number: int) -> Any:
-    (path,) = Path(__file__).with_name("manifests").glob(f"{number:02}-*")
+    (path,) = Path(__file__).parents[1].glob(f"kube32/manifests/{number:02}-*")
     return yaml.safe_load(path.read_text())
 
 

@@ -1,0 +1,82 @@
+"""Test the field cases about controllers."""
+
+import pytest
+
+from kube32_sim import Cluster
+from kube32_sim.cluster.sync.handle import BlockingCluster
+from tests.conformance.field_cases.helpers import apply_case, find_case, list_running
+from tests.support.objects import manifest
+
+
+@pytest.mark.parametrize("strict", [False, True])
+def test_kube32_writes_counts_of_zero(strict: bool) -> None:
+    with Cluster(clock="virtual", strict=strict) as cluster:
+        apply_case(cluster, 89)
+        daemonset = cluster.get("daemonset/agent")["status"]
+        assert daemonset["numberAvailable"] == 0
+        assert daemonset["updatedNumberScheduled"] == 0
+        assert "numberUnavailable" not in daemonset
+
+        job = cluster.patch("job/task", {"metadata": {"labels": {"edited": "true"}}})["status"]
+        assert job["succeeded"] == 0
+        assert job["failed"] == 0
+
+        (pod,) = cluster.list("pods")
+        cluster.patch(f"pod/{pod['metadata']['name']}", {"status": {"phase": "Succeeded"}}, subresource="status")
+        cluster.wait_for("job/task", "condition=Complete")
+        assert cluster.get("job/task")["status"]["active"] == 0
+
+
+def test_kubernetes_omits_counts_of_zero(cluster: BlockingCluster) -> None:
+    apply_case(cluster, 89)
+    assert "numberAvailable" not in cluster.get("daemonset/agent")["status"]
+    assert "succeeded" not in cluster.get("job/task")["status"]
+
+
+@pytest.mark.parametrize(
+    ("number", "name", "condition"), [(1, "job/setup", "Complete"), (11, "crd/gadgets.example.com", "Established")]
+)
+def test_applied_object_reaches_expected_status_condition(
+    cluster: BlockingCluster, number: int, name: str, condition: str
+) -> None:
+    apply_case(cluster, number)
+    cluster.wait_for(name, f"condition={condition}", timeout=1)
+
+
+def test_deployment_keeps_and_reuses_its_old_replica_set(cluster: BlockingCluster) -> None:
+    apply_case(cluster, 2)
+    for image, expected in (("shop:2", {"1": 0, "2": 2}), ("shop:1", {"1": 2, "2": 0})):
+        cluster.apply(find_case(2).read_text().replace("shop:1", image))
+        cluster.advance(5)
+        specs = [item["spec"] for item in cluster.list("replicasets")]
+        replicas = [(spec["template"]["spec"]["containers"][0]["image"][-1], spec["replicas"]) for spec in specs]
+        assert sorted(replicas) == list(expected.items())
+
+
+def test_stateful_set_runs_its_pods(cluster: BlockingCluster) -> None:
+    apply_case(cluster, 3)
+    assert list(list_running(cluster)) == ["cache-0", "cache-1"]
+    cluster.assert_object("statefulset/cache", {"status": {"readyReplicas": 2, "updatedReplicas": 2}})
+
+
+def test_claim_binds_to_matching_volume(cluster: BlockingCluster) -> None:
+    apply_case(cluster, 4)
+    cluster.assert_object("pv/disk-a", {"status": {"phase": "Bound"}})
+    status = {"phase": "Bound", "capacity": {"storage": "2Gi"}}
+    cluster.assert_object("pvc/files", {"spec": {"volumeName": "disk-a"}, "status": status})
+
+
+def test_cron_job_starts_job_at_next_full_minute(cluster: BlockingCluster) -> None:
+    apply_case(cluster, 13)
+    cluster.advance(60)
+    assert [job["metadata"]["name"] for job in cluster.list("jobs")] == [f"report-{int(cluster.now.timestamp()) // 60}"]
+    assert cluster.get("cronjob/report")["status"]["lastScheduleTime"] == "2026-01-01T00:01:00Z"
+
+
+def test_namespace_keeps_its_objects_for_five_seconds_after_deletion(cluster: BlockingCluster) -> None:
+    cluster.apply([manifest("Namespace", "shop"), manifest("Secret", "s")], "shop")
+    cluster.delete("namespace/shop")
+    cluster.advance(4)
+    assert len(cluster.list("secrets", "shop")) == 1
+    cluster.advance(1)
+    assert cluster.list("namespaces", fields="metadata.name=shop") == []
