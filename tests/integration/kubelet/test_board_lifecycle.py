@@ -60,10 +60,11 @@ async def test_pod_that_waits_for_memory_is_retried_every_five_seconds_with_one_
     await pods.create(large, nodeName=NODE)
     await pods.advance(11)
     assert pods.list_statuses() == ["Pending InsufficientMemory"]
-    assert list((await pods.count_events()).values()) == [1]
+    assert [(event["reason"], event["count"]) for event in await pods.list_events()] == [("InsufficientMemory", 1)]
     await pods.delete("holder")
     await pods.advance(9)
     assert (await pods.get_status())["startTime"] == "2026-01-01T00:00:15Z"
+    assert await pods.list_phases() == ["Running"]
 
 
 async def test_restart_waits_for_memory_that_was_taken_during_the_backoff(pods: PodCluster) -> None:

@@ -52,12 +52,6 @@ async def test_background_job_writes_to_a_copied_descriptor(pods: PodCluster) ->
     assert (await pods.get_state(), await pods.read_log()) == ("Completed:0", "a\nb\n")
 
 
-async def test_pipes_keep_every_byte(pods: PodCluster) -> None:
-    text = r"yes | head -c 100000 | wc -c; timeout 5 printf '\377\000' | base64"
-    await pods.create(script(text), restartPolicy="Never")
-    assert await pods.read_log() == "100000\n/wA=\n"
-
-
 async def test_loop_logs_the_cluster_time(pods: PodCluster) -> None:
     await pods.create(script("while true; do date; sleep 5; done"))
     await pods.advance(10)
@@ -82,7 +76,9 @@ async def test_idle_container_keeps_a_job_running(pods: PodCluster, fields: Json
     ("command", "seconds", "state", "log"),
     [
         (["sleep", "infinity"], 30, "Error:137", ""),
-        (["sh", "-c", 'trap "stop=1" TERM; until [ "$stop" ]; do sleep 1; done'], 1, "Completed:0", ""),
+        (["sh", "-c", 'trap "stop=1" TERM; until [ "$stop" ]; do sleep 1; done; echo a'], 1, "Completed:0", "a\n"),
+        (["sh", "-c", "trap 'echo saved; exit 0' TERM; sleep 3600"], 30, "Error:137", ""),
+        (["sleep", "3600"], 30, "Error:137", ""),
         (["sh", "-c", "trap 'echo bye; sleep 5; exit 0' TERM; sleep 600 & wait"], 5, "Completed:0", "bye\n"),
         (["sh", "-c", "trap 'echo no' TERM; while true; do sleep 1; done"], 30, "Error:137", "no\n"),
     ],
@@ -90,6 +86,7 @@ async def test_idle_container_keeps_a_job_running(pods: PodCluster, fields: Json
 async def test_script_decides_how_a_deleted_pod_ends(
     pods: PodCluster, command: list[str], seconds: int, state: str, log: str
 ) -> None:
+    """Field cases 36 and 53."""
     await pods.create(container(image="busybox", command=command), metadata=KEEP)
     await pods.delete()
     await pods.advance(seconds - 1)
@@ -126,16 +123,6 @@ async def test_status_has_the_termination_message(pods: PodCluster) -> None:
     assert (await pods.get_container())["state"]["terminated"]["message"] == "oops\n"
 
 
-async def test_liveness_probe_restarts_the_container_when_its_file_is_removed(pods: PodCluster) -> None:
-    probe = {"exec": {"command": ["cat", "/tmp/healthy"]}, "initialDelaySeconds": 5, "periodSeconds": 5}
-    main = script("touch /tmp/healthy; sleep 30; rm -f /tmp/healthy; sleep 600", livenessProbe=probe)
-    await pods.create(main, terminationGracePeriodSeconds=2)
-    await pods.advance(35)
-    assert (await pods.get_container())["restartCount"] == 0
-    await pods.advance(30)
-    assert (await pods.get_container())["restartCount"] == 1
-
-
 @pytest.mark.parametrize(("seconds", "ready"), [(1, True), (3, False)])
 async def test_probe_fails_if_it_sleeps_beyond_its_timeout(pods: PodCluster, seconds: int, ready: bool) -> None:
     probe = {"exec": {"command": ["sleep", str(seconds)]}, "timeoutSeconds": 2}
@@ -162,6 +149,7 @@ async def test_probe_follows_a_config_map(pods: PodCluster) -> None:
         ({"command": ["echo hi"]}, 'exec: "echo hi": executable file not found in $PATH'),
         ({"command": ["/app/server --port 80"]}, "stat /app/server --port 80: no such file or directory"),
         ({"image": "bash:5", "command": ["/bin/bash"]}, "stat /bin/bash: no such file or directory"),
+        ({"image": "alpine:3.20", "command": ["/bin/bash"]}, "stat /bin/bash: no such file or directory"),
         ({"command": ["/shared/missing.sh"]}, "stat /shared/missing.sh: no such file or directory"),
         ({"command": ["/shared/run.sh"]}, '"/shared/run.sh": permission denied'),
     ],

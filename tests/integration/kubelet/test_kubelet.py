@@ -98,7 +98,7 @@ async def test_next_report_overwrites_external_status_changes(harness: KubeletHa
         assert [item["message"] for item in after["conditions"]] == [item["message"] for item in before["conditions"]]
 
 
-async def test_running_pod_reduces_allocatable(harness: KubeletHarness) -> None:
+async def test_running_pod_reduces_allocatable_after_its_status_is_written(harness: KubeletHarness) -> None:
     assert await harness.allocatable() == "288Ki"
     await harness.run_pod("a", requests={"memory": "32Ki", "esp32.io/gpio": "4"})
     await harness.clock.advance(USAGE_REPORT_DELAY)
@@ -110,11 +110,6 @@ async def test_running_pod_reduces_allocatable(harness: KubeletHarness) -> None:
     assert await harness.allocatable("esp32.io/gpio") == "30"
     assert await harness.allocatable("esp.io/gpio") == "30"
     assert await harness.events("a") == [("Created", 1), ("Pulled", 1), ("Started", 1)]
-
-
-async def test_node_status_is_written_after_pod_status(harness: KubeletHarness) -> None:
-    await harness.run_pod("a")
-    await harness.clock.advance(USAGE_REPORT_DELAY)
     pod, node = await harness.get_pod("a"), await harness.node()
     assert int(node["metadata"]["resourceVersion"]) > int(pod["metadata"]["resourceVersion"])
 

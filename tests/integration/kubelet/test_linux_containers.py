@@ -292,6 +292,7 @@ async def test_resize_is_reported_in_the_status(pods: PodCluster, policy: str, r
 
 
 async def test_status_shows_a_resize_that_is_followed_by_a_new_image(pods: PodCluster) -> None:
+    """Field case 24."""
     await pods.create(with_cpu("100m"))
     await pods.patch({"containers": [with_cpu("200m")]}, "resize")
     await pods.patch({"containers": [{"name": "main", "image": "main:2"}]})
@@ -435,18 +436,6 @@ async def test_run_as_non_root_blocks_only_containers_that_run_as_user_0(pods: P
     assert waiting["message"].startswith("container's runAsUser breaks non-root policy (pod: \"p_default(")
 
 
-async def test_sub_path_expression_needs_its_variables(pods: PodCluster) -> None:
-    mounts = [{"name": "data", "mountPath": "/data", "subPathExpr": "$(DIR)"}]
-    await pods.create(
-        container("undefined", volumeMounts=mounts),
-        container("defined", volumeMounts=mounts, env=[{"name": "DIR", "value": "a"}]),
-        volumes=[{"name": "data", "emptyDir": {}}],
-    )
-    waiting = (await pods.get_container("undefined"))["state"]["waiting"]
-    assert waiting == {"reason": "CreateContainerConfigError", "message": "missing value for DIR"}
-    assert await pods.get_state("defined") == "Running"
-
-
 async def test_sub_path_expression_must_expand_to_a_path_inside_the_volume(pods: PodCluster) -> None:
     def with_directory(name: str, **variable: Any) -> JsonObject:
         mounts = [{"name": "data", "mountPath": "/data", "subPathExpr": "$(DIR)/logs"}]
@@ -457,6 +446,8 @@ async def test_sub_path_expression_must_expand_to_a_path_inside_the_volume(pods:
         with_directory("address", valueFrom={"fieldRef": {"fieldPath": "status.podIP"}}),
         with_directory("label", valueFrom={"fieldRef": {"fieldPath": "metadata.labels['dir']"}}),
         with_directory("parent", value=".."),
+        with_directory("plain", value="a"),
+        with_directory("undefined") | {"env": []},
         volumes=[{"name": "data", "emptyDir": {}}],
     )
     states = [status["state"] for status in (await pods.get_status())["containerStatuses"]]
@@ -465,7 +456,10 @@ async def test_sub_path_expression_must_expand_to_a_path_inside_the_volume(pods:
         None,
         "missing value for DIR",
         "unable to provision SubPath `../logs`: must not contain '..'",
+        None,
+        "missing value for DIR",
     ]
+    assert [await pods.get_state(name) for name in ("plain", "undefined")] == ["Running", "CreateContainerConfigError"]
     await pods.client.patch(PODS, "default", "p", {"metadata": {"labels": {"dir": "a"}}})
     await pods.advance(10)
     assert await pods.get_state("label") == "Running"

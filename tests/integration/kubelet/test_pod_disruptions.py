@@ -7,7 +7,7 @@ import pytest
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.sim.annotations import FAULT
-from kube32_sim.client import DEPLOYMENTS, NODES, PODS, PRIORITY_CLASSES
+from kube32_sim.client import DAEMONSETS, DEPLOYMENTS, JOBS, NODES, PODS, PRIORITY_CLASSES, Resource
 from tests.support import objects
 from tests.support.pod_cluster import PodCluster, container, running_pod_cluster
 from tests.support.scripts import script
@@ -209,6 +209,34 @@ async def test_deployment_moves_to_a_healthy_node(fault: str) -> None:
         assert len(await list_failed(pods)) <= 2
 
 
+@pytest.mark.sample(3)
+@pytest.mark.pod_cluster(nodes=2)
+@pytest.mark.parametrize(
+    ("resource", "body"),
+    [
+        (DEPLOYMENTS, objects.deployment("x", 2)),
+        (DAEMONSETS, objects.workload("x")),
+        (JOBS, objects.job("x", objects.pod_template("x", restartPolicy="OnFailure"), parallelism=2, completions=2)),
+    ],
+)
+@pytest.mark.parametrize("downtime", [5, 60])
+async def test_workload_keeps_its_pods_in_a_power_cycle(
+    pods: PodCluster, downtime: int, resource: Resource, body: JsonObject
+) -> None:
+    """A 5 s outage goes undetected. After 60 s the node is tainted, but its pods are not yet evicted."""
+    await pods.set_behavior(runs=[{"duration": "forever"}])
+    await pods.client.create(resource, "default", body)
+    await pods.advance(10)
+    names = {pod["spec"]["nodeName"]: pod["metadata"]["name"] for pod in (await pods.client.list(PODS)).items}
+    await pods.fault(NODE, "stopped")
+    await pods.advance(downtime)
+    await pods.heal(NODE)
+    assert await pods.list_phases() == ["Running", "Running"]
+    assert not any("deletionTimestamp" in pod["metadata"] for pod in pods.revisions)
+    assert pods.list_statuses(names[NODE])[-1] == "Running Running(1) Ready"
+    assert pods.list_statuses(names["linux-1"])[-1] == "Running Running Ready"
+
+
 async def test_shutdown_stops_regular_pods_then_critical_ones_and_powers_off(pods: PodCluster) -> None:
     await pods.set_behavior(stopAfter="forever")
     await pods.create()
@@ -217,7 +245,10 @@ async def test_shutdown_stops_regular_pods_then_critical_ones_and_powers_off(pod
     assert await get_node_condition(pods, "Ready") == ("False", "KubeletNotReady")
     await pods.create(name="late", nodeName=NODE)
     assert (await pods.get_status("late"))["reason"] == "NodeShutdown"
-    await pods.advance(120)
+    for seconds, fault in ((15, "shutdown"), (14, "shutdown"), (1, "stopped")):
+        await pods.advance(seconds)
+        assert (await pods.client.get(NODES, "", NODE))["metadata"]["annotations"][FAULT] == fault
+    await pods.advance(90)
     status = await pods.get_status()
     assert (status["phase"], status["reason"]) == ("Failed", "Terminated")
     assert status["message"] == "Pod was terminated in response to imminent node shutdown."
@@ -227,14 +258,6 @@ async def test_shutdown_stops_regular_pods_then_critical_ones_and_powers_off(pod
     assert (await get_node_condition(pods, "Ready"))[0] == "Unknown"
     await pods.heal(NODE)
     assert (await get_node_condition(pods, "Ready"))[0] == "True"
-
-
-async def test_node_powers_off_thirty_seconds_after_its_shutdown_began(pods: PodCluster) -> None:
-    await pods.fault(NODE, "shutdown")
-    await pods.advance(15)
-    for seconds, fault in ((14, "shutdown"), (1, "stopped")):
-        await pods.advance(seconds)
-        assert (await pods.client.get(NODES, "", NODE))["metadata"]["annotations"][FAULT] == fault
 
 
 def scratch(**empty_dir: str) -> list[JsonObject]:

@@ -45,19 +45,14 @@ async def test_board_reports_firewall_rejection(pods: PodCluster) -> None:
 
 
 @pytest.mark.pod_cluster(profile="kube32", nodes=1)
-async def test_pin_is_released_when_pod_is_deleted(pods: PodCluster) -> None:
-    await pods.create(claiming("esp32.io/gpio-5"), name="a")
-    await pods.delete("a")
-    await pods.create(claiming("esp32.io/gpio-5"), name="b")
-    assert (await pods.get_status("b"))["phase"] == "Running"
-
-
-@pytest.mark.pod_cluster(profile="kube32", nodes=1)
-async def test_pin_is_released_when_pod_finishes(pods: PodCluster) -> None:
+async def test_pin_is_released_when_pod_finishes_or_is_deleted(pods: PodCluster) -> None:
     metadata = sim_annotations(run_seconds="0")
     await pods.create(claiming("esp32.io/gpio-5"), name="a", metadata=metadata, restartPolicy="Never")
     await pods.create(claiming("esp32.io/gpio-5"), name="b")
     assert await pods.list_phases() == ["Running", "Succeeded"]
+    await pods.delete("b")
+    await pods.create(claiming("esp32.io/gpio-5"), name="c")
+    assert (await pods.get_status("c"))["phase"] == "Running"
 
 
 @with_upstream_controllers

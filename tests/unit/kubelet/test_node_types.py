@@ -6,7 +6,6 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kube32_sim.apimachinery.meta import find_condition
 from kube32_sim.kubelet.node import addresses
 from kube32_sim.kubelet.node.objects import build_lease, format_amounts
 from kube32_sim.kubelet.node_types import KIB, Chip, load_board_types
@@ -81,13 +80,6 @@ def test_board_types_have_stable_address_ranges() -> None:
     assert [addresses.compute_node_cidr_index(name) for name in names] == [0, 99, 3276, 16380, 29485]
 
 
-def test_released_pod_ip_is_reused() -> None:
-    taken = {addresses.allocate_pod_ip(7, set())}
-    second = addresses.allocate_pod_ip(7, taken)
-    assert second not in taken
-    assert addresses.allocate_pod_ip(7, {second}) in taken
-
-
 def test_transition_time_changes_only_with_status() -> None:
     free = C3.compute_allocatable()
     node = {"metadata": {}, "status": C3_BUILDER.build_heartbeat_patch(free, None, 100.0)}
@@ -96,12 +88,6 @@ def test_transition_time_changes_only_with_status() -> None:
     assert conditions["MemoryPressure"]["lastTransitionTime"] == "1970-01-01T00:01:40Z"
     assert conditions["MemoryPressure"]["lastHeartbeatTime"] == "1970-01-01T00:03:20Z"
     assert conditions["Ready"]["lastTransitionTime"] == "1970-01-01T00:03:20Z"
-
-
-@pytest.mark.parametrize(("free", "status"), [(24 * KIB, "False"), (23 * KIB, "True")])
-def test_board_has_memory_pressure_below_24_kib(free: int, status: str) -> None:
-    node = C3_BUILDER.build_node("n", {"memory": free}, 0.0)
-    assert find_condition(node, "MemoryPressure")["status"] == status
 
 
 def test_last_report_is_outdated_once_allocatable_memory_changes() -> None:

@@ -81,18 +81,13 @@ def test_ready_condition_lists_unready_containers() -> None:
     assert times["Initialized"] == "2026-01-01T00:00:01Z"
 
 
-def test_readiness_gate_whose_condition_is_false_blocks_ready_condition() -> None:
-    obj = pending_pod(readinessGates=[{"conditionType": "example.com/lit"}])
-    obj["status"]["conditions"] = [{"type": "example.com/lit", "status": "False"}]
-    status = status_of(obj, simulate(obj, 1).state)
-    assert conditions(status)["Ready"] == ("False", "ReadinessGatesNotReady")
-
-
 def test_readiness_gate_blocks_ready_condition() -> None:
     obj = pending_pod(readinessGates=[{"conditionType": "example.com/lit"}])
     status = status_of(obj, simulate(obj, 1).state)
     assert conditions(status)["Ready"] == ("False", "ReadinessGatesNotReady")
     assert conditions(status)["ContainersReady"] == ("True", "")
+    obj["status"]["conditions"] = [{"type": "example.com/lit", "status": "False"}]
+    assert conditions(status_of(obj, simulate(obj, 1).state))["Ready"] == ("False", "ReadinessGatesNotReady")
     obj["status"]["conditions"] = [{"type": "example.com/lit", "status": "True"}]
     status = status_of(obj, simulate(obj, 1).state)
     assert conditions(status)["Ready"] == ("True", "")
