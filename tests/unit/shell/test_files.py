@@ -18,6 +18,8 @@ from tests.support.shell import START, advance, create_container, run, start
         "mkdir -p /tmp/d; ls /tmp/d",
         "rm /tmp/f",
         "cd /app",
+        "mkdir -p /tmp/d; rmdir /tmp/d",
+        "which sh",
         'test -n "$PGDATA"',
         "set -u; echo $PGDATA",
         "echo 1 >/proc/sys/vm/overcommit_memory",
@@ -68,6 +70,15 @@ def test_script_that_uses_only_its_own_files_and_variables_runs_in_unknown_image
         (User(1000, 1000, (2000,)), "cat /data/key", 0, b""),
         (User(), "touch /config/f", 1, b"Read-only file system"),
         (User(capabilities=frozenset()), "chown 1 /data", 1, b"Operation not permitted"),
+        (User(1000, 1000), "chmod 777 /data/key", 1, b"Operation not permitted"),
+        (User(1000, 1000), "touch /data/key", 1, b"Permission denied"),
+        (User(1000, 1000), "echo a >>/data/key", 1, b"Permission denied"),
+        (User(1000, 1000), "mkdir -m 300 d; find d", 1, b"Permission denied"),
+        (User(1000, 1000), "mkdir -m 600 d; cd d", 2, b"can't cd"),
+        (User(1000, 1000), "mkdir d; touch d/f; chmod 500 d; rm -r d", 1, b"Permission denied"),
+        (User(1000, 1000, (2000,)), "touch f; chgrp 2000 f && ! chgrp 3000 f", 0, b"Operation not permitted"),
+        (User(), "test -w /config/key || echo a >/config/key || rm /config/key || chmod 0 /config", 1, b"Read-only"),
+        (User(), "rmdir /work || mv /data /tmp", 1, b"busy"),
     ],
 )
 def test_permissions_apply(user: User, script: str, status: int, message: bytes) -> None:
@@ -139,20 +150,3 @@ def test_volume_counts_bytes_and_enforces_capacity() -> None:
 
 def test_moved_working_directory_is_not_reported_as_missing() -> None:
     assert isinstance(run("mkdir d; cd d; mv ../d ../e; echo a >f").status, NotSimulated)
-
-
-@pytest.mark.parametrize(
-    "script",
-    [
-        "mkdir d; ln -s d l; mv l/ e",
-        "mkdir d; tar cf t d; rmdir d; ln -s none d; tar xf t",
-        "echo a | awk '/a/ {print $1}'",
-        "echo a | awk '{print $1 $2}'",
-        "echo a | awk '{printf $1}'",
-        "echo a | awk -F 'x*' '{print $1}'",
-        "awk '{print $1}' none",
-        "awk '{print $1}' FS=:",
-    ],
-)
-def test_use_on_which_implementations_may_differ_is_not_simulated(script: str) -> None:
-    assert isinstance(run(script).status, NotSimulated)

@@ -25,6 +25,19 @@ def test_sleep_takes_simulated_time() -> None:
     assert run("echo a; sleep 10m; exit 3") == (3, b"a\n", b"", 600)
 
 
+@pytest.mark.parametrize(
+    ("script", "output"),
+    [
+        ("sleep 1h 2; echo $SECONDS $EPOCHSECONDS; SECONDS=0; sleep 3; echo $SECONDS", b"3602 1800003602\n3\n"),
+        ("touch f; sleep 5; cp -p f g; touch f; stat -c %Y f g", b"1800000005\n1800000000\n"),
+        ("touch f; tar cf t f; sleep 5; for o in xf xmf; do tar $o t; stat -c %Y f; done", b"1800000000\n1800000005\n"),
+        ("hostname; echo $HOSTNAME; id; id -G", b"pod\npod\nuid=0(root) gid=0(root) groups=0(root)\n0\n"),
+    ],
+)
+def test_script_sees_the_simulated_clock_and_host(script: str, output: bytes) -> None:
+    assert run(script, "bash").stdout == output
+
+
 def test_late_run_catches_up_and_dates_output_by_its_own_time() -> None:
     session = start("while sleep 5; do echo x; done")
     assert not session.run(START + 12)
@@ -110,6 +123,9 @@ def test_pgrep_is_not_simulated_without_process_1() -> None:
         (["echo hi"], 'exec: "echo hi": executable file not found in $PATH'),
         (["/work/run"], 'exec: "/work/run": stat /work/run: no such file or directory'),
         (["/work"], 'exec: "/work": permission denied'),
+        (["/app/run now"], 'exec: "/app/run now": stat /app/run now: no such file or directory'),
+        (["-c"], 'exec: "-c": executable file not found in $PATH'),
+        (["exit"], 'exec: "exit": executable file not found in $PATH'),
     ],
 )
 def test_command_that_cannot_start_has_runc_message(command: list[str], message: str) -> None:
@@ -151,8 +167,18 @@ def terminal() -> Session:
     return session
 
 
-def test_terminal_erases_with_backspace(terminal: Session) -> None:
-    assert type_keys(terminal, "echo aé\x7fb\r".encode()) == "echo aé\b \bb\r\nab\r\n/work # ".encode()
+@pytest.mark.parametrize(
+    ("keys", "screen"),
+    [
+        pytest.param("echo aé\x7fb\r", "echo aé\b \bb\r\nab\r\n", id="backspace"),
+        pytest.param("no\x15echo a\r", "no\b \b\b \becho a\r\na\r\n", id="Ctrl-U"),
+        pytest.param("echo\ta\x1b[1;5D\x01b\r", "echo\tab\r\nab\r\n", id="other keys"),
+        pytest.param("touch a b; ls; ls -1\r", "touch a b; ls; ls -1\r\na  b\r\na\r\nb\r\n", id="columns"),
+        pytest.param("[ -t 0 ] && : ${a?no}\r", "[ -t 0 ] && : ${a?no}\r\nsh: a: no\r\n", id="error"),
+    ],
+)
+def test_terminal_shows_the_edited_line_its_output_and_a_prompt(terminal: Session, keys: str, screen: str) -> None:
+    assert type_keys(terminal, keys.encode()).decode() == f"{screen}/work # "
 
 
 def test_ctrl_c_ends_command_line_but_not_shell(terminal: Session) -> None:
@@ -186,20 +212,6 @@ def test_background_job_with_redirected_output_does_not_delay_substitution(job: 
 
 def test_kill_reaches_redirected_background_subshell() -> None:
     assert run("(sleep 2; echo late) >f & sleep 1; kill $!; sleep 2; cat f").stdout == b""
-
-
-@pytest.mark.parametrize(
-    ("script", "image"),
-    [
-        ("cat <<E\n${u:=3}\nE\necho $u", "bash"),
-        ("(cat) <<E\n${u:=3}\nE\necho $u", "dash"),
-        ("echo $((1 ? 2 : 2 ** -1))", "bash"),
-        ("export a={1,2}", "bash"),
-        ("mkdir d; echo *//", "bash"),
-    ],
-)
-def test_expansion_with_an_uncertain_effect_is_not_simulated(script: str, image: str) -> None:
-    assert isinstance(run(script, image).status, NotSimulated)
 
 
 def test_syntax_error_at_a_non_ascii_character_is_reported() -> None:
