@@ -172,6 +172,8 @@ async def test_why_names_the_source_and_why_a_command_is_not_run() -> None:
     sources = [entry["source"] for entry in (etl, pause, server, annotated)]
     assert sources == ["ContainerBehavior", "Shell", "Default", "Annotations"]
     assert etl["message"].startswith("follows ContainerBehavior flaky; ")
+    assert pause["message"] == "its pause image waits until it is stopped"
+    assert "by default" not in etl["message"] + annotated["message"]
     assert server["message"].startswith("its command is not run: ")
     assert server["message"].endswith("; by default it runs until it is stopped")
 

@@ -19,6 +19,7 @@ pytestmark = pytest.mark.pod_cluster(on_unsimulated="fail")
 NOT_SIMULATED = "NotSimulated:127"
 CLAIM = {"persistentVolumeClaim": {"claimName": "data"}}
 HOST_PATH = {"hostPath": {"path": "/mnt/data", "type": "DirectoryOrCreate"}}
+TOKEN = {"projected": {"sources": [{"serviceAccountToken": {"path": "token"}}]}}
 COUNT = "echo x >> /shared/runs; wc -l < /shared/runs"
 
 
@@ -137,12 +138,35 @@ async def test_new_files_in_an_empty_dir_belong_to_the_fs_group(pods: PodCluster
         ("touch /shared/a /dev/shm/a; echo a > /dev/null", {"readOnlyRootFilesystem": True}, ""),
         ("touch /a", {"runAsUser": 1000}, "Error:1"),
         ("chown 5 /shared", {}, ""),
+        ("chown 5 /shared", {"capabilities": {"drop": ["ALL"]}, "privileged": True}, ""),
         ("chown 5 /shared", {"capabilities": {"drop": ["ALL"]}}, "Error:1"),
         ("chown 5 /shared", {"capabilities": {"drop": ["ALL"], "add": ["CHOWN"]}}, ""),
     ],
 )
 async def test_security_context_limits_writes(pods: PodCluster, text: str, context: JsonObject, result: str) -> None:
     assert await run(pods, script(text, securityContext=context, **SHARED)) == result
+
+
+@pytest.mark.parametrize(
+    ("text", "source", "spec", "result"),
+    [
+        ("cat /etc/hosts", None, {"hostNetwork": True}, NOT_SIMULATED),
+        ("cat /etc/resolv.conf", None, {"hostNetwork": True}, NOT_SIMULATED),
+        ("cat /etc/resolv.conf", None, {"dnsPolicy": "Default", "dnsConfig": {"searches": ["a"]}}, NOT_SIMULATED),
+        ("stat -Lc '%a %u' /shared/token", TOKEN, {"securityContext": {"runAsUser": 5}}, "600 5\n"),
+        ("stat -Lc '%a %g' /shared/token", TOKEN, {"securityContext": {"fsGroup": 7}}, "640 7\n"),
+        ("stat -c %g /shared", HOST_PATH, {"securityContext": {"fsGroup": 7}}, "0\n"),
+        ("test -f /shared", {"hostPath": {"path": "/run/lock", "type": "FileOrCreate"}}, {}, ""),
+        ("touch /shared/a", {"emptyDir": {"medium": "Memory"}}, {}, ""),
+        ("touch /shared/a", {"persistentVolumeClaim": {"claimName": "data", "readOnly": True}}, {}, "Error:1"),
+        ("ls /shared", {"ephemeral": {"volumeClaimTemplate": {"spec": claim_manifest("data")["spec"]}}}, {}, ""),
+    ],
+)
+async def test_mounted_files_follow_the_spec(
+    pods: PodCluster, text: str, source: JsonObject | None, spec: JsonObject, result: str
+) -> None:
+    await create_claim(pods)
+    assert await run(pods, text, source, **spec) == result
 
 
 async def test_empty_dir_in_memory_is_full_at_its_size_limit(pods: PodCluster) -> None:

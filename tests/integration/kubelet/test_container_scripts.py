@@ -8,18 +8,10 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.client import CONFIG_MAPS, EVENTS, JOBS, NAMESPACES, PODS, SECRETS
+from kube32_sim.client import CONFIG_MAPS, EVENTS, JOBS, NAMESPACES, PODS, SECRETS, SERVICES
+from tests.support.objects import service
 from tests.support.pod_cluster import PodCluster, container, running_pod_cluster
-from tests.support.scripts import (
-    EMPTY_DIR,
-    KEEP,
-    SHARED,
-    Execution,
-    create_job,
-    execute,
-    list_notices,
-    script,
-)
+from tests.support.scripts import EMPTY_DIR, KEEP, SHARED, Execution, create_job, execute, list_notices, script
 
 pytestmark = pytest.mark.pod_cluster(on_unsimulated="fail")
 
@@ -172,6 +164,13 @@ async def test_program_that_cannot_be_executed_fails_to_start(
         ({"args": ["/bin/bash", "-c", "true"]}, "Completed:0"),
         ({"args": ["echo", "hello"]}, "Completed:0"),
         ({"args": ["test", "-n", ""]}, "Error:1"),
+        ({"args": ["test", "a", "=", "b"]}, "Error:1"),
+        ({"args": ["test", "unit", "all"]}, "NotSimulated:127"),
+        ({"args": ["sync"]}, "NotSimulated:127"),
+        ({"image": "bash", "args": ["false"]}, "Error:1"),
+        ({"image": "bash"}, "Completed:0"),
+        ({"command": ["sleep", "1m"]}, "Running"),
+        ({"command": ["$(A)"], "env": [{"name": "A", "value": "false"}]}, "Error:1"),
         ({"command": ["sh", "-ec"], "args": ["test $1 = b", "a", "b"]}, "Completed:0"),
         ({"image": "busybox"}, "Completed:0"),
         ({"image": "docker.io/library/ubuntu:24.04@sha256:" + "0" * 64}, "Completed:0"),
@@ -198,16 +197,36 @@ async def test_environment_has_every_source_and_expands_references(pods: PodClus
         {"name": "C", "valueFrom": {"fieldRef": {"fieldPath": "metadata.labels['app']"}}},
         {"name": "D", "valueFrom": {"resourceFieldRef": {"resource": "limits.cpu", "divisor": "1m"}}},
         {"name": "E", "valueFrom": {"configMapKeyRef": {"name": "none", "key": "k", "optional": True}}},
+        {"name": "F", "valueFrom": {"resourceFieldRef": {"resource": "requests.memory"}}},
+        {"name": "G", "valueFrom": {"fieldRef": {"fieldPath": "status.hostIPs"}}},
     ]
     main = script(
-        'echo $DB_password "$B" $(C) $D ${E-unset} $PWD $HOME $HOSTNAME $KUBERNETES_SERVICE_PORT',
+        'echo $DB_password "$B" $(C) $D ${E-unset} $PWD $HOME $HOSTNAME $KUBERNETES_SERVICE_PORT $F $G',
         env=env,
         envFrom=[{"prefix": "DB_", "secretRef": {"name": "db"}}],
         resources={"limits": {"cpu": "0.25"}},
         workingDir="/work/dir",
     )
     await pods.create(main, metadata={"labels": {"app": "web"}}, restartPolicy="Never")
-    assert await pods.read_log() == "hunter2 hunter2-$(C)-$(A) web 250 unset /work/dir /root p 443\n"
+    host_ip = (await pods.get_status())["hostIP"]
+    assert await pods.read_log() == f"hunter2 hunter2-$(C)-$(A) web 250 unset /work/dir /root p 443 0 {host_ip}\n"
+
+
+async def test_only_services_with_a_cluster_ip_get_variables(pods: PodCluster) -> None:
+    ports = [{"name": "dns-udp", "port": 53, "protocol": "UDP"}]
+    for name, address in (("my-dns", "10.96.0.53"), ("my-headless", "None")):
+        await pods.client.create(SERVICES, "default", service(name, None, ports=ports, clusterIP=address))
+    await pods.create(script("env | grep ^MY_ | sort"), restartPolicy="Never")
+    assert (await pods.read_log()).splitlines() == [
+        "MY_DNS_PORT=udp://10.96.0.53:53",
+        "MY_DNS_PORT_53_UDP=udp://10.96.0.53:53",
+        "MY_DNS_PORT_53_UDP_ADDR=10.96.0.53",
+        "MY_DNS_PORT_53_UDP_PORT=53",
+        "MY_DNS_PORT_53_UDP_PROTO=udp",
+        "MY_DNS_SERVICE_HOST=10.96.0.53",
+        "MY_DNS_SERVICE_PORT=53",
+        "MY_DNS_SERVICE_PORT_DNS_UDP=53",
+    ]
 
 
 async def test_exec_sees_the_variables_with_which_the_container_started(pods: PodCluster) -> None:
@@ -254,7 +273,10 @@ async def test_value_in_a_secret_that_is_only_assumed_to_exist_is_unknown(pods: 
     [
         ({"hostname": "web", "subdomain": "db"}, "hostname; cat /etc/hostname", "web\nweb\n"),
         ({"subdomain": "db", "setHostnameAsFQDN": True}, "hostname", "p.db.default.svc.cluster.local\n"),
+        ({"hostnameOverride": "a.b"}, "hostname", "a.b\n"),
+        ({"hostNetwork": True}, "hostname", "linux-0\n"),
         ({"hostAliases": [{"ip": "192.0.2.1", "hostnames": ["a"]}]}, "tail -n 1 /etc/hosts", "192.0.2.1\ta\n"),
+        ({}, "head -n 1 /etc/resolv.conf", "search default.svc.cluster.local svc.cluster.local cluster.local\n"),
         ({}, "tail -n 2 /etc/resolv.conf", "nameserver 10.96.0.10\noptions ndots:5\n"),
         (
             {"dnsPolicy": "None", "dnsConfig": {"nameservers": ["192.0.2.1"], "options": [{"name": "edns0"}]}},

@@ -49,9 +49,9 @@ async def test_behavior_sets_the_usage_of_a_running_container(pods: PodCluster) 
     assert (await pods.client.get(NODE_METRICS, "", NODE))["usage"]["cpu"] == "2001000000n"
 
 
-async def test_annotation_takes_precedence_over_a_behavior(pods: PodCluster) -> None:
+async def test_only_a_valid_annotation_takes_precedence_over_a_behavior(pods: PodCluster) -> None:
     await pods.set_behavior(usage=SMALL)
-    await pods.create(container(), container("other"), metadata=sim_annotations(memory_usage="1Mi"))
+    await pods.create(container(), container("other"), metadata=sim_annotations(memory_usage="1Mi", cpu_usage="-1"))
     assert await read_usage(pods) == {
         "main": {"cpu": "100000000n", "memory": "1024Ki"},
         "other": {"cpu": "100000000n", "memory": "0"},  # The annotation is the total of the pod.

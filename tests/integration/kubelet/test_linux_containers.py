@@ -44,6 +44,15 @@ async def test_slow_pull_delays_the_first_start_only(pods: PodCluster) -> None:
     }
 
 
+@pytest.mark.parametrize(("policy", "pulls"), [("Always", 2), ("Never", 0)])
+async def test_pull_policy_applies_to_each_start(pods: PodCluster, policy: str, pulls: int) -> None:
+    await pods.set_behavior(imagePull={"duration": "1s"}, runs=[{"exitCode": 1}, {}])
+    await pods.create(container(imagePullPolicy=policy))
+    await pods.advance(5)
+    assert pods.list_statuses()[-1] == "Running Running(1) Ready"
+    assert (await pods.count_events()).get('Pulling: Pulling image "main:1"', 0) == pulls
+
+
 async def test_failing_pull_backs_off_and_recovers(pods: PodCluster) -> None:
     await pods.set_behavior(imagePull={"error": "not found"})
     await pods.create()
@@ -283,7 +292,8 @@ async def test_changed_image_restarts_the_container_regardless_of_the_policy(pod
 
 @pytest.mark.parametrize(("policy", "restarts"), [("NotRequired", 0), ("RestartContainer", 1)])
 async def test_resize_is_reported_in_the_status(pods: PodCluster, policy: str, restarts: int) -> None:
-    await pods.create(with_cpu("100m", resizePolicy=[{"resourceName": "cpu", "restartPolicy": policy}]))
+    unrelated = {"resourceName": "memory", "restartPolicy": "RestartContainer"}
+    await pods.create(with_cpu("100m", resizePolicy=[{"resourceName": "cpu", "restartPolicy": policy}, unrelated]))
     await pods.patch({"containers": [with_cpu("200m")]}, "resize")
     status = await pods.get_container()
     assert status["resources"] == {"requests": {"cpu": "200m"}}

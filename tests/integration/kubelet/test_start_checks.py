@@ -62,6 +62,14 @@ def with_items(paths: list[str]) -> JsonObject:
     return with_volume({"configMap": {"name": "app", "items": [{"key": "app.conf", "path": path} for path in paths]}})
 
 
+def with_key(key: str) -> JsonObject:
+    return with_volume({"secret": {"secretName": "app", "items": [{"key": key, "path": "a"}]}})
+
+
+def with_app_armor(profile: str) -> JsonObject:
+    return unnamed_pod(metadata={"annotations": {"container.apparmor.security.beta.kubernetes.io/main": profile}})
+
+
 def with_context(context: JsonObject) -> JsonObject:
     return unnamed_pod(spec={"securityContext": context})
 
@@ -136,6 +144,7 @@ CASES = {
     # Volumes
     "unknown medium": Case(with_medium, "memory", "Memory", f'{NO_MOUNT}unknown storage medium "memory"'),
     "huge pages": Case(with_medium, "HugePages-2Mi", "", f"{NO_MOUNT}no resource request for huge pages"),
+    "missing item": Case(with_key, "other", "password", f"{NO_MOUNT}references non-existent secret key: other"),
     "host path of another type": Case(
         with_volume, host_path("/var/log", "File"), host_path("/var/log/", "Directory"), f"{NO_MOUNT}is not a file"
     ),
@@ -212,6 +221,7 @@ CASES = {
     ),
     "sysctl's syntax": Case(with_sysctl, "tcp_keepalive_time=60s", "tcp_keepalive_time=60", NO_SANDBOX),
     "sysctl's order": Case(with_sysctl, "ip_local_port_range=9000 2000", "ip_local_port_range=2000\t9000", NO_SANDBOX),
+    "sysctl's third number": Case(with_sysctl, "tcp_rmem=1 2 3k", "tcp_rmem=1 2 0x3", NO_SANDBOX),
     "sysctl's port": Case(
         with_sysctl, "ip_local_reserved_ports=65536", "ip_local_reserved_ports=1-5,65535", NO_SANDBOX
     ),
@@ -277,6 +287,8 @@ CASES = {
         {"type": "Unconfined"},
         f"{ASSUMES}AppArmor profile audit*",
     ),
+    "AppArmor annotation": Case(with_app_armor, "localhost/audit", "unconfined", f"{ASSUMES}AppArmor profile audit*"),
+    "default AppArmor": Case(with_app_armor, "runtime/default", "unconfined", f"{ASSUMES}AppArmor is enabled*"),
     "container's memory": Case(
         lambda limit: with_memory(limit, initContainers=[container("other", restartPolicy="Always")]),
         "512m",
@@ -352,6 +364,7 @@ CASES = {
     "directory on a likely file": Case(
         with_directory_at, "/etc/nginx/nginx.conf", "/etc/nginx/conf.d", f"{ASSUMES}no file*"
     ),
+    "file on a usual directory": Case(with_file_at, "/var/log", "/root/.settings", f"{ASSUMES}no directory*"),
     "host path on a likely file": Case(
         lambda kind: unnamed_pod(mount("/etc/a.conf", host_path("/srv/a.conf", kind))),
         "",
@@ -421,6 +434,9 @@ CASES = {
         0o554,
         0o555,
         f"{NO_START}permission denied",
+    ),
+    "mode for the root group": Case(
+        lambda group: with_mode(0o550, runAsUser=5, runAsGroup=group, capabilities={"drop": ["ALL"]}), 5, 0, NO_START
     ),
     "mode for a user with runc's capabilities": Case(
         lambda drop: with_mode(0o744, runAsUser=5, runAsGroup=5, capabilities={"drop": drop}),

@@ -231,6 +231,18 @@ async def test_assumptions_about_a_persistent_volume_are_named(pods: PodCluster)
     assert "already has the subPath b" in await start(pods, unnamed_pod(mount("/a", source, subPath="b")), "doubtful")
 
 
+async def test_block_volume_cannot_be_mounted(pods: PodCluster) -> None:
+    pod = unnamed_pod(mount("/a", await create_claim(pods, "disk", "/dev/sdb", "Block")))
+    assert (await start(pods, pod)).endswith("volume v0 has volumeMode Block, but is specified in volumeMounts")
+
+
+async def test_pod_that_bypasses_the_scheduler_waits_for_its_claims(pods: PodCluster) -> None:
+    pod = unnamed_pod(mount("/a", {"persistentVolumeClaim": {"claimName": "a"}}), spec={"nodeName": NODE})
+    assert "error processing PVC default/a: failed to fetch PVC" in await start(pods, pod, "volume")
+    pod = unnamed_pod(spec={"nodeName": NODE, "resourceClaims": [{"name": "gpu", "resourceClaimName": "a"}]})
+    assert "prepare dynamic resources: fetch ResourceClaim a" in await start(pods, pod, "device")
+
+
 async def test_device_path_must_be_absolute(pods: PodCluster) -> None:
     volumes = [{"name": "disk", **await create_claim(pods, "disk", "/dev/sdb", "Block")}]
     for name, path, state in (("good", "/dev/a", "Running"), ("bad", "dev/a", "CreateContainerConfigError")):

@@ -16,13 +16,14 @@ def ledger() -> PredicateLedger:
     return PredicateLedger(get_builtin_node_types()["linux"])
 
 
-def with_host_port(address: str) -> JsonObject:
-    return pending_pod(containers=[objects.container(ports=[{"containerPort": 80, "hostPort": 80, "hostIP": address}])])
+def with_host_port(ip: str, port: int = 80) -> JsonObject:
+    return pending_pod(containers=[objects.container(ports=[{"containerPort": 80, "hostPort": port, "hostIP": ip}])])
 
 
 @pytest.mark.parametrize(("address", "is_admitted"), [("10.0.0.1", False), ("10.0.0.2", True), ("0.0.0.0", False)])
 def test_host_ports_conflict_only_on_the_same_address(ledger: PredicateLedger, address: str, is_admitted: bool) -> None:
     ledger.add(ledger.restore(with_host_port("10.0.0.1")))
+    ledger.add(ledger.restore(with_host_port("0.0.0.0", port=81)))
     result = ledger.check(with_host_port(address), {"metadata": {"name": "n"}})
     assert isinstance(result, ResourceGrant) == is_admitted
 

@@ -257,6 +257,7 @@ def test_restored_pull_counts_from_the_start_of_the_pod() -> None:
         ("index.docker.io/nginx:1", "docker.io/library/nginx:1", "docker.io/library/nginx"),
         ("team/app:1", "docker.io/team/app:1", "docker.io/team/app"),
         ("localhost:5000/app", "localhost:5000/app:latest", "localhost:5000/app"),
+        ("localhost/app", "localhost/app:latest", "localhost/app"),
         (f"example.com/app:1@sha256:{'a' * 64}", "sha256:[0-9a-f]{64}", "example.com/app"),
     ],
 )
