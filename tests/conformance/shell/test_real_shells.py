@@ -24,7 +24,7 @@ from tests.support.shell import create_container, run
 pytestmark = [pytest.mark.slow, pytest.mark.parametrize("dialect", ["ash", "dash", "bash"])]
 
 # Replaying a case takes about 4 ms, and the default suite replays them all.
-MAX_RECORDED_CASES = {"ash": 350, "dash": 150, "bash": 200}
+MAX_GENERATED_CASES = {"ash": 350, "dash": 150, "bash": 200}
 
 # Each line is a script, in which a return symbol stands for a newline.
 WRITTEN = [line.replace("⏎", "\n") for line in Path(__file__).with_name("scripts.txt").read_text("utf-8").splitlines()]
@@ -66,7 +66,8 @@ def compare(root: Path, dialect: str, scripts: Sequence[str], recording: str) ->
             for script, image, _ in claims
             if image == dialect
         ]
-        text = json.dumps({"directories": directories, "cases": cases[: MAX_RECORDED_CASES[dialect]]})
+        limit = MAX_GENERATED_CASES[dialect] if recording == "generated" else None
+        text = json.dumps({"directories": directories, "cases": cases[:limit]})
         (RECORDINGS / f"{recording}_{dialect}.json.xz").write_bytes(lzma.compress(text.encode()))
     return len(simulated) / len(set(scripts))
 

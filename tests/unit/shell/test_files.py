@@ -75,6 +75,7 @@ def test_script_that_uses_only_its_own_files_and_variables_runs_in_unknown_image
         (User(1000, 1000), "echo a >>/data/key", 1, b"Permission denied"),
         (User(1000, 1000), "mkdir -m 300 d; find d", 1, b"Permission denied"),
         (User(1000, 1000), "mkdir -m 600 d; cd d", 2, b"can't cd"),
+        (User(1000, 1000), "mkdir d; touch d/f; chmod 600 d; cat d/f", 1, b"Permission denied"),
         (User(1000, 1000), "mkdir d; touch d/f; chmod 500 d; rm -r d", 1, b"Permission denied"),
         (User(1000, 1000, (2000,)), "touch f; chgrp 2000 f && ! chgrp 3000 f", 0, b"Operation not permitted"),
         (User(), "test -w /config/key || echo a >/config/key || rm /config/key || chmod 0 /config", 1, b"Read-only"),

@@ -27,6 +27,9 @@ REFUSED = {
         "expr …": ["1 +", "1 a 1", "length", "00", "'' + 1", "é : .", "9223372036854775807 + 1"],
         "seq …": ["", "1 1.5", "01", "1 0 2", "-w 1 2 3"],
         "dd …": ["skip=1", "bs=0", "status=progress", "count=1", "conv=fsync"],
+        "find …": ["-type p", "-name", "-delete", "-name a -name b"],
+        "echo a >f; …": ["stat f", "stat -c %i f", "ls -aA", "head -c 1M f", "tail -f <f", "tee -", "sleep a", "id a"],
+        "[[ … ]]": ["a == a*", "$a == b", "a -nt b", "a =~ a", "-k", "a =="],
         "a=b; echo $((…))": ["a", "08", "1 1", "1 +", "1.5", "1 = 1", "1 ? 2", "1 << 64", "0 && 1 / 0", "0 && (a = 1)"],
         "a=b e=é; echo ${…}": ["#e", "e#?", "a/b/&", "a/#b/c", "a/*/c", "a: -2", "a:1:-1", "a^", "!a", "a[0]", "1:=a"],
         "…; :": ["set", "set -C", "export", "local a", "return", "break", "exit a", "cd -", "umask u=r", "trap 1 2"],
@@ -39,6 +42,7 @@ REFUSED = {
     "bash": {
         "…": ["cat <<E\n${u:=3}\nE\necho $u", "export a={1,2}", "declare -A a", "readonly a; a=1", "eval fi"],
         "mkdir d; echo …": ["$((1 ? 2 : 2 ** -1))", "*//", "$((1 / 0))", "{a..Z}", "{1..a}", "$a{b,c}", ">$a", "|& :"],
+        "a=(1); a[2]=3; …": ["echo ${a[@]:1}", "echo ${a[-9]}", "a[0]=(1)", "a=([1]=2)", "SECONDS=5", ": >&7"],
     },
 }
 

@@ -218,3 +218,10 @@ def test_syntax_error_at_a_non_ascii_character_is_reported() -> None:
     result = run("(true) é")
     assert result.status == 2
     assert "syntax error" in result.stderr.decode()
+
+
+def test_closing_the_input_ends_a_command_that_reads_it() -> None:
+    session = start("wc -c", has_input=True)
+    assert type_keys(session, b"abc") == b""
+    session.close_input()
+    assert advance(session).stdout == b"3\n"
