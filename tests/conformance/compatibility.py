@@ -15,7 +15,7 @@ from kube32_sim.apiserver.registry.computed_endpoints import COMPUTED_RESOURCES
 from kube32_sim.cluster.profile import resolve_profile
 from kube32_sim.options import ServeOptions
 from kube32_sim.version import KUBERNETES_RELEASE
-from tests.conformance.evaluation import CASES, KNOWN_GAPS, Score, scores
+from tests.conformance.evaluation import KNOWN_GAPS, Score, scores
 from tests.conformance.kubectl_player import RELEASE
 from tests.conformance.reconciled_kinds import DATA, RECONCILED, STORED_ONLY, VIRTUAL, Key
 from tests.conformance.unsupported import UNSUPPORTED_REQUESTS
@@ -117,8 +117,7 @@ test suite. For behavior that differs, see [Differences from Kubernetes](differe
 We recorded how a real Kubernetes {KUBERNETES_RELEASE} API server, without controllers, answers a set of HTTP
 requests and kubectl 1.{RELEASE} commands. Our tests replay these steps against
 `serve --profile kubernetes --controllers none`, and compare the answers. The cases are our own, not the CNCF
-conformance suite. We recorded {sum("release" in case for case in CASES.values())} of them with an older release, and
-kept only the answers that the simulator matches.
+conformance suite.
 
 {describe_score()} The exceptions are:
 

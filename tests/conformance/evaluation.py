@@ -69,11 +69,12 @@ class Score:
 
 
 def scores() -> dict[str, Score]:
-    """Compute each area's score from the known gaps."""
+    """Compute each area's score from the known gaps, without older releases' cases, which omit differing steps."""
     by_area: dict[str, Score] = {}
     for case_id, case in all_cases().items():
         area = case_id.partition("/")[0]
-        by_area.setdefault(area, Score()).count(case, len(KNOWN_GAPS.get(case_id, NO_GAP)["steps"]))
+        if "release" not in case:
+            by_area.setdefault(area, Score()).count(case, len(KNOWN_GAPS.get(case_id, NO_GAP)["steps"]))
     return by_area
 
 
