@@ -198,3 +198,5 @@ async def cron_job_concurrency(both: Lockstep) -> None:
     await miss_run(both, 60)
     await both.patch("CronJob", "daily", spec={"concurrencyPolicy": "Replace"})
     await both.delete("Job", "*", propagationPolicy="Background")
+    await miss_run(both, 101 * 24 * 60 + 30)
+    await both.patch("CronJob", "daily", status={"active": None})

@@ -12,7 +12,7 @@ REQUESTER_FIELDS = [".spec.username", ".spec.uid", ".spec.groups"]  # The cluste
 
 
 async def request_and_approve(both: Lockstep, name: str, subject: str, **spec) -> None:
-    both.ignored = REQUESTER_FIELDS
+    both.ignored = [*REQUESTER_FIELDS, ".spec.request"]  # The key differs from the recorded one.
     await both.create(CSR, signing_request(f"$NS-{name}", subject, **spec))
     await both.approve(f"$NS-{name}")
 
@@ -34,6 +34,8 @@ async def kubelet_certificates(both: Lockstep) -> None:
     client = {"signerName": KUBELET_CLIENT_SIGNER, "usages": ["digital signature", "client auth"]}
     await request_and_approve(both, "serving", NODE, dns_name="a.example", **serving)
     await request_and_approve(both, "nameless", NODE, **serving)
+    await request_and_approve(both, "outsider", "CN=system:node:a", dns_name="a.example", **serving)
+    await request_and_approve(both, "misnamed", "CN=a,O=system:nodes", dns_name="a.example", **serving)
     await request_and_approve(both, "user", "CN=jane", **client)
     await request_and_approve(both, "jane", "CN=jane,O=system:nodes", **client)
     await request_and_approve(both, "named", NODE, dns_name="a.example", **client)

@@ -225,6 +225,8 @@ async def autoscaler_without_metrics(both: Lockstep) -> None:
     await both.create("ReplicaSet", replica_set("web", 0), wait=30)
     for replicas in (1, 4):
         await both.patch("ReplicaSet", "web", wait=30, spec={"replicas": replicas})
+    await both.patch(HPA, "web", wait=30, spec={"scaleTargetRef": {"kind": "Unknown"}})
+    await both.delete(HPA, "web")
 
 
 @scenario
@@ -234,7 +236,7 @@ async def autoscaler_with_metrics(both: Lockstep) -> None:
     template["metadata"]["annotations"] = {CPU_USAGE: "150m"}
     await both.create("ReplicaSet", workload("web", replicas=2, template=template))
     await both.run_pods()
-    for obj in both.real.find("Pod", "*"):
+    for obj in both.real.find("Pod", "*") if both.real else ():
         sample = {
             "timestamp": format_rfc3339(both.real.now()),
             "window": "15s",

@@ -10,7 +10,7 @@ names of cluster-scoped objects must start with `$NS-`.
 from __future__ import annotations
 
 import asyncio
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, field
@@ -142,12 +142,17 @@ class Lockstep:
 
     Attributes:
         ignored: Lines of the normalized objects that contain one of these strings are not compared.
+        changes: For each comparison, the lines that were removed and added since the previous one.
+        real: None if there is no `cache`. The caller must then compare `changes` with a recording.
     """
 
-    def __init__(self, cluster: Cluster, cache: WatchCache, namespace: str, timeout: float) -> None:
+    def __init__(self, cluster: Cluster, cache: WatchCache | None, namespace: str, timeout: float) -> None:
         self._cluster, self._cache, self.namespace = cluster, cache, namespace
         self.simulated = Side(cluster.client, cluster.clock.now)
-        self.real = Side(cache.client, lambda: datetime.now(UTC).timestamp())
+        self.real = Side(cache.client, lambda: datetime.now(UTC).timestamp()) if cache else None
+        self._sides = [self.simulated, self.real] if self.real else [self.simulated]
+        self._lines = Counter[str]()
+        self.changes: list[list[str]] = []
         self.ignored: list[str] = []
         self.timeout = timeout
         self._started_pods = 0
@@ -155,13 +160,13 @@ class Lockstep:
     async def create(self, kind: str, *bodies: Body, wait: float = 0) -> None:
         """Create objects, comparing the clusters after each."""
         for body in bodies:
-            for side in (self.simulated, self.real):
+            for side in self._sides:
                 await side.client.create(*self._locate(kind), self._expand(body, side))
             await self.compare(wait)
 
     async def patch(self, kind: str, pattern: str, wait: float = 0, **patch: Body) -> None:
         """Merge-patch the first object that matches the pattern, or its status if the patch has one."""
-        for side in (self.simulated, self.real):
+        for side in self._sides:
             body = {key: self._expand(value, side) for key, value in patch.items()}
             name, subresource = self._find_name(side, kind, pattern), "status" if "status" in patch else ""
             await side.client.patch(*self._locate(kind), name, body, subresource=subresource)
@@ -169,21 +174,21 @@ class Lockstep:
 
     async def delete(self, kind: str, pattern: str, wait: float = 0, **options: Any) -> None:
         """Delete the first object that matches the pattern."""
-        for side in (self.simulated, self.real):
+        for side in self._sides:
             await side.client.delete(*self._locate(kind), self._find_name(side, kind, pattern), options=options)
         await self.compare(wait)
 
     async def approve(self, name: str, decision: str = "Approved") -> None:
         """Approve or deny a CertificateSigningRequest."""
         patch = {"status": {"conditions": [{"type": decision, "status": "True"}]}}
-        for side in (self.simulated, self.real):
+        for side in self._sides:
             found = self._find_name(side, "CertificateSigningRequest", name)
             await side.client.patch(*self._locate("CertificateSigningRequest"), found, patch, subresource="approval")
         await self.compare()
 
     async def evict(self, pattern: str) -> None:
         """Evict the first pod that matches the pattern."""
-        for side in (self.simulated, self.real):
+        for side in self._sides:
             name = self._find_name(side, "Pod", pattern)
             body = {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": name}}
             await side.client.create(PODS, self.namespace, body, subresource="eviction", name=name)
@@ -192,7 +197,7 @@ class Lockstep:
     async def resize(self, name: str, resources: JsonObject) -> None:
         """Resize the container of a pod in place."""
         patch = {"spec": {"containers": [{"name": "c", "resources": resources}]}}
-        for side in (self.simulated, self.real):
+        for side in self._sides:
             await side.client.patch(PODS, self.namespace, name, patch, subresource="resize", kind="strategic")
         await self.compare()
 
@@ -210,10 +215,12 @@ class Lockstep:
             "validatingadmissionpolicies": {"matchConstraints": constraints, "validations": [{"expression": "false"}]},
             "validatingadmissionpolicybindings": {"policyName": name, "validationActions": ["Deny"]},
         }
-        for side in (self.simulated, self.real):
+        for side in self._sides:
             for plural, spec in specs.items():
                 resource = Resource("admissionregistration.k8s.io", "v1", plural)
                 await side.client.create(resource, "", {"metadata": {"name": name}, "spec": spec})
+        if not self.real:
+            return
         # kube-apiserver loads policies with a delay, so probe it with an object that is not compared.
         probes = Resource("", "v1", "limitranges")
         await self.real.client.create(probes, self.namespace, {"metadata": {"name": name}})
@@ -266,8 +273,15 @@ class Lockstep:
             for stored in self._cluster.store.list((item.group, item.plural))
             if self.namespace.encode() in stored.raw
         ]
-        difference = await self._wait_for(self._format(self.simulated))
-        assert not difference, difference
+        lines = self._format(self.simulated)
+        if self.real:
+            difference = await self._wait_for(lines)
+            assert not difference, difference
+        before = self._lines
+        self._lines = Counter(lines)
+        removed = [f"- {line}" for line in (before - self._lines).elements()]
+        added = [f"+ {line}" for line in (self._lines - before).elements()]
+        self.changes.append(removed + added)
 
     async def _wait_for(self, expected: list[str]) -> str:
         """Return "" once the real cluster is stable in the expected state, or a diff after the timeout."""
@@ -303,7 +317,9 @@ class Lockstep:
 
     def _format(self, side: Side) -> list[str]:
         lines = "\n".join(side.normalizer.format_all(side.objects)).splitlines()
-        return [line for line in lines if not any(part in line for part in self.ignored)]
+        for part in self.ignored:
+            lines = [line for line in lines if part not in line]
+        return lines
 
     def _locate(self, kind: str) -> tuple[Resource, str]:
         return to_resource(TYPES[kind]), self.namespace if TYPES[kind].namespaced else ""
@@ -319,7 +335,7 @@ class Lockstep:
     async def _on_first_pod(
         self, matches: Callable[[JsonObject], bool], act: Callable[[Side, JsonObject], Awaitable[None]], wait: float = 0
     ) -> bool:
-        for side in (self.simulated, self.real):
+        for side in self._sides:
             if (pod := next(filter(matches, side.find("Pod", "*")), None)) is None:
                 return False
             await act(side, pod)
@@ -367,7 +383,7 @@ def scenario(function: Scenario) -> Scenario:
 
 @asynccontextmanager
 async def lockstep(
-    cache: WatchCache, namespace: str, timeout: float, controllers: str = "*"
+    cache: WatchCache | None, namespace: str, timeout: float, controllers: str = "*"
 ) -> AsyncIterator[Lockstep]:
     """Start a simulator, and create the namespace and the node `$NS-a` in both clusters.
 
@@ -385,5 +401,5 @@ async def lockstep(
             writes = (entry for entry in cluster.journal if entry.action != REMOVED or entry.starts_deletion)
             assert not [entry for entry in writes if entry.manager == CONTROLLER_MANAGER and entry.cause is None]
         finally:  # Nodes would affect a later attempt at the same scenario.
-            for obj in both.real.find("Node", "*"):
+            for obj in both.real.find("Node", "*") if both.real else ():
                 await cache.client.delete(to_resource(TYPES["Node"]), "", get_name(obj))

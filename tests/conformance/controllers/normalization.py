@@ -5,7 +5,7 @@ from __future__ import annotations
 import base64
 import re
 from collections.abc import Iterable
-from itertools import filterfalse
+from functools import lru_cache
 
 import orjson
 from cryptography import x509
@@ -68,8 +68,8 @@ class Normalizer:
         for obj in objects:
             (events if obj["kind"] == "Event" else others).append(obj)
             self._record_hash(obj)
-        messages = {self._mask(_describe_event(event)) for event in events}
-        return sorted([*map(self.format, others), *(text for text in messages if not _IGNORED.search(text))])
+        messages = {_mask(self._replace_hashes(_describe_event(event))) for event in events}
+        return sorted([*map(self.format, others), *filter(None, messages)])
 
     def format(self, obj: JsonObject) -> str:
         """Return a line for each compared field of the object."""
@@ -86,7 +86,8 @@ class Normalizer:
         if kind == "CertificateSigningRequest" and "certificate" in obj["status"]:
             certificate = _describe_certificate(obj["status"]["certificate"])
             obj = {**obj, "status": {**obj["status"], "certificate": certificate}}
-        return self._mask("\n".join(filterfalse(_IGNORED.search, _flatten(obj, f"{kind}/{get_name(obj)} "))))
+        text = self._replace_hashes("\n".join(_flatten(obj, f"{kind}/{get_name(obj)} ")))
+        return "\n".join(filter(None, map(_mask, text.splitlines())))
 
     def _record_hash(self, obj: JsonObject) -> None:
         if obj["kind"] in ("ReplicaSet", "ControllerRevision"):
@@ -94,10 +95,18 @@ class Normalizer:
             labels = obj["metadata"].get("labels", {})
             self._images |= {labels[key]: image for key in _HASH_LABELS if key in labels}
 
-    def _mask(self, text: str) -> str:
-        for pattern, replacement in (self._images | _MASKS).items():
-            text = re.sub(pattern, replacement, text)
+    def _replace_hashes(self, text: str) -> str:
+        for template_hash, image in self._images.items():
+            text = text.replace(template_hash, image)
         return text
+
+
+@lru_cache(maxsize=10_000)
+def _mask(line: str) -> str:
+    """Return a line with placeholders for the parts that vary, or "" if it is not compared."""
+    for pattern, replacement in _MASKS.items():
+        line = re.sub(pattern, replacement, line)
+    return "" if _IGNORED.search(line) else line
 
 
 def _describe_event(event: JsonObject) -> str:

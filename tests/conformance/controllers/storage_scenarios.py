@@ -56,6 +56,8 @@ async def volume_prebinding(both: Lockstep) -> None:
     }.items():
         await both.create("PersistentVolumeClaim", claim(name, volumeName="$NS-free", **spec))
     await both.create("PersistentVolumeClaim", claim("fits", volumeName="$NS-free"))
+    await both.create("PersistentVolumeClaim", claim("early", volumeName="$NS-missing"))
+    await both.patch("PersistentVolume", "$NS-free", wait=15, spec={"claimRef": {"uid": "other"}})
 
 
 @scenario
@@ -197,6 +199,7 @@ async def volume_mode_of_reserved_volume(both: Lockstep) -> None:
 
     await both.create("PersistentVolumeClaim", claim("a"))
     await both.create("PersistentVolume", build)
+    await both.create("PersistentVolume", volume("fitting"), wait=15)
 
 
 @scenario

@@ -1,6 +1,7 @@
 """The controllers of the `kubernetes` profile reach the same states as a running kube-controller-manager.
 
 Set `KUBE32_SIM_CONTROLLER_SCENARIOS` to a regular expression to run only the scenarios whose names match.
+Set `UPDATE_CONTROLLER_RESULTS=1` to record them. The default suite compares the simulator with that recording.
 """
 
 from __future__ import annotations
@@ -15,6 +16,7 @@ from pathlib import Path
 
 import pytest
 
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.server.certificate_authority import generate_ca
 from kube32_sim.client import read_access
 from kube32_sim.client.http import HttpClient
@@ -28,13 +30,12 @@ from tests.conformance.controllers import (  # noqa: F401
     workload_scenarios,
 )
 from tests.conformance.controllers.lockstep import SCENARIOS, STABLE_SECONDS, WatchCache, lockstep
+from tests.conformance.controllers.recording import load_recording, record
 from tests.support.certificates import NOW
 from tests.support.crds import ANY_OBJECT_SCHEMA, CRDS, definition, version
 from tests.support.objects import deployment, pod_template, replica_set, workload
 from tests.support.real_control_plane import NEED_CONTROLLERS, running_control_plane
 from tests.support.waiting import NEVER, WAIT_TIMEOUT
-
-pytestmark = pytest.mark.slow
 
 SELECTED = [name for name in SCENARIOS if re.search(os.environ.get("KUBE32_SIM_CONTROLLER_SCENARIOS", ""), name)]
 FLAGS = (
@@ -73,8 +74,25 @@ async def real_cluster(directory: Path) -> AsyncIterator[WatchCache]:
 async def run_scenario(cache: WatchCache, name: str, timeout: float) -> None:
     async with lockstep(cache, f"scenario{next(_numbers):03d}", timeout) as both:
         await SCENARIOS[name](both)
+    if os.environ.get("UPDATE_CONTROLLER_RESULTS") == "1":
+        record(name, both.namespace, both.changes)
 
 
+@pytest.fixture(scope="module")
+def recording() -> JsonObject:
+    return load_recording()
+
+
+@pytest.mark.parametrize("name", SELECTED)
+async def test_scenario_agrees_with_recording(recording: JsonObject, name: str) -> None:
+    assert name in recording, "record the scenario, as this module's docstring describes"
+    async with lockstep(None, recording[name]["namespace"], WAIT_TIMEOUT) as both:
+        await SCENARIOS[name](both)
+    for actual, expected in zip(both.changes, recording[name]["changes"], strict=True):
+        assert actual == expected
+
+
+@pytest.mark.slow
 async def test_scenarios_agree_with_kube_controller_manager(tmp_path: Path) -> None:
     """Real controllers occasionally act on stale caches, so a scenario that differs is repeated, finally on its own."""
     assert SELECTED
@@ -91,6 +109,7 @@ async def test_scenarios_agree_with_kube_controller_manager(tmp_path: Path) -> N
             await run_scenario(cache, name, WAIT_TIMEOUT)
 
 
+@pytest.mark.slow
 async def test_comparison_fails_without_simulated_workload_controllers(tmp_path: Path) -> None:
     """Both clusters match right after a workload is created, until the real controller reacts."""
     workloads = {
