@@ -126,9 +126,10 @@ async def test_status_response_raises_api_error(serve: Serve) -> None:
     assert caught.value.headers == (("Retry-After", "3"),)
 
 
-async def test_proxy_error_page_raises_api_error(serve: Serve) -> None:
-    handler = respond(web.Response(text="<h1>Bad Gateway</h1>", status=502))
-    with pytest.raises(ApiError, match="the server responded with 502: <h1>Bad Gateway</h1>") as caught:
+@pytest.mark.parametrize("page", ["<h1>Bad Gateway</h1>", '{"error": "Bad Gateway"}'])
+async def test_proxy_error_page_raises_api_error(serve: Serve, page: str) -> None:
+    handler = respond(web.Response(text=page, status=502))
+    with pytest.raises(ApiError, match=f"the server responded with 502: {page}") as caught:
         await (await serve(handler)).list(PODS)
     assert caught.value.code == 502
 
@@ -139,12 +140,13 @@ async def test_non_json_response_raises_unreachable(serve: Serve) -> None:
         await (await serve(handler)).get(PODS, "default", "a")
 
 
-async def test_connection_failure_raises_unreachable() -> None:
-    async with HttpClient(Access("http://127.0.0.1:1")) as client:
+async def test_connection_failure_raises_unreachable_and_is_logged_once(caplog: pytest.LogCaptureFixture) -> None:
+    async with HttpClient(Access("http://127.0.0.1:1"), log_reachability=True) as client:
         with pytest.raises(UnreachableError, match="1/api/v1/nodes/a"):
             await client.get(NODES, "", "a")
         with pytest.raises(UnreachableError):
             await collect_events(client)
+    assert caplog.messages == ["http://127.0.0.1:1 is unreachable: Connection refused; retrying"]
 
 
 async def test_password_is_sent_in_utf8() -> None:
@@ -258,7 +260,7 @@ def test_invalid_client_certificate_leaves_no_temporary_file(tmp_path: Path, mon
 @pytest.mark.parametrize(
     "body",
     [{}, {"items": []}, {"metadata": {}}, {"metadata": "x"}, {"metadata": {"resourceVersion": 7}}]
-    + [{"metadata": {"resourceVersion": "7"}, "items": items} for items in ("x", [1], [{}], [{"metadata": {}}])],
+    + [{"metadata": {"resourceVersion": "7"}, "items": items} for items in ("x", 1, [1], [{}], [{"metadata": {}}])],
 )
 async def test_malformed_list_raises_unreachable(serve: Serve, body: Any) -> None:
     handler = respond(web.json_response(body))

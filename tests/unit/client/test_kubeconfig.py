@@ -20,8 +20,15 @@ from kube32_sim.client.kubeconfig import (
 from kube32_sim.options import OptionError
 
 
-def test_written_kubeconfig_round_trips(tmp_path: Path) -> None:
-    access = Access("https://127.0.0.1:6443", token="secret", ca=b"-----BEGIN CERTIFICATE-----\n")
+@pytest.mark.parametrize(
+    "access",
+    [
+        Access("https://127.0.0.1:6443", token="secret", ca=b"-----BEGIN CERTIFICATE-----\n"),
+        Access("https://x", server_name="api", client_certificate=b"certificate", client_key=b"key"),
+        Access("https://x", insecure=True, username="ann", password="secret"),
+    ],
+)
+def test_written_kubeconfig_round_trips(tmp_path: Path, access: Access) -> None:
     path = write_kubeconfig(tmp_path / "deep" / "config", access)
     assert read_access([path]) == access
     assert stat.S_IMODE(path.stat().st_mode) == 0o600
@@ -104,6 +111,10 @@ def config(server: str, name: str = "c") -> dict[str, object]:
     }
 
 
+def with_user(user: object) -> dict[str, object]:
+    return {"users": [{"name": "c", "user": user}]}
+
+
 def write(path: Path, document: object) -> Path:
     path.write_text(yaml.safe_dump(document))
     return path
@@ -111,6 +122,8 @@ def write(path: Path, document: object) -> Path:
 
 def test_server_lookup_follows_precedence_order(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("HOME", str(tmp_path))
+    with pytest.raises(KubeconfigError, match="no kubeconfig found at"):
+        find_access("", "", {})
     (tmp_path / ".kube").mkdir()
     write(tmp_path / ".kube" / "kube32-sim", config("http://default"))
     one, other = write(tmp_path / "one", config("http://one")), write(tmp_path / "other", config("http://other"))
@@ -151,14 +164,12 @@ def test_relative_paths_resolve_against_kubeconfig_directory(tmp_path: Path) -> 
         ({"clusters": []}, "has no cluster 'c'"),
         ({"clusters": "many"}, "clusters must be a list"),
         ({"clusters": [{"name": "c", "cluster": {}}]}, "has no server"),
-        (
-            {"users": [{"name": "c", "user": {"exec": {"command": "login"}}}]},
-            "exec.apiVersion must be a non-empty string",
-        ),
-        ({"users": [{"name": "c", "user": {"tokenFile": "missing"}}]}, "cannot read tokenFile"),
-        ({"users": [{"name": "c", "user": {"as": "somebody"}}]}, 'unsupported field "as" for impersonation'),
-        ({"users": [{"name": "c", "user": {"token": [1]}}]}, "token must be a string"),
-        ({"users": [{"name": "c", "user": {"username": "a:b", "password": "x"}}]}, "username must not contain a colon"),
+        (with_user({"exec": {"command": "login"}}), "exec.apiVersion must be a non-empty string"),
+        (with_user({"exec": "login"}), "exec must be a mapping"),
+        (with_user({"tokenFile": "missing"}), "cannot read tokenFile"),
+        (with_user({"as": "somebody"}), 'unsupported field "as" for impersonation'),
+        (with_user({"token": [1]}), "token must be a string"),
+        (with_user({"username": "a:b", "password": "x"}), "username must not contain a colon"),
         ({"clusters": [{"name": "c", "cluster": {"server": "http://x", "proxy-url": "y"}}]}, 'field "proxy-url"'),
         (
             {"clusters": [{"name": "c", "cluster": {"server": "https://x", "insecure-skip-tls-verify": "false"}}]},
@@ -166,10 +177,7 @@ def test_relative_paths_resolve_against_kubeconfig_directory(tmp_path: Path) -> 
         ),
         ({"contexts": [{"name": "c", "context": {"cluster": ["c"]}}]}, "is not a valid cluster name"),
         ({"contexts": [{"name": "c", "context": {"cluster": "c", "namespace": 7}}]}, "namespace must be a string"),
-        (
-            {"users": [{"name": "c", "user": {"client-key-data": "%"}}]},
-            "client-key-data in the kubeconfig is not valid base64",
-        ),
+        (with_user({"client-key-data": "%"}), "client-key-data in the kubeconfig is not valid base64"),
     ],
 )
 def test_invalid_kubeconfig_error_names_the_problem(tmp_path: Path, change: dict[str, object], message: str) -> None:

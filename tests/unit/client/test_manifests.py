@@ -5,7 +5,7 @@ import json
 
 import pytest
 
-from kube32_sim.client.manifests import ManifestError, read_manifests
+from kube32_sim.client.manifests import ManifestError, decode_manifests, parse_manifests, read_manifests
 
 POD = "apiVersion: v1\nkind: Pod\nmetadata:\n  name: {}\n"
 
@@ -150,6 +150,9 @@ def test_duplicate_keys_produce_warnings(tmp_path):
     ("text", "expected"),
     [
         ("- 1", ["must be an object, not an array"]),
+        ("[[]]", ["must be an object, not an array"]),
+        ("apiVersion: 1\nkind: Pod", ["apiVersion must be a string, not a number"]),
+        ("apiVersion: kustomize.toolkit.fluxcd.io/v1\nkind: Kustomization", ["metadata.name not set"]),
         ("just words", ["must be an object, not a string"]),
         ("a: b", ["apiVersion not set", "kind not set"]),
         ("apiVersion: ''\nkind: [Pod]", ["apiVersion not set", "kind must be a string, not an array"]),
@@ -205,3 +208,10 @@ def test_typed_list_items_inherit_kind(tmp_path):
 def test_kind_ending_in_list_without_items_is_an_object(tmp_path):
     (manifest,) = read(tmp_path, "apiVersion: example.com/v1\nkind: ToDoList\nmetadata: {name: a}")
     assert (manifest.kind, manifest.name) == ("ToDoList", "a")
+
+
+def test_manifests_from_memory_are_validated_too():
+    with pytest.raises(ManifestError, match="a, document 1: this is a list of Kestrel operations"):
+        decode_manifests("a", b'[["add_node"]]')
+    with pytest.raises(ManifestError, match="a: must be an object, not null"):
+        parse_manifests([(None, "a")])

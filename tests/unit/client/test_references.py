@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from kube32_sim.apis.builtin import build_builtin_table
-from kube32_sim.client.references import parse_reference
+from kube32_sim.client.references import parse_object_reference, parse_reference
 
 
 @pytest.mark.parametrize(
@@ -18,6 +18,7 @@ from kube32_sim.client.references import parse_reference
         ("deploy/web", "deployment/web in shop"),
         ("deployments.apps/web", "deployment/web in shop"),
         ("deployments.v1.apps/web", "deployment/web in shop"),
+        ("tokenreviews", "tokenreviews"),
         ("node/esp32-0", "node/esp32-0"),
         ("events.events.k8s.io", "events in shop"),
     ],
@@ -33,13 +34,14 @@ def test_reference_resolves_resource_aliases(text: str, expected: str) -> None:
         ("pod/", "is not a valid reference"),
         ("/web", "is not a valid reference"),
         ("pod/a/b", "is not a valid reference"),
+        ("pods", "does not name an object: use pod/NAME"),
         ("pds", "unknown resource type 'pds'; did you mean '(pods|pdb)"),
         ("deployments.batch/x", "unknown resource type 'deployments.batch'"),
     ],
 )
 def test_invalid_reference_is_rejected(text: str, message: str) -> None:
     with pytest.raises(ValueError, match=message):
-        parse_reference(build_builtin_table(), text)
+        parse_object_reference(build_builtin_table(), text)
 
 
 def test_group_suffix_disambiguates_resources() -> None:

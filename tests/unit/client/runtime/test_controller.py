@@ -88,6 +88,38 @@ async def test_requeue_time_is_aligned_to_interval_and_replaced_by_later_result(
     assert [when for when, _ in controller.seen] == [0.0, 3.0, 11.0, 12.0]
 
 
+async def test_trigger_requeues_its_key_and_is_canceled_when_replaced_or_stopped(env):
+    callbacks = []
+
+    def subscribe(callback):
+        callbacks.append(callback)
+        return lambda: callbacks.remove(callback)
+
+    await env.put("a")
+    controller = FakeController(lambda key, now: ReconcileResult(requeue_on=subscribe))
+    env.run(controller, None)
+    await env.clock.advance(5.0)
+    callbacks[0]()
+    await env.clock.advance(5.0)
+    assert controller.seen == [(0.0, "d/a"), (5.0, "d/a")]
+    await env.runners[0].stop()
+    assert callbacks == []
+
+
+async def test_quota_change_in_its_namespace_ends_the_backoff_of_a_rejected_key(env):
+    await env.put("a")
+    env.client.fails["create"] = errors.forbidden("", "pods", "p", "exceeded quota: q")
+    controller = FakeController(lambda key, now: ReconcileResult((Create(PODS, "d", pod("p")),)))
+    env.run(controller, None)
+    await env.clock.advance(100.0)
+    controller.seen.clear()
+    for namespace in ("other", "d"):
+        quota = {"metadata": {"name": "q", "namespace": namespace, "uid": namespace}}
+        await env.store.create(("", "resourcequotas"), f"{namespace}/q", quota)
+        await env.clock.advance(1.0)
+    assert controller.seen == [(101.0, "d/a")]
+
+
 async def test_constant_requeue_does_not_block_clock(env):
     await env.put("a")
     controller = FakeController(lambda key, now: ReconcileResult(requeue_at=now))
@@ -124,8 +156,8 @@ async def test_exception_is_logged_and_other_keys_still_run(env, caplog):
 
     controller = FakeController(reconcile)
     env.run(controller, 1.0)
-    await env.clock.settle()
-    assert [key for _, key in controller.seen] == ["d/a", "d/b"]
+    await env.clock.advance(1.0)
+    assert controller.seen == [(0.0, "d/a"), (0.0, "d/b"), (1.0, "d/a")]
     assert "fake: failed to reconcile d/a" in caplog.text
     assert "broken" in caplog.text
 
@@ -237,18 +269,6 @@ async def test_long_pass_yields_to_event_loop(env):
     assert any(0 < count < 100 for count in seen)
 
 
-async def test_runner_continues_after_clock_is_set_back(env):
-    controller = FakeController()
-    env.run(controller, 1.0)
-    await env.clock.advance(1000.0)
-    await env.put("a")
-    await env.clock.advance(1.0)
-    env.clock._now -= 900.0
-    await env.put("b")
-    await env.clock.advance(2.0)
-    assert [key for _, key in controller.seen] == ["d/a", "d/b"]
-
-
 @pytest.mark.parametrize("interval", [1.0, None])
 @pytest.mark.parametrize(("due", "reconciled"), [(100.0, {"d/a", "d/b"}), (None, {"d/b"})])
 async def test_queued_and_changed_keys_run_soon_after_clock_is_set_back(env, due, reconciled, interval):
@@ -280,9 +300,10 @@ def test_delaying_queue_keeps_one_time_per_key_and_compacts_heap():
 async def test_apply_runs_actions_in_order():
     client = FakeClient()
     emit = Emit({}, "Normal", "R", "m", "c")
-    actions = (emit, Create(PODS, "d", {"metadata": {"name": "p"}}), Patch(PODS, "d", "p", {"x": 1}), emit)
+    actions = (emit, Create(PODS, "d", {"metadata": {"name": "p"}}), Patch(PODS, "d", "p", {"x": 1}))
+    actions += (Update(PODS, "d", pod("p"), success_event=emit), Delete(PODS, "d", "p", "uid", success_event=emit))
     assert await apply(actions, client, client) is False
-    assert [call[0] for call in client.calls] == ["event", "create", "patch", "event"]
+    assert [call[0] for call in client.calls] == ["event", "create", "patch", "update", "event", "delete", "event"]
 
 
 async def test_create_records_success_or_failure_event():
@@ -340,6 +361,7 @@ CONFLICT = errors.conflict("", "pods", "p", errors.OPTIMISTIC_LOCK_MSG)
     ("action", "error", "calls"),
     [
         (Patch(PODS, "d", "p", {"x": 1}), REJECTION, ["patch"]),
+        (Create(PODS, "d", pod("p"), failure_event=FAILED, rejection="too many"), None, ["event"]),
         (Delete(PODS, "d", "p", "uid", failure_event=FAILED), REJECTION, ["delete", "event"]),
         (Delete(PODS, "d", "p", "uid", continue_on_error=True), REJECTION, ["delete", "create"]),
         (Update(PODS, "d", pod("p")), REJECTION, ["update"]),

@@ -1,13 +1,11 @@
-"""Tests for recording, deduplicating and expiring Events."""
+"""Tests for recording and deduplicating Events."""
 
 import pytest
-from kube32_controllers.common.event_ttl import EventTTLController, get_last_observed_time
 
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.util.clock import EPOCH, VirtualClock
-from kube32_sim.client import EVENTS
 from kube32_sim.client.runtime import recorder as recording
-from kube32_sim.client.runtime.controller import Delete, Emit, ReconcileResult
+from kube32_sim.client.runtime.controller import Emit
 from kube32_sim.client.runtime.recorder import EventRecorder
 from kube32_sim.storage.interface import StoreUnavailableError
 from tests.support.events import POD, FakeEventClient, emit
@@ -208,49 +206,3 @@ async def test_idle_recorder_schedules_no_timer(recorder, client, clock):
     await clock.advance(100_000.0)
     assert not clock._due
     assert client.writes == 0
-
-
-class SingleEventLister:
-    def __init__(self, event):
-        self.event = event
-
-    def get(self, resource, namespace, name):
-        return self.event
-
-
-def event(**times):
-    return {
-        "metadata": {"namespace": "d", "name": "e", "uid": "u", "creationTimestamp": "2026-01-01T00:00:00Z"},
-        **times,
-    }
-
-
-def test_last_observed_time_uses_latest_valid_timestamp():
-    assert get_last_observed_time(event()) == EPOCH
-    assert get_last_observed_time(event(lastTimestamp="2026-01-01T00:00:05Z")) == EPOCH + 5
-    assert get_last_observed_time(event(eventTime="2026-01-01T00:00:05.500000Z")) == EPOCH + 5.5
-    assert get_last_observed_time(event(series={"lastObservedTime": "2026-01-01T00:01:00.000000Z"})) == EPOCH + 60
-    assert get_last_observed_time(event(lastTimestamp="no time")) == EPOCH
-
-
-def test_event_is_deleted_one_hour_after_last_observation():
-    old, repeated = event(), event(lastTimestamp="2026-01-01T00:00:05Z")
-    controller, lister = EventTTLController(), SingleEventLister(repeated)
-    controller.map_to_keys(EVENTS, old, SingleEventLister(old))
-    (old_key,), (key,) = controller.map_to_keys(EVENTS, old, lister), controller.map_to_keys(EVENTS, repeated, lister)
-    assert controller.reconcile(old_key, lister, EPOCH + 3604) == ReconcileResult()
-    assert controller.reconcile(key, lister, EPOCH + 3604) == ReconcileResult(requeue_at=EPOCH + 3605)
-    deletion = Delete(EVENTS, "d", "e", "u", continue_on_error=True)
-    assert controller.reconcile(key, lister, EPOCH + 3605) == ReconcileResult((deletion,))
-    assert controller.map_to_keys(EVENTS, repeated, SingleEventLister(None)) == (key,)
-    assert controller.reconcile(key, SingleEventLister(None), EPOCH) == ReconcileResult()
-
-
-def test_future_event_is_deleted_one_hour_after_its_last_write():
-    future = event(lastTimestamp="2036-01-01T00:00:00Z")
-    controller, lister = EventTTLController(), SingleEventLister(future)
-    (key,) = controller.map_to_keys(EVENTS, future, lister)
-    assert controller.reconcile(key, lister, EPOCH) == ReconcileResult(requeue_at=EPOCH + 3600)
-    controller.map_to_keys(EVENTS, future, lister)
-    assert controller.reconcile(key, lister, EPOCH + 5) == ReconcileResult(requeue_at=EPOCH + 3605)
-    assert [action.name for action in controller.reconcile(key, lister, EPOCH + 3605).actions] == ["e"]
