@@ -87,6 +87,7 @@ def simulate(algorithm: KubernetesAlgorithm, pod: JsonObject) -> JsonObject:
         "top": algorithm.list_nodes_with_score(spec, decision.score),
     }
     assert decision.node == result["top"][0]
+    assert algorithm.select_node(spec) == (decision.score, algorithm.cache.table.nodes[decision.node])
     if decision.resource_claims and len(result["top"]) == 1:
         result["allocations"] = {name: allocation for name, allocation in decision.resource_claims if allocation}
     if len(feasible) > 1:

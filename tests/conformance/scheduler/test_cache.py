@@ -78,3 +78,10 @@ def test_restricted_node_is_rejected_until_rollback() -> None:
 
 def test_empty_cluster_reports_no_nodes_available() -> None:
     assert simulate(build_algorithm([]), pod("p"))["message"] == "no nodes available to schedule pods"
+
+
+def test_relabeled_node_is_evaluated_again() -> None:
+    algorithm = build_algorithm([])
+    for disk, feasible in (("hdd", []), ("ssd", ["n"])):
+        algorithm.cache.put_node(node("n", metadata={"labels": {"disk": disk}}), 0)
+        assert simulate(algorithm, pod("p", spec={"nodeSelector": {"disk": "ssd"}}))["feasible"] == feasible

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import lzma
+from itertools import groupby
 
 import orjson
 import pytest
@@ -31,6 +32,9 @@ def test_decision_matches_recorded_case(number: int) -> None:
 
 def test_decisions_with_volumes_devices_and_profiles_match_recorded_cases() -> None:
     with lzma.open(RANDOM_RECORDING) as lines:
-        for number, case in enumerate(map(orjson.loads, lines), start=1):
-            config = parse_scheduler_config(build_scheduler_config(*case["profiles"]))
-            assert simulate(build_algorithm(case["objects"], config), case["pod"]) == case["expected"], f"line {number}"
+        numbered = enumerate(map(orjson.loads, lines), start=1)
+        for profiles, cases in groupby(numbered, key=lambda item: item[1]["profiles"]):
+            config = parse_scheduler_config(build_scheduler_config(*profiles))
+            for number, case in cases:
+                algorithm = build_algorithm(case["objects"], config)
+                assert simulate(algorithm, case["pod"]) == case["expected"], f"line {number}"

@@ -34,15 +34,25 @@ def test_pods_on_one_node_share_an_inline_disk_only_for_reading(source: JsonObje
     assert ("1 node(s) had no available disk" in message) == conflicts
 
 
-def test_pod_cannot_use_an_unrelated_claim_for_its_ephemeral_volume() -> None:
-    algorithm = build_algorithm([with_kind("Node", node("n")), *bound_claim("a-v", "ReadWriteOnce")])
-    result = simulate(algorithm, pod_with_volume("a", {"ephemeral": {"volumeClaimTemplate": {}}}))
-    assert "PVC default/a-v was not created for pod default/a (pod is not owner)" in result["message"]
-
-
 def test_preemption_counts_an_exclusive_claim_once() -> None:
     source = {"persistentVolumeClaim": {"claimName": "data"}}
     objects = bound_claim("data", "ReadWriteOncePod")
     for name in "ab":
         objects += [with_kind("Node", node(name)), pod_with_volume(name, source, nodeName=name)]
     assert simulate(build_algorithm(objects), pod_with_volume("c", source, priority=1))["victims"] == ["default/a"]
+
+
+@pytest.mark.parametrize(
+    ("metadata", "reason"),
+    [
+        ({"ownerReferences": []}, "PVC default/a-v was not created for pod default/a (pod is not owner)"),
+        ({"deletionTimestamp": "2026-01-01T00:00:00Z"}, 'persistentvolumeclaim "a-v" is being deleted'),
+        ({"annotations": {}}, "pod has unbound immediate PersistentVolumeClaims"),
+    ],
+)
+def test_pod_waits_while_its_ephemeral_claim_is_unusable(metadata: JsonObject, reason: str) -> None:
+    claim, volume = bound_claim("a-v", "ReadWriteOnce")
+    claim["metadata"] |= {"ownerReferences": [{"uid": "a", "controller": True}], **metadata}
+    algorithm = build_algorithm([with_kind("Node", node("n")), claim, volume])
+    result = simulate(algorithm, pod_with_volume("a", {"ephemeral": {"volumeClaimTemplate": {}}}))
+    assert result["message"].startswith(f"0/1 nodes are available: {reason}.")

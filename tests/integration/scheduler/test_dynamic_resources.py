@@ -17,6 +17,7 @@ from kube32_sim.apis.resource.expressions import encode_device, match_device
 from kube32_sim.apis.resource.pod_claims import FINALIZER
 from kube32_sim.client import EXPLANATIONS
 from kube32_sim.cluster.sync.handle import BlockingCluster
+from tests.conformance.scheduler.results import build_algorithm, put_objects, simulate
 from tests.integration.scheduler.harness import scheduling_message
 from tests.support import objects
 
@@ -160,6 +161,27 @@ def test_why_compares_an_unallocated_claim_with_the_devices(cluster: BlockingClu
         "ResourceClaim gpu needs 2 devices of class gpu",
         "the ResourceSlices list 1 device of all classes, and claims hold 0",
     ]
+
+
+@pytest.mark.parametrize(
+    ("slices", "slice_count", "devices", "error"),
+    [
+        (["a"], 1, exactly(count=33), "number of requested devices 33 exceeds the claim limit of 32"),
+        (["a"], 2, exactly(allocationMode="All"), "is currently being updated"),
+        (["a", "b"], 2, exactly(allocationMode="All"), "is currently invalid"),
+        (["a", "b"], 2, exactly(count=1), "is invalid: duplicate device name gpu-0"),
+    ],
+)
+def test_oversized_claim_or_inconsistent_pool_is_an_error(slices, slice_count, devices, error) -> None:
+    template = build_slice(1)
+    template["spec"]["pool"]["resourceSliceCount"] = slice_count
+    claim = objects.with_metadata(build("ResourceClaim", "gpu", devices=devices), namespace="default")
+    algorithm = build_algorithm(
+        [objects.with_kind("Node", objects.node("linux-1")), build("DeviceClass", "gpu"), claim]
+    )
+    put_objects(algorithm, (objects.with_metadata(template, name=name) for name in slices))
+    pod = objects.stored_pod("p", spec={"resourceClaims": [{"name": "c", "resourceClaimName": "gpu"}]})
+    assert simulate(algorithm, pod)["message"].endswith(error)
 
 
 def test_failing_selector_is_a_scheduler_error(cluster: BlockingCluster) -> None:

@@ -15,6 +15,7 @@ from kube32_sim.options import OptionError, ServeOptions
 from kube32_sim.options.values import ConfigDocument
 from kube32_sim.scheduler.algorithms import create_algorithm
 from kube32_sim.scheduler.kubernetes.config import parse_scheduler_config
+from kube32_sim.scheduler.kubernetes.config_schema import ConfigError
 from tests.integration.scheduler.harness import (
     SchedulerHarness,
     build_scheduler_config,
@@ -22,6 +23,7 @@ from tests.integration.scheduler.harness import (
     start_harness,
 )
 
+BALANCED = "NodeResourcesBalancedAllocation"
 MOST_ALLOCATED = {"type": "MostAllocated"}
 
 
@@ -55,7 +57,7 @@ async def place_two_pods(harness: SchedulerHarness, scheduler: str = "default-sc
     [("default-scheduler", ["n1", "n2"]), ("most", ["n1", "n1"]), ("ratio", ["n1", "n1"]), ("other", ["", ""])],
 )
 async def test_pod_uses_profile_of_its_scheduler_name(scheduler: str, expected: list[str]) -> None:
-    unbalanced = with_plugins("multiPoint", disabled="NodeResourcesBalancedAllocation")
+    unbalanced = with_plugins("multiPoint", disabled=BALANCED)
     config = build_scheduler_config(
         {"schedulerName": "default-scheduler"},
         {"schedulerName": "most", **unbalanced, **with_args("NodeResourcesFit", scoringStrategy=MOST_ALLOCATED)},
@@ -107,18 +109,8 @@ def test_score_weight_overrides_multi_point_weight() -> None:
         (build_scheduler_config(parallelism=0), "parallelism: must be between 1 and"),
         (build_scheduler_config(podInitialBackoffSeconds=20), "podMaxBackoffSeconds: must be at least"),
         (build_scheduler_config(leaderElection={"leaderElected": True}), "leaderElection.leaderElected: unknown"),
-        (build_scheduler_config(with_args("NodeAffinity", apiVersion="v1")), "args.apiVersion: must be kubesch"),
-        (build_scheduler_config(with_args("NodeResourcesFit", ignoredResources=["a b"])), "ignoredResources[0]: name"),
         (build_scheduler_config({}, {}), "profiles[0].schedulerName: is required"),
-        (build_scheduler_config({"plugin": {}}), "profiles[0].plugin: unknown field"),
-        (build_scheduler_config({"plugins": []}), "profiles[0].plugins: must be an object"),
-        (build_scheduler_config(with_plugins("score", "Trimaran")), 'enabled[0].name: unknown plugin "Trimaran"'),
-        (build_scheduler_config(with_plugins("score", "NodePorts")), "NodePorts is not a score plugin"),
-        (build_scheduler_config(with_plugins("multiPoint", disabled="*")), "a queueSort plugin is required"),
-        (build_scheduler_config(with_plugins("preFilter", disabled="NodePorts")), "also be enabled at preFilter"),
-        (build_scheduler_config(with_args("NodeResourcesFit", scoringStrategy={})), "Strategy.type: must be one of"),
-        (build_scheduler_config(with_shape((0, 11))), "shape[0].score: must be between 0 and 10, not 11"),
-        (build_scheduler_config(with_shape((5, 1), (5, 2))), "shape[1].utilization: utilization values must be"),
+        (build_scheduler_config(*[{"schedulerName": "a"}] * 2), "profiles[1].schedulerName: another profile"),
     ],
 )
 def test_invalid_config_is_rejected_with_file_field_and_reason(tmp_path: Path, config: JsonObject, error: str) -> None:
@@ -126,6 +118,39 @@ def test_invalid_config_is_rejected_with_file_field_and_reason(tmp_path: Path, c
     path.write_text(yaml.safe_dump(config))
     with pytest.raises(OptionError, match=f"--scheduler-config {re.escape(str(path))}: .*{re.escape(error)}"):
         Cluster(scheduler_config=path)
+
+
+@pytest.mark.parametrize(
+    ("profile", "error"),
+    [
+        (with_args("NodeAffinity", apiVersion="v1"), "args.apiVersion: must be kubesch"),
+        (with_args("NodeResourcesFit", ignoredResources=["a b"]), "ignoredResources[0]: name"),
+        ({"plugin": {}}, "profiles[0].plugin: unknown field"),
+        ({"plugins": []}, "profiles[0].plugins: must be an object"),
+        (with_plugins("score", "Trimaran"), 'enabled[0].name: unknown plugin "Trimaran"'),
+        (with_plugins("score", "NodePorts"), "NodePorts is not a score plugin"),
+        (with_plugins("multiPoint", disabled="*"), "a queueSort plugin is required"),
+        (with_plugins("preFilter", disabled="NodePorts"), "also be enabled at preFilter"),
+        (with_args("NodeResourcesFit", scoringStrategy={}), "Strategy.type: must be one of"),
+        (with_shape((0, 11)), "shape[0].score: must be between 0 and 10, not 11"),
+        (with_shape((5, 1), (5, 2)), "shape[1].utilization: utilization values must be"),
+        (with_shape(), "shape: at least one point"),
+        (with_plugins("filter", "NodePorts NodePorts"), "enabled[1].name: NodePorts is enabled twice"),
+        ({"pluginConfig": [{"name": "NodeAffinity"}] * 2}, "[1].name: NodeAffinity is configured twice"),
+        (with_args("VolumeBinding", bindTimeoutSeconds=-1), "bindTimeoutSeconds: must be between 0 and"),
+        (with_args("NodeResourcesFit", ignoredResourceGroups=["a/b"]), "group name can't contain '/'"),
+        (with_args(BALANCED, resources=[{}]), "resources[0].name: is required"),
+        (with_args(BALANCED, resources=[{"name": "cpu"}] * 2), "resources[1].name: cpu is listed twice"),
+        (with_args(BALANCED, resources=[{"name": "cpu", "weight": 2}]), "resources[0].weight: must be 1"),
+        (with_args("PodTopologySpread", defaultingType="Auto"), "defaultingType: must be System or List"),
+        (with_args("PodTopologySpread", defaultConstraints=[{}]), "defaultingType: must be List when"),
+        (with_args("PodTopologySpread", defaultingType="List", defaultConstraints=[{}]), "[0].maxSkew"),
+        (with_args("DefaultPreemption", minCandidateNodesAbsolute=0, minCandidateNodesPercentage=0), "cannot be 0"),
+    ],
+)
+def test_invalid_profile_is_rejected_with_field_and_reason(profile: JsonObject, error: str) -> None:
+    with pytest.raises(ConfigError, match=re.escape(error)):
+        parse_scheduler_config(build_scheduler_config(profile))
 
 
 def test_missing_file_and_board_scheduler_are_rejected() -> None:
@@ -136,12 +161,17 @@ def test_missing_file_and_board_scheduler_are_rejected() -> None:
 
 
 def test_settings_without_effect_are_named_in_warnings() -> None:
-    profile = with_args("DynamicResources", filterTimeout="1s") | with_plugins("multiPoint", disabled="SchedulingGates")
-    config = parse_scheduler_config(build_scheduler_config(profile, percentageOfNodesToScore=5))
+    profile = with_args("DynamicResources", filterTimeout="1s") | {"schedulerName": "a", "percentageOfNodesToScore": 5}
+    profile |= with_plugins("multiPoint", enabled="NodeName", disabled="NodeName SchedulingGates VolumeBinding")
+    config = parse_scheduler_config(build_scheduler_config(profile, podMaxBackoffSeconds=1))
     assert config.warnings == (
-        "percentageOfNodesToScore has no effect: all nodes are scored",
+        "podMaxBackoffSeconds has no effect: a pod is retried as soon as the cluster changes",
+        "profiles[0].percentageOfNodesToScore has no effect: all nodes are scored",
+        "profiles[0].plugins: filters run in their default order, which can change failure messages",
+        "profiles[0].plugins: VolumeBinding's checks of claims run while any volume plugin is enabled",
         "profiles[0].plugins: pods with scheduling gates wait although SchedulingGates is disabled",
         "profiles[0].pluginConfig[0].args.filterTimeout of DynamicResources has no effect",
+        "no profile is named default-scheduler, so pods without a schedulerName stay Pending",
     )
 
 
