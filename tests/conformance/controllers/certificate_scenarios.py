@@ -23,6 +23,9 @@ async def client_certificates(both: Lockstep) -> None:
     usages = ["client auth", "digital signature", "key encipherment"]
     await request_and_approve(both, "hour", "CN=jane", dns_name="jane.example", usages=usages, expirationSeconds=3600)
     await request_and_approve(both, "day", "CN=jane", expirationSeconds=86400)
+    await request_and_approve(
+        both, "shift", "CN=jane", usages=["client auth", "key encipherment"], expirationSeconds=28800
+    )
     await request_and_approve(both, "server", "CN=jane", usages=["server auth"])
     await request_and_approve(both, "unusable", "CN=jane", usages=["digital signature"])
     await request_and_approve(both, "foreign", "CN=jane", signerName="example.com/ca")
@@ -34,8 +37,10 @@ async def kubelet_certificates(both: Lockstep) -> None:
     client = {"signerName": KUBELET_CLIENT_SIGNER, "usages": ["digital signature", "client auth"]}
     await request_and_approve(both, "serving", NODE, dns_name="a.example", **serving)
     await request_and_approve(both, "nameless", NODE, **serving)
-    await request_and_approve(both, "outsider", "CN=system:node:a", dns_name="a.example", **serving)
+    await request_and_approve(both, "outsider", f"{NODE},O=other", dns_name="a.example", **serving)
     await request_and_approve(both, "misnamed", "CN=a,O=system:nodes", dns_name="a.example", **serving)
+    await request_and_approve(both, "purpose", NODE, dns_name="a.example", **serving | {"usages": client["usages"]})
+    await request_and_approve(both, "reversed", NODE, **client | {"usages": serving["usages"]})
     await request_and_approve(both, "user", "CN=jane", **client)
     await request_and_approve(both, "jane", "CN=jane,O=system:nodes", **client)
     await request_and_approve(both, "named", NODE, dns_name="a.example", **client)

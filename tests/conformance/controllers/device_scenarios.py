@@ -19,6 +19,8 @@ async def allocate(both: Lockstep, pattern: str) -> None:
 async def resource_claim_from_template(both: Lockstep) -> None:
     claims = [{"name": "gpu", "resourceClaimTemplateName": "gpu"}]
     await both.create("Pod", pod("p", spec={"resourceClaims": claims}))
+    await both.create("Pod", pod("deleted", spec={"resourceClaims": claims, "nodeName": "$NS-a"}))
+    await both.delete("Pod", "deleted")
     template = {"metadata": {"labels": {"a": "b"}, "annotations": {"c": "d"}}, "spec": CLAIM_SPEC}
     await both.create("ResourceClaimTemplate", {"metadata": {"name": "gpu"}, "spec": template})
     await allocate(both, "p-*")

@@ -30,6 +30,7 @@ async def endpoints_of_pods(both: Lockstep) -> None:
     await both.patch("Service", "web", metadata={"labels": {"a": "b"}}, spec={"publishNotReadyAddresses": True})
     await both.exit_pod(0, "a")
     await both.run_pods()
+    await both.delete("EndpointSlice", "web-*")
     await both.delete("Service", "web")
 
 
@@ -40,11 +41,16 @@ async def endpoints_mirroring(both: Lockstep) -> None:
         "notReadyAddresses": [{"ip": "fd00::1"}],
         "ports": [{"port": 1}],
     }
-    await both.create("Service", service("web", None))
     await both.create(
         "Endpoints", manifest("Endpoints", "web", subsets=[subset, subset, {"addresses": [{"ip": "10.0.0.2"}]}])
     )
-    await both.patch("Endpoints", "web", metadata={"labels": {"a": "b"}, "annotations": {"c": "d"}})
+    await both.create("Service", service("web", None))
+    metadata = {"name": "own", "labels": {"kubernetes.io/service-name": "web"}}
+    await both.create("EndpointSlice", {"metadata": metadata, "addressType": "IPv4"})
+    annotations = {"c": "d", "kubectl.kubernetes.io/last-applied-configuration": "{}"}
+    await both.patch("Endpoints", "web", metadata={"labels": {"a": "b"}, "annotations": annotations})
+    for skip in ("true", None):
+        await both.patch("Endpoints", "web", metadata={"labels": {"endpointslice.kubernetes.io/skip-mirror": skip}})
     await both.patch("Service", "web", spec={"selector": WEB})
     await both.create("Pod", pod("a", labels=WEB))
     await both.run_pods()
@@ -76,6 +82,7 @@ async def topology_aware_hints(both: Lockstep) -> None:
     for number, zone in enumerate(("east", "west", "east", "west")):
         await both.create("Pod", pod(f"p{number}", labels=WEB, spec={"nodeName": f"$NS-{zone}"}))
         await both.run_pods()
+    await both.patch("Pod", "p0", status=UNREADY)
     await both.patch("Service", "web", metadata={"annotations": None})
 
 

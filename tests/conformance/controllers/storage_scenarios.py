@@ -147,7 +147,8 @@ async def ephemeral_volumes(both: Lockstep) -> None:
 
 @scenario
 async def attributes_class_protection(both: Lockstep) -> None:
-    for name in ("old", "new"):
+    names = ("old", "new", "newest", "unused")
+    for name in names:
         await both.create(
             "VolumeAttributesClass", {"metadata": {"name": f"$NS-{name}"}, "driverName": "d", "parameters": {"a": "b"}}
         )
@@ -159,9 +160,9 @@ async def attributes_class_protection(both: Lockstep) -> None:
         "a",
         status={"currentVolumeAttributesClassName": "$NS-old", "modifyVolumeStatus": modification},
     )
-    await both.patch("PersistentVolumeClaim", "a", spec={"volumeAttributesClassName": "newest"})
-    await both.delete("VolumeAttributesClass", "$NS-old")
-    await both.delete("VolumeAttributesClass", "$NS-new")
+    await both.patch("PersistentVolumeClaim", "a", spec={"volumeAttributesClassName": "$NS-newest"})
+    for name in names:
+        await both.delete("VolumeAttributesClass", f"$NS-{name}")
     await both.delete("PersistentVolumeClaim", "a")
 
 

@@ -52,7 +52,8 @@ async def replication_controller(both: Lockstep) -> None:
 async def deployment_rollback(both: Lockstep) -> None:
     await both.create("Deployment", deployment("web", 2, revisionHistoryLimit=1))
     await both.run_pods()
-    await both.patch("Deployment", "web", metadata={"annotations": {"kubernetes.io/change-cause": "test"}})
+    annotations = {"kubernetes.io/change-cause": "test", "kubectl.kubernetes.io/last-applied-configuration": "{}"}
+    await both.patch("Deployment", "web", metadata={"annotations": annotations})
     await set_image(both, "Deployment", "v2")
     await both.run_pods()
     await both.patch("Deployment", "web", spec={"replicas": 0})
@@ -80,6 +81,7 @@ async def deployment_proportional_scaling(both: Lockstep) -> None:
     await both.run_pods()
     await set_image(both, "Deployment", "v2")
     await both.patch("Deployment", "web", spec={"replicas": 7})
+    await both.patch("Deployment", "web", spec={"replicas": 8})
     await both.patch("Deployment", "web", wait=3, spec={"progressDeadlineSeconds": 1})
 
 

@@ -10,17 +10,16 @@ from datetime import timedelta
 import pytest
 from cryptography import x509
 from cryptography.exceptions import InvalidSignature
-from kube32_controllers.upstream.certificates.requests import SIGNER_RULES
 
 from kube32_sim import Cluster
 from kube32_sim.apimachinery.meta import get_conditions, get_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.users import User
-from kube32_sim.apis.certificates import CLIENT_SIGNER, KUBELET_CLIENT_SIGNER, KUBELET_SERVING_SIGNER, parse_request
+from kube32_sim.apis.certificates import KUBELET_CLIENT_SIGNER
 from kube32_sim.client import CLUSTER_ROLE_BINDINGS, CLUSTER_ROLES, PODS, SIGNING_REQUESTS, Client
 from kube32_sim.client.http import HttpClient
 from tests.support import rbac
-from tests.support.certificates import REQUEST_KEY_PEM, encode_request, signing_request
+from tests.support.certificates import REQUEST_KEY_PEM, signing_request
 from tests.support.webhook import expect_api_error
 
 NODE = "CN=system:node:a,O=system:nodes"
@@ -69,30 +68,6 @@ async def test_certificate_from_a_copy_is_not_signed_by_the_template(cluster: Cl
     certificate = x509.load_pem_x509_certificate(base64.b64decode(csr["status"]["certificate"]))
     with pytest.raises(InvalidSignature):
         certificate.verify_directly_issued_by(x509.load_pem_x509_certificate(cluster.access.ca))
-
-
-async def test_request_that_breaks_the_signers_rules_fails(cluster: Cluster) -> None:
-    request = signing_request("a", NODE, signerName=KUBELET_SERVING_SIGNER, usages=["digital signature", "server auth"])
-    csr = await submit_and_approve(cluster, request)
-    assert "certificate" not in csr["status"]
-    assert get_conditions(csr)[-1]["message"] == "DNS or IP subjectAltName is required"
-
-
-@pytest.mark.parametrize(
-    ("signer", "subject", "dns_name", "usage", "problem"),
-    [
-        (CLIENT_SIGNER, "CN=a", "", "server auth", "invalid usage"),
-        (CLIENT_SIGNER, "CN=a", "", "key encipherment", "missing required usage"),
-        (KUBELET_CLIENT_SIGNER, f"{NODE},O=other", "", "client auth", "organization is not system:nodes"),
-        (KUBELET_CLIENT_SIGNER, "CN=a,O=system:nodes", "", "client auth", "does not begin with system:node:"),
-        (KUBELET_CLIENT_SIGNER, NODE, "a", "client auth", "DNS subjectAltNames are not allowed"),
-        (KUBELET_CLIENT_SIGNER, NODE, "", "server auth", "usages did not match"),
-        (KUBELET_SERVING_SIGNER, NODE, "a", "client auth", "usages did not match"),
-    ],
-)
-def test_signer_names_the_broken_rule(signer: str, subject: str, dns_name: str, usage: str, problem: str) -> None:
-    request = parse_request(encode_request(subject, dns_name))
-    assert problem in SIGNER_RULES[signer](request, ["digital signature", usage])
 
 
 async def test_kubelet_request_is_approved_once_the_requester_is_authorized(cluster: Cluster) -> None:

@@ -3,7 +3,7 @@
 import pytest
 
 from kube32_sim import Cluster
-from kube32_sim.client import CLAIMS, PODS, STORAGE_CLASSES, VOLUME_ATTRIBUTES_CLASSES, VOLUMES
+from kube32_sim.client import CLAIMS, PODS, STORAGE_CLASSES, VOLUMES
 from tests.integration.controllers.upstream_cluster import upstream_cluster
 from tests.support import objects
 from tests.support.objects import claim_manifest
@@ -86,6 +86,7 @@ async def test_new_default_class_provisions_the_classless_claims_that_it_support
         "cloud": {"storageClassName": "cloud"},
         "shared": {"accessModes": ["ReadWriteMany"]},
         "block": {"volumeMode": "Block"},
+        "tuned": {"volumeAttributesClassName": "fast"},
         "selective": {"selector": {"matchLabels": {"a": "b"}}},
     }
     for name, spec in {"files": {}, **unsupported}.items():
@@ -102,15 +103,6 @@ async def test_no_storage_class_exists_without_the_binder(options):
         assert not (await cluster.client.list(STORAGE_CLASSES)).items
 
 
-async def test_ephemeral_volume_neither_uses_nor_protects_an_unrelated_claim(sim):
-    await sim.create(CLAIMS, claim("p-data"))
-    ephemeral = {"volumeClaimTemplate": {"spec": claim()["spec"]}}
-    await sim.create(PODS, objects.pod_manifest(nodeName="linux-0", volumes=[{"name": "data", "ephemeral": ephemeral}]))
-    assert "FailedBinding" in await sim.reasons()
-    await sim.delete(CLAIMS, "p-data")
-    assert await sim.read(CLAIMS, "metadata", "ownerReferences", 0, "name") == {"p-data": "p"}
-
-
 @pytest.mark.parametrize("operator", ["Exists", "DoesNotExist"])
 async def test_delayed_claim_binds_to_an_accessible_volume_under_the_kube32_scheduler(operator):
     term = {"matchExpressions": [{"key": "kubernetes.io/hostname", "operator": operator}]}
@@ -124,19 +116,3 @@ async def test_delayed_claim_binds_to_an_accessible_volume_under_the_kube32_sche
         await sim.create(PODS, objects.pod_manifest(volumes=CLAIMED_VOLUMES))
         assert await sim.phases(CLAIMS) == {"files": "Bound"}
         assert (await sim.phases(VOLUMES))["disk"] == ("Bound" if operator == "Exists" else "Available")
-
-
-async def test_claim_protects_its_current_target_and_requested_attributes_classes(sim):
-    await sim.create(CLAIMS, claim(volumeAttributesClassName="requested"))
-    modification = {"targetVolumeAttributesClassName": "target", "status": "InProgress"}
-    status = {"currentVolumeAttributesClassName": "current", "modifyVolumeStatus": modification}
-    await sim.client.patch(CLAIMS, "default", "files", {"status": status}, subresource="status")
-    for name in ("current", "target", "requested", "unused"):
-        await sim.client.create(
-            VOLUME_ATTRIBUTES_CLASSES, "", {"metadata": {"name": name}, "driverName": "d", "parameters": {"a": "b"}}
-        )
-        await sim.client.delete(VOLUME_ATTRIBUTES_CLASSES, "", name)
-    await sim.advance(1)
-    assert set(await sim.read(VOLUME_ATTRIBUTES_CLASSES)) == {"current", "target", "requested"}
-    await sim.delete(CLAIMS, "files")
-    assert await sim.read(VOLUME_ATTRIBUTES_CLASSES) == {}

@@ -1,9 +1,12 @@
 """Drive a cluster with the `kubernetes` profile, letting the controllers react after each write."""
 
 from contextlib import asynccontextmanager
+from typing import Any
 
 from kube32_sim import Cluster
-from kube32_sim.client import EVENTS
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.client import EVENTS, NODES, PODS
+from tests.support.objects import container, pod
 
 
 class UpstreamCluster:
@@ -46,3 +49,25 @@ def _namespace(resource):
 async def upstream_cluster(**options):
     async with Cluster(profile="kubernetes", nodes=2, board="linux", clock="virtual", **options) as cluster:
         yield UpstreamCluster(cluster)
+
+
+async def patch_node(sim: UpstreamCluster, name: str = "linux-0", **patch: Any) -> None:
+    await sim.client.patch(NODES, "", name, patch, subresource="status" if "status" in patch else "")
+    await sim.cluster.settle()
+
+
+async def pods(sim: UpstreamCluster, selector: str = "") -> dict[str, JsonObject]:
+    return {item["metadata"]["name"]: item for item in (await sim.client.list(PODS, field_selector=selector)).items}
+
+
+async def start_with_volume(
+    sim: UpstreamCluster, volume: JsonObject, name: str = "p", account: str = "default"
+) -> JsonObject:
+    spec = {
+        "nodeName": "linux-0",
+        "serviceAccountName": account,
+        "volumes": [{"name": "v", **volume}],
+        "containers": [container(volumeMounts=[{"name": "v", "mountPath": "/v"}])],
+    }
+    await sim.create(PODS, pod(name, spec=spec), wait=1)
+    return dict((await pods(sim))[name]["status"])

@@ -4,7 +4,7 @@ import pytest
 from kube32_controllers.upstream.autoscaler.replicas import PodSummary, ReplicaCalculator, summarize_pod
 
 from kube32_sim.apimachinery.util.clock import EPOCH, format_rfc3339
-from tests.support.objects import pod
+from tests.support.objects import container, pod
 
 READY = PodSummary("p", "n", active=True, pending=False, unready=False, times=(0, 0), requests={})
 METRIC = {"type": "Resource", "resource": {"name": "cpu", "target": {"averageValue": "100m"}}}
@@ -45,3 +45,27 @@ def test_busy_pod_is_ignored_while_it_starts_or_if_it_was_never_ready(unready, s
     pods = [READY, READY._replace(name="busy", unready=unready, times=(0, since))]
     usage = {"p": {"c": {"cpu": 100 * 10**6}}, "busy": {"c": {"cpu": 300 * 10**6}}}
     assert ReplicaCalculator(pods, usage, current=2, behavior={}, now=now).propose(METRIC).replicas == replicas
+
+
+def requesting(name, cpu, **fields):
+    return container(name=name, resources={"requests": {"cpu": cpu}}, **fields)
+
+
+@pytest.mark.parametrize(
+    ("spec", "source", "percent"),
+    [
+        ({}, {}, 50),
+        ({"initContainers": [requesting("init", "4")]}, {}, 50),
+        ({"initContainers": [requesting("sidecar", "4", restartPolicy="Always")]}, {}, 25),
+        ({"resources": {"requests": {"cpu": "10"}}}, {}, 20),
+        ({"resources": {"requests": {"cpu": "10"}}}, {"container": "a"}, 100),
+    ],
+)
+def test_utilization_is_relative_to_the_requests_of_the_measured_containers(spec, source, percent):
+    obj = pod("p", spec={"containers": [requesting("a", "1"), requesting("b", "3")], **spec})
+    pods = [summarize_pod(obj)._replace(times=READY.times), summarize_pod(pod("failed", status={"phase": "Failed"}))]
+    usage = {"p": {"a": {"cpu": 10**9}, "b": {"cpu": 10**9}}}
+    kind, field = ("ContainerResource", "containerResource") if source else ("Resource", "resource")
+    metric = {"type": kind, field: {"name": "cpu", "target": {"averageUtilization": 80}, **source}}
+    proposal = ReplicaCalculator(pods, usage, current=1, behavior={}, now=15).propose(metric)
+    assert proposal.status[field]["current"]["averageUtilization"] == percent

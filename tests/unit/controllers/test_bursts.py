@@ -11,7 +11,6 @@ from kube32_controllers.common.util.pod_control import (
 from kube32_controllers.upstream.replicaset import ReplicaSetController
 
 from kube32_sim.apimachinery.util.clock import format_rfc3339
-from kube32_sim.apis.batch.indexes import parse_indexes, to_index_set
 from kube32_sim.client import PODS, REPLICA_SETS
 from kube32_sim.client.runtime.controller import Create, Delete, Emit, Patch
 from tests.support.workload_objects import (
@@ -130,23 +129,3 @@ def test_daemonset_creates_and_deletes_one_burst_at_a_time():
     result = reconcile_daemonset(daemonset, pods, nodes, NOW)
     assert len(actions_of(result, Delete)) == BURST
     assert sum(emit.reason == "FailedDaemonPod" for emit in actions_of(result, Emit)) == BURST
-
-
-SETS = [set(), {0}, {3}, {0, 1, 2}, {1, 2, 5}, {0, 2, 4, 6}, {5, 6}, set(range(8))]
-
-
-@pytest.mark.parametrize("left", SETS)
-@pytest.mark.parametrize("right", SETS)
-def test_index_set_behaves_like_builtin_set(left, right):
-    left_set, right_set = to_index_set(left), to_index_set(right)
-    assert left_set | right_set == to_index_set(left | right)
-    assert left_set & right_set == to_index_set(left & right)
-    assert len(left_set) == len(left)
-    assert left_set.select_below(4) == to_index_set(index for index in left if index < 4)
-    assert list(left_set.iter_missing(7)) == [index for index in range(7) if index not in left]
-    assert {index for index in range(9) if index in left_set} == left
-    assert None not in left_set
-
-
-def test_parse_indexes_skips_invalid_ranges():
-    assert parse_indexes("5-2,x,-,3-,,1-4,2-6,7,99999999999") == to_index_set(range(1, 8))

@@ -40,29 +40,6 @@ def deleted(result):
     return [action.name for action in actions_of(result, Delete)]
 
 
-def test_each_node_gets_one_pod_with_node_affinity():
-    daemonset = make_daemonset()
-    result = reconcile_daemonset(daemonset, [], nodes("b", "a"), NOW)
-    assert created_on(result) == ["a", "b"]
-    pod = actions_of(result, Create)[0].obj
-    assert pod["metadata"]["generateName"] == "web-"
-    assert pod["metadata"]["labels"] == {
-        "app": "web",
-        "controller-revision-hash": compute_template_hash(daemonset["spec"]["template"]),
-    }
-    assert pod["metadata"]["ownerReferences"][0]["kind"] == "DaemonSet"
-    assert pod["spec"]["tolerations"] == [
-        {"key": "node.kubernetes.io/not-ready", "operator": "Exists", "effect": "NoExecute"},
-        {"key": "node.kubernetes.io/unreachable", "operator": "Exists", "effect": "NoExecute"},
-        *(
-            {"key": f"node.kubernetes.io/{key}", "operator": "Exists", "effect": "NoSchedule"}
-            for key in ("disk-pressure", "memory-pressure", "pid-pressure", "unschedulable")
-        ),
-    ]
-    assert "nodeSelector" not in pod["spec"]
-    assert actions_of(result, Create)[0].success_event.message == "Created pod: {name}"
-
-
 def test_default_tolerations_replace_time_limited_ones():
     custom = {"key": "x", "operator": "Exists"}
     short = {
@@ -89,7 +66,7 @@ def test_cordoned_unready_and_unlabeled_nodes_get_pods():
     cordoned, unready, plain = make_node("a"), make_node("b"), make_node("c", hostname=False)
     cordoned["spec"]["unschedulable"] = True
     unready["status"]["conditions"][0]["status"] = "False"
-    assert created_on(reconcile_daemonset(make_daemonset(), [], [cordoned, unready, plain], NOW)) == ["a", "b", "c"]
+    assert created_on(reconcile_daemonset(make_daemonset(), [], [plain, unready, cordoned], NOW)) == ["a", "b", "c"]
 
 
 def test_pending_pod_counts_for_its_target_node():

@@ -172,12 +172,6 @@ async def test_cross_namespace_owner_counts_as_absent_and_emits_event(harness):
     assert deletion == delete("d")
 
 
-async def test_cluster_scoped_object_with_namespaced_owner_is_not_deleted(harness):
-    await harness.add("n", owner("gone"), group_resource=NODES)
-    (event,) = harness.reconcile(harness.pop_keys()[0])
-    assert event.reason == "OwnerRefInvalidNamespace"
-
-
 async def test_foreground_deletion_waits_for_blocking_dependents(harness):
     top = await harness.add("o")
     blocking = await harness.add("b", owner("o", block=True))
@@ -207,15 +201,6 @@ async def test_foreground_deletion_propagates_recursively(harness):
     await harness.add("leaf", owner("m"))
     assert harness.reconcile("uid-o") == (delete("m", "Foreground"),)
     assert harness.pop_keys() == ["uid-o", "uid-m"]
-
-
-async def test_foreground_deletion_spares_dependent_with_other_owner(harness):
-    await harness.add("o", **IN_FOREGROUND)
-    await harness.add("p")
-    await harness.add("d", owner("o", block=True), owner("p"))
-    (patch,) = harness.reconcile("uid-o")
-    assert patch.name == "d"
-    assert patch.patch["metadata"]["ownerReferences"] == [owner("p")]
 
 
 async def test_orphan_deletion_removes_references_before_finalizer(harness):

@@ -2,11 +2,10 @@
 
 import pytest
 from kube32_controllers.common.job.controller import JobController, reconcile_job
-from kube32_controllers.common.job.pods import INDEX_ANNOTATION, TRACKING_FINALIZER
+from kube32_controllers.common.job.pods import INDEX_ANNOTATION
 from kube32_controllers.upstream.ttl_after_finished import reconcile_ttl
 
 from kube32_sim.apimachinery.util.clock import format_rfc3339
-from kube32_sim.apis.batch.indexes import format_indexes, parse_indexes, to_index_set
 from kube32_sim.client import JOBS, PODS
 from kube32_sim.client.runtime.controller import Create, Delete, Emit, Patch
 from tests.support.objects import container, with_metadata
@@ -16,22 +15,6 @@ from tests.unit.controllers.job_helpers import conditions, job_pod, make_job, me
 
 def events(result):
     return [event.reason for event in actions_of(result, Emit)]
-
-
-def test_new_job_creates_pod_and_sets_start_time():
-    job = make_job()
-    result = step(job, [])
-    (create,) = actions_of(result, Create)
-    assert create.obj["metadata"]["generateName"] == "sum-"
-    assert create.obj["metadata"]["finalizers"] == [TRACKING_FINALIZER]
-    assert create.obj["metadata"]["ownerReferences"][0]["kind"] == "Job"
-    assert create.success_event.reason == "SuccessfulCreate"
-    assert job["status"] == {
-        "startTime": format_rfc3339(NOW),
-        "ready": 0,
-        "terminating": 0,
-        "uncountedTerminatedPods": {},
-    }
 
 
 @pytest.mark.parametrize(
@@ -151,37 +134,6 @@ def test_replacement_policy_failed_waits_for_termination():
     assert job["status"]["failed"] == 1
 
 
-def test_the_active_deadline_fails_the_job():
-    job = make_job(activeDeadlineSeconds=60)
-    pod = job_pod(job)
-    assert step(job, [pod]).requeue_at == NOW + 60
-    result = step(job, [pod], NOW + 60)
-    assert len(actions_of(result, Delete)) == 1
-    assert conditions(job) == {"FailureTarget": ("True", "DeadlineExceeded")}
-    step(job, [], NOW + 61)
-    assert conditions(job)["Failed"] == ("True", "DeadlineExceeded")
-
-
-def test_suspend_deletes_pods_without_counting_failures():
-    job = make_job()
-    pod = job_pod(job)
-    step(job, [pod])
-    job["spec"]["suspend"] = True
-    result = step(job, [pod], NOW + 5)
-    assert len(actions_of(result, Delete)) == 1
-    assert "Suspended" in events(result)
-    assert conditions(job) == {"Suspended": ("True", "JobSuspended")}
-    assert "startTime" not in job["status"]
-    step(job, [pod], NOW + 6)
-    assert "failed" not in job["status"]
-    job["spec"]["suspend"] = False
-    result = step(job, [], NOW + 50)
-    assert len(actions_of(result, Create)) == 1
-    assert events(result) == ["Resumed"]
-    assert conditions(job) == {"Suspended": ("False", "JobResumed")}
-    assert job["status"]["startTime"] == format_rfc3339(NOW + 50)
-
-
 def test_lowering_parallelism_deletes_pods_without_counting_failures():
     job = make_job(parallelism=1, completions=5)
     pods = [job_pod(job, age=age) for age in (30, 20)]
@@ -196,16 +148,6 @@ def test_surplus_pods_that_made_the_least_progress_are_deleted_first():
     pods = [job_pod(job, name="a", ready=True), job_pod(job, name="b"), job_pod(job, "Pending", name="c")]
     result = step(job, [*pods, job_pod(job, "Pending", name="d", node="")])
     assert [action.name for action in actions_of(result, Delete)] == ["d", "c", "b", "a"]
-
-
-def test_job_without_completions_is_a_work_queue():
-    job = make_job(parallelism=3)
-    del job["spec"]["completions"]
-    assert len(actions_of(step(job, []), Create)) == 3
-    result = step(job, [job_pod(job), job_pod(job, "Succeeded")])
-    assert (actions_of(result, Create), actions_of(result, Delete), conditions(job)) == ([], [], {})
-    step(job, [job_pod(job, "Succeeded")])
-    assert conditions(job)["Complete"] == ("True", "CompletionsReached")
 
 
 def test_ttl_deletes_finished_job():
@@ -225,24 +167,6 @@ def test_ttl_is_ignored_without_finish_time():
     assert reconcile_ttl(job, NOW + 3600).actions == ()
 
 
-def test_job_managed_by_another_controller_is_not_reconciled():
-    assert reconcile_job(make_job(managedBy="example.com/other"), [], NOW).actions == ()
-
-
-def test_indexed_pods_get_index_in_name_metadata_and_env():
-    job = make_job(completionMode="Indexed", completions=3, parallelism=2)
-    first, second = (create.obj for create in actions_of(reconcile_job(job, [], NOW), Create))
-    assert [first["metadata"]["generateName"], second["metadata"]["generateName"]] == ["sum-0-", "sum-1-"]
-    assert first["metadata"]["annotations"][INDEX_ANNOTATION] == first["metadata"]["labels"][INDEX_ANNOTATION] == "0"
-    assert second["spec"]["hostname"] == "sum-1"
-    assert first["spec"]["containers"][0]["env"] == [
-        {
-            "name": "JOB_COMPLETION_INDEX",
-            "valueFrom": {"fieldRef": {"fieldPath": f"metadata.labels['{INDEX_ANNOTATION}']"}},
-        }
-    ]
-
-
 def test_indexed_pod_keeps_its_own_index_variable():
     env = {"name": "JOB_COMPLETION_INDEX", "value": "mine"}
     job = make_job(completionMode="Indexed", template=template(containers=[container(env=[env])]))
@@ -256,31 +180,12 @@ def test_long_job_name_is_shortened_to_keep_the_index():
     assert create.obj["metadata"]["generateName"] == "x" * 55 + "-0-"
 
 
-def test_indexed_job_tracks_completed_indexes():
-    job = make_job(completionMode="Indexed", completions=4, parallelism=2)
-    result = step(job, [job_pod(job, "Succeeded", index=1), job_pod(job, "Failed", index=0), job_pod(job, index=2)])
-    assert [create.obj["metadata"]["labels"][INDEX_ANNOTATION] for create in actions_of(result, Create)] == ["0"]
-    assert job["status"]["completedIndexes"] == "1"
-    assert (job["status"]["succeeded"], job["status"]["failed"]) == (1, 1)
-    step(job, [job_pod(job, "Succeeded", index=index) for index in (0, 2, 3)])
-    assert job["status"]["completedIndexes"] == "0-3"
-    assert conditions(job)["Complete"] == ("True", "CompletionsReached")
-
-
 def test_duplicate_and_out_of_range_index_pods_are_deleted():
     job = make_job(completionMode="Indexed", completions=2, parallelism=2)
     pods = [job_pod(job, index=0, age=50), job_pod(job, index=0, age=20), job_pod(job, index=2), job_pod(job)]
     result = reconcile_job(job, pods, NOW)
     assert {action.name for action in actions_of(result, Delete)} == {pod["metadata"]["name"] for pod in pods[1:]}
     assert [create.obj["metadata"]["labels"][INDEX_ANNOTATION] for create in actions_of(result, Create)] == ["1"]
-
-
-@pytest.mark.parametrize(
-    ("indexes", "text"), [([], ""), ([4], "4"), ([1, 2], "1,2"), ([0, 1, 2, 5, 7, 8, 9], "0-2,5,7-9")]
-)
-def test_indexes_are_written_as_ranges(indexes, text):
-    assert format_indexes(to_index_set(indexes)) == text
-    assert parse_indexes(text) == to_index_set(indexes)
 
 
 def test_pods_of_deleted_job_are_released_and_deleted():

@@ -38,6 +38,8 @@ def test_success_resets_backoff():
         finished_pod(job, "Failed", 0),
     ]
     assert compute_backoff_deadlines(job, pods, NOW) == {WHOLE_JOB: NOW + 10}
+    pods.append(job_pod(job, "Failed", age=10))  # created in the second of the success, so it counts
+    assert compute_backoff_deadlines(job, pods, NOW) == {WHOLE_JOB: NOW + 20}
 
 
 def test_pod_that_never_ran_uses_creation_time():

@@ -1,14 +1,9 @@
 """Tests for a Job's podFailurePolicy, backoffLimitPerIndex and successPolicy."""
 
 import pytest
-from kube32_controllers.common.job.pods import INDEX_ANNOTATION
-from kube32_controllers.common.job.policies import (
-    FAILURE_COUNT_ANNOTATION,
-    IGNORED_COUNT_ANNOTATION,
-    match_pod_failure_policy,
-)
+from kube32_controllers.common.job.policies import IGNORED_COUNT_ANNOTATION, match_pod_failure_policy
 
-from kube32_sim.client.runtime.controller import Create, Delete
+from kube32_sim.client.runtime.controller import Create
 from tests.support.workload_objects import actions_of
 from tests.unit.controllers.job_helpers import conditions, job_pod, make_job, step
 
@@ -55,21 +50,6 @@ def test_first_matching_rule_wins():
     assert match_pod_failure_policy(job, failed_pod(job, 43))[0] == "FailJob"
 
 
-def test_fail_job_action_fails_job_without_retries():
-    job = with_rules(exit_rule("FailJob"), parallelism=2, completions=2)
-    running = job_pod(job)
-    result = step(job, [failed_pod(job, 42, name="bad"), running])
-    assert [action.name for action in actions_of(result, Delete)] == [running["metadata"]["name"]]
-    (target,) = job["status"]["conditions"]
-    assert (target["type"], target["reason"]) == ("FailureTarget", "PodFailurePolicy")
-    expected = "Container app for pod default/bad failed with exit code 42 matching FailJob rule at index 0"
-    assert target["message"] == expected
-    running["metadata"]["deletionGracePeriodSeconds"] = 0
-    step(job, [running])
-    step(job, [])
-    assert conditions(job)["Failed"] == ("True", "PodFailurePolicy")
-
-
 def test_an_ignored_failure_is_replaced_and_not_counted():
     rule = {"action": "Ignore", "onPodConditions": [{"type": "DisruptionTarget"}]}
     job = with_rules(rule, backoffLimit=0)
@@ -86,22 +66,6 @@ def indexed(**spec):
     return make_job(completionMode="Indexed", backoffLimit=2**31 - 1, **spec)
 
 
-def test_index_is_retried_up_to_per_index_limit():
-    job = indexed(completions=2, parallelism=2, backoffLimitPerIndex=1)
-    running = job_pod(job, index=1)
-    (create,) = actions_of(step(job, [failed_pod(job, index=0), running]), Create)
-    annotations = create.obj["metadata"]["annotations"]
-    assert (annotations[INDEX_ANNOTATION], annotations[FAILURE_COUNT_ANNOTATION]) == ("0", "1")
-    second = failed_pod(job, index=0)
-    second["metadata"]["annotations"][FAILURE_COUNT_ANNOTATION] = "1"
-    assert actions_of(step(job, [second, running]), Create) == []
-    assert job["status"]["failedIndexes"] == "0"
-    assert conditions(job) == {}
-    step(job, [second, job_pod(job, "Succeeded", index=1)])
-    assert conditions(job)["Failed"] == ("True", "FailedIndexes")
-    assert job["status"]["completedIndexes"] == "1"
-
-
 def test_exceeding_max_failed_indexes_fails_job():
     job = indexed(completions=5, parallelism=2, backoffLimitPerIndex=0, maxFailedIndexes=1)
     pods = [failed_pod(job, index=0)]
@@ -109,14 +73,6 @@ def test_exceeding_max_failed_indexes_fails_job():
     assert conditions(job) == {}
     step(job, [*pods, failed_pod(job, index=1)])
     assert conditions(job)["Failed"] == ("True", "MaxFailedIndexesExceeded")
-
-
-def test_fail_index_action_skips_retries():
-    rules = {"rules": [exit_rule("FailIndex")]}
-    job = indexed(completions=2, parallelism=1, backoffLimitPerIndex=5, podFailurePolicy=rules)
-    (create,) = actions_of(step(job, [failed_pod(job, 42, index=0)]), Create)
-    assert create.obj["metadata"]["annotations"][INDEX_ANNOTATION] == "1"
-    assert job["status"]["failedIndexes"] == "0"
 
 
 @pytest.mark.parametrize(

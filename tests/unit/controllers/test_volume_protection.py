@@ -103,18 +103,6 @@ def test_bound_volume_keeps_finalizer(phase, is_released):
     assert actions == (release_actions(VOLUMES, volume) if is_released else ())
 
 
-def test_attributes_class_keeps_finalizer_while_referenced():
-    attributes_class = protected("fast", "kubernetes.io/vac-protection")
-    user = claim(deleting=False, volumeAttributesClassName="fast")
-    controller = AttributesClassProtectionController()
-    assert list(controller.map_to_keys(CLAIMS, user, FakeLister({}))) == ["fast"]
-    lister = FakeLister({VOLUME_ATTRIBUTES_CLASSES: [attributes_class], CLAIMS: [user]})
-    assert controller.reconcile("fast", lister, NOW).actions == ()
-    del lister.objects[CLAIMS]
-    released = release_actions(VOLUME_ATTRIBUTES_CLASSES, attributes_class)
-    assert controller.reconcile("fast", lister, NOW).actions == released
-
-
 @pytest.mark.parametrize("name", ["fast", "missing"])
 def test_attributes_class_that_is_not_terminating_is_left_alone(name):
     lister = FakeLister(

@@ -40,3 +40,7 @@ async def set_fault(cluster, node, fault):
 async def first_row(api, plural):
     table = (await api("GET", f"{GROUP}/{plural}", Accept="application/json;as=Table;v=v1;g=meta.k8s.io")).json()
     return dict(zip((column["name"] for column in table["columnDefinitions"]), table["rows"][0]["cells"], strict=True))
+
+
+def device(**spec):
+    return {"metadata": {"name": "d"}, "spec": {"driver": "bme688", "nodeName": CONTROL_PLANE, **spec}}

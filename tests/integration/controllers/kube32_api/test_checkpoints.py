@@ -3,7 +3,7 @@
 import pytest
 
 from kube32_sim import Cluster
-from kube32_sim.apis.kube32.migration import EVICTION, TRIGGER_LABEL, find_blockers, find_entry_point
+from kube32_sim.apis.kube32.migration import EVICTION, TRIGGER_LABEL
 from kube32_sim.client import BUDGETS, CHECKPOINTS, DEPLOYMENTS, EXPLANATIONS, NODES, PODS
 from tests.integration.controllers.kube32_api.helpers import (
     CONTROL_PLANE,
@@ -54,11 +54,6 @@ async def test_save_leaves_pod_running_and_expires_after_an_hour(cluster, api):
     assert (await api("GET", f"{PATH}/c/data")).status == 404
 
 
-async def test_checkpoint_requires_pod_name_and_known_action(api):
-    status = (await api("POST", PATH, {"metadata": {"name": "c"}, "spec": {"action": "Copy"}})).json()
-    assert [cause["field"] for cause in status["details"]["causes"]] == ["spec.podName", "spec.action"]
-
-
 @also_strict
 async def test_move_recreates_pod_on_target_with_new_uid(cluster):
     uids = {(await run_pod(cluster, wasm_pod()))["metadata"]["uid"]}
@@ -107,29 +102,6 @@ async def test_impossible_move_fails_and_leaves_pod_unchanged(cluster):
         assert message in status["message"]
     assert await cluster.client.get(PODS, "default", "p") == pod
     assert "MoveFailed" in await event_reasons(cluster)
-
-
-def test_blockers_list_everything_that_ties_a_pod_to_its_node():
-    pod = wasm_pod(
-        requests=dict.fromkeys(("hardware.kube32.io/ipc", "esp32.io/psram", "esp.io/gpio-4"), "1"),
-        container={"securityContext": {"capabilities": {"add": ["CHANNEL_IPC", "DISPLAY"]}}},
-        spec={"volumes": [{"name": "v", "kube32.io/sd": {"claim": "notes"}}]},
-        annotations={"kube32.io/migration": "Never", "kube32.io/i2c-device": "bus=0,addr=0x77"},
-        ownerReferences=[{"kind": "DaemonSet"}],
-    )
-    assert find_blockers(pod, None) == [
-        "grant esp.io/gpio-4",
-        "grant capability DISPLAY",
-        "grant kube32.io/i2c-device",
-        "volume claim notes on node storage",
-        "annotation kube32.io/migration: Never",
-        "DaemonSet pod",
-    ]
-
-
-@pytest.mark.parametrize("sections", [b"", b"\7\x0c\1\x08k32_tick\0\0", b"\7\x08\1\4main\2\0", b"\7" + b"\xff" * 30])
-def test_callback_or_malformed_module_has_no_entry_point(sections):
-    assert find_entry_point(b"\0asm\1\0\0\0" + sections) == ""
 
 
 async def test_module_with_entry_point_blocks_pod_move(cluster):

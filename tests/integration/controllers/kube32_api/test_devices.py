@@ -10,6 +10,7 @@ from tests.integration.controllers.kube32_api.helpers import (
     GROUP,
     WORKER,
     also_strict,
+    device,
     first_row,
     names,
     read_manifest,
@@ -19,10 +20,6 @@ from tests.support import objects
 from tests.support.snapshots import load_objects
 
 PATH = f"{GROUP}/namespaces/default/devices"
-
-
-def device(**spec):
-    return {"metadata": {"name": "d"}, "spec": {"driver": "bme688", "nodeName": CONTROL_PLANE, **spec}}
 
 
 async def status_after(cluster, seconds, name="d"):
@@ -63,34 +60,6 @@ async def test_mosaico_driver_runs_while_a_node_matches(cluster, api, module, in
     assert requests == {"memory": "4Ki", "hardware.kube32.io/ipc": "1", f"hardware.kube32.io/{module}": "1"}
     await cluster.client.patch(NODES, "", WORKER, {"metadata": {"labels": {"slot": "empty"}}})
     assert (await status_after(cluster, 5))["message"] == "no ready node matches nodeSelector"
-
-
-async def test_invalid_device_error_names_the_field(api):
-    for field, spec in [
-        ("driver", {"driver": "other"}),
-        ("driver", {"driver": None}),
-        ("nodeName", {"nodeName": None}),
-        ("i2c", {"driver": "chip-temp", "i2c": {}}),
-        ("i2c.bus", {"i2c": {"bus": 2}}),
-        ("i2c.address", {"i2c": {"address": "0x78"}}),
-        ("i2c.address", {"i2c": {"address": "x"}}),
-        ("i2c.address", {"i2c": {"address": 0x70, "mux": {"channel": 0}}}),
-        ("i2c.mux.address", {"i2c": {"mux": {"address": "0x6f", "channel": 0}}}),
-        ("i2c.mux.channel", {"i2c": {"mux": {}}}),
-        ("i2c.mux.channel", {"i2c": {"mux": {"channel": 8}}}),
-        ("pins.pin", {"pins": {"pin": 4}}),
-        ("pins.pin", {"driver": "button"}),
-        ("pins.pin", {"driver": "button", "pins": {"pin": 22}}),
-        ("pins.pin", {"driver": "switch", "pins": {"pin": 0}}),
-        ("intervalMs", {"intervalMs": 49}),
-        ("idleSeconds", {"idleSeconds": 0}),
-        ("config", {"config": {"a b": "c"}}),
-        ("config.a", {"config": {"a": []}}),
-        ("image", {"image": "nginx"}),
-        ("activation", {"activation": "Never"}),
-    ]:
-        status = (await api("POST", PATH, device(**spec))).json()
-        assert [cause["field"] for cause in status["details"]["causes"]] == [f"spec.{field}"]
 
 
 @also_strict

@@ -15,6 +15,7 @@ TARGET = {"apiVersion": "apps/v1", "kind": "Deployment", "name": "web"}
 AVERAGE = {"type": "AverageValue", "averageValue": "50m"}
 EXTERNAL = {"type": "External", "external": {"metric": {"name": "queue"}, "target": AVERAGE}}
 CONTAINER = {"type": "ContainerResource", "containerResource": {"name": "cpu", "container": "c", "target": AVERAGE}}
+LARGE_TARGET = {"type": "Resource", "resource": {"name": "cpu", "target": AVERAGE | {"averageValue": "1"}}}
 NO_WINDOW = {"scaleDown": {"stabilizationWindowSeconds": 0}}
 
 
@@ -75,6 +76,13 @@ async def test_scale_down_waits_five_minutes(env):
         "averageUtilization": 10,
     }
     assert [await replicas_after(env, seconds) for seconds in (299, 1)] == [2, 1]
+
+
+async def test_scale_down_also_waits_after_a_long_steady_load(env):
+    await create(env, 2, "80m")
+    await env.wait(900)
+    await env.client.patch(AUTOSCALERS, "default", "web", {"spec": {"metrics": [LARGE_TARGET]}})
+    assert [await replicas_after(env, seconds) for seconds in (280, 40)] == [2, 1]
 
 
 async def test_scale_up_policy_limits_new_replicas_per_period(env):

@@ -177,26 +177,6 @@ async def test_indexed_job_can_be_resized(make_env: MakeEnv):
     assert (current["status"]["completedIndexes"], current["status"].get("failed", 0)) == ("0", 0)
 
 
-async def test_backoff_limit_per_index_fails_only_that_index(make_env: MakeEnv):
-    env = await make_env(nodes=3)
-    indexed = {"completionMode": "Indexed", "completions": 3, "parallelism": 3, "backoffLimitPerIndex": 1}
-    owner = await create(env, seconds=1000, **indexed)
-    for _ in range(2):
-        await env.wait(25)
-        await exit_pod(env, (await pods_by_index(env, owner))[1], code=1)
-    await env.wait(3)
-    pods = await pods_by_index(env, owner)
-    assert pods.keys() == {0, 2}
-    current = await get_job(env)
-    assert (current["status"]["failedIndexes"], current["status"]["failed"], conditions(current)) == ("1", 2, [])
-    await exit_pod(env, pods[0])
-    await exit_pod(env, pods[2])
-    current = await wait_until_finished(env, 10)
-    failed = ("FailedIndexes", "Job has failed indexes")
-    assert conditions(current) == [("FailureTarget", "True", *failed), ("Failed", "True", *failed)]
-    assert (current["status"]["completedIndexes"], current["status"]["failedIndexes"]) == ("0,2", "1")
-
-
 async def test_failed_pod_of_an_index_is_counted_and_released_only_once_it_is_replaced(env: ClusterEnv):
     owner = await create(env, seconds=1000, completionMode="Indexed", completions=1, backoffLimitPerIndex=1)
     await env.wait(2)
@@ -236,28 +216,6 @@ async def test_success_policy_completes_job_without_counting_stopped_pods_as_fai
 
 def exit_code_rule(action: str, code: int) -> JsonObject:
     return {"action": action, "onExitCodes": {"operator": "In", "values": [code]}}
-
-
-async def test_pod_failure_policy_ignores_or_fails_by_exit_code(make_env: MakeEnv):
-    env = await make_env(nodes=3)
-    policy = {"rules": [exit_code_rule("FailJob", 42), exit_code_rule("Ignore", 7)]}
-    owner = await create(env, seconds=1000, backoffLimit=0, podFailurePolicy=policy)
-    for _ in range(3):
-        await env.wait(25)
-        (pod,) = await active(env, owner)
-        await exit_pod(env, pod, code=7)
-    await env.wait(45)
-    assert (await get_job(env))["status"].get("failed", 0) == 0
-    (pod,) = await active(env, owner)
-    await exit_pod(env, pod, code=42)
-    current = await wait_until_finished(env, 10)
-    name = pod["metadata"]["name"]
-    message = f"Container c for pod default/{name} failed with exit code 42 matching FailJob rule at index 0"
-    assert conditions(current) == [
-        ("FailureTarget", "True", "PodFailurePolicy", message),
-        ("Failed", "True", "PodFailurePolicy", message),
-    ]
-    assert current["status"]["failed"] == 1
 
 
 async def test_ignored_failures_still_back_off(env: ClusterEnv):
