@@ -1,4 +1,4 @@
-"""Build FaultScenario objects."""
+"""Build FaultScenario objects, and read the faults of nodes."""
 
 from __future__ import annotations
 
@@ -22,3 +22,7 @@ def scenario(*rules: JsonObject, seed: int = 0) -> JsonObject:
         "metadata": {"name": "cluster"},
         "spec": spec,
     }
+
+
+def list_faults(cluster: Any, annotation: str = "sim.kube32.io/fault") -> list[str | None]:
+    return [node["metadata"].get("annotations", {}).get(annotation) for node in cluster.list("nodes")]

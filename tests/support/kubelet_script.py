@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import json
+import subprocess
 import sys
 import threading
-from contextlib import closing
+from collections.abc import Iterator
+from contextlib import closing, contextmanager
 from http.client import HTTPConnection
 
 
@@ -39,6 +41,16 @@ def run(port: int, lease_seconds: int, renews: bool, stop: threading.Event) -> N
     while not stop.wait(0.05):
         if renews:
             script.renew()
+
+
+@contextmanager
+def run_in_process(port: int, lease_seconds: int, renews: bool) -> Iterator[None]:
+    arguments = [str(port), str(lease_seconds), "renew" if renews else "idle"]
+    with subprocess.Popen([sys.executable, "-I", __file__, *arguments]) as process:
+        try:
+            yield
+        finally:
+            process.kill()
 
 
 if __name__ == "__main__":

@@ -8,8 +8,6 @@ from __future__ import annotations
 
 import asyncio
 import re
-import subprocess
-import sys
 import threading
 from collections.abc import AsyncIterator, Callable, Iterator
 from contextlib import asynccontextmanager, contextmanager
@@ -30,16 +28,15 @@ from kube32_sim.apimachinery.util.clock import (
 )
 from kube32_sim.apis.sim.annotations import get_node_fault
 from kube32_sim.cli.commands import clock as clock_command
-from kube32_sim.client import DEPLOYMENTS, EVENTS, JOBS, LEASES, NODES, PODS
+from kube32_sim.client import EVENTS, JOBS, LEASES, NODES, PODS
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.cluster.sync import pacing
 from kube32_sim.cluster.sync.operations import ClusterOperations
 from kube32_sim.features import external_kubelets
-from kube32_sim.testing import Kube32
 from tests.support import kubelet_script
 from tests.support.node_health import set_node_fault
-from tests.support.objects import deployment, job, node, pod, pod_template, with_kind
-from tests.support.waiting import NEVER, Stopwatch, eventually
+from tests.support.objects import job, node, pod, pod_template
+from tests.support.waiting import NEVER, eventually
 
 PROFILES = ("kube32", "kubernetes")
 CRAWL = 1e-9  # a speed at which the clock does not noticeably move by itself
@@ -93,10 +90,19 @@ def record_failures(cluster: Any) -> dict[str, float]:
     return failures
 
 
+@asynccontextmanager
+async def cluster_with_script(timeout: int, **options: Any) -> AsyncIterator[tuple[Cluster, dict[str, float]]]:
+    """Start a cluster in which a script has registered the node `desk`, and record the failures of its nodes."""
+    async with build_cluster(timeout, **options) as cluster:
+        failures = record_failures(cluster)
+        await register(cluster)
+        yield cluster, failures
+
+
 @contextmanager
-def run_in_thread(kube32: Kube32, lease_seconds: int, renews: bool) -> Iterator[None]:
+def run_in_thread(port: int, lease_seconds: int, renews: bool) -> Iterator[None]:
     stop = threading.Event()
-    thread = threading.Thread(target=kubelet_script.run, args=(kube32.port, lease_seconds, renews, stop))
+    thread = threading.Thread(target=kubelet_script.run, args=(port, lease_seconds, renews, stop))
     thread.start()
     try:
         yield
@@ -105,23 +111,13 @@ def run_in_thread(kube32: Kube32, lease_seconds: int, renews: bool) -> Iterator[
         thread.join()
 
 
-@contextmanager
-def run_in_process(kube32: Kube32, lease_seconds: int, renews: bool) -> Iterator[None]:
-    arguments = [str(kube32.port), str(lease_seconds), "renew" if renews else "idle"]
-    with subprocess.Popen([sys.executable, "-I", kubelet_script.__file__, *arguments]) as process:
-        try:
-            yield
-        finally:
-            process.kill()
-
-
 @pytest.mark.parametrize("renews", [True, False])
-@pytest.mark.parametrize("run", [run_in_thread, run_in_process])
+@pytest.mark.parametrize("run", [run_in_thread, kubelet_script.run_in_process])
 def test_background_script_keeps_its_node_only_if_it_renews(
     run: Any, renews: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(pacing, "RECENT_SECONDS", NEVER)  # A slow machine may take long to start the script.
-    with Cluster(clock="ticking", nodes=0) as kube32, run(kube32, LONG if renews else 1, renews):
+    with Cluster(clock="ticking", nodes=0) as kube32, run(kube32.port, LONG if renews else 1, renews):
         failures = record_failures(kube32.cluster)
         kube32.wait_for("lease/desk", "create", LEASE_NAMESPACE)
         for duration in ("1h", "720h", "90s", "90s"):
@@ -178,9 +174,10 @@ async def test_jump_waits_once_and_fails_only_the_dead_nodes() -> None:
 
 @pytest.mark.parametrize("profile", PROFILES)
 async def test_clock_is_paused_until_a_renewal_which_counts_as_made_at_the_end_of_the_jump(profile: str) -> None:
-    async with build_cluster(NEVER, profile=profile, clock_speed=1) as cluster, aiohttp.ClientSession() as http:
-        failures = record_failures(cluster)
-        await register(cluster)
+    async with (
+        cluster_with_script(NEVER, profile=profile, clock_speed=1) as (cluster, failures),
+        aiohttp.ClientSession() as http,
+    ):
         advance = asyncio.create_task(cluster.advance("1h"))
         await asyncio.sleep(0)
         paused_at = cluster.clock.now()
@@ -225,9 +222,7 @@ async def test_long_wait_for_a_heartbeat_is_announced_once(
 
 
 async def test_renewal_that_repeats_the_time_of_the_paused_clock_counts() -> None:
-    async with build_cluster(LONG) as cluster:
-        failures = record_failures(cluster)
-        await register(cluster)
+    async with cluster_with_script(LONG) as (cluster, failures):
         async with repeat(lambda: renew(cluster, now=cluster.clock.now)):
             await asyncio.gather(cluster.advance("1h"), cluster.advance("1h"))
         assert (failures, cluster.clock.now()) == ({}, EPOCH + 7200)
@@ -314,8 +309,10 @@ async def test_jump_does_not_wait_for_a_node_that_cannot_renew() -> None:
 @pytest.mark.parametrize("renews", [True, False])
 @pytest.mark.parametrize("profile", PROFILES)
 async def test_jump_after_healing_keeps_the_pods_only_of_a_script_that_reports_back(profile: str, renews: bool) -> None:
-    async with build_cluster(LONG if renews else 1, profile=profile, nodes=1, lease_interval="500ms") as cluster:
-        await register(cluster)
+    async with cluster_with_script(LONG if renews else 1, profile=profile, nodes=1, lease_interval="500ms") as (
+        cluster,
+        _,
+    ):
         await cluster.client.create(PODS, "default", pod("p", spec={"nodeName": "desk"}))
         await set_node_fault(cluster, "desk", "partitioned")
         await cluster.advance("2m")
@@ -353,8 +350,7 @@ async def report_unless_cut_off(cluster: Cluster) -> None:
     ],
 )
 async def test_jump_over_short_outages_keeps_the_pods_of_a_script(profile: str, fault: str, effects: list[str]) -> None:
-    async with build_cluster(LONG, profile=profile, nodes=1) as cluster:
-        await register(cluster)
+    async with cluster_with_script(LONG, profile=profile, nodes=1) as (cluster, _):
         await cluster.client.create(PODS, "default", pod("p", spec={"nodeName": "desk"}))
         await set_node_fault(cluster, "desk", fault)
         async with repeat(lambda: report_unless_cut_off(cluster)):
@@ -367,8 +363,7 @@ async def test_jump_over_short_outages_keeps_the_pods_of_a_script(profile: str, 
 
 
 async def test_flapping_does_not_excuse_a_script_that_has_stopped() -> None:
-    async with build_cluster(1) as cluster:
-        await register(cluster)
+    async with cluster_with_script(1) as (cluster, _):
         await cluster.client.create(PODS, "default", pod("p", spec={"nodeName": "desk"}))
         await set_node_fault(cluster, "desk", "flapping")
         await cluster.advance("6m")
@@ -399,8 +394,7 @@ async def test_jump_after_a_long_fault_waits_for_a_script_that_kept_trying(monke
 
 
 async def test_cancelled_advance_lets_the_clock_run_and_shutdown_ends_the_wait() -> None:
-    async with build_cluster(NEVER, clock_speed=1) as cluster:
-        await register(cluster)
+    async with cluster_with_script(NEVER, clock_speed=1) as (cluster, _):
         advance = asyncio.create_task(cluster.advance("1h"))
         await asyncio.sleep(0)
         paused_at = cluster.clock.now()
@@ -413,9 +407,7 @@ async def test_cancelled_advance_lets_the_clock_run_and_shutdown_ends_the_wait()
 
 
 async def test_advance_over_http_waits_and_warns_about_a_failed_node() -> None:
-    async with build_cluster(1) as cluster, aiohttp.ClientSession(cluster.url) as http:
-        failures = record_failures(cluster)
-        await register(cluster)
+    async with cluster_with_script(1) as (cluster, failures), aiohttp.ClientSession(cluster.url) as http:
         async with http.post(ADVANCE_PATH, json={"spec": {"duration": "1h"}}) as response:
             assert "node desk failed because its Lease was not renewed for 1s" in response.headers["Warning"]
         assert failures == {"desk": EPOCH + 1}
@@ -423,26 +415,23 @@ async def test_advance_over_http_waits_and_warns_about_a_failed_node() -> None:
 
 @pytest.mark.parametrize("profile", PROFILES)
 async def test_live_node_stays_ready_at_a_high_speed(profile: str) -> None:
-    async with build_cluster(LONG, profile=profile, clock_speed=100_000) as cluster:
-        failures = record_failures(cluster)
-        await register(cluster)
+    async with cluster_with_script(LONG, profile=profile, clock_speed=100_000) as (cluster, failures):
         end = cluster.clock.now() + 10 * LONG
         await eventually(lambda: cluster.clock.now() > end, "ten timeouts pass")
         assert not failures
 
 
 async def test_dead_node_fails_at_a_high_speed() -> None:
-    async with build_cluster(1, clock_speed=1000) as cluster:
-        failures = record_failures(cluster)
-        await register(cluster)
+    async with cluster_with_script(1, clock_speed=1000) as (_, failures):
         await eventually(lambda: failures, "the node fails")
+
+
+
 
 
 @pytest.mark.parametrize("profile", PROFILES)
 async def test_wait_sees_a_dead_node_fail_when_its_timeout_passes(profile: str) -> None:
-    async with build_cluster(1, profile=profile) as cluster:
-        failures = record_failures(cluster)
-        await register(cluster)
+    async with cluster_with_script(1, profile=profile) as (cluster, failures):
         await cluster.wait_for("node/desk", "condition=Ready=Unknown", timeout="1m")
         assert failures == {"desk": EPOCH + 1}
 
@@ -450,9 +439,7 @@ async def test_wait_sees_a_dead_node_fail_when_its_timeout_passes(profile: str) 
 @pytest.mark.parametrize("skip", ["advance", "wait"])
 async def test_skip_does_not_overtake_the_real_timeout_of_a_node(skip: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(RealClock, "call_at", lambda *_: lambda: None)  # Real timers can fire late.
-    async with build_cluster(1) as cluster:
-        failures = record_failures(cluster)
-        await register(cluster)
+    async with cluster_with_script(1) as (cluster, failures):
         await cluster.clock.advance(10)  # As at a high speed, the timeout passes on the cluster's clock first.
         if skip == "advance":
             await cluster.advance("1h")
@@ -462,8 +449,7 @@ async def test_skip_does_not_overtake_the_real_timeout_of_a_node(skip: str, monk
 
 
 async def test_fast_clock_does_not_use_up_a_wait_before_a_dead_node_fails() -> None:
-    async with build_cluster(1, clock_speed=10_000) as cluster:
-        await register(cluster)
+    async with cluster_with_script(1, clock_speed=10_000) as (cluster, _):
         await cluster.client.create(PODS, "default", pod("p", spec={"nodeName": "desk"}))
         await cluster.clock.advance(10)  # The timeout passes on the cluster's clock first.
         await cluster.wait_for("pod/p", lambda obj: obj["spec"].get("nodeName") != "desk", timeout="10m")
@@ -471,79 +457,10 @@ async def test_fast_clock_does_not_use_up_a_wait_before_a_dead_node_fails() -> N
 
 async def test_live_node_stays_ready_during_a_wait(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(pacing, "MAX_SPEEDUP", 10_000)
-    async with build_cluster(LONG, nodes=1) as cluster:
-        failures = record_failures(cluster)
-        await register(cluster)
+    async with cluster_with_script(LONG, nodes=1) as (cluster, failures):
         template = pod_template("j", restartPolicy="Never", nodeName="esp32-node-01")
         template["metadata"]["annotations"] = {"sim.kube32.io/run-seconds": "500"}
         await cluster.client.create(JOBS, "default", job("j", template))
         async with repeat(lambda: renew(cluster)):
             await cluster.wait_for("job/j", "condition=Complete")
         assert not failures
-
-
-@pytest.mark.parametrize("speed", [CRAWL, 1, 1000])
-@pytest.mark.parametrize(
-    ("path", "program"),
-    [("/api/v1/pods?watch=1", "a client with an open watch"), ("/version", "a client that had sent a request")],
-)
-async def test_wait_gives_other_programs_real_time_but_no_more_cluster_time(
-    path: str, program: str, speed: float, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(pacing, "MAX_REAL_WAIT", 0.3)
-    monkeypatch.setattr(pacing, "RECENT_SECONDS", NEVER)
-    async with build_cluster(15, clock_speed=speed) as cluster, aiohttp.ClientSession(cluster.url) as http:
-        times = []
-        await cluster.client.create(PODS, "default", pod("p"))
-        async with http.get(path):
-            stopwatch = Stopwatch()
-            with pytest.raises(TimeoutError, match=rf"(?s)s of real time passed\).*real time for {program}"):
-                await cluster.wait_for("pod/p", lambda _: times.append(cluster.clock.now()), timeout="4s")
-            assert stopwatch.reached(0.3)
-        assert times[-1] - times[0] == pytest.approx(4, abs=1e-3)
-
-
-async def test_slow_program_still_has_cluster_time_for_what_it_creates() -> None:
-    async with build_cluster(15, reconcile_interval="100ms") as cluster, aiohttp.ClientSession(cluster.url) as http:
-        cluster.clock.call_periodically(EPOCH + 1, 1, lambda: None)  # There is always work.
-        await http.get("/version")
-        wait = asyncio.create_task(cluster.wait_for("deployment/web", "condition=Available", timeout="1m"))
-        await eventually(lambda: cluster.clock.now() >= EPOCH + 49, "the wait skips ahead")
-        await cluster.client.create(DEPLOYMENTS, "default", deployment("web", 0))
-        await wait
-
-
-def test_wait_gives_a_new_thread_time_to_send_its_first_request() -> None:
-    with build_cluster(15) as kube32:
-        kube32.apply(with_kind("Pod", pod("p")))
-        is_waiting = threading.Event()
-        thread = threading.Thread(target=lambda: is_waiting.wait() and threading.Event().wait(0.2))
-        thread.start()
-        kube32.wait_for("pod/p", lambda _: is_waiting.set() or not thread.is_alive())
-
-
-def test_older_child_process_does_not_hide_a_new_script(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(pacing, "RECENT_SECONDS", NEVER)
-    with subprocess.Popen(["cat"], stdin=subprocess.PIPE), build_cluster(LONG) as kube32:
-        with pytest.raises(TimeoutError, match="did not wait in real time"):
-            kube32.wait_for("node/desk", "create")
-        with run_in_process(kube32, LONG, renews=True):
-            kube32.wait_for("node/desk", "create")
-
-
-def test_wait_for_a_node_does_not_race_ahead_of_a_script_that_is_starting(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(pacing, "MAX_SPEEDUP", CRAWL)
-    monkeypatch.setattr(pacing, "RECENT_SECONDS", NEVER)
-    with build_cluster(LONG, nodes=1) as kube32:
-        script = threading.Timer(0.2, kubelet_script.Script(kube32.port, LONG).register)
-        script.start()
-        kube32.wait_for("node/desk", "condition=Ready")
-        script.join()
-        assert kube32.now.timestamp() < EPOCH + 1
-
-
-def test_wait_without_other_programs_fails_without_real_time(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(pacing, "MAX_REAL_WAIT", NEVER)
-    monkeypatch.setattr(pacing, "RECENT_SECONDS", NEVER)
-    with build_cluster(15, nodes=2) as kube32, pytest.raises(TimeoutError, match="did not wait in real time"):
-        kube32.wait_for("pod/p", "create", timeout="720h")

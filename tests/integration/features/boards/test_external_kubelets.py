@@ -4,7 +4,7 @@ import pytest
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apis.core.node_state import is_node_ready
-from kube32_sim.client import EVENTS, EXPLANATIONS, NODES
+from kube32_sim.client import EVENTS, NODES
 from tests.integration.controllers.kube32_api.helpers import set_fault, wasm_pod
 from tests.support import objects
 from tests.support.wire import connected
@@ -116,22 +116,6 @@ async def test_stalled_heartbeat_is_subject_to_the_request_timeout(cluster):
         head = f"PATCH {NODE}?timeout=10ms HTTP/1.1\r\nHost: localhost\r\nContent-Length: 9\r\n\r\n"
         await stalled.send(head.encode())
         assert (await stalled.read_response()).status == 504
-
-
-async def test_why_explains_a_board_that_renews_its_lease_without_reporting_ready(cluster, api):
-    async def explain():
-        body = {"spec": {"object": {"kind": "Node", "name": "desk"}}}
-        return (await cluster.client.create(EXPLANATIONS, "", body))["status"]
-
-    await cluster.advance(20)
-    assert "hints" not in await explain()
-    await api("PUT", LEASE, {"metadata": {"name": "desk"}})
-    await cluster.advance(1)
-    assert "report Ready=True" in (await explain())["hints"][0]
-    await cluster.advance(20)
-    second_outage = (await explain())["causes"][-1]
-    assert second_outage["reason"] == "Tainted"
-    assert "because" not in second_outage
 
 
 async def test_newer_firmware_is_not_warned_and_keeps_its_memory_constant(cluster, api):

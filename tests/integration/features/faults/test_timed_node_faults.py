@@ -1,10 +1,11 @@
-"""Flapping nodes, faults that end by themselves, and the commands that select, list and clear node faults."""
+"""Flapping nodes, faults that end by themselves, and the selection of nodes by label."""
 
 import pytest
 
 from kube32_sim.apis.core.node_state import is_node_ready
 from kube32_sim.apis.sim.annotations import FAULT, FAULT_PERIOD
 from kube32_sim.cluster.cluster import Cluster
+from tests.support.faults import list_faults
 from tests.support.objects import named_pod
 
 WORKER = "node/esp32-node-02"
@@ -16,15 +17,6 @@ def fleet():
     with Cluster(nodes=3, clock="virtual") as cluster:
         cluster.create(named_pod("p", nodeName="esp32-node-02"))
         yield cluster
-
-
-@pytest.fixture
-def command(fleet, run_cli):
-    return lambda line: run_cli(*line.split(), "--server", fleet.url)
-
-
-def list_faults(cluster, annotation=FAULT):
-    return [node["metadata"].get("annotations", {}).get(annotation) for node in cluster.list("nodes")]
 
 
 @pytest.mark.parametrize(("fault", "restarts"), [("partitioned", 0), ("stopped", 1)])
@@ -92,72 +84,15 @@ def test_fixture_selects_nodes_by_label(fleet):
     assert list_faults(fleet) == [None, "flapping", "flapping"]
     with pytest.raises(ValueError, match='the target must be "nodes"'):
         fleet.heal(WORKER, labels=CARDPUTERS)
+    with pytest.raises(ValueError, match='no node matches the selector "room=attic"'):
+        fleet.heal("nodes", labels="room=attic")
     fleet.heal("nodes", labels=CARDPUTERS)
     assert list_faults(fleet) == [None, None, None]
 
 
-def test_shown_scenario_can_be_set_again_while_a_node_has_a_fault(fleet, command, tmp_path):
+def test_shown_scenario_can_be_set_again_while_a_node_has_a_fault(fleet, run_cli, tmp_path):
     fleet.api_fault("create", "secrets", 503)
     fleet.fault(WORKER, "stopped")
     file = tmp_path / "faults.yaml"
-    file.write_text(command("faults show -o yaml").stdout, encoding="utf-8")
-    assert command(f"faults set {file}").exit_code == 0
-
-
-def test_why_shortens_the_history_of_a_flapping_node_but_keeps_its_cause(fleet, command):
-    fleet.fault(WORKER, "flapping")
-    fleet.advance("20m")
-    text = command(f"why {WORKER}").stdout
-    assert len(text.splitlines()) < 70
-    assert "(none) -> flapping" in text
-    assert "use -o yaml to see the older ones" in text
-
-
-def test_commands_select_show_and_clear_node_faults(fleet, command):
-    injected = command(f"faults node -l {CARDPUTERS} flapping")
-    assert injected.stdout == "node/esp32-node-02 flapping\nnode/esp32-node-03 flapping\n"
-    fleet.fault("esp32-node-03", "slow")
-    fleet.advance(25)
-    assert command("faults show").stdout.splitlines()[:3] == [
-        "NODE            FAULT      STATE",
-        "esp32-node-02   flapping   online until 2026-01-01T00:00:40Z",
-        "esp32-node-03   slow       active",
-    ]
-    assert [item["fault"] for item in command("faults show -o json").json()["nodeFaults"]] == ["flapping", "slow"]
-    assert command("faults clear").stdout.startswith("node/esp32-node-02 healed\nnode/esp32-node-03 healed\n")
-    assert list_faults(fleet) == [None, None, None]
-
-
-@pytest.mark.parametrize(
-    ("arguments", "exit_code", "message"),
-    [
-        ("-l room=attic stopped", 1, 'no node matches the selector "room=attic"'),
-        (f"-l {CARDPUTERS} esp32-node-01 stopped", 2, "cannot be combined"),
-        ("-l hub=a stopped 1h", 2, 'invalid value "1h" for FAULT'),
-        ("node/absent stopped", 1, "node not found: absent;"),
-        ("--selector= stopped", 2, "required: NODE or --selector, and FAULT"),
-        ("esp32-node-01 flapping:4s", 2, "from 5s to 24h, as in flapping:20s"),
-        ("esp32-node-01 stopped:soon", 2, "from 1s to 720h, as in stopped:2m"),
-    ],
-)
-def test_invalid_command_changes_nothing(fleet, command, arguments, exit_code, message):
-    result = command(f"faults node {arguments}")
-    assert result.exit_code == exit_code
-    assert message in result.stderr
-    assert list_faults(fleet) == [None, None, None]
-
-
-def test_why_predicts_the_end_of_a_short_fault_instead_of_an_eviction(fleet, command):
-    fleet.fault(WORKER, "partitioned", "2m")
-    fleet.advance(60)
-    output = command(f"why {WORKER}").stdout
-    assert "(partitioned:2m) comes back online at 2026-01-01T00:02:00Z" in output
-    assert "will be evicted" not in output
-    fleet.advance(60)
-    assert "the injected fault partitioned:2m ended" in command(f"why {WORKER}").stdout
-
-
-def test_why_predicts_an_eviction_during_a_long_fault(fleet, command):
-    fleet.fault(WORKER, "partitioned", "10m")
-    fleet.advance(60)
-    assert "pod p will be evicted" in command(f"why {WORKER}").stdout
+    file.write_text(run_cli("faults", "show", "-o", "yaml", "--server", fleet.url).stdout, encoding="utf-8")
+    assert run_cli("faults", "set", file, "--server", fleet.url).exit_code == 0

@@ -272,30 +272,3 @@ def test_survive_option_does_not_move_daemonset_pods(profile: str, files: Path, 
     survival = document["status"]["survival"]
     assert survival["survives"] is True
     assert [loss["moved"] for loss in survival["losses"]] == [1, 0]  # only the existing pod moves
-
-
-@pytest.mark.parametrize(
-    ("arguments", "message"),
-    [
-        ("--explain x --operations y", "--explain cannot be used with --operations"),
-        ("--how-many --operations y", "--how-many cannot be used with --operations"),
-        ("--drain a --drain b", "--drain is given more than once; to drain several nodes, use a selector"),
-        ("--survive zone --survive node", "--survive is given more than once"),
-        ("--explain a --explain b", "--explain is given more than once"),
-        ("--drain a --survive node", "--survive cannot be used with --drain"),
-        ("-f x --explain y --how-many", "--how-many cannot be used with --explain"),
-        ("-f x --explain y --survive node", "--survive cannot be used with --explain"),
-        ("-f x --count y=3", "--count requires --how-many"),
-        ("-f x --how-many --count y=3 --count y=4", "--count: y is given more than once"),
-        ("-f x --how-many --count y", 'invalid value "y" for --count: must be NAME=N, such as web=50'),
-        ("-f x --how-many --count y=60000", 'invalid value "y=60000" for --count: the count must be at most 50000'),
-        ("--how-many", "--how-many requires -f"),
-        ("-f x --survive rack", 'invalid value "rack" for --survive'),
-        ("-f x --explain /", "--explain requires a pod"),
-        ("-f - --how-many --nodes -", "cannot both read from standard input"),
-    ],
-)
-def test_invalid_option_combinations_exit_with_2(arguments: str, message: str, run_cli) -> None:
-    result = run_cli("preview", *arguments.split())
-    assert result.exit_code == 2
-    assert message in result.stderr

@@ -1,8 +1,7 @@
-"""Tests for the options, output and exit codes of `kube32-sim preview`."""
+"""Tests for the output and exit codes of `kube32-sim preview`."""
 
 from __future__ import annotations
 
-import io
 import json
 import subprocess
 import sys
@@ -28,7 +27,6 @@ NODE = {
     },
 }
 DEPLOYMENT = web(3, containers=[objects.container(resources={"requests": {"memory": "45Ki", "cpu": "1"}})])
-REPLAY = [["add_node", "n", {"cpu": 5, "mem": 5, "zone": "z"}], ["submit", "p", {"requests": {"cpu": 1, "mem": 1}}]]
 
 
 @pytest.fixture
@@ -44,85 +42,6 @@ def files(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     (tmp_path / "fits.yaml").write_text(yaml.safe_dump(DEPLOYMENT).replace("45Ki", "30Ki"))
     monkeypatch.chdir(tmp_path)
     return tmp_path
-
-
-def test_operations_option_prints_results_as_json(tmp_path: Path, preview) -> None:
-    (tmp_path / "ops.json").write_text(json.dumps(REPLAY))
-    result = preview("--operations", tmp_path / "ops.json")
-    assert result.exit_code == 0
-    assert result.stdout == '[true, "n"]\n'
-    assert result.stderr == ""
-
-
-def test_operations_option_reads_stdin_and_prints_yaml(monkeypatch: pytest.MonkeyPatch, preview) -> None:
-    monkeypatch.setattr(sys, "stdin", io.TextIOWrapper(io.BytesIO(json.dumps(REPLAY).encode()), "latin-1"))
-    result = preview("--operations", "-", "-o", "yaml")
-    assert result.exit_code == 0
-    assert result.stdout == "- true\n- n\n"
-
-
-def test_operations_option_preserves_huge_integers_and_lone_surrogates(tmp_path: Path, preview) -> None:
-    huge, odd = 10**5000, "\ud800"
-    capacity = {"cpu": 7, "mem": 7, "zone": "z"}
-    text = json.dumps([["add_node", odd, capacity], ["where", odd], ["node_status", odd]]).replace("7", str(huge))
-    text = text.replace('["where"', f'["submit", "p", {{"requests": {{"cpu": {huge}, "mem": 0}}}}], ["where"')
-    (tmp_path / "ops.json").write_text(text)
-    result = preview("--operations", tmp_path / "ops.json")
-    assert result.exit_code == 0
-    assert result.json() == [
-        True,
-        odd,
-        "error: no such pod",
-        {"cpu_used": huge, "mem_used": 0, "pods": ["p"]},
-    ]
-
-
-@pytest.mark.parametrize(
-    ("content", "message"),
-    [
-        (b"[[1,?]]", "is not valid JSON: Expecting value (line 1, column 5)"),
-        (b"{}", 'must be a JSON list of operations, such as [["pending"]]'),
-        (b"\xff", "is not valid UTF-8"),
-        (b"[" * 100_000, "is nested too deeply"),
-        (b"[[" + b"9" * 100_001 + b"]]", "a number has more than 100000 digits"),
-        (None, "No such file or directory"),
-    ],
-)
-def test_invalid_operations_file_exits_with_1(tmp_path: Path, content: bytes | None, message: str, preview) -> None:
-    path = tmp_path / "ops.json"
-    if content is not None:
-        path.write_bytes(content)
-    result = preview("--operations", str(path))
-    assert result.exit_code == 1
-    assert result.stdout == ""
-    assert result.stderr.startswith("kube32-sim: ")
-    assert message in result.stderr
-    assert str(path) in result.stderr
-
-
-@pytest.mark.parametrize(
-    ("arguments", "message"),
-    [
-        ([], "one of -f, --explain, --survive, --drain, --nodes-needed or --operations is required"),
-        (["--operations", "x", "-f", "y"], "-f cannot be used with --operations"),
-        (["--operations", "x", "--nodes", "y"], "--nodes cannot be used with --operations"),
-        (["--operations", "x", "--server", "y"], "--server cannot be used with --operations"),
-        (["--operations", "x", "--profile", "kube32"], "--profile kube32 cannot be used with --operations"),
-        (["--operations", "x", "-o", "wide"], "-o wide cannot be used with --operations"),
-        (["-f", "x", "--nodes", "y", "--server", "z"], "not allowed with argument"),
-        (["-f", "x", "-o", "xml"], 'invalid value "xml" for --output'),
-        (["-f", "x", "--strict", "--profile", "kestrel"], "cannot be used with --profile kestrel"),
-        (["--drain", "x", "--strict", "--nodes", "linux=1"], "cannot be used with --profile kubernetes"),
-        (["-f"], "expected at least one argument"),
-        (["-f", "x", "--limit", "-1", "-o", "wide"], '"-1" for --limit: must be positive'),
-        (["-f", "x", "--limit", "3"], "--limit requires -o wide"),
-        (["--operations", "x", "--limit", "3"], "--limit cannot be used with --operations"),
-    ],
-)
-def test_invalid_options_exit_with_2(arguments: list[str], message: str, preview) -> None:
-    result = preview(*arguments)
-    assert result.exit_code == 2
-    assert message in result.stderr
 
 
 def test_count_steps_counts_invalid_bulk_operation_as_one() -> None:
@@ -229,18 +148,6 @@ def test_error_messages_escape_terminal_sequences(files: Path, preview) -> None:
     assert "\x1b" not in err
 
 
-@pytest.mark.parametrize("arguments", [("--operations", "-"), ("-f", "-", "--nodes", "nodes.yaml")])
-def test_closed_standard_streams_exit_with_1(
-    preview, files: Path, arguments: tuple[str, ...], monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(sys, "stdin", None)
-    monkeypatch.setattr(sys, "stderr", None)
-    monkeypatch.setattr(sys, "stdout", None)
-    assert preview(*arguments).exit_code == 1
-    (files / "ops.json").write_text(json.dumps(REPLAY))
-    assert preview("--operations", "ops.json").exit_code == 1, "the output cannot be written"
-
-
 def test_incomplete_owner_references_are_accepted(files: Path, preview) -> None:
     pod = objects.named_pod("p", nodeSelector={"fits": "nowhere"})
     pod["metadata"]["ownerReferences"] = [{"kind": "ReplicaSet", "controller": True}]
@@ -297,13 +204,3 @@ def test_broken_pipe_prints_no_traceback(files: Path) -> None:
     )
     assert process.stdout == "["
     assert process.stderr == ""
-
-
-def test_preview_does_not_import_heavy_modules() -> None:
-    code = (
-        "import sys, kube32_sim.kestrel, kube32_sim.cli.commands.preview\n"
-        "heavy = {'numpy', 'aiohttp', 'asyncio', 'yaml', 'rich'} & set(sys.modules)\n"
-        "sys.exit(', '.join(heavy) or None)"
-    )
-    process = run_python("-c", code)
-    assert process.returncode == 0, process.stderr

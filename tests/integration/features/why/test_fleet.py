@@ -7,14 +7,17 @@ from typing import Any
 
 import pytest
 
+from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.client import DAEMONSETS, DEPLOYMENTS, JOBS, NODES, PODS, STATEFUL_SETS, Resource
+from kube32_sim.client import DAEMONSETS, DEPLOYMENTS, JOBS, LEASES, NODES, PODS, STATEFUL_SETS, Resource
 from kube32_sim.cluster.cluster import Cluster
 from tests.support.explanations import explain
 from tests.support.objects import container, job, node, pod, pod_template, workload
 
 HOSTNAME = "kubernetes.io/hostname"
 TOO_LARGE = "8Mi"
+WORKER = "esp32-node-02"
+only_kube32 = pytest.mark.parametrize("fleet", [{}], indirect=True, ids=["kube32"])
 
 
 @pytest.fixture
@@ -40,7 +43,7 @@ def roll_out(cluster: Cluster, resource: Resource, memory: str = "32Ki", **spec:
 
 def stall_rollout(cluster: Cluster) -> None:
     start(cluster, DAEMONSETS)
-    cluster.fault("esp32-node-02", "stopped")
+    cluster.fault(WORKER, "stopped")
     roll_out(cluster, DAEMONSETS)
 
 
@@ -106,7 +109,7 @@ def test_kubernetes_rollout_says_what_holds_it_up(
 
 def test_evicted_pod_that_fits_nowhere_shows_the_schedulers_reason(fleet: Cluster) -> None:
     start(fleet, DEPLOYMENTS, replicas=3, template=wasm_template("1Mi"))
-    fleet.fault("esp32-node-02", "stopped")
+    fleet.fault(WORKER, "stopped")
     fleet.advance("7m")
     assert "2 Insufficient memory" in "\n".join(explain(fleet, "Deployment", "app")["problems"])
 
@@ -119,18 +122,18 @@ def test_daemonset_names_the_selector_that_matches_no_node(fleet: Cluster) -> No
 
 
 def test_failed_node_and_its_pods_are_explained_until_it_recovers(fleet: Cluster) -> None:
-    fleet.client.create(PODS, "default", pod("p", spec=wasm_template(nodeName="esp32-node-02")["spec"]))
-    fleet.fault("esp32-node-02", "partitioned")
+    fleet.client.create(PODS, "default", pod("p", spec=wasm_template(nodeName=WORKER)["spec"]))
+    fleet.fault(WORKER, "partitioned")
     fleet.advance(70)
-    status = explain(fleet, "Node", "esp32-node-02")
+    status = explain(fleet, "Node", WORKER)
     assert status["summary"] == "NotReady, injected fault partitioned, type generic"
     assert "pod p: the status is stale, because esp32-node-02 is unreachable" in status["problems"]
     assert "tainted node.kubernetes.io/unreachable:NoExecute" in status["problems"]
     assert any(problem.startswith("Ready is Unknown") for problem in status["problems"])
     assert "hints" not in status
-    fleet.heal("esp32-node-02")
+    fleet.heal(WORKER)
     fleet.advance(30)
-    assert "problems" not in explain(fleet, "Node", "esp32-node-02")
+    assert "problems" not in explain(fleet, "Node", WORKER)
 
 
 def test_completed_job_has_no_problems(fleet: Cluster) -> None:
@@ -144,7 +147,7 @@ def test_completed_job_has_no_problems(fleet: Cluster) -> None:
 
 def test_daemonset_names_the_taint_of_its_only_node(upstream: Cluster) -> None:
     upstream.patch("node/esp32-node-02", {"spec": {"taints": [{"key": "lab", "effect": "NoSchedule"}]}})
-    start(upstream, DAEMONSETS, template=wasm_template(nodeSelector={HOSTNAME: "esp32-node-02"}))
+    start(upstream, DAEMONSETS, template=wasm_template(nodeSelector={HOSTNAME: WORKER}))
     assert explain(upstream, "DaemonSet", "app")["problems"] == [
         "no node is eligible: the pods do not tolerate the taint lab:NoSchedule"
     ]
@@ -195,3 +198,62 @@ def test_stopped_pod_names_the_finalizer_that_keeps_it(upstream: Cluster) -> Non
     upstream.client.create(PODS, "default", pod("p", spec={"nodeName": "desk"}, finalizers=["example.com/keep"]))
     upstream.client.delete(PODS, "default", "p", options={"gracePeriodSeconds": 0})
     assert explain(upstream, "Pod", "p")["problems"] == ["being deleted: waiting for finalizer example.com/keep"]
+
+
+@only_kube32
+def test_container_images_and_unreachable_nodes_are_revealed(fleet: Cluster) -> None:
+    start(fleet, DEPLOYMENTS, template=pod_template("app", nodeSelector={HOSTNAME: WORKER}))
+    fleet.fault(WORKER, "stopped")
+    fleet.advance(20)
+    (name,) = (item["metadata"]["name"] for item in fleet.list("pods"))
+    for status in (explain(fleet, "Deployment", "app"), explain(fleet, "Pod", name)):
+        assert status["problems"] == [f"pod {name}: the status is stale, because {WORKER} is unreachable"]
+        assert "fail the image i with ErrImagePull" in status["hints"][0]
+
+    fleet.heal(WORKER)
+    fleet.advance(20)
+    assert "problems" not in explain(fleet, "Node", WORKER)
+    with pytest.raises(ApiError) as raised:
+        explain(fleet, "Pod", WORKER)
+    assert f"did you mean node/{WORKER}" in raised.value.message
+
+
+def test_not_ready_timeout_applies_to_simulated_boards_and_why_names_the_fault():
+    with Cluster(clock="virtual", not_ready_timeout="3s") as cluster:
+        cluster.advance(20)
+        assert (explain(cluster, "Node", WORKER))["summary"] == "Ready, type cardputer"
+        cluster.fault(WORKER, "stopped")
+        cluster.advance(3.5)
+        status = explain(cluster, "Node", WORKER)
+        assert status["summary"] == "NotReady, injected fault stopped, type cardputer"
+        assert {"FaultChanged", "LeaseExpired"} <= {cause["reason"] for cause in status["causes"]}
+        cluster.advance(27)
+        status = explain(cluster, "Node", WORKER)
+        assert "tainted node.kubernetes.io/unreachable:NoExecute" in status["problems"]
+
+
+@only_kube32
+def test_board_that_only_renews_its_lease_is_told_to_report_ready(fleet: Cluster) -> None:
+    fleet.client.create(NODES, "", node("desk"))
+    fleet.advance(20)
+    assert "hints" not in explain(fleet, "Node", "desk")
+    lease = {"metadata": {"name": "desk"}, "spec": {"renewTime": "2026-01-01T00:00:20.000000Z"}}
+    fleet.client.create(LEASES, "kube-node-lease", lease)
+    fleet.advance(1)
+    assert "report Ready=True" in explain(fleet, "Node", "desk")["hints"][0]
+    fleet.advance(20)
+    second_outage = explain(fleet, "Node", "desk")["causes"][-1]
+    assert second_outage["reason"] == "Tainted"
+    assert "because" not in second_outage
+
+
+def test_failed_job_is_explained_even_after_its_deletion(fleet: Cluster) -> None:
+    fleet.set_behavior(duration="1s", exit_code=3)
+    fleet.client.create(JOBS, "default", job("app", wasm_template(restartPolicy="Never"), backoffLimit=0))
+    fleet.advance(60)
+    status = explain(fleet, "Job", "app")
+    assert status["summary"] == "Failed, 0 of 1 completion, 0 active, 1 failed"
+    assert "exited with code 3" in status["problems"][0]
+    assert any(problem.startswith("Failed is True: BackoffLimitExceeded") for problem in status["problems"])
+    fleet.delete("job/app")
+    assert explain(fleet, "Job", "app")["summary"] == "deleted"

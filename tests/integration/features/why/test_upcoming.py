@@ -38,13 +38,13 @@ def is_evicted(obj: dict[str, Any]) -> bool:
     return "DisruptionTarget" in str(obj["status"]) or obj["status"]["phase"] == "Pending"
 
 
-@pytest.mark.parametrize("elapsed", ["0s", "20s", "2m"])
-def test_eviction_from_a_stopped_node_is_forecast(cluster: Kube32, elapsed: str) -> None:
+@pytest.mark.parametrize(("fault", "elapsed"), [("stopped", 0), ("stopped", 20), ("partitioned:10m", 120)])
+def test_eviction_from_an_offline_node_is_forecast(cluster: Kube32, fault: str, elapsed: int) -> None:
     name = start_pod(cluster)
     assert "upcoming" not in explain(cluster, "Node", name)
-    cluster.fault(name, "stopped")
+    cluster.fault(name, fault)
     cluster.advance(elapsed)
-    *_, line = explain(cluster, "Pod", "p")["upcoming"]
+    (line,) = (text for text in explain(cluster, "Pod", "p")["upcoming"] if text.startswith("pod "))
     total = 330 if cluster.options.profile == "kube32" else 350
     assert re.fullmatch(
         rf"pod p will be evicted from node {name} at .*, {total}s after the node's last heartbeat", line
@@ -146,3 +146,13 @@ def test_failed_wait_for_the_lease_of_a_node_says_when_it_expires(cluster: Kube3
     cluster.fault(name, "stopped")
     with pytest.raises(TimeoutError, match=rf"due next:\n.*Lease of node {name} "):
         cluster.wait_for(f"lease/{name}", "delete", "kube-node-lease", timeout="1s")
+
+
+def test_end_of_a_short_fault_is_forecast_instead_of_an_eviction(cluster: Kube32) -> None:
+    name = start_pod(cluster)
+    cluster.fault(name, "partitioned", "2m")
+    cluster.advance(60)
+    line = f"node {name} (partitioned:2m) comes back online at 2026-01-01T00:02:00Z (in 1m0s)"
+    assert explain(cluster, "Node", name)["upcoming"] == [line]
+    cluster.advance(60)
+    assert "the injected fault partitioned:2m ended" in str(explain(cluster, "Node", name)["causes"])

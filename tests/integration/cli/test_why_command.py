@@ -4,28 +4,25 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterator
-from contextlib import closing
 from functools import partial
 from pathlib import Path
 
 import pytest
 import yaml
 
+from kube32_sim import Cluster
 from kube32_sim.cli.commands.why import MAX_NODES, _format_node_reasons
-from tests.support.commands import RunCommand
-from tests.support.objects import pod
-from tests.support.servers import Server, running_server
-
-PODS = "/api/v1/namespaces/default/pods"
+from kube32_sim.testing import Kube32
+from tests.support.commands import CommandResult, RunCommand
+from tests.support.objects import named_pod
 
 
 @pytest.fixture(scope="module")
-def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Server]:
+def server() -> Iterator[Kube32]:
     """Start a server with two nodes, a virtual clock and a pod named `one`."""
-    with running_server(tmp_path_factory.mktemp("why"), "--clock", "virtual", "--board", "esp32-s3") as server:
-        with closing(server.http()) as http:
-            http.post(PODS, pod("one"))
-        yield server
+    with Cluster(clock="virtual", board="esp32-s3") as cluster:
+        cluster.create(named_pod("one"))
+        yield cluster
 
 
 @pytest.fixture
@@ -36,7 +33,7 @@ def why(run_cli: RunCommand, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) ->
     return partial(run_cli, "why")
 
 
-def test_why_command_prints_causal_chain(server: Server, why: RunCommand) -> None:
+def test_why_command_prints_causal_chain(server: Kube32, why: RunCommand) -> None:
     result = why("pod/one", "--server", server.url)
     assert result.exit_code == 0
     assert result.stderr == ""
@@ -51,11 +48,11 @@ def test_why_command_prints_causal_chain(server: Server, why: RunCommand) -> Non
 
 
 @pytest.mark.parametrize("name", ["one", "pods/one", "po/one", "Pod/one", "pod one"])
-def test_why_command_accepts_kubectl_style_pod_references(server: Server, why: RunCommand, name: str) -> None:
+def test_why_command_accepts_kubectl_style_pod_references(server: Kube32, why: RunCommand, name: str) -> None:
     assert why(*name.split(), "--server", server.url).exit_code == 0
 
 
-def test_json_and_yaml_output_agree(server: Server, why: RunCommand) -> None:
+def test_json_and_yaml_output_agree(server: Kube32, why: RunCommand) -> None:
     text = why("one", "-o", "json", "--server", server.url).stdout
     yaml_text = why("one", "-o", "yaml", "-n", "default", "--server", server.url).stdout
     explanation = json.loads(text)
@@ -63,12 +60,9 @@ def test_json_and_yaml_output_agree(server: Server, why: RunCommand) -> None:
     assert yaml.safe_load(yaml_text)["status"]["causes"] == explanation["status"]["causes"]
 
 
-def test_unknown_pod_gets_suggestion(server: Server, why: RunCommand) -> None:
-    result = why("onne", "--server", server.url)
-    message = "not found in namespace default or in the recorded history"
-    assert result.exit_code == 1
-    assert result.stdout == ""
-    assert result.stderr == f'kube32-sim: pods "onne" {message}; did you mean one?\n'
+def test_unknown_pod_gets_suggestion(server: Kube32, why: RunCommand) -> None:
+    error = 'kube32-sim: pods "onne" not found in namespace default or in the recorded history; did you mean one?\n'
+    assert why("onne", "--server", server.url) == CommandResult(1, stderr=error)
 
 
 @pytest.mark.parametrize(
@@ -104,7 +98,7 @@ def test_reasons_are_aggregated_for_many_nodes() -> None:
     assert _format_node_reasons({"nodes": nodes[:11]})[-1].split() == ["1", "node:", "odd"]
 
 
-def test_namespace_defaults_to_kubeconfig_context(server: Server, why: RunCommand, tmp_path: Path) -> None:
+def test_namespace_defaults_to_kubeconfig_context(server: Kube32, why: RunCommand, tmp_path: Path) -> None:
     config = yaml.safe_load(server.kubeconfig.read_text("utf-8"))
     config["contexts"][0]["context"]["namespace"] = "lab"
     file = tmp_path / "config"
@@ -113,3 +107,13 @@ def test_namespace_defaults_to_kubeconfig_context(server: Server, why: RunComman
     assert result.exit_code == 1
     assert "not found in namespace lab" in result.stderr
     assert why("one", "-n", "default", "--kubeconfig", str(file)).exit_code == 0
+
+
+def test_history_of_a_flapping_node_is_shortened_but_keeps_its_cause(why: RunCommand) -> None:
+    with Cluster(clock="virtual") as cluster:
+        cluster.fault("esp32-node-02", "flapping")
+        cluster.advance("20m")
+        text = why("node/esp32-node-02", "--server", cluster.url).stdout
+    assert len(text.splitlines()) < 70
+    assert "(none) -> flapping" in text
+    assert "use -o yaml to see the older ones" in text

@@ -4,11 +4,18 @@ import json
 
 import pytest
 
+from kube32_sim import Cluster
 from tests.integration.controllers.kube32_api.helpers import WORKER, wasm_pod
 from tests.support import objects
 
 PREVIEWS = "/apis/sim.kube32.io/v1alpha1/schedulingpreviews"
 ON_WORKER = {"nodeSelector": {"kubernetes.io/hostname": WORKER}}
+
+
+@pytest.fixture
+async def cluster(request):
+    async with Cluster(clock="virtual", strict=getattr(request, "param", False)) as cluster:
+        yield cluster
 
 
 async def preview(api, kind, pod, replicas=1, **spec):

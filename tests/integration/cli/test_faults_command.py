@@ -5,40 +5,39 @@ from __future__ import annotations
 import io
 import json
 from collections.abc import Iterator
+from contextlib import closing
 from pathlib import Path
 
 import pytest
 import yaml
 
 from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.testing import Kube32
 from tests.support.commands import CommandResult, RunCommand
-from tests.support.faults import SCENARIO, rule, scenario
+from tests.support.faults import SCENARIO, list_faults, rule, scenario
 from tests.support.http import Http
-from tests.support.objects import pod
-from tests.support.servers import Server, running_server
-from tests.support.waiting import until
+from tests.support.objects import named_pod, pod
 
 NODES = "/api/v1/nodes"
-
-
-@pytest.fixture(scope="module")
-def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Server]:
-    with running_server(tmp_path_factory.mktemp("faults"), "--nodes", "2") as running:
-        yield running
+CARDPUTERS = "kube32.io/board=cardputer"
 
 
 @pytest.fixture
-def http(server: Server) -> Iterator[Http]:
-    client = server.http()
-    yield client
-    client.request("DELETE", SCENARIO)
-    client.close()
+def fleet() -> Iterator[Kube32]:
+    with Cluster(nodes=3, clock="virtual") as cluster:
+        yield cluster
 
 
 @pytest.fixture
-def faults(server: Server, run_cli: RunCommand) -> RunCommand:
+def http(fleet: Kube32) -> Iterator[Http]:
+    with closing(Http(fleet.url)) as client:
+        yield client
+
+
+@pytest.fixture
+def faults(fleet: Kube32, run_cli: RunCommand) -> RunCommand:
     """Return a function that runs `kube32-sim faults` against the server."""
-    return lambda *arguments: run_cli("faults", *arguments, "--server", server.url)
+    return lambda *arguments: run_cli("faults", *arguments, "--server", fleet.url)
 
 
 @pytest.fixture
@@ -48,51 +47,66 @@ def file(tmp_path: Path) -> Path:
     return path
 
 
-def get_node_fault(http: Http, name: str) -> str | None:
-    annotations = http.get(f"{NODES}/{name}")["metadata"].get("annotations") or {}
-    fault: str | None = annotations.get("sim.kube32.io/fault")
-    return fault
-
-
-def test_board_command_sets_and_clears_node_faults(faults: RunCommand, http: Http) -> None:
+def test_board_command_sets_and_clears_node_faults(faults: RunCommand, fleet: Kube32) -> None:
     assert faults("node", "esp32-node-01", "esp32-node-02", "slow:1ms") == CommandResult(
         0, stdout="node/esp32-node-01 slow:1ms\nnode/esp32-node-02 slow:1ms\n"
     )
-    assert (get_node_fault(http, "esp32-node-01"), get_node_fault(http, "esp32-node-02")) == ("slow:1ms", "slow:1ms")
+    assert list_faults(fleet) == ["slow:1ms", "slow:1ms", None]
     assert faults("node", "esp32-node-01", "esp32-node-02", "none") == CommandResult(
         0, stdout="node/esp32-node-01 healed\nnode/esp32-node-02 healed\n"
     )
-    assert (get_node_fault(http, "esp32-node-01"), get_node_fault(http, "esp32-node-02")) == (None, None)
+    assert list_faults(fleet) == [None, None, None]
 
 
-def test_unknown_node_leaves_all_nodes_unchanged(faults: RunCommand, http: Http) -> None:
-    result = faults("node", "esp32-node-01", "esp32-node-08", "stopped")
-    assert result.exit_code == 1
-    assert result.stderr == "kube32-sim: node not found: esp32-node-08; nothing was changed\n"
-    assert get_node_fault(http, "esp32-node-01") is None
+def test_commands_select_show_and_clear_node_faults(fleet, faults):
+    injected = faults("node", "-l", CARDPUTERS, "flapping")
+    assert injected.stdout == "node/esp32-node-02 flapping\nnode/esp32-node-03 flapping\n"
+    fleet.fault("esp32-node-03", "slow")
+    fleet.advance(25)
+    assert faults("show").stdout.splitlines()[:3] == [
+        "NODE            FAULT      STATE",
+        "esp32-node-02   flapping   online until 2026-01-01T00:00:40Z",
+        "esp32-node-03   slow       active",
+    ]
+    assert [item["fault"] for item in faults("show", "-o", "json").json()["nodeFaults"]] == ["flapping", "slow"]
+    assert faults("clear").stdout.startswith("node/esp32-node-02 healed\nnode/esp32-node-03 healed\n")
+    assert list_faults(fleet) == [None, None, None]
 
 
-def test_pod_command_kills_a_container_of_a_running_pod(faults: RunCommand, http: Http) -> None:
-    pods = "/api/v1/namespaces/kube-public/pods"
-    spec = {"restartPolicy": "Never", "containers": [{"name": "main", "image": "app:1"}]}
-    http.request("POST", pods, {"metadata": {"name": "web"}, "spec": spec})
-    until(lambda: http.get(f"{pods}/web")["status"]["phase"] == "Running", "the phase Running")
+@pytest.mark.parametrize(
+    ("arguments", "exit_code", "message"),
+    [
+        ("node -l room=attic stopped", 1, 'no node matches the selector "room=attic"'),
+        (f"node -l {CARDPUTERS} esp32-node-01 stopped", 2, "cannot be combined"),
+        ("node -l hub=a stopped 1h", 2, 'invalid value "1h" for FAULT'),
+        ("node node/absent stopped", 1, "node not found: absent;"),
+        ("node --selector= stopped", 2, "required: NODE or --selector, and FAULT"),
+        ("node esp32-node-01 flapping:4s", 2, "from 5s to 24h, as in flapping:20s"),
+        ("node esp32-node-01 stopped:soon", 2, "from 1s to 720h, as in stopped:2m"),
+        ("node esp32-node-01 absent stopped", 1, "kube32-sim: node not found: absent; nothing was changed\n"),
+        ("node esp32-node-01 disk-pressure", 1, "cannot inject disk-pressure into node esp32-node-01: it is a board"),
+        ("board esp32-node-01 broken", 2, '"broken" for FAULT: must be one of none, partitioned, partitioned:'),
+    ],
+)
+def test_invalid_command_changes_nothing(fleet, faults, arguments, exit_code, message):
+    result = faults(*arguments.split())
+    assert result.exit_code == exit_code
+    assert message in result.stderr
+    assert list_faults(fleet) == [None, None, None]
+
+
+def test_pod_command_kills_a_container_of_a_running_pod(faults: RunCommand, fleet: Kube32) -> None:
+    fleet.create(named_pod("web", restartPolicy="Never"), "kube-public")
+    fleet.advance(1)
     result = faults("pod", "web", "evict", "-n", "kube-public")
     assert result.exit_code == 1
     assert "cannot inject evict into pod web: its node esp32-node-0" in result.stderr
-    output = "pod/web crash:3 in container main\n"
-    assert faults("pod", "web", "crash:3", "-c", "main", "-n", "kube-public") == CommandResult(0, stdout=output)
-    until(lambda: http.get(f"{pods}/web")["status"]["phase"] == "Failed", "the phase Failed")
-    assert http.get(f"{pods}/web")["status"]["containerStatuses"][0]["state"]["terminated"]["exitCode"] == 3
+    output = "pod/web crash:3 in container c\n"
+    assert faults("pod", "web", "crash:3", "-c", "c", "-n", "kube-public") == CommandResult(0, stdout=output)
+    (failed,) = fleet.wait_for("pod/web", "jsonpath={.status.phase}=Failed", "kube-public")
+    assert failed["status"]["containerStatuses"][0]["state"]["terminated"]["exitCode"] == 3
     error = "kube32-sim: cannot inject oom into pod web: it is not running: its phase is Failed\n"
     assert faults("pod", "web", "oom", "-n", "kube-public") == CommandResult(1, stderr=error)
-
-
-def test_boards_refuse_node_pressure(faults: RunCommand, http: Http) -> None:
-    result = faults("node", "esp32-node-01", "disk-pressure")
-    assert result.exit_code == 1
-    assert "cannot inject disk-pressure into node esp32-node-01: it is a board" in result.stderr
-    assert get_node_fault(http, "esp32-node-01") is None
 
 
 @pytest.mark.parametrize(
@@ -130,12 +144,6 @@ def test_set_warns_about_a_resource_that_is_not_served(faults: RunCommand, http:
     result = faults("set", file)
     assert result.exit_code == 0
     assert result.stderr.startswith('Warning: no resource "podz" is served')
-
-
-def test_unknown_fault_is_rejected(faults: RunCommand) -> None:
-    result = faults("board", "esp32-node-01", "broken")
-    assert result.exit_code == 2
-    assert '"broken" for FAULT: must be one of none, partitioned, partitioned:' in result.stderr
 
 
 def test_fault_scenario_can_be_set_shown_and_cleared(faults: RunCommand, http: Http, file: Path) -> None:

@@ -20,7 +20,11 @@ LEASES = ("coordination.k8s.io", "leases")
 LOADED: JsonObject = {"metadata": {"name": "loaded", "annotations": {RUNS_AS: "esp32-s3"}}}
 
 
-def create_kubelets(cluster: Cluster) -> LocalKubelets:
+async def replace_kubelets(cluster: Cluster) -> LocalKubelets:
+    """Stop the cluster's own kubelets so that they do not pick up the node, and return new ones."""
+    for component in [component for component in cluster._stop_stack if isinstance(component, LocalKubelets)]:
+        cluster._stop_stack.remove(component)
+        await component.stop()
     return LocalKubelets(
         cluster.options, cluster.profile, cluster.store, cluster.client, cluster.clock, cluster.ids, cluster.runtime
     )
@@ -41,8 +45,7 @@ async def test_imported_node_kubelet_writes_under_leader_term(monkeypatch: pytes
 
     monkeypatch.setattr(MemoryStore, "create", record_term)
     async with Cluster(nodes=0, port=0, controllers="none") as cluster:
-        kubelets = create_kubelets(cluster)
-        await _stop_builtin_kubelets(cluster)
+        kubelets = await replace_kubelets(cluster)
         with fence_writes("the first term"):
             await kubelets.start()
         await cluster.client.create(NODES, "", LOADED)
@@ -54,18 +57,10 @@ async def test_imported_node_kubelet_writes_under_leader_term(monkeypatch: pytes
 @pytest.mark.parametrize("iterations", range(6))
 async def test_stop_leaves_no_kubelet_task_at_any_stage_of_startup(iterations: int) -> None:
     async with Cluster(nodes=0, port=0, controllers="none") as cluster:
-        kubelets = create_kubelets(cluster)
-        await _stop_builtin_kubelets(cluster)
+        kubelets = await replace_kubelets(cluster)
         await kubelets.start()
         await cluster.client.create(NODES, "", LOADED)
         for _ in range(iterations):
             await asyncio.sleep(0)
         await kubelets.stop()
         assert kubelet_task_names() == []
-
-
-async def _stop_builtin_kubelets(cluster: Cluster) -> None:
-    """Stop the cluster's own kubelets so that they do not pick up the node."""
-    for component in [component for component in cluster._stop_stack if isinstance(component, LocalKubelets)]:
-        cluster._stop_stack.remove(component)
-        await component.stop()

@@ -1,1 +1,0 @@
-"""Compare previews with what a real control plane does."""
