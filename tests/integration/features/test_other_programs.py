@@ -426,9 +426,6 @@ async def test_dead_node_fails_at_a_high_speed() -> None:
         await eventually(lambda: failures, "the node fails")
 
 
-
-
-
 @pytest.mark.parametrize("profile", PROFILES)
 async def test_wait_sees_a_dead_node_fail_when_its_timeout_passes(profile: str) -> None:
     async with cluster_with_script(1, profile=profile) as (cluster, failures):

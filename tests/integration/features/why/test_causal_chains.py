@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import AsyncIterator, Sequence
 
 import pytest
@@ -83,15 +84,16 @@ async def test_chain_covers_rollout_node_failure_and_rescheduling(cluster: Clust
     assert links[2].message.endswith(f"replaces {links[1].about.name}")
     assert ancestor_reasons(links, 8) == ["Evicted", "Tainted", "LeaseExpired", "FaultChanged"]
     assert (links[3].node, links[8].node) == (node_name, moved["spec"]["nodeName"])
+    assert [index for index, link in enumerate(links) if link.node] == [3, 8]
 
 
 async def test_scheduled_link_reports_score_and_runner_up(cluster: Cluster) -> None:
     for name in ("a", "b", "c"):
         await cluster.client.create(PODS, "default", pod(name))
-    tied, second = (chain_of(cluster, obj)[-1].message for obj in (await list_pods(cluster))[:2])
-    assert "score" in tied
-    assert "tied with esp32-node-02 and first by name" in tied
+    tied, second, third = (last_link(cluster, obj).message for obj in await list_pods(cluster))
+    assert re.fullmatch(r"bound to esp32-node-01 with score \d+, tied with esp32-node-02 and first by name", tied)
     assert second.startswith("bound to esp32-node-02 with score ")
+    assert re.fullmatch(r"bound to esp32-node-03 with score \d+, ahead of esp32-node-01 with \d+", third)
 
 
 @pytest.mark.parametrize("scheduler", ["kestrel", "kubernetes"])
@@ -121,6 +123,7 @@ async def test_failed_scheduling_is_linked_to_pod_creation(cluster: Cluster) -> 
     await cluster.advance("1s")
     _, failure = chain_of(cluster, obj)
     assert (failure.reason, failure.cause_indexes) == ("FailedScheduling", (0,))
+    assert failure.message.startswith("unschedulable: 0/3 nodes are available")
 
 
 async def test_chain_includes_failed_scheduling_before_success(cluster: Cluster) -> None:
@@ -140,6 +143,7 @@ async def test_external_binding_is_attributed_to_its_user(cluster: Cluster) -> N
     await cluster.client.create(PODS, "default", target, subresource="binding", name="a")
     link = last_link(cluster, obj)
     assert (link.reason, link.node, link.actor) == ("Bound", "esp32-node-03", "system:admin")
+    assert ancestor_reasons(chain_of(cluster, obj)) == ["FailedScheduling", "Created"]
 
 
 async def test_spec_node_name_appears_as_a_link(cluster: Cluster) -> None:
@@ -157,6 +161,7 @@ async def test_replacement_pod_links_to_client_deletion(cluster: Cluster) -> Non
     deleted_chain = chain_of(cluster, first)
     assert [link.reason for link in deleted_chain[-2:]] == ["Deleted", "Removed"]
     assert deleted_chain[-2].message == "deleted by kube32-sim as system:admin"
+    assert deleted_chain[-1].message.endswith(f"kubelet of {first['spec']['nodeName']} after its containers stopped")
     assert ancestor_reasons(deleted_chain) == ["Deleted"]
     newest = max(await list_pods(cluster), key=lambda obj: int(obj["metadata"]["creationTimestamp"][-3:-1]))
     links = chain_of(cluster, newest)

@@ -11,12 +11,13 @@ from kube32_sim.client import DEPLOYMENTS, JOBS, PODS, Resource
 from kube32_sim.cluster.cluster import Cluster
 from tests.support.commands import RunCommand
 from tests.support.explanations import explain
-from tests.support.objects import container, deployment, job, pod
+from tests.support.objects import claim_manifest, container, deployment, job, pod
 
 BEHAVIORS = Resource("sim.kube32.io", "v1alpha1", "containerbehaviors")
 CRASH = ["sh", "-c", "for n in 1 2 3 4 5 6; do echo line $n; done; exit 3"]
 LAST_LINES = ["line 2", "line 3", "line 4", "line 5", "line 6"]
 FAILING_EXEC = {"exec": {"command": ["sh", "-c", "echo no database; exit 1"]}}
+PASSING_EXEC = {"exec": {"command": ["true"]}}
 
 
 @pytest.fixture
@@ -71,15 +72,19 @@ CASES = {
     ),
     "volume": (
         with_container(volumeMounts=[{"name": "v", "mountPath": "/v"}])
-        | {"volumes": [{"name": "v", "configMap": {"name": "settings"}}]},
+        | {"volumes": [{"name": "v", "configMap": {"name": "app"}}]},
         None,
-        'configmap "settings" not found',
+        'waiting for its volumes: FailedMount: MountVolume.SetUp failed for volume "v" : configmap "app" not found',
     ),
-    "readiness": (with_container(readinessProbe=FAILING_EXEC), None, "not ready: Readiness probe failed: no database"),
     "liveness": (with_container(livenessProbe=FAILING_EXEC), None, "stopped it: Liveness probe failed: no database"),
     "startup": (with_container(startupProbe=FAILING_EXEC), None, "stopped it: Startup probe failed: no database"),
     "hook": (with_container(lifecycle={"postStart": FAILING_EXEC}), None, "stopped it: FailedPostStartHook"),
     "deadline": ({"activeDeadlineSeconds": 5}, None, "Failed: DeadlineExceeded: Pod was active"),
+    "gate": ({"readinessGates": [{"conditionType": "lb"}]}, None, 'pod readiness gate "lb" does not exist'),
+    "clean-exit": (with_container(command=["true"]), None, "CrashLoopBackOff; it last exited with code 0 (Completed)"),
+    "oom-without-limit": ({}, {"runs": [{"reason": "OOMKilled"}]}, "with code 137 (OOMKilled), restart count"),
+    "started": (with_container(startupProbe=PASSING_EXEC, readinessProbe=FAILING_EXEC), None, "not ready: Readiness"),
+    "two-probes": (with_container(livenessProbe=FAILING_EXEC, readinessProbe=FAILING_EXEC), None, "it: Liveness probe"),
 }
 
 
@@ -108,9 +113,26 @@ def test_probe_that_stopped_an_earlier_run_is_not_blamed_for_a_later_exit(cluste
 
 
 def test_healthy_pod_has_no_problems(cluster: Cluster) -> None:
-    status = run_pod(cluster, {})
+    status = run_pod(cluster, with_container(readinessProbe=PASSING_EXEC))
     assert status.keys().isdisjoint({"problems", "logs"})
-    assert "(" not in status["summary"]
+    assert status["summary"] == "Running on linux-0"
+
+
+def test_each_container_shows_the_failure_of_its_own_probe(cluster: Cluster) -> None:
+    late = container(name="late", readinessProbe=FAILING_EXEC | {"initialDelaySeconds": 600})
+    status = run_pod(cluster, {"containers": [late, container(readinessProbe=FAILING_EXEC)]})
+    assert status["summary"] == "Running on linux-0 (Unhealthy)"
+    assert status["problems"] == [
+        "container c is not ready: Readiness probe failed: no database",
+        "container late is not ready: its readiness probe has not succeeded",
+    ]
+
+
+def test_pending_pod_names_only_its_own_unbound_claim(cluster: Cluster) -> None:
+    for name in ("data", "other"):
+        cluster.create(claim_manifest(name, storageClassName="fast"))
+    status = run_pod(cluster, {"volumes": [{"name": "v", "persistentVolumeClaim": {"claimName": "data"}}]})
+    assert status["notes"] == ['PersistentVolumeClaim data is not bound: storageclass.storage.k8s.io "fast" not found']
 
 
 def test_termination_message_that_repeats_the_log_is_shown_once(cluster: Cluster) -> None:
@@ -118,8 +140,10 @@ def test_termination_message_that_repeats_the_log_is_shown_once(cluster: Cluster
     assert str(status).count("line 6") == 1
 
 
-@pytest.mark.parametrize("kind", ["Deployment", "Job"])
-def test_workload_leads_with_one_example_of_its_failing_pods(cluster: Cluster, kind: str) -> None:
+@pytest.mark.parametrize(
+    ("kind", "summary"), [("Deployment", "0 of 2 replicas ready, 2 up to date"), ("Job", "Failed")]
+)
+def test_workload_leads_with_one_example_of_its_failing_pods(cluster: Cluster, kind: str, summary: str) -> None:
     if kind == "Job":
         template = {"spec": with_container(command=CRASH) | {"restartPolicy": "Never"}}
         cluster.client.create(JOBS, "default", job("web", template, backoffLimit=1))
@@ -129,6 +153,7 @@ def test_workload_leads_with_one_example_of_its_failing_pods(cluster: Cluster, k
         cluster.client.create(DEPLOYMENTS, "default", web)
     cluster.advance(100)
     status = explain(cluster, kind, "web")
+    assert status["summary"].startswith(summary)
     assert "exited with code 3 (Error)" in status["problems"][0]
     assert all(item["metadata"]["name"] in status["problems"][0] for item in cluster.client.list(PODS).items)
     assert [log["lines"] for log in status["logs"]] == [LAST_LINES]

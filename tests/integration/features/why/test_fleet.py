@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
 from typing import Any
 
 import pytest
@@ -18,12 +17,7 @@ HOSTNAME = "kubernetes.io/hostname"
 TOO_LARGE = "8Mi"
 WORKER = "esp32-node-02"
 only_kube32 = pytest.mark.parametrize("fleet", [{}], indirect=True, ids=["kube32"])
-
-
-@pytest.fixture
-def upstream() -> Iterator[Cluster]:
-    with Cluster(clock="virtual", nodes=3, board="generic", profile="kubernetes") as cluster:
-        yield cluster
+only_kubernetes = pytest.mark.parametrize("fleet", [{"profile": "kubernetes"}], indirect=True, ids=["kubernetes"])
 
 
 def wasm_template(memory: str = "16Ki", **spec: Any) -> JsonObject:
@@ -41,23 +35,20 @@ def roll_out(cluster: Cluster, resource: Resource, memory: str = "32Ki", **spec:
     cluster.advance(120)
 
 
-def stall_rollout(cluster: Cluster) -> None:
-    start(cluster, DAEMONSETS)
-    cluster.fault(WORKER, "stopped")
-    roll_out(cluster, DAEMONSETS)
-
-
-def test_stalled_rollout_names_the_dead_board_and_the_limit(fleet: Cluster) -> None:
-    stall_rollout(fleet)
+def test_stalled_rollout_names_the_dead_board_until_it_is_deleted_as_advised(fleet: Cluster) -> None:
+    start(fleet, DAEMONSETS)
+    fleet.fault(WORKER, "stopped")
+    roll_out(fleet, DAEMONSETS)
     status = explain(fleet, "DaemonSet", "app")
     assert status["summary"].endswith(", 1 up to date")
-    assert "waiting for node esp32-node-02 (NotReady), and maxUnavailable is 1" in status["problems"][0]
+    assert status["problems"][0].endswith(
+        "it is waiting for node esp32-node-02 (NotReady), and maxUnavailable is 1, so the other nodes wait too; "
+        "reconnect or delete each NotReady node"
+    )
+    assert "being deleted: waiting for the kubelet of node esp32-node-02 to stop it" in status["problems"][1]
     with pytest.raises(TimeoutError, match="waiting for node esp32-node-02"):
         fleet.wait_for("daemonset/app", "rollout", timeout="1s")
 
-
-def test_deleting_the_dead_board_as_advised_ends_the_problems(fleet: Cluster) -> None:
-    stall_rollout(fleet)
     fleet.delete("node/esp32-node-02")
     fleet.advance(180)
     status = explain(fleet, "DaemonSet", "app")
@@ -77,6 +68,8 @@ def test_daemon_pods_that_are_rejected_for_one_reason_are_one_problem(fleet: Clu
     start(fleet, DAEMONSETS, template=wasm_template(TOO_LARGE))
     (problem,) = explain(fleet, "DaemonSet", "app")["problems"]
     assert "Insufficient memory; likewise pods app-" in problem
+    assert "8Mi is more than any board has" in explain(fleet, "DaemonSet", "app")["hints"][0]
+    assert "likewise" not in explain(fleet, "Node", WORKER)["problems"][0]
 
 
 def test_rollout_names_the_on_delete_strategy(fleet: Cluster) -> None:
@@ -99,12 +92,13 @@ PARTITION = {"updateStrategy": {"rollingUpdate": {"partition": 1}}}
     ],
     ids=["surge", "new-pod", "paused", "partition"],
 )
+@only_kubernetes
 def test_kubernetes_rollout_says_what_holds_it_up(
-    upstream: Cluster, kind: str, resource: Resource, spec: JsonObject, expected: str
+    fleet: Cluster, kind: str, resource: Resource, spec: JsonObject, expected: str
 ) -> None:
-    start(upstream, resource)
-    roll_out(upstream, resource, TOO_LARGE, **spec)
-    assert expected in explain(upstream, kind, "app")["problems"][0]
+    start(fleet, resource)
+    roll_out(fleet, resource, TOO_LARGE, **spec)
+    assert expected in explain(fleet, kind, "app")["problems"][0]
 
 
 def test_evicted_pod_that_fits_nowhere_shows_the_schedulers_reason(fleet: Cluster) -> None:
@@ -124,14 +118,16 @@ def test_daemonset_names_the_selector_that_matches_no_node(fleet: Cluster) -> No
 def test_failed_node_and_its_pods_are_explained_until_it_recovers(fleet: Cluster) -> None:
     fleet.client.create(PODS, "default", pod("p", spec=wasm_template(nodeName=WORKER)["spec"]))
     fleet.fault(WORKER, "partitioned")
+    fleet.patch(f"node/{WORKER}", {"spec": {"unschedulable": True}})
     fleet.advance(70)
     status = explain(fleet, "Node", WORKER)
-    assert status["summary"] == "NotReady, injected fault partitioned, type generic"
+    assert status["summary"] == "NotReady, cordoned, injected fault partitioned, type generic"
     assert "pod p: the status is stale, because esp32-node-02 is unreachable" in status["problems"]
     assert "tainted node.kubernetes.io/unreachable:NoExecute" in status["problems"]
     assert any(problem.startswith("Ready is Unknown") for problem in status["problems"])
     assert "hints" not in status
     fleet.heal(WORKER)
+    fleet.patch(f"node/{WORKER}", {"spec": {"unschedulable": False}})
     fleet.advance(30)
     assert "problems" not in explain(fleet, "Node", WORKER)
 
@@ -145,19 +141,22 @@ def test_completed_job_has_no_problems(fleet: Cluster) -> None:
     assert "problems" not in status
 
 
-def test_daemonset_names_the_taint_of_its_only_node(upstream: Cluster) -> None:
-    upstream.patch("node/esp32-node-02", {"spec": {"taints": [{"key": "lab", "effect": "NoSchedule"}]}})
-    start(upstream, DAEMONSETS, template=wasm_template(nodeSelector={HOSTNAME: WORKER}))
-    assert explain(upstream, "DaemonSet", "app")["problems"] == [
-        "no node is eligible: the pods do not tolerate the taint lab:NoSchedule"
-    ]
+IN_ANY_ROOM = {"nodeSelectorTerms": [{"matchExpressions": [{"key": "room", "operator": "Exists"}]}]}
+ROOM_AFFINITY = {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": IN_ANY_ROOM}}
+UNMATCHED = {
+    "no node is eligible: the pods do not tolerate the taint lab:NoSchedule": {"nodeSelector": {HOSTNAME: WORKER}},
+    "the required node affinity matches no node": {"affinity": ROOM_AFFINITY},
+    "the nodeName desk matches no node": {"nodeName": "desk"},
+}
 
 
-def test_daemonset_names_the_affinity_that_matches_no_node(upstream: Cluster) -> None:
-    terms = {"nodeSelectorTerms": [{"matchExpressions": [{"key": "room", "operator": "Exists"}]}]}
-    affinity = {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": terms}}
-    start(upstream, DAEMONSETS, template=wasm_template(affinity=affinity))
-    assert explain(upstream, "DaemonSet", "app")["problems"] == ["the required node affinity matches no node"]
+@pytest.mark.parametrize(("problem", "spec"), UNMATCHED.items(), ids=UNMATCHED)
+@only_kubernetes
+def test_daemonset_names_the_constraint_that_leaves_no_node(fleet: Cluster, problem: str, spec: JsonObject) -> None:
+    taints = {"lab": "NoSchedule", "tolerated": "NoSchedule", "soft": "PreferNoSchedule"}
+    fleet.patch(f"node/{WORKER}", {"spec": {"taints": [{"key": key, "effect": taints[key]} for key in taints]}})
+    start(fleet, DAEMONSETS, template=wasm_template(tolerations=[{"key": "tolerated"}], **spec))
+    assert explain(fleet, "DaemonSet", "app")["problems"] == [problem]
 
 
 @pytest.mark.parametrize("strict", [False, True])
@@ -179,8 +178,9 @@ def test_daemonset_pod_and_node_all_name_the_hostname_label(strict: bool, labels
 
 def test_pod_of_a_script_says_what_its_kubelet_has_to_do_next(fleet: Cluster) -> None:
     fleet.client.create(NODES, "", node("desk"))
-    fleet.client.create(PODS, "default", pod("p", spec={"nodeName": "desk"}))
-    assert "the kubelet of node desk has not reported the pod's status" in explain(fleet, "Pod", "p")["problems"][0]
+    fleet.client.create(PODS, "default", pod("p", spec={"nodeName": "desk"}, finalizers=["example.com/keep"]))
+    (problem,) = explain(fleet, "Pod", "p")["problems"]
+    assert problem.startswith("Pending: the kubelet of node desk has not reported the pod's status; it must list ")
 
     fleet.patch("pod/p", {"status": {"phase": "Running"}}, subresource="status")
     assert "has not reported the pod's Ready condition" in explain(fleet, "Pod", "p")["problems"][0]
@@ -189,15 +189,12 @@ def test_pod_of_a_script_says_what_its_kubelet_has_to_do_next(fleet: Cluster) ->
     assert "waiting for the kubelet of node desk to stop it" in explain(fleet, "Pod", "p")["problems"][0]
 
 
-def test_pod_on_a_missing_node_says_so(upstream: Cluster) -> None:
-    upstream.client.create(PODS, "default", pod("p", spec={"nodeName": "desk"}))
-    assert "node desk does not exist" in explain(upstream, "Pod", "p")["problems"][0]
-
-
-def test_stopped_pod_names_the_finalizer_that_keeps_it(upstream: Cluster) -> None:
-    upstream.client.create(PODS, "default", pod("p", spec={"nodeName": "desk"}, finalizers=["example.com/keep"]))
-    upstream.client.delete(PODS, "default", "p", options={"gracePeriodSeconds": 0})
-    assert explain(upstream, "Pod", "p")["problems"] == ["being deleted: waiting for finalizer example.com/keep"]
+@only_kubernetes
+def test_pod_on_a_missing_node_names_that_node_and_then_its_finalizer(fleet: Cluster) -> None:
+    fleet.client.create(PODS, "default", pod("p", spec={"nodeName": "desk"}, finalizers=["example.com/keep"]))
+    assert "node desk does not exist" in explain(fleet, "Pod", "p")["problems"][0]
+    fleet.client.delete(PODS, "default", "p", options={"gracePeriodSeconds": 0})
+    assert explain(fleet, "Pod", "p")["problems"] == ["being deleted: waiting for finalizer example.com/keep"]
 
 
 @only_kube32

@@ -121,9 +121,11 @@ async def patch_deployment(cluster: Cluster, change: JsonObject) -> list[tuple[s
 
 
 async def test_journal_records_changed_workload_fields(cluster: Cluster) -> None:
-    change = {"spec": {"replicas": 2, "template": template("web", "j" * 100)}}
-    replicas, image = await patch_deployment(cluster, change)
+    change = {"spec": {"replicas": 2, "paused": True, "template": template("web", "j" * 100, nodeSelector={"a": "b"})}}
+    replicas, paused, image, selector = await patch_deployment(cluster, change)
     assert replicas == ("spec.replicas", "1", "2")
+    assert paused == ("spec.paused", "", "true")
+    assert selector == ("spec.template.spec.nodeSelector", "", "other values")
     assert image == ("spec.template.spec.containers[c].image", "i", "j" * 59 + "…")
 
 

@@ -54,9 +54,9 @@ def test_deadlines_of_a_stopped_node_disappear_as_they_pass(cluster: Kube32) -> 
     cluster.create(named_pod("p", nodeName=BOARD))
     cluster.fault(BOARD, "stopped")
     assert list_countdowns(cluster) == [("NotReady", 15), ("Taint", 30), ("Eviction", 330)]
-    cluster.advance("16s")
-    assert list_countdowns(cluster) == [("Taint", 14), ("Eviction", 314)]
     cluster.advance("15s")
+    assert list_countdowns(cluster) == [("Taint", 15), ("Eviction", 315)]
+    cluster.advance("16s")
     assert list_countdowns(cluster) == [("Eviction", 299)]
     cluster.advance("300s")
     assert list_countdowns(cluster) == []

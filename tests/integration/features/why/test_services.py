@@ -60,7 +60,9 @@ def test_service_without_endpoints_leads_with_the_cause(
 
 def test_external_name_service_has_no_problems(fleet: Cluster) -> None:
     alias = service("web", None, type="ExternalName", externalName="example.com")
-    assert "problems" not in explain_service(fleet, alias)
+    status = explain_service(fleet, alias)
+    assert status["summary"] == "an alias for example.com, which needs no endpoints"
+    assert "problems" not in status
 
 
 def test_service_with_endpoints_but_no_selector_has_no_problems() -> None:

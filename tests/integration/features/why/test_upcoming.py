@@ -54,6 +54,7 @@ def test_eviction_from_an_offline_node_is_forecast(cluster: Kube32, fault: str, 
     with pytest.raises(TimeoutError, match=f"(?s)due next:.*{re.escape(line)}"):
         cluster.wait_for("pod/p", "delete", timeout=0)
     assert_happens_on_time(cluster, line, "pod/p", is_evicted)
+    assert "will be evicted" not in str(explain(cluster, "Node", name).get("upcoming"))
 
 
 def test_lease_expiry_of_an_external_node_is_forecast_and_its_failure_is_explained(cluster: Kube32) -> None:
@@ -99,7 +100,7 @@ def test_no_eviction_is_forecast_if_no_node_stays_ready(cluster: Kube32) -> None
     for name in ("linux-0", "linux-1"):
         cluster.fault(name, "stopped")
     (line,) = explain(cluster, "Pod", "p")["upcoming"]
-    assert line.startswith("the Lease of node ")
+    assert line == "the Lease of node linux-0 expires at 2026-01-01T00:00:50Z (in 50s)"
     cluster.advance("2m")
     assert "upcoming" not in explain(cluster, "Pod", "p")
 
@@ -111,7 +112,7 @@ def test_eviction_by_another_taint_is_forecast(cluster: Kube32) -> None:
     cluster.patch("node/linux-0", {"spec": {"taints": [{"key": "maintenance", "effect": "NoExecute"}]}})
     cluster.advance("30s")
     (line,) = explain(cluster, "Pod", "p")["upcoming"]
-    assert line.endswith("(in 1m0s)")
+    assert line == "pod p will be evicted from node linux-0 at 2026-01-01T00:01:30Z (in 1m0s)"
     assert_happens_on_time(cluster, line, "pod/p", is_evicted)
 
 

@@ -53,6 +53,7 @@ def test_binding_is_inferred_unless_scheduling_is_known() -> None:
 
 def test_disruption_and_deletion_are_inferred() -> None:
     conditions = [{"type": "DisruptionTarget", "status": "True", "reason": "EvictionByEvictionAPI", "message": "why"}]
+    conditions += [{"type": "DisruptionTarget", "status": "False"}, {"type": "PodScheduled", "status": "False"}]
     terminating = pod_with_conditions(conditions, deletionTimestamp=at(50), deletionGracePeriodSeconds=30)
     actual = [
         (item.reason, item.message, item.at - EPOCH) for item in derive_links_from_pod(terminating, scheduled=False)
