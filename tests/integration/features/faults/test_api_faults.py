@@ -20,7 +20,7 @@ from kube32_sim.kubelet.kubelet import Kubelet
 from kube32_sim.kubelet.node_types import get_builtin_node_types
 from kube32_sim.options import HeartbeatConfig, OptionError
 from tests.support.faults import SCENARIO, SCENARIOS, rule, scenario
-from tests.support.loop_time import skip_time
+from tests.support.loop_time import fast_forward, skip_time
 from tests.support.objects import MAPS, pod
 from tests.support.stores import check_consistency
 from tests.support.waiting import NEVER, Stopwatch, eventually
@@ -116,17 +116,21 @@ async def test_simulator_api_health_and_discovery_are_exempt_from_faults(wire: R
 
 
 UNAVAILABLE_MESSAGE = "the server is currently unable to handle the request"
+FORBIDDEN = (
+    'configmaps "a" is forbidden: User "system:admin" cannot update resource "configmaps" in API group "" in the '
+    'namespace "default"'
+)
 CONFLICT = (
     'Operation cannot be fulfilled on configmaps "a": the object has been modified; please apply your changes to the '
     "latest version and try again"
 )
 
 
-@pytest.mark.sample(2)
 @pytest.mark.parametrize(
     ("effect", "reason", "message", "retry_after"),
     [
         ({"status": 401}, "Unauthorized", "Unauthorized", ""),
+        ({"status": 403}, "Forbidden", FORBIDDEN, ""),
         ({"status": 409}, "Conflict", CONFLICT, ""),
         ({"status": 429}, "TooManyRequests", "Too many requests, please try again later.", "1"),
         ({"status": 429, "retryAfter": 7}, "TooManyRequests", "Too many requests, please try again later.", "7"),
@@ -166,14 +170,6 @@ async def test_fault_after_write_persists_the_object(
     check_consistency(bare.store)
 
 
-async def test_injected_403_names_the_denied_request(wire: RawConnection) -> None:
-    await set_faults(wire, rule(effect={"status": 403}))
-    status = (await wire("GET", f"{MAPS_PATH}/a")).json()
-    assert (status["code"], status["reason"]) == (403, "Forbidden")
-    assert status["message"].startswith('configmaps "a" is forbidden: User ')
-    assert status["message"].endswith('cannot get resource "configmaps" in API group "" in the namespace "default"')
-
-
 async def test_injected_502_is_not_a_status(wire: RawConnection) -> None:
     await set_faults(wire, rule("proxy", {"status": 502}))
     response = await wire("GET", MAPS_PATH)
@@ -189,16 +185,19 @@ async def test_rule_that_can_never_match_returns_422(wire: RawConnection) -> Non
 async def test_rule_for_unserved_resource_gets_a_warning(wire: RawConnection) -> None:
     response = await wire("PUT", SCENARIO, scenario(rule(match={"resources": ["pods", "podz"]})))
     assert response.status == 200
-    assert 'podz\\" is served' in response.header("Warning")
+    (warning,) = response.headers["warning"]
+    assert 'podz\\" is served' in warning
 
 
-async def test_rules_for_future_custom_resources_are_accepted(wire: RawConnection) -> None:
+async def test_rules_that_can_match_now_or_later_are_accepted(wire: RawConnection) -> None:
     await set_faults(
         wire,
         rule("a", match={"resources": ["widgets", "widgets/status"]}),
         rule("b", match={"resources": ["nodes"], "groups": ["example.com"], "namespaces": ["default"]}),
         rule("c", match={"resources": ["pods/eviction"], "verbs": ["create"], "names": ["web"]}),
         rule("d", match={"groups": ["example.com"]}),
+        rule("e", match={"resources": ["pods"], "names": ["web"], "namespaces": ["default"]}),
+        rule("f", match={"resources": ["widgets"], "groups": ["networking.k8s.io"]}),
     )
 
 
@@ -213,8 +212,8 @@ async def test_reset_closes_connection_without_writing(
 
 async def test_latency_uses_real_time_with_virtual_clock(virtual_cluster: Cluster) -> None:
     async with connected(virtual_cluster.port) as wire:
-        await set_faults(wire, rule("late", {"latency": "60ms"}, {"verbs": ["get", "create"]}))
-        for send in (lambda: wire("GET", "/api/v1/nodes/esp32-node-01"), lambda: create(wire, "a")):
+        await set_faults(wire, rule("late", {"latency": "60ms"}))
+        for send in (lambda: create(wire, "a"), lambda: wire("GET", f"{MAPS_PATH}/a"), lambda: wire("GET", MAPS_PATH)):
             stopwatch = Stopwatch()
             response = await send()
             assert stopwatch.reached(0.06)
@@ -228,12 +227,6 @@ async def test_latency_does_not_block_other_clients(bare: Cluster, wire: RawConn
     await other.send_request("GET", MAPS_PATH, User_Agent="patient")
     assert (await wire("GET", MAPS_PATH)).status == 200
     assert (await wire("DELETE", SCENARIO)).status == 200
-
-
-async def test_list_response_includes_fault_header(wire: RawConnection) -> None:
-    await set_faults(wire, rule("late", {"latency": "1ms"}))
-    response = await wire("GET", MAPS_PATH)
-    assert (response.status, response.header(FAULT_HEADER)) == (200, "late")
 
 
 async def test_injected_410_affects_only_historical_lists(wire: RawConnection) -> None:
@@ -257,6 +250,7 @@ async def test_injected_410_affects_only_historical_lists(wire: RawConnection) -
     assert (exact.status, exact.json()["message"]) == (410, "The resourceVersion for the provided list is too old.")
     at_revision = f"{MAPS_PATH}?resourceVersion={first['metadata']['resourceVersion']}"
     assert (await wire("GET", at_revision)).status == 200
+    assert (await wire("GET", f"{at_revision}&limit=1&resourceVersionMatch=NotOlderThan")).status == 200
     assert (await wire("GET", f"{at_revision}&limit=1")).status == 410  # A limit implies an exact match.
     assert (await wire("GET", f"{MAPS_PATH}?resourceVersion=0&limit=1")).status == 200
     assert (await wire("GET", f"{MAPS_PATH}?continue=nonsense")).status == 400
@@ -270,6 +264,8 @@ async def test_injected_410_ends_watch_with_error_event(wire: RawConnection, oth
     assert (response.status, response.header(FAULT_HEADER), event["type"]) == (200, "compacted", "ERROR")
     assert (event["object"]["code"], event["object"]["reason"]) == (410, "Expired")
     assert event["object"]["message"].startswith("too old resource version: ")
+    fresh = await wire.watch(f"{MAPS_PATH}?watch=1&resourceVersion={revision}{INITIAL_EVENTS}")
+    assert (await anext(fresh))["type"] == "ADDED"
 
 
 async def collect_events(wire: RawConnection, query: str = "") -> list[JsonObject]:
@@ -331,8 +327,9 @@ async def test_watch_fault_resets_connection(wire: RawConnection, other: RawConn
 
 async def test_watch_fault_ends_stream_after_duration(wire: RawConnection, other: RawConnection) -> None:
     await set_faults(wire, rule("cut", {"watch": {"after": "50ms", "ending": "Expired"}}))
-    (event,) = await collect_events(other)
-    assert event["type"] == "ERROR"
+    response = await other("GET", f"{MAPS_PATH}?watch=1")
+    assert response.header(FAULT_HEADER) == "cut"
+    assert response.json()["type"] == "ERROR"
 
 
 async def test_late_watch_delivers_old_states_in_order(
@@ -429,6 +426,7 @@ async def test_outage_spares_clients_that_its_rule_does_not_select(
     bare: Cluster, wire: RawConnection, other: RawConnection
 ) -> None:
     await set_faults(wire, rule("restart", build_effect(f"outage:{NEVER}s"), {"userAgents": ["unlucky"]}, times=1))
+    revision = bare.store.revision
     watch = await other.watch(f"{MAPS_PATH}?watch=1")
     for path in (MAPS_PATH, MAPS_PATH, "/api"):
         async with connected(bare.port) as unlucky:
@@ -437,16 +435,18 @@ async def test_outage_spares_clients_that_its_rule_does_not_select(
     assert (await wire("GET", "/api")).status == 200
     assert (await create(wire, "a")).status == 201
     assert (await anext(watch))["type"] == "ADDED"
+    await skip_time(NEVER)
+    assert (await anext(await wire.watch(f"{MAPS_PATH}?watch=1&resourceVersion={revision}")))["type"] == "ADDED"
 
 
 async def test_drop_bookmarks_keeps_initial_events_end_bookmark(wire: RawConnection, other: RawConnection) -> None:
     await create(wire, "a")
     query = f"{INITIAL_EVENTS}&timeoutSeconds=1"
-    usual = [event["type"] for event in await collect_events(other, query)]
+    usual = [event["type"] for event in await fast_forward(collect_events(other, query))]
     assert usual[:2] == ["ADDED", "BOOKMARK"]
     assert len(usual) > 2
     await set_faults(wire, rule("quiet", {"watch": {"dropBookmarks": True}}))
-    assert [event["type"] for event in await collect_events(other, query)] == ["ADDED", "BOOKMARK"]
+    assert [event["type"] for event in await fast_forward(collect_events(other, query))] == ["ADDED", "BOOKMARK"]
 
 
 async def test_watch_fault_does_not_affect_other_watchers(
@@ -531,12 +531,15 @@ async def test_python_api_sets_and_clears_faults(bare: Cluster, wire: RawConnect
 
 
 async def test_unused_rules_are_reported_even_after_their_removal(bare: Cluster, wire: RawConnection) -> None:
+    assert bare.faults.ensure_active()  # Fault exploration starts with a scenario that has no rules.
+    assert (await wire("GET", SCENARIO)).status == 404
     bare.faults.add_rule(build_rule("create", "configmaps", "conflict"))
     assert 'on resourcequotas "injected-quota"' in (await create(wire, "a")).json()["message"]
     bare.faults.add_rule(build_rule("list", "pods", "500"))
-    bare.faults.clear()
     (unused,) = bare.faults.describe_unused_rules()
     assert unused == "fault rule fault-2 (500 for list pods) injected nothing: 0 requests matched"
+    bare.faults.clear()
+    assert bare.faults.describe_unused_rules() == [unused]
 
 
 async def test_faults_option_loads_file_at_startup(tmp_path: Any) -> None:

@@ -73,6 +73,8 @@ def test_delays_accumulate_until_first_failing_rule() -> None:
     fault = scenario.evaluate(REQUEST._replace(verb="create"), "/p")
     assert (fault.delay_before, fault.delay_after, fault.rules) == (1.0, 2.0, ("late", "later", "fails"))
     assert [counts["matched"] for counts in scenario.build_status()["rules"]] == [1, 1, 1, 0]
+    effects = [entry["effect"] for entry in scenario.build_status()["transcript"]]
+    assert effects == ["latency 1000ms", "latency 2000ms after", "503"]
 
 
 async def test_time_window_uses_cluster_clock() -> None:

@@ -11,7 +11,15 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.features.faults.named import build_effect, build_rule
 from kube32_sim.features.faults.reachability import check_rule
-from kube32_sim.features.faults.scenario import STATUSES, VERBS, RequestAttributes, Rule, decode_scenario, parse_spec
+from kube32_sim.features.faults.scenario import (
+    STATUSES,
+    VERBS,
+    RequestAttributes,
+    Rule,
+    decode_scenario,
+    format_error,
+    parse_spec,
+)
 from tests.support.faults import rule
 
 
@@ -120,6 +128,7 @@ def test_invalid_scenario_is_rejected() -> None:
         ({"resources": ["ConfigMap"]}, None, "use the plural name, configmaps"),
         ({"resources": ["pods/logs"]}, None, "the subresources of pods are: "),
         ({"resources": ["jobs"], "groups": ["apps"]}, None, "have no such resource"),
+        ({"resources": ["widgets/log"]}, None, "have no such resource"),
         ({"groups": ["apps/v1"]}, None, "without a version"),
         ({"groups": ["core"]}, None, "the core group is"),
         ({"resources": ["pods/status"], "verbs": ["list"]}, None, "the possible verbs are: get, patch, update"),
@@ -129,6 +138,8 @@ def test_invalid_scenario_is_rejected() -> None:
         ({"resources": ["nodes"], "verbs": ["create"]}, {"status": 409}, "conflicts only over a ResourceQuota"),
         ({"resources": ["pods/status"]}, {"watch": {"after": "1s"}}, "the effect applies to no request"),
         ({"resources": ["pods/log"]}, {"watch": {"afterEvents": 1}}, "the effect applies to no request"),
+        ({"resources": ["pods/log"]}, {"watch": {"delay": "1s"}}, "the effect applies to no request"),
+        ({"resources": ["pods/log"]}, build_effect("expire:1s"), "the effect applies to no request"),
         ({"resources": ["pods"], "verbs": ["get"]}, {"watch": {"after": "1s"}}, "the possible verbs are: watch"),
     ],
 )
@@ -137,16 +148,14 @@ def test_rule_that_can_never_match_is_rejected(match: JsonObject, effect: JsonOb
     assert message in f"{error.field}: {error.message}"
 
 
-def test_unknown_field_is_rejected_with_its_path() -> None:
-    text = b"kind: FaultScenario\napiVersion: sim.kube32.io/v1alpha1\nspec: {rules: [{name: a, effects: {}}]}\n"
-    with pytest.raises(ApiError, match=r'unknown field "spec.rules\[0\].effects"'):
-        decode_scenario(text)
-
-
-def test_field_of_wrong_type_is_rejected() -> None:
-    text = b"kind: FaultScenario\napiVersion: sim.kube32.io/v1alpha1\nspec: {rules: [{name: a, probability: often}]}\n"
-    with pytest.raises(ApiError, match="of type float64"):
-        decode_scenario(text)
+@pytest.mark.parametrize(
+    ("field", "message"),
+    [("effects: {}", 'unknown field "spec.rules[0].effects"'), ("probability: often", "of type float64")],
+)
+def test_unknown_or_mistyped_field_is_rejected(field: str, message: str) -> None:
+    with pytest.raises(ApiError) as caught:
+        decode_scenario(f"kind: FaultScenario\nspec:\n  rules:\n  - {field}".encode())
+    assert message in format_error(caught.value)
 
 
 @pytest.mark.parametrize(
@@ -218,6 +227,8 @@ def test_watch_effect_applies_to_a_log_only_if_it_is_named_and_followed() -> Non
         ("close:2s", "watch Close after 2s"),
         ("late:2s", "watch 2s late"),
         ("expire:2s", "watch Expired after 0s, silent for 2s first"),
+        ("outage:2s", "outage 2s, reset"),
+        ("close-before:DELETED", "watch Close before DELETED event 1"),
     ],
 )
 def test_short_name_stands_for_an_effect(name: str, summary: str) -> None:
