@@ -10,6 +10,7 @@ import orjson
 
 from kube32_sim import Cluster
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.client import Resource
 from kube32_sim.client.http import HttpClient
 from kube32_sim.features.snapshot.load import LoadOptions, LoadResult, load
 from kube32_sim.features.snapshot.reader import SnapshotContents, SourceLocation, read_snapshot
@@ -37,11 +38,11 @@ async def _load(cluster: Cluster, objects: SnapshotContents, options: LoadOption
         return await load(client, "test", objects, options, lambda sent: None)
 
 
-async def save_all(cluster: Cluster) -> list[JsonObject]:
+async def save_all(cluster: Cluster, *excluded: Resource) -> list[JsonObject]:
     """Return the snapshot header followed by all objects."""
     result: list[JsonObject] = []
     async with HttpClient(cluster.access) as client:
-        await save(SnapshotSaver(client), result.append, lambda types, done: None)
+        await save(SnapshotSaver(client, frozenset(excluded)), result.append, lambda types, done: None)
     return result
 
 

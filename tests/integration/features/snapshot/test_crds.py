@@ -13,7 +13,7 @@ from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import Resource
 from kube32_sim.options import CommandError
-from tests.support.crds import definition_manifest, object_schema, version
+from tests.support.crds import CRDS, definition_manifest, object_schema, version
 from tests.support.snapshots import load_objects
 
 THINGS = Resource("example.com", "v1", "things")
@@ -61,6 +61,9 @@ async def test_existing_crd_conflicts_only_if_its_spec_differs(cluster: Cluster)
     assert (await load_objects(cluster, [DEFINITION, THING])).loaded == 1
     with pytest.raises(CommandError, match="already exists"):
         await load_objects(cluster, [definition_manifest("things", "Thing")])
+    uid = (await cluster.client.get(CRDS, "", "things.example.com"))["metadata"]["uid"]
+    assert (await load_objects(cluster, [definition_manifest("things", "Thing")], on_conflict="Replace")).replaced == 1
+    assert (await cluster.client.get(CRDS, "", "things.example.com"))["metadata"]["uid"] == uid
 
 
 def corruptions(value: Any, path: tuple[Any, ...] = ()) -> Iterator[tuple[tuple[Any, ...], Any]]:

@@ -6,19 +6,25 @@ import json
 from pathlib import Path
 
 import pytest
-import yaml
 
 from kube32_sim import Cluster
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import DEPLOYMENTS, EVENTS, NODES, PODS, SERVICES, Resource
+from kube32_sim.features.snapshot.reader import read_snapshot
 from tests.integration.features.preview.exports import write_export
 from tests.support.node_health import set_node_fault
-from tests.support.objects import MAPS
-from tests.support.snapshots import KIND, load_files
+from tests.support.objects import MAPS, manifest
+from tests.support.snapshots import KIND, load_files, load_objects
 
 OVENS = Resource("example.com", "v1", "ovens")
 ADDRESSES = Resource("networking.k8s.io", "v1", "ipaddresses")
+
+
+@pytest.fixture
+async def imported(cluster: Cluster) -> Cluster:
+    await load_files(cluster, KIND)
+    return cluster
 
 
 async def placements(cluster: Cluster) -> dict[str, tuple[str, str]]:
@@ -48,32 +54,27 @@ async def test_import_reports_skipped_and_changed_objects(cluster: Cluster) -> N
         "nodes that were not Ready are annotated with sim.kube32.io/fault=stopped: kind-worker3",
         "4 nodes are now run by simulated kubelets",
     ]
-    assert result.loaded == 48
+    assert (result.loaded, result.replaced) == (48, 8)
 
 
-async def test_import_rounds_clock_up_to_whole_second(cluster: Cluster, tmp_path: Path) -> None:
+async def test_import_rounds_clock_up_to_whole_second(cluster: Cluster) -> None:
     """This aligns the controllers' half-second passes, so eviction after a node failure takes exactly 330 s."""
-    header = {"apiVersion": "sim.kube32.io/v1alpha1", "kind": "Snapshot", "spec": {"time": "2026-03-02T10:15:03.4Z"}}
-    file = tmp_path / "state.jsonl"
-    namespace = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "n"}}
-    file.write_text("\n".join(map(json.dumps, (header, namespace))))
-    await load_files(cluster, str(file))
+    await load_objects(cluster, [manifest("Namespace", "n")], {"time": "2026-03-02T10:15:03.4Z"})
     assert cluster.clock.now_rfc3339() == "2026-03-02T10:15:04Z"
     assert cluster.clock.now() == int(cluster.clock.now())
 
 
-async def test_imported_pods_stay_on_their_nodes(cluster: Cluster) -> None:
-    await load_files(cluster, KIND)
-    before = await placements(cluster)
+async def test_imported_pods_stay_on_their_nodes(imported: Cluster) -> None:
+    before = await placements(imported)
     assert len(before) == 10
-    await cluster.advance("10m")
-    assert await placements(cluster) == before
+    await imported.advance("10m")
+    assert await placements(imported) == before
     ready = {"kind-control-plane": "True", "kind-worker": "True", "kind-worker2": "True", "kind-worker3": "Unknown"}
-    assert await readiness(cluster) == ready
-    web = await cluster.client.get(DEPLOYMENTS, "shop", "web")
+    assert await readiness(imported) == ready
+    web = await imported.client.get(DEPLOYMENTS, "shop", "web")
     assert web["status"]["updatedReplicas"] == web["status"]["availableReplicas"] == 3
     assert web["metadata"]["annotations"]["deployment.kubernetes.io/revision"] == "2"
-    (container,) = (await pod_status(cluster, "web-6b7f8d9c5-aaaaa"))["containerStatuses"]
+    (container,) = (await pod_status(imported, "web-6b7f8d9c5-aaaaa"))["containerStatuses"]
     assert container["restartCount"] == 1
 
 
@@ -83,85 +84,78 @@ async def pod_status(cluster: Cluster, name: str) -> JsonObject:
 
 
 def read_kind_export() -> list[JsonObject]:
-    return yaml.safe_load(Path(KIND).read_text())["items"]
+    return [json.loads(line) for line in read_snapshot([KIND]).lines]
 
 
-async def test_pods_are_rescheduled_when_imported_node_fails(cluster: Cluster) -> None:
-    await load_files(cluster, KIND)
-    before = await placements(cluster)
-    await set_node_fault(cluster, "kind-worker", "stopped")
-    await cluster.advance("325s")
-    assert await placements(cluster) == before
-    await cluster.advance("15s")
-    after = await placements(cluster)
+async def test_pods_are_rescheduled_when_imported_node_fails(imported: Cluster) -> None:
+    before = await placements(imported)
+    await set_node_fault(imported, "kind-worker", "stopped")
+    await imported.advance("325s")
+    assert await placements(imported) == before
+    await imported.advance("15s")
+    after = await placements(imported)
     moved = {name for name in before if before[name] != after[name]}
     assert moved == {"coredns-6b7f8d9c5-aaaaa", "web-6b7f8d9c5-aaaaa", "web-6b7f8d9c5-ccccc"}
     assert {after[name][1] for name in moved} <= {"kind-control-plane", "kind-worker2"}
-    assert (await pod_status(cluster, "web-6b7f8d9c5-aaaaa"))["phase"] == "Running"
+    assert (await pod_status(imported, "web-6b7f8d9c5-aaaaa"))["phase"] == "Running"
 
 
-async def test_not_ready_node_recovers_when_fault_is_cleared(cluster: Cluster) -> None:
-    await load_files(cluster, KIND)
-    await set_node_fault(cluster, "kind-worker3", None)
-    await cluster.advance("30s")
-    node = await cluster.client.get(NODES, "", "kind-worker3")
-    assert (await readiness(cluster))["kind-worker3"] == "True"
+async def test_not_ready_node_recovers_when_fault_is_cleared(imported: Cluster) -> None:
+    await set_node_fault(imported, "kind-worker3", None)
+    await imported.advance("30s")
+    node = await imported.client.get(NODES, "", "kind-worker3")
+    assert (await readiness(imported))["kind-worker3"] == "True"
     assert "taints" not in node["spec"]
 
 
-async def test_imported_nodes_keep_their_reported_status(cluster: Cluster) -> None:
-    await load_files(cluster, KIND)
-    await cluster.advance("1m")
-    node = await cluster.client.get(NODES, "", "kind-worker")
+async def test_imported_nodes_keep_their_reported_status(imported: Cluster) -> None:
+    await imported.advance("1m")
+    node = await imported.client.get(NODES, "", "kind-worker")
     status = node["status"]
     assert status["nodeInfo"]["containerRuntimeVersion"] == "containerd://2.1.3"
     assert status["addresses"][0] == {"type": "InternalIP", "address": "172.18.0.3"}
     assert (status["capacity"]["memory"], status["allocatable"]["cpu"]) == ("16384256Ki", "7910m")
     assert status["allocatable"]["memory"] == "16281856Ki"  # The four running pods are not subtracted.
     assert "kube32.io/board" not in node["metadata"]["labels"]
-    assert (await pod_status(cluster, "web-6b7f8d9c5-aaaaa"))["hostIP"] == "172.18.0.3"
+    assert (await pod_status(imported, "web-6b7f8d9c5-aaaaa"))["hostIP"] == "172.18.0.3"
 
 
-async def test_imported_deployment_scales_and_rolls_out(cluster: Cluster) -> None:
-    await load_files(cluster, KIND)
-    before = await placements(cluster)
-    await cluster.client.patch(DEPLOYMENTS, "shop", "web", {"spec": {"replicas": 4}})
-    await cluster.advance("10s")
-    scaled = await placements(cluster)
+async def test_imported_deployment_scales_and_rolls_out(imported: Cluster) -> None:
+    before = await placements(imported)
+    await imported.client.patch(DEPLOYMENTS, "shop", "web", {"spec": {"replicas": 4}})
+    await imported.advance("10s")
+    scaled = await placements(imported)
     assert before.items() < scaled.items()
     assert len(scaled) == len(before) + 1
     template = {"template": {"metadata": {"annotations": {"again": "1"}}}}
-    await cluster.client.patch(DEPLOYMENTS, "shop", "web", {"spec": template})
-    await cluster.advance("60s")
-    remaining = {name for name in await placements(cluster) if name.startswith("web")}
+    await imported.client.patch(DEPLOYMENTS, "shop", "web", {"spec": template})
+    await imported.advance("60s")
+    remaining = {name for name in await placements(imported) if name.startswith("web")}
     assert len(remaining) == 4
     assert not remaining & scaled.keys()
-    web = await cluster.client.get(DEPLOYMENTS, "shop", "web")
+    web = await imported.client.get(DEPLOYMENTS, "shop", "web")
     assert web["status"]["updatedReplicas"] == web["status"]["availableReplicas"] == 4
 
 
-async def test_imported_service_ips_are_reserved(cluster: Cluster) -> None:
-    await load_files(cluster, KIND)
-    held = [address["metadata"]["name"] for address in (await cluster.client.list(ADDRESSES)).items]
+async def test_imported_service_ips_are_reserved(imported: Cluster) -> None:
+    held = [address["metadata"]["name"] for address in (await imported.client.list(ADDRESSES)).items]
     assert {"10.96.0.1", "10.96.0.10", "10.96.123.45"} <= set(held)
     conflicting = {"metadata": {"name": "late"}, "spec": {"clusterIP": "10.96.123.45", "ports": [{"port": 80}]}}
     with pytest.raises(ApiError, match="provided IP is already allocated"):
-        await cluster.client.create(SERVICES, "default", conflicting)
+        await imported.client.create(SERVICES, "default", conflicting)
 
 
-async def test_custom_resources_keep_spec_and_status(cluster: Cluster) -> None:
-    await load_files(cluster, KIND)
-    oven = await cluster.client.get(OVENS, "shop", "first")
+async def test_custom_resources_keep_spec_and_status(imported: Cluster) -> None:
+    oven = await imported.client.get(OVENS, "shop", "first")
     assert (oven["spec"], oven["status"]) == ({"degrees": 220}, {"warm": True})
 
 
-async def test_terminating_object_waits_for_its_finalizer(cluster: Cluster) -> None:
-    await load_files(cluster, KIND)
-    await cluster.advance("5m")
-    held = await cluster.client.get(MAPS, "shop", "held")
+async def test_terminating_object_waits_for_its_finalizer(imported: Cluster) -> None:
+    await imported.advance("5m")
+    held = await imported.client.get(MAPS, "shop", "held")
     assert held["metadata"]["deletionTimestamp"] == "2026-03-02T10:00:00Z"
-    await cluster.client.patch(MAPS, "shop", "held", {"metadata": {"finalizers": None}})
-    assert "held" not in [item["metadata"]["name"] for item in (await cluster.client.list(MAPS)).items]
+    await imported.client.patch(MAPS, "shop", "held", {"metadata": {"finalizers": None}})
+    assert "held" not in [item["metadata"]["name"] for item in (await imported.client.list(MAPS)).items]
 
 
 async def test_leave_nodes_option_starts_no_kubelets(cluster: Cluster) -> None:
@@ -184,7 +178,6 @@ async def test_pods_with_missing_owners_survive_partial_import(cluster: Cluster,
     assert await placements(cluster) == before
 
 
-@pytest.mark.sample(1)
 @pytest.mark.parametrize("omitted", ["", "ReplicaSet"])
 async def test_kubernetes_profile_keeps_imported_pods_in_replica_sets(omitted: str, tmp_path: Path) -> None:
     items = [item for item in read_kind_export() if item["kind"] != omitted]

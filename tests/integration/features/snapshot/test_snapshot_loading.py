@@ -15,6 +15,7 @@ from kube32_sim.client import NAMESPACES, NODES, PODS, SERVICES
 from kube32_sim.client.http import HttpClient
 from kube32_sim.features.snapshot.importer import resource
 from kube32_sim.options import CommandError
+from tests.support.crds import definition_manifest
 from tests.support.objects import MAPS, manifest, named_pod, namespaced_config_map, service, with_kind, with_metadata
 from tests.support.servers import CLONE
 from tests.support.snapshots import load_files, load_objects, owner_reference
@@ -25,6 +26,8 @@ from tests.support.wire import connected
 PATH = "/apis/sim.kube32.io/v1alpha1/snapshots"
 UID, OTHER = "11111111-2222-4333-8444-555555555555", "66666666-7777-4888-8999-000000000000"
 UNNAMED_CONTAINER = {"spec": {"containers": [{"image": "x"}]}}
+CRD = definition_manifest("things", "Thing")
+BEHAVIOR = {"apiVersion": "sim.kube32.io/v1alpha1", "kind": "ContainerBehavior", "metadata": {"name": "slow"}}
 
 
 async def get_config_map(cluster: Cluster, name: str) -> JsonObject:
@@ -39,7 +42,6 @@ def in_default_namespace(obj: JsonObject) -> JsonObject:
     return with_metadata(obj, namespace="default")
 
 
-@pytest.mark.sample(4)
 @pytest.mark.parametrize(
     ("obj", "message"),
     [
@@ -57,32 +59,23 @@ def in_default_namespace(obj: JsonObject) -> JsonObject:
             in_default_namespace(manifest("Deployment", "a", spec={"template": UNNAMED_CONTAINER})),
             "spec.template.spec.containers[0].name: Required value",
         ),
-        (
-            {
-                "apiVersion": "apiextensions.k8s.io/v1",
-                "kind": "CustomResourceDefinition",
-                "metadata": {"name": "a.example.com"},
-                "spec": {"group": "example.com", "names": {"plural": "a", "kind": "A"}, "scope": "Namespaced"},
-            },
-            "spec.versions",
-        ),
+        (CRD | {"spec": CRD["spec"] | {"versions": []}}, "spec.versions"),
+        (BEHAVIOR | {"spec": {"stopAfter": "soon"}}, "spec.stopAfter: Invalid value"),
+        (namespaced_config_map("a") | {"kind": ""}, "kind: Required value"),
+        ([], "a snapshot item must be a JSON object"),
+        (namespaced_config_map("good"), "metadata.name: ConfigMap default/good appears more than once"),
+        (namespaced_config_map("a", uid=UID), "metadata.uid: Duplicate value"),
     ],
 )
 async def test_one_invalid_object_aborts_the_load(cluster: Cluster, obj: JsonObject, message: str) -> None:
     revision = cluster.store.revision
     with pytest.raises(CommandError) as caught:
-        await load_objects(cluster, [namespaced_config_map("good"), obj])
-    line, last = str(caught.value).splitlines()[0], str(caught.value).splitlines()[-1]
+        await load_objects(cluster, [namespaced_config_map("good", uid=UID), obj])
+    line, *_, last = str(caught.value).splitlines()
     assert line.startswith("test.jsonl, line 2: ")
     assert message in line
     assert last == "nothing was loaded"
     assert cluster.store.revision == revision
-
-
-async def test_invalid_container_behavior_aborts_the_load(cluster: Cluster) -> None:
-    behavior = {"apiVersion": "sim.kube32.io/v1alpha1", "kind": "ContainerBehavior", "metadata": {"name": "slow"}}
-    with pytest.raises(CommandError, match=r"spec\.stopAfter: Invalid value"):
-        await load_objects(cluster, [behavior | {"spec": {"stopAfter": "soon"}}])
 
 
 async def test_load_reports_every_invalid_object(cluster: Cluster) -> None:
@@ -93,13 +86,6 @@ async def test_load_reports_every_invalid_object(cluster: Cluster) -> None:
         "test.jsonl, line 3",
         "nothing was loaded",
     ]
-
-
-async def test_duplicate_names_and_uids_are_rejected(cluster: Cluster) -> None:
-    with pytest.raises(CommandError, match=r"line 2: metadata.name: ConfigMap default/a appears more than once"):
-        await load_objects(cluster, [namespaced_config_map("a"), namespaced_config_map("a")])
-    with pytest.raises(CommandError, match=r"line 2: metadata.uid: Duplicate value"):
-        await load_objects(cluster, [namespaced_config_map("a", uid=UID), namespaced_config_map("b", uid=UID)])
 
 
 async def test_existing_object_aborts_the_load(cluster: Cluster) -> None:
@@ -192,10 +178,12 @@ async def test_missing_namespaces_are_created(cluster: Cluster) -> None:
 
 async def test_unknown_types_and_fields_are_skipped_unless_strict(cluster: Cluster) -> None:
     unserved = {"apiVersion": "example.com/v1", "kind": "Tune", "metadata": {"name": "a"}}
+    clock = {"apiVersion": "sim.kube32.io/v1alpha1", "kind": "Clock", "metadata": {"name": "a"}}
     old = {"apiVersion": "autoscaling/v2beta2", "kind": "HorizontalPodAutoscaler", "metadata": {"name": "a"}}
-    objects = [unserved, old, namespaced_config_map("a") | {"colour": "red"}]
+    objects = [unserved, clock, old, namespaced_config_map("a") | {"colour": "red"}]
     notes = [
         "Tune (example.com/v1): skipped 1 object because the simulator does not serve this type",
+        "Clock (sim.kube32.io/v1alpha1): skipped 1 object because objects of this type are not persisted",
         "HorizontalPodAutoscaler (autoscaling/v2beta2): skipped 1 object because "
         "the simulator does not serve this type in this API version, only in v2 and v1",
         'ConfigMap (v1): unknown field "colour" was dropped from 1 object',
@@ -203,6 +191,9 @@ async def test_unknown_types_and_fields_are_skipped_unless_strict(cluster: Clust
     with pytest.raises(CommandError) as caught:
         await load_objects(cluster, objects, strict=True)
     assert str(caught.value).splitlines() == [*notes, "nothing was loaded"]
+    for obj in objects:
+        with pytest.raises(CommandError, match="nothing was loaded"):
+            await load_objects(cluster, [obj], strict=True)
     assert not has_config_map(cluster, "a")
     assert (await load_objects(cluster, objects)).notes == notes
     assert has_config_map(cluster, "a")
@@ -267,6 +258,8 @@ async def test_snapshot_parts_are_staged_until_last_part_arrives(cluster: Cluste
     staged = await post(cluster, "one", part=0, more=True, lines=LINE % "a")
     assert staged["status"]["phase"] == "Staged"
     assert not has_config_map(cluster, "a")
+    with pytest.raises(ApiError, match="received part 2 but expected part 1"):
+        await post(cluster, "one", part=2)
     result = await post(cluster, "one", part=1, lines=LINE % "b")
     assert (result["status"]["phase"], result["status"]["loaded"]) == ("Loaded", 2)
     assert has_config_map(cluster, "a")
@@ -282,6 +275,8 @@ async def test_out_of_order_part_and_invalid_options_are_rejected(cluster: Clust
         await post(cluster, "one", onConflict="Merge")
     with pytest.raises(ApiError, match="must be an RFC 3339 time"):
         await post(cluster, "one", time="yesterday")
+    with pytest.raises(ApiError, match="start the server with --profile kubernetes"):
+        await post(cluster, "one", profile="kubernetes")
 
 
 async def test_invalid_part_fails_later_parts(cluster: Cluster) -> None:

@@ -76,8 +76,9 @@ async def test_concurrently_created_default_service_account_is_replaced(
         assert uid(cluster, ACCOUNTS, "default/default") == "of-the-snapshot"
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize(("policy", "expected_uid"), [("Skip", "of-others-0"), ("Replace", "mine")])
+@pytest.mark.parametrize(
+    ("policy", "expected_uid"), [("Skip", "of-others-0"), pytest.param("Replace", "mine", marks=pytest.mark.slow)]
+)
 async def test_concurrent_create_follows_conflict_policy(
     etcd: Etcd, monkeypatch: pytest.MonkeyPatch, policy: str, expected_uid: str
 ) -> None:

@@ -65,6 +65,12 @@ async def test_save_reads_all_pages(cluster: Cluster, monkeypatch: pytest.Monkey
     assert (await save_all(cluster))[1:] == objects
 
 
+async def test_snapshot_without_a_resource_is_incomplete(cluster: Cluster) -> None:
+    header, *objects = await save_all(cluster, NAMESPACES)
+    assert header["spec"]["complete"] is False
+    assert "Namespace" not in {obj["kind"] for obj in objects}
+
+
 async def test_restored_cluster_resumes_pods_jobs_and_node_failures() -> None:
     async with Cluster(nodes=2, clock="virtual") as first:
         await populate(first)
@@ -100,23 +106,16 @@ async def job_done(cluster: Cluster) -> bool:
     return bool(once["status"].get("succeeded"))
 
 
-async def test_loaded_nodes_get_simulated_kubelets() -> None:
+async def test_loaded_nodes_get_simulated_kubelets_that_survive_a_restart(tmp_path: Path) -> None:
+    options: JsonObject = {"nodes": 0, "clock": "virtual", "store": f"sqlite:{tmp_path / 'state.db'}"}
     async with Cluster(nodes=1, board="esp32-c3", clock="virtual") as first:
         saved = await save_all(first)
-    async with Cluster(nodes=0, clock="virtual") as second:
+    async with Cluster(**options) as second:
         await load_objects(second, saved[1:], saved[0]["spec"])
         await second.advance("1m")
         node = await second.client.get(NODES, "", "esp32-node-01")
         assert node["metadata"]["annotations"]["sim.kube32.io/runs-as"] == "esp32-c3"
         assert is_node_ready(node)
-
-
-async def test_loaded_nodes_keep_running_after_restart(tmp_path: Path) -> None:
-    options: JsonObject = {"nodes": 0, "clock": "virtual", "store": f"sqlite:{tmp_path / 'state.db'}"}
-    async with Cluster(nodes=1, clock="virtual") as first:
-        saved = await save_all(first)
-    async with Cluster(**options) as second:
-        await load_objects(second, saved[1:], saved[0]["spec"])
         now = second.clock.now()
     async with Cluster(**options) as third:
         assert third.clock.now() == now

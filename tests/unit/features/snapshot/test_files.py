@@ -36,7 +36,8 @@ def test_json_yaml_list_and_gzip_formats_are_read(tmp_path: Path) -> None:
     for name, data in {
         "lines.jsonl": lines(A, B),
         "crlf.jsonl": lines(A, B).replace(b"\n", b"\r\n"),
-        "spaced.jsonl": b"\n" + lines(A) + b"\n\n" + lines(B).rstrip(),
+        "spaced.jsonl": b"\n" + lines(A) + b"\n \n" + lines(B).rstrip(),
+        "similar-kinds.jsonl": lines(A | {"kind": "Snapshot"}, B | {"kind": "AllowList"}),
         "list.json": orjson.dumps(generic_list, option=orjson.OPT_INDENT_2),
         "one-line.json": orjson.dumps(generic_list),
         "two.json": orjson.dumps(A, option=orjson.OPT_INDENT_2) + b"\n" + orjson.dumps(B, option=orjson.OPT_INDENT_2),
@@ -72,6 +73,7 @@ def test_crds_are_ordered_first(tmp_path: Path) -> None:
         (lines(A) + b'{"apiVersion":"v1","kind":"ConfigMap","x":"\xff"}', "line 2: invalid UTF-8"),
         (lines(A) + b'{"apiVersion":"v1","kind":"List","items":7}', "line 2: items: must be an array"),
         (b"a: [", "document 1: "),
+        (b"kind: List\nitems: [7]", "document 1, items[0]: expected an object"),
         (b"---\na: 1\n---\nb: [\n", "document 2: "),
         (b"", "the file is empty"),
         (gzip.compress(lines(A), mtime=0)[:-9], "the gzip data is corrupt"),
@@ -111,6 +113,7 @@ def test_combined_snapshots_keep_only_the_latest_time_and_a_common_profile(tmp_p
         return str(tmp_path / year)
 
     boards = [write("2026", "kube32"), write("2027", "kube32")]
+    assert read_snapshot(boards[:1]).time == "2026-01-01T00:00:00Z"
     assert read_snapshot(boards).header == {"time": "2027-01-01T00:00:00Z", "profile": "kube32"}
     assert not read_snapshot([boards[0], KIND]).is_complete
     with pytest.raises(CommandError, match="different profiles cannot be combined"):
@@ -147,19 +150,22 @@ def test_yaml_documents_share_one_alias_limit(tmp_path: Path) -> None:
         read_snapshot([str(file)])
 
 
-def test_snapshot_does_not_replace_a_database(tmp_path: Path) -> None:
-    file = tmp_path / "cluster.db"
-    file.write_bytes(b"SQLite format 3\0pages")
-    with pytest.raises(CommandError, match="is a SQLite database"), open_writer(str(file)):
-        pass
-    assert file.read_bytes() == b"SQLite format 3\0pages"
-
-
-@pytest.mark.parametrize("name", ["cluster.db-wal", "cluster.db-shm", "cluster.db-journal"])
-def test_snapshot_does_not_replace_a_companion_file_of_a_database(tmp_path: Path, name: str) -> None:
-    (tmp_path / "cluster.db").write_bytes(b"SQLite format 3\0pages")
-    file = tmp_path / name
+@pytest.mark.parametrize(
+    ("suffix", "verb"), [("", "is"), ("-wal", "is part of"), ("-shm", "is part of"), ("-journal", "is part of")]
+)
+def test_snapshot_does_not_replace_a_file_of_a_database(tmp_path: Path, suffix: str, verb: str) -> None:
+    file = tmp_path / f"cluster.db{suffix}"
     file.write_bytes(b"recent writes")
-    with pytest.raises(CommandError, match="is part of a SQLite database"), open_writer(str(file)):
+    (tmp_path / "cluster.db").write_bytes(b"SQLite format 3\0pages")
+    content = file.read_bytes()
+    with pytest.raises(CommandError, match=f"{verb} a SQLite database"), open_writer(str(file)):
         pass
-    assert file.read_bytes() == b"recent writes"
+    assert file.read_bytes() == content
+
+
+def test_name_selects_the_format_and_destination(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    for name in ("-", str(tmp_path / "state.yaml.gz")):
+        with open_writer(name) as writer:
+            writer.write({"kind": "Pod"})
+    assert capsys.readouterr().out == '{"kind":"Pod"}\n'
+    assert gzip.decompress((tmp_path / "state.yaml.gz").read_bytes()) == b"---\nkind: Pod\n"
