@@ -12,7 +12,7 @@ from tests.support.wire import connected
 NODE = "/api/v1/nodes/desk"
 LEASE = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases/desk"
 POD_PATH = "/api/v1/namespaces/default/pods"
-OWN_PODS = "/api/v1/pods?fieldSelector=spec.nodeName%3Ddesk"
+OWN_PODS = "/api/v1/pods?fieldSelector=status.phase!%3DFailed,spec.nodeName%3Ddesk"
 READY = [{"type": "Ready", "status": "True"}]
 
 
@@ -44,6 +44,11 @@ async def test_fault_fails_only_the_requests_of_the_kubelet(cluster, api, fault)
     assert (await api("GET", NODE, User_Agent="kubelet/v1.33.0")).status == 503
     assert (await api("GET", f"{OWN_PODS}&inlineImages=false")).status == 503
     assert (await api("POST", f"{POD_PATH}/p/log", b"hello")).status == 503
+    assert (await api("PATCH", f"{POD_PATH}/gone/status", {})).status == 404
+    assert (await api("GET", "/apis/metrics.k8s.io/v1beta1/nodes/desk")).status == 404
+    event = {"metadata": {"name": "e"}, "involvedObject": {"namespace": "default"}, "source": {"host": "desk"}}
+    assert (await api("POST", "/api/v1/namespaces/default/events", event, User_Agent="kubelet/v1")).status == 503
+    assert (await api("POST", "/api/v1/namespaces/default/events", event)).status == 201
     lease = {"metadata": {"name": "desk"}}
     assert (await api("POST", LEASE.removesuffix("/desk"), lease)).status == 503
     assert (await api("POST", "/apis/coordination.k8s.io/v1/namespaces/default/leases", lease)).status == 201

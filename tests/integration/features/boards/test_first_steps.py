@@ -48,14 +48,16 @@ async def test_no_hint_if_the_pod_fits_an_empty_board_or_a_linux_node_exists(clu
     for name in ("first", "second"):
         assert not (await api("POST", POD_PATH, wasm_pod(name, requests={"memory": "1540Ki"}))).header("Warning")
         await cluster.advance(1)
-    await cluster.client.create(NODES, "", objects.node("big", capacity={"memory": "1Gi"}))
+    linux = {"memory": "100Mi"}
+    await cluster.client.create(NODES, "", objects.node("big", capacity=linux, allocatable=linux))
     assert not (await api("POST", POD_PATH, wasm_pod(requests={"memory": "128Mi"}))).header("Warning")
 
 
-async def test_pod_of_an_operator_gets_the_hint(api):
-    pod = wasm_pod(requests={"memory": "128Mi"})
-    pod["metadata"]["ownerReferences"] = [{"apiVersion": "example.com/v1", "kind": "Widget", "name": "w", "uid": "1"}]
-    assert HINT in (await api("POST", POD_PATH, pod)).header("Warning")
+@pytest.mark.parametrize(("api_version", "is_warned"), [("example.com/v1", True), ("apps/v1", False)])
+async def test_pod_gets_the_hint_only_if_an_operator_owns_it(api, api_version, is_warned):
+    owner = {"apiVersion": api_version, "kind": "Widget", "name": "w", "uid": "1"}
+    pod = wasm_pod(requests={"memory": "128Mi"}, ownerReferences=[owner])
+    assert (HINT in (await api("POST", POD_PATH, pod)).header("Warning")) == is_warned
 
 
 async def test_hint_names_a_limit_that_is_too_large(api):
@@ -66,3 +68,4 @@ async def test_hint_names_a_limit_that_is_too_large(api):
 async def test_unknown_node_name_gets_a_warning(api):
     created = await api("POST", POD_PATH, wasm_pod(spec={"nodeName": "ghost"}))
     assert "node ghost does not exist" in created.header("Warning")
+    assert not (await api.merge_patch(f"{POD_PATH}/p", {"metadata": {"labels": {"a": "b"}}})).header("Warning")

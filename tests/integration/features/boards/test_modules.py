@@ -74,9 +74,13 @@ async def test_module_warning_considers_the_boards_that_the_pod_can_run_on(clust
     unbound["spec"]["nodeSelector"] = {"kube32.io/board": "cardputer"}
     assert not await get_warning(unbound)
 
+    await api("PUT", f"{STORAGE}/images/app.wasm", build_module(exports=[]))
+    assert f"on node {WORKER}, this pod fails with StartError" in await get_warning(unbound)
+
     entry_point = build_module(exports=["_start"])
     assert "PSRAM" in await get_warning(image_pod("wasm://inline/a", module=entry_point))
     assert not await get_warning(image_pod("wasm://inline/a", module=entry_point, nodeName=CONTROL_PLANE))
+    assert "PSRAM" not in await get_warning(image_pod("wasm://inline/a", module=entry_point, nodeName="ghost"))
 
     await cluster.client.create(NODES, "", objects.node("desk", capacity={"memory": "300Ki"}))
     assert not await get_warning(image_pod("wasm://sd/other", nodeName="desk"))  # Its card is unknown.

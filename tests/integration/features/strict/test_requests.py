@@ -18,11 +18,14 @@ from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.cluster.sync.operations import ClusterOperations
 from kube32_sim.features.strict import surface
 from kube32_sim.features.strict.ignored_fields import describe_ignored_fields
+from kube32_sim.features.strict.warnings import add_board_warning
 from tests.support.objects import (
     config_map,
     config_map_manifest,
     deployment,
+    named_pod,
     pod,
+    pod_manifest,
     pod_template,
     replica_set,
     service,
@@ -53,34 +56,38 @@ REJECTED_WRITES: list[tuple[int, str, str, Any, dict[str, str]]] = [
 ]
 
 
+@pytest.fixture
+async def cluster() -> AsyncIterator[Cluster]:
+    async with Cluster(clock="virtual", nodes=0, strict=True) as cluster:
+        yield cluster
+
+
 @asynccontextmanager
 async def serving(**options: Any) -> AsyncIterator[tuple[Cluster, RawConnection]]:
     async with (
         Cluster(**{"clock": "virtual", "nodes": 0, "strict": True, **options}) as cluster,
-        connected(cluster.port) as wire,
+        connected(cluster.port) as api,
     ):
-        yield cluster, wire
+        yield cluster, api
 
 
-async def send_rejected_writes(wire: RawConnection) -> list[RawResponse]:
-    return [await wire(method, path, body, **headers) for _, method, path, body, headers in REJECTED_WRITES]
+async def send_rejected_writes(api: RawConnection) -> list[RawResponse]:
+    return [await api(method, path, body, **headers) for _, method, path, body, headers in REJECTED_WRITES]
 
 
 @pytest.mark.parametrize(("size", "expected"), [(2 << 20, 201), ((2 << 20) + 1, 413)])
-async def test_chunked_body_is_accepted_up_to_the_size_limit(size: int, expected: int) -> None:
+async def test_chunked_body_is_accepted_up_to_the_size_limit(api: RawConnection, size: int, expected: int) -> None:
     body = b'{"metadata":{"name":"c"}}'.ljust(size)
-    async with serving() as (_, wire):
-        await wire.send_request("POST", MAPS, Transfer_Encoding="chunked", Content_Type="application/json")
-        await wire.send(b"%x\r\n%s\r\n0\r\n\r\n" % (len(body), body))
-        assert (await wire.read_response()).status == expected
+    await api.send_request("POST", MAPS, Transfer_Encoding="chunked", Content_Type="application/json")
+    await api.send(b"%x\r\n%s\r\n0\r\n\r\n" % (len(body), body))
+    assert (await api.read_response()).status == expected
 
 
 @pytest.mark.parametrize(("size", "expected"), [(4096, 200), (4097, 431)])
-async def test_head_is_accepted_up_to_4_kib(size: int, expected: int) -> None:
+async def test_head_is_accepted_up_to_4_kib(api: RawConnection, size: int, expected: int) -> None:
     head = b"GET /version HTTP/1.1\r\nHost: localhost\r\nPadding: ".ljust(size - 4, b"x") + b"\r\n\r\n"
-    async with serving() as (_, wire):
-        await wire.send(head)
-        assert (await wire.read_response()).status == expected
+    await api.send(head)
+    assert (await api.read_response()).status == expected
 
 
 def test_object_is_accepted_up_to_64_kib_without_its_bookkeeping() -> None:
@@ -90,28 +97,46 @@ def test_object_is_accepted_up_to_64_kib_without_its_bookkeeping() -> None:
     assert surface.estimate_stored_size(obj) == len('{"metadata":{}}')
 
 
-async def test_strict_mode_rejects_writes_and_stores_nothing() -> None:
-    async with serving() as (cluster, wire):
-        await cluster.settle()
-        revision = cluster.store.revision
-        assert (await wire("POST", f"{CORE}/pods", {"metadata": {"name": "p"}})).status == 400
-        assert (await wire("POST", f"{MAPS}?fieldValidation=Strict", config_map("a") | {"typo": 1})).status == 400
-        codes = [response.json()["code"] for response in await send_rejected_writes(wire)]
-        assert codes == [row[0] for row in REJECTED_WRITES]
-        assert cluster.store.revision == revision
+async def test_strict_mode_rejects_writes_and_stores_nothing(cluster: Cluster, api: RawConnection) -> None:
+    await cluster.settle()
+    revision = cluster.store.revision
+    assert (await api("POST", f"{CORE}/pods", {"metadata": {"name": "p"}})).status == 400
+    assert (await api("POST", f"{MAPS}?fieldValidation=Strict", config_map("a") | {"typo": 1})).status == 400
+    codes = [response.json()["code"] for response in await send_rejected_writes(api)]
+    assert codes == [row[0] for row in REJECTED_WRITES]
+    assert cluster.store.revision == revision
 
 
 @pytest.mark.parametrize("profile", ["kube32", "kubernetes"])
 async def test_only_kube32_profile_adds_one_warning(profile: str) -> None:
-    async with serving(strict=False, profile=profile) as (_, wire):
-        created = await wire("POST", f"{APPS}/deployments", deployment("plain", 0))
-        replaced = await wire("PUT", f"{APPS}/deployments/plain", created.json())
+    async with serving(strict=False, profile=profile) as (_, api):
+        created = await api("POST", f"{APPS}/deployments", deployment("plain", 0))
+        replaced = await api("PUT", f"{APPS}/deployments/plain", created.json())
         assert created.header("Warning") == replaced.header("Warning") == ""
-        ignored = await wire("POST", f"{APPS}/deployments", deployment("d", paused=True, minReadySeconds=1))
-        for response in (ignored, *await send_rejected_writes(wire)):
+        ignored = await api("POST", f"{APPS}/deployments", deployment("d", paused=True, minReadySeconds=1))
+        for response in (ignored, *await send_rejected_writes(api)):
             assert response.status in (200, 201), response
             mentions = ["--profile kubernetes" in text for text in response.headers.get("warning", ())]
             assert mentions == [True] if profile == "kube32" else not any(mentions), response.headers
+
+
+WARNED_OBJECTS = {
+    "real kube32 ignores spec.schedulerName; use --profile kubernetes": named_pod("p", schedulerName="other"),
+    "has no handler in livenessProbe": pod_manifest({"image": "wasm://embedded/echo", "livenessProbe": {}}),
+    "names no stored module": with_kind("Pod", pod("p", annotations={"kube32.io/wasm-sha256": "0" * 64})),
+    "does not support generateName": with_kind("Pod", pod(generateName="p-")),
+    "limits an object to 65536 bytes": pod_manifest({"args": ["x" * 65536]}),
+}
+
+
+@pytest.mark.parametrize(("message", "obj"), WARNED_OBJECTS.items(), ids=WARNED_OBJECTS)
+async def test_requests_and_in_process_writes_get_the_same_warning(message: str, obj: Any) -> None:
+    async with serving(strict=False) as (cluster, api):
+        response = await api("POST", f"{CORE}/pods", obj)
+        assert message in response.header("Warning")
+        pods = cluster.registry.table.get_by_group_resource(PODS.group_resource)
+        (warning,) = add_board_warning([], "create", pods, obj, response.json(), cluster.registry.blobs)
+        assert message in warning
 
 
 @pytest.mark.parametrize(
@@ -135,6 +160,8 @@ async def test_only_kube32_profile_adds_one_warning(profile: str) -> None:
         ("batch/jobs", {"spec": {"template": pod_template("j", nodeName="a")}}, "spec.template.spec.nodeName"),
         ("apps/daemonsets", {"spec": {"updateStrategy": {"type": "OnDelete"}}}, ""),
         ("batch/jobs", {"spec": {"ttlSecondsAfterFinished": 0}}, "spec.ttlSecondsAfterFinished"),
+        ("nodes", {"spec": {"taints": [{"key": "a", "effect": "NoExecute"}]}}, ""),
+        ("nodes", [{"op": "add", "path": "/spec/taints/-", "value": {"effect": "NoSchedule"}}], "spec.taints"),
     ],
 )
 def test_warning_names_ignored_fields(resource: str, body: Any, expected: str) -> None:
@@ -143,148 +170,147 @@ def test_warning_names_ignored_fields(resource: str, body: Any, expected: str) -
     assert [message[-len(expected) :] for message in messages] == ([expected] if expected else [])
 
 
-async def test_strict_mode_describes_and_serves_only_kube32_api() -> None:
-    async with serving() as (_, wire):
-        assert (await wire("GET", "/version")).json()["gitVersion"] == "v1.33.0-kube32"
-        groups = {group["name"].split(".")[0] for group in (await wire("GET", "/apis")).json()["groups"]}
-        assert groups == {
-            *("apps", "authorization", "batch", "coordination", "discovery"),
-            *("events", "kube32", "metrics", "networking", "sim"),
-        }
-        verbs = {entry["name"]: entry["verbs"] for entry in (await wire("GET", "/api/v1")).json()["resources"]}
-        assert verbs["endpoints"] == ["get", "list"]
-        assert {name for name in verbs if name.startswith("pods/")} == {"pods/eviction", "pods/log", "pods/status"}
-        assert (await wire("GET", "/openapi/v3/api/v1")).json()["components"] == {"schemas": {}}
-        for path in ("/openapi/v2", "/openapi/v3/apis/policy/v1", "/apis/policy/v1", "/api/v1/serviceaccounts"):
-            assert (await wire("GET", path)).status == 404, path
-        assert (await wire("GET", f"{CORE}/endpoints?watch=true")).status == 405
-        assert (await wire("GET", "/apis/discovery.k8s.io/v1/endpointslices?watch=true")).status == 405
-        assert (await wire("POST", MAPS, NAMED_PROTOBUF, **PROTOBUF)).status == 201
-        assert (await wire("PUT", f"{APPS}/deployments/p/scale", NAMED_PROTOBUF, **PROTOBUF)).status == 415
-        assert (await wire("GET", "/api/v1/watch/pods?timeoutSeconds=1")).status == 404
-        assert (await wire("GET", MAPS, Accept="text/html")).json()["kind"] == "ConfigMapList"
-        event = {"metadata": {"generateName": "e-"}, "involvedObject": {"namespace": "default"}}
-        assert (await wire("POST", f"{CORE}/events", event)).status == 201
-        assert (await wire("PATCH", f"{MAPS}/p", [], Content_Type="application/json-patch+json")).status == 200
+async def test_strict_mode_describes_and_serves_only_kube32_api(api: RawConnection) -> None:
+    assert (await api("GET", "/version")).json()["gitVersion"] == "v1.33.0-kube32"
+    groups = {group["name"].split(".")[0] for group in (await api("GET", "/apis")).json()["groups"]}
+    assert groups == {
+        *("apps", "authorization", "batch", "coordination", "discovery"),
+        *("events", "kube32", "metrics", "networking", "sim"),
+    }
+    verbs = {entry["name"]: entry["verbs"] for entry in (await api("GET", "/api/v1")).json()["resources"]}
+    assert verbs["endpoints"] == ["get", "list"]
+    assert {name for name in verbs if name.startswith("pods/")} == {"pods/eviction", "pods/log", "pods/status"}
+    assert (await api("GET", "/openapi/v3/api/v1")).json()["components"] == {"schemas": {}}
+    for path in ("/", "/openapi/v2", "/openapi/v3/apis/policy/v1", "/apis/policy/v1", "/api/v1/serviceaccounts"):
+        assert (await api("GET", path)).status == 404, path
+    assert (await api("GET", f"{CORE}/endpoints?watch=true")).status == 405
+    assert (await api("GET", "/apis/discovery.k8s.io/v1/endpointslices?watch=true")).status == 405
+    assert (await api("POST", MAPS, NAMED_PROTOBUF, **PROTOBUF)).status == 201
+    assert (await api("PUT", f"{APPS}/deployments/p/scale", NAMED_PROTOBUF, **PROTOBUF)).status == 415
+    assert (await api("GET", "/api/v1/watch/pods?timeoutSeconds=1")).status == 404
+    assert (await api("GET", MAPS, Accept="text/html")).json()["kind"] == "ConfigMapList"
+    assert (await api("GET", MAPS, Accept="text/html;as=Table")).json()["kind"] == "Table"
+    assert (await api("POST", "/api/v1", {})).status == 405
+    assert "apis/policy/v1" not in (await api("GET", "/openapi/v3")).json()["paths"]
+    event = {"metadata": {"generateName": "e-"}, "involvedObject": {"namespace": "default"}}
+    assert (await api("POST", f"{CORE}/events", event)).status == 201
+    assert (await api("PATCH", f"{MAPS}/p", [], Content_Type="application/json-patch+json")).status == 200
 
 
 async def test_strict_mode_requires_token_except_for_version_and_health(tmp_path: Path) -> None:
-    async with serving(token_file=admin_token_file(tmp_path)) as (_, wire):
-        assert [(await wire("GET", path)).status for path in ("/version", "/readyz", "/api")] == [200, 200, 401]
+    async with serving(token_file=admin_token_file(tmp_path)) as (_, api):
+        assert [(await api("GET", path)).status for path in ("/version", "/readyz", "/api")] == [200, 200, 401]
 
 
 async def test_strict_mode_ignores_stale_versions_finalizers_and_propagation() -> None:
-    async with serving(nodes=1) as (cluster, wire):
+    async with serving(nodes=1) as (cluster, api):
         web = f"{APPS}/deployments/web"
-        stale = (await wire("POST", f"{APPS}/deployments", deployment("web"))).json()
+        stale = (await api("POST", f"{APPS}/deployments", deployment("web"))).json()
         await cluster.advance(2)
-        assert (await wire("PUT", web, stale)).status == 200
+        assert (await api("PUT", web, stale)).status == 200
         patch = {"metadata": {"resourceVersion": "1", "finalizers": ["example.com/hold"]}}
-        assert (await wire("PATCH", web, patch, **MERGE)).status == 200
+        assert (await api("PATCH", web, patch, **MERGE)).status == 200
         scale = {"metadata": {"name": "web", "resourceVersion": "1"}, "spec": {"replicas": 2}}
-        assert (await wire("PUT", f"{web}/scale", scale)).status == 200
-        await wire("POST", f"{CORE}/pods", pod("p", finalizers=["example.com/hold"]))
-        await wire("DELETE", f"{CORE}/pods/p")
-        await wire("DELETE", web, {"propagationPolicy": "Orphan"})
-        assert (await wire("GET", web)).status == 404
+        assert (await api("PUT", f"{web}/scale", scale)).status == 200
+        await api("POST", f"{CORE}/pods", pod("p", finalizers=["example.com/hold"]))
+        await api("DELETE", f"{CORE}/pods/p")
+        await api("DELETE", web, {"propagationPolicy": "Orphan"})
+        assert (await api("GET", web)).status == 404
         await cluster.advance(5)
         assert not (await cluster.client.list(PODS, "default")).items
 
 
 async def test_strict_objects_do_not_depend_on_their_namespace() -> None:
-    async with serving(nodes=1) as (cluster, wire):
+    async with serving(nodes=1) as (cluster, api):
         namespace = "/api/v1/namespaces/n"
-        assert (await wire("POST", f"{namespace}/pods", pod("p", spec={"serviceAccountName": "a"}))).status == 201
-        await wire("POST", "/api/v1/namespaces", {"metadata": {"name": "n"}})
-        assert (await wire("DELETE", namespace)).status == 200
-        assert (await wire("GET", namespace)).status == 404
+        assert (await api("POST", f"{namespace}/pods", pod("p", spec={"serviceAccountName": "a"}))).status == 201
+        await api("POST", "/api/v1/namespaces", {"metadata": {"name": "n"}})
+        assert (await api("DELETE", namespace)).status == 200
+        assert (await api("GET", namespace)).status == 404
         await cluster.advance(30)
-        assert (await wire("GET", f"{namespace}/pods/p")).status == 200
+        assert (await api("GET", f"{namespace}/pods/p")).status == 200
 
 
-async def test_strict_pod_may_name_classes_that_cannot_be_created() -> None:
-    async with serving() as (_, wire):
-        spec = {"priorityClassName": "high", "runtimeClassName": "wasm", "overhead": {"memory": "1Ki"}}
-        response = await wire("POST", f"{CORE}/pods", pod("p", spec=spec))
-        assert response.status == 201
-        assert "ignores spec.priorityClassName, spec.runtimeClassName" in response.header("warning")
+async def test_strict_pod_may_name_classes_that_cannot_be_created(api: RawConnection) -> None:
+    spec = {"priorityClassName": "high", "runtimeClassName": "wasm", "overhead": {"memory": "1Ki"}}
+    response = await api("POST", f"{CORE}/pods", pod("p", spec=spec))
+    assert response.status == 201
+    assert "ignores spec.priorityClassName, spec.runtimeClassName" in response.header("warning")
 
 
-async def test_strict_services_have_no_addresses() -> None:
-    async with serving() as (_, wire):
-        await wire("POST", f"{CORE}/services", service("web", {"app": "web"}, type="NodePort"))
-        spec = (await wire("PATCH", f"{CORE}/services/web", {"spec": {"selector": {"a": "b"}}}, **MERGE)).json()["spec"]
-        assert "clusterIP" not in spec
-        assert "nodePort" not in spec["ports"][0]
-        for plural in ("services", "endpoints"):
-            (only,) = (await wire("GET", f"{CORE}/{plural}")).json()["items"]
-            assert only["metadata"]["name"] == "web"
+async def test_strict_services_have_no_addresses(api: RawConnection) -> None:
+    await api("POST", f"{CORE}/services", service("web", {"app": "web"}, type="NodePort"))
+    spec = (await api("PATCH", f"{CORE}/services/web", {"spec": {"selector": {"a": "b"}}}, **MERGE)).json()["spec"]
+    assert "clusterIP" not in spec
+    assert "nodePort" not in spec["ports"][0]
+    for plural in ("services", "endpoints"):
+        (only,) = (await api("GET", f"{CORE}/{plural}")).json()["items"]
+        assert only["metadata"]["name"] == "web"
 
 
-async def test_full_store_rejects_growth_until_space_is_freed() -> None:
-    async with serving() as (cluster, wire):
-        responses = [await wire("POST", MAPS, config_map(f"c{number}", text="x" * 60_000)) for number in range(9)]
-        assert [response.status for response in responses] == [201] * 8 + [500]
-        assert responses[-1].json()["message"].startswith("object store is full: ")
-        await wire("POST", f"{APPS}/deployments", deployment("web", 30))
-        await cluster.advance(2)
-        assert 0 < len((await cluster.client.list(PODS, "default")).items) < 30
-        async with cluster.copy() as copy, connected(copy.port) as copied:
-            assert (await copied("PATCH", f"{MAPS}/c0", {"data": {"more": "x" * 4000}}, **MERGE)).status == 500
-        assert (await wire("PATCH", f"{MAPS}/c0", {"data": {"text": "x" * 50_000}}, **MERGE)).status == 200
-        await wire("DELETE", f"{MAPS}/c1")
-        assert (await wire("POST", MAPS, config_map("c8", text="x" * 60_000))).status == 201
+async def test_full_store_rejects_growth_until_space_is_freed(cluster: Cluster, api: RawConnection) -> None:
+    responses = [await api("POST", MAPS, config_map(f"c{number}", text="x" * 60_000)) for number in range(9)]
+    assert [response.status for response in responses] == [201] * 8 + [500]
+    assert responses[-1].json()["message"].startswith("object store is full: ")
+    await api("POST", f"{APPS}/deployments", deployment("web", 30))
+    await cluster.advance(2)
+    assert 0 < len((await cluster.client.list(PODS, "default")).items) < 30
+    async with cluster.copy() as copy, connected(copy.port) as copied:
+        assert (await copied("PATCH", f"{MAPS}/c0", {"data": {"more": "x" * 4000}}, **MERGE)).status == 500
+    assert (await api("PATCH", f"{MAPS}/c0", {"data": {"text": "x" * 50_000}}, **MERGE)).status == 200
+    await api("DELETE", f"{MAPS}/c1")
+    assert (await api("POST", MAPS, config_map("c8", text="x" * 60_000))).status == 201
 
 
-async def test_inline_module_uses_space_once_until_its_last_pod_is_deleted() -> None:
+async def test_inline_module_uses_space_once_until_its_last_pod_is_deleted(api: RawConnection) -> None:
     async def create_pod(name: str, content: bytes) -> int:
         annotations = {"kube32.io/wasm-base64": b64encode(content * 250_000).decode()}
-        return (await wire("POST", f"{CORE}/pods", pod(name, annotations=annotations))).status
+        return (await api("POST", f"{CORE}/pods", pod(name, annotations=annotations))).status
 
-    async with serving() as (_, wire):
-        assert await create_pod("first", b"a") == 201
-        assert await create_pod("second", b"a") == 201
-        await wire("DELETE", f"{CORE}/pods/first")
-        assert await create_pod("other", b"b") == 500
-        await wire("DELETE", f"{CORE}/pods/second")
-        assert await create_pod("other", b"b") == 201
-
-
-async def test_strict_mode_drops_least_recently_written_event() -> None:
-    async with serving() as (cluster, _):
-        for number in range(65):
-            event = {"metadata": {"name": f"e{number}"}, "involvedObject": {"namespace": "default"}}
-            await cluster.client.create(EVENTS, "default", event)
-            if number == 10:
-                await cluster.client.patch(EVENTS, "default", "e0", {"count": 2})
-        names = {event["metadata"]["name"] for event in (await cluster.client.list(EVENTS, "default")).items}
-        assert names == {f"e{number}" for number in range(65)} - {"e1"}
+    assert await create_pod("first", b"a") == 201
+    assert await create_pod("second", b"a") == 201
+    await api("DELETE", f"{CORE}/pods/first")
+    assert await create_pod("other", b"b") == 500
+    await api("DELETE", f"{CORE}/pods/second")
+    assert await create_pod("other", b"b") == 201
 
 
-async def test_ninth_stream_is_rejected_and_simulator_clients_do_not_count() -> None:
-    async with serving() as (cluster, wire), AsyncExitStack() as stack:
+async def test_strict_mode_drops_least_recently_written_event(cluster: Cluster) -> None:
+    for number in range(65):
+        event = {"metadata": {"name": f"e{number}"}, "involvedObject": {"namespace": "default"}}
+        await cluster.client.create(EVENTS, "default", event)
+        if number == 10:
+            await cluster.client.patch(EVENTS, "default", "e0", {"count": 2})
+    names = {event["metadata"]["name"] for event in (await cluster.client.list(EVENTS, "default")).items}
+    assert names == {f"e{number}" for number in range(65)} - {"e1"}
+
+
+async def test_ninth_stream_is_rejected_and_simulator_clients_do_not_count(
+    cluster: Cluster, api: RawConnection
+) -> None:
+    async with AsyncExitStack() as stack:
         own = [{"User_Agent": "kube32-sim/1 (kube32-sim)"}, {"Sim_Kube32_Client": "ui"}]
         for headers in own + [{}] * 8 + own:
             await (await stack.enter_async_context(connected(cluster.port))).watch(f"{MAPS}?watch=1", **headers)
         for path in (f"{MAPS}?watch=1", f"{CORE}/pods/p/log?follow=true"):
-            assert (await wire("GET", path)).status == 429
+            assert (await api("GET", path)).status == 429
+        assert (await api("GET", f"{CORE}/pods/p/log")).status == 404
 
 
-async def test_watch_expires_after_32_changes_of_any_resource() -> None:
-    async with serving() as (cluster, wire):
-        path = f"{MAPS}?watch=1&resourceVersion={cluster.store.revision}"
-        for number in range(32):
-            await cluster.client.create(CONFIG_MAPS, "default", config_map(f"c{number}"))
-        async with connected(cluster.port) as other:
-            assert (await anext(await other.watch(path)))["type"] == "ADDED"
-        await wire("POST", f"{CORE}/secrets", config_map("s"))
-        for _ in range(9):  # A finished watch frees its slot.
-            event = (await wire("GET", path)).json()
-            assert (event["type"], event["object"]["code"]) == ("ERROR", 410)
+async def test_watch_expires_after_32_changes_of_any_resource(cluster: Cluster, api: RawConnection) -> None:
+    path = f"{MAPS}?watch=1&resourceVersion={cluster.store.revision}"
+    for number in range(32):
+        await cluster.client.create(CONFIG_MAPS, "default", config_map(f"c{number}"))
+    async with connected(cluster.port) as other:
+        assert (await anext(await other.watch(path)))["type"] == "ADDED"
+    await api("POST", f"{CORE}/secrets", config_map("s"))
+    for _ in range(9):  # A finished watch frees its slot.
+        event = (await api("GET", path)).json()
+        assert (event["type"], event["object"]["code"]) == ("ERROR", 410)
 
 
-async def test_watch_expires_if_client_does_not_read() -> None:
-    async with serving() as (cluster, _), connected(cluster.port, receive_buffer=16384) as slow:
+async def test_watch_expires_if_client_does_not_read(cluster: Cluster) -> None:
+    async with connected(cluster.port, receive_buffer=16384) as slow:
         events = await slow.watch(f"{MAPS}?watch=1")
         for number in range(40):
             await cluster.client.create(CONFIG_MAPS, "default", config_map(f"c{number}", text="x" * 50_000))
@@ -295,35 +321,34 @@ async def test_watch_expires_if_client_does_not_read() -> None:
 
 
 async def test_helpers_snapshots_and_clock_work_in_strict_mode() -> None:
-    async with serving() as (cluster, wire), serving() as (other, other_wire):
+    async with serving() as (cluster, api), serving() as (other, other_api):
         await ClusterOperations(cluster).apply(config_map_manifest("c"), "missing")
         advance = "/apis/sim.kube32.io/v1alpha1/clocks/cluster/advance"
-        assert (await wire("POST", advance, {"spec": {"duration": "1s"}})).status == 201
+        assert (await api("POST", advance, {"spec": {"duration": "1s"}})).status == 201
         header, *objects = await save_all(cluster)
         await load_objects(other, objects, header["spec"])
-        assert (await other_wire("GET", "/api/v1/namespaces/missing/configmaps/c")).status == 200
+        assert (await other_api("GET", "/api/v1/namespaces/missing/configmaps/c")).status == 200
 
 
-async def test_helpers_reject_objects_that_kube32_rejects() -> None:
-    async with serving() as (cluster, _):
-        helpers = ClusterOperations(cluster)
-        await helpers.apply(config_map_manifest("c"))
-        await cluster.settle()
-        revision, text = cluster.store.revision, "x" * 65536
-        for write in (helpers.apply, helpers.create):
-            with pytest.raises(ApiError, match="does not serve replicasets"):
-                await write(replica_set("r") | {"apiVersion": "apps/v1", "kind": "ReplicaSet"})
-            with pytest.raises(ApiError, match="limits an object"):
-                await write(config_map_manifest("large", text=text))
-        with pytest.raises(ApiError, match="generateName"):
-            await helpers.create(with_kind("ConfigMap", {"metadata": {"generateName": "a-"}}))
+async def test_helpers_reject_objects_that_kube32_rejects(cluster: Cluster) -> None:
+    helpers = ClusterOperations(cluster)
+    await helpers.apply(config_map_manifest("c"))
+    await cluster.settle()
+    revision, text = cluster.store.revision, "x" * 65536
+    for write in (helpers.apply, helpers.create):
+        with pytest.raises(ApiError, match="does not serve replicasets"):
+            await write(replica_set("r") | {"apiVersion": "apps/v1", "kind": "ReplicaSet"})
         with pytest.raises(ApiError, match="limits an object"):
-            await helpers.apply(config_map_manifest("c", text=text))
-        with pytest.raises(ApiError, match="limits an object"):
-            await helpers.patch("configmap/c", {"data": {"text": text}})
-        with pytest.raises(ApiError, match="does not serve namespaces/status"):
-            await helpers.patch("namespace/default", {}, subresource="status")
-        assert cluster.store.revision == revision
+            await write(config_map_manifest("large", text=text))
+    with pytest.raises(ApiError, match="generateName"):
+        await helpers.create(with_kind("ConfigMap", {"metadata": {"generateName": "a-"}}))
+    with pytest.raises(ApiError, match="limits an object"):
+        await helpers.apply(config_map_manifest("c", text=text))
+    with pytest.raises(ApiError, match="limits an object"):
+        await helpers.patch("configmap/c", {"data": {"text": text}})
+    with pytest.raises(ApiError, match="does not serve namespaces/status"):
+        await helpers.patch("namespace/default", {}, subresource="status")
+    assert cluster.store.revision == revision
 
 
 async def test_full_store_rejects_apply_but_accepts_faults(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -343,10 +368,10 @@ async def test_watch_ends_after_30_minutes_by_default(
 ) -> None:
     clock = VirtualClock()
     monkeypatch.setattr("kube32_sim.apiserver.endpoints.watch.RealClock", lambda: clock)
-    async with serving() as (cluster, wire), connected(cluster.port) as other:
+    async with serving() as (cluster, api), connected(cluster.port) as other:
         events = await other.watch(f"{MAPS}?watch=1{query}")
         for name, step in (("first", seconds - 1), ("last", 1), ("late", 3600)):
-            await wire("POST", MAPS, config_map(name))
+            await api("POST", MAPS, config_map(name))
             await clock.advance(step)
         assert [event["object"]["metadata"]["name"] async for event in events] == ["first", "last"]
 
@@ -354,9 +379,9 @@ async def test_watch_ends_after_30_minutes_by_default(
 async def test_watch_gets_a_bookmark_every_30_seconds(monkeypatch: pytest.MonkeyPatch) -> None:
     clock = VirtualClock()
     monkeypatch.setattr("kube32_sim.apiserver.endpoints.watch.RealClock", lambda: clock)
-    async with serving() as (cluster, wire), connected(cluster.port) as other:
+    async with serving() as (cluster, api), connected(cluster.port) as other:
         events = await other.watch(f"{MAPS}?watch=1&allowWatchBookmarks=true")
         for number, step in enumerate((29, 1, 29, 1, 1800)):
-            await wire("POST", MAPS, config_map(f"c{number}"))
+            await api("POST", MAPS, config_map(f"c{number}"))
             await clock.advance(step)
         assert [event["type"] async for event in events][:6] == ["ADDED", "ADDED", "BOOKMARK"] * 2
