@@ -171,7 +171,6 @@ async def test_real_clock_cannot_be_advanced(wire: RawConnection) -> None:
 MAX_TIME_MESSAGE = "the clock cannot advance past 9999-12-31T23:59:59Z"
 
 
-@pytest.mark.sample(2)
 @pytest.mark.parametrize(
     ("body", "reason", "message"),
     [
@@ -195,7 +194,6 @@ async def test_invalid_duration_returns_field_error(
     assert await elapsed_seconds(virtual) == 0
 
 
-@pytest.mark.sample(2)
 @pytest.mark.parametrize(
     ("path", "body", "status", "message"),
     [
