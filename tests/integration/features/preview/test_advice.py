@@ -4,7 +4,7 @@ import pytest
 
 from tests.integration.features.preview.exports import bound_claim, failing, mounting, running, workload
 from tests.integration.features.preview.helpers import NODES, machine, requesting, status_of
-from tests.support.objects import named_pod
+from tests.support.objects import named_pod, pod_manifest, sized_pod
 
 
 @pytest.mark.parametrize(("build", "deleted"), [(running, ["api-0 on a", "api-1 on b"]), (failing, ["api-1 on b"])])
@@ -40,3 +40,20 @@ def test_admitted_pod_that_waits_is_not_called_rejected(preview_files):
     config = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "config", "namespace": "default"}}
     note = status_of(preview_files([*NODES, config], [pod]))["placements"][0]["note"]
     assert note.startswith("the pod does not start on a: CreateContainerConfigError")
+
+
+SUGGESTIONS = {
+    "tolerate room=lab:NoSchedule": named_pod("p", nodeSelector={"kubernetes.io/hostname": "b"}),
+    "remove the scheduling gates": named_pod("p", schedulingGates=[{"name": "queue"}]),
+    "remove example.com/gpu": pod_manifest({"resources": {"limits": {"example.com/gpu": "1"}}}),
+    "request 1 less cpu in container big": named_pod("p", containers=requesting("2") + requesting("3", name="big")),
+    "request 71Mi less memory": sized_pod("p", "1Gi"),  # 1G is 953.7Mi.
+}
+
+
+@pytest.mark.parametrize(("text", "pod"), SUGGESTIONS.items(), ids=SUGGESTIONS)
+def test_explain_suggests_the_change_that_removes_the_obstacle(preview_files, text, pod):
+    small = machine("a", amounts={"cpu": "4", "memory": "1G", "pods": "10"})
+    tainted = machine("b", taints=[{"key": "room", "value": "lab", "effect": "NoSchedule"}])
+    changes = status_of(preview_files([small, tainted], [pod], "--explain", "p"))["changes"]
+    assert text in [change["text"] for change in changes]

@@ -21,9 +21,9 @@ from kube32_sim.features.preview import resource
 from kube32_sim.features.preview.output.placements import build_document
 from kube32_sim.features.preview.source import live
 from kube32_sim.features.preview.source.reading import read_cluster
-from tests.integration.features.preview.helpers import PREVIEWS, preview, simulate, to_manifests
+from tests.integration.features.preview.helpers import PREVIEWS, named, preview, simulate, to_manifests
 from tests.integration.features.preview.random_cluster import ONLY_SCHEDULER, RandomCluster, unschedulable_message
-from tests.support.objects import node, pod, sized_deployment, with_kind
+from tests.support.objects import named_pod, node, pod, sized_deployment, with_kind
 from tests.support.rbac import grant_to_user, rule
 from tests.support.seeds import seeds
 from tests.support.stores import check_consistency
@@ -76,7 +76,7 @@ async def cli_preview(cluster: Cluster, pods: list[JsonObject], profile: str) ->
     return build_document(await simulate(state, manifests, profile, details=True), profile)["status"]
 
 
-@pytest.mark.parametrize("seed", seeds(range(25)))
+@pytest.mark.parametrize("seed", seeds(range(30)))
 async def test_api_preview_matches_cli_and_actual_placement(seed: int) -> None:
     async with Cluster(ONLY_SCHEDULER) as cluster:
         generator = RandomCluster(cluster, seed)
@@ -85,8 +85,8 @@ async def test_api_preview_matches_cli_and_actual_placement(seed: int) -> None:
         pods = [manifest.obj for manifest in generator.manifests()]
         before = fingerprint(cluster)
         result = await preview(cluster, pods=pods)
-        assert fingerprint(cluster) == before
         assert result["placements"] == (await cli_preview(cluster, pods, "kube32"))["placements"]
+        assert fingerprint(cluster) == before
         assert await preview(cluster, pods=pods) == result, "a preview must not change the cache"
         for placement, obj in zip(result["placements"], pods, strict=True):
             created = await cluster.client.create(PODS, "default", obj)
@@ -245,23 +245,11 @@ INVALID_SPECS: list[tuple[JsonObject, str, str]] = [
     ({"pods": [{"metadata": {"name": "x"}}]}, "spec.pods[0].spec.containers", "Required value"),
     ({"pods": [pod("No Name", requests=SMALL)]}, "spec.pods[0].metadata.name", "RFC 1123"),
     ({"pods": [WEB_POD, WEB_POD]}, "spec.pods[1]", "duplicate of the object in spec.pods[0]"),
-    (
-        {"pods": [pod("web", requests=SMALL, spec={"priorityClassName": "none"})]},
-        "spec.pods[0]",
-        "no PriorityClass with name none was found",
-    ),
+    ({"pods": [named_pod("p", priorityClassName="none")]}, "spec.pods[0]", "no PriorityClass with name none was found"),
     ({"objects": [{"kind": "Pod"}]}, "spec.objects[0].apiVersion", "not set"),
     ({"objects": [{"apiVersion": "v1", "kind": "Pod"}]}, "spec.objects[0].metadata.name", "not set"),
-    (
-        {"objects": [{"apiVersion": "v1", "kind": "List", "items": [3]}]},
-        "spec.objects[0].items[0]",
-        "must be an object",
-    ),
-    (
-        {"objects": [{"apiVersion": "v1", "kind": "Deployment", "metadata": {"name": "x"}}]},
-        "spec.objects[0]",
-        "no match",
-    ),
+    ({"objects": [with_kind("List", {"items": [3]})]}, "spec.objects[0].items[0]", "must be an object"),
+    ({"objects": [named("v1", "Deployment", "x")]}, "spec.objects[0]", "no match"),
     ({"pods": [pod("p")], "profile": "kestrel", "strict": True}, "spec.strict", "cannot be used with"),
     ({"objects": [sized_deployment("web", 2_000_000_000)]}, "spec.objects[0]", "a preview is limited to 5000"),
     ({"objects": [sized_deployment("web", 1) | {"spec": {}}]}, "spec.objects[0].spec.selector", "Required value"),
@@ -282,7 +270,6 @@ INVALID_SPECS: list[tuple[JsonObject, str, str]] = [
 ]
 
 
-@pytest.mark.sample(6)
 @pytest.mark.parametrize(("spec", "field", "message"), INVALID_SPECS)
 async def test_invalid_spec_is_rejected_with_field_path(
     cluster: Cluster, spec: JsonObject, field: str, message: str

@@ -95,6 +95,8 @@ def test_release_does_not_change_allocatable_of_ordinary_node() -> None:
     node = objects.node("vm", metadata={"resourceVersion": "5"}, capacity=resources, allocatable=resources)
     state = ClusterState([node], [pod_claiming("a", "vm", memory="40Mi")])
     assert allocatable(release_pods(state, state.pods))["memory"] == "100Mi"
+    place = create_placer("kube32", release_pods(ClusterState([node], []), state.pods), [])
+    assert place(CandidatePod(pod_claiming("b", memory="120Mi"))) == ""
 
 
 @pytest.mark.parametrize(
@@ -146,15 +148,6 @@ async def test_cluster_without_boards_causes_warning() -> None:
     node = {"metadata": {"name": "vm"}, "status": {"allocatable": {"memory": "100Mi", "cpu": "1"}}}
     (warning,) = (await simulate(ClusterState([node], []), [])).warnings
     assert (warning.kind, warning.objects) == (Kind.NO_BOARDS, ("vm",))
-
-
-def test_replaced_pod_does_not_raise_capacity_of_ordinary_node() -> None:
-    resources = {"memory": "100Mi"}
-    node = objects.node("vm", metadata={"resourceVersion": "5"}, capacity=resources, allocatable=resources)
-    place = create_placer(
-        "kube32", release_pods(ClusterState([node], []), [pod_claiming("a", "vm", memory="40Mi")]), []
-    )
-    assert place(CandidatePod(pod_claiming("b", memory="120Mi"))) == ""
 
 
 @pytest.mark.parametrize("revision", [0, 5])

@@ -12,7 +12,7 @@ from kube32_sim.features.preview.questions.how_many.capacity import (
 )
 from kube32_sim.features.preview.results import CandidatePod
 from kube32_sim.features.preview.source.state import ClusterState
-from tests.integration.features.preview.helpers import create_placer
+from tests.integration.features.preview.helpers import create_placer, machine
 from tests.integration.features.preview.random_states import StateGenerator, template
 
 PROFILES = ("kube32", "kestrel")
@@ -89,13 +89,7 @@ def test_pod_without_requests_has_unlimited_capacity() -> None:
 
 
 def test_estimate_reports_limiting_resource_and_node_count() -> None:
-    nodes = []
-    for number in range(3):
-        node = StateGenerator(2).node(f"n{number}")
-        node["spec"], node["metadata"]["labels"] = {}, {}
-        node["status"] = {"conditions": [{"type": "Ready", "status": "True"}], "allocatable": {"memory": "100Ki"}}
-        nodes.append(node)
-    nodes[2]["spec"] = {"unschedulable": True}
+    nodes = [machine(name, amounts={"memory": "100Ki"}, unschedulable=name == "c") for name in "abc"]
     pod = {"metadata": {"name": "new", "namespace": "default"}, "spec": {"containers": [{"name": "c"}]}}
     estimate = estimate_capacity(ClusterState(nodes, ()), [template(CandidatePod(pod))], "kube32")
     assert estimate.rounds == 12  # 16Ki each

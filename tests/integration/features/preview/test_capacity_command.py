@@ -88,6 +88,9 @@ def test_explain_suggests_change_for_pending_cluster_pod(profile: str, preview) 
     assert first == "default/big does not fit: 0/2 nodes are available: 2 Insufficient memory."
     assert heading.split() == ["CHANGE", "FROM", "TO", "FITS", "ON"]
     assert change.split() == ["request", "20Ki", "less", "memory", "120Ki", "100Ki", "b"]
+    *_, heading, change = preview("--explain", "big", "--profile", profile, "-o", "wide").stdout.splitlines()[:4]
+    assert heading.split()[-2:] == ["OBJECT", "FIELD"]
+    assert change.split()[-2:] == ["pod/default/big", "spec.containers[0].resources.requests[memory]"]
 
 
 def test_explain_suggests_two_changes_when_no_single_change_helps(files: Path, preview) -> None:
@@ -136,7 +139,6 @@ def test_explain_reports_when_no_change_helps(files: Path, preview) -> None:
     assert result.stdout.endswith("No single change helps, and no pair of changes was found.\n")
 
 
-@pytest.mark.sample(2)
 @pytest.mark.parametrize(
     ("arguments", "message"),
     [

@@ -69,16 +69,12 @@ def test_container_that_crashes_or_hangs_fails_the_preview(preview_files, manife
     assert message in result.stderr
 
 
-@pytest.mark.parametrize("duration", ["1s", "60s"])
-def test_crashing_container_behavior_fails(preview_files, duration):
-    result = preview_files([*MACHINES, behavior({"duration": duration, "exitCode": 1})], [web(1)])
-    assert result.exit_code == 1
-    assert "did not settle" not in result.stderr
-
-
-def test_failing_pull_does_not_keep_the_simulation_busy(preview_files):
-    missing = {**behavior(), "spec": {"imagePull": {"error": "not found"}}}
-    result = preview_files([*MACHINES, missing], [web(1)])
+@pytest.mark.parametrize(
+    "spec",
+    [*({"runs": [{"duration": time, "exitCode": 1}]} for time in ("1s", "60s")), {"imagePull": {"error": "not found"}}],
+)
+def test_failing_behavior_does_not_keep_the_simulation_busy(preview_files, spec):
+    result = preview_files([*MACHINES, behavior() | {"spec": spec}], [web(1)])
     assert result.exit_code == 1
     assert "did not settle" not in result.stderr
 

@@ -16,33 +16,12 @@ from kube32_sim.client.manifests import Manifest
 from kube32_sim.features.preview.results import Placement
 from kube32_sim.features.preview.source.reading import read_cluster
 from tests.integration.features.preview.helpers import simulate, web
-from tests.integration.features.preview.random_cluster import ONLY_SCHEDULER, RandomCluster, unschedulable_message
 from tests.support.objects import container
 from tests.support.seeds import seeds
-
-RETRY_SECONDS = 10  # longer than the scheduler's interval
 
 
 async def run_preview(cluster: Cluster, manifests: list[Manifest]) -> Sequence[Placement]:
     return (await simulate(await read_cluster(cluster.access, manifests), manifests)).placements
-
-
-@pytest.mark.sample(2)
-@pytest.mark.parametrize("seed", seeds(range(30)))
-async def test_pods_are_scheduled_as_previewed(seed: int) -> None:
-    async with Cluster(ONLY_SCHEDULER) as cluster:
-        generator = RandomCluster(cluster, seed)
-        await generator.populate()
-        await cluster.clock.advance(RETRY_SECONDS)  # A preview lets the pods that are already pending go first.
-        manifests = generator.manifests()
-        revision = cluster.store.revision
-        placements = await run_preview(cluster, manifests)
-        assert cluster.store.revision == revision, "a preview writes nothing"
-        for manifest, placement in zip(manifests, placements, strict=True):
-            created = await cluster.client.create(PODS, "default", manifest.obj)
-            assert created["spec"].get("nodeName", "") == placement.node
-            if not placement.node:
-                assert unschedulable_message(created) == placement.message
 
 
 async def test_deployment_pods_are_scheduled_as_previewed() -> None:

@@ -6,12 +6,16 @@ from dataclasses import replace
 import pytest
 
 from kube32_sim.features.preview.output.warnings import format_warnings
+from kube32_sim.features.preview.questions.kestrel.admission import admit_pods
 from kube32_sim.features.preview.questions.kestrel.placer import PodPlacer
 from kube32_sim.features.preview.results import CandidatePod, NodeResult, PreviewError, Victim
+from kube32_sim.features.preview.source.reading import read_file
 from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.kestrel import run
 from kube32_sim.kestrel.cluster import Cluster
 from kube32_sim.kestrel.specs import InvalidSpecError, parse_node, parse_pod
+from tests.integration.features.preview.exports import mounting, webhook, write_export
+from tests.integration.features.preview.helpers import machine, quota, to_manifests
 from tests.integration.features.preview.translated import (
     REQUIRED,
     node_object,
@@ -419,3 +423,24 @@ def test_unready_nodes_warn():
     assert "for n1, Kestrel ignores that the node is not Ready, because it checks only taints" in warnings
     unready["spec"] = {"taints": [{"key": "node.kubernetes.io/unreachable", "effect": "NoSchedule"}]}
     assert warnings_of(ClusterState([unready], [])) == []
+
+
+NEW_POD = objects.named_pod("p")
+BEYOND_KESTREL = {
+    "webhook": ([webhook("hook")], NEW_POD),
+    "quota": ([quota(pods="9")], NEW_POD),
+    "pending pod": ([objects.named_pod("earlier")], NEW_POD),
+    "existing pod": ([objects.named_pod("p", nodeName="a")], NEW_POD),
+    "hook": ([], objects.with_metadata(NEW_POD, annotations={"helm.sh/hook": "test"})),
+    "invalid pod": ([], objects.named_pod("No Name")),
+    "invalid image": ([], objects.pod_manifest({"image": "No Image"})),
+    "nodeName": ([], objects.named_pod("p", nodeName="a")),
+    "claim": ([objects.claim_manifest("data")], objects.named_pod("p", **mounting())),
+    "missing Secret": ([], objects.pod_manifest({"envFrom": [{"secretRef": {"name": "db"}}]})),
+}
+
+
+@pytest.mark.parametrize(("existing", "new"), BEYOND_KESTREL.values(), ids=BEYOND_KESTREL)
+def test_input_that_kestrel_does_not_model_is_left_to_the_copy_of_the_cluster(tmp_path, existing, new):
+    state = read_file(write_export(tmp_path / "state.json", [machine("a"), *existing]))
+    assert admit_pods(to_manifests(new), state) is None

@@ -9,6 +9,7 @@ import pytest
 
 from kube32_sim import Cluster
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.core.pod.state import is_terminating
 from kube32_sim.client import NODES, PODS, Resource
 from kube32_sim.features.preview.questions.kestrel.placer import PodPlacer
 from kube32_sim.features.preview.results import CandidatePod, Placement
@@ -95,10 +96,6 @@ async def test_each_new_pod_matches_preview_of_current_state(preset: str, seed: 
             await cluster.advance("1s")
             if node_name:
                 assert (await client.get(PODS, "default", name))["spec"]["nodeName"] == predicted.node
-
-
-def is_terminating(pod: JsonObject) -> bool:
-    return "deletionTimestamp" in pod["metadata"]
 
 
 async def assert_within_capacity(cluster: Cluster) -> list[JsonObject]:

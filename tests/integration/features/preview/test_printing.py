@@ -22,20 +22,9 @@ def candidate(name: str, namespace: str = "default", owner: str = "") -> Candida
     return CandidatePod({"metadata": {"name": name, "namespace": namespace}}, owner)
 
 
-def placed(
-    name: str,
-    node: str,
-    score: int | None = 81,
-    *,
-    namespace: str = "default",
-    owner: str = "",
-    tied: tuple[str, ...] = (),
-    victims: tuple[Victim, ...] = (),
-    node_results: tuple[NodeResult, ...] = (),
-) -> Placement:
-    pod = candidate(name, namespace, owner)
+def placed(name, node, score=81, *, namespace="default", owner="", **fields) -> Placement:
     message = f"Successfully assigned {namespace}/{name} to {node}"
-    return Placement(pod, node, score, message, tied, victims, node_results)
+    return Placement(candidate(name, namespace, owner), node, score, message, **fields)
 
 
 def unplaced(name: str, message: str, node_results: tuple[NodeResult, ...] = ()) -> Placement:
@@ -302,9 +291,7 @@ def test_yaml_uses_no_anchors() -> None:
 
 
 def test_note_appears_in_table_wide_and_json_output() -> None:
-    rejected = replace(
-        placed("a", "n1", node_results=(feasible("n1", 50, 50, 50), feasible("n2", 40, 40, 40))), note="no!"
-    )
+    rejected = placed("a", "n1", node_results=(feasible("n1", 50, 50, 50), feasible("n2", 40, 40, 40)), note="no!")
     evicted = replace(unplaced("b", "Preempted", (feasible("n1", 50, 50, 50),)), note="evicted from n1")
     text = "\n".join(render_lines([rejected, evicted], "wide"))
     assert text.count("no!") == 2

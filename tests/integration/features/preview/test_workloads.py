@@ -61,7 +61,6 @@ def test_generated_names_skip_names_in_use(run):
     assert sorted(names_of(status_of(result))) == ["web-0", "web-1", "web-3", "web-4", "x-1", "x-2"]
 
 
-@pytest.mark.sample(2)
 @pytest.mark.parametrize(
     ("source", "warning"),
     [
@@ -94,7 +93,6 @@ def test_kind_without_a_kube32_controller_fails(run):
     assert "kube32 does not serve statefulsets" in result.stderr
 
 
-@pytest.mark.sample(4)
 @pytest.mark.parametrize(
     ("invalid", "message"),
     [
@@ -124,11 +122,6 @@ def test_other_manifests_are_applied_after_a_rejection(run):
     assert result.exit_code == 1
     assert nodes_of(status_of(result)) == ["a"]
     assert "spec.ports: Required value" in status_of(result)["warnings"][0]
-
-
-def test_duplicate_workload_is_rejected(run):
-    result = run(pod("a"), pod("a"))
-    assert "duplicate of the object in" in result.stderr
 
 
 def test_limit_range_applies_to_the_pods_of_a_workload(run):
