@@ -136,6 +136,10 @@ def mounting(**source):
     }
 
 
+def shell(script, **fields):
+    return [objects.container(command=["sh", "-c", script], **fields)]
+
+
 def restarted(obj):
     """Return a workload as `kubectl rollout restart` would change it."""
     template = obj["spec"]["template"]

@@ -7,7 +7,7 @@ import random
 from kube32_sim import Cluster, ServeOptions
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import NODES, PODS, Resource
-from kube32_sim.client.manifests import Manifest
+from tests.support.objects import named_pod
 
 LIMIT_RANGES = Resource("", "v1", "limitranges")
 ONLY_SCHEDULER = ServeOptions(port=0, nodes=0, controllers="scheduler", clock="virtual")
@@ -79,16 +79,5 @@ class RandomCluster:
             spec["nodeName"] = "n0"
         return spec
 
-    def manifests(self) -> list[Manifest]:
-        rng = self.rng
-        manifests = []
-        for number in range(rng.randrange(1, 6)):
-            name = f"new-{number}"
-            pod = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name}, "spec": self.spec()}
-            manifests.append(Manifest(pod, "test", "default"))
-        return manifests
-
-
-def unschedulable_message(pod: JsonObject) -> str:
-    conditions = pod.get("status", {}).get("conditions", ())
-    return next((c["message"] for c in conditions if c["type"] == "PodScheduled" and c["status"] == "False"), "")
+    def new_pods(self) -> list[JsonObject]:
+        return [named_pod(f"new-{number}", **self.spec()) for number in range(self.rng.randrange(1, 6))]

@@ -90,6 +90,11 @@ class StateGenerator:
         return CandidatePod(self.pod(name, kestrel=kestrel, hard=True))
 
 
+def random_state(seed: int, profile: str, max_pods: int, min_nodes: int = 1) -> tuple[StateGenerator, ClusterState]:
+    draw, kestrel = StateGenerator(seed), profile == "kestrel"
+    return draw, draw.state(kestrel=kestrel, nodes=draw.rng.randrange(min_nodes, 6), pods=draw.rng.randrange(max_pods))
+
+
 def template(pod: CandidatePod, count: int = 1) -> Template:
     obj = {**pod.obj, "spec": {**pod.obj["spec"], "preemptionPolicy": "Never"}}
     return Template(f"pod/{pod.name}", CandidatePod(obj), count)

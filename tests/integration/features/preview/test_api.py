@@ -15,6 +15,7 @@ import pytest_asyncio
 
 from kube32_sim import Cluster, ServeOptions
 from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.meta import find_condition
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import DEPLOYMENTS, NODES, PODS
 from kube32_sim.features.preview import resource
@@ -22,8 +23,8 @@ from kube32_sim.features.preview.output.placements import build_document
 from kube32_sim.features.preview.source import live
 from kube32_sim.features.preview.source.reading import read_cluster
 from tests.integration.features.preview.helpers import PREVIEWS, named, preview, simulate, to_manifests
-from tests.integration.features.preview.random_cluster import ONLY_SCHEDULER, RandomCluster, unschedulable_message
-from tests.support.objects import named_pod, node, pod, sized_deployment, with_kind
+from tests.integration.features.preview.random_cluster import ONLY_SCHEDULER, RandomCluster
+from tests.support.objects import named_pod, node, pod, sized_deployment, sized_pod, with_kind
 from tests.support.rbac import grant_to_user, rule
 from tests.support.seeds import seeds
 from tests.support.stores import check_consistency
@@ -32,10 +33,6 @@ from tests.support.wire import RawResponse, connected
 PATH = "/apis/sim.kube32.io/v1alpha1/schedulingpreviews"
 SMALL = {"memory": "20Ki"}
 WEB_POD = pod("web", requests=SMALL)
-
-
-def pod_using(name: str, memory: str) -> JsonObject:
-    return pod(name, requests={"memory": memory})
 
 
 def nodes_by_pod(status: JsonObject) -> dict[str, str | None]:
@@ -82,7 +79,7 @@ async def test_api_preview_matches_cli_and_actual_placement(seed: int) -> None:
         generator = RandomCluster(cluster, seed)
         await generator.populate()
         await cluster.advance(2)  # A preview lets pending pods go first.
-        pods = [manifest.obj for manifest in generator.manifests()]
+        pods = generator.new_pods()
         before = fingerprint(cluster)
         result = await preview(cluster, pods=pods)
         assert result["placements"] == (await cli_preview(cluster, pods, "kube32"))["placements"]
@@ -92,7 +89,7 @@ async def test_api_preview_matches_cli_and_actual_placement(seed: int) -> None:
             created = await cluster.client.create(PODS, "default", obj)
             assert created["spec"].get("nodeName") == placement["node"]
             if placement["node"] is None:
-                assert unschedulable_message(created) == placement["message"]
+                assert find_condition(created, "PodScheduled")["message"] == placement["message"]
 
 
 @pytest.mark.parametrize("seed", seeds(range(10)))
@@ -101,7 +98,7 @@ async def test_kestrel_profile_matches_cli(seed: int) -> None:
         generator = RandomCluster(cluster, seed)
         await generator.populate()
         await cluster.advance(2)  # A preview lets pending pods go first.
-        pods = [pod_using(f"new-{number}", f"{10 + number}Ki") for number in range(4)]
+        pods = [sized_pod(f"new-{number}", f"{10 + number}Ki") for number in range(4)]
         before = fingerprint(cluster)
         for _ in range(2):
             result = await preview(cluster, profile="kestrel", pods=pods)
@@ -113,7 +110,7 @@ async def test_kestrel_server_previews_with_both_profiles() -> None:
     async with Cluster(replace(ONLY_SCHEDULER, scheduler_profile="kestrel")) as cluster:
         await add_node(cluster, "a")
         for profile in ("kube32", "kestrel"):
-            pods = [pod_using("one", "60Ki"), pod_using("two", "60Ki")]
+            pods = [sized_pod("one", "60Ki"), sized_pod("two", "60Ki")]
             result = await preview(cluster, profile=profile, pods=pods)
             assert result == await cli_preview(cluster, pods, profile)
             assert profile == "kestrel" or nodes_by_pod(result) == {"one": "a", "two": None}
@@ -135,7 +132,7 @@ async def test_translation_cache_tracks_cluster_changes(seed: int) -> None:
             elif existing:
                 await cluster.client.delete(PODS, "default", generator.rng.choice(existing)["metadata"]["name"])
             await cluster.advance(2)  # A preview lets pending pods go first.
-            pods = [pod_using("x", f"{10 + number}Ki"), pod_using("y", "12Ki")]
+            pods = [sized_pod("x", f"{10 + number}Ki"), sized_pod("y", "12Ki")]
             result = await preview(cluster, profile="kestrel", pods=pods)
             async with cluster.copy() as copy:  # It has no cache.
                 assert result == await preview(copy, profile="kestrel", pods=pods)
@@ -156,12 +153,12 @@ async def test_translation_cache_is_dropped_above_size_limit(cluster: Cluster, m
 async def test_preview_works_without_scheduler() -> None:
     async with Cluster(ServeOptions(port=0, nodes=0, controllers="none", clock="virtual")) as cluster:
         await add_node(cluster, "a")
-        result = await preview(cluster, pods=[pod_using("x", "60Ki"), pod_using("y", "60Ki")])
+        result = await preview(cluster, pods=[sized_pod("x", "60Ki"), sized_pod("y", "60Ki")])
         assert nodes_by_pod(result) == {"x": "a", "y": None}
 
 
 async def test_workload_pods_are_placed_after_standalone_pods(cluster: Cluster) -> None:
-    result = await preview(cluster, objects=[sized_deployment("web", 3)], pods=[pod_using("first", "90Ki")])
+    result = await preview(cluster, objects=[sized_deployment("web", 3)], pods=[sized_pod("first", "90Ki")])
     assert nodes_by_pod(result) == {"first": "a", "web-0": "b", "web-1": "b", "web-2": "b"}
     assert {item.get("owner") for item in result["placements"]} == {None, "Deployment/web"}
 
@@ -181,14 +178,14 @@ async def test_hypothetical_node_applies_to_one_request_only(cluster: Cluster) -
     resources = {"memory": "500Ki", "esp32.io/gpio": "8"}
     extra_node = with_kind("Node", node("paper", capacity=resources, allocatable=resources))
     before = fingerprint(cluster)
-    assert nodes_by_pod(await preview(cluster, objects=[extra_node], pods=[pod_using("x", "300Ki")])) == {"x": "paper"}
-    assert nodes_by_pod(await preview(cluster, pods=[pod_using("x", "300Ki")])) == {"x": None}
+    assert nodes_by_pod(await preview(cluster, objects=[extra_node], pods=[sized_pod("x", "300Ki")])) == {"x": "paper"}
+    assert nodes_by_pod(await preview(cluster, pods=[sized_pod("x", "300Ki")])) == {"x": None}
     assert fingerprint(cluster) == before
 
 
 async def test_limit_returns_only_best_nodes(cluster: Cluster) -> None:
     await add_node(cluster, "c", "10Ki")
-    result = await preview(cluster, pods=[WEB_POD, pod_using("large", "200Ki")], limit=1)
+    result = await preview(cluster, pods=[WEB_POD, sized_pod("large", "200Ki")], limit=1)
     assert [[item["name"] for item in placement["nodes"]] for placement in result["placements"]] == [["a"], ["a"]]
     assert [placement["nodesOmitted"] for placement in result["placements"]] == [2, 2]
     unlimited = await preview(cluster, pods=[WEB_POD], limit=3)
@@ -218,7 +215,7 @@ async def test_response_contains_metadata_spec_and_status(cluster: Cluster) -> N
 
 
 async def test_preview_with_pending_pod_causes_no_writes(cluster: Cluster) -> None:
-    await cluster.client.create(PODS, "default", pod_using("hopeless", "900Ki"))
+    await cluster.client.create(PODS, "default", sized_pod("hopeless", "900Ki"))
     await cluster.advance("5s")
     revision = cluster.store.revision
     for _ in range(3):

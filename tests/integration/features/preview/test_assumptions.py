@@ -15,6 +15,7 @@ from tests.integration.features.preview.exports import (
     namespace,
     restarted,
     running,
+    shell,
     workload,
 )
 from tests.integration.features.preview.helpers import (
@@ -36,10 +37,6 @@ from tests.support.objects import named_pod
 
 LARGE = {"containers": requesting("3")}
 GATED = named_pod("later", schedulingGates=[{"name": "queue"}], **LARGE)
-
-
-def shell(script, **fields):
-    return [objects.container(command=["sh", "-c", script], **fields)]
 
 
 def on_tainted_node(key):

@@ -13,7 +13,7 @@ from kube32_sim.features.preview.questions.how_many.capacity import (
 from kube32_sim.features.preview.results import CandidatePod
 from kube32_sim.features.preview.source.state import ClusterState
 from tests.integration.features.preview.helpers import create_placer, machine
-from tests.integration.features.preview.random_states import StateGenerator, template
+from tests.integration.features.preview.random_states import StateGenerator, random_state, template
 
 PROFILES = ("kube32", "kestrel")
 SEEDS = range(80)
@@ -36,16 +36,11 @@ def place_until_full(state: ClusterState, pods: list[CandidatePod], profile: str
     return results
 
 
-def random_state(seed: int, profile: str) -> tuple[StateGenerator, ClusterState]:
-    draw, kestrel = StateGenerator(seed), profile == "kestrel"
-    return draw, draw.state(kestrel=kestrel, nodes=draw.rng.randrange(1, 6), pods=draw.rng.randrange(6))
-
-
 @pytest.mark.parametrize("profile", PROFILES)
 def test_capacity_equals_number_of_pods_that_can_be_placed(profile: str) -> None:
     distinct = set()
     for seed in SEEDS:
-        draw, state = random_state(seed, profile)
+        draw, state = random_state(seed, profile, max_pods=6)
         workload = template(CandidatePod(draw.pod("new", kestrel=profile == "kestrel")))
         estimate = estimate_capacity(state, [workload], profile)
         assert estimate.rounds == place_until_full(state, [workload.pod], profile).count(True), seed
@@ -61,7 +56,7 @@ def test_capacity_equals_number_of_pods_that_can_be_placed(profile: str) -> None
 def test_capacity_of_mixed_workloads_counts_complete_rounds(profile: str) -> None:
     distinct = set()
     for seed in SEEDS:
-        draw, state = random_state(seed, profile)
+        draw, state = random_state(seed, profile, max_pods=6)
         pods = [CandidatePod(draw.pod(name, kestrel=profile == "kestrel")) for name in ("one", "two")]
         mix = [template(pods[0], 4), template(pods[1], 2)]
         estimate = estimate_capacity(state, mix, profile)

@@ -13,19 +13,11 @@ import yaml
 
 from kube32_sim.cli.commands import preview_manifests
 from kube32_sim.kestrel.operations import count_steps
-from tests.integration.features.preview.helpers import status_of, web
+from tests.integration.features.preview.helpers import machine, status_of, web
 from tests.support import objects
 from tests.support.servers import CLONE, command_environment, run_python, running_server
 
-NODE = {
-    "apiVersion": "v1",
-    "kind": "Node",
-    "metadata": {"name": "n1", "labels": {"kubernetes.io/hostname": "n1"}},
-    "status": {
-        "allocatable": {"memory": "100Ki", "esp32.io/gpio": "8", "cpu": "240"},
-        "conditions": [{"type": "Ready", "status": "True"}],
-    },
-}
+NODE = machine("n1", amounts={"memory": "100Ki", "esp32.io/gpio": "8", "cpu": "240"})
 DEPLOYMENT = web(3, containers=[objects.container(resources={"requests": {"memory": "45Ki", "cpu": "1"}})])
 
 
@@ -98,7 +90,7 @@ def test_missing_or_invalid_nodes_file_exits_with_1(files: Path, preview) -> Non
     result = preview("-f", "app.yaml", "--nodes", "none.yaml")
     assert result.exit_code == 1
     assert "none.yaml" in result.stderr
-    (files / "pods.yaml").write_text(yaml.safe_dump({**NODE, "kind": "Service"}))
+    (files / "pods.yaml").write_text(yaml.safe_dump_all([{**NODE, "kind": "Service"}, objects.named_pod("p")]))
     result = preview("-f", "app.yaml", "--nodes", "pods.yaml")
     assert result.exit_code == 1
     assert "the file contains no Node" in result.stderr

@@ -2,16 +2,12 @@
 
 import pytest
 
-from tests.integration.features.preview.exports import job
+from tests.integration.features.preview.exports import job, shell
 from tests.integration.features.preview.helpers import machine, named, nodes_of, status_of, web
 from tests.support import objects
 from tests.support.objects import named_pod
 
 MACHINES = [machine("a")]
-
-
-def shell(script, **fields):
-    return [objects.container(name="main", command=["sh", "-c", script], **fields)]
 
 
 def behavior(*runs):
@@ -24,7 +20,7 @@ def test_failing_hook_ends_the_release(preview_files, restart_policy):
     result = preview_files(MACHINES, [hook, web(1)])
     assert result.exit_code == 1
     assert nodes_of(status_of(result)) == ["a"]
-    assert 'Job/migrate: container "main" would exit with code 3' in result.stderr
+    assert 'Job/migrate: container "c" would exit with code 3' in result.stderr
 
 
 @pytest.mark.parametrize("script", ["echo done", "/app/migrate || exit 1"])
@@ -42,7 +38,7 @@ def test_hook_that_succeeds_on_a_retry_is_not_reported(preview_files):
 def test_failing_job_is_warned_about(preview_files):
     result = preview_files(MACHINES, [job("migrate", containers=shell("sleep 200; false"))])
     assert result.exit_code == 0
-    assert 'Warning: Job/migrate: container "main" would exit with code 1' in result.stderr
+    assert 'Warning: Job/migrate: container "c" would exit with code 1' in result.stderr
 
 
 NEVER_READY = shell("sleep infinity", readinessProbe={"exec": {"command": ["false"]}})

@@ -17,7 +17,17 @@ from kube32_sim import Cluster
 from kube32_sim.apis.core.pod.state import is_active, is_ready
 from kube32_sim.apis.sim.annotations import RUNS_AS
 from kube32_sim.client import PODS, Resource
-from tests.integration.features.preview.helpers import HOSTNAME, board, budget, machine, requesting, status_of, web
+from tests.integration.features.preview import exports
+from tests.integration.features.preview.helpers import (
+    HOSTNAME,
+    board,
+    budget,
+    machine,
+    quota,
+    requesting,
+    status_of,
+    web,
+)
 from tests.support import objects
 from tests.support.kubectl import Kubectl
 from tests.support.objects import named_pod
@@ -26,11 +36,11 @@ from tests.support.seeds import choose_size, seeds
 ZONE = "topology.kubernetes.io/zone"
 BATCH_SIZE = 10  # drains that run at once, because kubectl spends its time waiting
 SETTLE_SECONDS = 120
+AGENT = exports.workload("agent", kind="DaemonSet", containers=requesting("600m"))
 
 
 def build_workload(rng, name, replicas):
-    labels = {"app": name}
-    selector = {"matchLabels": labels}
+    selector = {"matchLabels": {"app": name}}
     spec = {"containers": requesting(rng.choice(("200m", "500m", "1", "1500m")))}
     constraint = rng.choice(("", "", "", "apart", "spread", "zone"))
     if constraint == "apart":
@@ -41,19 +51,7 @@ def build_workload(rng, name, replicas):
         spec["topologySpreadConstraints"] = [spread]
     elif constraint == "zone":
         spec["nodeSelector"] = {ZONE: "z0"}
-    template = {"metadata": {"labels": labels}, "spec": spec}
-    return {
-        "apiVersion": "apps/v1",
-        "kind": rng.choice(("Deployment", "Deployment", "StatefulSet")),
-        "metadata": {"name": name},
-        "spec": {"replicas": replicas, "selector": selector, "template": template},
-    }
-
-
-def build_agent():
-    agent = {**web(1, containers=requesting("600m")), "kind": "DaemonSet", "metadata": {"name": "agent"}}
-    del agent["spec"]["replicas"]
-    return agent
+    return exports.workload(name, replicas, rng.choice(("Deployment", "Deployment", "StatefulSet")), **spec)
 
 
 def run_preview(run_cli, cluster, *options):
@@ -71,7 +69,7 @@ def populate_for_drain(cluster, rng):
     for number, node in enumerate(cluster.list("nodes")):
         cluster.patch(f"node/{node['metadata']['name']}", {"metadata": {"labels": {ZONE: f"z{number % 2}"}}})
     if rng.random() < 0.5:
-        cluster.apply(build_agent())
+        cluster.apply(AGENT)
     for name in ("one", "two")[: rng.randint(1, 2)]:
         workload = build_workload(rng, name, rng.randint(2, 4))
         template = workload["spec"]["template"]
@@ -156,8 +154,7 @@ def build_board_workload(rng, name):
     requests = {"memory": rng.choice(("20Ki", "40Ki", "64Ki", "100Ki"))}
     requests |= rng.choice(({}, {}, {}, {"esp32.io/gpio": "12"}, {"esp32.io/i2c-bus-0": "1"}, {"esp32.io/uart": "1"}))
     container = objects.container(image=rng.choice(("i", "wasm://embedded/echo")), resources={"requests": requests})
-    template = objects.pod_template(name, containers=[container])
-    return objects.with_kind("Deployment", objects.deployment(name, rng.randint(1, 4), template=template))
+    return exports.workload(name, rng.randint(1, 4), containers=[container])
 
 
 def evict(cluster, name):
@@ -196,9 +193,7 @@ def test_boards_lose_as_many_pods_as_predicted(run_cli, question):
 
 def build_node(name, cpu, zone, has_static_pod):
     """Build a node, followed by its mirror pod if it has one."""
-    node = machine(name)
-    node["metadata"]["labels"][ZONE] = zone
-    node["status"]["capacity"] = node["status"]["allocatable"] = {"cpu": cpu, "memory": f"{cpu}Gi", "pods": "10"}
+    node = machine(name, {ZONE: zone}, {"cpu": cpu, "memory": f"{cpu}Gi", "pods": "10"})
     node["metadata"]["annotations"] = {RUNS_AS: json.dumps(node["status"]["allocatable"])}  # It gets a kubelet.
     proxy = named_pod(f"proxy-{name}", nodeName=name, containers=requesting("300m"))
     proxy["metadata"]["annotations"] = {"kubernetes.io/config.mirror": "hash"}
@@ -242,7 +237,7 @@ async def test_nodes_needed_agrees_with_adding_that_many_nodes_and_one_fewer(tmp
         rng = random.Random(seed)
         has_static_pods = rng.random() < 0.4
         nodes = {f"n{n}": (rng.choice("2224"), f"z{n % 3}", has_static_pods) for n in range(rng.randint(1, 4))}
-        existing = [build_agent()] if rng.random() < 0.5 else []
+        existing = [AGENT] if rng.random() < 0.5 else []
         workload = build_workload(rng, "app", rng.randint(3, 12))
         (tmp_path / "app.json").write_text(json.dumps(workload))
         async with running_cluster(nodes, existing) as cluster:
@@ -289,10 +284,7 @@ UNRELATED = (
     objects.manifest("Secret", "unrelated"),
     objects.manifest("ServiceAccount", "unrelated"),
     objects.with_kind("Service", objects.service("unrelated", {"app": "unrelated"})),
-    {
-        **objects.manifest("ResourceQuota", "", spec={"hard": {"pods": "0"}}),
-        "metadata": {"name": "q", "namespace": "kube-public"},
-    },
+    objects.with_metadata(quota(pods="0"), namespace="kube-public"),
 )
 
 

@@ -5,7 +5,6 @@ from __future__ import annotations
 import random
 from collections import Counter
 from collections.abc import Sequence
-from typing import Any
 
 import pytest
 
@@ -15,8 +14,9 @@ from kube32_sim.client import DAEMONSETS, DEPLOYMENTS, JOBS, PODS
 from kube32_sim.client.manifests import Manifest
 from kube32_sim.features.preview.results import Placement
 from kube32_sim.features.preview.source.reading import read_cluster
-from tests.integration.features.preview.helpers import simulate, web
-from tests.support.objects import container
+from tests.integration.features.preview.exports import job, updated, workload
+from tests.integration.features.preview.helpers import simulate, to_manifests, web
+from tests.support.objects import container, named_pod
 from tests.support.seeds import seeds
 
 
@@ -39,33 +39,15 @@ async def test_deployment_pods_are_scheduled_as_previewed() -> None:
     assert again == [], "an unchanged manifest needs no new pods"
 
 
-def random_workloads(rng: random.Random) -> list[Manifest]:
-    """Generate a random mix of Pods, Deployments, DaemonSets and Jobs."""
-
-    def template(**fields: Any) -> JsonObject:
-        requests = {"memory": f"{rng.randrange(5, 60)}Ki", "esp32.io/gpio": str(rng.randrange(6))}
-        containers = [{"name": "c", "image": "i", "resources": {"requests": requests}}]
-        return {"metadata": {"labels": {"app": "a"}}, "spec": {"containers": containers, **fields}}
-
-    def workload(kind: str, name: str, **spec: Any) -> JsonObject:
-        group = "batch/v1" if kind == "Job" else "apps/v1"
-        selector = {} if kind == "Job" else {"selector": {"matchLabels": {"app": "a"}}}
-        return {"apiVersion": group, "kind": kind, "metadata": {"name": name}, "spec": {**selector, **spec}}
-
-    objects = []
-    for number in range(rng.randrange(2, 6)):
-        name = f"w{number}"
-        kind = rng.choice(("Pod", "Deployment", "DaemonSet", "Job"))
-        if kind == "Pod":
-            objects.append({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name}, "spec": template()["spec"]})
-        elif kind == "Job":
-            job = template(restartPolicy="Never")
-            objects.append(workload(kind, name, template=job, parallelism=rng.randrange(1, 4), completions=5))
-        elif kind == "Deployment":
-            objects.append(workload(kind, name, template=template(), replicas=rng.randrange(1, 8)))
-        else:
-            objects.append(workload(kind, name, template=template()))
-    return [Manifest(obj, f"w{number}.yaml", "default") for number, obj in enumerate(objects)]
+def random_workload(rng: random.Random, name: str) -> JsonObject:
+    kind = rng.choice(("Pod", "Deployment", "DaemonSet", "Job"))
+    requests = {"memory": f"{rng.randrange(5, 60)}Ki", "esp32.io/gpio": str(rng.randrange(6))}
+    containers = [container(resources={"requests": requests})]
+    if kind == "Pod":
+        return named_pod(name, containers=containers)
+    if kind == "Job":
+        return updated(job(name, containers=containers), "spec", parallelism=rng.randrange(1, 4), completions=5)
+    return workload(name, rng.randrange(1, 8) if kind == "Deployment" else 1, kind, containers=containers)
 
 
 RESOURCES = {"Pod": PODS, "Deployment": DEPLOYMENTS, "DaemonSet": DAEMONSETS, "Job": JOBS}
@@ -73,7 +55,8 @@ RESOURCES = {"Pod": PODS, "Deployment": DEPLOYMENTS, "DaemonSet": DAEMONSETS, "J
 
 @pytest.mark.parametrize("seed", seeds(range(12)))
 async def test_mixed_workloads_are_scheduled_as_previewed(seed: int) -> None:
-    manifests = random_workloads(random.Random(seed))
+    rng = random.Random(seed)
+    manifests = to_manifests(*(random_workload(rng, f"w{number}") for number in range(rng.randrange(2, 6))))
     async with Cluster(ServeOptions(port=0, nodes=4, clock="virtual")) as cluster:
         await cluster.clock.advance(60)
         placements = await run_preview(cluster, manifests)

@@ -251,16 +251,12 @@ def bound_pod(name, namespace="default", created="", scheduled="", started=""):
 
 
 def test_pod_age_uses_start_then_binding_then_creation_time():
+    days = {day: f"2026-01-0{day}T00:00:00Z" for day in range(1, 10)}
     actual = eviction_order(
         bound_pod("untimed"),
-        bound_pod("created", created="2026-01-03T00:00:00Z"),
-        bound_pod("scheduled", created="2026-01-09T00:00:00Z", scheduled="2026-01-02T00:00:00Z"),
-        bound_pod(
-            "started",
-            created="2026-01-09T00:00:00Z",
-            scheduled="2026-01-08T00:00:00Z",
-            started="2026-01-01T00:00:00Z",
-        ),
+        bound_pod("created", created=days[3]),
+        bound_pod("scheduled", created=days[9], scheduled=days[2]),
+        bound_pod("started", created=days[9], scheduled=days[8], started=days[1]),
     )
     assert actual == ["default/untimed", "default/created", "default/scheduled", "default/started"]
 
@@ -302,6 +298,7 @@ def warnings_of(state, *pods):
 
 
 def test_supported_pods_produce_no_warnings():
+    assert warnings_of(ClusterState([], [])) == []
     state = state_of([node("n1"), node("n2")])
     assert warnings_of(state, sized_pod("a", cpu=1, mem=1), sized_pod("b", cpu=1, mem=1)) == []
 
@@ -375,10 +372,6 @@ def test_pods_with_duplicate_names_are_all_counted():
     assert nodes_of(actual) == ["n1", ""]
     urgent = sized_pod("urgent", cpu=4, priority=1)
     assert {victim.pod for victim in place_pods(state, duplicate, urgent)[1][-1].victims} == {"default/web-0"}
-
-
-def test_new_placer_has_no_warnings():
-    assert warnings_of(ClusterState([], [])) == []
 
 
 def test_anti_affinity_shorthand_separates_pods():

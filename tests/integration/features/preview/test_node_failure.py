@@ -20,7 +20,7 @@ from kube32_sim.features.preview.warnings import Kind, Warnings
 from kube32_sim.scheduler.kestrel.translation.affinity import format_namespaced_name
 from kube32_sim.scheduler.kestrel.translation.objects import get_binding_sort_key
 from tests.integration.features.preview.helpers import create_placer
-from tests.integration.features.preview.random_states import StateGenerator, template
+from tests.integration.features.preview.random_states import StateGenerator, random_state, template
 
 PROFILES = ("kube32", "kestrel")
 
@@ -73,15 +73,10 @@ def brute_force_survivable_counts(
     return [n for n in numbers if not any(find_stranded(state, new[:n], lost, profile) for lost in domains)]
 
 
-def random_state(seed: int, profile: str, max_pods: int) -> tuple[StateGenerator, ClusterState]:
-    draw, kestrel = StateGenerator(seed), profile == "kestrel"
-    return draw, draw.state(kestrel=kestrel, nodes=draw.rng.randrange(2, 6), pods=draw.rng.randrange(max_pods))
-
-
 @pytest.mark.sample(2)
 @pytest.mark.parametrize(("profile", "seed"), [("kube32", 245), ("kestrel", 414), ("kestrel", 437), ("kestrel", 567)])
 def test_survivability_is_not_monotonic_in_pod_count(profile: str, seed: int) -> None:
-    draw, state = random_state(seed, profile, 8)
+    draw, state = random_state(seed, profile, max_pods=8, min_nodes=2)
     pod = template(CandidatePod(draw.pod("new", kestrel=profile == "kestrel")))
     planner = CapacityPlanner(state, [pod], profile)
     planner.fill()
@@ -97,7 +92,7 @@ def test_survivability_is_not_monotonic_in_pod_count(profile: str, seed: int) ->
 def test_resilient_capacity_matches_brute_force(profile: str, domain_type: str) -> None:
     numbers = set()
     for seed in range(40):
-        draw, state = random_state(seed, profile, 4)
+        draw, state = random_state(seed, profile, max_pods=4, min_nodes=2)
         pod = template(CandidatePod(draw.pod("new", kestrel=profile == "kestrel")))
         planner = CapacityPlanner(state, [pod], profile)
         planner.fill()
@@ -121,7 +116,7 @@ def test_resilient_capacity_matches_brute_force(profile: str, domain_type: str) 
 def test_stranded_pods_match_brute_force(profile: str) -> None:
     stranding_failures = 0
     for seed in range(60):
-        _, state = random_state(seed, profile, 14)
+        _, state = random_state(seed, profile, max_pods=14, min_nodes=2)
         analyzer = NodeFailureAnalyzer(
             create_dry_run(state, profile, []), find_failure_domains(state, "node", Warnings()), []
         )

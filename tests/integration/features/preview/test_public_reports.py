@@ -33,6 +33,8 @@ class Report(NamedTuple):
     question: Sequence[str] = ()
 
 
+_WEB_ON_A = [*NODES, *running("web", "a")]
+_HOOK = [*running("hook", "a"), service("hook")]
 _DATABASE = running("db", "a", **mounting())
 _LOCAL_IMAGE = [objects.container(image="built-here:1", imagePullPolicy="Never")]
 _UNREACHABLE = unready_machine("c", taints=[{"key": "node.kubernetes.io/unreachable", "effect": "NoSchedule"}])
@@ -43,14 +45,14 @@ _WEB_BACKEND = {"service": {"name": "web", "port": {"number": 443}}}
 REPORTS = {
     # The only pod of a webhook is lost, and the webhook must admit its own replacement.
     "confidential-containers/cloud-api-adaptor#305": Report(
-        [*NODES, *running("hook", "a"), service("hook"), webhook("hook", kind="Mutating")],
+        [*NODES, *_HOOK, webhook("hook", kind="Mutating")],
         question=DRAIN,
         exit_code=1,
         text='no endpoints available for service "hook"',
     ),
     # The same with a webhook for bindings: the replacement is created, but cannot be scheduled.
     "SlinkyProject/slurm-operator#189": Report(
-        [*NODES, *running("hook", "a"), service("hook"), webhook("hook", "pods/binding", kind="Mutating")],
+        [*NODES, *_HOOK, webhook("hook", "pods/binding", kind="Mutating")],
         question=SURVIVE,
         exit_code=1,
         text="the binding would fail",
@@ -147,7 +149,7 @@ REPORTS = {
     ),
     # A Ready node accepts pods, but cannot give them IP addresses.
     "aws/amazon-vpc-cni-k8s#59": Report(
-        [*NODES, *running("web", "a"), *failing("other", "b", reason="ContainerCreating")],
+        [*_WEB_ON_A, *failing("other", "b", reason="ContainerCreating")],
         question=DRAIN,
         exit_code=0,
         text="default/other-0 is stuck in ContainerCreating",
@@ -161,13 +163,7 @@ REPORTS = {
     ),
     # The webhook that delays evictions is evicted first, and is then skipped.
     "foriequal0/pod-graceful-drain#31": Report(
-        [
-            *NODES,
-            *running("web", "a"),
-            *running("hook", "a"),
-            service("hook"),
-            webhook("hook", "pods/eviction", failurePolicy="Ignore"),
-        ],
+        [*_WEB_ON_A, *_HOOK, webhook("hook", "pods/eviction", failurePolicy="Ignore")],
         question=DRAIN,
         exit_code=0,
         text="no pod would be ready for Service default/hook",
@@ -175,8 +171,7 @@ REPORTS = {
     # An Ingress returns errors while the only replica behind it is being replaced.
     "foriequal0/pod-graceful-drain#33": Report(
         [
-            *NODES,
-            *running("web", "a"),
+            *_WEB_ON_A,
             service("web"),
             build_object("networking.k8s.io/v1", "Ingress", "shop", defaultBackend=_WEB_BACKEND),
         ],

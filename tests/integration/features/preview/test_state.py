@@ -73,11 +73,6 @@ def test_unknown_fields_produce_warnings(tmp_path: Path) -> None:
     assert warning == f'{tmp_path}/nodes.yaml, document 1 (Node n1): unknown field "status.allocateable"'
 
 
-def test_file_without_nodes_is_rejected(tmp_path: Path) -> None:
-    with pytest.raises(PreviewError, match="the file contains no Node"):
-        read_state(tmp_path, objects.pod_manifest(nodeName="n1"))
-
-
 async def test_nodes_and_pods_are_read_at_same_revision(monkeypatch: pytest.MonkeyPatch) -> None:
     async with Cluster(ServeOptions(port=0, nodes=0, controllers="none", clock="virtual")) as cluster:
         await cluster.client.create(NODES, "", {"metadata": {"name": "n"}})

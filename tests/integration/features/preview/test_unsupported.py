@@ -7,8 +7,8 @@ from kube32_sim.features.preview.questions.kestrel.placer import PodPlacer
 from kube32_sim.features.preview.results import CandidatePod, PreviewError
 from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.scheduler.kestrel.translation.objects import translate_pod, validate_new_pod
-from tests.integration.features.preview.helpers import simulate
-from tests.integration.features.preview.preview_objects import workload
+from tests.integration.features.preview.exports import workload
+from tests.integration.features.preview.helpers import simulate, to_manifests
 from tests.integration.features.preview.translated import (
     REQUIRED,
     affinity,
@@ -19,6 +19,7 @@ from tests.integration.features.preview.translated import (
     preview_errors,
     term,
 )
+from tests.support.objects import claim_manifest
 
 PREFERRED = "preferredDuringSchedulingIgnoredDuringExecution"
 NODE_SPEC = {"cpu": 4000, "mem": 8192, "zone": "a"}
@@ -129,16 +130,11 @@ STATE = ClusterState([node_object("n", NODE_SPEC)], [])
 
 
 async def test_stateful_set_volume_errors_point_to_source_fields():
-    claim = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
     volumes = [{"name": "config", "configMap": {"name": "c"}}, {"name": "b", "emptyDir": {}}, VOLUME]
-    stateful_set = workload(
-        "StatefulSet",
-        serviceName="db",
-        volumeClaimTemplates=[{"metadata": {"name": name}, "spec": claim} for name in ("a", "b")],
-        pod={"containers": [container()], "volumes": volumes, "schedulerName": "mine"},
-    )
+    stateful_set = workload("db", kind="StatefulSet", volumes=volumes, schedulerName="mine")
+    stateful_set["spec"]["volumeClaimTemplates"] = [claim_manifest("a"), claim_manifest("b")]
     with pytest.raises(PreviewError) as caught:
-        await simulate(STATE, [stateful_set], "kestrel")
+        await simulate(STATE, to_manifests(stateful_set), "kestrel")
     reason = "ignores volumes, but this one may restrict the choice of node; remove it"
     assert [line.rpartition("): ")[2] for line in str(caught.value).splitlines()] == [
         "spec.template.spec.schedulerName: Kestrel cannot act as scheduler 'mine'; remove it",

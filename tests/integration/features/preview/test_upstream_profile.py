@@ -8,9 +8,8 @@ from kube32_sim import Cluster
 from kube32_sim.client import DAEMONSETS, DEPLOYMENTS, EXPLANATIONS, JOBS, NODES, PODS
 from kube32_sim.features.preview.source.reading import read_cluster
 from tests.conformance.scheduler.results import RECORDED_CASES, cluster_objects, load_case
-from tests.integration.features.preview.exports import default_storage_class
+from tests.integration.features.preview.exports import default_storage_class, job, updated, workload
 from tests.integration.features.preview.helpers import HOSTNAME, WEB, machine, nodes_of, preview, status_of, web
-from tests.integration.features.preview.preview_objects import workload
 from tests.support import objects
 from tests.support.objects import container, with_kind
 
@@ -81,21 +80,21 @@ async def test_preview_scheduler_and_explanation_match_kubernetes(spec, nodes, r
 async def test_preview_uses_the_controllers_of_the_server_with_any_scheduler(profile, scheduler):
     requests = {"containers": [container(resources={"requests": {"memory": "1Mi"}})]}
     workloads = [
-        (DEPLOYMENTS, workload("Deployment", "running", replicas=3, pod=requests)),
-        (DEPLOYMENTS, workload("Deployment", "paused", paused=True, pod=requests)),
-        (JOBS, workload("Job", "queue", parallelism=3, pod=requests)),
-        (DAEMONSETS, workload("DaemonSet", "agent", pod=requests)),
+        (DEPLOYMENTS, workload("running", 3, **requests)),
+        (DEPLOYMENTS, updated(workload("paused", **requests), "spec", paused=True)),
+        (JOBS, updated(job("queue", **requests), "spec", parallelism=3)),
+        (DAEMONSETS, workload("agent", kind="DaemonSet", **requests)),
     ]
     options = {"profile": profile, "scheduler_profile": scheduler, "board": "linux", "clock": "virtual"}
     for resource, manifest in workloads:
         async with Cluster(**options) as cluster:
             anchor = with_kind("Pod", objects.pod("anchor", requests={"memory": "1Mi"}))
-            status = await preview(cluster, objects=[anchor, manifest.obj])
+            status = await preview(cluster, objects=[anchor, manifest])
             await cluster.client.create(PODS, "default", anchor)
-            await cluster.client.create(resource, "default", manifest.obj)
+            await cluster.client.create(resource, "default", manifest)
             await cluster.advance(1.5 if profile == "kube32" else 0.5)
             pods = (await cluster.client.list(PODS, "default")).items
-            assert Counter(nodes_of(status)) == Counter(pod["spec"].get("nodeName") for pod in pods), manifest.obj
+            assert Counter(nodes_of(status)) == Counter(pod["spec"].get("nodeName") for pod in pods), manifest
 
 
 async def test_read_cluster_reports_server_profile_and_scheduler():
