@@ -133,10 +133,6 @@ def test_pressure_warns_that_kube32_taints_no_node(run_cli: RunCommand) -> None:
         result = run_cli("faults", "node", "linux-0", "disk-pressure", "--server", cluster.url)
         assert result.exit_code == 0
         assert result.stderr.startswith("Warning: kube32 does not taint a node under pressure")
-        warnings = cluster.cluster.log_requests()
-        warnings.pop_warnings()
-        cluster.fault("linux-0", "memory-pressure")
-        assert ["does not taint" in text for text in warnings.pop_warnings()] == [True]
 
 
 def test_set_warns_about_a_resource_that_is_not_served(faults: RunCommand, http: Http, file: Path) -> None:

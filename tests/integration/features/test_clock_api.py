@@ -50,7 +50,8 @@ async def elapsed_seconds(wire: RawConnection) -> float:
     return parse_time((await wire("GET", CLOCK)).json()["status"]["now"]) - EPOCH
 
 
-async def test_clock_supports_get_and_list(virtual: RawConnection) -> None:
+async def test_clock_is_read_and_listed_without_a_write(virtual: RawConnection, virtual_cluster: Cluster) -> None:
+    before = virtual_cluster.store.revision
     clock = (await virtual("GET", CLOCK)).json()
     assert (clock["apiVersion"], clock["kind"]) == ("sim.kube32.io/v1alpha1", "Clock")
     assert clock["status"] == {"mode": "Virtual", "now": "2026-01-01T00:00:00.000000Z"}
@@ -62,10 +63,6 @@ async def test_clock_supports_get_and_list(virtual: RawConnection) -> None:
     assert (listed["kind"], listed["metadata"]) == ("ClockList", {"resourceVersion": metadata["resourceVersion"]})
     assert listed["items"] == [{key: clock[key] for key in ("metadata", "status")}]
     assert (await virtual("GET", f"{GROUP}/clocks?fieldSelector=metadata.name%3Dother")).json()["items"] == []
-
-
-async def test_reading_clock_does_not_change_revision(virtual: RawConnection, virtual_cluster: Cluster) -> None:
-    before = virtual_cluster.store.revision
     assert await virtual("GET", CLOCK) == await virtual("GET", CLOCK)
     assert virtual_cluster.store.revision == before
 

@@ -39,6 +39,7 @@ async def test_fault_fails_only_the_requests_of_the_kubelet(cluster, api, fault)
     assert [response.status for response in await send_kubelet_requests(api)] == [503] * 5
     assert (await api("GET", OWN_PODS)).status == 200
     assert (await api("GET", LEASE)).status == 404
+    assert (await api.merge_patch(f"{POD_PATH}/p", {"metadata": {"labels": {"a": "b"}}})).status == 200
     for path in (f"{NODE}/status", f"{POD_PATH}/p/status"):
         assert (await api("GET", path)).status == 200, path
     assert (await api("GET", NODE, User_Agent="kubelet/v1.33.0")).status == 503
@@ -81,13 +82,14 @@ async def test_other_faults_are_rejected(cluster, fault):
 
 
 @pytest.mark.parametrize(("free", "is_warned"), [("256Ki", True), ("240Ki", False)])
-async def test_constant_allocatable_gets_a_warning_and_one_event(cluster, api, free, is_warned):
+async def test_constant_allocatable_gets_a_warning_and_one_event(cluster, api, caplog, free, is_warned):
     for _ in range(2):
         heartbeat = (await send_kubelet_requests(api, free))[-1]
         assert ("overcommit" in heartbeat.header("Warning")) == is_warned
     await cluster.settle()
     events = (await cluster.client.list(EVENTS, field_selector="reason=ConstantAllocatable")).items
     assert [event["count"] for event in events] == [1] * is_warned
+    assert caplog.text.count("the scheduler can overcommit it") == is_warned
 
 
 async def test_script_that_only_renews_its_lease_is_warned(api):

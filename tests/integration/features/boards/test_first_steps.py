@@ -1,7 +1,8 @@
-"""Hints for pods that do not suit boards."""
+"""Hints for pods and faults that do not suit kube32."""
 
 import pytest
 
+from kube32_sim import Cluster
 from kube32_sim.client import EXPLANATIONS, NODES
 from kube32_sim.testing.report import describe_cluster
 from tests.integration.controllers.kube32_api.helpers import wasm_pod
@@ -69,3 +70,10 @@ async def test_unknown_node_name_gets_a_warning(api):
     created = await api("POST", POD_PATH, wasm_pod(spec={"nodeName": "ghost"}))
     assert "node ghost does not exist" in created.header("Warning")
     assert not (await api.merge_patch(f"{POD_PATH}/p", {"metadata": {"labels": {"a": "b"}}})).header("Warning")
+
+
+@pytest.mark.parametrize(("profile", "count"), [("kube32", 1), ("kubernetes", 0)])
+def test_pressure_warns_that_kube32_taints_no_node(profile, count):
+    with Cluster(profile=profile, nodes="linux=1", clock="virtual") as cluster:
+        cluster.fault("linux-0", "memory-pressure")
+        assert ["does not taint" in text for text in cluster.cluster.log_requests().pop_warnings()] == [True] * count

@@ -13,7 +13,7 @@ from kube32_sim.features.preview.questions.how_many.capacity import (
 from kube32_sim.features.preview.results import CandidatePod
 from kube32_sim.features.preview.source.state import ClusterState
 from tests.integration.features.preview.helpers import create_placer, machine
-from tests.integration.features.preview.random_states import StateGenerator, random_state, template
+from tests.integration.features.preview.random_states import random_state, template
 
 PROFILES = ("kube32", "kestrel")
 SEEDS = range(80)
@@ -72,9 +72,7 @@ def test_capacity_of_mixed_workloads_counts_complete_rounds(profile: str) -> Non
 
 
 def test_pod_without_requests_has_unlimited_capacity() -> None:
-    draw = StateGenerator(1)
-    node = draw.node("n")
-    node["spec"], node["status"]["conditions"] = {}, [{"type": "Ready", "status": "True"}]
+    node = machine("n", amounts={"memory": "100Ki", "cpu": "240m"})
     for profile in PROFILES:
         pod = {"metadata": {"name": "new", "namespace": "default"}, "spec": {"containers": [{"name": "c"}]}}
         estimate = estimate_capacity(ClusterState([node], ()), [template(CandidatePod(pod))], profile)

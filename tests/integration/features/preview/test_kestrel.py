@@ -15,7 +15,7 @@ from kube32_sim.kestrel import run
 from kube32_sim.kestrel.cluster import Cluster
 from kube32_sim.kestrel.specs import InvalidSpecError, parse_node, parse_pod
 from tests.integration.features.preview.exports import mounting, webhook, write_export
-from tests.integration.features.preview.helpers import machine, quota, to_manifests
+from tests.integration.features.preview.helpers import HOSTNAME, machine, quota, to_manifests
 from tests.integration.features.preview.translated import (
     REQUIRED,
     node_object,
@@ -339,14 +339,10 @@ def test_unsupported_fields_of_bound_pod_warn_only_on_eviction():
     ]
 
 
-def expression_term(key, *values):
-    selector = {"matchExpressions": [{"key": key, "operator": "In", "values": [*values]}]}
-    return {"labelSelector": selector, "topologyKey": "kubernetes.io/hostname"}
-
-
 def test_unsupported_anti_affinity_matters_only_for_pods_it_selects():
     loner = on_node(sized_pod("loner", cpu=1, mem=1), "n2")
-    loner["spec"]["affinity"] = {"podAntiAffinity": {REQUIRED: [expression_term("app", "db")]}}
+    selector = {"matchExpressions": [{"key": "app", "operator": "In", "values": ["db"]}]}
+    loner["spec"]["affinity"] = {"podAntiAffinity": {REQUIRED: [{"labelSelector": selector, "topologyKey": HOSTNAME}]}}
     database = on_node(sized_pod("db", cpu=6, labels={"app": "db"}), "n1")
     state = state_of([node("n1"), node("n2", 8)], loner, database)
     assert warnings_of(state, sized_pod("p", cpu=1, mem=1)) == []

@@ -8,7 +8,6 @@ import pytest
 from kube32_sim import Cluster
 from kube32_sim.apis.core.node_state import reports_free_resources
 from kube32_sim.client import NODES, PODS
-from kube32_sim.kubelet.takeover.nodes import resolve_node_type
 from kube32_sim.scheduler.algorithms import load_algorithm
 from kube32_sim.scheduler.cache import SchedulerCache
 from tests.integration.features.preview.exports import write_yaml
@@ -113,17 +112,6 @@ def test_pods_are_recounted_when_a_board_becomes_an_ordinary_node(
         cache.drop_node("linux-0")
     cache.put_node(node_with_15_gib(), 3)
     assert cache.table.nodes["linux-0"].free[memory_index] == 5 << 30
-
-
-async def test_external_board_does_not_subtract_pods_twice_after_import(tmp_path: Path) -> None:
-    board = node_with_15_gib("board", memory="300Ki")
-    board["status"]["allocatable"]["memory"] = "180Ki"
-    async with Cluster(nodes=0, clock="virtual") as cluster:
-        await load_files(cluster, write_yaml(tmp_path / "state.yaml", board, running_pod("resident", "100Ki", "board")))
-        await cluster.advance(12)
-        node = await cluster.client.patch(NODES, "", "board", {"metadata": {"annotations": None}})
-        assert node["status"]["allocatable"]["memory"] == "180Ki"
-        assert resolve_node_type(cluster.store, node).compute_allocatable()["memory"] == 280 << 10
 
 
 INIT = {"name": "init", "image": "i", "resources": {"requests": {"memory": "6Gi"}}}

@@ -42,10 +42,7 @@ def test_unknown_suffix_in_state_is_an_error_only_upstream(tmp_path: Path) -> No
     ("invalid", "expected"),
     [
         (manifest("Node", "n1", status="text"), "json: cannot unmarshal string into Go struct field Node.status"),
-        (
-            {**manifest("Node", "n1"), "metadata": {"name": "n1", "labels": ["a"]}},
-            "cannot unmarshal array into Go struct field",
-        ),
+        (objects.with_metadata(manifest("Node", "n1"), labels=["a"]), "cannot unmarshal array into Go struct field"),
         (
             manifest("Node", "n1", status={"allocatable": {"memory": "lots"}}),
             "quantities must match the regular expression",

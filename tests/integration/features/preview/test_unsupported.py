@@ -29,6 +29,8 @@ EXPRESSIONS = {"matchExpressions": [{"key": "app", "operator": "Exists"}]}
 ON_NODE = [{"key": "metadata.name", "operator": "In", "values": ["n"]}]
 NODE_TERM = {"nodeSelectorTerms": [{"matchExpressions": [{"key": "disk", "operator": "Exists"}]}]}
 ANTI, AFFINITY = "spec.affinity.podAntiAffinity", "spec.affinity.podAffinity"
+ONLY_LABELS = "supports only matchLabels"
+IGNORES_VOLUMES = "ignores volumes, but this one may restrict the choice of node"
 
 
 def anti(**extra):
@@ -36,13 +38,9 @@ def anti(**extra):
 
 
 UNSUPPORTED_CASES = [
-    (
-        anti(labelSelector=EXPRESSIONS),
-        f"{ANTI}.{REQUIRED}[1].labelSelector.matchExpressions",
-        "supports only matchLabels",
-    ),
-    (anti(matchLabelKeys=["k"]), f"{ANTI}.{REQUIRED}[1].matchLabelKeys", "supports only matchLabels"),
-    (anti(mismatchLabelKeys=["k"]), f"{ANTI}.{REQUIRED}[1].mismatchLabelKeys", "supports only matchLabels"),
+    (anti(labelSelector=EXPRESSIONS), f"{ANTI}.{REQUIRED}[1].labelSelector.matchExpressions", ONLY_LABELS),
+    (anti(matchLabelKeys=["k"]), f"{ANTI}.{REQUIRED}[1].matchLabelKeys", ONLY_LABELS),
+    (anti(mismatchLabelKeys=["k"]), f"{ANTI}.{REQUIRED}[1].mismatchLabelKeys", ONLY_LABELS),
     (
         anti(namespaceSelector={"matchLabels": {"team": "a"}}),
         f"{ANTI}.{REQUIRED}[1].namespaceSelector",
@@ -61,7 +59,7 @@ UNSUPPORTED_CASES = [
     (
         {"affinity": affinity({**term({}), "labelSelector": EXPRESSIONS}, kind="podAffinity")},
         f"{AFFINITY}.{REQUIRED}[0].labelSelector.matchExpressions",
-        "supports only matchLabels",
+        ONLY_LABELS,
     ),
     ({"affinity": {"podAntiAffinity": {PREFERRED: [{}]}}}, f"{ANTI}.{PREFERRED}", "supports only required terms"),
     ({"affinity": {"podAffinity": {PREFERRED: [{}]}}}, f"{AFFINITY}.{PREFERRED}", "supports only required terms"),
@@ -92,15 +90,11 @@ UNSUPPORTED_CASES = [
         "spec.tolerations[1].operator",
         "supports only the operators Equal and Exists",
     ),
-    (
-        {"volumes": [{"name": "e", "emptyDir": {}}, VOLUME]},
-        "spec.volumes[1].persistentVolumeClaim",
-        "ignores volumes, but this one may restrict the choice of node",
-    ),
+    ({"volumes": [{"name": "e", "emptyDir": {}}, VOLUME]}, "spec.volumes[1].persistentVolumeClaim", IGNORES_VOLUMES),
     (
         {"volumes": [{"name": "e", "ephemeral": {"volumeClaimTemplate": {}}}]},
         "spec.volumes[0].ephemeral",
-        "ignores volumes, but this one may restrict the choice of node",
+        IGNORES_VOLUMES,
     ),
     (
         {"containers": [container(), container({"nvidia.com/gpu": "1"})]},
@@ -135,7 +129,7 @@ async def test_stateful_set_volume_errors_point_to_source_fields():
     stateful_set["spec"]["volumeClaimTemplates"] = [claim_manifest("a"), claim_manifest("b")]
     with pytest.raises(PreviewError) as caught:
         await simulate(STATE, to_manifests(stateful_set), "kestrel")
-    reason = "ignores volumes, but this one may restrict the choice of node; remove it"
+    reason = f"{IGNORES_VOLUMES}; remove it"
     assert [line.rpartition("): ")[2] for line in str(caught.value).splitlines()] == [
         "spec.template.spec.schedulerName: Kestrel cannot act as scheduler 'mine'; remove it",
         f"spec.volumeClaimTemplates[0]: Kestrel {reason}",

@@ -9,12 +9,15 @@ import pytest
 
 from kube32_sim import Cluster
 from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.meta import find_condition, get_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import DEPLOYMENTS, EVENTS, NODES, PODS, SERVICES, Resource
 from kube32_sim.features.snapshot.reader import read_snapshot
+from kube32_sim.kubelet.takeover.nodes import resolve_node_type
 from tests.integration.features.preview.exports import write_export
+from tests.support import objects
 from tests.support.node_health import set_node_fault
-from tests.support.objects import MAPS, manifest
+from tests.support.objects import MAPS
 from tests.support.snapshots import KIND, load_files, load_objects
 
 OVENS = Resource("example.com", "v1", "ovens")
@@ -35,12 +38,7 @@ async def placements(cluster: Cluster) -> dict[str, tuple[str, str]]:
 
 async def readiness(cluster: Cluster) -> dict[str, str]:
     nodes = (await cluster.client.list(NODES)).items
-    return {
-        node["metadata"]["name"]: condition["status"]
-        for node in nodes
-        for condition in node["status"]["conditions"]
-        if condition["type"] == "Ready"
-    }
+    return {get_name(node): find_condition(node, "Ready")["status"] for node in nodes}
 
 
 async def test_import_reports_skipped_and_changed_objects(cluster: Cluster) -> None:
@@ -59,7 +57,7 @@ async def test_import_reports_skipped_and_changed_objects(cluster: Cluster) -> N
 
 async def test_import_rounds_clock_up_to_whole_second(cluster: Cluster) -> None:
     """This aligns the controllers' half-second passes, so eviction after a node failure takes exactly 330 s."""
-    await load_objects(cluster, [manifest("Namespace", "n")], {"time": "2026-03-02T10:15:03.4Z"})
+    await load_objects(cluster, [objects.manifest("Namespace", "n")], {"time": "2026-03-02T10:15:03.4Z"})
     assert cluster.clock.now_rfc3339() == "2026-03-02T10:15:04Z"
     assert cluster.clock.now() == int(cluster.clock.now())
 
@@ -187,3 +185,13 @@ async def test_kubernetes_profile_keeps_imported_pods_in_replica_sets(omitted: s
         pods = (await cluster.client.list(PODS, label_selector="pod-template-hash")).items
     assert [pod["metadata"]["ownerReferences"][0]["kind"] for pod in pods] == ["ReplicaSet"] * 5
     assert {pod["metadata"]["name"] for pod in pods} <= {item["metadata"]["name"] for item in items}
+
+
+async def test_external_board_does_not_subtract_pods_twice_after_import(cluster: Cluster) -> None:
+    board = objects.with_kind("Node", objects.node("board", allocatable={"memory": "180Ki"}))
+    resident = objects.sized_pod("resident", "100Ki", nodeName="board") | {"status": {"phase": "Running"}}
+    await load_objects(cluster, [board, resident, objects.named_pod("unbound", nodeSelector={"room": "attic"})])
+    await cluster.advance(12)
+    node = await cluster.client.patch(NODES, "", "board", {"metadata": {"annotations": None}})
+    assert node["status"]["allocatable"]["memory"] == "180Ki"
+    assert resolve_node_type(cluster.store, node).compute_allocatable()["memory"] == 280 << 10

@@ -15,7 +15,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.node_state import is_node_ready
 from kube32_sim.client import DEPLOYMENTS, JOBS, NAMESPACES, NODES, PODS, SERVICES, Resource
 from kube32_sim.features.snapshot.files import open_writer
-from tests.support.crds import CRDS, definition_manifest
+from tests.support.crds import CRDS, definition_manifest, version
 from tests.support.node_health import set_node_fault
 from tests.support.objects import MAPS, job, namespaced_config_map, service, sized_deployment, sized_pod, with_kind
 from tests.support.snapshots import by_identity, load_files, load_objects, save_all
@@ -28,7 +28,7 @@ BARE: JsonObject = {"nodes": 0, "controllers": "none", "clock": "virtual"}
 async def populate(cluster: Cluster) -> None:
     """Create objects of several kinds in various states."""
     client = cluster.client
-    await client.create(CRDS, "", definition_manifest("tunes", "Tune"))
+    await client.create(CRDS, "", definition_manifest("tunes", "Tune", version(), version("v2", storage=False)))
     await client.create(TUNES, "default", {"metadata": {"name": "first"}, "spec": {"notes": ["c", {"d": 1.5}]}})
     await client.create(DEPLOYMENTS, "default", sized_deployment("web", 3, "8Ki"))
     await client.create(SERVICES, "default", service("web", {"app": "web"}, type="NodePort"))

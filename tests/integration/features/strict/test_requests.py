@@ -112,7 +112,8 @@ async def test_only_kube32_profile_adds_one_warning(profile: str) -> None:
     async with serving(strict=False, profile=profile) as (_, api):
         created = await api("POST", f"{APPS}/deployments", deployment("plain", 0))
         replaced = await api("PUT", f"{APPS}/deployments/plain", created.json())
-        assert created.header("Warning") == replaced.header("Warning") == ""
+        exempt = await api("POST", f"{APPS}/deployments", deployment("ui", 0, paused=True), Sim_Kube32_Client="ui")
+        assert created.header("Warning") == replaced.header("Warning") == exempt.header("Warning") == ""
         ignored = await api("POST", f"{APPS}/deployments", deployment("d", paused=True, minReadySeconds=1))
         for response in (ignored, *await send_rejected_writes(api)):
             assert response.status in (200, 201), response
@@ -133,7 +134,8 @@ WARNED_OBJECTS = {
 async def test_requests_and_in_process_writes_get_the_same_warning(message: str, obj: Any) -> None:
     async with serving(strict=False) as (cluster, api):
         response = await api("POST", f"{CORE}/pods", obj)
-        assert message in response.header("Warning")
+        (warning,) = response.headers["warning"]
+        assert message in warning
         pods = cluster.registry.table.get_by_group_resource(PODS.group_resource)
         (warning,) = add_board_warning([], "create", pods, obj, response.json(), cluster.registry.blobs)
         assert message in warning
@@ -180,7 +182,9 @@ async def test_strict_mode_describes_and_serves_only_kube32_api(api: RawConnecti
     verbs = {entry["name"]: entry["verbs"] for entry in (await api("GET", "/api/v1")).json()["resources"]}
     assert verbs["endpoints"] == ["get", "list"]
     assert {name for name in verbs if name.startswith("pods/")} == {"pods/eviction", "pods/log", "pods/status"}
-    assert (await api("GET", "/openapi/v3/api/v1")).json()["components"] == {"schemas": {}}
+    openapi = (await api("GET", "/openapi/v3/api/v1")).json()
+    assert openapi["components"] == {"schemas": {}}
+    assert {"/api/v1/nodes/{name}", "/api/v1/namespaces/{namespace}/pods/{name}"} <= openapi["paths"].keys()
     for path in ("/", "/openapi/v2", "/openapi/v3/apis/policy/v1", "/apis/policy/v1", "/api/v1/serviceaccounts"):
         assert (await api("GET", path)).status == 404, path
     assert (await api("GET", f"{CORE}/endpoints?watch=true")).status == 405
@@ -191,6 +195,7 @@ async def test_strict_mode_describes_and_serves_only_kube32_api(api: RawConnecti
     assert (await api("GET", MAPS, Accept="text/html")).json()["kind"] == "ConfigMapList"
     assert (await api("GET", MAPS, Accept="text/html;as=Table")).json()["kind"] == "Table"
     assert (await api("POST", "/api/v1", {})).status == 405
+    assert (await api("GET", "/apis/policy/v1", Sim_Kube32_Client="ui")).status == 200
     assert "apis/policy/v1" not in (await api("GET", "/openapi/v3")).json()["paths"]
     event = {"metadata": {"generateName": "e-"}, "involvedObject": {"namespace": "default"}}
     assert (await api("POST", f"{CORE}/events", event)).status == 201

@@ -37,7 +37,7 @@ def test_json_yaml_list_and_gzip_formats_are_read(tmp_path: Path) -> None:
         "lines.jsonl": lines(A, B),
         "crlf.jsonl": lines(A, B).replace(b"\n", b"\r\n"),
         "spaced.jsonl": b"\n" + lines(A) + b"\n \n" + lines(B).rstrip(),
-        "similar-kinds.jsonl": lines(A | {"kind": "Snapshot"}, B | {"kind": "AllowList"}),
+        "similar-kinds.jsonl": lines(A | {"kind": "Snapshot", "items": []}, B | {"kind": "AllowList"}),
         "list.json": orjson.dumps(generic_list, option=orjson.OPT_INDENT_2),
         "one-line.json": orjson.dumps(generic_list),
         "two.json": orjson.dumps(A, option=orjson.OPT_INDENT_2) + b"\n" + orjson.dumps(B, option=orjson.OPT_INDENT_2),
