@@ -111,11 +111,7 @@ def write_kubeconfig(path: Path, access: Access) -> Path:
 
 def save_kubeconfig(path: Path, document: JsonObject) -> None:
     """Replace a file atomically, with mode 0600. Raise KubeconfigError if it cannot be written."""
-    # A late import saves about 20 ms for commands that handle no YAML.
-    import yaml
-
-    dumper = getattr(yaml, "CSafeDumper", yaml.SafeDumper)  # libyaml is optional, and several times as fast.
-    text = yaml.dump(document, Dumper=dumper, sort_keys=False)
+    text = yamltext.dumps(document)
     try:
         path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
         with open_atomically(path) as file:

@@ -1,4 +1,4 @@
-"""Convert YAML to JSON values as sigs.k8s.io/yaml does: YAML 1.1 with Go's number syntax.
+"""Convert between YAML and JSON values as sigs.k8s.io/yaml does: YAML 1.1 with Go's number syntax.
 
 Values are built directly from libyaml's events, because PyYAML parses numbers differently (`1:30`, `1e3`), does not
 limit alias expansion and does not report duplicate keys.
@@ -23,7 +23,13 @@ _TRUE = frozenset(("y", "Y", "yes", "Yes", "YES", "true", "True", "TRUE", "on", 
 _FALSE = frozenset(("n", "N", "no", "No", "NO", "false", "False", "FALSE", "off", "Off", "OFF"))
 _INTEGER = re.compile(r"[-+]?(?:0[xX][0-9a-fA-F]+|0[bB][01]+|0[oO]?[0-7]+|[1-9][0-9]*|0)")
 _FLOAT = re.compile(r"[-+]?(?:\.[0-9]+|[0-9]+(?:\.[0-9]*)?)(?:[eE][-+]?[0-9]+)?")
-STRING_TAG = "tag:yaml.org,2002:str"
+_TIME = r"[0-9]{1,2}:[0-9]{1,2}:[0-9]{1,2}(?:[.,][0-9]+)?"
+_AMBIGUOUS_SCALAR = re.compile(
+    rf"[0-9]{{4}}-[0-9]{{1,2}}-[0-9]{{1,2}}(?:[Tt]{_TIME}(?:Z|[-+][0-9]{{2}}:[0-9]{{2}})| {_TIME})?"
+    r"|[-+]?[0-9][0-9_]*(?::[0-5]?[0-9])+(?:\.[0-9_]*)?|<<"
+)
+"""Strings that Go's YAML parser reads as timestamps, base-60 numbers or the merge key."""
+_STRING_TAG = "tag:yaml.org,2002:str"
 _BINARY_TAG = "tag:yaml.org,2002:binary"
 
 # Limits how long parsing can block the event loop. Nodes from expanded aliases count too.
@@ -73,6 +79,7 @@ class _OpenCollection:
     first_node_index: int
     start_offset: int
     key: str | None = None
+    is_key_quoted: bool = False
     expects_key: bool = False
     merges: list[Any] = field(default_factory=list)
 
@@ -116,6 +123,38 @@ def loads(data: bytes, alias_budget: AliasBudget | None = None) -> tuple[Any, li
     if is_large and not state.anchors:  # Whether aliases are accepted depends on the caller's budget.
         _PARSED.add(data, marshal.dumps((state.root, state.duplicate_keys)))  # JSON would lose infinite numbers.
     return state.root, state.duplicate_keys
+
+
+def dumps(value: Any, *, sort_keys: bool = False, allow_unicode: bool = False) -> str:
+    """Serialize a JSON value as YAML that `loads`, kubectl and PyYAML all read back unchanged.
+
+    PyYAML's own dumper does not quote strings such as `y` and `1e3`, which Go reads as other types. Lone surrogates,
+    which YAML cannot encode, become backslash escapes.
+    """
+    # A late import saves about 20 ms for commands that handle no YAML.
+    import yaml
+
+    return str(yaml.dump(value, Dumper=_get_dumper(), sort_keys=sort_keys, allow_unicode=allow_unicode, width=1 << 30))
+
+
+@cache
+def _get_dumper() -> Any:
+    # A late import saves about 20 ms for commands that handle no YAML.
+    import yaml
+
+    class Dumper(getattr(yaml, "CSafeDumper", yaml.SafeDumper)):  # type: ignore[misc]
+        def ignore_aliases(self, data: Any) -> bool:
+            return True
+
+    Dumper.add_representer(str, _represent_string)
+    return Dumper
+
+
+def _represent_string(dumper: Any, text: str) -> Any:
+    """Quote a string if Go could parse it as another type. Multiline strings use the literal block style."""
+    plain = _is_plain_string(text) and _AMBIGUOUS_SCALAR.fullmatch(text) is None
+    style = "|" if "\n" in text else None if plain else '"'
+    return dumper.represent_scalar(_STRING_TAG, text.encode(errors="backslashreplace").decode(), style=style)
 
 
 @cache
@@ -248,6 +287,7 @@ def _add_to_parent(state: _ParserState, value: Any, event: Any) -> None:
         parent.value.append(value)
     elif parent.expects_key:
         parent.key = _resolve_key(value, event)
+        parent.is_key_quoted = bool(getattr(event, "style", None))
         parent.expects_key = False
     else:
         _set_mapping_value(state, parent, value, event)
@@ -256,7 +296,7 @@ def _add_to_parent(state: _ParserState, value: Any, event: Any) -> None:
 
 def _set_mapping_value(state: _ParserState, parent: _OpenCollection, value: Any, event: Any) -> None:
     name = parent.key or ""
-    if name == "<<":
+    if name == "<<" and not parent.is_key_quoted:
         parent.merges.append(value)
         return
     if name in parent.value and len(state.duplicate_keys) < MAX_STRICT_ERRORS:
@@ -280,7 +320,7 @@ def _resolve_scalar(event: Any) -> Any:
     text: str = event.value
     if event.tag == _BINARY_TAG:
         return _resolve_binary(text)
-    if not event.implicit[0] or event.tag == STRING_TAG:
+    if not event.implicit[0] or event.tag == _STRING_TAG:
         return text
     return _resolve_plain(text)
 
@@ -304,7 +344,7 @@ def _resolve_plain(text: str) -> Any:
     return _resolve_number(text)
 
 
-def is_plain_string(text: str) -> bool:
+def _is_plain_string(text: str) -> bool:
     """Return whether `text` parses as the same string when written without quotes."""
     try:
         return bool(_resolve_plain(text) == text)

@@ -7,11 +7,9 @@ the response's Content-Type.
 from __future__ import annotations
 
 import asyncio
-import re
 import struct
 import zlib
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from functools import cache
 from typing import Any, NamedTuple
 
 import orjson
@@ -19,17 +17,9 @@ from aiohttp import hdrs, web
 
 from kube32_sim.apimachinery import paths
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.apimachinery.serializer import negotiation
-from kube32_sim.apimachinery.serializer.yamltext import STRING_TAG, is_plain_string
+from kube32_sim.apimachinery.serializer import negotiation, yamltext
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.memoize import memoize_short_strings
-
-_TIME = r"[0-9]{1,2}:[0-9]{1,2}:[0-9]{1,2}(?:[.,][0-9]+)?"
-_AMBIGUOUS_SCALAR = re.compile(
-    rf"[0-9]{{4}}-[0-9]{{1,2}}-[0-9]{{1,2}}(?:[Tt]{_TIME}(?:Z|[-+][0-9]{{2}}:[0-9]{{2}})| {_TIME})?"
-    r"|[-+]?[0-9][0-9_]*(?::[0-5]?[0-9])+(?:\.[0-9_]*)?|<<"
-)
-"""Strings that Go's YAML parser reads as timestamps, base-60 numbers or the merge key."""
 
 
 class LazyList(NamedTuple):
@@ -51,7 +41,7 @@ def transcode(body: bytes, encoding: str) -> bytes:
     obj = orjson.loads(body)
     if encoding == "pretty":
         return orjson.dumps(obj, option=orjson.OPT_INDENT_2)
-    return to_yaml(obj) if encoding == "yaml" else to_protobuf(obj)
+    return _to_yaml(obj) if encoding == "yaml" else to_protobuf(obj)
 
 
 def to_protobuf(obj: JsonObject) -> bytes:
@@ -79,35 +69,8 @@ def encode_websocket_message(data: bytes, *, binary: bool) -> bytes:
     return struct.pack("!BBQ", kind, 127, len(data)) + data
 
 
-def to_yaml(value: Any) -> bytes:
-    """Serialize a value as YAML that YAML 1.1 and 1.2 parsers interpret identically."""
-    # A late import saves about 20 ms for clusters that handle no YAML.
-    import yaml
-
-    data: bytes = yaml.dump(value, Dumper=_get_yaml_dumper(), allow_unicode=True, encoding="utf-8", width=1 << 30)
-    return data
-
-
-@cache
-def _get_yaml_dumper() -> Any:
-    # A late import saves about 20 ms for clusters that handle no YAML.
-    import yaml
-
-    class Dumper(getattr(yaml, "CSafeDumper", yaml.SafeDumper)):  # type: ignore[misc]
-        def ignore_aliases(self, data: Any) -> bool:
-            return True
-
-    def represent_string(dumper: Any, text: str) -> Any:
-        """Represent a string as a YAML scalar, quoting it if Go could parse it as another type.
-
-        Multiline strings use the literal block style.
-        """
-        plain = is_plain_string(text) and _AMBIGUOUS_SCALAR.fullmatch(text) is None
-        style = "|" if "\n" in text else None if plain else '"'
-        return dumper.represent_scalar(STRING_TAG, text, style=style)
-
-    Dumper.add_representer(str, represent_string)
-    return Dumper
+def _to_yaml(value: Any) -> bytes:
+    return yamltext.dumps(value, sort_keys=True, allow_unicode=True).encode()
 
 
 def encode_chunks(lazy_list: LazyList, encoding: str) -> Iterator[bytes]:
@@ -138,12 +101,12 @@ def _encode_pretty_chunks(lazy_list: LazyList) -> Iterator[bytes]:
 def _encode_yaml_chunks(lazy_list: LazyList) -> Iterator[bytes]:
     """Yield a list as YAML with sorted keys and unindented items."""
     head = orjson.loads(lazy_list.head)
-    yield to_yaml({name: value for name, value in head.items() if name < lazy_list.items_key})
+    yield _to_yaml({name: value for name, value in head.items() if name < lazy_list.items_key})
     yield b"%b:\n" % lazy_list.items_key.encode()
     for item in lazy_list.items:
-        yield to_yaml([orjson.loads(item)])
+        yield _to_yaml([orjson.loads(item)])
     rest = {name: value for name, value in head.items() if name > lazy_list.items_key}
-    yield to_yaml(rest) if rest else b""
+    yield _to_yaml(rest) if rest else b""
 
 
 GZIP_THRESHOLD = 128 << 10  # as in upstream, only larger responses are compressed

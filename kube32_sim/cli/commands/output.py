@@ -6,6 +6,7 @@ import json
 import sys
 from typing import Any
 
+from kube32_sim.apimachinery.serializer import yamltext
 from kube32_sim.options import CommandError
 
 
@@ -19,10 +20,7 @@ def format_document(value: Any, output: str) -> str:
     """Serialize a value in the `-o` format, "json" or "yaml", with a trailing newline."""
     if output == "json":
         return json.dumps(value, indent=4) + "\n"
-    # A late import saves about 20 ms for commands that handle no YAML.
-    import yaml
-
-    return str(yaml.safe_dump(value, sort_keys=False))
+    return yamltext.dumps(value)
 
 
 def write_stdout(text: str) -> None:

@@ -11,6 +11,7 @@ from contextlib import closing, contextmanager
 from pathlib import Path
 from typing import Any
 
+from kube32_sim.apimachinery.serializer import yamltext
 from kube32_sim.apimachinery.util.terminal import print_stderr
 from kube32_sim.cli.commands.output import write_stdout
 from kube32_sim.cli.progress import show_progress_bar
@@ -141,10 +142,7 @@ def run_operations(parsed: argparse.Namespace) -> int:
     with show_progress_bar(count_steps(operations), "operations") as progress:
         results = run(operations, progress)
     if parsed.output == "yaml":
-        # A late import saves about 20 ms for commands that handle no YAML.
-        import yaml
-
-        write_stdout(yaml.safe_dump(results, sort_keys=False))
+        write_stdout(yamltext.dumps(results))
     else:
         write_stdout(json.dumps(results) + "\n")
     return 0

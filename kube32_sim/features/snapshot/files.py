@@ -15,6 +15,7 @@ from typing import IO, BinaryIO, Protocol
 
 import orjson
 
+from kube32_sim.apimachinery.serializer import yamltext
 from kube32_sim.apimachinery.util.atomic_files import open_atomically
 from kube32_sim.apimachinery.util.special_files import describe_special_file, open_for_writing
 from kube32_sim.options import CommandError
@@ -50,12 +51,7 @@ class ObjectWriter:
 
 
 def _encode_yaml(obj: object) -> bytes:
-    # A late import saves about 20 ms for commands that handle no YAML.
-    import yaml
-
-    dumper = getattr(yaml, "CSafeDumper", yaml.SafeDumper)
-    text = yaml.dump(obj, Dumper=dumper, sort_keys=False, allow_unicode=True, explicit_start=True)
-    return str(text).encode()
+    return b"---\n" + yamltext.dumps(obj, allow_unicode=True).encode()
 
 
 @contextmanager

@@ -18,8 +18,8 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 import pytest
-import yaml
 
+from kube32_sim.apimachinery.serializer import yamltext
 from kube32_sim.client.kubeconfig import Access, build_kubeconfig, save_kubeconfig
 from kube32_sim.cluster.sync import BlockingCluster
 from kube32_sim.options import OptionError
@@ -142,7 +142,7 @@ class KindStandIn:
             case _ if name not in self._clusters:
                 raise KindError(f'no nodes found for cluster "{name}"; create it with "kind create cluster"')
             case "get kubeconfig":
-                return _Reply(yaml.safe_dump(build_kubeconfig(self._clusters[name].access, f"kind-{name}")))
+                return _Reply(yamltext.dumps(build_kubeconfig(self._clusters[name].access, f"kind-{name}")))
             case "export kubeconfig":
                 return self._export(name, request.kubeconfigs)
             case "export logs":

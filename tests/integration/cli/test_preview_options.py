@@ -61,7 +61,7 @@ def test_operations_option_prints_results_as_json(tmp_path: Path, run_cli) -> No
 
 def test_operations_option_reads_stdin_and_prints_yaml(monkeypatch: pytest.MonkeyPatch, run_cli) -> None:
     monkeypatch.setattr(sys, "stdin", io.TextIOWrapper(io.BytesIO(json.dumps(REPLAY).encode()), "latin-1"))
-    assert run_cli("preview", "--operations", "-", "-o", "yaml") == CommandResult(0, stdout="- true\n- n\n")
+    assert run_cli("preview", "--operations", "-", "-o", "yaml") == CommandResult(0, stdout='- true\n- "n"\n')
 
 
 def test_operations_option_preserves_huge_integers_and_lone_surrogates(tmp_path: Path, run_cli) -> None:

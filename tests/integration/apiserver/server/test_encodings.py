@@ -11,11 +11,10 @@ import pytest
 import yaml
 
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.apimachinery.serializer import protobuf, yamltext
+from kube32_sim.apimachinery.serializer import protobuf
 from kube32_sim.apimachinery.serializer.protobuf.messages import META, get_message_class
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.endpoints.formats import JsonFormat, TableFormat, VersioningCodec
-from kube32_sim.apiserver.endpoints.responses import to_yaml
 from kube32_sim.client import DEPLOYMENTS
 from kube32_sim.cluster.cluster import Cluster
 from tests.support.objects import MAPS, config_map_manifest, deployment, manifest
@@ -214,41 +213,6 @@ async def test_json_is_indented_for_browsers_curl_and_pretty_requests(
         response = await wire("GET", path + query, **headers)
         assert response.body.startswith(b'{\n  "kind": "') == indented, path
         assert response.json()["kind"]
-
-
-LIKE_NUMBERS = ("1e3", "0x1F", "010", "0o14", "1_000", "1:30", ".5", ".inf")
-LIKE_OTHER_TYPES = ("y", "no", "~", "null", "", "=", "<<", "2026-01-01")
-LIKE_SYNTAX = ("-", "a: b", "#", "a #b", "'", '"', "%")
-NEED_ESCAPES_OR_FOLDING = ("a\nb\n", " a\n  b", "a\r\nb", "é\u0085\u2028", "\t", "\x07", "x" * 300)
-
-
-@pytest.mark.parametrize("text", LIKE_NUMBERS + LIKE_OTHER_TYPES + LIKE_SYNTAX + NEED_ESCAPES_OR_FOLDING)
-def test_yaml_strings_round_trip(text: str) -> None:
-    data = to_yaml({"k": text, "l": [text]})
-    assert yamltext.loads(data) == ({"k": text, "l": [text]}, [])
-    assert yaml.safe_load(data) == {"k": text, "l": [text]}
-
-
-@pytest.mark.parametrize(
-    ("text", "expected"),
-    [
-        ("2026-01-02T03:04:05Z", '"2026-01-02T03:04:05Z"'),
-        ("2026-01-02T03:04:05.678901+01:00", '"2026-01-02T03:04:05.678901+01:00"'),
-        ("2026-01-02", '"2026-01-02"'),
-        ("1:30", '"1:30"'),
-        ("<<", '"<<"'),
-        ("", '""'),
-        ("null", '"null"'),
-        ("yes", '"yes"'),
-        ("10", '"10"'),
-        ("a: b", "'a: b'"),
-        ("10.0.0.1", "10.0.0.1"),
-        ("10m", "10m"),
-        ("plain text", "plain text"),
-    ],
-)
-def test_yaml_string_quoting_matches_go(text: str, expected: str) -> None:
-    assert to_yaml({"k": text}).decode() == f"k: {expected}\n"
 
 
 async def test_errors_and_missing_paths_are_reported_as_yaml(wire: RawConnection) -> None:

@@ -13,11 +13,20 @@ from hypothesis import strategies as st
 from kube32_sim import Cluster
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.node_state import is_node_ready
-from kube32_sim.client import DEPLOYMENTS, JOBS, NAMESPACES, NODES, PODS, SERVICES, Resource
+from kube32_sim.client import CONFIG_MAPS, DEPLOYMENTS, JOBS, NAMESPACES, NODES, PODS, SERVICES, Resource
 from kube32_sim.features.snapshot.files import open_writer
 from tests.support.crds import CRDS, definition_manifest, version
 from tests.support.node_health import set_node_fault
-from tests.support.objects import MAPS, job, namespaced_config_map, service, sized_deployment, sized_pod, with_kind
+from tests.support.objects import (
+    MAPS,
+    config_map_manifest,
+    job,
+    namespaced_config_map,
+    service,
+    sized_deployment,
+    sized_pod,
+    with_kind,
+)
 from tests.support.snapshots import by_identity, load_files, load_objects, save_all
 from tests.support.stores import check_consistency
 
@@ -182,6 +191,16 @@ async def test_round_trip_works_in_every_file_format(tmp_path: Path) -> None:
             await load_files(second, file, leave_nodes=True)
             resaved = by_identity(await save_all(second))
         assert resaved == by_identity(orjson.loads(orjson.dumps(saved))), name
+
+
+async def test_yaml_file_keeps_strings_that_look_like_other_types(cluster: Cluster, tmp_path: Path) -> None:
+    saved = config_map_manifest("a", x="089", y="n", commit="12e3456", script="a\n---\nb\n\n")
+    file = str(tmp_path / "state.yaml")
+    with open_writer(file) as writer:
+        writer.write(saved)
+        writer.write(config_map_manifest("b"))
+    await load_files(cluster, file)
+    assert (await cluster.client.get(CONFIG_MAPS, "default", "a"))["data"] == saved["data"]
 
 
 async def test_crd_does_not_take_uid_of_object_that_is_replaced_later(cluster: Cluster) -> None:

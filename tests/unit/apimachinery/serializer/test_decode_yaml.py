@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from typing import Any
 
 import pytest
+import yaml
 
 from kube32_sim.apimachinery.serializer import yamltext
 from kube32_sim.apimachinery.serializer.field_validation import MAX_STRICT_ERRORS
@@ -153,3 +154,38 @@ def test_aliases_count_against_the_budget_of_every_parse() -> None:
     loads(data)
     with pytest.raises(YamlError, match="excessive aliasing"):
         loads(data, yamltext.AliasBudget(limit=1))
+
+
+LIKE_NUMBERS = ("1e3", "0x1F", "010", "0o14", "1_000", "1:30", ".5", ".inf")
+LIKE_OTHER_TYPES = ("y", "no", "~", "null", "", "=", "<<", "2026-01-01")
+LIKE_SYNTAX = ("-", "a: b", "#", "a #b", "'", '"', "%")
+NEED_ESCAPES_OR_FOLDING = ("a\nb\n", " a\n  b", "a\r\nb", "é\u0085\u2028", "\t", "\x07", "x" * 300)
+
+
+@pytest.mark.parametrize("text", LIKE_NUMBERS + LIKE_OTHER_TYPES + LIKE_SYNTAX + NEED_ESCAPES_OR_FOLDING)
+def test_yaml_strings_round_trip(text: str) -> None:
+    data = yamltext.dumps({"k": text, text: [text]}, allow_unicode=True).encode()
+    assert yamltext.loads(data) == ({"k": text, text: [text]}, [])
+    assert yaml.safe_load(data) == {"k": text, text: [text]}
+
+
+@pytest.mark.parametrize(
+    ("text", "expected"),
+    [
+        ("2026-01-02T03:04:05Z", '"2026-01-02T03:04:05Z"'),
+        ("2026-01-02T03:04:05.678901+01:00", '"2026-01-02T03:04:05.678901+01:00"'),
+        ("2026-01-02", '"2026-01-02"'),
+        ("1:30", '"1:30"'),
+        ("<<", '"<<"'),
+        ("", '""'),
+        ("null", '"null"'),
+        ("yes", '"yes"'),
+        ("10", '"10"'),
+        ("a: b", "'a: b'"),
+        ("10.0.0.1", "10.0.0.1"),
+        ("10m", "10m"),
+        ("plain text", "plain text"),
+    ],
+)
+def test_yaml_string_quoting_matches_go(text: str, expected: str) -> None:
+    assert yamltext.dumps({"k": text}) == f"k: {expected}\n"
