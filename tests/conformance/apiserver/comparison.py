@@ -18,6 +18,7 @@ _GENERATED_VALUES = (
     (re.compile(r'(?<="resourceVersion":")\d+'), "<version>"),
     (re.compile(r'(?<="continue":")[^"]+'), "<token>"),
     (re.compile(r"\b3[0-2]\d\d\d\b"), "30000"),  # node ports
+    (re.compile(r"\b\d\dy\b"), "<years>"),  # ages of the times in requests, which grow after a recording
 )
 _RECENT_AGE = re.compile(r"\d+s|\d+m(\d+s)?")
 

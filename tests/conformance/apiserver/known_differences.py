@@ -57,7 +57,7 @@ class DifferenceList:
     def __init__(self, name: str) -> None:
         self.name = name
         self.examples: dict[str, JsonObject] = {}
-        document = yaml.safe_load(Path(__file__).with_name(name).read_text())
+        document = yaml.load(Path(__file__).with_name(name).read_text(), yaml.CSafeLoader)
         rewordings = [entry for category in document.values() for entry in category.get("rewordings", ())]
         differences = [entry for category in document.values() for entry in category["differences"]]
         for entry in rewordings + differences:
@@ -102,3 +102,13 @@ def unexplained_differences(exchange: Exchange) -> list[Difference]:
         for difference in exchange.differences(_reword)
         if not any(known.explains(exchange, difference) for known in _DIFFERENCES)
     ]
+
+
+def assert_agreement(exchanges: list[Exchange]) -> None:
+    """Fail if any of the exchanges has a difference that is not a known one."""
+    failures = [
+        "\n  ".join(map(str, [exchange.request, *differences]))
+        for exchange in exchanges
+        if exchange.real != exchange.simulated and (differences := unexplained_differences(exchange))
+    ]
+    assert not failures, f"{len(failures)} of {len(exchanges)} responses differ:\n" + "\n".join(failures[:10])

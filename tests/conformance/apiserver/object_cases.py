@@ -56,8 +56,7 @@ class ObjectCase:
 
     def _delete(self, path: str) -> None:
         for server in (self._pair.real, self._pair.simulated):
-            if server.send(Request("DELETE", f"{path}?gracePeriodSeconds=0")).body["metadata"].get("finalizers"):
-                server.send(Request("PATCH", path, {"metadata": {"finalizers": None}}))
+            server.delete(path)
 
     def _run_updates(self) -> None:
         if self._conditions:

@@ -13,13 +13,13 @@ from typing import Any
 import orjson
 
 from tests.conformance.apiserver.comparison import Exchange, Request, Response
-from tests.conformance.apiserver.known_differences import unexplained_differences
 from tests.support.real_control_plane import running_control_plane
 from tests.support.servers import ADMIN_TOKEN, running_server
 from tests.support.waiting import WAIT_TIMEOUT
 
 TABLE = {"Accept": "application/json;as=Table;v=v1;g=meta.k8s.io"}
 ENABLED_ADMISSION = ("TaintNodesByCondition", "StorageObjectInUseProtection")
+NEWER_ADMISSION = "PodResizeValidator"  # The real server is 1.34, which does not have this plugin yet.
 FEATURE_GATES = (
     "ClearingNominatedNodeNameAfterBinding",
     "ContainerRestartRules",
@@ -72,12 +72,17 @@ class Connection:
         warnings = [re.sub(r"\\(.)", r"\1", text.removeprefix("299 - ")[1:-1]) for text in quoted]
         return Response(response.status, response.headers.get("Content-Type", ""), warnings, decoded)
 
+    def delete(self, path: str) -> None:
+        """Remove an object at once, even if it has finalizers."""
+        if self.send(Request("DELETE", f"{path}?gracePeriodSeconds=0")).body["metadata"].get("finalizers"):
+            self.send(Request("PATCH", path, {"metadata": {"finalizers": None}}))
+
     def close(self) -> None:
         self._http.close()
 
 
 class ServerPair:
-    """Connections to both servers, and the exchanges since the last `assert_agreement`."""
+    """Connections to both servers, and the exchanges since the last `check_exchanges`."""
 
     def __init__(self, real: Connection, simulated: Connection) -> None:
         self.real, self.simulated = real, simulated
@@ -97,37 +102,29 @@ class ServerPair:
         self.exchanges.append(exchange)
         return exchange
 
-    def assert_agreement(self) -> None:
-        """Clear the recorded exchanges, and fail if any of them has a difference that is not a known one."""
-        exchanges, self.exchanges = self.exchanges, []
-        failures = [
-            "\n  ".join(map(str, [exchange.request, *differences]))
-            for exchange in exchanges
-            if (differences := unexplained_differences(exchange))
-        ]
-        assert not failures, f"{len(failures)} of {len(exchanges)} responses differ:\n" + "\n".join(failures[:10])
+
+def write_token_file(directory: Path) -> Path:
+    """Write the file that gives the simulator the same administrator as the real server."""
+    tokens = directory / "tokens.csv"
+    tokens.write_text(f"{ADMIN_TOKEN},admin,admin,system:masters\n")
+    tokens.chmod(0o600)
+    return tokens
 
 
 @contextmanager
 def running_simulator(directory: Path) -> Iterator[Connection]:
-    """Run the simulator as a bare API server, with the same administrator as the real one."""
-    tokens = directory / "tokens.csv"
-    tokens.write_text(f"{ADMIN_TOKEN},admin,admin,system:masters\n")
-    options = ("--profile=kubernetes", "--controllers=none", "--nodes=0", f"--token-file={tokens}")
-    # The real server is 1.34, which does not have this plugin yet.
-    with running_server(directory, *options, "--disable-admission-plugins=PodResizeValidator") as server:
+    """Run the simulator as a bare API server."""
+    options = ("--profile=kubernetes", "--controllers=none", "--nodes=0", f"--token-file={write_token_file(directory)}")
+    with running_server(directory, *options, f"--disable-admission-plugins={NEWER_ADMISSION}") as server:
         tls = ssl._create_unverified_context() if server.url.startswith("https") else None
         with closing(Connection(server.url, ADMIN_TOKEN, tls)) as connection:
             yield connection
 
 
 @contextmanager
-def running_pair(directory: Path) -> Iterator[ServerPair]:
-    """Run both servers with their files in `directory`."""
-    (directory / "simulator").mkdir()
+def running_real_server(directory: Path) -> Iterator[Connection]:
     with (
         running_control_plane(directory, enabled_admission=ENABLED_ADMISSION, extra_flags=FLAGS) as plane,
         closing(Connection(f"https://127.0.0.1:{plane.port}", plane.token, plane.tls)) as real,
-        running_simulator(directory / "simulator") as simulated,
     ):
-        yield ServerPair(real, simulated)
+        yield real

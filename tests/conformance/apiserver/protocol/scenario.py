@@ -32,7 +32,7 @@ import yaml
 from kube32_sim.apimachinery.patch import apply_merge_patch
 from kube32_sim.apimachinery.types import JsonObject
 from tests.conformance.apiserver.comparison import Exchange, Request, Response, normalize
-from tests.conformance.apiserver.known_differences import DifferenceList
+from tests.conformance.apiserver.known_differences import DifferenceList, assert_agreement
 from tests.conformance.apiserver.pair import Connection, ServerPair
 from tests.conformance.apiserver.protocol.templates import TEMPLATES, expand
 from tests.conformance.apiserver.samples import SAMPLES
@@ -203,7 +203,8 @@ def check_exchanges(pair: ServerPair, accepted: DifferenceList, *, complete: boo
         template = {"steps": [], "count": 0, **example}
         Scenario(pair, template, example.get("kind", ""), reason).play()
     exchanges = pair.exchanges
-    pair.assert_agreement()
+    pair.exchanges = []
+    assert_agreement(exchanges)
     stale = accepted.find_stale_entries(exchanges) if complete else []
     assert not stale, (
         f"no response needs these entries of {accepted.name}; remove each or add an example:\n" + "\n".join(stale)

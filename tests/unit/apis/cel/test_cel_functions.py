@@ -1,4 +1,4 @@
-"""Test the results and errors of the Kubernetes CEL library functions."""
+"""Test the Kubernetes CEL library functions. `tests/conformance/apis/cel_results.yaml` has more cases."""
 
 from __future__ import annotations
 
@@ -6,7 +6,6 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.apimachinery.quantity import INVALID_FORMAT_MSG
 from kube32_sim.apis.cel.environment import Environment, EvaluationError, OptionalValue
 from kube32_sim.apis.cel.types import DYN, build_optional_type
 from kube32_sim.apis.cel.values import Duration
@@ -62,71 +61,6 @@ def test_list_and_regex_functions_return_expected_values(expression: str, value:
 @pytest.mark.parametrize(
     ("expression", "value"),
     [
-        ("quantity('1.5Gi').isGreaterThan(quantity('1G'))", True),
-        ("quantity('1').isLessThan(quantity('1001m'))", True),
-        ("quantity('200M').compareTo(quantity('0.2G'))", 0),
-        ("quantity('50Mi').compareTo(quantity('50M'))", 1),
-        ("quantity('1') == quantity('1000m')", True),
-        ("quantity('1') != quantity('2')", True),
-        ("isQuantity('10000k') && !isQuantity('200K')", True),
-        ("quantity('50k').asInteger()", 50000),
-        ("quantity('1500m').isInteger()", False),
-        ("quantity('9999999999999999999999999999999999999G').isInteger()", False),
-        ("quantity('500m').asApproximateFloat()", 0.5),
-        ("quantity('1e900').asApproximateFloat() > 1e300", True),
-        ("sign(quantity('-1')) + sign(quantity('0'))", -1),
-        ("quantity('50k').add(quantity('20k')).add(20) == quantity('70020')", True),
-        ("quantity('50k').sub(quantity('20k')).sub(-1) == quantity('30001')", True),
-        ("semver('1.2.3').isLessThan(semver('1.10.0'))", True),
-        ("semver('1.0.0-alpha.1').compareTo(semver('1.0.0'))", -1),
-        ("semver('1.0.0-alpha.2').isGreaterThan(semver('1.0.0-alpha.1'))", True),
-        ("semver('1.0.0-2').isLessThan(semver('1.0.0-a'))", True),
-        ("semver('1.0.0+a') == semver('1.0.0+b')", True),
-        ("semver('v01.2', true).major() * 100 + semver('1.2.3').minor() * 10 + semver('1.2.3').patch()", 123),
-        ("isSemver('v1.0') || isSemver('hello')", False),
-        ("isSemver('v1.0', true)", True),
-        ("isSemver('1.0-rc', true) || isSemver('01.0.0') || isSemver('1.0.0-') || isSemver('1.0.0+')", False),
-    ],
-)
-def test_quantity_and_semver_functions_return_expected_values(expression: str, value: Any) -> None:
-    assert _evaluate(expression) == value
-
-
-@pytest.mark.parametrize(
-    ("expression", "value"),
-    [
-        ("url('https://user@example.com:80/a?b=1#c').getHost()", "example.com:80"),
-        ("url('https://[::1]:80/').getHostname() + ' ' + url('https://[::1]:80/').getPort()", "::1 80"),
-        ("url('HTTPS://example.com').getScheme() + url('/path').getScheme()", "https"),
-        ("url('https://example.com/path with spaces/').getEscapedPath()", "/path%20with%20spaces/"),
-        ("url('https://example.com/p?k1=a&k2=b&k2=c%20d').getQuery()", {"k1": ["a"], "k2": ["b", "c d"]}),
-        ("url('/path').getHost() + url('/path').getPort()", ""),
-        ("isURL('/absolute') && isURL('mailto:x') && !isURL('../relative') && !isURL('https://a:b:c/')", True),
-        ("ip('127.0.0.1').family() + ip('::1').family()", 10),
-        ("isIP('::1') && !isIP('127.0.0.256') && !isIP('fe80::1%eth0') && !isIP('::ffff:1.2.3.4')", True),
-        ("ip.isCanonical('2001:db8::abcd') && !ip.isCanonical('2001:DB8::ABCD')", True),
-        ("string(ip('2001:DB8::0:1')) + string(cidr('10.0.0.0/8'))", "2001:db8::110.0.0.0/8"),
-        ("ip('::1') == ip('0:0::1') && ip('::1') != ip('::2')", True),
-        ("ip('0.0.0.0').isUnspecified() && ip('127.0.0.9').isLoopback()", True),
-        ("ip('224.0.0.1').isLinkLocalMulticast() && !ip('224.0.1.1').isLinkLocalMulticast()", True),
-        ("ip('ff02::1').isLinkLocalMulticast() && !ip('fd00::1').isLinkLocalMulticast()", True),
-        ("ip('169.254.169.254').isLinkLocalUnicast() && !ip('fd80::1').isLinkLocalUnicast()", True),
-        ("ip('192.168.0.1').isGlobalUnicast() && !ip('255.255.255.255').isGlobalUnicast()", True),
-        ("cidr('192.168.0.0/24').containsIP('192.168.0.1') && !cidr('::/8').containsIP(ip('1.1.1.1'))", True),
-        ("cidr('192.168.0.0/16').containsCIDR('192.168.10.0/24')", True),
-        ("cidr('192.168.0.0/24').containsCIDR(cidr('192.168.0.0/16'))", False),
-        ("string(cidr('192.168.0.1/24').ip()) + string(cidr('192.168.0.1/24').masked())", "192.168.0.1192.168.0.0/24"),
-        ("cidr('::1/128').prefixLength()", 128),
-        ("isCIDR('10.0.0.0/8') && !isCIDR('10.0.0.0/33') && !isCIDR('10.0.0.0') && !isCIDR('10.0.0.0/08')", True),
-    ],
-)
-def test_url_ip_and_cidr_functions_return_expected_values(expression: str, value: Any) -> None:
-    assert _evaluate(expression) == value
-
-
-@pytest.mark.parametrize(
-    ("expression", "value"),
-    [
         ("format.dns1123Label().validate('ok').hasValue()", False),
         ("format.dns1123Label().validate('Not').value()[0].startsWith('a lowercase RFC 1123 label')", True),
         ("format.dns1123LabelPrefix().validate('ok-').hasValue()", False),
@@ -174,43 +108,16 @@ def test_format_string_set_and_optional_functions_return_expected_values(express
     assert _evaluate(expression) == value
 
 
-_CIDR = "network address parse error during conversion from string: " * 2
-_IP = "parse error during conversion from string: ParseAddr"
-
-
 @pytest.mark.parametrize(
     ("expression", "message"),
     [
-        ("[].min()", "min called on empty list"),
-        ("[].max()", "max called on empty list"),
         ("x.mixed.isSorted()", "no such overload"),
         ("x.objects.sum()", "no such overload"),
-        ("[9223372036854775807, 1].sum()", "integer overflow"),
-        ("'a'.find('[' + '')", "Illegal regex: error parsing regexp: missing closing ]: `[`"),
-        ("'a'.findAll('(' + '')", "Illegal regex: error parsing regexp: missing closing ): `(`"),
-        ("'a'.matches('*' + '')", "error parsing regexp: missing argument to repetition operator: `*`"),
-        ("'a'.matches('(?=b)' + '')", "error parsing regexp: invalid or unsupported Perl syntax: `(?=`"),
-        ("quantity('x')", INVALID_FORMAT_MSG),
-        ("quantity('1.5').asInteger()", "cannot convert value to integer"),
-        ("url('../x')", 'URL parse error during conversion from string: parse "../x": invalid URI for request'),
-        ("url('http://a:b/')",
-         'URL parse error during conversion from string: parse "http://a:b/": invalid port ":b" after host'),
-        ("ip('1.2.3')", f'IP Address "1.2.3" {_IP}("1.2.3"): IPv4 address too short'),
-        ("ip('1.2.3.256')", f'IP Address "1.2.3.256" {_IP}("1.2.3.256"): IPv4 field has value >255'),
-        ("ip('1.2.3.04')", f'IP Address "1.2.3.04" {_IP}("1.2.3.04"): IPv4 field has octet with leading zero'),
-        ("ip('x')", f'IP Address "x" {_IP}("x"): unable to parse IP'),
-        ("ip('::ffff:1.2.3.4')", 'IPv4-mapped IPv6 address "::ffff:1.2.3.4" is not allowed'),
-        ("ip('fe80::1%eth0')", 'IP address "fe80::1%eth0" with zone value is not allowed'),
-        ("cidr('1.2.3.4')", f'{_CIDR}netip.ParsePrefix("1.2.3.4"): no \'/\''),
-        ("cidr('1.2.3.4/33')", f'{_CIDR}netip.ParsePrefix("1.2.3.4/33"): prefix length out of range'),
-        ("semver('1.2')", "No Major.Minor.Patch elements found"),
-        ("semver('01.2.3')", 'Major number must not contain leading zeroes "01"'),
-        ("semver('1.x.3')", 'Invalid character(s) found in minor number "x"'),
-        ("semver('1-a', true)", "short version cannot contain PreRelease/Build meta data"),
         ("dyn(ip('::1')).isGreaterThan(quantity('1'))", "no such overload: isGreaterThan"),
         ("[1].slice(0, 2)", "cannot slice(0, 2), list is length 1"),
+        ("[[1]].flatten(-1)", "level must be non-negative"),
     ],
-)  # fmt: skip
+)
 def test_functions_reject_invalid_arguments(expression: str, message: str) -> None:
     with pytest.raises(EvaluationError) as failed:
         _evaluate(expression)

@@ -1,7 +1,7 @@
 """Compare the interpreter with the CEL library's evaluator on generated expressions.
 
 Kubernetes uses cel-go, so error messages and the cases in which the library differs, such as ordering NaN, are in
-`tests/conformance/apiserver/cel_results.yaml` instead.
+`tests/conformance/apis/cel_results.yaml` instead.
 """
 
 from __future__ import annotations

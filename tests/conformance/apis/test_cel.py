@@ -11,7 +11,7 @@ import yaml
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from tests.conformance.apiserver.comparison import Request
-from tests.conformance.apiserver.pair import Connection, ServerPair
+from tests.conformance.apiserver.pair import Connection, running_real_server
 from tests.support import policies
 from tests.support.waiting import until
 
@@ -57,21 +57,17 @@ def test_simulator_reproduces_recorded_results() -> None:
 
 
 @pytest.mark.slow
-def test_kube_apiserver_reproduces_recorded_results(pair: ServerPair) -> None:
+def test_kube_apiserver_reproduces_recorded_results(tmp_path: Path) -> None:
     names = {expression: f"cel-{number}" for number, expression in enumerate(RESULTS)}
-    try:
+    with running_real_server(tmp_path) as server:
         for expression, name in names.items():
             for plural, obj in (
                 ("policies", build_policy(name, expression)),
                 ("policybindings", policies.binding(name, name)),
             ):
-                obj["metadata"]["labels"] = {"cel": ""}
-                response = pair.real.send(Request("POST", ADMISSION + plural, obj, {}))
+                response = server.send(Request("POST", ADMISSION + plural, obj, {}))
                 assert response.code == 201, response.body
-        results = {source: evaluate_on_server(pair.real, name, source) for source, name in names.items()}
+        results = {source: evaluate_on_server(server, name, source) for source, name in names.items()}
         if os.environ.get("UPDATE_CEL_RESULTS") == "1":
             RECORDING.write_bytes(yaml.safe_dump(results, sort_keys=False, width=1000, allow_unicode=True).encode())
         assert results == yaml.safe_load(RECORDING.read_bytes())
-    finally:
-        for plural in ("policybindings", "policies"):
-            pair.real.send(Request("DELETE", f"{ADMISSION}{plural}?labelSelector=cel", None, {}))
