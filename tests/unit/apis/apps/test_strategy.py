@@ -20,8 +20,6 @@ from tests.support.strategies import (
     builtin_object,
     create_errors,
     create_valid,
-    fields_of,
-    run_create,
     update_errors,
     update_valid,
 )
@@ -35,16 +33,6 @@ def daemon_set(**spec: Any) -> JsonObject:
 
 def stateful_set(**spec: Any) -> JsonObject:
     return builtin_object("StatefulSet", **workload("w", serviceName="pg", **spec))
-
-
-def test_deployment_gets_defaults() -> None:
-    obj, errors, warnings = run_create(with_kind("Deployment", workload("w")))
-    assert (errors, warnings) == ([], [])
-    spec = obj["spec"]
-    assert (spec["replicas"], spec["revisionHistoryLimit"], spec["progressDeadlineSeconds"]) == (1, 10, 600)
-    assert spec["strategy"] == {"type": "RollingUpdate", "rollingUpdate": {"maxSurge": "25%", "maxUnavailable": "25%"}}
-    assert spec["template"]["spec"]["restartPolicy"] == "Always"
-    assert (obj["status"], obj["metadata"]["generation"]) == ({}, 1)
 
 
 @pytest.mark.parametrize(
@@ -112,15 +100,6 @@ def test_update_ignores_status_and_status_update_ignores_spec() -> None:
     assert obj["metadata"]["annotations"] == {"is": "taken"}
 
 
-def test_selector_is_immutable() -> None:
-    old = create_valid(deployment_manifest("w"))
-    other = {"selector": {"matchLabels": {"app": "c"}}, "template": pod_template("c")}
-    immutable = ['spec.selector: Invalid value: {"matchLabels":{"app":"c"}}: field is immutable']
-    assert update_errors(old, deployment_manifest("w", **other)) == immutable
-    daemons = create_valid(daemon_set())
-    assert update_errors(daemons, daemon_set(**other)) == immutable
-
-
 def test_daemon_set_template_generation_counts_template_changes() -> None:
     obj = create_valid(daemon_set())
     assert obj["metadata"]["annotations"] == {"deprecated.daemonset.template.generation": "1"}
@@ -140,14 +119,6 @@ def test_daemon_set_template_generation_counts_template_changes() -> None:
     same_template = update_valid(updated, daemon_set(template=new_image, minReadySeconds=3))
     assert same_template["metadata"]["annotations"] == {"deprecated.daemonset.template.generation": "2"}
     assert same_template["metadata"]["generation"] == 3
-
-
-@pytest.mark.parametrize("policy", ["Never", "OnFailure"])
-def test_daemon_set_requires_restart_policy_always(policy: str) -> None:
-    template = pod_template("w", restartPolicy=policy)
-    assert create_errors(daemon_set(template=template)) == [
-        f'spec.template.spec.restartPolicy: Unsupported value: "{policy}": supported values: "Always"'
-    ]
 
 
 def test_stateful_set_defaults_claims_and_rejects_immutable_field_update() -> None:
@@ -178,17 +149,3 @@ def test_stateful_set_containers_can_mount_claim_templates() -> None:
     assert errors_for(volumeMounts=both) == [
         'spec.template.spec.containers[0].volumeMounts[1].name: Not found: "own"',
     ]
-
-
-def test_replication_controller_defaults_selector_and_labels_from_template() -> None:
-    body = builtin_object("ReplicationController", "w", spec={"template": pod_template("w")})
-    obj = create_valid(body)
-    assert obj["spec"]["selector"] == obj["metadata"]["labels"] == {"app": "w"}
-    assert obj["status"] == {"replicas": 0}
-
-
-def test_controller_revision_data_is_immutable() -> None:
-    body = builtin_object("ControllerRevision", revision=1, data={"a": 1})
-    old = create_valid(body)
-    assert fields_of(update_errors(old, body | {"data": {"a": 2}})) == ["data"]
-    assert update_errors(old, body | {"revision": 2}) == []

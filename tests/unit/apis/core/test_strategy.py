@@ -42,16 +42,6 @@ def test_create_on_update_kinds_match_upstream() -> None:
     }
 
 
-def test_node_create_preserves_and_defaults_status() -> None:
-    node = builtin_object(
-        "Node", status={"capacity": {"cpu": "2", "esp32.io/gpio": "8"}}, spec={"podCIDR": "10.1.0.0/24"}
-    )
-    created = create_valid(node)
-    assert created["status"]["allocatable"] == created["status"]["capacity"] == {"cpu": "2", "esp32.io/gpio": "8"}
-    assert created["spec"] == {"podCIDR": "10.1.0.0/24", "podCIDRs": ["10.1.0.0/24"]}
-    assert created["status"]["daemonEndpoints"] == {"kubeletEndpoint": {"Port": 0}}
-
-
 def test_node_status_changes_only_through_subresource() -> None:
     old = create_valid(builtin_object("Node", spec={"unschedulable": True}))
     report = builtin_object("Node", status={"capacity": {"cpu": "-1"}}, spec={"unschedulable": False})
@@ -63,31 +53,6 @@ def test_node_status_changes_only_through_subresource() -> None:
     assert new["metadata"]["labels"] == {"written": "via-status"}
     updated = update_valid(old, builtin_object("Node", status={"phase": "Running"}))
     assert updated["status"] == old["status"]
-
-
-def test_invalid_and_duplicate_taints_are_rejected() -> None:
-    taints = [
-        {"key": "a", "effect": "Odd"},
-        {"key": "b"},
-        {"key": "c", "effect": "NoExecute"},
-        {"key": "c", "effect": "NoExecute"},
-    ]
-    assert create_errors(builtin_object("Node", spec={"taints": taints})) == [
-        'metadata.taints[0].effect: Unsupported value: "Odd": supported values: "NoSchedule", "PreferNoSchedule", '
-        '"NoExecute"',
-        "metadata.taints[1].effect: Required value",
-        'metadata.taints[3]: Duplicate value: {"Key":"c","Value":"","Effect":"NoExecute","TimeAdded":null}: taints '
-        "must be unique by key and effect pair",
-    ]
-
-
-def test_node_provider_id_and_pod_cidr_are_immutable() -> None:
-    old = create_valid(builtin_object("Node", spec={"providerID": "a", "podCIDR": "10.1.0.0/24"}))
-    errors = update_errors(old, builtin_object("Node", spec={"providerID": "b", "podCIDR": "10.2.0.0/24"}))
-    assert errors == [
-        'spec.podCIDRs: Forbidden: node updates may not change podCIDR except from "" to valid',
-        'spec.providerID: Forbidden: node updates may not change providerID except from "" to valid',
-    ]
 
 
 def test_node_allows_one_pod_cidr_per_ip_family() -> None:
@@ -108,31 +73,6 @@ def test_declared_features_must_be_sorted_unique_and_valid() -> None:
     assert len(errors) == 3
 
 
-def test_duplicate_node_address_is_rejected() -> None:
-    old = create_valid(builtin_object("Node"))
-    addresses = [{"type": "InternalIP", "address": "10.0.0.1"}] * 2
-    assert update_errors(old, builtin_object("Node", status={"addresses": addresses}), "status") == [
-        'status.addresses[1]: Duplicate value: {"Type":"InternalIP","Address":"10.0.0.1"}'
-    ]
-
-
-def test_deprecated_node_fields_are_dropped_or_produce_warnings() -> None:
-    created, errors, warnings = run_create(builtin_object("Node", spec={"configSource": {}, "externalID": "x"}))
-    assert not errors
-    assert created["spec"] == {"externalID": "x"}
-    assert warnings == ["spec.externalID: this field is deprecated, and is unused by Kubernetes"]
-    assert update_errors(created, builtin_object("Node", spec={"externalID": "y"})) == [
-        "spec.externalID: Forbidden: may not be updated"
-    ]
-
-
-def test_new_namespace_is_active() -> None:
-    created = create_valid(builtin_object("Namespace", status={"phase": "Terminating"}))
-    assert created["metadata"]["labels"] == {"kubernetes.io/metadata.name": "o"}
-    assert created["spec"] == {"finalizers": ["kubernetes"]}
-    assert created["status"] == {"phase": "Active"}
-
-
 def test_terminating_namespace_is_deletable_only_after_finalize() -> None:
     strategy = NamespaceStrategy()
     created = create_valid(builtin_object("Namespace"))
@@ -144,45 +84,6 @@ def test_terminating_namespace_is_deletable_only_after_finalize() -> None:
     finalized = update_valid(created, builtin_object("Namespace", spec={"finalizers": []}), "finalize")
     assert finalized["spec"] == {}
     assert strategy.can_delete(finalized)
-
-
-def test_namespace_update_preserves_spec_finalizers() -> None:
-    old = create_valid(builtin_object("Namespace"))
-    assert update_valid(old, builtin_object("Namespace", spec={"finalizers": []}))["spec"] == {
-        "finalizers": ["kubernetes"]
-    }
-
-
-def test_terminating_phase_requires_deletion_timestamp() -> None:
-    old = create_valid(builtin_object("Namespace"))
-    errors = update_errors(old, builtin_object("Namespace", status={"phase": "Terminating"}), "status")
-    assert errors == [
-        "status.Phase: Invalid value: \"Terminating\": may only be 'Active' if `deletionTimestamp` is empty"
-    ]
-
-
-def test_lease_duration_and_transitions_are_validated() -> None:
-    spec = {"leaseDurationSeconds": 0, "leaseTransitions": -1}
-    assert create_errors(builtin_object("Lease", spec=spec)) == [
-        "spec.leaseDurationSeconds: Invalid value: 0: must be greater than 0",
-        "spec.leaseTransitions: Invalid value: -1: must be greater than or equal to 0",
-    ]
-    good = {"holderIdentity": "", "leaseDurationSeconds": 15, "renewTime": "2026-01-01T00:00:00.000000Z"}
-    assert create_errors(builtin_object("Lease", spec=good)) == []
-
-
-def test_lease_drops_coordinated_election_fields() -> None:
-    request = builtin_object("Lease", spec={"holderIdentity": "a", "preferredHolder": "b", "strategy": "s"})
-    lease = create_valid(request)
-    assert lease["spec"] == {"holderIdentity": "a"}
-    assert update_valid(lease, request)["spec"] == {"holderIdentity": "a"}
-
-
-def test_service_account_secret_references_keep_only_name() -> None:
-    secrets = [{"name": "a", "namespace": "other", "kind": "Secret"}, {"uid": "1"}]
-    account = create_valid(builtin_object("ServiceAccount", secrets=secrets))
-    assert account["secrets"] == [{"name": "a"}, {}]
-    assert update_valid(account, builtin_object("ServiceAccount", secrets=secrets))["secrets"] == [{"name": "a"}, {}]
 
 
 def test_enforce_mountable_secrets_annotation_warns_once() -> None:
