@@ -3,11 +3,13 @@
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.core.node_state import reports_free_resources
+from kube32_sim.apis.core.node_state import find_fault_obstacle, reports_free_resources
 from kube32_sim.apis.kube32.pin_annotations import parse_pins
 from kube32_sim.apis.kube32.strategy import DeviceStrategy, validate_device_spec
 from kube32_sim.apis.kube32_strategies import Kube32PodStrategy
+from kube32_sim.apis.sim.annotations import RUNS_AS, NodeFault
 from tests.support.objects import container, pod_manifest
+from tests.support.strategies import builtin_object, create_errors, fields_of
 
 
 @pytest.mark.parametrize(
@@ -25,6 +27,19 @@ from tests.support.objects import container, pod_manifest
 )
 def test_board_is_recognized_by_labels_or_resources(labels: JsonObject, capacity: JsonObject, is_board: bool) -> None:
     assert reports_free_resources({"metadata": {"labels": labels}, "status": {"capacity": capacity}}) is is_board
+
+
+@pytest.mark.parametrize(
+    ("metadata", "possible"),
+    [
+        ({}, ["stopped"]),
+        ({"annotations": {RUNS_AS: "esp32"}, "labels": {"kube32.io/board": "esp32"}}, ["stopped", "slow"]),
+        ({"annotations": {RUNS_AS: "linux"}}, ["stopped", "slow", "shutdown"]),
+    ],
+)
+def test_possible_faults_depend_on_the_kubelet(metadata: JsonObject, possible: list[str]) -> None:
+    kinds = ("stopped", "slow", "shutdown")
+    assert [kind for kind in kinds if not find_fault_obstacle({"metadata": metadata}, NodeFault(kind))] == possible
 
 
 def test_memory_and_board_limits_become_requests_only_if_there_are_none() -> None:
@@ -56,6 +71,19 @@ def test_device_spec_is_validated(spec: JsonObject, invalid_fields: list[str]) -
     device = {"spec": {"driver": "rfid", "nodeName": "n"} | spec}
     DeviceStrategy().set_defaults(device)
     assert [error.field for error in validate_device_spec(device["spec"])] == invalid_fields
+
+
+@pytest.mark.parametrize(
+    ("kind", "spec", "invalid_fields"),
+    [
+        ("Checkpoint", {"podName": "p"}, []),
+        ("FirmwareRollout", {"sha256": "A" * 64}, []),
+        ("FirmwareRollout", {"sha256": "g" * 64}, ["spec.sha256"]),
+        ("FirmwareRollout", {"nodeTimeoutSeconds": -1}, ["spec.sha256", "spec.nodeTimeoutSeconds"]),
+    ],
+)
+def test_checkpoint_and_rollout_are_validated(kind: str, spec: JsonObject, invalid_fields: list[str]) -> None:
+    assert fields_of(create_errors(builtin_object(kind, spec=spec))) == invalid_fields
 
 
 @pytest.mark.parametrize("text", ["tx=17,rx=18,baud=300", " RX = 18, tx=17, baud=5000000,"])

@@ -593,3 +593,8 @@ def test_apiservice_row_shows_backend_and_availability() -> None:
     service = {"service": {"namespace": "n", "name": "s"}}
     broken = {"conditions": [{"type": "Available", "status": "False", "reason": "R"}]}
     assert cells("APIService", spec=service, status=broken)[1:3] == ["n/s", "False (R)"]
+
+
+def test_device_row_shows_the_i2c_address_behind_its_multiplexer() -> None:
+    spec = {"driver": "rfid", "i2c": {"bus": 1, "address": "0x28", "mux": {"address": "0x70", "channel": 2}}}
+    assert cells("Device", spec=spec, status={"nodeName": "n"})[:5] == ["x", "rfid", "n", "i2c1/0x70:2/0x28", "<none>"]

@@ -129,6 +129,8 @@ def test_rule_above_expansion_limit_still_matches() -> None:
     assert grants.decide(named._replace(verb="get")) == Decision(True, "RBAC: allowed by first")
     assert grants.decide(named._replace(verb="get", name="o")) == Decision(True, "RBAC: allowed by second")
     assert grants.decide(named._replace(name="o")) is None
+    for field in ("verb", "group", "resource"):
+        assert grants.decide(named._replace(**{field: "other"})) is None
 
 
 def test_decisions_stay_correct_when_user_cache_overflows() -> None:

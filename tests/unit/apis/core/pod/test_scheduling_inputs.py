@@ -6,7 +6,11 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.core.pod.requests import compute_effective_pod_requests, get_container_requests_or_limits
+from kube32_sim.apis.core.pod.requests import (
+    compute_effective_pod_requests,
+    get_container_requests_or_limits,
+    get_resized_resources,
+)
 from kube32_sim.apis.core.taints import compute_tolerated_seconds
 from tests.support.objects import pod_manifest
 
@@ -35,6 +39,13 @@ SIDECAR = requesting(2, restartPolicy="Always")
 )
 def test_effective_request_is_the_peak_of_the_pod(spec: JsonObject, memory: int) -> None:
     assert compute_effective_pod_requests(spec, get_container_requests_or_limits) == {"memory": memory}
+
+
+@pytest.mark.parametrize(("reason", "memory"), [("Deferred", 3), ("Infeasible", 2)])
+def test_resizing_container_holds_its_largest_feasible_request(reason: str, memory: int) -> None:
+    status = {"conditions": [{"type": "PodResizePending", "reason": reason}]}
+    actual = requesting(1, allocatedResources={"memory": 2})
+    assert get_resized_resources(requesting(3), actual, status) == {"requests": {"memory": memory}, "limits": {}}
 
 
 @pytest.mark.parametrize(
