@@ -34,6 +34,13 @@ def test_log_keeps_bytes_that_are_not_utf_8(cluster: BlockingCluster) -> None:
         assert response.read() == b"caf\xe9\n"
 
 
+def test_script_continues_after_its_trap(cluster: BlockingCluster) -> None:
+    apply_case(cluster, 36)
+    cluster.delete("pod/worker")
+    cluster.advance(1)
+    assert (list_exit_codes(cluster, "worker"), cluster.logs("worker")) == ([0], "saved\n")
+
+
 def test_probe_does_not_fail_for_a_variable_that_the_image_may_set(cluster: BlockingCluster) -> None:
     apply_case(cluster, 50)
     cluster.advance(60)
@@ -59,11 +66,26 @@ def test_claim_keeps_its_files_between_the_pods_of_a_job(cluster: BlockingCluste
     ]
 
 
+def test_sigterm_interrupts_neither_process_1_nor_a_foreground_command(cluster: BlockingCluster) -> None:
+    apply_case(cluster, 53)
+    cluster.delete("pod/worker")
+    cluster.advance(4)
+    assert list_exit_codes(cluster, "worker") == [None, None]
+    cluster.advance(1)
+    assert (list_exit_codes(cluster, "worker"), cluster.logs("worker", container="trap")) == ([137, 137], "")
+
+
 def test_user_cannot_read_or_change_the_files_of_root(cluster: BlockingCluster) -> None:
     apply_case(cluster, 54)
     assert list_exit_codes(cluster, "nonroot") == [1, 1]
     assert "Operation not permitted" in cluster.logs("nonroot", container="chown")
     assert "Permission denied" in cluster.logs("nonroot", container="read")
+
+
+def test_stock_images_have_only_their_own_shells_and_directories(cluster: BlockingCluster) -> None:
+    apply_case(cluster, 55)
+    assert list_exit_codes(cluster, "stock") == [128, 1, 127]
+    assert not list_notices(cluster, "stock")
 
 
 def test_probe_sees_a_file_in_the_root_directory(cluster: BlockingCluster) -> None:
@@ -96,3 +118,17 @@ async def test_running_job_of_a_real_cluster_keeps_running_after_the_load() -> N
         await load_files(cluster, str(find_case(30)))
         await cluster.advance(60)
         assert [item["status"]["phase"] for item in (await cluster.client.list(PODS)).items] == ["Running"]
+
+
+def test_container_status_shows_a_resize_and_a_new_image(cluster: BlockingCluster) -> None:
+    apply_case(cluster, 24)
+    resources = {"requests": {"cpu": "200m"}}
+    (container,) = cluster.get("pod/app")["spec"]["containers"]
+    container["resources"] = resources
+    cluster.patch("pod/app", {"spec": {"containers": [container]}}, subresource="resize")
+    container["image"] = "registry.example/app:2"
+    cluster.patch("pod/app", {"spec": {"containers": [container]}})
+    cluster.advance(3)
+    (status,) = cluster.get("pod/app")["status"]["containerStatuses"]
+    assert status["resources"] == resources
+    assert status["restartCount"] == 1

@@ -1,12 +1,15 @@
 """Test the field cases about the start of a pod, in the kubelet, in previews and in explanations."""
 
 import pytest
+import yaml
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.cli import main
 from kube32_sim.client import CONFIG_MAPS
 from kube32_sim.cluster.sync.handle import BlockingCluster
 from tests.conformance.field_cases.helpers import apply_case, find_case, list_running
+from tests.support.pod_cluster import running_pod_cluster
+from tests.support.scripts import execute
 
 PAYLOAD = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "payload"}, "data": {"PAYLOAD": "x" * 200_000}}
 
@@ -18,6 +21,28 @@ def get_container(cluster: BlockingCluster, name: str) -> JsonObject:
 
 def list_warnings(cluster: BlockingCluster) -> list[str]:
     return [f"{event['reason']}: {event['message']}" for event in cluster.list("events", fields="type=Warning")]
+
+
+def test_status_has_the_complete_image_name_once_the_container_exists(cluster: BlockingCluster) -> None:
+    cluster.apply(find_case(61))
+    cluster.advance(0.1)
+    assert get_container(cluster, "web")["image"] == "nginx:1.27"
+    cluster.advance(3)
+    status = get_container(cluster, "web")
+    assert status["image"] == "docker.io/library/nginx:1.27"
+    assert status["imageID"].startswith("docker.io/library/nginx@sha256:")
+
+
+async def test_mounted_config_map_changes_at_the_next_sync() -> None:
+    settings, pod = yaml.safe_load_all(find_case(62).read_text())
+    async with running_pod_cluster() as pods:
+        await pods.client.create(CONFIG_MAPS, "default", settings)
+        await pods.create(**pod["spec"])
+        await pods.advance(5)
+        await pods.client.patch(CONFIG_MAPS, "default", "settings", {"data": {"mode": "new"}})
+        for seconds, expected in ((1, "old"), (53, "old"), (31, "new")):
+            await pods.advance(seconds)
+            assert (await execute(pods, "cat /etc/app/mode")).output == expected
 
 
 @pytest.mark.parametrize(

@@ -68,9 +68,7 @@ async def test_idle_container_keeps_a_job_running(pods: PodCluster, fields: Json
     ("command", "seconds", "state", "log"),
     [
         (["sleep", "infinity"], 30, "Error:137", ""),
-        (["sh", "-c", 'trap "stop=1" TERM; until [ "$stop" ]; do sleep 1; done; echo a'], 1, "Completed:0", "a\n"),
-        (["sh", "-c", "trap 'echo saved; exit 0' TERM; sleep 3600"], 30, "Error:137", ""),
-        (["sleep", "3600"], 30, "Error:137", ""),
+        (["sh", "-c", 'trap "stop=1" TERM; until [ "$stop" ]; do sleep 1; done'], 1, "Completed:0", ""),
         (["sh", "-c", "trap 'echo bye; sleep 5; exit 0' TERM; sleep 600 & wait"], 5, "Completed:0", "bye\n"),
         (["sh", "-c", "trap 'echo no' TERM; while true; do sleep 1; done"], 30, "Error:137", "no\n"),
     ],
@@ -78,7 +76,6 @@ async def test_idle_container_keeps_a_job_running(pods: PodCluster, fields: Json
 async def test_script_decides_how_a_deleted_pod_ends(
     pods: PodCluster, command: list[str], seconds: int, state: str, log: str
 ) -> None:
-    """Field cases 36 and 53."""
     await pods.create(container(image="busybox", command=command), metadata=KEEP)
     await pods.delete()
     await pods.advance(seconds - 1)
@@ -141,7 +138,6 @@ async def test_probe_follows_a_config_map(pods: PodCluster) -> None:
         ({"command": ["echo hi"]}, 'exec: "echo hi": executable file not found in $PATH'),
         ({"command": ["/app/server --port 80"]}, "stat /app/server --port 80: no such file or directory"),
         ({"image": "bash:5", "command": ["/bin/bash"]}, "stat /bin/bash: no such file or directory"),
-        ({"image": "alpine:3.20", "command": ["/bin/bash"]}, "stat /bin/bash: no such file or directory"),
         ({"command": ["/shared/missing.sh"]}, "stat /shared/missing.sh: no such file or directory"),
         ({"command": ["/shared/run.sh"]}, '"/shared/run.sh": permission denied'),
     ],

@@ -101,8 +101,6 @@ async def test_forgotten_mount_fails_in_a_stock_image(pods: PodCluster, image: s
         ("busybox", "echo ok >/var/log/mounted/out", "Completed:0"),
         ("busybox", "mkdir -p /var/log/app; echo ok >/var/log/app/out", "Completed:0"),
         ("busybox", "cat /etc/config/key", "Error:1"),
-        ("busybox", "echo done >/output/result", "Error:1"),  # field case 55
-        ("debian:12", "echo A=1 >/tmp/settings; source /tmp/settings", "Error:127"),
         ("alpine", "echo ok >/var/log/out; echo ok >/run/app.pid; echo ok >/etc/app.conf", "Completed:0"),
         ("alpine", "echo ok >/etc/ssl/app.conf", "NotSimulated:127"),
         ("debian", "test -e /var/log/dpkg.log", "NotSimulated:127"),

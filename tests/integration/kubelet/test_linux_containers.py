@@ -302,7 +302,6 @@ async def test_resize_is_reported_in_the_status(pods: PodCluster, policy: str, r
 
 
 async def test_status_shows_a_resize_that_is_followed_by_a_new_image(pods: PodCluster) -> None:
-    """Field case 24."""
     await pods.create(with_cpu("100m"))
     await pods.patch({"containers": [with_cpu("200m")]}, "resize")
     await pods.patch({"containers": [{"name": "main", "image": "main:2"}]})

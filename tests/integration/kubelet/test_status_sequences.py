@@ -22,7 +22,7 @@ def with_post_start(name: str, *command: str) -> dict[str, Any]:
 
 
 async def test_new_pod_is_in_container_creating_and_has_no_log(pods: PodCluster) -> None:
-    """Field cases 32 and 61."""
+    """Field case 32."""
     await pods.create(container(image="busybox", command=["sh", "-c", "echo hello; sleep 600"]), restartPolicy="Never")
     await pods.advance(0.49)
     assert pods.list_statuses() == [CREATING]
@@ -36,8 +36,6 @@ async def test_new_pod_is_in_container_creating_and_has_no_log(pods: PodCluster)
     assert pods.list_statuses() == [CREATING, "Running Running Ready"]
     assert "podIP" in await pods.get_status()
     assert await pods.read_log() == "hello\n"
-    images = [status["image"] for status in pods.list_container_statuses()]
-    assert images == ["busybox", "docker.io/library/busybox:latest"]
 
 
 @pytest.mark.parametrize(("profile", "latency"), [("kubernetes", 0), ("kube32", None)])

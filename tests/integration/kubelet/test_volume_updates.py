@@ -6,7 +6,7 @@ import pytest
 
 from kube32_sim.client import CONFIG_MAPS, PODS, SECRETS
 from tests.support.pod_cluster import PodCluster
-from tests.support.pod_starts import CONFIG, SECRET, create_sources, mount, unnamed_pod
+from tests.support.pod_starts import SECRET, create_sources, mount, unnamed_pod
 from tests.support.scripts import execute
 
 
@@ -14,9 +14,7 @@ from tests.support.scripts import execute
 async def pod_with_mounts(pods: PodCluster) -> None:
     await create_sources(pods)
     optional = mount("/optional", {"configMap": {"name": "later", "optional": True}})
-    pod = unnamed_pod(
-        mount("/secret", SECRET), mount("/fixed", SECRET, subPath="password"), mount("/app", CONFIG), optional
-    )
+    pod = unnamed_pod(mount("/secret", SECRET), mount("/fixed", SECRET, subPath="password"), optional)
     await pods.create(**pod["spec"])
 
 
@@ -26,14 +24,6 @@ async def set_password(pods: PodCluster, value: str) -> None:
 
 async def read(pods: PodCluster, path: str = "/secret/password") -> str:
     return (await execute(pods, f"cat {path}")).output
-
-
-async def test_mounted_config_map_changes_after_60_to_90_seconds(pods: PodCluster) -> None:
-    """Field case 62."""
-    await pods.client.patch(CONFIG_MAPS, "default", "app", {"data": {"app.conf": "new"}})
-    for seconds, expected in ((1, "mode=fast\n"), (58, "mode=fast\n"), (31, "new")):
-        await pods.advance(seconds)
-        assert await read(pods, "/app/app.conf") == expected
 
 
 async def test_volume_has_the_version_of_the_latest_sync_even_if_nothing_read_it(pods: PodCluster) -> None:
