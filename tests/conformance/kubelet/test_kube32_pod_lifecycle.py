@@ -117,6 +117,18 @@ async def test_init_container_waits_for_secret_on_linux(cluster: Cluster) -> Non
     assert reasons == ["Completed", "CreateContainerConfigError", "PodInitializing"]
 
 
+async def test_pod_waits_for_free_memory(cluster: Cluster) -> None:
+    await run(cluster, objects.pod("first"), CARDPUTER)
+    await run(cluster, objects.pod("p"), CARDPUTER)
+    status = await status_after(cluster, 20)
+    assert (status["phase"], waiting(status)["reason"]) == ("Pending", "InsufficientMemory")
+    events = await cluster.client.list(EVENTS, "default", field_selector="involvedObject.name=p")
+    assert [(event["reason"], event["count"]) for event in events.items] == [("InsufficientMemory", 1)]
+    await cluster.client.delete(PODS, "default", "first")
+    assert (await status_after(cluster, 4))["phase"] == "Pending"
+    assert (await status_after(cluster, 1))["phase"] == "Running"
+
+
 async def test_strict_mode_fails_registry_images() -> None:
     async with Cluster(clock="virtual", strict=True) as cluster:
         status = await run(cluster, objects.pod("p"))

@@ -54,7 +54,6 @@ ROLLOUT_CASES = [
     *((kind, {}, STALE, WAITING) for kind in FINISHED),
     ("Deployment", {}, dict.fromkeys(REPLICAS, 1), WAITING),
     ("Deployment", {}, {"replicas": 3}, WAITING),
-    ("Deployment", {}, {"replicas": 3, "readyReplicas": 3, "availableReplicas": 3}, WAITING),
     ("Deployment", {}, {"availableReplicas": 1}, WAITING),
     ("Deployment", {}, {"conditions": [LATE]}, FAILED),
     ("Deployment", {}, {"conditions": [LATE], **STALE}, WAITING),

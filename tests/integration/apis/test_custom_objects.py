@@ -1,8 +1,13 @@
 """Test the defaults and validation of custom resources."""
 
+from collections.abc import AsyncIterator
+
+import pytest
+
 from kube32_sim.cluster.cluster import Cluster
 from tests.support.apiserver import create_widget_crd
 from tests.support.crds import crd_resource, custom_object, object_schema, version
+from tests.support.stores import check_consistency
 from tests.support.webhook import expect_api_error
 
 WIDGETS = crd_resource()
@@ -15,6 +20,12 @@ SPEC_WITH_RULES = {
         {"rule": "self.size >= oldSelf.size"},
     ],
 }
+
+
+@pytest.fixture
+async def bare(bare: Cluster) -> AsyncIterator[Cluster]:
+    yield bare
+    check_consistency(bare.store)
 
 
 async def test_status_default_survives_create(bare: Cluster) -> None:

@@ -11,13 +11,13 @@ import pytest
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.meta import get_name
-from kube32_sim.client import DEPLOYMENTS, LEASES, NODES, PODS, SERVICES
+from kube32_sim.client import DEPLOYMENTS, EVENTS, LEASES, NODES, PODS, SERVICES
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.cluster.profile import KUBE32
 from kube32_sim.options import ServeOptions
 from tests.support import objects
 from tests.support.http import Http
-from tests.support.node_health import get_ready_status
+from tests.support.node_health import get_ready_status, set_node_fault
 from tests.support.objects import DEPLOYMENT, ENDPOINTS, deployment
 from tests.support.stores import check_consistency
 
@@ -53,6 +53,20 @@ async def test_node_leases_renew_only_as_clock_advances(virtual_cluster):
     assert renewed.startswith(("2026-01-01T00:59:5", "2026-01-01T01:00:0"))
     for node in ("esp32-node-01", "esp32-node-02"):
         assert await get_ready_status(virtual_cluster, node) == "True"
+
+
+async def test_pods_move_off_stopped_node(virtual_cluster):
+    client, clock = virtual_cluster.client, virtual_cluster.clock
+    await client.create(DEPLOYMENTS, "default", DEPLOYMENT)
+    await clock.advance(10)
+    await set_node_fault(virtual_cluster, "esp32-node-01", "stopped")
+    await clock.advance(60)
+    assert await get_ready_status(virtual_cluster, "esp32-node-01") == "Unknown"
+    await clock.advance(600)
+    pods = (await client.list(PODS, "default")).items
+    assert [pod["spec"].get("nodeName") for pod in pods] == ["esp32-node-02", "esp32-node-02"]
+    reasons = {event["reason"] for event in (await client.list(EVENTS)).items}
+    assert {"NodeNotReady", "Evicted"} <= reasons
 
 
 async def test_cluster_serves_http_and_releases_port_and_tasks_on_exit():

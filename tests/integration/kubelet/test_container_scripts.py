@@ -44,6 +44,12 @@ async def test_background_job_writes_to_a_copied_descriptor(pods: PodCluster) ->
     assert (await pods.get_state(), await pods.read_log()) == ("Completed:0", "a\nb\n")
 
 
+async def test_pipes_keep_every_byte(pods: PodCluster) -> None:
+    text = r"yes | head -c 100000 | wc -c; timeout 5 printf '\377\000' | base64"
+    await pods.create(script(text), restartPolicy="Never")
+    assert await pods.read_log() == "100000\n/wA=\n"
+
+
 async def test_loop_logs_the_cluster_time(pods: PodCluster) -> None:
     await pods.create(script("while true; do date; sleep 5; done"))
     await pods.advance(10)
@@ -110,6 +116,16 @@ async def test_exec_can_signal_process_1_and_write_to_its_log(pods: PodCluster) 
 async def test_status_has_the_termination_message(pods: PodCluster) -> None:
     await pods.create(script("echo oops > /dev/termination-log; exit 1"), restartPolicy="Never")
     assert (await pods.get_container())["state"]["terminated"]["message"] == "oops\n"
+
+
+async def test_liveness_probe_restarts_the_container_when_its_file_is_removed(pods: PodCluster) -> None:
+    probe = {"exec": {"command": ["cat", "/tmp/healthy"]}, "initialDelaySeconds": 5, "periodSeconds": 5}
+    main = script("touch /tmp/healthy; sleep 30; rm -f /tmp/healthy; sleep 600", livenessProbe=probe)
+    await pods.create(main, terminationGracePeriodSeconds=2)
+    await pods.advance(35)
+    assert (await pods.get_container())["restartCount"] == 0
+    await pods.advance(30)
+    assert (await pods.get_container())["restartCount"] == 1
 
 
 @pytest.mark.parametrize(("seconds", "ready"), [(1, True), (3, False)])

@@ -230,6 +230,7 @@ async def test_workload_keeps_its_pods_in_a_power_cycle(
     names = {pod["spec"]["nodeName"]: pod["metadata"]["name"] for pod in (await pods.client.list(PODS)).items}
     await pods.fault(NODE, "stopped")
     await pods.advance(downtime)
+    assert await pods.list_phases() == ["Running", "Running"]
     await pods.heal(NODE)
     assert await pods.list_phases() == ["Running", "Running"]
     assert not any("deletionTimestamp" in pod["metadata"] for pod in pods.revisions)
@@ -245,10 +246,7 @@ async def test_shutdown_stops_regular_pods_then_critical_ones_and_powers_off(pod
     assert await get_node_condition(pods, "Ready") == ("False", "KubeletNotReady")
     await pods.create(name="late", nodeName=NODE)
     assert (await pods.get_status("late"))["reason"] == "NodeShutdown"
-    for seconds, fault in ((15, "shutdown"), (14, "shutdown"), (1, "stopped")):
-        await pods.advance(seconds)
-        assert (await pods.client.get(NODES, "", NODE))["metadata"]["annotations"][FAULT] == fault
-    await pods.advance(90)
+    await pods.advance(120)
     status = await pods.get_status()
     assert (status["phase"], status["reason"]) == ("Failed", "Terminated")
     assert status["message"] == "Pod was terminated in response to imminent node shutdown."
@@ -258,6 +256,14 @@ async def test_shutdown_stops_regular_pods_then_critical_ones_and_powers_off(pod
     assert (await get_node_condition(pods, "Ready"))[0] == "Unknown"
     await pods.heal(NODE)
     assert (await get_node_condition(pods, "Ready"))[0] == "True"
+
+
+async def test_node_powers_off_thirty_seconds_after_its_shutdown_began(pods: PodCluster) -> None:
+    await pods.fault(NODE, "shutdown")
+    await pods.advance(15)
+    for seconds, fault in ((14, "shutdown"), (1, "stopped")):
+        await pods.advance(seconds)
+        assert (await pods.client.get(NODES, "", NODE))["metadata"]["annotations"][FAULT] == fault
 
 
 def scratch(**empty_dir: str) -> list[JsonObject]:

@@ -179,3 +179,11 @@ async def test_concurrent_writes_and_deletes_produce_consistent_events(cluster: 
         else:
             alive.add(name)
     assert alive == {stored.name for stored in cluster.store.list(("", "configmaps"))}
+
+
+@pytest.mark.parametrize("condition", [DeleteOptions(uid=""), DeleteOptions(resource_version="")])
+async def test_empty_precondition_never_matches(cluster: Cluster, condition: DeleteOptions) -> None:
+    await cluster.client.create(MAPS, "default", config_map("a"))
+    error = await expect_api_error(cluster.registry.delete(write_request(cluster, MAPS, "a"), condition))
+    assert error.code == 409
+    assert "in the precondition ()" in error.message

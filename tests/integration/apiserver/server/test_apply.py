@@ -250,3 +250,8 @@ async def test_empty_and_null_sections_cause_no_server_error(
     for part in ({}, parts):
         response = await apply(wire, path, named | part, "two")
         assert response.status in (200, 201, 409, 422), response.body
+
+
+async def test_field_manager_parameter_overrides_user_agent(wire: RawConnection) -> None:
+    await wire("POST", f"{MAPS}?fieldManager=me", config_map_manifest(a="1"), User_Agent="agent/1")
+    assert managers_of(await wire("GET", f"{MAPS}/c")) == [("me", "Update", "")]

@@ -63,6 +63,14 @@ def test_wait_for_times_out_with_diagnostics(cluster: BlockingCluster) -> None:
         cluster.wait_for("pod/leg", "create", timeout=1)
 
 
+def test_wait_for_works_with_real_clock() -> None:
+    with Cluster(nodes=1) as cluster:
+        cluster.apply(POD)
+        cluster.wait_for("pod/led", lambda pod: pod["status"]["phase"] == "Running")
+        with pytest.raises(TimeoutError, match=r"within 50ms \(real time\)"):
+            cluster.wait_for("pod/led", "delete", timeout=0.05)
+
+
 def test_fault_moves_pods_and_heal_restores_node(cluster: BlockingCluster) -> None:
     (pod,) = cluster.apply(POD)
     lost = pod["spec"]["nodeName"]
@@ -375,3 +383,10 @@ def test_warning_of_the_server_is_logged_and_kept(cluster: BlockingCluster, capl
     cluster.apply(objects.sized_pod("big", "1Gi"))
     assert caplog.messages[0].startswith("pod/big: the nodes are ESP32 microcontrollers")
     assert cluster.cluster.log_requests().pop_warnings() == caplog.messages
+
+
+def test_deployment_timeout_lists_unscheduled_pods() -> None:
+    with Cluster(profile="kubernetes", nodes=0, clock="virtual") as cluster:
+        cluster.apply(WEB)
+        with pytest.raises(TimeoutError, match=r"web-\w+-\w{5}\b.*Pending"):
+            cluster.wait_for("deployment/web", "condition=Available", timeout=1)

@@ -22,10 +22,10 @@ POD = named_pod("task", restartPolicy="Never", containers=[container(name="main"
 REVIEW = {"apiVersion": "authentication.k8s.io/v1", "kind": "SelfSubjectReview", "metadata": {"name": "me"}}
 
 
-@pytest.fixture(scope="module")
-def cluster() -> Iterator[Kube32]:
+@pytest.fixture(scope="module", params=["kube32", "kubernetes"])
+def cluster(request: pytest.FixtureRequest) -> Iterator[Kube32]:
     """A cluster with a pod that never starts. Tests can share it, because a call that fails changes no object."""
-    with Cluster(profile="kubernetes", clock="virtual", nodes=1) as started:
+    with Cluster(profile=request.param, clock="virtual", nodes="linux=1") as started:
         started.set_behavior("slow-pull", pull_duration="24h")
         started.apply([POD, deployment_manifest("idle", 0)])
         yield started
@@ -62,12 +62,16 @@ def cluster() -> Iterator[Kube32]:
         ("get(POD)", TypeError, 'a reference must be a string such as "pod/web", not dict'),
         ('get("podz/p")', ValueError, "unknown resource type 'podz'"),
         ('get("pod/task", 3)', TypeError, "namespace must be a string"),
-        ("heal(POD)", TypeError, "node must be the name of a node"),
+        ("heal(POD)", TypeError, 'node must be the name of a node, such as "esp32-node-02", not dict'),
         ('heal("pod/task")', ValueError, "cannot heal pod/task"),
         ("list(PODS)", TypeError, 'a resource type must be a string such as "pods"'),
         ('list("pods", labels={"app": "web"})', TypeError, "labels must be a selector"),
         ('list("pods", ns="")', TypeError, "argument 'ns'; valid arguments: kind, namespace, labels, fields"),
-        ('list(kind="pods", selector="", ns="")', TypeError, "got unexpected keyword arguments 'selector', 'ns'"),
+        (
+            'list(kind="pods", selector="", ns="")',
+            TypeError,
+            "list() got unexpected keyword arguments 'selector', 'ns'",
+        ),
         ("logs(POD)", TypeError, "a reference must be a string"),
         ('logs("task")', ApiError, 'first call kube32.wait_for("pod/task"'),
         ('logs("node/linux-0")', ValueError, "node/linux-0 has no logs"),
@@ -88,8 +92,9 @@ def cluster() -> Iterator[Kube32]:
         ('wait_for("pod/task", "ready")', ValueError, 'use "condition=Ready"'),
         ('wait_for("pod/task", "condition=Running")', TimeoutError, "use jsonpath={.status.phase}=Running"),
         ('wait_for("pod/task", "delete")', TimeoutError, 'timeout="2h"'),
+        ('wait_for("pod/missing", "create", timeout=1)', TimeoutError, "create was not met"),
         ('wait_for("pods", "create", labels={})', TypeError, "labels must be a selector"),
-        ('wait_for("pods", "create", labels="a=b")', TimeoutError, "no matching object with labels a=b"),
+        ('wait_for("pods", "create", labels="a=b", timeout=1)', TimeoutError, "no matching object with labels a=b"),
         ('wait_for_watch("pods", "0s")', TimeoutError, "timed out after 0s"),
         ('wait_for_watch("pods", 0.01)', TimeoutError, "waiting for an external client to watch pods"),
         ('wait_for_watch("pods", float("nan"))', ValueError, "must be finite and non-negative"),

@@ -77,3 +77,23 @@ def test_invalid_condition_is_rejected(condition: str) -> None:
 def test_invalid_jsonpath_is_rejected() -> None:
     with pytest.raises(ValueError, match="unrecognized"):
         parse_condition("jsonpath={.a[}=1")
+
+
+@pytest.mark.parametrize(
+    ("kind", "status", "expected"),
+    [
+        ("Deployment", {"replicas": 2, "updatedReplicas": 2, "availableReplicas": 2}, True),
+        ("Deployment", {"replicas": 3, "updatedReplicas": 2, "availableReplicas": 3}, False),
+        ("Deployment", {"replicas": 2, "updatedReplicas": 2, "availableReplicas": 1}, False),
+        ("Deployment", {"replicas": 1, "updatedReplicas": 1, "availableReplicas": 1}, False),
+        ("DaemonSet", {"desiredNumberScheduled": 1, "updatedNumberScheduled": 1, "numberAvailable": 1}, True),
+        ("DaemonSet", {"desiredNumberScheduled": 1, "updatedNumberScheduled": 1}, False),
+        ("DaemonSet", {"desiredNumberScheduled": 1, "numberAvailable": 1}, False),
+        ("StatefulSet", {"readyReplicas": 2}, True),
+        ("StatefulSet", {"readyReplicas": 2, "observedGeneration": 1}, False),
+        ("StatefulSet", {"readyReplicas": 2, "currentRevision": "a", "updateRevision": "b"}, False),
+    ],
+)
+def test_rollout_is_complete_when_kubectl_says_so(kind: str, status: dict[str, Any], expected: bool) -> None:
+    workload = WEB | {"kind": kind, "spec": {"replicas": 2}, "status": {"observedGeneration": 2, **status}}
+    assert parse_condition("rollout").is_met(workload) is expected
