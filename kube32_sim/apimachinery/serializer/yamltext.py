@@ -134,7 +134,9 @@ def dumps(value: Any, *, sort_keys: bool = False, allow_unicode: bool = False) -
     # A late import saves about 20 ms for commands that handle no YAML.
     import yaml
 
-    return str(yaml.dump(value, Dumper=_get_dumper(), sort_keys=sort_keys, allow_unicode=allow_unicode, width=1 << 30))
+    text: str = yaml.dump(value, Dumper=_get_dumper(), sort_keys=sort_keys, allow_unicode=allow_unicode, width=1 << 30)
+    # libyaml ends the document if a string ends with a blank line, which would cut off a list that is written in parts.
+    return text.removesuffix("...\n") if text.endswith("\n...\n") else text
 
 
 @cache
@@ -154,6 +156,8 @@ def _represent_string(dumper: Any, text: str) -> Any:
     """Quote a string if Go could parse it as another type. Multiline strings use the literal block style."""
     plain = _is_plain_string(text) and _AMBIGUOUS_SCALAR.fullmatch(text) is None
     style = "|" if "\n" in text else None if plain else '"'
+    if text.endswith(("\u2028", "\u2029")):  # A block would end without a newline, and so hide the next `---`.
+        style = '"'
     return dumper.represent_scalar(_STRING_TAG, text.encode(errors="backslashreplace").decode(), style=style)
 
 

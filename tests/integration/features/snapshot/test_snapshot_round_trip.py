@@ -194,12 +194,12 @@ async def test_round_trip_works_in_every_file_format(tmp_path: Path) -> None:
 
 
 async def test_yaml_file_keeps_strings_that_look_like_other_types(cluster: Cluster, tmp_path: Path) -> None:
-    saved = config_map_manifest("a", x="089", y="n", commit="12e3456", script="a\n---\nb\n\n")
+    saved = config_map_manifest("a", x="089", y="n", commit="12e3456", script="a\n---\nb\n\n", text="a\nb\u2028")
     file = str(tmp_path / "state.yaml")
     with open_writer(file) as writer:
         writer.write(saved)
         writer.write(config_map_manifest("b"))
-    await load_files(cluster, file)
+    assert (await load_files(cluster, file)).loaded == 2
     assert (await cluster.client.get(CONFIG_MAPS, "default", "a"))["data"] == saved["data"]
 
 

@@ -189,3 +189,9 @@ def test_yaml_strings_round_trip(text: str) -> None:
 )
 def test_yaml_string_quoting_matches_go(text: str, expected: str) -> None:
     assert yamltext.dumps({"k": text}) == f"k: {expected}\n"
+
+
+@pytest.mark.parametrize("text", ["a\n\n", "a\n...\n", "a\n\u2028"])
+def test_items_that_are_dumped_separately_form_one_list(text: str) -> None:
+    item = yamltext.dumps([text], allow_unicode=True)
+    assert yaml.safe_load(item + item) == [text, text]
