@@ -73,13 +73,14 @@ class PersistentVolumeBinder(Controller):
         if resource == VOLUMES:  # Any pending claim may match an available volume.
             return key, *self._pending
         if spec.get("volumeName"):
-            return key, f"/{spec['volumeName']}"
+            # A claim that has just been bound no longer needs the other volumes that were reserved for it.
+            reserved = _list_reserved_volume_keys(obj, lister) if key in self._pending else []
+            return key, f"/{spec['volumeName']}", *reserved
         namespace, name = key.split("/")
         if lister.get(CLAIMS, namespace, name):
             return (key,)
         # The claim was deleted before its binding completed, so only the volume records the binding.
-        reserved = (item for item in lister.list(VOLUMES) if refers_to(item["spec"].get("claimRef", {}), obj))
-        return key, *(_get_reference_key(volume["metadata"]) for volume in reserved)
+        return key, *_list_reserved_volume_keys(obj, lister)
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
         namespace, _, name = key.partition("/")
@@ -134,6 +135,11 @@ class ScheduledPodVolumeBinder(PersistentVolumeBinder):
     def _find_consumer_node(self, claim: JsonObject, lister: Lister) -> JsonObject | None:
         pods = self._pods.iter_pods(claim["metadata"]["namespace"], get_name(claim), lister)
         return next(filter(None, (lister.get(NODES, "", pod["spec"].get("nodeName", "")) for pod in pods)), None)
+
+
+def _list_reserved_volume_keys(claim: JsonObject, lister: Lister) -> list[str]:
+    reserved = (item for item in lister.list(VOLUMES) if refers_to(item["spec"].get("claimRef", {}), claim))
+    return [_get_reference_key(volume["metadata"]) for volume in reserved]
 
 
 def _sync_unbound_claim(
