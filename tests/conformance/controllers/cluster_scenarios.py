@@ -60,7 +60,7 @@ async def namespace_deletes_pods_first(both: Lockstep) -> None:
     await both.run_pods()
     await both.exit_pod(0)
     await both.delete("Namespace", "$NS", wait=10)
-    await both.patch("Pod", "held", wait=10, metadata={"finalizers": None})
+    await both.patch("Pod", "held", metadata={"finalizers": None})
 
 
 @scenario

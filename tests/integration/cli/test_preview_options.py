@@ -66,9 +66,10 @@ def test_operations_option_reads_stdin_and_prints_yaml(monkeypatch: pytest.Monke
 
 def test_operations_option_preserves_huge_integers_and_lone_surrogates(tmp_path: Path, run_cli) -> None:
     huge, odd = 10**5000, "\ud800"
+    digits = "1" + "0" * 5000  # str(huge) fails until the command has raised Python's limit.
     capacity = {"cpu": 7, "mem": 7, "zone": "z"}
-    text = json.dumps([["add_node", odd, capacity], ["where", odd], ["node_status", odd]]).replace("7", str(huge))
-    text = text.replace('["where"', f'["submit", "p", {{"requests": {{"cpu": {huge}, "mem": 0}}}}], ["where"')
+    text = json.dumps([["add_node", odd, capacity], ["where", odd], ["node_status", odd]]).replace("7", digits)
+    text = text.replace('["where"', f'["submit", "p", {{"requests": {{"cpu": {digits}, "mem": 0}}}}], ["where"')
     (tmp_path / "ops.json").write_text(text)
     result = run_cli("preview", "--operations", tmp_path / "ops.json")
     assert result.exit_code == 0

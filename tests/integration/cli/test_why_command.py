@@ -116,4 +116,5 @@ def test_history_of_a_flapping_node_is_shortened_but_keeps_its_cause(why: RunCom
         text = why("node/esp32-node-02", "--server", cluster.url).stdout
     assert len(text.splitlines()) < 70
     assert "(none) -> flapping" in text
+    assert "node esp32-node-02 (flapping) comes back online at " in text.partition("Due next:\n")[2]
     assert "use -o yaml to see the older ones" in text

@@ -10,9 +10,7 @@ from typing import Any
 import aiohttp
 import pytest
 
-from kube32_sim.apimachinery.util.clock import (
-    EPOCH,
-)
+from kube32_sim.apimachinery.util.clock import EPOCH
 from kube32_sim.client import DEPLOYMENTS, PODS
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.cluster.sync import pacing

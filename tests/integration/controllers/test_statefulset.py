@@ -55,6 +55,16 @@ async def test_only_ordered_policy_waits_for_the_previous_pod(sim, policy, creat
     assert len(await images(sim)) == left
 
 
+async def test_pods_below_partition_keep_the_current_revision(sim):
+    await sim.create(SETS, cache(updateStrategy={"rollingUpdate": {"partition": 1}}, revisionHistoryLimit=0))
+    await sim.patch(SETS, "cache", template=template("v2"))
+    await sim.delete(PODS, "cache-0")
+    assert await images(sim) == ["v1", "v2"]
+    await sim.patch(SETS, "cache", updateStrategy={"rollingUpdate": {"partition": 0}})
+    assert await images(sim) == ["v2", "v2"]
+    assert [*await sim.read(REVISIONS)] == [(await sim.read(SETS, "status", "currentRevision"))["cache"]]
+
+
 async def test_parallel_update_starts_at_the_highest_ordinal_and_waits_until_it_is_available(sim):
     await sim.create(SETS, cache(podManagementPolicy="Parallel", minReadySeconds=20), wait=30)
     await sim.patch(SETS, "cache", template=template("v2"))

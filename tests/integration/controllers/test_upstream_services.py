@@ -48,6 +48,9 @@ async def test_slice_follows_the_selector_and_drops_finished_pods_and_missing_no
     (endpoint,) = (await settled(cluster, ENDPOINT_SLICES))[0]["endpoints"]
     assert endpoint["targetRef"]["name"] == "kept"
     await cluster.client.patch(PODS, "n", "kept", {"metadata": {"labels": None}})
+    (placeholder,) = await settled(cluster, ENDPOINT_SLICES)
+    assert not placeholder.get("endpoints")
+    await cluster.client.delete(ENDPOINT_SLICES, "n", placeholder["metadata"]["name"])
     assert not (await settled(cluster, ENDPOINT_SLICES))[0].get("endpoints")
 
 

@@ -309,10 +309,8 @@ async def test_jump_does_not_wait_for_a_node_that_cannot_renew() -> None:
 @pytest.mark.parametrize("renews", [True, False])
 @pytest.mark.parametrize("profile", PROFILES)
 async def test_jump_after_healing_keeps_the_pods_only_of_a_script_that_reports_back(profile: str, renews: bool) -> None:
-    async with cluster_with_script(LONG if renews else 1, profile=profile, nodes=1, lease_interval="500ms") as (
-        cluster,
-        _,
-    ):
+    timeout = LONG if renews else 1
+    async with cluster_with_script(timeout, profile=profile, nodes=1, lease_interval="500ms") as (cluster, _):
         await cluster.client.create(PODS, "default", pod("p", spec={"nodeName": "desk"}))
         await set_node_fault(cluster, "desk", "partitioned")
         await cluster.advance("2m")

@@ -187,6 +187,15 @@ def test_failed_scale_lookup_allows_no_disruptions(known_scales, message):
     assert counts(reconcile(budget(minAvailable=0), selected, known_scales)[0])[3] == 1, "an integer needs no scale"
 
 
+def test_unmanaged_pods_are_excluded_from_expected_count_and_emit_event():
+    unmanaged = owned_pod(OWNER, "Deployment", ready=True)
+    del unmanaged["metadata"]["ownerReferences"]
+    status, events, _ = reconcile(budget(maxUnavailable=1), [*pods(4), unmanaged])
+    assert counts(status) == (4, 5, 3, 2)
+    assert [reason for reason, _ in events] == ["UnmanagedPods"]
+    assert "(selector: &LabelSelector{MatchLabels:map[string]string{app: web,}" in events[0][1]
+
+
 def test_budget_without_pods_allows_nothing_and_emits_event():
     status, events, _ = reconcile(budget(minAvailable=0), [])
     assert counts(status) == (0, 0, 0, 0)

@@ -172,6 +172,12 @@ async def test_cross_namespace_owner_counts_as_absent_and_emits_event(harness):
     assert deletion == delete("d")
 
 
+async def test_cluster_scoped_object_with_namespaced_owner_is_not_deleted(harness):
+    await harness.add("n", owner("gone"), group_resource=NODES)
+    (event,) = harness.reconcile(harness.pop_keys()[0])
+    assert event.reason == "OwnerRefInvalidNamespace"
+
+
 async def test_foreground_deletion_waits_for_blocking_dependents(harness):
     top = await harness.add("o")
     blocking = await harness.add("b", owner("o", block=True))

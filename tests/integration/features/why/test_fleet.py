@@ -218,7 +218,7 @@ def test_container_images_and_unreachable_nodes_are_revealed(fleet: Cluster) -> 
 def test_not_ready_timeout_applies_to_simulated_boards_and_why_names_the_fault():
     with Cluster(clock="virtual", not_ready_timeout="3s") as cluster:
         cluster.advance(20)
-        assert (explain(cluster, "Node", WORKER))["summary"] == "Ready, type cardputer"
+        assert explain(cluster, "Node", WORKER)["summary"] == "Ready, type cardputer"
         cluster.fault(WORKER, "stopped")
         cluster.advance(3.5)
         status = explain(cluster, "Node", WORKER)

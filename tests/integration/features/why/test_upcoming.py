@@ -38,7 +38,9 @@ def is_evicted(obj: dict[str, Any]) -> bool:
     return "DisruptionTarget" in str(obj["status"]) or obj["status"]["phase"] == "Pending"
 
 
-@pytest.mark.parametrize(("fault", "elapsed"), [("stopped", 0), ("stopped", 20), ("partitioned:10m", 120)])
+@pytest.mark.parametrize(
+    ("fault", "elapsed"), [("stopped", 0), ("stopped", 20), ("stopped", 120), ("partitioned:10m", 120)]
+)
 def test_eviction_from_an_offline_node_is_forecast(cluster: Kube32, fault: str, elapsed: int) -> None:
     name = start_pod(cluster)
     assert "upcoming" not in explain(cluster, "Node", name)
