@@ -14,17 +14,21 @@ from kube32_sim.cluster.cluster import Cluster
 from tests.integration.apiserver.registry.helpers import write_request
 from tests.support import objects
 from tests.support.apiserver import list_names
+from tests.support.webhook import expect_api_error
 
 
 def service(name: str, **spec: Any) -> JsonObject:
     return objects.service(name, None, **{"ports": [{"port": 80}], **spec})
 
 
+async def create_service(cluster: Cluster, name: str, **spec: Any) -> JsonObject:
+    return await cluster.client.create(SERVICES, "default", service(name, **spec))
+
+
 async def expect_invalid(request: Awaitable[Any]) -> str:
-    with pytest.raises(ApiError) as caught:
-        await request
-    assert caught.value.code == 422
-    return caught.value.message
+    error = await expect_api_error(request)
+    assert error.code == 422
+    return error.message
 
 
 async def test_bootstrap_creates_default_ipaddress_and_servicecidr(cluster: Cluster) -> None:
@@ -43,7 +47,7 @@ async def test_bootstrap_creates_default_ipaddress_and_servicecidr(cluster: Clus
 
 
 async def test_ipaddress_is_created_before_service_and_deleted_with_it(cluster: Cluster) -> None:
-    created = await cluster.client.create(SERVICES, "default", service("a"))
+    created = await create_service(cluster, "a")
     address = created["spec"]["clusterIP"]
     ip_address = await cluster.client.get(IP_ADDRESSES, "", address)
     assert int(ip_address["metadata"]["resourceVersion"]) < int(created["metadata"]["resourceVersion"])
@@ -54,7 +58,7 @@ async def test_ipaddress_is_created_before_service_and_deleted_with_it(cluster: 
 
 
 async def test_headless_and_externalname_services_have_no_ipaddress(cluster: Cluster) -> None:
-    await cluster.client.create(SERVICES, "default", service("headless", clusterIP="None"))
+    await create_service(cluster, "headless", clusterIP="None")
     named = service("named", type="ExternalName", externalName="a.example.com")
     created = await cluster.client.create(SERVICES, "default", named)
     assert await list_names(cluster, IP_ADDRESSES) == ["10.96.0.1"]
@@ -72,11 +76,9 @@ async def test_headless_and_externalname_services_have_no_ipaddress(cluster: Clu
 async def test_dry_run_and_rejected_create_allocate_no_address(cluster: Cluster) -> None:
     before = cluster.store.revision
     await cluster.registry.create(write_request(cluster, SERVICES, dry_run=True), service("a"))
-    assert "already allocated" in await expect_invalid(
-        cluster.client.create(SERVICES, "default", service("a", clusterIP="10.96.0.1"))
-    )
+    assert "already allocated" in await expect_invalid(create_service(cluster, "a", clusterIP="10.96.0.1"))
     with pytest.raises(ApiError):
-        await cluster.client.create(SERVICES, "default", service("kubernetes"))
+        await create_service(cluster, "kubernetes")
     assert cluster.store.revision == before
 
 
@@ -99,20 +101,16 @@ async def test_additional_servicecidr_provides_addresses_until_deleted(cluster: 
     await cluster.client.create(SERVICE_CIDRS, "", {"metadata": {"name": "more"}, "spec": {"cidrs": ["10.200.0.0/24"]}})
     created = await cluster.client.create(SERVICES, "default", manifest)
     assert created["spec"]["clusterIPs"] == ["10.200.0.7"]
-    assert "already allocated" in await expect_invalid(
-        cluster.client.create(SERVICES, "default", service("b", clusterIP="10.200.0.7"))
-    )
+    assert "already allocated" in await expect_invalid(create_service(cluster, "b", clusterIP="10.200.0.7"))
     await cluster.client.delete(SERVICE_CIDRS, "", "more")
-    assert out_of_range in await expect_invalid(
-        cluster.client.create(SERVICES, "default", service("b", clusterIP="10.200.0.8"))
-    )
+    assert out_of_range in await expect_invalid(create_service(cluster, "b", clusterIP="10.200.0.8"))
 
 
 async def test_ipaddress_survives_immediate_reuse_by_another_service(cluster: Cluster) -> None:
     client = cluster.client
-    await client.create(SERVICES, "default", service("one", clusterIP="10.96.0.77"))
+    await create_service(cluster, "one", clusterIP="10.96.0.77")
     await client.delete(SERVICES, "default", "one")
-    await client.create(SERVICES, "default", service("two", clusterIP="10.96.0.77"))
+    await create_service(cluster, "two", clusterIP="10.96.0.77")
     await cluster.settle()
     assert (await client.get(IP_ADDRESSES, "", "10.96.0.77"))["spec"]["parentRef"]["name"] == "two"
     await client.delete(SERVICES, "default", "two")
@@ -123,7 +121,7 @@ async def test_ipaddress_survives_immediate_reuse_by_another_service(cluster: Cl
 async def test_node_port_must_be_in_range_and_free(cluster: Cluster) -> None:
     def expose(name: str, node_port: int) -> Awaitable[JsonObject]:
         ports = [{"port": 80, "nodePort": node_port}]
-        return cluster.client.create(SERVICES, "default", service(name, type="NodePort", ports=ports))
+        return create_service(cluster, name, type="NodePort", ports=ports)
 
     await expose("lowest", 30000)
     await expose("highest", 32767)
@@ -136,7 +134,7 @@ async def test_node_port_must_be_in_range_and_free(cluster: Cluster) -> None:
 
 
 async def test_network_and_broadcast_addresses_are_not_allocated(cluster: Cluster) -> None:
-    await cluster.client.create(SERVICES, "default", service("highest", clusterIP="10.96.255.254"))
+    await create_service(cluster, "highest", clusterIP="10.96.255.254")
     for address in ("10.96.0.0", "10.96.255.255"):
-        request = cluster.client.create(SERVICES, "default", service("a", clusterIP=address))
+        request = create_service(cluster, "a", clusterIP=address)
         assert "is not in the valid range" in await expect_invalid(request)

@@ -31,13 +31,14 @@ async def create_pod(cluster: Cluster, *states: JsonObject, text: str = "on\noff
         await set_container_state(cluster, *states)
 
 
-def read_log(cluster: Cluster, **options: Any) -> logs.LogContents | None:
-    return logs.read(cluster.registry, write_request(cluster, PODS, "p", "log"), LogOptions(**options))
+def read_log(cluster: Cluster, **options: Any) -> logs.LogContents:
+    log = logs.read(cluster.registry, write_request(cluster, PODS, "p", "log"), LogOptions(**options))
+    assert log is not None
+    return log
 
 
 def log_text(cluster: Cluster, **options: Any) -> str:
     log = read_log(cluster, **options)
-    assert log is not None
     return logs.LogFormatter(LogOptions(**options), cluster.clock.now()).format(log.chunks).decode(errors="replace")
 
 
@@ -87,7 +88,6 @@ async def test_since_options_omit_older_lines(cluster: Cluster) -> None:
     assert log_text(cluster, since_seconds=9, timestamps=True) == ""
 
 
-@pytest.mark.sample(3)
 @pytest.mark.parametrize(
     ("text", "options", "lines"),
     [
@@ -100,6 +100,7 @@ async def test_since_options_omit_older_lines(cluster: Cluster) -> None:
         ("a\x0bb\x0c\u2028c\nd", {"tail_lines": 2}, "a\x0bb\x0c\u2028c\nd\n"),
         ("a\nbcd", {"limit_bytes": 4}, "a\nbc"),
         ("a\nbcd", {"tail_lines": 1, "limit_bytes": 2}, "bc"),
+        ("é", {"limit_bytes": 1}, "\ufffd"),  # The limit can split a character.
     ],
 )
 async def test_tail_lines_and_limit_bytes_truncate_log(
@@ -109,14 +110,9 @@ async def test_tail_lines_and_limit_bytes_truncate_log(
     assert log_text(cluster, **options) == lines
 
 
-async def test_limit_bytes_can_split_a_character(cluster: Cluster) -> None:
-    await create_pod(cluster, RUNNING, text="é")
-    assert log_text(cluster, limit_bytes=1) == "\ufffd"
-
-
 async def test_unbound_pod_has_no_log(cluster: Cluster) -> None:
     await cluster.client.create(PODS, "default", pod("p"))
-    assert read_log(cluster) is None
+    assert logs.read(cluster.registry, write_request(cluster, PODS, "p", "log"), LogOptions()) is None
 
 
 async def test_container_name_is_required_and_validated(cluster: Cluster) -> None:
@@ -140,16 +136,9 @@ async def test_log_returns_404_if_node_is_missing(cluster: Cluster) -> None:
 async def test_only_running_container_log_can_be_followed(cluster: Cluster) -> None:
     await create_pod(cluster, RUNNING, TERMINATED)
     log = read_log(cluster)
-    assert log is not None
     assert log.run == logs.get_current_attempt(await cluster.client.get(PODS, "default", "p"), "c")
-    previous = read_log(cluster, previous=True)
-    assert previous is not None
-    assert previous.run is None
+    assert read_log(cluster, previous=True).run is None
     await set_container_state(cluster, RUNNING, TERMINATED, restarts=1)
-    restarted = read_log(cluster)
-    assert restarted is not None
-    assert restarted.run not in (None, log.run)
+    assert read_log(cluster).run not in (None, log.run)
     await set_container_state(cluster, WAITING, TERMINATED, restarts=1)
-    ended = read_log(cluster)
-    assert ended is not None
-    assert ended.run is None
+    assert read_log(cluster).run is None

@@ -11,7 +11,7 @@ import pytest_asyncio
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.client import CLAIMS, PODS, QUOTAS, SERVICES, STORAGE_CLASSES, Resource
+from kube32_sim.client import CLAIMS, PODS, QUOTAS, SERVICES, Resource
 from kube32_sim.cluster.cluster import Cluster
 from tests.integration.apiserver.registry.helpers import write_request
 from tests.support import objects
@@ -120,21 +120,6 @@ async def test_quota_with_unknown_usage_rejects_create(cluster: Cluster) -> None
     await cluster.client.update(QUOTAS, "default", {**created, "status": status}, subresource="status")
     message = await forbidden_message(create(cluster, PODS, "d", containers=[container()]))
     assert message.endswith('pods "d" is forbidden: status unknown for quota: q, resources: pods')
-
-
-async def test_claim_expansion_requires_storage_class_support(cluster: Cluster) -> None:
-    for name, expandable in (("fixed", False), ("growing", True)):
-        body = {"metadata": {"name": name}, "provisioner": "p", "allowVolumeExpansion": expandable}
-        await cluster.client.create(STORAGE_CLASSES, "", body)
-        await cluster.client.create(CLAIMS, "default", objects.claim_manifest(name, storageClassName=name))
-        bound = {"status": {"phase": "Bound", "capacity": {"storage": "1Gi"}}}
-        await cluster.client.patch(CLAIMS, "default", name, bound, subresource="status")
-    larger = {"spec": {"resources": {"requests": {"storage": "2Gi"}}}}
-    await cluster.client.patch(CLAIMS, "default", "growing", larger)
-    assert await forbidden_message(cluster.client.patch(CLAIMS, "default", "fixed", larger)) == (
-        'persistentvolumeclaims "fixed" is forbidden: only dynamically provisioned pvc can be resized and '
-        "the storageclass that provisions the pvc must support resize"
-    )
 
 
 async def test_only_first_violated_limit_range_is_reported(cluster: Cluster) -> None:

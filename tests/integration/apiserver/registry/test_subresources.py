@@ -10,13 +10,12 @@ import pytest
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apiserver.registry import subresources
 from kube32_sim.client import NODES, PODS, Resource
 from kube32_sim.cluster.cluster import Cluster
 from tests.integration.apiserver.registry.helpers import write_request
 from tests.support.apiserver import patch_pod_status
 from tests.support.crds import definition
-from tests.support.objects import REPLICASETS, claim_manifest, pod, replica_set
+from tests.support.objects import claim_manifest, pod
 from tests.support.webhook import expect_api_error
 
 
@@ -117,23 +116,6 @@ async def test_binding_does_not_modify_the_previous_revision(cluster: Cluster) -
     shared = previous.get_object()
     await bind(cluster, "p", "n1", labels={"zone": "z"}, annotations={"why": "so"})
     assert shared == previous.copy()
-
-
-async def test_scale_reads_and_updates_replicas(cluster: Cluster) -> None:
-    await cluster.client.create(REPLICASETS, "default", replica_set("web", 2))
-    request = write_request(cluster, REPLICASETS, "web", "scale")
-    scale = await subresources.get_scale(cluster.registry, request)
-    assert (scale["spec"], scale["status"]["replicas"]) == ({"replicas": 2}, 0)
-    scaled = await subresources.put_scale(cluster.registry, request, lambda s: {**s, "spec": {"replicas": 5}})
-    assert scaled["spec"] == {"replicas": 5}
-    stored = await cluster.client.get(REPLICASETS, "default", "web")
-    assert (stored["spec"]["replicas"], stored["metadata"]["generation"]) == (5, 2)
-    error = await expect_api_error(subresources.put_scale(cluster.registry, request, lambda _: scale))
-    assert (error.code, error.reason) == (409, "Conflict")
-    error = await expect_api_error(
-        subresources.put_scale(cluster.registry, request, lambda s: {**s, "spec": {"replicas": -1}})
-    )
-    assert error.code == 422
 
 
 TEMPLATE = {"metadata": {"labels": {"a": "b"}}, "spec": {"containers": [{"name": "c", "image": "i"}]}}

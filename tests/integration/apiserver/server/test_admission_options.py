@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from kube32_sim.apimachinery.users import User
-from kube32_sim.client import CLUSTER_ROLE_BINDINGS, CLUSTER_ROLES, NAMESPACES, NODES, PODS, SERVICES
+from kube32_sim.client import NAMESPACES, NODES, PODS, SERVICES
 from kube32_sim.options import OptionError
 from tests.support import rbac
 from tests.support.apiserver import bare_cluster
@@ -108,10 +108,7 @@ async def test_owner_references_need_permissions() -> None:
         error = await expect_api_error(jane.create(MAPS, "default", owned))
         assert "cannot set blockOwnerDeletion" in error.message
 
-        role = {"metadata": {"name": "owner"}, "rules": [rbac.rule("update", "deployments/finalizers", "apps")]}
-        await cluster.client.create(CLUSTER_ROLES, "", role)
-        binding = {**rbac.binding("owner", "owner"), "subjects": [{"kind": "User", "name": "jane"}]}
-        await cluster.client.create(CLUSTER_ROLE_BINDINGS, "", binding)
+        await rbac.grant_to_user(cluster.client, "jane", rbac.rule("update", "deployments/finalizers", "apps"))
         await jane.create(MAPS, "default", owned)
         orphan = {"metadata": {"ownerReferences": None}}
         error = await expect_api_error(jane.patch(MAPS, "default", "owned", orphan))

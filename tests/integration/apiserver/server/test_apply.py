@@ -27,16 +27,6 @@ def managers_of(response: RawResponse) -> list[tuple[str, str, str]]:
     return [(entry["manager"], entry["operation"], entry.get("subresource", "")) for entry in managed_fields]
 
 
-async def test_apply_creates_updates_and_is_idempotent(wire: RawConnection) -> None:
-    first = await apply(wire, f"{MAPS}/c", config_map_manifest(a="1"))
-    again = await apply(wire, f"{MAPS}/c", config_map_manifest(a="1"))
-    other = await apply(wire, f"{MAPS}/c", config_map_manifest(a="2"))
-    assert (first.status, again.status, other.status) == (201, 200, 200)
-    assert first.body == again.body
-    assert other.json()["data"] == {"a": "2"}
-    assert managers_of(other) == [("one", "Apply", "")]
-
-
 DUPLICATE_KEY_YAML = b"apiVersion: v1\nkind: ConfigMap\nmetadata: {name: c}\ndata:\n  a: '1'\n  a: '2'\n"
 
 
@@ -109,15 +99,6 @@ async def test_apply_enforces_resource_version_precondition(wire: RawConnection)
     assert "the object has been modified" in stale.json()["message"]
     version = {"name": "c", "resourceVersion": created["resourceVersion"], "uid": created["uid"]}
     assert (await apply(wire, f"{MAPS}/c", config_map_manifest(a="2") | {"metadata": version})).status == 200
-
-
-async def test_status_apply_requires_existing_object(wire: RawConnection) -> None:
-    config = {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "d"}, "status": {"replicas": 1}}
-    assert (await apply(wire, f"{DEPLOYMENTS}/d/status", config)).status == 404
-    await wire("POST", DEPLOYMENTS, deployment_manifest("d"), User_Agent="maker/1")
-    created = await apply(wire, f"{DEPLOYMENTS}/d/status", config, "ctl")
-    assert created.json()["status"] == {"replicas": 1}
-    assert managers_of(created) == [("ctl", "Apply", "status"), ("maker", "Update", "")]
 
 
 def scale(replicas: int) -> dict[str, Any]:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterator
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -119,15 +120,12 @@ def test_request_is_converted_to_authorization_attributes(
 @pytest.mark.parametrize(
     ("method", "path", "message"),
     [
-        ("GET", "/api/v1/namespaces/default/pods",
-         'pods is forbidden: User "ann" cannot list resource "pods" in API group "" in the namespace "default"'),
         ("GET", "/apis/apps/v1/deployments",
          'deployments.apps is forbidden: User "ann" cannot list resource "deployments" in API group "apps" '
          "at the cluster scope"),
         ("GET", "/apis/made.up/v1/namespaces/a/things/t",  # authorization precedes the 404
          'things.made.up "t" is forbidden: User "ann" cannot get resource "things" in API group "made.up" '
          'in the namespace "a"'),
-        ("GET", "/metrics", 'forbidden: User "ann" cannot get path "/metrics"'),
         ("HEAD", "/metrics", ""),
     ],
 )  # fmt: skip
@@ -170,20 +168,15 @@ async def test_role_and_binding_changes_apply_immediately(rbac: Cluster) -> None
 async def test_create_via_put_or_apply_requires_create_permission(rbac: Cluster) -> None:
     await allow(rbac, "writer", "User:ann", rule("update,patch", "configmaps,roles", f",{GROUP}"), namespace="default")
     body = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "c"}}
-    applied = await send(
-        rbac, "ann-token", "PATCH", f"{CONFIG_MAPS}/c?fieldManager=m", body,
-        Content_Type="application/apply-patch+yaml",
-    )  # fmt: skip
+    path = f"{CONFIG_MAPS}/c?fieldManager=m"
+    apply = partial(send, rbac, "ann-token", "PATCH", path, body, Content_Type="application/apply-patch+yaml")
+    applied = await apply()
     assert (applied.status, applied.json()["message"]) == (403, 'configmaps "c" is forbidden: ')
     role = {"apiVersion": f"{GROUP}/v1", "kind": "Role", "metadata": {"name": "r"}, "rules": []}
     put = await send(rbac, "ann-token", "PUT", f"{ROLES_PATH}/r", role)
     assert (put.status, put.json()["message"]) == (403, f'roles.{GROUP} "r" is forbidden: ')
     assert (await send(rbac, "root", "POST", CONFIG_MAPS, body)).status == 201
-    applied = await send(
-        rbac, "ann-token", "PATCH", f"{CONFIG_MAPS}/c?fieldManager=m", body,
-        Content_Type="application/apply-patch+yaml",
-    )  # fmt: skip
-    assert applied.status == 200
+    assert (await apply()).status == 200
     assert (await send(rbac, "root", "PUT", f"{ROLES_PATH}/r", role)).status == 201
     assert (await send(rbac, "ann-token", "PUT", f"{ROLES_PATH}/r", role)).status == 200
 

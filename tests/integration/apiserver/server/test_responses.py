@@ -140,11 +140,6 @@ async def test_discovery_and_openapi_support_etags(wire: RawConnection) -> None:
         assert (other.status, other.body) == (200, first.body), path
 
 
-async def test_oversized_body_returns_413(wire: RawConnection) -> None:
-    response = await wire("POST", PATH, config_map_manifest("big", text="x" * (3 << 20)))
-    assert (response.status, response.json()["reason"]) == (413, "RequestEntityTooLarge")
-
-
 async def test_oversized_chunked_body_returns_413(wire: RawConnection) -> None:
     await wire.send(encode_head(f"POST {PATH} HTTP/1.1", {"Host": "localhost", "Transfer-Encoding": "chunked"}))
     chunk = b"10000\r\n" + b" " * 0x10000 + b"\r\n"

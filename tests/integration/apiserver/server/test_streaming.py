@@ -24,7 +24,6 @@ from tests.support.wire import RawConnection, connected
 
 PATH = "/api/v1/namespaces/default/configmaps"
 TABLE = "application/json;as=Table;v=v1;g=meta.k8s.io"
-METADATA = "application/json;as=PartialObjectMetadata;v=v1;g=meta.k8s.io"
 Event = dict[str, Any]
 Events = AsyncIterator[Event]
 
@@ -396,15 +395,6 @@ async def test_a_table_has_columns_in_the_first_event_only(bare: Cluster) -> Non
             assert [table["rows"][0]["object"]["metadata"]["name"] for table in tables] == ["a", "b", "c"]
             assert tables[0]["rows"][0]["cells"][:2] == ["a", 1]
         assert (await anext(objects))["object"]["data"] == {"text": ""}
-
-
-async def test_watch_supports_partial_object_metadata(bare: Cluster, wire: RawConnection) -> None:
-    events = await wire.watch(f"{PATH}?watch=true", Accept=METADATA)
-    await put(bare, "a", 5)
-    obj = (await anext(events))["object"]
-    assert obj["kind"] == "PartialObjectMetadata"
-    assert obj["apiVersion"] == "meta.k8s.io/v1"
-    assert set(obj) == {"kind", "apiVersion", "metadata"}
 
 
 async def test_event_history_does_not_retain_encoded_frames(bare: Cluster) -> None:

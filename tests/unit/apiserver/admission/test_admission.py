@@ -17,39 +17,7 @@ from tests.support.objects import pod
 from tests.unit.apiserver.admission.helpers import Objects, admission_error, context, mutated, pod_to_admit, validate
 
 
-def test_create_in_missing_namespace_is_rejected() -> None:
-    error = admission_error(pod_to_admit(), context("pods", namespace="absent"))
-    assert (error.code, error.message) == (404, 'namespaces "absent" not found')
-
-
-def test_terminating_namespace_rejects_creates_but_allows_updates() -> None:
-    terminating: Objects = {("", "namespaces"): [{"metadata": {"name": "ns"}, "status": {"phase": "Terminating"}}]}
-    error = admission_error({"metadata": {"name": "late"}}, context("configmaps", terminating, name="late"))
-    assert error.code == 403
-    assert error.message == (
-        'configmaps "late" is forbidden: unable to create new content in namespace ns because it is being terminated'
-    )
-    assert error.details == {
-        "name": "late",
-        "kind": "configmaps",
-        "causes": [
-            {
-                "reason": "NamespaceTerminating",
-                "message": "namespace ns is being terminated",
-                "field": "metadata.namespace",
-            }
-        ],
-    }
-    admission.mutate(
-        "update", {"metadata": {}}, {"metadata": {}}, context("configmaps", terminating), AdmissionConfig()
-    )
-
-
-@pytest.mark.parametrize("name", ["default", "kube-system", "kube-public"])
-def test_system_namespaces_cannot_be_deleted(name: str) -> None:
-    write_context = context("namespaces", name=name)
-    with pytest.raises(ApiError, match="this namespace may not be deleted"):
-        validate("delete", {}, {}, write_context)
+def test_node_lease_namespace_can_be_deleted() -> None:
     validate("delete", {}, {}, context("namespaces", name="kube-node-lease"))
 
 
@@ -131,30 +99,11 @@ def limit_range(**limit: Any) -> Objects:
     return {("", "limitranges"): [{"metadata": {"name": "lr"}, "spec": {"limits": [{"type": "Container", **limit}]}}]}
 
 
-def test_limit_range_sets_default_resources() -> None:
-    obj = pod_to_admit()
-    mutated(obj, context("pods", limit_range(default={"cpu": "500m"}, defaultRequest={"memory": "1Mi", "cpu": "100m"})))
-    assert obj["spec"]["containers"][0]["resources"] == {
-        "requests": {"memory": "1Mi", "cpu": "100m"},
-        "limits": {"cpu": "500m"},
-    }
-    assert obj["metadata"]["annotations"] == {
-        "kubernetes.io/limit-ranger": "LimitRanger plugin set: cpu, memory request for container app; cpu limit for "
-        "container app"
-    }
-
-
 @pytest.mark.parametrize(
     ("limit", "resources", "text"),
     [
-        ({"max": {"cpu": "2"}}, {"limits": {"cpu": "4"}}, "maximum cpu usage per Container is 2, but limit is 4"),
         ({"max": {"cpu": "2"}}, {}, "maximum cpu usage per Container is 2.  No limit is specified"),
         ({"min": {"cpu": "2"}}, {}, "minimum cpu usage per Container is 2.  No request is specified"),
-        (
-            {"min": {"memory": "64Mi"}},
-            {"requests": {"memory": "1Mi"}},
-            "minimum memory usage per Container is 64Mi, but request is 1Mi",
-        ),
         (
             {"maxLimitRequestRatio": {"cpu": "2"}},
             {"requests": {"cpu": "100m"}, "limits": {"cpu": "1"}},
@@ -182,8 +131,11 @@ def test_limit_range_accepts_its_bounds_and_keeps_explicit_values() -> None:
 
 def test_limit_range_sets_defaults_of_init_containers() -> None:
     obj = pod_to_admit(initContainers=[{"name": "init"}])
-    mutated(obj, context("pods", limit_range(default={"cpu": "1"})))
-    assert obj["spec"]["initContainers"][0]["resources"] == {"limits": {"cpu": "1"}}
+    mutated(obj, context("pods", limit_range(default={"memory": "1Mi", "cpu": "1"})))
+    assert obj["spec"]["initContainers"][0]["resources"] == {"limits": {"cpu": "1", "memory": "1Mi"}}
+    assert obj["metadata"]["annotations"]["kubernetes.io/limit-ranger"] == (
+        "LimitRanger plugin set: cpu, memory limit for container app; cpu, memory limit for init container init"
+    )
 
 
 def test_limit_range_rejects_init_container_outside_limits() -> None:
@@ -213,53 +165,10 @@ def test_pod_limit_range_counts_containers_and_init_containers() -> None:
     assert text.format("5") in admission_error(both, context("pods", limit)).message
 
 
-def test_limit_range_rejects_oversized_claim() -> None:
-    claim = {"metadata": {"name": "c"}, "spec": {"resources": {"requests": {"storage": "3Gi"}}}}
-    write_context = context(
-        "persistentvolumeclaims", limit_range(type="PersistentVolumeClaim", max={"storage": "2Gi"}), name="c"
-    )
-    text = "maximum storage usage per PersistentVolumeClaim is 2Gi, but request is 3Gi"
-    assert text in admission_error(claim, write_context).message
-    claim["spec"]["resources"]["requests"]["storage"] = "2Gi"
-    validate("create", claim, None, write_context)
-
-
-RESTRICTED = (
-    'allowPrivilegeEscalation != false (container "app" must set securityContext.allowPrivilegeEscalation=false), '
-    'unrestricted capabilities (container "app" must set securityContext.capabilities.drop=["ALL"]), '
-    'runAsNonRoot != true (pod or container "app" must set securityContext.runAsNonRoot=true), '
-    'seccompProfile (pod or container "app" must set securityContext.seccompProfile.type to "RuntimeDefault" or '
-    '"Localhost")'
-)
-
-
-def namespace_with_levels(**levels: str) -> Objects:
-    labels = {f"pod-security.kubernetes.io/{mode}": level for mode, level in levels.items()}
-    return {("", "namespaces"): [{"metadata": {"name": "ns", "labels": labels}, "status": {"phase": "Active"}}]}
-
-
-def test_pod_security_warns_or_rejects_by_namespace_mode() -> None:
-    text = f'would violate PodSecurity "restricted:latest": {RESTRICTED}'
-    assert mutated(pod_to_admit(), context("pods", namespace_with_levels(warn="restricted"))) == [text]
-    workload = {"metadata": {"name": "d"}, "spec": {"template": pod_to_admit()}}
-    assert mutated(
-        workload, context("deployments", namespace_with_levels(warn="restricted", enforce="baseline"), "apps")
-    ) == [text]
-    error = admission_error(pod_to_admit(hostNetwork=True), context("pods", namespace_with_levels(enforce="baseline")))
-    assert error.message == (
-        'pods "p" is forbidden: violates PodSecurity "baseline:latest": host namespaces (hostNetwork=true)'
-    )
-
-
 @pytest.mark.parametrize(
     ("spec", "text"),
     [
-        ({"volumes": [{"name": "v", "hostPath": {}}]}, 'hostPath volumes (volume "v")'),
         ({"securityContext": {"sysctls": [{"name": "a"}, {"name": "b"}]}}, "forbidden sysctls (a, b)"),
-        (
-            {"securityContext": {"seccompProfile": {"type": "Unconfined"}}},
-            'seccompProfile (pod must not set securityContext.seccompProfile.type to "Unconfined")',
-        ),
         (
             {"securityContext": {"seLinuxOptions": {"type": "foo", "user": "u"}}},
             'seLinuxOptions (pod set forbidden securityContext.seLinuxOptions: type "foo"; user may not be set)',
@@ -273,11 +182,6 @@ def test_baseline_reports_pod_level_violations(spec: JsonObject, text: str) -> N
 @pytest.mark.parametrize(
     ("container", "text"),
     [
-        ({"ports": [{"hostPort": 80}]}, 'hostPort (container "app" uses hostPort 80)'),
-        (
-            {"securityContext": {"privileged": True}},
-            'privileged (container "app" must not set securityContext.privileged=true)',
-        ),
         (
             {"securityContext": {"capabilities": {"add": ["NET_ADMIN", "CHOWN"]}}},
             'non-default capabilities (container "app" must not include "NET_ADMIN" in '

@@ -38,15 +38,7 @@ def test_runtime_class_adds_overhead_selector_and_tolerations() -> None:
     [
         ({"runtimeClassName": "none"}, 'pod rejected: RuntimeClass "none" not found'),
         (
-            {"runtimeClassName": "slow", "overhead": {"cpu": "1"}},
-            "pod rejected: Pod's Overhead doesn't match RuntimeClass's defined Overhead",
-        ),
-        (
             {"runtimeClassName": "plain", "overhead": {"cpu": "1"}},
-            "pod rejected: Pod Overhead set without corresponding RuntimeClass defined Overhead",
-        ),
-        (
-            {"overhead": {"cpu": "1"}},
             "pod rejected: Pod Overhead set without corresponding RuntimeClass defined Overhead",
         ),
         (

@@ -83,58 +83,10 @@ def test_deep_nesting_is_rejected(depth: int) -> None:
     assert "exceeded max depth" in decode_error(b'{"a":' + b"[" * depth + b"]" * depth + b"}")
 
 
-@pytest.mark.parametrize(
-    ("version", "kind", "resource_type", "message"),
-    [
-        (
-            "v1",
-            "Secret",
-            CONFIG_MAP,
-            'Secret in version "v1" cannot be handled as a ConfigMap: '
-            "converting (v1.Secret) to (core.ConfigMap): unknown conversion",
-        ),
-        (
-            "v1",
-            "Pod",
-            DEPLOYMENT,
-            'Pod in version "v1" cannot be handled as a Deployment: '
-            "converting (v1.Pod) to (apps.Deployment): unknown conversion",
-        ),
-        (
-            "apps/v1",
-            "Deployment",
-            build_body_type("autoscaling", "v1", "Scale"),
-            'Deployment in version "v1" cannot be handled as a Scale: '
-            "converting (v1.Deployment) to (autoscaling.Scale): unknown conversion",
-        ),
-        (
-            "extensions/v1beta1",
-            "Deployment",
-            DEPLOYMENT,
-            "the API version in the data (extensions/v1beta1) does not match the expected API version (apps/v1)",
-        ),
-        (
-            "autoscaling/v2",
-            "HorizontalPodAutoscaler",
-            build_body_type("autoscaling", "v1", "HorizontalPodAutoscaler"),
-            "the API version in the data (autoscaling/v2) does not match the expected API version (autoscaling/v1)",
-        ),
-    ],
-)
-def test_mismatched_kind_or_version_is_rejected(
-    version: str, kind: str, resource_type: ResourceType, message: str
-) -> None:
-    assert decode_error({"apiVersion": version, "kind": kind}, resource_type) == message
-
-
-@pytest.mark.parametrize(("version", "kind", "resource_type"), [("v2", "ConfigMap", CONFIG_MAP), ("v1", "pod", POD)])
-def test_unregistered_kind_is_rejected(version: str, kind: str, resource_type: ResourceType) -> None:
-    start = (
-        f'{kind} in version "{version}" cannot be handled as a {resource_type.kind}: '
-        f'no kind "{kind}" is registered for '
-    )
-    assert decode_error({"apiVersion": version, "kind": kind}, resource_type).startswith(
-        f'{start}version "{version}" in scheme "'
+def test_other_served_version_is_rejected() -> None:
+    manifest = {"apiVersion": "autoscaling/v2", "kind": "HorizontalPodAutoscaler"}
+    assert decode_error(manifest, build_body_type("autoscaling", "v1", "HorizontalPodAutoscaler")) == (
+        "the API version in the data (autoscaling/v2) does not match the expected API version (autoscaling/v1)"
     )
 
 

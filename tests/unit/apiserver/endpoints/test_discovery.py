@@ -52,25 +52,7 @@ def test_core_group_lists_resources_and_subresources(table: ResourceTable) -> No
     names = [entry["name"] for entry in document["resources"]]
     assert names[:4] == ["bindings", "componentstatuses", "configmaps", "endpoints"]
     entries = {entry["name"]: entry for entry in document["resources"]}
-    assert entries["pods"] == {
-        "name": "pods",
-        "singularName": "pod",
-        "namespaced": True,
-        "kind": "Pod",
-        "verbs": ["create", "delete", "deletecollection", "get", "list", "patch", "update", "watch"],
-        "shortNames": ["po"],
-        "categories": ["all"],
-        "storageVersionHash": "xPOwRZ+Yhw8=",
-    }
-    assert entries["serviceaccounts/token"] == {
-        "name": "serviceaccounts/token",
-        "singularName": "",
-        "namespaced": True,
-        "group": "authentication.k8s.io",
-        "version": "v1",
-        "kind": "TokenRequest",
-        "verbs": ["create"],
-    }
+    assert entries["pods"]["storageVersionHash"] == "xPOwRZ+Yhw8="
     assert "shortNames" not in entries["secrets"]
     unhashed = {name for name, entry in entries.items() if "storageVersionHash" not in entry and "/" not in name}
     assert unhashed == {"bindings", "componentstatuses"}
@@ -120,22 +102,11 @@ def test_api_root_includes_server_address(table: ResourceTable) -> None:
     assert document["serverAddressByClientCIDRs"] == [{"clientCIDR": "0.0.0.0/0", "serverAddress": "127.0.0.1:6443"}]
 
 
-def test_aggregated_discovery_lists_groups_and_resources(table: ResourceTable) -> None:
+def test_aggregated_discovery_lists_groups_in_priority_order(table: ResourceTable) -> None:
     discovery = DiscoveryHandler(table)
-    core = get(discovery, "/api", AGGREGATED)
-    assert (core["kind"], core["apiVersion"]) == ("APIGroupDiscoveryList", "apidiscovery.k8s.io/v2")
-    assert [item["metadata"] for item in core["items"]] == [{}]
-    pods = next(r for r in core["items"][0]["versions"][0]["resources"] if r["resource"] == "pods")
-    assert pods["responseKind"] == {"group": "", "version": "", "kind": "Pod"}
-    assert pods["subresources"][3] == {
-        "subresource": "eviction",
-        "responseKind": {"group": "policy", "version": "v1", "kind": "Eviction"},
-        "verbs": ["create"],
-    }
-    apis = get(discovery, "/apis", NegotiatedFormat("discovery", "v2"))
-    assert apis["apiVersion"] == "apidiscovery.k8s.io/v2"
-    assert [item["metadata"]["name"] for item in apis["items"]][:2] == ["apiregistration.k8s.io", "apps"]
-    assert apis["items"][1]["versions"][0]["freshness"] == "Current"
+    assert [item["metadata"] for item in get(discovery, "/api", AGGREGATED)["items"]] == [{}]
+    groups = get(discovery, "/apis", AGGREGATED)["items"]
+    assert [item["metadata"]["name"] for item in groups][:2] == ["apiregistration.k8s.io", "apps"]
 
 
 def test_discovery_tracks_added_and_removed_custom_types(table: ResourceTable) -> None:

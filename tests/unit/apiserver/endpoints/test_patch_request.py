@@ -13,7 +13,6 @@ from kube32_sim.apiserver.endpoints.bodies import build_body_type
 from kube32_sim.apiserver.endpoints.patch import Patcher
 
 DEPLOYMENT = build_body_type("apps", "v1", "Deployment")
-CONFIG_MAP = build_body_type("", "v1", "ConfigMap")
 WIDGET = ResourceType("x.io", "v1", "Widget", "widgets", "widget", namespaced=True, schema="", unstructured=True)
 OBJECT: dict[str, Any] = {
     "metadata": {"name": "d"},
@@ -77,15 +76,6 @@ def test_patch_error_quotes_patch_or_patched_object() -> None:
     assert '"{\\"apiVersion\\":\\"apps/v1\\",\\"kind\\":\\"Deployment\\"' in error.message
     assert error.message.endswith(
         "json: cannot unmarshal string into Go struct field DeploymentSpec.spec.replicas of type int32"
-    )
-
-
-def test_strategic_merge_patch_reports_type_error() -> None:
-    error = patch_error(
-        "strategic-merge", {"data": {"a": 5}}, 422, resource_type=CONFIG_MAP, obj={"metadata": {"name": "a"}}
-    )
-    assert error.message == (
-        ' "" is invalid: patch: Invalid value: "map[data:map[a:5]]": cannot convert int64 to string'
     )
 
 

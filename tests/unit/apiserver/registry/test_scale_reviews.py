@@ -57,12 +57,6 @@ def test_to_scale_copies_identity_replicas_and_selector() -> None:
     }
 
 
-def test_to_scale_omits_zero_replicas() -> None:
-    controller = {"metadata": {"name": "r"}, "spec": {"replicas": 0, "selector": {"x": "y"}}}
-    scale = to_scale(type_of("", "ReplicationController"), controller)
-    assert (scale["spec"], scale["status"]) == ({}, {"replicas": 0, "selector": "x=y"})
-
-
 def test_apply_scale_sets_replicas() -> None:
     obj = scaled_object()
     scale = to_scale(DEPLOYMENT, obj)

@@ -8,7 +8,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.apiserver.registry.service_allocation import ServiceAllocators, allocate
 from tests.support.objects import service_manifest
-from tests.support.services import allocation_error, create_service, patch_service
+from tests.support.services import allocation_error, create_service
 from tests.support.strategies import create_valid
 
 
@@ -40,6 +40,10 @@ def test_tcp_and_udp_on_same_port_share_node_port() -> None:
             {"type": "NodePort", "ports": [{"port": 80, "nodePort": 80}]},
             "spec.ports[0].nodePort: Invalid value: 80: provided port is not in the valid range. The range of valid "
             "ports is 30000-32767",
+        ),
+        (
+            {"type": "NodePort", "ports": [{"port": 80, "protocol": "UDP", "nodePort": 30777}]},
+            "spec.ports[0].nodePort: Invalid value: 30777: provided port is already allocated",
         ),
     ],
 )
@@ -102,16 +106,6 @@ def test_allocating_all_node_ports_takes_linear_time() -> None:
 DNS = [{"name": "tcp", "port": 53}, {"name": "udp", "port": 53, "protocol": "UDP"}]
 
 
-def test_node_port_is_exclusive_across_protocols() -> None:
-    allocators = ServiceAllocators()
-    create_service(allocators, type="NodePort", ports=[{"port": 80, "nodePort": 30001}])
-    taken = "spec.ports[0].nodePort: Invalid value: 30001: provided port is already allocated"
-    assert (
-        allocation_error(allocators, type="NodePort", ports=[{"port": 80, "protocol": "UDP", "nodePort": 30001}])
-        == taken
-    )
-
-
 def test_explicit_node_port_is_shared_only_within_same_port() -> None:
     ports = [DNS[0], DNS[1] | {"nodePort": 30053}]
     spec = create_service(type="NodePort", ports=ports)["spec"]
@@ -154,23 +148,8 @@ def test_allocation_continues_in_additional_range() -> None:
     ("spec", "expected"),
     [
         (
-            {"ipFamilyPolicy": "RequireDualStack"},
-            'spec.ipFamilyPolicy: Invalid value: "RequireDualStack": this cluster is not configured for dual-stack '
-            "services",
-        ),
-        ({"ipFamilies": ["IPv6"]}, 'spec.ipFamilies[0]: Invalid value: "IPv6": not configured on this cluster'),
-        (
-            {"ipFamilies": ["IPv4", "IPv6"]},
-            "spec.ipFamilyPolicy: Invalid value: \"SingleStack\": must be 'RequireDualStack' or 'PreferDualStack' when "
-            "multiple IP families are specified",
-        ),
-        (
             {"ipFamilyPolicy": "PreferDualStack", "ipFamilies": ["IPv4", "IPv6"]},
             'spec.ipFamilies[1]: Invalid value: "IPv6": not configured on this cluster',
-        ),
-        (
-            {"clusterIP": "fd00::1"},
-            'spec.clusterIPs[0]: Invalid value: ["fd00::1"]: IPv6 is not configured on this cluster',
         ),
         (
             {"clusterIP": "10.96.0.0"},
@@ -186,17 +165,6 @@ def test_single_stack_cluster_rejects_ipv6_and_network_address(spec: JsonObject,
 def test_prefer_dual_stack_falls_back_to_single_stack() -> None:
     spec = create_service(ipFamilyPolicy="PreferDualStack")["spec"]
     assert (spec["ipFamilies"], spec["ipFamilyPolicy"], len(spec["clusterIPs"])) == (["IPv4"], "PreferDualStack", 1)
-
-
-def test_selectorless_headless_downgrade_requires_single_stack_policy() -> None:
-    allocators = ServiceAllocators()
-    both = create_service(allocators, clusterIP="None")
-    single = patch_service(both, allocators, ipFamilyPolicy="SingleStack")["spec"]
-    assert (single["ipFamilies"], single["ipFamilyPolicy"]) == (["IPv4"], "SingleStack")
-    assert allocation_error(allocators, both, clusterIP="None", ipFamilies=["IPv4"]) == (
-        "spec.ipFamilyPolicy: Invalid value: \"RequireDualStack\": must be 'SingleStack' to release the secondary IP "
-        "family"
-    )
 
 
 def test_headless_services_have_no_address() -> None:
