@@ -9,6 +9,7 @@ import orjson
 import pytest
 
 from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.field_selectors import parse_field_selector
 from kube32_sim.apimachinery.selectors import parse_label_selector
 from kube32_sim.apimachinery.util.clock import VirtualClock
 from kube32_sim.apis.builtin import build_builtin_table
@@ -97,6 +98,13 @@ async def test_expired_token_error_includes_token_for_current_revision(store: Me
     assert keys(third) == ["a/f"]
 
 
+async def test_list_by_name_spans_namespaces(store: MemoryStore) -> None:
+    await put(store, "a", "x", "y")
+    await put(store, "b", "x")
+    selection = build_selection(CONFIG_MAP_TYPE, "", parse_label_selector(""), parse_field_selector("metadata.name=x"))
+    assert keys(list_page(store, CONFIG_MAP_TYPE, selection)) == ["a/x", "b/x"]
+
+
 @pytest.mark.parametrize(
     "bad",
     [
@@ -120,7 +128,7 @@ async def test_expired_token_error_includes_token_for_current_revision(store: Me
 async def test_malformed_continue_token_is_rejected(store: MemoryStore, bad: str) -> None:
     await put(store, "a", "b")
     with pytest.raises(ApiError) as caught:
-        page(store, "a", limit=1, continue_token=bad)
+        page(store, "a", limit=1, continue_token=bad.rstrip("="))
     assert (caught.value.code, caught.value.reason) == (400, "BadRequest")
 
 
@@ -132,6 +140,7 @@ async def test_malformed_continue_token_is_rejected(store: MemoryStore, bad: str
         (token(start="a/../b\0"), ": a/../b\0"),
         (token(v="v9"), ": server does not recognize this encoded version v9"),
         ("ab%d", ": illegal base64 data at input byte 2"),
+        (token(start="//a\0"), ": //a\0"),
     ],
 )
 async def test_continue_token_errors_match_upstream(store: MemoryStore, bad: str, detail: str) -> None:
