@@ -11,7 +11,7 @@ from tests.support.objects import container, pod
 def secret_uses(name):
     variable = {"name": "A", "valueFrom": {"secretKeyRef": {"name": name, "key": "k"}}}
     return {
-        "volume with": {"volumes": [{"name": "v", "secret": {"secretName": name}}]},
+        "volume with": {"volumes": [{"name": "plain"}, {"name": "v", "secret": {"secretName": name}}]},
         "container c with envVar A": {"containers": [container(env=[variable])]},
         "init container i with envFrom": {
             "initContainers": [container(name="i", envFrom=[{"secretRef": {"name": name}}])]

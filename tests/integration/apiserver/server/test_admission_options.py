@@ -72,7 +72,7 @@ async def test_pod_node_selector_adds_the_selector_of_the_namespace_and_rejects_
 
 async def test_pod_toleration_restriction_adds_defaults_and_rejects_other_tolerations() -> None:
     annotations = {
-        "defaultTolerations": '[{"key": "team", "value": "a"}]',
+        "defaultTolerations": '[{"key": "team", "value": "a", "effect": ""}]',
         "tolerationsWhitelist": '[{"key": "team", "operator": "Exists"}]',
     }
     create = partial(create_in_annotated_namespace, "PodTolerationRestriction", annotations)
@@ -86,6 +86,7 @@ async def test_pod_toleration_restriction_adds_defaults_and_rejects_other_tolera
     [
         ("PodNodeSelector", {"node-selector": "pool"}),
         ("PodTolerationRestriction", {"defaultTolerations": '[{"key": 1}]'}),
+        ("PodTolerationRestriction", {"defaultTolerations": "{}"}),
     ],
 )
 async def test_malformed_namespace_annotation_rejects_pods_as_upstream_does(plugin, annotations) -> None:
@@ -107,6 +108,8 @@ async def test_owner_references_need_permissions() -> None:
         owned = {"metadata": {"name": "owned", "ownerReferences": [owner]}}
         error = await expect_api_error(jane.create(MAPS, "default", owned))
         assert "cannot set blockOwnerDeletion" in error.message
+        unblocking = {"name": "unblocking", "ownerReferences": [owner | {"blockOwnerDeletion": False}]}
+        await jane.create(MAPS, "default", {"metadata": unblocking})
 
         await rbac.grant_to_user(cluster.client, "jane", rbac.rule("update", "deployments/finalizers", "apps"))
         await jane.create(MAPS, "default", owned)

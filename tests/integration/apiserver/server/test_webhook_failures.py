@@ -353,6 +353,7 @@ async def test_service_resolver_uses_manual_endpoints() -> None:
         "services": {"spec": {"ports": [{"name": "a", "port": 1}, {"name": "b", "port": 443}]}},
         "endpoints": {
             "subsets": [
+                {"notReadyAddresses": [{"ip": "127.0.0.4"}], "ports": [{"name": "b", "port": 8}]},
                 {"addresses": [{"ip": "127.0.0.2"}], "ports": [{"name": "a", "port": 7}]},
                 {"addresses": [{"ip": "127.0.0.3"}], "ports": [{"name": "b", "port": 8}]},
             ]

@@ -74,6 +74,13 @@ async def test_update_and_delete_reviews_include_old_object(bare: Cluster, hook:
     assert hook.reviews[2]["options"]["propagationPolicy"] == "Background"
 
 
+async def test_review_of_dry_run_delete_has_dry_run_option(bare: Cluster, hook: WebhookServer) -> None:
+    await create_config_map(bare)
+    await hook.configure(bare, VALIDATING, "v", ALL_MAPS)
+    await bare.client.delete(MAPS, "default", "a", options={"dryRun": ["All"]})
+    assert hook.reviews[0]["options"]["dryRun"] == ["All"]
+
+
 DENIALS = {
     "no status": ({}, 400, "", "denied the request without explanation"),
     "a message": ({"status": {"message": "no"}}, 400, "", "denied the request: no"),

@@ -13,12 +13,16 @@ from kube32_sim.apiserver.admission.plugins import AdmissionConfig
 from kube32_sim.apiserver.admission.plugins.pod_security import format_violations
 from kube32_sim.options.admission import DEFAULT_PLUGINS
 from tests.support import admission
-from tests.support.objects import pod
+from tests.support.objects import claim_manifest, pod, service
 from tests.unit.apiserver.admission.helpers import Objects, admission_error, context, mutated, pod_to_admit, validate
 
 
 def test_node_lease_namespace_can_be_deleted() -> None:
     validate("delete", {}, {}, context("namespaces", name="kube-node-lease"))
+
+
+def test_system_namespace_can_be_deleted_without_the_plugin() -> None:
+    admission.validate("delete", {}, {}, context("namespaces", name="default"), AdmissionConfig(plugins=frozenset()))
 
 
 NOT_READY, UNREACHABLE = "node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable"
@@ -237,6 +241,27 @@ def test_claim_gets_protection_finalizer_and_newest_default_class() -> None:
     classless: JsonObject = {"metadata": {"name": "c"}, "spec": {"storageClassName": ""}}
     mutated(classless, context("persistentvolumeclaims", objects))
     assert classless["spec"]["storageClassName"] == ""
+    annotated = {"metadata": {"annotations": {"volume.beta.kubernetes.io/storage-class": "own"}}, "spec": {}}
+    mutated(annotated, context("persistentvolumeclaims", objects))
+    assert annotated["spec"] == {}
+
+
+def claim_warnings(provisioner: str, old: JsonObject | None = None, **spec: Any) -> str:
+    classes: Objects = {("storage.k8s.io", "storageclasses"): [{"metadata": {"name": "s"}, "provisioner": provisioner}]}
+    config = AdmissionConfig(controllers=frozenset({"persistentvolume-binder"}), storage_provisioners=frozenset({"ok"}))
+    claim = claim_manifest("c", storageClassName="s", **spec)
+    verb = "update" if old else "create"
+    return "".join(admission.collect_warnings(verb, claim, old, context("persistentvolumeclaims", classes), config))
+
+
+def test_claim_warns_only_about_what_is_not_simulated() -> None:
+    assert claim_warnings("ok") == ""
+    assert "ignores the data source Backup b" in claim_warnings("ok", dataSource={"kind": "Backup", "name": "b"})
+    assert claim_warnings("other").endswith("use --storage-provisioner other")
+    assert claim_warnings("other", volumeName="v") == ""
+    assert claim_warnings("kubernetes.io/no-provisioner") == ""
+    assert claim_warnings("other", old=claim_manifest("c")) == ""
+    assert "external resizer" in claim_warnings("ok", old=claim_manifest("c"), volumeAttributesClassName="fast")
 
 
 def test_ingress_gets_default_class_unless_it_has_one() -> None:
@@ -250,6 +275,9 @@ def test_ingress_gets_default_class_unless_it_has_one() -> None:
     ingress["spec"]["ingressClassName"] = "own"
     mutated(ingress, context("ingresses", objects, "networking.k8s.io"))
     assert ingress["spec"] == {"ingressClassName": "own"}
+    annotated = {"metadata": {"annotations": {"kubernetes.io/ingress.class": "own"}}, "spec": {}}
+    mutated(annotated, context("ingresses", objects, "networking.k8s.io"))
+    assert annotated["spec"] == {}
 
 
 ACCOUNTS = AdmissionConfig(plugins=frozenset(DEFAULT_PLUGINS))
@@ -282,12 +310,19 @@ def test_token_volume_is_not_added_if_every_container_mounts_its_own_token() -> 
 
 
 def test_existing_token_volume_is_mounted_in_containers_and_init_containers() -> None:
-    obj = pod_to_admit(initContainers=[{"name": "init"}], volumes=[{"name": "kube-api-access-x"}])
+    obj = pod_to_admit(initContainers=[{"name": "init"}], volumes=[{"name": "v"}, {"name": "kube-api-access-x"}])
     mutated(obj, context("pods"), TOKENS)
     mount = {"name": "kube-api-access-x", "readOnly": True, "mountPath": TOKEN_PATH}
-    assert obj["spec"]["volumes"] == [{"name": "kube-api-access-x"}]
+    assert obj["spec"]["volumes"] == [{"name": "v"}, {"name": "kube-api-access-x"}]
     assert obj["spec"]["containers"][0]["volumeMounts"] == [mount]
     assert obj["spec"]["initContainers"][0]["volumeMounts"] == [mount]
+
+
+def test_token_is_not_mounted_in_mirror_pods_or_pods_that_opt_out() -> None:
+    mirror = pod("p", annotations={"kubernetes.io/config.mirror": "x"})
+    for obj in (mirror, pod_to_admit(automountServiceAccountToken=False)):
+        mutated(obj, context("pods"), TOKENS)
+        assert "volumes" not in obj["spec"]
 
 
 def test_missing_service_account_is_rejected() -> None:
@@ -295,6 +330,27 @@ def test_missing_service_account_is_rejected() -> None:
     assert error.message == (
         'pods "p" is forbidden: error looking up service account ns/sa: serviceaccount "sa" not found'
     )
+
+
+def test_always_pull_images_checks_only_updates_that_add_an_image() -> None:
+    config = AdmissionConfig(plugins=frozenset({"AlwaysPullImages"}))
+    obj = pod_to_admit(containers=[{"name": "app", "image": "new", "imagePullPolicy": "Never"}])
+    admission.validate("update", obj, obj, context("pods"), config)
+    with pytest.raises(ApiError, match='imagePullPolicy: Unsupported value: "Never"'):
+        admission.validate("update", obj, pod_to_admit(), context("pods"), config)
+
+
+def test_service_may_keep_its_external_ips_if_new_ones_are_denied() -> None:
+    config = AdmissionConfig(plugins=frozenset({"DenyServiceExternalIPs"}))
+    existing = service("s", None, externalIPs=["192.0.2.1"])
+    admission.validate("update", existing, existing, context("services"), config)
+
+
+def test_placement_plugins_add_only_memory_pressure_toleration_in_plain_namespace() -> None:
+    obj = pod("p", requests={"cpu": "1"})
+    mutated(obj, context("pods"), AdmissionConfig(plugins=frozenset({"PodNodeSelector", "PodTolerationRestriction"})))
+    assert "nodeSelector" not in obj["spec"]
+    assert [item["key"] for item in obj["spec"]["tolerations"]] == ["node.kubernetes.io/memory-pressure"]
 
 
 def quota(hard: JsonObject, *existing: JsonObject, plural: str = "pods", **spec: Any) -> Objects:
@@ -333,6 +389,11 @@ def test_object_count_quota_is_enforced() -> None:
         assert error.message.endswith(f"exceeded quota: q, requested: {hard}=1, used: {hard}=1, limited: {hard}=1")
 
 
+def test_exceeded_quota_allows_updates_that_use_nothing_more() -> None:
+    existing = service("s", None)
+    validate("update", existing, existing, context("services", quota({"services": "0"}, existing, plural="services")))
+
+
 def test_quota_applies_only_to_pods_in_scope() -> None:
     scoped = quota({"pods": "0"}, scopes=["BestEffort"])
     best_effort = {**pod_to_admit(), "status": {"qosClass": "BestEffort"}}
@@ -349,12 +410,23 @@ def test_system_priority_classes_cannot_be_deleted(name: str) -> None:
         validate("delete", {}, {}, write_context)
 
 
-def test_pod_can_be_resized_up_to_what_its_node_can_allocate() -> None:
-    def bound_pod(cpu: str) -> JsonObject:
-        return pod("p", requests={"cpu": cpu}, spec={"nodeName": "n"})
+def resize_pod(cpu: str, labels: JsonObject, node_name: str = "n") -> None:
+    """Validate the resize of a pod from one CPU. The node `n` has two CPUs and the given labels."""
+    node = {"metadata": {"name": "n", "labels": labels}, "status": {"allocatable": {"cpu": "2"}}}
+    new, old = (pod("p", requests={"cpu": amount}, spec={"nodeName": node_name}) for amount in (cpu, "1"))
+    validate("update", new, old, context("pods", {("", "nodes"): [node]}, subresource="resize"))
 
-    node = {"metadata": {"name": "n"}, "status": {"allocatable": {"cpu": "2"}}}
-    write_context = context("pods", {("", "nodes"): [node]}, subresource="resize")
-    validate("update", bound_pod("2"), bound_pod("1"), write_context)
+
+def test_pod_can_be_resized_up_to_what_its_node_can_allocate() -> None:
+    resize_pod("2", {})
     with pytest.raises(ApiError, match="cpu, requested: 2001, allocatable: 2000"):
-        validate("update", bound_pod("2001m"), bound_pod("1"), write_context)
+        resize_pod("2001m", {})
+    resize_pod("3", {"kubernetes.io/arch": "xtensa"})  # A board reports only what is still free.
+
+
+def test_resize_needs_a_linux_node() -> None:
+    with pytest.raises(ApiError, match='only supported on linux nodes, node "n" is "windows"'):
+        resize_pod("2", {"kubernetes.io/os": "windows"})
+    with pytest.raises(ApiError, match='node "gone" not found'):
+        resize_pod("2", {}, "gone")
+    resize_pod("1", {}, "gone")  # Nothing changes.

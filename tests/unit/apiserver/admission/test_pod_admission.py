@@ -33,6 +33,12 @@ def test_runtime_class_adds_overhead_selector_and_tolerations() -> None:
     validate("create", obj, None, context("pods", CLASSES))
 
 
+def test_pod_can_be_updated_after_its_runtime_class_is_deleted() -> None:
+    obj = pod_to_admit(runtimeClassName="gone")
+    admission.mutate("update", obj, obj, context("pods"), AdmissionConfig())
+    validate("update", obj, obj, context("pods"))
+
+
 @pytest.mark.parametrize(
     ("spec", "message"),
     [
@@ -142,8 +148,9 @@ def test_user_namespace_pods_may_run_as_root() -> None:
     }
     spec = {"hostUsers": False, "containers": [container]}
     unmasked = 'procMount (container "app" must not set securityContext.procMount to "Unmasked")'
-    assert format_violations(spec, "baseline") == ""
-    assert format_violations(spec, "restricted") == unmasked
+    for version in ("v1.35", "latest"):
+        assert format_violations(spec, "baseline", version) == ""
+        assert format_violations(spec, "restricted", version) == unmasked
     assert format_violations(spec, "baseline", "v1.34") == unmasked
     assert format_violations(spec, "restricted", "v1.34") == (
         f'{unmasked}, runAsNonRoot != true (pod or container "app" must set securityContext.runAsNonRoot=true), '
@@ -184,3 +191,4 @@ def test_warn_level_defaults_to_enforce_level() -> None:
         f'would violate PodSecurity "baseline:v1.30": {text}'
     ]
     assert warnings_for(enforce="baseline", warn="privileged") == []
+    assert "baseline:v1.29" in warnings_for(enforce="baseline", enforce_version="v1.30", warn_version="v1.29")[0]

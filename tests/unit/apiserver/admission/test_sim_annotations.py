@@ -13,7 +13,7 @@ from kube32_sim.options import ServeOptions
 from tests.support import admission
 from tests.support.objects import job, pod
 from tests.support.strategies import TABLE
-from tests.unit.apiserver.admission.helpers import context
+from tests.unit.apiserver.admission.helpers import context, mutated
 
 PODS, NODES, DEPLOYMENTS, JOBS = ("", "pods"), ("", "nodes"), ("apps", "deployments"), ("batch", "jobs")
 WARNINGS_ENABLED = AdmissionConfig(annotation_warnings=True)
@@ -78,12 +78,27 @@ def test_missing_run_seconds_warns_on_create_only(policy: str) -> None:
     assert warnings_for(PODS, batch_pod(policy), config=AdmissionConfig()) == []
 
 
+@pytest.mark.parametrize(
+    ("spec", "warnings"),
+    [
+        ({"runs": [{"duration": "1s"}]}, []),
+        ({"runs": [{"duration": "1s"}], "match": {"container": "other"}}, [POD_WARNING]),
+        ({"imagePull": {"error": "not found"}}, []),
+        ({"imagePull": {"duration": "1s"}}, [POD_WARNING]),
+    ],
+)
+def test_run_seconds_warning_depends_on_container_behavior(spec: JsonObject, warnings: list[str]) -> None:
+    behaviors = {("sim.kube32.io", "containerbehaviors"): [{"metadata": {"name": "b"}, "spec": spec}]}
+    assert mutated(batch_pod(), context("pods", behaviors), WARNINGS_ENABLED) == warnings
+
+
 def test_run_seconds_warning_is_omitted_for_bounded_or_long_running_pods() -> None:
     for obj in (
         batch_pod(run_seconds="1"),
         batch_pod(run_seconds="forever"),
         batch_pod("OnFailure", {"stdinOnce": True}),
         batch_pod("Always"),
+        pod("p", spec={"restartPolicy": "Never"}, annotations={"helm.sh/hook": "test"}),
         pod("p", spec={"containers": []}),
     ):
         assert warnings_for(PODS, obj) == warnings_for(JOBS, job("j", obj)) == []

@@ -137,6 +137,9 @@ def test_compile_webhooks_applies_settings_and_defaults() -> None:
         ({"kind": "Other"}, 'no kind "Other" is registered'),
         ({"apiVersion": "v1"}, 'is registered for version "v1"'),
         ({"apiVersion": "admission.k8s.io/v1beta1"}, "expected webhook response of admission.k8s.io/v1,"),
+        ({"response": []}, "cannot unmarshal"),
+        ({"response": {"uid": "u", "patch": 1}}, "cannot unmarshal"),
+        ({"kind": ""}, "Object 'Kind' is missing"),
     ],
 )
 def test_malformed_review_is_rejected(change: dict[str, Any], message: str) -> None:

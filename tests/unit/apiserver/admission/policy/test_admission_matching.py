@@ -106,6 +106,9 @@ def test_equivalent_resource_matches_in_version_of_rule() -> None:
     assert matched(policy(match_rule), req) == "autoscaling/v2/horizontalpodautoscalers"
     assert not matched(policy(match_rule, matchPolicy="Exact"), req)
     assert not policy(match_rule, matchPolicy="Exact").could_match(req.resource_type, "", "CREATE", EQUIVALENTS)
+    assert not matched(policy(match_rule | {"operations": ["DELETE"]}), req)
+    status = request("autoscaling/v1/horizontalpodautoscalers/status", "UPDATE")
+    assert matched(policy(match_rule | {"resources": ["*/status"]}), status)
     both = rule("horizontalpodautoscalers", apiGroups=["autoscaling"], apiVersions=["v2", "v1"])
     assert matched(policy(both), req) == "autoscaling/v1/horizontalpodautoscalers"
 
@@ -135,6 +138,7 @@ SELECTED: JsonObject = {"matchLabels": {"team": "a"}}
         (request("/v1/namespaces", "CREATE", "", labels={"team": "b"}), False),
         (request("/v1/namespaces", "DELETE", "", name="default"), True),
         (request("/v1/namespaces", "DELETE", "", name="other"), False),
+        (request("/v1/namespaces/status", "UPDATE", "", name="other", labels={"team": "a"}), False),
     ],
 )
 def test_namespace_selector_matches_namespace_labels(req: AdmissionRequest, expected: bool) -> None:
