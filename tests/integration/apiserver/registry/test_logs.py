@@ -14,7 +14,7 @@ from kube32_sim.apiserver.registry import logs
 from kube32_sim.client import NODES, PODS
 from kube32_sim.cluster.cluster import Cluster
 from tests.integration.apiserver.registry.helpers import write_request
-from tests.support.apiserver import set_container_state
+from tests.support.apiserver import patch_pod_status, set_container_state
 from tests.support.objects import node, pod
 
 RUNNING = {"running": {"startedAt": "2026-01-01T00:00:30Z"}}
@@ -65,6 +65,19 @@ async def test_log_of_waiting_container_is_rejected(cluster: Cluster) -> None:
     assert log_error(cluster) == 'container "c" in pod "p" is waiting to start: ContainerCreating'
     await set_container_state(cluster, {"waiting": {"reason": "ErrImagePull"}})
     assert log_error(cluster) == 'container "c" in pod "p" is waiting to start: image can\'t be pulled'
+
+
+async def test_failed_pod_has_a_log_only_while_its_container_exists(cluster: Cluster) -> None:
+    await create_pod(cluster)
+    await patch_pod_status(cluster, "p", phase="Failed")
+    assert log_error(cluster) == 'container "c" in pod "p" is not available'
+    unknown = {"exitCode": 137, "reason": "ContainerStatusUnknown"}
+    await set_container_state(cluster, {"terminated": unknown})
+    assert log_error(cluster) == 'container "c" in pod "p" is terminated'
+    await set_container_state(cluster, {"terminated": unknown | {"containerID": "sim://1"}})
+    assert log_text(cluster) == "on\noff\n"
+    await patch_pod_status(cluster, "p", reason="Evicted")
+    assert log_text(cluster) == "unable to retrieve container logs for sim://1"
 
 
 @pytest.mark.parametrize("state", [RUNNING, WAITING, TERMINATED], ids=["running", "in back-off", "ended"])
@@ -122,7 +135,8 @@ async def test_container_name_is_required_and_validated(cluster: Cluster) -> Non
     await cluster.client.create(PODS, "default", pod("p", spec=spec))
     assert log_error(cluster) == "a container name must be specified for pod p, choose one of: [first a b]"
     assert log_error(cluster, container="x") == "container x is not valid for pod p"
-    assert 'container "first"' in log_error(cluster, container="first")
+    await patch_pod_status(cluster, "p", containerStatuses=[{"name": "a", "state": RUNNING}])
+    assert log_error(cluster, container="first").startswith('container "first" in pod "p" is waiting to start')
 
 
 async def test_log_returns_404_if_node_is_missing(cluster: Cluster) -> None:

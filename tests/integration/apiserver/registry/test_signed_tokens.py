@@ -3,16 +3,19 @@
 from __future__ import annotations
 
 import base64
+from pathlib import Path
 from typing import Any
 
 import orjson
 import pytest
 from cryptography.hazmat.primitives.asymmetric import padding, rsa
 from cryptography.hazmat.primitives.hashes import SHA256
+from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat, PublicFormat
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.users import User
 from kube32_sim.apis.core import service_account_tokens
+from kube32_sim.apiserver.authentication.key_files import read_verification_keys
 from kube32_sim.apiserver.registry.reviews import AuthenticationResult
 from kube32_sim.apiserver.registry.tokens import LEEWAY, BearerTokenAuthenticator
 from tests.support.objects import with_metadata
@@ -178,3 +181,21 @@ def test_rejected_token_reports_reason() -> None:
         (with_metadata(ACCOUNT, **TERMINATING_POD["metadata"]), "service account ns/sa has been deleted"),
     ):
         assert authenticate(claims(), serviceaccounts__ns__sa=account).failure == failure
+
+
+def test_legacy_token_is_valid_while_its_secret_holds_it_and_is_not_marked_invalid() -> None:
+    payload = service_account_tokens.build_legacy_claims(ACCOUNT["metadata"], "s")
+    token = service_account_tokens.sign_token(payload, KEY)
+    secret = {"metadata": {"uid": "s1"}, "data": {"token": base64.b64encode(token.encode()).decode()}}
+    assert authenticate(payload, secrets__ns__s=secret).user.name == "system:serviceaccount:ns:sa"
+    for revoked in (secret | {"data": {}}, with_metadata(secret, deletionTimestamp="2027-01-01T00:00:00Z")):
+        assert authenticate(payload, secrets__ns__s=revoked).failure == "service account token has been invalidated"
+    marked = with_metadata(secret, labels={"kubernetes.io/legacy-token-invalid-since": "2027-01-01"})
+    assert "has been marked invalid" in authenticate(payload, secrets__ns__s=marked).failure
+
+
+def test_key_file_can_hold_private_and_public_keys(tmp_path: Path) -> None:
+    private = KEY.private_key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())
+    public = KEY.private_key.public_key().public_bytes(Encoding.PEM, PublicFormat.SubjectPublicKeyInfo)
+    (tmp_path / "keys.pem").write_bytes(private + public)
+    assert [key.id for key in read_verification_keys(tmp_path / "keys.pem")] == [KEY.public_key.id] * 2

@@ -15,7 +15,7 @@ from kube32_sim.cluster.cluster import Cluster
 from tests.integration.apiserver.registry.helpers import write_request
 from tests.support.apiserver import patch_pod_status
 from tests.support.crds import definition
-from tests.support.objects import claim_manifest, pod
+from tests.support.objects import REPLICASETS, claim_manifest, pod, replica_set, with_metadata
 from tests.support.webhook import expect_api_error
 
 
@@ -116,6 +116,23 @@ async def test_binding_does_not_modify_the_previous_revision(cluster: Cluster) -
     shared = previous.get_object()
     await bind(cluster, "p", "n1", labels={"zone": "z"}, annotations={"why": "so"})
     assert shared == previous.copy()
+
+
+async def test_scale_update_checks_uid(cluster: Cluster) -> None:
+    created = await cluster.client.create(REPLICASETS, "default", replica_set("web"))
+    scale = {"metadata": {"name": "web", "uid": created["metadata"]["uid"]}, "spec": {"replicas": 5}}
+    assert (await cluster.client.update(REPLICASETS, "default", scale, subresource="scale"))["spec"] == {"replicas": 5}
+    with pytest.raises(ApiError, match=r"StorageError: .* UID in precondition: other"):
+        await cluster.client.update(REPLICASETS, "default", with_metadata(scale, uid="other"), subresource="scale")
+
+
+async def test_recreate_replaces_only_the_live_pod_with_the_given_uid(cluster: Cluster) -> None:
+    old = await cluster.client.create(PODS, "default", pod("p", spec={"nodeName": "n"}))
+    new = await cluster.client.update(PODS, "default", old, subresource="recreate")
+    assert new["metadata"]["uid"] != old["metadata"]["uid"]
+    assert (await expect_api_error(cluster.client.update(PODS, "default", old, subresource="recreate"))).code == 409
+    await cluster.client.delete(PODS, "default", "p")
+    assert (await expect_api_error(cluster.client.update(PODS, "default", new, subresource="recreate"))).code == 409
 
 
 TEMPLATE = {"metadata": {"labels": {"a": "b"}}, "spec": {"containers": [{"name": "c", "image": "i"}]}}

@@ -122,6 +122,14 @@ async def test_valid_pod_connection_returns_501(cluster: Cluster) -> None:
         assert (error.code, error.reason) == (501, "NotImplemented"), subresource
 
 
+async def test_proxy_rejects_pod_with_special_address(cluster: Cluster) -> None:
+    await cluster.client.create(PODS, "default", pod("p"))
+    for address in ("127.0.0.1", "169.254.0.1", "224.0.0.1", "0.0.0.0"):
+        await patch_pod_status(cluster, "p", podIP=address, podIPs=[{"ip": address}])
+        with pytest.raises(ApiError, match="address not allowed"):
+            await connections.build_connect_error(cluster.registry, write_request(cluster, PODS, "p", "proxy"))
+
+
 async def test_legacy_bindings_resource_binds_pod(bare: Cluster, wire: RawConnection) -> None:
     await bare.client.create(PODS, "default", pod("p"))
     path = "/api/v1/namespaces/default/bindings"

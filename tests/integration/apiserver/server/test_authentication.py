@@ -23,7 +23,7 @@ from tests.support.wire import RawResponse, request_once
 TOKENS = """# who may call
 root,admin,1,"system:masters"
 
-dev-token, dev , 2, "developers, testers"
+dev-token, dev , 2, "developers, testers,"
 nobody-token,nobody,3
 """
 

@@ -165,6 +165,15 @@ async def test_role_and_binding_changes_apply_immediately(rbac: Cluster) -> None
     assert (await send(rbac, "ann-token", "GET", path)).json()["message"].endswith('in the namespace "default"')
 
 
+async def test_forecasts_can_be_listed_by_whoever_can_list_all_their_sources(rbac: Cluster) -> None:
+    path = "/apis/sim.kube32.io/v1alpha1/nodeforecasts"
+    await allow(rbac, "core", "User:ann", rule("list", "nodes,pods"))
+    assert (await send(rbac, "ann-token", "GET", path)).status == 403
+    await allow(rbac, "leases", "User:ann", rule("list", "leases", "coordination.k8s.io"), namespace="kube-node-lease")
+    assert (await send(rbac, "ann-token", "GET", path)).status == 200
+    assert (await send(rbac, "ann-token", "GET", CONFIG_MAPS)).status == 403
+
+
 async def test_create_via_put_or_apply_requires_create_permission(rbac: Cluster) -> None:
     await allow(rbac, "writer", "User:ann", rule("update,patch", "configmaps,roles", f",{GROUP}"), namespace="default")
     body = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "c"}}
@@ -278,6 +287,7 @@ async def test_impersonator_gets_permissions_of_impersonated_user(rbac: Cluster)
         ("eve", "ops", ["ops", "system:authenticated"]),
         ("eve", "system:unauthenticated", ["system:unauthenticated"]),
         ("system:anonymous", "ops", ["ops", "system:unauthenticated"]),
+        ("system:anonymous", "system:unauthenticated", ["system:unauthenticated"]),
     ],
 )
 async def test_impersonated_user_gets_implicit_authentication_group(

@@ -91,6 +91,17 @@ async def test_concurrency_seat_is_not_lost_when_release_races_with_cancellation
     assert seats.free_seats == 1
 
 
+async def test_seat_is_returned_if_its_request_is_cancelled_right_after_getting_it() -> None:
+    seats = ConcurrencyLimiter(1, wait_seconds=60.0, option="--x")
+    seats.free_seats -= 1
+    waiting = asyncio.create_task(seats.wait())
+    await asyncio.sleep(0)
+    seats.release()
+    waiting.cancel()
+    await asyncio.gather(waiting, return_exceptions=True)
+    assert seats.free_seats == 1
+
+
 async def test_stalled_request_body_holds_no_seat_and_times_out() -> None:
     async with limited_server(max_mutating_requests_inflight=1, request_timeout=0.4) as (cluster, wire):
         async with connected(cluster.port) as one, connected(cluster.port) as two:

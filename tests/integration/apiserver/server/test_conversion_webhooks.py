@@ -44,7 +44,7 @@ def crd(client: JsonObject | None, storage: str = "v1") -> JsonObject:
                 "additionalPrinterColumns": [{"name": "N", "type": "integer", "jsonPath": f".spec.{field}"}],
             }
         )
-    webhook = {"conversionReviewVersions": ["v1"], "clientConfig": client}
+    webhook = {"conversionReviewVersions": ["v9", "v1"], "clientConfig": client}
     conversion = {"strategy": "Webhook", "webhook": webhook} if client else {"strategy": "None", "webhook": None}
     spec = {"group": "example.com", "scope": "Cluster", "names": {"plural": "gadgets", "kind": "Gadget"}}
     return {"metadata": {"name": NAME}, "spec": {**spec, "versions": versions, "conversion": conversion}}
@@ -174,6 +174,7 @@ FAILURES = {
     "invalid kind": lambda request: convert(request, kind=[]),
     "must have the same name": lambda request: convert(request, metadata=1),
     "must have the same UID": with_metadata(uid="x"),
+    "must have the same namespace": with_metadata(namespace="x"),
     "map of strings": with_metadata(annotations={"a": 1}),
     "invalid metadata: metadata.labels: Invalid value": with_metadata(labels={"!": ""}),
 }

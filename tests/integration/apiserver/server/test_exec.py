@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import threading
+from base64 import b64decode, b64encode
 from collections.abc import AsyncIterator
 
 import aiohttp
@@ -64,6 +65,21 @@ async def test_old_protocols_send_no_status_on_success(cluster, http, protocols,
     cluster.executor.functions.append(lambda request: "hi")
     async with http.ws_connect(build_path("a"), protocols=protocols) as socket:
         assert [message.data async for message in socket] == messages
+
+
+async def test_base64_protocol_decodes_input_and_reports_failure_as_text(cluster, http) -> None:
+    path = build_path("sh", "-c", "read code; exit $code", stdin=True)
+    async with http.ws_connect(path, protocols=["base64.channel.k8s.io"]) as socket:
+        await socket.send_str("0" + b64encode(b"7\n").decode())
+        *_, status = [message.data async for message in socket]
+    assert status[0] == "3"
+    assert b64decode(status[1:]).startswith(b"command terminated with non-zero exit code")
+
+
+async def test_exec_needs_a_command_and_a_stream(cluster, http) -> None:
+    for query, problem in (("stdout=1", "at least one command"), ("command=a", "at least 1 of stdin, stdout, stderr")):
+        async with http.get(f"/api/v1/namespaces/default/pods/p/exec?{query}", headers={"Upgrade": "x"}) as response:
+            assert problem in (await response.json())["message"]
 
 
 async def test_sessions_are_counted_but_left_out_of_the_latency_histogram(cluster, http) -> None:

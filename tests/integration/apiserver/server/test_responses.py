@@ -16,6 +16,7 @@ from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.apiserver.endpoints.non_resource import NonResourceHandler
 from kube32_sim.cluster.cluster import Cluster
 from tests.integration.apiserver.server.helpers import create_config_maps
+from tests.support import faults
 from tests.support.objects import REPLICASETS, config_map_manifest, replica_set
 from tests.support.wire import RawConnection, connected, encode_head
 
@@ -180,6 +181,21 @@ async def test_scale_checks_unknown_fields_and_resource_version(bare: Cluster, w
         assert (response.status, response.header("warning")) == (200, '299 - "unknown field \\"odd\\""'), method
     assert (await wire("GET", f"{path}?resourceVersion=x")).status == 400
     assert (await wire("GET", f"{path}?resourceVersion=999999999")).status == 504
+
+
+async def test_virtual_resource_follows_the_conventions_of_stored_ones(wire: RawConnection) -> None:
+    rule = faults.rule(match={"resources": ["secrets"]})
+    path = faults.SCENARIO
+    assert (await wire("POST", faults.SCENARIOS, faults.scenario(rule))).status == 201
+    assert (await wire("POST", faults.SCENARIOS, faults.scenario(rule))).json()["reason"] == "AlreadyExists"
+    assert (await wire("GET", f"{faults.SCENARIOS}/other")).status == 404
+    assert (await wire("GET", f"{faults.SCENARIOS}?continue=x")).status == 400
+    assert (await wire("PUT", path, faults.scenario(rule, seed=1))).json()["spec"]["seed"] == 1
+    assert (await wire.merge_patch(path, {"spec": {"seed": 2}})).json()["spec"]["seed"] == 2
+    assert (await wire("DELETE", path, {"preconditions": {"uid": "other"}})).status == 409
+    assert (await wire("DELETE", f"{path}?dryRun=All")).status == 200
+    assert (await wire("DELETE", path)).status == 200
+    assert (await wire("GET", path)).status == 404
 
 
 async def test_warning_header_tolerates_special_characters(wire: RawConnection) -> None:

@@ -45,6 +45,11 @@ def test_tcp_and_udp_on_same_port_share_node_port() -> None:
             {"type": "NodePort", "ports": [{"port": 80, "protocol": "UDP", "nodePort": 30777}]},
             "spec.ports[0].nodePort: Invalid value: 30777: provided port is already allocated",
         ),
+        (
+            {"type": "LoadBalancer", "externalTrafficPolicy": "Local", "healthCheckNodePort": 30777},
+            "spec.healthCheckNodePort: Invalid value: 30777: failed to allocate requested HealthCheck NodePort 30777: "
+            "provided port is already allocated",
+        ),
     ],
 )
 def test_unavailable_ip_or_port_is_rejected(spec: JsonObject, expected: str) -> None:
@@ -76,6 +81,7 @@ def test_node_ports_can_be_exhausted_and_reused() -> None:
     allocators = ServiceAllocators(ports=(30000, 30002))
     services = [create_service(allocators, type="NodePort") for _ in range(3)]
     assert "range is full" in allocation_error(allocators, type="NodePort")
+    assert "range is full" in allocation_error(allocators, create_service(allocators), type="NodePort")
     allocators.observe(None, services[0])
     assert create_service(allocators, type="NodePort")["spec"]["ports"] == services[0]["spec"]["ports"]
 
@@ -115,6 +121,11 @@ def test_explicit_node_port_is_shared_only_within_same_port() -> None:
     assert allocation_error(ServiceAllocators(), type="NodePort", ports=apart).startswith(
         "spec.ports[1].nodePort: Invalid value: 30001: provided port"
     )
+
+
+def test_tcp_and_udp_on_same_port_can_have_different_node_ports() -> None:
+    spec = create_service(type="NodePort", ports=[DNS[0] | {"nodePort": 30001}, DNS[1] | {"nodePort": 30002}])["spec"]
+    assert [port["nodePort"] for port in spec["ports"]] == [30001, 30002]
 
 
 def test_node_port_cannot_be_allocated_twice_in_one_service() -> None:
