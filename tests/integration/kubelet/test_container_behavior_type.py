@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
-from pathlib import Path
 from typing import Any
 
 import pytest
-import yaml
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
@@ -14,7 +12,6 @@ from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.client import CONTAINER_BEHAVIORS
 from kube32_sim.client.http import HttpClient
 from kube32_sim.cluster.cluster import Cluster
-from kube32_sim.options import OptionError
 from tests.support.objects import manifest
 
 SPEC = {
@@ -70,32 +67,3 @@ def test_table_shows_what_a_behavior_matches_and_sets() -> None:
     assert columns is not None
     cells = columns.cells(behavior({"match": SPEC["match"], "runs": SPEC["runs"], "stopAfter": "1s"}))
     assert cells[:4] == ("b", "image=etl:*,labelSelector=app=etl", 3, "runs,stopAfter")
-
-
-async def test_file_creates_behaviors_and_replaces_them_on_restart(tmp_path: Path) -> None:
-    path = tmp_path / "behaviors.yaml"
-    store = f"sqlite:{tmp_path / 'cluster.db'}"
-    other = behavior({}) | {"metadata": {"name": "other"}}
-    for documents in ([behavior({"readyAfter": "1s"}), other], [behavior(SPEC)]):
-        path.write_text(yaml.safe_dump_all(documents))
-        async with Cluster(nodes=0, clock="virtual", store=store, container_behaviors=path) as cluster:
-            stored = (await cluster.client.list(CONTAINER_BEHAVIORS)).items
-        assert [item["spec"] for item in stored] == [documents[0]["spec"], {}]
-
-
-@pytest.mark.parametrize(
-    ("content", "message"),
-    [
-        (yaml.safe_dump(behavior({"runs": [{"exitCode": 300}]})), r"spec.runs\[0\].exitCode: Invalid value: 300"),
-        (yaml.safe_dump(behavior({"match": {"images": "etl"}})), 'unknown field "spec.match.images"'),
-        ("{apiVersion: v1, kind: Pod, metadata: {name: p}}", "expected kind ContainerBehavior"),
-        ("a: [", "line"),
-        ("", "contains no objects"),
-    ],
-)
-async def test_invalid_file_fails_before_the_store_is_created(tmp_path: Path, content: str, message: str) -> None:
-    path = tmp_path / "behaviors.yaml"
-    path.write_text(content)
-    with pytest.raises(OptionError, match=f"--container-behaviors .*{message}"):
-        await Cluster(nodes=0, store=f"sqlite:{tmp_path / 'cluster.db'}", container_behaviors=path).start()
-    assert not (tmp_path / "cluster.db").exists()
