@@ -101,14 +101,34 @@ class PodCluster:
         await self.cluster.settle()
 
     async def create(
-        self, *containers: JsonObject, name: str = "p", metadata: JsonObject | None = None, **spec: Any
+        self, *containers: JsonObject, name: str = "p", metadata: JsonObject | None = None, wait: float = 0, **spec: Any
     ) -> None:
+        """Create a pod, and then let `wait` seconds pass."""
         body = {"containers": list(containers) or [container()], **spec}
         await self.client.create(PODS, "default", {"metadata": {"name": name, **(metadata or {})}, "spec": body})
         await self.cluster.settle()
+        if wait:
+            await self.advance(wait)
+
+    async def run_once(self, *containers: JsonObject, **fields: Any) -> str:
+        """Create a pod that never restarts, and return the state of its main container."""
+        await self.create(*containers, restartPolicy="Never", **fields)
+        return await self.get_state()
+
+    async def expect_exit(self, state: str, *, after: float) -> None:
+        """Advance by `after` seconds, and assert that the main container reaches `state` only in the last one."""
+        for seconds, expected in ((after - 1, "Running"), (1, state)):
+            await self.advance(seconds)
+            actual = await self.get_state()
+            assert actual == expected, f"the container's state is {actual}, not {expected}"
 
     async def patch(self, spec: JsonObject, subresource: str = "", name: str = "p") -> None:
         await self.client.patch(PODS, "default", name, {"spec": spec}, kind="strategic", subresource=subresource)
+        await self.cluster.settle()
+
+    async def annotate(self, name: str = "p", **values: str) -> None:
+        """Set the pod's `sim.kube32.io` annotations, which are named as for `sim_annotations`."""
+        await self.client.patch(PODS, "default", name, {"metadata": sim_annotations(**values)})
         await self.cluster.settle()
 
     async def delete(self, name: str = "p", **options: Any) -> None:

@@ -19,8 +19,7 @@ NODE = "esp32-node-01"
 
 
 async def test_backoff_begins_with_the_first_restart_and_continues_in_a_copy(pods: PodCluster) -> None:
-    await pods.create(metadata=sim_annotations(run_seconds="1", exit_code="137"))
-    await pods.advance(15)
+    await pods.create(metadata=sim_annotations(run_seconds="1", exit_code="137"), wait=15)
     async with pods.cluster.copy() as copy:
         for side in (pods, PodCluster(copy)):
             await side.advance(17)
@@ -89,8 +88,7 @@ async def test_restart_waits_for_memory_that_was_taken_during_the_backoff(pods: 
 )
 async def test_strict_board_runs_only_loadable_modules(pods: PodCluster, image: str, module: bytes, state: str) -> None:
     annotations = {"kube32.io/wasm-base64": b64encode(module).decode()} if module else {}
-    await pods.create(container(image=image), metadata={"annotations": annotations}, restartPolicy="Never")
-    assert await pods.get_state() == state
+    assert await pods.run_once(container(image=image), metadata={"annotations": annotations}) == state
 
 
 async def request_firmware(pods: PodCluster, digest: str | None) -> None:

@@ -28,8 +28,7 @@ async def boot_id(pods: PodCluster) -> str:
 
 
 async def test_brownout_restarts_containers_and_reports_reboot(pods: PodCluster) -> None:
-    await pods.create(nodeName=NODE)
-    await pods.advance(20)
+    await pods.create(nodeName=NODE, wait=20)
     before = await boot_id(pods)
     uid = (await pods.get_pod())["metadata"]["uid"]
     await pods.fault(NODE, "brownout")
@@ -91,8 +90,7 @@ async def test_brownout_respects_restart_policy(pods: PodCluster, policy: str, p
 
 
 async def test_brownout_resets_crash_loop_backoff(pods: PodCluster) -> None:
-    await pods.create(nodeName=NODE, metadata=sim_annotations(run_seconds="1", exit_code="7"))
-    await pods.advance(30)
+    await pods.create(nodeName=NODE, metadata=sim_annotations(run_seconds="1", exit_code="7"), wait=30)
     waiting = await pods.get_container()
     assert "waiting" in waiting["state"]
     await pods.fault(NODE, "brownout")

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator
-from pathlib import Path
 from typing import Any
 
 import aiohttp
@@ -45,15 +44,13 @@ async def test_all_given_match_fields_must_match() -> None:
         await pods.set_behavior("c-later", runs=[{"exitCode": 3}])
         await pods.set_behavior("b-first", match=match, runs=[{"exitCode": 2}])
         etl = container(command=["/etl"], args=["--full"])
-        await pods.create(etl, container("other"), metadata={"labels": {"app": "etl"}}, restartPolicy="Never")
-        await pods.advance(1)
+        await pods.create(etl, container("other"), metadata={"labels": {"app": "etl"}}, restartPolicy="Never", wait=1)
         assert [await pods.get_state(name) for name in ("main", "other")] == ["Error:2", "Error:3"]
 
 
 async def test_each_attempt_follows_its_run_and_the_last_one_repeats(pods: PodCluster) -> None:
     await pods.set_behavior(runs=[{"duration": "30s", "exitCode": 1, "message": "refused"}, {"reason": "OOMKilled"}])
-    await pods.create()
-    await pods.advance(29)
+    await pods.create(wait=29)
     assert await pods.get_state() == "Running"
     await pods.advance(1)
     assert (await pods.get_container())["lastState"]["terminated"]["message"] == "refused"
@@ -65,8 +62,7 @@ async def test_each_attempt_follows_its_run_and_the_last_one_repeats(pods: PodCl
 
 async def test_annotations_win_only_for_the_properties_that_they_set(pods: PodCluster) -> None:
     await pods.set_behavior(runs=[{"duration": "1s", "exitCode": 3}], readyAfter="5s")
-    await pods.create(metadata=sim_annotations(run_seconds="10"), restartPolicy="Never")
-    await pods.advance(4)
+    await pods.create(metadata=sim_annotations(run_seconds="10"), restartPolicy="Never", wait=4)
     assert not (await pods.get_container())["ready"]
     await pods.advance(1)
     assert (await pods.get_container())["ready"]
@@ -110,14 +106,10 @@ async def test_job_attempts_count_failed_pods_that_were_deleted() -> None:
 async def test_copy_keeps_each_attempt_on_the_behavior_that_it_started_with(pods: PodCluster) -> None:
     await pods.create(name="older", restartPolicy="Never")
     await pods.set_behavior(runs=[{"duration": "30s", "exitCode": 1}])
-    await pods.create(restartPolicy="Never")
-    await pods.advance(20)
+    await pods.create(restartPolicy="Never", wait=20)
     async with pods.cluster.copy() as cluster:
         for side in (PodCluster(cluster), pods):
-            await side.advance(9)
-            assert await side.get_state() == "Running"
-            await side.advance(1)
-            assert await side.get_state() == "Error:1"
+            await side.expect_exit("Error:1", after=10)
             assert await side.get_state(name="older") == "Running"
 
 
@@ -130,16 +122,12 @@ async def test_snapshot_keeps_behaviors_and_the_attempts_that_follow_them(profil
         header, *saved = await save_all(pods.cluster)
     async with running_pod_cluster(profile) as pods:
         await load_objects(pods.cluster, saved, header)
-        await pods.advance(29)
-        assert await pods.get_state() == "Running"
-        await pods.advance(1)
-        assert await pods.get_state() == "Error:1"
+        await pods.expect_exit("Error:1", after=30)
 
 
 async def test_pull_takes_its_duration(pods: PodCluster) -> None:
     await pods.set_behavior(imagePull={"duration": "30s"})
-    await pods.create()
-    await pods.advance(20)
+    await pods.create(wait=20)
     async with pods.cluster.copy() as cluster:
         copy = PodCluster(cluster)
         await copy.advance(9)
@@ -194,12 +182,8 @@ async def test_pod_gets_a_warning_only_if_no_source_can_end_it(fields: JsonObjec
 async def test_script_decides_what_a_behavior_leaves_open(pods: PodCluster) -> None:
     await pods.set_behavior(runs=[{"duration": "30s"}])
     command = ["sh", "-c", "echo hi; exit 3"]
-    await pods.create(
-        container(command=command, terminationMessagePolicy="FallbackToLogsOnError"), restartPolicy="Never"
-    )
-    await pods.advance(29)
-    assert await pods.get_state() == "Running"
-    await pods.advance(1)
+    await pods.run_once(container(command=command, terminationMessagePolicy="FallbackToLogsOnError"))
+    await pods.expect_exit("Error:3", after=30)
     assert (await pods.get_container())["state"]["terminated"].items() >= {"exitCode": 3, "message": "hi\n"}.items()
 
 
@@ -233,18 +217,16 @@ async def test_pod_that_was_running_in_a_snapshot_keeps_running_until_it_is_ende
                 await side.advance(60)
                 status = await side.get_container()
                 assert (status["ready"], status["restartCount"]) == (True, 0)
-        await pods.client.patch(PODS, "default", "p", {"metadata": sim_annotations(run_seconds="0")})
-        await pods.advance(0)
+        await pods.annotate(run_seconds="0")
         assert (await pods.get_status())["phase"] == "Succeeded"
 
 
-async def test_restarted_server_continues_a_jobs_attempts(tmp_path: Path) -> None:
-    store = f"sqlite:{tmp_path / 'cluster.db'}"
-    async with running_pod_cluster(store=store) as pods:
+async def test_restarted_server_continues_a_jobs_attempts(database: str) -> None:
+    async with running_pod_cluster(store=database) as pods:
         await pods.set_behavior(runs=[{"exitCode": 1}, {"duration": "60s", "exitCode": 2}, {"exitCode": 0}])
         await create_job(pods)
         await pods.advance(30)
-    async with running_pod_cluster(store=store) as pods:
+    async with running_pod_cluster(store=database) as pods:
         await pods.advance(120)
         assert await list_exit_codes(pods) == [1, 2, 0]
 

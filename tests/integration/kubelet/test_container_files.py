@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from pathlib import Path
 from typing import Any
 
 import pytest
@@ -31,8 +30,7 @@ async def run(pods: PodCluster, main: JsonObject | str, source: JsonObject | Non
     """Run a pod that mounts `source` at /shared, and delete it. Return its log if it succeeds, and else its state."""
     main = script(main, **SHARED) if isinstance(main, str) else main
     volumes = [{"name": "shared", **(source or {"emptyDir": {}})}]
-    await pods.create(main, volumes=volumes, restartPolicy="Never", **spec)
-    await pods.advance(5)
+    await pods.create(main, volumes=volumes, restartPolicy="Never", wait=5, **spec)
     state = await pods.get_state()
     result = await pods.read_log() if state == "Completed:0" else state
     await pods.delete(gracePeriodSeconds=0)
@@ -57,8 +55,7 @@ async def test_only_stock_images_have_known_directories(pods: PodCluster, image:
 
 async def test_empty_dir_outlives_a_restart_but_other_files_do_not(pods: PodCluster) -> None:
     text = "test -f /tmp/ran && exit 2; test -f /shared/ran && exit 0; touch /tmp/ran /shared/ran; exit 1"
-    await pods.create(script(text, **SHARED), volumes=EMPTY_DIR, restartPolicy="OnFailure")
-    await pods.advance(30)
+    await pods.create(script(text, **SHARED), volumes=EMPTY_DIR, restartPolicy="OnFailure", wait=30)
     assert (await pods.get_state(), (await pods.get_container())["restartCount"]) == ("Completed:0", 1)
 
 
@@ -70,8 +67,7 @@ async def test_sidecar_follows_a_file_in_a_sub_path(pods: PodCluster) -> None:
         volumeMounts=mounts,
         env=[{"name": "DIR", "value": "x"}],
     )
-    await pods.create(writer, script("sleep 1; tail -n +1 -f /shared/x/log", **SHARED), volumes=EMPTY_DIR)
-    await pods.advance(10)
+    await pods.create(writer, script("sleep 1; tail -n +1 -f /shared/x/log", **SHARED), volumes=EMPTY_DIR, wait=10)
     assert await pods.read_log() == "a\nb\n"
 
 
@@ -216,12 +212,11 @@ async def test_volume_that_existed_before_is_unknown(pods: PodCluster, source: J
 
 
 @pytest.mark.parametrize("source", [CLAIM, HOST_PATH])
-async def test_claim_or_host_path_is_unknown_after_a_restart(tmp_path: Path, source: JsonObject) -> None:
-    options = {"store": f"sqlite:{tmp_path / 'cluster.db'}", "on_unsimulated": "fail"}
-    async with running_pod_cluster(**options) as pods:
+async def test_claim_or_host_path_is_unknown_after_a_restart(database: str, source: JsonObject) -> None:
+    async with running_pod_cluster(store=database, on_unsimulated="fail") as pods:
         await create_claim(pods)
         assert await run(pods, COUNT, source) == "1\n"
-    async with running_pod_cluster(**options) as pods:
+    async with running_pod_cluster(store=database, on_unsimulated="fail") as pods:
         assert await run(pods, COUNT, source) == NOT_SIMULATED
 
 

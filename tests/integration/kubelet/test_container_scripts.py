@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.client import CONFIG_MAPS, EVENTS, JOBS, NAMESPACES, PODS, SECRETS, SERVICES
+from kube32_sim.client import CONFIG_MAPS, EVENTS, JOBS, NAMESPACES, SECRETS, SERVICES
 from tests.support.objects import service
 from tests.support.pod_cluster import PodCluster, container, running_pod_cluster
 from tests.support.scripts import EMPTY_DIR, KEEP, SHARED, Execution, create_job, execute, list_notices, script
@@ -19,8 +19,7 @@ pytestmark = pytest.mark.pod_cluster(on_unsimulated="fail")
 @pytest.mark.parametrize("profile", ["kube32", "kubernetes"])
 async def test_script_sleeps_on_the_cluster_clock_and_decides_the_exit_code(profile: str) -> None:
     async with running_pod_cluster(profile) as pods:
-        await pods.create(script("echo a; sleep 600; exit 3"), restartPolicy="Never")
-        await pods.advance(599)
+        await pods.create(script("echo a; sleep 600; exit 3"), restartPolicy="Never", wait=599)
         assert (await pods.get_state(), await pods.read_log()) == ("Running", "a\n")
         await pods.advance(1)
         assert await pods.get_state() == "Error:3"
@@ -37,8 +36,7 @@ async def test_text_in_a_script_does_not_keep_its_job_from_failing(pods: PodClus
 
 
 async def test_background_job_writes_to_a_copied_descriptor(pods: PodCluster) -> None:
-    await pods.create(script("exec 3>&1; (sleep 2; echo b >&3) & echo a; wait"), restartPolicy="Never")
-    await pods.advance(1)
+    await pods.create(script("exec 3>&1; (sleep 2; echo b >&3) & echo a; wait"), restartPolicy="Never", wait=1)
     assert await pods.read_log() == "a\n"
     await pods.advance(1)
     assert (await pods.get_state(), await pods.read_log()) == ("Completed:0", "a\nb\n")
@@ -51,8 +49,7 @@ async def test_pipes_keep_every_byte(pods: PodCluster) -> None:
 
 
 async def test_loop_logs_the_cluster_time(pods: PodCluster) -> None:
-    await pods.create(script("while true; do date; sleep 5; done"))
-    await pods.advance(10)
+    await pods.create(script("while true; do date; sleep 5; done"), wait=10)
     assert (await pods.read_log()).splitlines() == [f"Thu Jan  1 00:00:{second:02} UTC 2026" for second in (0, 5, 10)]
 
 
@@ -84,10 +81,8 @@ async def test_script_decides_how_a_deleted_pod_ends(
 ) -> None:
     await pods.create(container(image="busybox", command=command), metadata=KEEP)
     await pods.delete()
-    await pods.advance(seconds - 1)
-    assert await pods.get_state() == "Running"
-    await pods.advance(1)
-    assert (await pods.get_state(), await pods.read_log()) == (state, log)
+    await pods.expect_exit(state, after=seconds)
+    assert await pods.read_log() == log
 
 
 @pytest.mark.parametrize("setting", ["shareProcessNamespace", "hostPID"])
@@ -131,8 +126,7 @@ async def test_liveness_probe_restarts_the_container_when_its_file_is_removed(po
 @pytest.mark.parametrize(("seconds", "ready"), [(1, True), (3, False)])
 async def test_probe_fails_if_it_sleeps_beyond_its_timeout(pods: PodCluster, seconds: int, ready: bool) -> None:
     probe = {"exec": {"command": ["sleep", str(seconds)]}, "timeoutSeconds": 2}
-    await pods.create(script("sleep infinity", readinessProbe=probe))
-    await pods.advance(5)
+    await pods.create(script("sleep infinity", readinessProbe=probe), wait=5)
     assert (await pods.get_container())["ready"] == ready
     assert any("timed out after 2s" in event for event in await pods.count_events()) != ready
 
@@ -140,8 +134,7 @@ async def test_probe_fails_if_it_sleeps_beyond_its_timeout(pods: PodCluster, sec
 async def test_probe_follows_a_config_map(pods: PodCluster) -> None:
     await pods.client.create(CONFIG_MAPS, "default", {"metadata": {"name": "app"}})
     main = script("sleep infinity", readinessProbe={"exec": {"command": ["cat", "/shared/ready"]}}, **SHARED)
-    await pods.create(main, volumes=[{"name": "shared", "configMap": {"name": "app"}}])
-    await pods.advance(60)
+    await pods.create(main, volumes=[{"name": "shared", "configMap": {"name": "app"}}], wait=60)
     assert not (await pods.get_container())["ready"]
     await pods.client.patch(CONFIG_MAPS, "default", "app", {"data": {"ready": ""}})
     await pods.advance(10)
@@ -163,8 +156,7 @@ async def test_program_that_cannot_be_executed_fails_to_start(
 ) -> None:
     await pods.client.create(CONFIG_MAPS, "default", {"metadata": {"name": "app"}, "data": {"run.sh": "#!/bin/sh\n"}})
     volumes = [{"name": "shared", "configMap": {"name": "app"}}]
-    await pods.create(container(**fields, **SHARED), volumes=volumes, restartPolicy="Never")
-    assert await pods.get_state() == "StartError:128"
+    assert await pods.run_once(container(**fields, **SHARED), volumes=volumes) == "StartError:128"
     [event] = (await pods.client.list(EVENTS, "default", field_selector="reason=Failed")).items
     assert event["type"] == "Warning"
     assert (await pods.get_container())["state"]["terminated"]["message"].endswith(message)
@@ -196,8 +188,7 @@ async def test_program_that_cannot_be_executed_fails_to_start(
 async def test_entrypoint_is_known_only_for_stock_images_and_standard_programs(
     pods: PodCluster, fields: JsonObject, state: str
 ) -> None:
-    await pods.create(container(**fields), restartPolicy="Never")
-    assert await pods.get_state() == state
+    assert await pods.run_once(container(**fields)) == state
 
 
 async def test_environment_has_every_source_and_expands_references(pods: PodCluster) -> None:
@@ -259,8 +250,7 @@ async def test_exec_sees_the_variables_with_which_the_container_started(pods: Po
 async def test_unset_variable_fails_a_script_only_if_the_image_cannot_set_it(
     pods: PodCluster, fields: JsonObject, state: str
 ) -> None:
-    await pods.create(script('test -n "$MODE"', **fields), restartPolicy="Never")
-    assert await pods.get_state() == state
+    assert await pods.run_once(script('test -n "$MODE"', **fields)) == state
 
 
 async def test_script_may_read_an_unknown_variable_as_empty(pods: PodCluster) -> None:
@@ -276,8 +266,7 @@ async def test_value_in_a_secret_that_is_only_assumed_to_exist_is_unknown(pods: 
         {"name": "KEY", "valueFrom": {"secretKeyRef": {"name": "generated", "key": "key"}}},
         {"name": "DERIVED", "value": "a$(KEY)"},
     ]
-    await pods.create(script(text, env=env), restartPolicy="Never")
-    assert await pods.get_state() == "NotSimulated:127"
+    assert await pods.run_once(script(text, env=env)) == "NotSimulated:127"
 
 
 @pytest.mark.parametrize(
@@ -313,8 +302,7 @@ async def test_behavior_script_gets_the_parameters_environment_and_files(pods: P
     env = [{"name": "MODE", "value": "fast"}]
     main = container(command=["python", "app.py"], args=["--mode=$(MODE)"], env=env, **SHARED)
     init = script("echo 7 > /shared/input", "init", **SHARED)
-    await pods.create(main, initContainers=[init], volumes=EMPTY_DIR, restartPolicy="Never")
-    await pods.advance(5)
+    await pods.create(main, initContainers=[init], volumes=EMPTY_DIR, restartPolicy="Never", wait=5)
     assert (await pods.get_state(), await pods.read_log()) == ("Error:3", "app.py --mode=fast 7\n")
     assert not await list_notices(pods)
 
@@ -327,8 +315,7 @@ async def test_behavior_script_replaces_an_unknown_entrypoint(pods: PodCluster) 
 
 async def test_behavior_script_that_is_not_simulated_is_named(pods: PodCluster) -> None:
     await pods.set_behavior(script="curl http://db")
-    await pods.create(container(), restartPolicy="Never")
-    assert await pods.get_state() == "NotSimulated:127"
+    assert await pods.run_once(container()) == "NotSimulated:127"
     assert "its script from ContainerBehavior b is not run" in await pods.read_log()
 
 
@@ -336,9 +323,7 @@ async def test_memory_limits_that_a_real_node_would_enforce_cause_warnings(pods:
     requests = pods.cluster.log_requests()
     await pods.create(container(resources={"limits": {"memory": "64Mi"}}))
     for usage in ("60Mi", "2Gi"):
-        annotations = {"sim.kube32.io/memory-usage": usage}
-        await pods.client.patch(PODS, "default", "p", {"metadata": {"annotations": annotations}})
-        await pods.cluster.settle()
+        await pods.annotate(memory_usage=usage)
     (exceeded,) = requests.pop_warnings()
     assert "memory usage of 2Gi exceeds" in exceeded
 
@@ -346,8 +331,7 @@ async def test_memory_limits_that_a_real_node_would_enforce_cause_warnings(pods:
 async def test_probe_fails_in_an_unknown_image_although_its_exit_code_is_unknown(pods: PodCluster) -> None:
     probe = {"exec": {"command": ["ls", "/shared/ready"]}, "periodSeconds": 1}
     main = script("sleep 10; touch /shared/ready; sleep 60", image="app:1", readinessProbe=probe, **SHARED)
-    await pods.create(main, volumes=EMPTY_DIR)
-    await pods.advance(9)
+    await pods.create(main, volumes=EMPTY_DIR, wait=9)
     assert not (await pods.get_container())["ready"]
     await pods.advance(2)
     assert (await pods.get_container())["ready"]
@@ -356,16 +340,14 @@ async def test_probe_fails_in_an_unknown_image_although_its_exit_code_is_unknown
 
 async def test_probe_that_times_out_after_reading_an_unknown_variable_is_not_simulated(pods: PodCluster) -> None:
     probe = {"exec": {"command": ["sh", "-c", 'until [ "$PGDATA" ]; do sleep 1; done']}}
-    await pods.create(container(livenessProbe=probe))
-    await pods.advance(100)
+    await pods.create(container(livenessProbe=probe), wait=100)
     assert (await pods.get_container())["restartCount"] == 0
     (notice,) = await list_notices(pods)
     assert "PGDATA" in notice
 
 
 async def test_shared_memory_holds_64_mib(pods: PodCluster) -> None:
-    await pods.create(script("dd if=/dev/zero of=/dev/shm/a bs=1M count=65"), restartPolicy="Never")
-    assert await pods.get_state() == "Error:1"
+    assert await pods.run_once(script("dd if=/dev/zero of=/dev/shm/a bs=1M count=65")) == "Error:1"
     assert "No space left on device" in await pods.read_log()
 
 
@@ -396,8 +378,7 @@ async def test_shared_memory_and_resolver_file_keep_changes_but_each_start_rewri
     ],
 )
 async def test_shared_memory_is_unknown_if_something_else_could_write_to_it(pods: PodCluster, spec: JsonObject) -> None:
-    await pods.create(script("test -e /dev/shm/f"), restartPolicy="Never", **spec)
-    assert await pods.get_state() == "NotSimulated:127"
+    assert await pods.run_once(script("test -e /dev/shm/f"), **spec) == "NotSimulated:127"
 
 
 @pytest.mark.parametrize(
@@ -411,8 +392,7 @@ async def test_shared_memory_is_unknown_if_something_else_could_write_to_it(pods
     ],
 )
 async def test_network_files_are_mounted(pods: PodCluster, text: str, is_read_only: bool, state: str) -> None:
-    await pods.create(script(text, securityContext={"readOnlyRootFilesystem": is_read_only}), restartPolicy="Never")
-    assert await pods.get_state() == state
+    assert await pods.run_once(script(text, securityContext={"readOnlyRootFilesystem": is_read_only})) == state
 
 
 @pytest.mark.parametrize(("others", "length"), [(2, 4096), (3, 3072)])
@@ -423,8 +403,7 @@ async def test_containers_share_12_kib_for_termination_messages(pods: PodCluster
 
 
 async def test_liveness_probe_that_cannot_start_restarts_nothing(pods: PodCluster) -> None:
-    await pods.create(script("sleep infinity", livenessProbe={"exec": {"command": ["bash", "-c", "true"]}}))
-    await pods.advance(120)
+    await pods.create(script("sleep infinity", livenessProbe={"exec": {"command": ["bash", "-c", "true"]}}), wait=120)
     assert (await pods.get_container())["restartCount"] == 0
     assert any("probe errored" in event and "failed to start exec" in event for event in await pods.count_events())
 

@@ -31,8 +31,7 @@ async def end_in_every_image(pods: PodCluster) -> None:
 
 async def delete(pods: PodCluster) -> None:
     for name, shares_processes in (("ignores", False), ("ends", True)):
-        await pods.create(sleeper(), name=name, metadata=KEEP, shareProcessNamespace=shares_processes)
-        await pods.advance(10)
+        await pods.create(sleeper(), name=name, metadata=KEEP, shareProcessNamespace=shares_processes, wait=10)
         await pods.delete(name)
 
 
@@ -99,8 +98,7 @@ async def test_deferred_sleep_behaves_like_one_that_starts_at_once(
 async def test_unobserved_sleep_has_no_files(pods: PodCluster, monkeypatch: pytest.MonkeyPatch) -> None:
     create = Mock(wraps=files.create_shell_state)
     monkeypatch.setattr(container_shell, "create_shell_state", create)
-    await pods.create(sleeper())
-    await pods.advance(100)
+    await pods.create(sleeper(), wait=100)
     assert await pods.get_state() == "Running"
     assert not create.called
     await execute(pods, "true")
@@ -110,8 +108,7 @@ async def test_unobserved_sleep_has_no_files(pods: PodCluster, monkeypatch: pyte
 @pytest.mark.parametrize("is_observed", [False, True])
 async def test_deferred_sleep_ends_on_time(pods: PodCluster, is_observed: bool) -> None:
     await pods.advance(3)
-    await pods.create(sleeper("7"), restartPolicy="Never")
-    await pods.advance(6.9)
+    await pods.create(sleeper("7"), restartPolicy="Never", wait=6.9)
     if is_observed:
         await execute(pods, "true")
     async with pods.cluster.copy() as copy:

@@ -7,7 +7,6 @@ from collections.abc import AsyncIterator
 
 import aiohttp
 import pytest
-import pytest_asyncio
 
 from kube32_sim.client import NODES, PODS
 from kube32_sim.cluster.cluster import Cluster
@@ -18,7 +17,7 @@ from tests.support.objects import node, pod
 from tests.support.waiting import eventually
 
 
-@pytest_asyncio.fixture
+@pytest.fixture
 async def cluster() -> AsyncIterator[Cluster]:
     """A cluster in which the pod `p` is running."""
     async with Cluster(profile="kubernetes", clock="virtual", nodes=1) as started:
@@ -26,7 +25,7 @@ async def cluster() -> AsyncIterator[Cluster]:
         yield started
 
 
-@pytest_asyncio.fixture
+@pytest.fixture
 async def http(cluster: Cluster) -> AsyncIterator[aiohttp.ClientSession]:
     async with aiohttp.ClientSession(cluster.url) as session:
         yield session

@@ -25,8 +25,7 @@ USER = {"runAsUser": 1000}
 async def test_script_continues_on_an_assumption_that_an_event_names(
     pods: PodCluster, text: str, assumption: str
 ) -> None:
-    await pods.create(script(text, image=PYTHON, securityContext=USER), restartPolicy="Never")
-    assert await pods.get_state() == "Completed:0"
+    assert await pods.run_once(script(text, image=PYTHON, securityContext=USER)) == "Completed:0"
     (notice,) = await list_notices(pods)
     assert notice.startswith(f"Container main: its command assumes that {assumption}; ")
 
@@ -75,8 +74,7 @@ async def test_exec_and_hooks_report_their_assumptions(pods: PodCluster) -> None
 
 async def test_background_process_that_outlives_its_hook_and_is_not_simulated_gets_an_event(pods: PodCluster) -> None:
     lifecycle = {"postStart": {"exec": {"command": ["sh", "-c", "(sleep 5; agent) &"]}}}
-    await pods.create(script("sleep infinity", lifecycle=lifecycle))
-    await pods.advance(5)
+    await pods.create(script("sleep infinity", lifecycle=lifecycle), wait=5)
     assert await list_notices(pods) == [
         'Container main: a background process of its postStart hook is not run: the program "agent" is not simulated'
     ]
@@ -110,8 +108,7 @@ async def test_path_in_a_stock_image_is_absent_only_if_its_parent_is_listed(
     pods: PodCluster, image: str, text: str, state: str
 ) -> None:
     main = script(text, image=image, volumeMounts=[{"name": "logs", "mountPath": "/var/log/mounted"}])
-    await pods.create(main, volumes=[{"name": "logs", "emptyDir": {}}], restartPolicy="Never")
-    assert await pods.get_state() == state
+    assert await pods.run_once(main, volumes=[{"name": "logs", "emptyDir": {}}]) == state
     assert bool(await list_notices(pods)) == state.startswith("NotSimulated")
 
 
@@ -138,8 +135,7 @@ async def test_id_works_with_run_as_user_in_any_image(
 
 
 async def test_unknown_user_is_reported_with_the_fields_that_would_set_it(pods: PodCluster) -> None:
-    await pods.create(script("id", image=PYTHON), restartPolicy="Never")
-    assert await pods.get_state() == "NotSimulated:127"
+    assert await pods.run_once(script("id", image=PYTHON)) == "NotSimulated:127"
     assert "set runAsUser and runAsGroup, or `user` in a ContainerBehavior" in await pods.read_log()
 
 

@@ -100,8 +100,7 @@ async def test_next_report_overwrites_external_status_changes(harness: KubeletHa
 
 async def test_running_pod_reduces_allocatable_after_its_status_is_written(harness: KubeletHarness) -> None:
     assert await harness.allocatable() == "288Ki"
-    await harness.run_pod("a", requests={"memory": "32Ki", "esp32.io/gpio": "4"})
-    await harness.clock.advance(USAGE_REPORT_DELAY)
+    await harness.run_pod("a", requests={"memory": "32Ki", "esp32.io/gpio": "4"}, wait=USAGE_REPORT_DELAY)
     status = await harness.get_status("a")
     assert status["phase"] == "Running"
     assert status["podIP"] == status["hostIP"]
@@ -133,8 +132,7 @@ async def test_pod_ips_are_unique_and_reused(harness: KubeletHarness) -> None:
 
 
 async def test_deleted_pod_is_stopped_and_removed(harness: KubeletHarness) -> None:
-    await harness.run_pod("a")
-    await harness.clock.advance(USAGE_REPORT_DELAY)
+    await harness.run_pod("a", wait=USAGE_REPORT_DELAY)
     await harness.delete("a")
     assert await harness.phase("a") == "gone"
     assert await harness.allocatable() == "288Ki"
@@ -142,8 +140,7 @@ async def test_deleted_pod_is_stopped_and_removed(harness: KubeletHarness) -> No
 
 
 async def test_deleted_pod_remains_until_finalizer_is_removed(harness: KubeletHarness) -> None:
-    await harness.run_pod("a", metadata={"finalizers": ["example.com/hold"]})
-    await harness.clock.advance(USAGE_REPORT_DELAY)
+    await harness.run_pod("a", metadata={"finalizers": ["example.com/hold"]}, wait=USAGE_REPORT_DELAY)
     await harness.delete("a")
     assert harness.list_statuses("a")[-1] == "Failed Error:137"
     assert await harness.allocatable() == "288Ki"
@@ -162,12 +159,9 @@ async def test_annotations_control_readiness_and_exit(harness: KubeletHarness) -
 
 @on_linux
 async def test_run_seconds_added_later_does_not_apply_retroactively(harness: KubeletHarness) -> None:
-    await harness.run_pod("a")
-    await harness.clock.advance(100)
+    await harness.run_pod("a", wait=100)
     patched_at = harness.clock.now()
-    annotations = {"sim.kube32.io/run-seconds": "1", "sim.kube32.io/exit-code": "1"}
-    await harness.client.patch(PODS, "default", "a", {"metadata": {"annotations": annotations}})
-    await harness.clock.settle()
+    await harness.annotate("a", run_seconds="1", exit_code="1")
     status = await harness.get_container(name="a")
     assert status["restartCount"] == 1
     assert parse_time(status["lastState"]["terminated"]["finishedAt"]) == patched_at
@@ -175,8 +169,7 @@ async def test_run_seconds_added_later_does_not_apply_retroactively(harness: Kub
 
 
 async def test_pod_in_backoff_does_not_reduce_allocatable(harness: KubeletHarness) -> None:
-    await harness.run_pod("a", {"run-seconds": "2", "exit-code": "1"})
-    await harness.clock.advance(2.5)
+    await harness.run_pod("a", {"run-seconds": "2", "exit-code": "1"}, wait=2.5)
     status = await harness.get_container(name="a")
     assert status["state"]["waiting"]["reason"] == "CrashLoopBackOff"
     assert await harness.allocatable() == "288Ki"
@@ -203,9 +196,7 @@ async def test_pod_exceeding_free_memory_is_rejected(harness: KubeletHarness) ->
 async def test_resize_counts_in_admission_without_restart(harness: KubeletHarness) -> None:
     await harness.run_pod("a", requests={"memory": "32Ki"})
     resources = {"requests": {"memory": "15Gi"}, "limits": {"memory": "15Gi"}}
-    bigger = {"spec": {"containers": [{"name": "main", "resources": resources}]}}
-    await harness.client.patch(PODS, "default", "a", bigger, subresource="resize", kind="strategic")
-    await harness.clock.settle()
+    await harness.patch({"containers": [container(resources=resources)]}, "resize", name="a")
     await harness.run_pod("b")
     assert await harness.phase("b") == "Failed"
     assert (await harness.get_status("a"))["containerStatuses"][0]["restartCount"] == 0
@@ -224,8 +215,7 @@ async def test_restarted_kubelet_resumes_pods(harness: KubeletHarness) -> None:
 
 
 async def test_restarted_kubelet_frees_resources_of_deleted_pods(harness: KubeletHarness) -> None:
-    await harness.run_pod("a")
-    await harness.clock.advance(USAGE_REPORT_DELAY)
+    await harness.run_pod("a", wait=USAGE_REPORT_DELAY)
     await harness.kubelet.stop()
     await harness.client.delete(PODS, "default", "a", options={"gracePeriodSeconds": 0})
     await harness.start_kubelet()
@@ -330,8 +320,7 @@ async def test_power_cycle_keeps_finished_pods_and_starts_new_ones(harness: Kube
     ended = [await harness.get_pod(name) for name in ("done", "refused")]
     await harness.set_fault("stopped")
     await harness.clock.advance(60.0)
-    await harness.run_pod("new", {"run-seconds": "5"}, restartPolicy="Never")
-    await harness.clock.advance(60.0)
+    await harness.run_pod("new", {"run-seconds": "5"}, restartPolicy="Never", wait=60.0)
     assert await harness.phase("new") == "Pending"
     await harness.set_fault(None)
     assert [await harness.get_pod(name) for name in ("done", "refused")] == ended
@@ -343,8 +332,7 @@ async def test_power_cycle_keeps_finished_pods_and_starts_new_ones(harness: Kube
 
 @on_linux
 async def test_power_cycle_fails_pod_held_by_finalizer(harness: KubeletHarness) -> None:
-    await harness.run_pod("a", metadata={"finalizers": ["example.com/hold"]})
-    await harness.clock.advance(7.0)
+    await harness.run_pod("a", metadata={"finalizers": ["example.com/hold"]}, wait=7.0)
     stopped_at = harness.clock.now()
     await harness.set_fault("stopped")
     await harness.clock.advance(100.0)
@@ -372,8 +360,7 @@ async def test_partition_after_power_cycle_delays_pod_deletion(harness: KubeletH
 
 async def test_force_deleted_pod_frees_resources(harness: KubeletHarness) -> None:
     """Eviction clears spec.nodeName, which the kubelet's watch also sees as a deletion."""
-    await harness.run_pod("a")
-    await harness.clock.advance(USAGE_REPORT_DELAY)
+    await harness.run_pod("a", wait=USAGE_REPORT_DELAY)
     await harness.delete("a", gracePeriodSeconds=0)
     assert await harness.allocatable() == "288Ki"
 
@@ -399,8 +386,7 @@ async def test_invalid_pod_annotations_are_reported_once(harness: KubeletHarness
     await harness.run_pod("a", {"run-seconds": "soon", "run-secs": "1", "log": "x"})
     expected = [("run-seconds", 1), ("run-secs", 1)]
     assert sorted(await annotation_warnings(harness, "a")) == sorted(expected)
-    later = {"metadata": {"annotations": {"sim.kube32.io/exit-code": "ok"}}}
-    await harness.client.patch(PODS, "default", "a", later)
+    await harness.annotate("a", exit_code="ok")
     await harness.clock.advance(60.0)
     await harness.kubelet.stop()
     await harness.start_kubelet()

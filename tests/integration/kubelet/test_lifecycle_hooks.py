@@ -16,8 +16,7 @@ def shell(script: str) -> JsonObject:
 
 @pytest.mark.parametrize("hook", [shell("sleep 5"), {"sleep": {"seconds": 5}}])
 async def test_post_start_hook_delays_readiness(pods: PodCluster, hook: JsonObject) -> None:
-    await pods.create(container(lifecycle={"postStart": hook}, readinessProbe={"tcpSocket": {"port": 80}}))
-    await pods.advance(4)
+    await pods.create(container(lifecycle={"postStart": hook}, readinessProbe={"tcpSocket": {"port": 80}}), wait=4)
     assert not (await pods.get_container())["ready"]
     await pods.advance(1)
     assert (await pods.get_container())["ready"]
@@ -39,8 +38,7 @@ async def test_failing_post_start_hook_kills_the_container(pods: PodCluster) -> 
 
 async def test_behavior_answers_a_hook_that_keeps_failing(pods: PodCluster) -> None:
     await pods.set_behavior(exec=[{"command": "/app/register", "exitCode": 1}])
-    await pods.create(container(lifecycle={"postStart": {"exec": {"command": ["/app/register"]}}}))
-    await pods.advance(5)
+    await pods.create(container(lifecycle={"postStart": {"exec": {"command": ["/app/register"]}}}), wait=5)
     assert await pods.get_state() == "CrashLoopBackOff"
 
 
@@ -66,10 +64,7 @@ async def test_pre_stop_hook_delays_the_signal(pods: PodCluster, script: str, se
     command = ["sh", "-c", "trap 'exit 143' TERM; until [ -f /tmp/stop ]; do sleep 2 & wait; done"]
     await pods.create(container(image="busybox", command=command, lifecycle={"preStop": shell(script)}), metadata=KEEP)
     await pods.delete()
-    await pods.advance(seconds - 1)
-    assert await pods.get_state() == "Running"
-    await pods.advance(1)
-    assert await pods.get_state() == state
+    await pods.expect_exit(state, after=seconds)
     assert ("FailedPreStopHook: PreStopHook failed" in await pods.count_events()) == ("exit 1" in script)
 
 

@@ -29,8 +29,7 @@ def with_cpu(cpu: str, **fields: Any) -> JsonObject:
 
 async def test_slow_pull_delays_the_first_start_only(pods: PodCluster) -> None:
     await pods.set_behavior(imagePull={"duration": "10s"}, runs=[{"exitCode": 1}, {}])
-    await pods.create()
-    await pods.advance(9)
+    await pods.create(wait=9)
     assert (await pods.get_status())["phase"] == "Pending"
     assert await pods.get_state() == "ContainerCreating"
     await pods.advance(2)
@@ -47,8 +46,7 @@ async def test_slow_pull_delays_the_first_start_only(pods: PodCluster) -> None:
 @pytest.mark.parametrize(("policy", "pulls"), [("Always", 2), ("Never", 0)])
 async def test_pull_policy_applies_to_each_start(pods: PodCluster, policy: str, pulls: int) -> None:
     await pods.set_behavior(imagePull={"duration": "1s"}, runs=[{"exitCode": 1}, {}])
-    await pods.create(container(imagePullPolicy=policy))
-    await pods.advance(5)
+    await pods.create(container(imagePullPolicy=policy), wait=5)
     assert pods.list_statuses()[-1] == "Running Running(1) Ready"
     assert (await pods.count_events()).get('Pulling: Pulling image "main:1"', 0) == pulls
 
@@ -110,8 +108,7 @@ def test_invalid_image_name_is_rejected(image: str) -> None:
 
 async def test_init_containers_run_in_order_and_are_retried(pods: PodCluster) -> None:
     await pods.set_behavior(match={"container": "first"}, runs=[{"exitCode": 1}, {"exitCode": 1}, {"duration": "5s"}])
-    await pods.create(initContainers=[container("first"), container("second")])
-    await pods.advance(3)
+    await pods.create(initContainers=[container("first"), container("second")], wait=3)
     assert (await pods.get_status())["phase"] == "Pending"
     states = [await pods.get_state(name) for name in ("first", "second", "main")]
     assert states == ["CrashLoopBackOff", "PodInitializing", "PodInitializing"]
@@ -123,8 +120,7 @@ async def test_init_containers_run_in_order_and_are_retried(pods: PodCluster) ->
 
 async def test_failed_init_container_fails_a_pod_that_never_restarts(pods: PodCluster) -> None:
     await pods.set_behavior(match={"container": "init"}, runs=[{"exitCode": 2}])
-    await pods.create(initContainers=[sidecar("proxy"), container("init")], restartPolicy="Never")
-    await pods.advance(1)
+    await pods.create(initContainers=[sidecar("proxy"), container("init")], restartPolicy="Never", wait=1)
     assert (await pods.get_status())["phase"] == "Failed"
     states = [await pods.get_state(name) for name in ("proxy", "init", "main")]
     assert states == ["Error:143", "Error:2", "PodInitializing"]
@@ -146,8 +142,7 @@ async def test_missing_config_holds_back_only_its_container(pods: PodCluster) ->
 async def test_sidecar_must_start_before_later_containers_and_restarts_by_itself(pods: PodCluster) -> None:
     await pods.set_behavior(match={"container": "proxy"}, runs=[{"duration": "20s"}])
     proxy = sidecar("proxy", startupProbe=HTTP | {"initialDelaySeconds": 5})
-    await pods.create(initContainers=[proxy], restartPolicy="Never")
-    await pods.advance(4)
+    await pods.create(initContainers=[proxy], restartPolicy="Never", wait=4)
     assert await pods.get_state() == "PodInitializing"
     await pods.advance(17)
     assert await pods.get_state() == "Running"
@@ -166,8 +161,7 @@ async def test_sidecars_stop_last_and_in_reverse_order(pods: PodCluster) -> None
 
 async def test_ephemeral_container_runs_once_and_leaves_the_pod_ready(pods: PodCluster) -> None:
     await pods.set_behavior(match={"container": "debug"}, runs=[{"duration": "5s", "exitCode": 1}])
-    await pods.create()
-    await pods.advance(60)
+    await pods.create(wait=60)
     await pods.patch({"ephemeralContainers": [container("debug")]}, "ephemeralcontainers")
     assert await pods.get_state("debug") == "Running"
     await pods.advance(60)
@@ -226,16 +220,14 @@ async def test_startup_probe_holds_back_the_liveness_probe(pods: PodCluster) -> 
 async def test_exec_probe_is_run_again_after_the_files_change(pods: PodCluster) -> None:
     command = ["sh", "-c", "trap exit TERM; touch /tmp/healthy; sleep 32; rm /tmp/healthy; sleep 600 & wait"]
     probe = {"exec": {"command": ["cat", "/tmp/healthy"]}, "initialDelaySeconds": 5, "periodSeconds": 5}
-    await pods.create(container(command=command, livenessProbe=probe))
-    await pods.advance(44)
+    await pods.create(container(command=command, livenessProbe=probe), wait=44)
     assert (await pods.get_container())["restartCount"] == 0
     await pods.advance(1)
     assert (await pods.get_container())["restartCount"] == 1
 
 
 async def test_fallback_of_an_init_script_does_not_backdate_later_containers(pods: PodCluster) -> None:
-    await pods.create(initContainers=[container("init", command=["sh", "-c", "sleep 20; cat /app/version"])])
-    await pods.advance(25)
+    await pods.create(initContainers=[container("init", command=["sh", "-c", "sleep 20; cat /app/version"])], wait=25)
     init_finished = (await pods.get_container("init"))["state"]["terminated"]["finishedAt"]
     assert (await pods.get_container())["state"] == {"running": {"startedAt": init_finished}}
     assert init_finished.endswith(":20Z")
@@ -266,10 +258,7 @@ async def test_slow_termination_ends_with_the_grace_period(
     await pods.set_behavior(stopAfter=stop_after)
     await pods.create(metadata=KEEP, terminationGracePeriodSeconds=grace)
     await pods.delete()
-    await pods.advance(seconds - 1)
-    assert await pods.get_state() == "Running"
-    await pods.advance(1)
-    assert await pods.get_state() == state
+    await pods.expect_exit(state, after=seconds)
 
 
 async def test_second_delete_shortens_the_grace_period(pods: PodCluster) -> None:
@@ -556,8 +545,7 @@ async def test_pod_level_resize_takes_effect_only_if_it_fits(pods: PodCluster) -
 async def test_rule_that_restarts_all_containers_causes_a_warning(pods: PodCluster) -> None:
     await pods.set_behavior(runs=[{"exitCode": 7}, {}])
     rule = {"action": "RestartAllContainers", "exitCodes": {"operator": "In", "values": [7]}}
-    await pods.create(container(restartPolicy="Never", restartPolicyRules=[rule]))
-    await pods.advance(2)
+    await pods.create(container(restartPolicy="Never", restartPolicyRules=[rule]), wait=2)
     assert any(text.startswith("NotSimulated: RestartAllContainers") for text in await pods.count_events())
 
 

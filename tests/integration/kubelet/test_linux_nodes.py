@@ -41,15 +41,15 @@ def linux_deployment(replicas: int) -> JsonObject:
     return objects.deployment("web", replicas, template=objects.pod_template("web", **spec))
 
 
-async def pod_placements(cluster: Cluster) -> list[tuple[str, str]]:
+async def pod_placements(pods: PodCluster) -> list[tuple[str, str]]:
     """Return the sorted (node, phase) of all pods."""
-    pods = (await cluster.client.list(PODS, "default")).items
-    return sorted((pod["spec"].get("nodeName", ""), pod["status"]["phase"]) for pod in pods)
+    items = (await pods.client.list(PODS, "default")).items
+    return sorted((pod["spec"].get("nodeName", ""), pod["status"]["phase"]) for pod in items)
 
 
-async def memory_left(cluster: Cluster, node: str = "linux-0") -> int:
+async def memory_left(pods: PodCluster, node: str = "linux-0") -> int:
     """Return the free memory of a node as the scheduler counts it."""
-    state = ClusterState((await cluster.client.list(NODES)).items, (await cluster.client.list(PODS)).items)
+    state = ClusterState((await pods.client.list(NODES)).items, (await pods.client.list(PODS)).items)
     cache = create_dry_run(state, "kube32", ()).cache
     return cache.table.nodes[node].free[0]
 
@@ -94,13 +94,11 @@ async def test_pod_on_hand_written_node_gets_an_address_from_the_linux_range(run
     assert address in ipaddress.ip_network(PLATFORM.node_builder.build_node("big", {}, 0.0)["spec"]["podCIDR"])
 
 
-async def test_hand_written_board_with_empty_runs_as_offers_its_capacity() -> None:
+async def test_hand_written_board_with_empty_runs_as_offers_its_capacity(pods: PodCluster) -> None:
     node = objects.node("own", metadata={"annotations": {"sim.kube32.io/runs-as": "{}"}})
-    async with Cluster(profile="kubernetes", clock="virtual") as cluster:
-        await cluster.client.create(NODES, "", node)
-        await cluster.client.create(PODS, "default", pod("web", spec=nginx_spec(nodeName="own")))
-        await cluster.advance("5s")
-        assert await pod_placements(cluster) == [("own", "Running")]
+    await pods.client.create(NODES, "", node)
+    await pods.create(name="web", wait=5, **nginx_spec(nodeName="own"))
+    assert await pod_placements(pods) == [("own", "Running")]
 
 
 def test_linux_pod_cidrs_use_separate_range() -> None:
@@ -126,52 +124,49 @@ def test_allocatable_does_not_depend_on_running_pods() -> None:
     assert allocatable == MACHINE.compute_allocatable()
 
 
-async def test_linux_workload_runs_only_on_linux_node() -> None:
-    async with Cluster(nodes="esp32-s3=2,linux=1", clock="virtual", controllers="*") as cluster:
-        before = await memory_left(cluster, "esp32-s3-0")
-        await cluster.client.create(DEPLOYMENTS, "default", linux_deployment(3))
-        await cluster.advance("30s")
-        assert await pod_placements(cluster) == [("linux-0", "Running")] * 3
-        assert (await cluster.client.get(DEPLOYMENTS, "default", "web"))["status"]["readyReplicas"] == 3
-        assert await memory_left(cluster) == MACHINE.compute_allocatable()["memory"] - 300 * MI
-        assert await memory_left(cluster, "esp32-s3-0") == before
+@pytest.mark.pod_cluster(profile="kube32", nodes="esp32-s3=2,linux=1", controllers="*")
+async def test_linux_workload_runs_only_on_linux_node(pods: PodCluster) -> None:
+    before = await memory_left(pods, "esp32-s3-0")
+    await pods.client.create(DEPLOYMENTS, "default", linux_deployment(3))
+    await pods.advance("30s")
+    assert await pod_placements(pods) == [("linux-0", "Running")] * 3
+    assert (await pods.client.get(DEPLOYMENTS, "default", "web"))["status"]["readyReplicas"] == 3
+    assert await memory_left(pods) == MACHINE.compute_allocatable()["memory"] - 300 * MI
+    assert await memory_left(pods, "esp32-s3-0") == before
 
 
-async def test_linux_workload_stays_pending_without_linux_node() -> None:
-    async with Cluster(nodes=2, clock="virtual", controllers="*") as cluster:
-        await cluster.client.create(DEPLOYMENTS, "default", linux_deployment(1))
-        await cluster.advance("30s")
-        assert await pod_placements(cluster) == [("", "Pending")]
+@pytest.mark.pod_cluster(profile="kube32", nodes=2, controllers="*")
+async def test_linux_workload_stays_pending_without_linux_node(pods: PodCluster) -> None:
+    await pods.client.create(DEPLOYMENTS, "default", linux_deployment(1))
+    await pods.advance("30s")
+    assert await pod_placements(pods) == [("", "Pending")]
 
 
-async def test_pods_spread_by_memory_until_nodes_are_full() -> None:
-    async with Cluster(nodes=2, board=LINUX, clock="virtual", controllers="*") as cluster:
-        assert [node["metadata"]["name"] for node in (await cluster.client.list(NODES)).items] == ["linux-0", "linux-1"]
-        for number in range(5):
-            await cluster.client.create(PODS, "default", pod(f"p{number}", spec=nginx_spec({"memory": "7Gi"})))
-            await cluster.advance("5s")
-        assert await pod_placements(cluster) == [
-            ("", "Pending"),
-            *[("linux-0", "Running")] * 2,
-            *[("linux-1", "Running")] * 2,
-        ]
+@pytest.mark.pod_cluster(profile="kube32", nodes=2, board=LINUX, controllers="*")
+async def test_pods_spread_by_memory_until_nodes_are_full(pods: PodCluster) -> None:
+    assert [node["metadata"]["name"] for node in (await pods.client.list(NODES)).items] == ["linux-0", "linux-1"]
+    for number in range(5):
+        await pods.create(name=f"p{number}", wait=5, **nginx_spec({"memory": "7Gi"}))
+    assert await pod_placements(pods) == [
+        ("", "Pending"),
+        *[("linux-0", "Running")] * 2,
+        *[("linux-1", "Running")] * 2,
+    ]
 
 
-async def test_pod_without_memory_request_counts_16_kib() -> None:
-    async with Cluster(nodes=1, board=LINUX, clock="virtual") as cluster:
-        await cluster.client.create(PODS, "default", pod("p", spec=nginx_spec()))
-        await cluster.advance("5s")
-        assert await pod_placements(cluster) == [("linux-0", "Running")]
-        assert await memory_left(cluster) == MACHINE.compute_allocatable()["memory"] - 16 * 1024
+@pytest.mark.pod_cluster(profile="kube32", nodes=1, board=LINUX)
+async def test_pod_without_memory_request_counts_16_kib(pods: PodCluster) -> None:
+    await pods.create(name="p", wait=5, **nginx_spec())
+    assert await pod_placements(pods) == [("linux-0", "Running")]
+    assert await memory_left(pods) == MACHINE.compute_allocatable()["memory"] - 16 * 1024
 
 
-async def test_small_pods_prefer_linux_nodes() -> None:
+@pytest.mark.pod_cluster(profile="kube32", nodes="linux=1,esp32-s3=1")
+async def test_small_pods_prefer_linux_nodes(pods: PodCluster) -> None:
     """A node without pins gets the full GPIO score."""
-    async with Cluster(nodes="linux=1,esp32-s3=1", clock="virtual") as cluster:
-        for name, requests in (("pins", {"esp32.io/gpio": "2"}), ("small", {"memory": "16Ki"})):
-            await cluster.client.create(PODS, "default", pod(name, spec=nginx_spec(requests)))
-            await cluster.advance("5s")
-        assert await pod_placements(cluster) == [("esp32-s3-0", "Running"), ("linux-0", "Running")]
+    for name, requests in (("pins", {"esp32.io/gpio": "2"}), ("small", {"memory": "16Ki"})):
+        await pods.create(name=name, wait=5, **nginx_spec(requests))
+    assert await pod_placements(pods) == [("esp32-s3-0", "Running"), ("linux-0", "Running")]
 
 
 async def test_kubelet_does_not_recreate_a_deleted_node(pods: PodCluster) -> None:

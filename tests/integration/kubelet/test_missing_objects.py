@@ -54,8 +54,7 @@ async def test_each_assumed_secret_or_key_is_named_once(pods: PodCluster) -> Non
 async def test_waiting_pod_names_a_skipped_program_that_has_permission(
     pods: PodCluster, verb: str, secret: str, command: list[str], count: int
 ) -> None:
-    await pods.create(container(env=[variable(secret, "a")]))
-    await pods.advance(300)
+    await pods.create(container(env=[variable(secret, "a")]), wait=300)
     objects = {
         (SERVICE_ACCOUNTS, "kube-public"): {},
         (CLUSTER_ROLES, ""): {"rules": [{"apiGroups": [""], "resources": ["secrets"], "verbs": [verb]}]},

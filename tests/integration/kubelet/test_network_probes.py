@@ -26,16 +26,14 @@ LAUNCHER = {"command": ["sh", "-c", "echo starting; exec server"]}
 async def test_probe_fails_if_nothing_can_listen(
     pods: PodCluster, program: JsonObject, probe: JsonObject, output: str
 ) -> None:
-    await pods.create(container(**program, readinessProbe=probe))
-    await pods.advance(60)
+    await pods.create(container(**program, readinessProbe=probe), wait=60)
     assert not any(status["ready"] for status in pods.list_container_statuses())
     warnings = [event for event in await pods.count_events() if event.startswith(("Unhealthy", "NotSimulated"))]
     assert warnings == ["Unhealthy: Readiness probe failed: " + output.format((await pods.get_status())["podIP"])]
 
 
 async def test_refused_liveness_probe_restarts_the_container(pods: PodCluster) -> None:
-    await pods.create(container(**PAUSE, livenessProbe=HTTP))
-    await pods.advance(20)
+    await pods.create(container(**PAUSE, livenessProbe=HTTP), wait=20)
     assert (await pods.get_container())["restartCount"] == 2
 
 

@@ -33,8 +33,7 @@ async def list_failed(pods: PodCluster) -> set[str]:
 
 @pytest.mark.parametrize(("fault", "state"), [("crash", "Error:1"), ("crash:7", "Error:7"), ("oom", "OOMKilled:137")])
 async def test_container_is_killed_once(pods: PodCluster, fault: str, state: str) -> None:
-    await pods.create(script("echo up; sleep 9999"))
-    await pods.advance(5)
+    await pods.create(script("echo up; sleep 9999"), wait=5)
     await pods.fault("pod/p", fault)
     await pods.advance(600)
     assert pods.list_statuses()[2:] == [f"Running {state}", "Running Running(1) Ready"]
@@ -273,8 +272,7 @@ def scratch(**empty_dir: str) -> list[JsonObject]:
 async def test_pod_is_evicted_at_the_next_check_after_exceeding_a_size_limit(pods: PodCluster) -> None:
     """Field case 33."""
     text = "dd if=/dev/zero of=/scratch/out bs=1M count=3; sleep 30"
-    await pods.create(script(text, **SCRATCH), volumes=scratch(sizeLimit="1Mi"), restartPolicy="Never")
-    await pods.advance(9)
+    await pods.create(script(text, **SCRATCH), volumes=scratch(sizeLimit="1Mi"), restartPolicy="Never", wait=9)
     assert pods.list_statuses()[-1] == "Running Running Ready"
     await pods.advance(3)
     status = await pods.get_status()
@@ -287,8 +285,7 @@ async def test_pod_is_evicted_at_the_next_check_after_exceeding_a_size_limit(pod
 @pytest.mark.parametrize("text", ["count=1; sleep 30", "count=3; sleep 5; rm /scratch/out; sleep 30", "count=3"])
 async def test_pod_that_is_within_its_limit_at_each_check_succeeds(pods: PodCluster, text: str) -> None:
     writer = script(f"dd if=/dev/zero of=/scratch/out bs=1M {text}", **SCRATCH)
-    await pods.create(writer, volumes=scratch(sizeLimit="1Mi"), restartPolicy="Never")
-    await pods.advance(60)
+    await pods.create(writer, volumes=scratch(sizeLimit="1Mi"), restartPolicy="Never", wait=60)
     assert (await pods.get_status())["phase"] == "Succeeded"
 
 
@@ -305,8 +302,7 @@ async def test_pod_is_evicted_for_ephemeral_storage(
     text = f"sleep 25; dd if=/dev/zero of={path} bs=1M count=3; sleep 600"
     writer = script(text, resources={"limits": {"ephemeral-storage": "1Mi"}}, **SCRATCH)
     other = container("other", resources={"limits": {"ephemeral-storage": other_limit}})
-    await pods.create(writer, other, volumes=scratch())
-    await pods.advance(32)
+    await pods.create(writer, other, volumes=scratch(), wait=32)
     assert (await pods.get_status())["message"] == message
 
 
@@ -341,8 +337,7 @@ async def test_invalid_user_is_rejected(pods: PodCluster, user: int | str) -> No
 
 async def test_log_counts_as_ephemeral_storage(pods: PodCluster) -> None:
     limits = {"resources": {"limits": {"ephemeral-storage": "200Ki"}}}
-    await pods.create(script("for i in 1 2 3; do sleep 4; head -c 99999 /dev/zero; done; sleep 99", **limits))
-    await pods.advance(19)
+    await pods.create(script("for i in 1 2 3; do sleep 4; head -c 99999 /dev/zero; done; sleep 99", **limits), wait=19)
     assert await pods.get_state() == "Running"
     await pods.advance(5)
     assert pods.list_statuses()[-1] == "Failed/Evicted Error:137"
@@ -352,8 +347,7 @@ async def test_log_counts_as_ephemeral_storage(pods: PodCluster) -> None:
 async def test_stop_kills_a_container_that_ignores_sigterm(pods: PodCluster, cause: str) -> None:
     probe = {"exec": {"command": ["false"]}, "initialDelaySeconds": 10, "failureThreshold": 1}
     main = script("sleep 999", livenessProbe=probe) if cause == "liveness" else script("sleep 999")
-    await pods.create(main, restartPolicy="Never", activeDeadlineSeconds=10 if cause == "deadline" else 999)
-    await pods.advance(10)
+    await pods.create(main, restartPolicy="Never", activeDeadlineSeconds=10 if cause == "deadline" else 999, wait=10)
     if cause == "evict":
         await pods.fault("pod/p", "evict")
     elif cause == "client":
@@ -363,13 +357,12 @@ async def test_stop_kills_a_container_that_ignores_sigterm(pods: PodCluster, cau
     assert await pods.get_state() == "Error:137"
 
 
-async def test_stale_disruption_target_is_reset_in_a_cluster_without_budgets() -> None:
-    async with running_pod_cluster(start_time="2026-01-01T00:00:00Z") as pods:
-        await pods.create()
-        target = {"type": "DisruptionTarget", "status": "True", "lastTransitionTime": "2026-01-01T00:00:00Z"}
-        patch = {"status": {"conditions": [target]}}
-        await pods.client.patch(PODS, "default", "p", patch, kind="strategic", subresource="status")
-        await pods.advance(119)
-        assert (await pods.get_condition("DisruptionTarget"))["status"] == "True"
-        await pods.advance(2)
-        assert (await pods.get_condition("DisruptionTarget"))["status"] == "False"
+async def test_stale_disruption_target_is_reset_in_a_cluster_without_budgets(pods: PodCluster) -> None:
+    await pods.create()
+    target = {"type": "DisruptionTarget", "status": "True", "lastTransitionTime": "2026-01-01T00:00:00Z"}
+    patch = {"status": {"conditions": [target]}}
+    await pods.client.patch(PODS, "default", "p", patch, kind="strategic", subresource="status")
+    await pods.advance(119)
+    assert (await pods.get_condition("DisruptionTarget"))["status"] == "True"
+    await pods.advance(2)
+    assert (await pods.get_condition("DisruptionTarget"))["status"] == "False"

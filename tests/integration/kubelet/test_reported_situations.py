@@ -24,32 +24,28 @@ async def test_log_of_an_initialized_pod_can_still_be_unavailable(pods: PodClust
 async def test_log_of_a_container_behind_an_init_container_is_unavailable(pods: PodCluster) -> None:
     """TangleML/tangle#139: collecting the logs of all pods failed on one that was still initializing."""
     await pods.set_behavior(match={"container": "download"}, runs=[{"duration": "1m"}])
-    await pods.create(initContainers=[container("download")])
-    await pods.advance(30)
+    await pods.create(initContainers=[container("download")], wait=30)
     assert await pods.read_log() == '400: container "main" in pod "p" is waiting to start: PodInitializing'
 
 
 async def test_pending_pod_can_have_a_terminated_container(pods: PodCluster) -> None:
     """apache/airflow#15336: a reviewer doubted that the two can be seen together."""
     await pods.set_behavior(runs=[{"duration": 0, "exitCode": 1}])
-    await pods.create(restartPolicy="Never")
-    await pods.advance(1)
+    await pods.create(restartPolicy="Never", wait=1)
     assert "Pending Error:1" in pods.list_statuses()
 
 
 async def test_failed_init_container_leaves_the_main_container_waiting(pods: PodCluster) -> None:
     """kubernetes/kubernetes#108733 and the manual test in kubernetes/kubernetes#108366."""
     await pods.set_behavior(match={"container": "second"}, runs=[{"exitCode": 103}])
-    await pods.create(initContainers=[container("first"), container("second")], restartPolicy="Never")
-    await pods.advance(5)
+    await pods.create(initContainers=[container("first"), container("second")], restartPolicy="Never", wait=5)
     assert pods.list_statuses()[-1] == "Failed Completed:0 Error:103 PodInitializing"
     assert (await pods.get_condition("Initialized"))["message"] == "containers with incomplete status: [second]"
 
 
 async def test_pod_with_a_stuck_post_start_hook_outlives_its_grace_period(pods: PodCluster) -> None:
     """kubernetes/kubernetes#116032."""
-    await pods.create(container(lifecycle={"postStart": {"exec": {"command": ["sleep", "86400"]}}}))
-    await pods.advance(1)
+    await pods.create(container(lifecycle={"postStart": {"exec": {"command": ["sleep", "86400"]}}}), wait=1)
     await pods.delete()
     await pods.advance(3600)
     assert await pods.read_log() == '400: container "main" in pod "p" is waiting to start: ContainerCreating'
@@ -81,8 +77,7 @@ async def test_shutdown_leaves_both_completed_and_failed_pods(pods: PodCluster) 
 async def test_disk_pressure_evicts_a_pod_and_stops_each_of_its_containers(pods: PodCluster) -> None:
     """actions/actions-runner-controller#780: the runner's log was gone after the eviction."""
     await pods.set_behavior(runs=[{"log": "building\n"}])
-    await pods.create(container("runner"), container("docker"))
-    await pods.advance(5)
+    await pods.create(container("runner"), container("docker"), wait=5)
     await pods.fault(NODE, "disk-pressure")
     evicted, *killed = list(await pods.count_events())[-3:]
     assert evicted.startswith("Evicted: The node was low on resource: ephemeral-storage. ")
@@ -112,8 +107,7 @@ async def test_replacement_of_an_evicted_pod_cannot_be_scheduled_to_the_only_nod
 async def test_image_with_a_named_user_does_not_start_as_non_root(pods: PodCluster) -> None:
     """kubernetes-up-and-running/kuard#43."""
     await pods.set_behavior(user="nobody:nobody")
-    await pods.create(securityContext={"runAsNonRoot": True})
-    await pods.advance(1)
+    await pods.create(securityContext={"runAsNonRoot": True}, wait=1)
     uid = (await pods.client.get(PODS, "default", "p"))["metadata"]["uid"]
     assert list(await pods.count_events())[-1] == (
         "Failed: Error: container has runAsNonRoot and image has non-numeric user (nobody), cannot verify user is "
@@ -123,8 +117,7 @@ async def test_image_with_a_named_user_does_not_start_as_non_root(pods: PodClust
 
 async def test_log_of_a_running_pod_times_out_if_its_kubelet_is_unreachable(pods: PodCluster) -> None:
     """kubernetes/kubernetes#102139."""
-    await pods.create()
-    await pods.advance(1)
+    await pods.create(wait=1)
     await pods.fault(NODE, "partitioned")
     assert pods.list_statuses()[-1] == "Running Running Ready"
     assert (await pods.read_log()).endswith(":10250: i/o timeout")

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from pathlib import Path
 from typing import Any
 
 import pytest
@@ -88,11 +87,10 @@ async def test_copy_announces_what_it_gives_up(pods: PodCluster, mode: Any) -> N
         await check_that_losses_are_announced(PodCluster(copy))
 
 
-async def test_restart_announces_what_it_gives_up(tmp_path: Path) -> None:
-    options = {"store": f"sqlite:{tmp_path / 'cluster.db'}", "on_unsimulated": "fail"}
-    async with running_pod_cluster(**options) as pods:
+async def test_restart_announces_what_it_gives_up(database: str) -> None:
+    async with running_pod_cluster(store=database, on_unsimulated="fail") as pods:
         await prepare(pods)
-    async with running_pod_cluster(**options) as pods:
+    async with running_pod_cluster(store=database, on_unsimulated="fail") as pods:
         await check_that_losses_are_announced(pods)
 
 
@@ -102,12 +100,8 @@ async def test_snapshot_load_announces_what_it_gives_up(pods: PodCluster) -> Non
     async with running_pod_cluster(nodes=0, on_unsimulated="fail", start_time="2026-01-01T00:00:25Z") as loaded:
         await load_objects(loaded.cluster, objects, header)
         await check_that_losses_are_announced(loaded)
-        await loaded.create(
-            script("test ! -e /shared/lock", **SHARED),
-            volumes=PODS_WITH_STATE["lock"]["volumes"],
-            restartPolicy="Never",
-        )
-        assert await loaded.get_state() == "NotSimulated:127"
+        main = script("test ! -e /shared/lock", **SHARED)
+        assert await loaded.run_once(main, volumes=PODS_WITH_STATE["lock"]["volumes"]) == "NotSimulated:127"
 
 
 async def check_that_losses_are_announced(pods: PodCluster) -> None:
@@ -122,31 +116,24 @@ async def check_that_losses_are_announced(pods: PodCluster) -> None:
 
 
 @pytest.mark.parametrize("command", [["sleep", "60"], ["sh", "-c", "sleep 30; sleep 30; true"]])
-async def test_script_that_depends_only_on_time_ends_on_time_after_a_restart(
-    tmp_path: Path, command: list[str]
-) -> None:
-    store = f"sqlite:{tmp_path / 'cluster.db'}"
-    async with running_pod_cluster(store=store) as pods:
-        await pods.create(container(command=command), restartPolicy="Never")
-        await pods.advance(40)
-    async with running_pod_cluster(store=store) as pods:
-        await pods.advance(19)
-        assert await pods.get_state() == "Running"
-        await pods.advance(1)
-        assert (await pods.get_state(), await list_notices(pods)) == ("Completed:0", [])
+async def test_script_that_depends_only_on_time_ends_on_time_after_a_restart(database: str, command: list[str]) -> None:
+    async with running_pod_cluster(store=database) as pods:
+        await pods.create(container(command=command), restartPolicy="Never", wait=40)
+    async with running_pod_cluster(store=database) as pods:
+        await pods.expect_exit("Completed:0", after=20)
+        assert await list_notices(pods) == []
 
 
 @pytest.mark.parametrize("crashes", [0, 1])
-async def test_restart_during_a_post_start_hook_repeats_no_container(tmp_path: Path, crashes: int) -> None:
-    store = f"sqlite:{tmp_path / 'cluster.db'}"
+async def test_restart_during_a_post_start_hook_repeats_no_container(database: str, crashes: int) -> None:
     hooked = script("sleep 100", lifecycle={"postStart": {"exec": {"command": ["sleep", "20"]}}})
-    async with running_pod_cluster(store=store) as pods:
+    async with running_pod_cluster(store=database) as pods:
         await pods.create(script("sleep 100", "first"), hooked, container("last"))
         if crashes:
             await pods.advance(20)
             await pods.fault("pod/p", "crash", "main")
         await pods.advance(10)
-    async with running_pod_cluster(store=store) as pods:
+    async with running_pod_cluster(store=database) as pods:
         await pods.advance(1)
         status = await pods.get_container()
         assert status["state"] == {"running": {"startedAt": f"2026-01-01T00:00:{20 * crashes:02}Z"}}
@@ -158,24 +145,23 @@ async def test_restart_during_a_post_start_hook_repeats_no_container(tmp_path: P
         assert "postStart hook `sleep 20` is not run" in notice
 
 
-async def test_pre_stop_hook_begins_again_after_a_restart_as_upstream(tmp_path: Path) -> None:
-    store = f"sqlite:{tmp_path / 'cluster.db'}"
-    async with running_pod_cluster(store=store) as pods:
+async def test_pre_stop_hook_begins_again_after_a_restart_as_upstream(database: str) -> None:
+    async with running_pod_cluster(store=database) as pods:
         await pods.create(container(lifecycle={"preStop": {"exec": {"command": ["sleep", "10"]}}}), metadata=KEEP)
         await pods.delete()
         await pods.advance(5)
-    async with running_pod_cluster(store=store) as pods:
+    async with running_pod_cluster(store=database) as pods:
         await pods.advance(60)
         assert (await pods.get_container())["state"]["terminated"]["finishedAt"] == "2026-01-01T00:00:15Z"
 
 
 @pytest.mark.parametrize("work", ["true", "[ $((n += 1)) -lt 3 ] || curl db"])
-async def test_probe_ignores_the_heartbeat_of_a_script_that_was_given_up(tmp_path: Path, work: str) -> None:
+async def test_probe_ignores_the_heartbeat_of_a_script_that_was_given_up(database: str, work: str) -> None:
     check = "test $(($(date +%s) - $(cat /tmp/heartbeat))) -lt 5"
     probe = {"exec": {"command": ["sh", "-c", check]}, "periodSeconds": 2, "initialDelaySeconds": 1}
     main = script(f"while true; do date +%s > /tmp/heartbeat; {work}; sleep 2; done", livenessProbe=probe)
     for is_first in (True, False):
-        async with running_pod_cluster(store=f"sqlite:{tmp_path / 'cluster.db'}") as pods:
+        async with running_pod_cluster(store=database) as pods:
             if is_first:
                 await pods.create(main)
             await pods.advance(60)
@@ -222,8 +208,7 @@ UNREADY = "touch /tmp/started; sleep 1000"
     ids=["failed", "would fail", "startup", "no listener", "passed", "starting script", "starting server"],
 )
 async def test_copy_is_as_ready_as_its_template(pods: PodCluster, main: JsonObject, is_ready: bool) -> None:
-    await pods.create(main)
-    await pods.advance(5)
+    await pods.create(main, wait=5)
     async with pods.cluster.copy() as copy:
         await copy.advance(100)
         status = await PodCluster(copy).get_container()

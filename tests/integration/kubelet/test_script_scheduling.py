@@ -92,8 +92,7 @@ async def test_requests_are_served_while_a_script_computes(clock: str) -> None:
 
 @pytest.mark.slow
 async def test_loop_of_50_000_iterations_is_within_the_limit(pods: PodCluster) -> None:
-    await pods.create(script(f"{count_to(50_000)}; exit 3"), restartPolicy="Never")
-    assert await pods.get_state() == "Error:3"
+    assert await pods.run_once(script(f"{count_to(50_000)}; exit 3")) == "Error:3"
 
 
 @pytest.mark.parametrize(
@@ -108,8 +107,7 @@ async def test_loop_of_50_000_iterations_is_within_the_limit(pods: PodCluster) -
 )
 async def test_runaway_script_affects_only_its_own_container(text: str) -> None:
     async with running_pod_cluster(on_unsimulated="fail") as pods:
-        await pods.create(script(text), script("sleep 1; exit 3", "other"), restartPolicy="Never")
-        await pods.advance(1)
+        await pods.create(script(text), script("sleep 1; exit 3", "other"), restartPolicy="Never", wait=1)
         assert await pods.get_state("other") == "Error:3"
         assert await pods.get_state() in ("NotSimulated:127", "Completed:0" if "seq" in text else "")
 
@@ -131,5 +129,4 @@ async def test_files_of_all_pods_share_one_limit_and_are_freed_with_their_pods(p
 async def test_bug_in_the_shell_affects_only_its_container(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(Session, "run", lambda *arguments: 1 / 0)
     async with running_pod_cluster(on_unsimulated="fail") as pods:
-        await pods.create(script("true"), restartPolicy="Never")
-        assert await pods.get_state() == "NotSimulated:127"
+        assert await pods.run_once(script("true")) == "NotSimulated:127"

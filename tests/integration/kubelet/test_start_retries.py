@@ -274,8 +274,7 @@ async def test_final_setup_failure_lasts_until_the_behavior_is_deleted(
     pods: PodCluster, reason: str, outcome: str
 ) -> None:
     await pods.set_behavior(runs=[{"reason": reason, "message": "busy"}])
-    await pods.create()
-    await pods.advance(600)
+    await pods.create(wait=600)
     assert await describe_start(pods) == outcome
     await pods.client.delete(CONTAINER_BEHAVIORS, "", "b")
     await pods.advance(10)
@@ -284,8 +283,7 @@ async def test_final_setup_failure_lasts_until_the_behavior_is_deleted(
 
 async def test_setup_failure_can_delay_a_restart(pods: PodCluster) -> None:
     await pods.set_behavior(runs=[{"exitCode": 1}, {"reason": "CreateContainerError"}, {"duration": "forever"}])
-    await pods.create()
-    await pods.advance(11)
+    await pods.create(wait=11)
     assert pods.list_statuses()[-2:] == ["Running CreateContainerError", "Running Running(1) Ready"]
 
 

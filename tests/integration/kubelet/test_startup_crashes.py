@@ -30,8 +30,7 @@ def was_ready(pods: PodCluster) -> bool:
 )
 async def test_crashing_container_is_never_ready(pods: PodCluster, behavior: JsonObject, main: JsonObject) -> None:
     await pods.set_behavior(**behavior)
-    await pods.create(main)
-    await pods.advance(20)
+    await pods.create(main, wait=20)
     assert (await pods.get_container())["restartCount"] == 2
     assert (was_ready(pods), await list_notices(pods)) == (False, [])
 
@@ -57,15 +56,13 @@ async def test_other_container_is_ready_at_once(pods: PodCluster, behavior: Json
 
 async def test_container_becomes_ready_in_the_attempt_after_its_crash(pods: PodCluster) -> None:
     await pods.set_behavior(runs=[{"exitCode": 1}, {"duration": "forever"}])
-    await pods.create(container(readinessProbe=HTTP))
-    await pods.advance(1)
+    await pods.create(container(readinessProbe=HTTP), wait=1)
     assert [status for status in pods.list_statuses() if status.endswith(" Ready")] == ["Running Running(1) Ready"]
 
 
 async def test_container_that_crashes_after_a_healthy_attempt_is_not_ready_again(pods: PodCluster) -> None:
     await pods.set_behavior(runs=[{"exitCode": 1, "duration": "5s"}, {"exitCode": 1}])
-    await pods.create(container(readinessProbe=HTTP))
-    await pods.advance(60)
+    await pods.create(container(readinessProbe=HTTP), wait=60)
     assert [status for status in pods.list_statuses() if status.endswith(" Ready")] == ["Running Running Ready"]
 
 
@@ -77,8 +74,7 @@ async def test_run_seconds_annotation_overrides_the_crash(pods: PodCluster) -> N
 
 async def test_new_attempt_does_not_inherit_the_result_of_an_exec_probe(pods: PodCluster) -> None:
     readiness = {"exec": {"command": ["cat", "/tmp/ready"]}, "periodSeconds": 1}
-    await pods.create(script("sleep 5; touch /tmp/ready; sleep 600", readinessProbe=readiness))
-    await pods.advance(10)
+    await pods.create(script("sleep 5; touch /tmp/ready; sleep 600", readinessProbe=readiness), wait=10)
     await pods.patch({"containers": [{"name": "main", "image": "alpine"}]})
     await pods.advance(32)
     assert pods.list_statuses()[-1] == "Running Running(1)"

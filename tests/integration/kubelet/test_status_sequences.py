@@ -63,8 +63,7 @@ async def test_object_that_is_created_during_the_start_latency_is_found(pods: Po
 
 async def test_pod_has_a_sandbox_but_no_address_during_its_first_pull(pods: PodCluster) -> None:
     await pods.set_behavior(imagePull={"duration": "5s", "error": "not found"})
-    await pods.create()
-    await pods.advance(5)
+    await pods.create(wait=5)
     assert (await pods.get_condition("PodReadyToStartContainers"))["status"] == "True"
     assert "podIP" not in await pods.get_status()
     await pods.advance(3)
@@ -73,15 +72,13 @@ async def test_pod_has_a_sandbox_but_no_address_during_its_first_pull(pods: PodC
 
 
 async def test_container_is_reported_before_each_of_its_probes(pods: PodCluster) -> None:
-    await pods.create(container(startupProbe=HTTP, readinessProbe=HTTP))
-    await pods.advance(1)
+    await pods.create(container(startupProbe=HTTP, readinessProbe=HTTP), wait=1)
     flags = [(status["started"], status["ready"]) for status in pods.list_container_statuses()]
     assert flags == [(False, False), (False, False), (True, False), (True, True)]
 
 
 async def test_init_containers_and_sidecars_are_reported_one_by_one(pods: PodCluster) -> None:
-    await pods.create(initContainers=[container("prepare"), SIDECAR])
-    await pods.advance(1)
+    await pods.create(initContainers=[container("prepare"), SIDECAR], wait=1)
     assert pods.list_statuses() == [
         "Pending PodInitializing PodInitializing PodInitializing",
         "Pending Completed:0 PodInitializing PodInitializing",
@@ -93,8 +90,7 @@ async def test_init_containers_and_sidecars_are_reported_one_by_one(pods: PodClu
 @pytest.mark.parametrize(("code", "state", "phase"), [(0, "Completed:0", "Succeeded"), (3, "Error:3", "Failed")])
 async def test_exit_is_reported_before_the_final_phase(pods: PodCluster, code: int, state: str, phase: str) -> None:
     await pods.set_behavior(runs=[{"duration": "2s", "exitCode": code}])
-    await pods.create(restartPolicy="Never")
-    await pods.advance(3)
+    await pods.create(restartPolicy="Never", wait=3)
     assert pods.list_statuses() == [CREATING, "Running Running Ready", f"Running {state}", f"{phase} {state}"]
     held = {condition["type"]: condition for condition in pods.revisions[-2]["status"]["conditions"]}
     assert held["Ready"]["reason"] == ("PodFailed" if code else "PodCompleted")
@@ -104,15 +100,13 @@ async def test_exit_is_reported_before_the_final_phase(pods: PodCluster, code: i
 
 async def test_container_that_exits_at_once_is_never_seen_running(pods: PodCluster) -> None:
     await pods.set_behavior(runs=[{"duration": 0}])
-    await pods.create(restartPolicy="Never")
-    await pods.advance(1)
+    await pods.create(restartPolicy="Never", wait=1)
     assert pods.list_statuses() == [CREATING, "Pending Completed:0", "Succeeded Completed:0"]
 
 
 async def test_sidecar_stops_after_the_exit_of_the_main_container_is_reported(pods: PodCluster) -> None:
     await pods.set_behavior(match={"container": "main"}, runs=[{"exitCode": 0}])
-    await pods.create(initContainers=[SIDECAR], restartPolicy="Never")
-    await pods.advance(2)
+    await pods.create(initContainers=[SIDECAR], restartPolicy="Never", wait=2)
     assert pods.list_statuses()[-3:] == [
         "Running Running Completed:0",
         "Running Error:143 Completed:0",
@@ -123,8 +117,7 @@ async def test_sidecar_stops_after_the_exit_of_the_main_container_is_reported(po
 async def test_exit_is_reported_before_the_restart(pods: PodCluster) -> None:
     """Field case 31."""
     await pods.set_behavior(runs=[{"duration": "3s", "reason": "OOMKilled"}, {"duration": "forever"}])
-    await pods.create()
-    await pods.advance(8)
+    await pods.create(wait=8)
     assert pods.list_statuses()[1:] == ["Running Running Ready", "Running OOMKilled:137", "Running Running(1) Ready"]
     _, _, exited, restarted = pods.list_container_statuses()
     assert (exited["ready"], exited["started"], exited["lastState"]) == (False, False, {})
@@ -134,8 +127,7 @@ async def test_exit_is_reported_before_the_restart(pods: PodCluster) -> None:
 
 async def test_exit_is_reported_before_each_back_off(pods: PodCluster) -> None:
     await pods.set_behavior(runs=[{"exitCode": 1}])
-    await pods.create()
-    await pods.advance(15)
+    await pods.create(wait=15)
     assert pods.list_statuses()[2:] == [
         "Running Error:1",
         *("Running Running(1) Ready", "Running Error:1(1)", "Running CrashLoopBackOff(1)"),
@@ -152,8 +144,7 @@ async def test_exit_is_reported_before_each_back_off(pods: PodCluster) -> None:
 )
 async def test_failed_init_container_is_reported(pods: PodCluster, policy: str, expected: list[str]) -> None:
     await pods.set_behavior(match={"container": "prepare"}, runs=[{"exitCode": 1}])
-    await pods.create(initContainers=[container("prepare")], restartPolicy=policy)
-    await pods.advance(2)
+    await pods.create(initContainers=[container("prepare")], restartPolicy=policy, wait=2)
     assert pods.list_statuses()[2:] == expected
 
 
@@ -167,23 +158,20 @@ async def test_failed_init_container_is_reported(pods: PodCluster, policy: str, 
 )
 async def test_container_with_its_own_policy_restarts_after_its_exit(pods: PodCluster, spec: dict[str, Any]) -> None:
     await pods.set_behavior(match={"container": "proxy"}, runs=[{"exitCode": 1}, {"duration": "forever"}])
-    await pods.create(restartPolicy="Never", **spec)
-    await pods.advance(2)
+    await pods.create(restartPolicy="Never", wait=2, **spec)
     states = [next(iter(status["state"])) for status in pods.list_container_statuses("proxy")]
     assert states[-3:] == ["running", "terminated", "running"]
 
 
 async def test_container_that_fails_its_liveness_probe_is_replaced_in_one_status(pods: PodCluster) -> None:
     await pods.set_behavior(probes={"liveness": False})
-    await pods.create(container(livenessProbe=HTTP))
-    await pods.advance(21)
+    await pods.create(container(livenessProbe=HTTP), wait=21)
     assert pods.list_statuses() == [CREATING, "Running Running Ready", "Running Running(1) Ready"]
 
 
 async def test_post_start_hook_keeps_the_pod_pending_and_holds_back_later_containers(pods: PodCluster) -> None:
     """Field case 42."""
-    await pods.create(with_post_start("main", "sleep", "60"), container("second"))
-    await pods.advance(60)
+    await pods.create(with_post_start("main", "sleep", "60"), container("second"), wait=60)
     assert pods.list_statuses() == [f"{CREATING} ContainerCreating"]
     assert (await pods.count_events())["Started: Container started"] == 1
     assert await pods.read_log() == '400: container "main" in pod "p" is waiting to start: ContainerCreating'
@@ -194,8 +182,7 @@ async def test_post_start_hook_keeps_the_pod_pending_and_holds_back_later_contai
 
 
 async def test_deletion_waits_for_a_post_start_hook(pods: PodCluster) -> None:
-    await pods.create(with_post_start("main", "sleep", "60"))
-    await pods.advance(1)
+    await pods.create(with_post_start("main", "sleep", "60"), wait=1)
     await pods.delete()
     await pods.advance(59)
     assert pods.list_statuses() == [CREATING]
@@ -204,8 +191,7 @@ async def test_deletion_waits_for_a_post_start_hook(pods: PodCluster) -> None:
 
 
 async def test_failed_post_start_hook_is_reported_instead_of_the_exit(pods: PodCluster) -> None:
-    await pods.create(with_post_start("main", "false"))
-    await pods.advance(2)
+    await pods.create(with_post_start("main", "false"), wait=2)
     assert pods.list_statuses() == [
         CREATING,
         "Running PostStartHookError",
@@ -216,8 +202,7 @@ async def test_failed_post_start_hook_is_reported_instead_of_the_exit(pods: PodC
 
 async def test_deleted_pod_is_removed_after_the_stop_latency(pods: PodCluster) -> None:
     await pods.set_behavior(stopAfter="3s", runs=[{"log": "bye\n"}])
-    await pods.create()
-    await pods.advance(1)
+    await pods.create(wait=1)
     await pods.delete()
     await pods.advance(3.49)
     assert pods.list_statuses() == [CREATING, "Running Running Ready", "Failed Error:143"]
@@ -253,15 +238,13 @@ async def test_rejected_pod_has_no_log(pods: PodCluster) -> None:
 
 async def test_exceeded_deadline_shows_in_the_phase_only_once_the_containers_have_stopped(pods: PodCluster) -> None:
     await pods.set_behavior(stopAfter="5s")
-    await pods.create(activeDeadlineSeconds=10)
-    await pods.advance(15)
+    await pods.create(activeDeadlineSeconds=10, wait=15)
     assert pods.list_statuses()[1:] == ["Running Running Ready", "Running Running", "Failed/DeadlineExceeded Error:143"]
 
 
 async def test_pod_that_a_client_marks_as_succeeded_is_stopped_and_keeps_that_phase(pods: PodCluster) -> None:
     await pods.set_behavior(stopAfter="5s")
-    await pods.create()
-    await pods.advance(1)
+    await pods.create(wait=1)
     await pods.client.patch(PODS, "default", "p", {"status": {"phase": "Succeeded"}}, subresource="status")
     await pods.advance(60)
     assert pods.list_statuses()[2:] == ["Succeeded Running Ready", "Succeeded Running", "Succeeded Error:143"]
@@ -288,8 +271,7 @@ async def test_partitioned_node_learns_of_a_new_pod_only_once_it_is_healed(pods:
 
 
 async def test_partitioned_node_stops_a_deleted_pod_only_once_it_is_healed(pods: PodCluster) -> None:
-    await pods.create(script("trap 'date +%T; exit' TERM; sleep 999 & wait"), metadata=KEEP)
-    await pods.advance(1)
+    await pods.create(script("trap 'date +%T; exit' TERM; sleep 999 & wait"), metadata=KEEP, wait=1)
     await pods.fault("linux-0", "partitioned")
     await pods.delete()
     await pods.advance(40)
@@ -307,16 +289,14 @@ async def test_unhealthy_container_that_exits_with_0_is_restarted_on_failure(pod
 
 
 async def test_container_that_cannot_start_has_no_started_event(pods: PodCluster) -> None:
-    await pods.create(container(image="alpine", command=["bash"]), restartPolicy="Never")
-    await pods.advance(1)
+    await pods.create(container(image="alpine", command=["bash"]), restartPolicy="Never", wait=1)
     assert pods.list_statuses()[-1] == "Failed StartError:128"
     assert [text.partition(":")[0] for text in await pods.count_events()] == ["Pulled", "Created", "Failed"]
 
 
 async def test_unreachable_node_serves_no_logs_and_later_reports_only_the_latest_status(pods: PodCluster) -> None:
     await pods.set_behavior(runs=[{"duration": "5s", "exitCode": 1}, {"duration": "forever"}])
-    await pods.create()
-    await pods.advance(1)
+    await pods.create(wait=1)
     await pods.fault("linux-0", "partitioned")
     await pods.advance(10)
     address = f"{(await pods.get_status())['hostIP']}:10250"
@@ -327,8 +307,7 @@ async def test_unreachable_node_serves_no_logs_and_later_reports_only_the_latest
 
 
 async def test_containers_are_reported_as_terminated_after_a_power_loss(pods: PodCluster) -> None:
-    await pods.create()
-    await pods.advance(1)
+    await pods.create(wait=1)
     await pods.fault("linux-0", "stopped")
     await pods.heal("linux-0")
     assert pods.list_statuses()[2:] == ["Running Error:255", "Running Running(1) Ready"]

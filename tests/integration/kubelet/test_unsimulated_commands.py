@@ -55,8 +55,7 @@ async def test_container_of_a_job_follows_the_option(pods: PodCluster, command: 
 
 async def test_failed_container_has_the_reason_and_the_remedy_in_its_status_and_log() -> None:
     async with running_pod_cluster(on_unsimulated="fail") as pods:
-        await pods.create(script("echo a; sleep 5; python app.py"), restartPolicy="Never")
-        await pods.advance(10)
+        await pods.create(script("echo a; sleep 5; python app.py"), restartPolicy="Never", wait=10)
         terminated = (await pods.get_container())["state"]["terminated"]
         assert terminated["finishedAt"] == "2026-01-01T00:00:05Z"
         assert '"python"' in terminated["message"]
@@ -79,24 +78,20 @@ async def test_only_tests_among_helm_hooks_can_fail(pods: PodCluster, kind: str,
 
 
 async def test_container_that_never_restarts_follows_the_option(pods: PodCluster) -> None:
-    await pods.create(container(**PYTHON), restartPolicy="Never")
-    await pods.advance(600)
-    assert await pods.get_state() == choose(pods, "Running")
+    assert await pods.run_once(container(**PYTHON), wait=600) == choose(pods, "Running")
     assert len(await list_notices(pods)) == 1
 
 
 @pytest.mark.parametrize("policy", ["Always", "OnFailure"])
 async def test_server_runs_until_it_is_stopped_without_an_event(pods: PodCluster, policy: str) -> None:
-    await pods.create(container(**PYTHON), restartPolicy=policy, metadata=KEEP)
-    await pods.advance(600)
+    await pods.create(container(**PYTHON), restartPolicy=policy, metadata=KEEP, wait=600)
     assert (await pods.get_state(), await list_notices(pods)) == ("Running", [])
     await pods.delete()
     assert await pods.get_state() == "Error:143"
 
 
 async def test_script_that_is_given_up_runs_until_it_is_stopped_with_an_event(pods: PodCluster) -> None:
-    await pods.create(script("echo starting; exec nginx"))
-    await pods.advance(600)
+    await pods.create(script("echo starting; exec nginx"), wait=600)
     assert (await pods.get_state(), await pods.read_log()) == ("Running", "starting\n")
     assert len(await list_notices(pods)) == 1
 
@@ -130,8 +125,7 @@ async def test_init_container_succeeds(pods: PodCluster) -> None:
 async def test_probe_or_hook_succeeds_with_one_event_however_often_it_runs(
     pods: PodCluster, fields: JsonObject, subject: str
 ) -> None:
-    await pods.create(script("sleep 5; touch /tmp/a; sleep 60", **fields))
-    await pods.advance(100)
+    await pods.create(script("sleep 5; touch /tmp/a; sleep 60", **fields), wait=100)
     status = await pods.get_container()
     assert (status["ready"], status["restartCount"], status["lastState"]["terminated"]["exitCode"]) == (True, 1, 0)
     (notice,) = await list_notices(pods)
@@ -194,8 +188,7 @@ async def test_preview_assumes_even_if_the_server_fails(tmp_path: Path, run_cli:
 async def test_notice_says_what_a_matching_behavior_lacks(pods: PodCluster, behavior: JsonObject, remedy: str) -> None:
     warnings = pods.cluster.log_requests()
     await pods.set_behavior(**behavior)
-    await pods.create(containers=[container(**PYTHON)], restartPolicy="Never")
-    await pods.advance(2)
+    await pods.create(containers=[container(**PYTHON)], restartPolicy="Never", wait=2)
     (warning,) = warnings.pop_warnings()
     assert remedy in warning
 
