@@ -166,6 +166,23 @@ async def test_why_names_the_source_and_why_a_command_is_not_run() -> None:
     assert server["message"].endswith("; by default it runs until it is stopped")
 
 
+@pytest.mark.parametrize("pods", ["kubernetes"], indirect=True)
+@pytest.mark.parametrize(
+    ("fields", "message"),
+    [
+        ({"command": ["true"]}, "the simulated shell runs its command"),
+        ({"command": ["true"], "image": "Invalid"}, "the simulated shell runs its command if it can"),
+        ({"workingDir": "relative"}, "its program cannot be started, here or on a real node"),
+        ({"image": "pause"}, "follows ContainerBehavior b; the simulated shell runs the behavior's script"),
+    ],
+)
+async def test_why_says_what_the_shell_runs(pods: PodCluster, fields: JsonObject, message: str) -> None:
+    await pods.set_behavior(match={"image": "pause"}, script="true")
+    await pods.run_once(container(**fields))
+    explanation = await pods.client.create(EXPLANATIONS, "", {"spec": {"pod": {"name": "p"}}})
+    assert explanation["status"]["containers"][0]["message"] == message
+
+
 @pytest.mark.parametrize(
     ("fields", "warns"),
     [({"command": ["sh", "-c", "exit 1"]}, False), ({"image": "etl:1"}, False), ({"command": ["python"]}, True)],

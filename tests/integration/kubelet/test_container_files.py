@@ -43,6 +43,8 @@ async def run(pods: PodCluster, main: JsonObject | str, source: JsonObject | Non
         ("busybox", "test -d /tmp -a ! -e /tmp/a -a ! -e /app && ls /tmp", ""),
         ("alpine", "mkdir /opt/app; ls /opt; id -u; echo $PATH", "app\n0\n" + DEFAULT_PATH + "\n"),
         ("debian", "cat /etc/os-release", NOT_SIMULATED),
+        ("alpine", "command -v cat; command -v head", "/bin/cat\n/usr/bin/head\n"),
+        ("busybox", "command -v head", "/bin/head\n"),
         ("ubuntu", "bash -c 'a=(1 2); echo ${a[1]}'", "2\n"),
         ("app:1", "test -e /tmp/a", NOT_SIMULATED),
         ("app:1", "echo a > /app/a; cat /app/a; rm /app/a; test ! -e /app/a", "a\n"),
@@ -86,6 +88,7 @@ async def test_projected_volume_combines_its_sources_behind_links(pods: PodClust
     sources = [
         {"configMap": {"name": "app", "items": [{"key": "mode", "path": "a/mode", "mode": 0o400}]}},
         {"downwardAPI": {"items": [{"path": "name", "fieldRef": {"fieldPath": "metadata.name"}}]}},
+        {"configMap": {"name": "app", "items": [{"key": "absent", "path": "b"}], "optional": True}},
     ]
     text = "cd /shared; ls; readlink name; stat -c %a a/mode; cat a/mode name; ! touch new 2>/dev/null"
     assert await run(pods, text, {"projected": {"sources": sources}}) == "a\nname\n..data/name\n400\nfast\np"

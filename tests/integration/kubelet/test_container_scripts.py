@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import base64
 from typing import Any
 
 import pytest
@@ -167,12 +166,14 @@ async def test_program_that_cannot_be_executed_fails_to_start(
     [
         ({"args": ["/bin/bash", "-c", "true"]}, "Completed:0"),
         ({"args": ["echo", "hello"]}, "Completed:0"),
+        ({"image": "busybox", "command": ["echo", "5"]}, "Completed:0"),
         ({"args": ["test", "-n", ""]}, "Error:1"),
         ({"args": ["test", "a", "=", "b"]}, "Error:1"),
         ({"args": ["test", "unit", "all"]}, "NotSimulated:127"),
         ({"args": ["sync"]}, "NotSimulated:127"),
         ({"image": "bash", "args": ["false"]}, "Error:1"),
         ({"image": "bash"}, "Completed:0"),
+        ({"image": "busybox", "args": ["printenv", "TERM"], "tty": True}, "Completed:0"),
         ({"command": ["sleep", "1m"]}, "Running"),
         ({"command": ["$(A)"], "env": [{"name": "A", "value": "false"}]}, "Error:1"),
         ({"command": ["sh", "-ec"], "args": ["test $1 = b", "a", "b"]}, "Completed:0"),
@@ -192,8 +193,7 @@ async def test_entrypoint_is_known_only_for_stock_images_and_standard_programs(
 
 
 async def test_environment_has_every_source_and_expands_references(pods: PodCluster) -> None:
-    secret = {"metadata": {"name": "db"}, "data": {"password": base64.b64encode(b"hunter2").decode()}}
-    await pods.client.create(SECRETS, "default", secret)
+    await pods.client.create(SECRETS, "default", {"metadata": {"name": "db"}, "stringData": {"password": "hunter2"}})
     env = [
         {"name": "A", "valueFrom": {"secretKeyRef": {"name": "db", "key": "password"}}},
         {"name": "B", "value": "$(A)-$(C)-$$(A)"},
@@ -243,6 +243,7 @@ async def test_exec_sees_the_variables_with_which_the_container_started(pods: Po
     ("fields", "state"),
     [
         ({"image": "busybox"}, "Error:1"),
+        ({"image": "busybox", "envFrom": [{"secretRef": {"name": "none", "optional": True}}]}, "Error:1"),
         ({"image": "app:1"}, "NotSimulated:127"),
         ({"image": "app:1", "env": [{"name": "MODE", "value": ""}]}, "Error:1"),
     ],
@@ -258,7 +259,7 @@ async def test_script_may_read_an_unknown_variable_as_empty(pods: PodCluster) ->
     assert (await pods.get_state(), await pods.read_log()) == ("Completed:0", "<>\n")
 
 
-@pytest.mark.parametrize("text", ["echo $KEY", "echo $(KEY)", "echo $DERIVED"])
+@pytest.mark.parametrize("text", ["echo $KEY", "echo $(KEY)", "echo '$(KEY)'", "echo $DERIVED"])
 async def test_value_in_a_secret_that_is_only_assumed_to_exist_is_unknown(pods: PodCluster, text: str) -> None:
     annotations = {"sim.kube32.io/assume-secrets": "true"}
     await pods.client.patch(NAMESPACES, "", "default", {"metadata": {"annotations": annotations}})
@@ -289,6 +290,7 @@ async def test_value_in_a_secret_that_is_only_assumed_to_exist_is_unknown(pods: 
             "id -u; id -g",
             "5\n8\n",
         ),
+        ({"securityContext": {"runAsUser": 1000}}, "echo $HOME", "/\n"),
     ],
 )
 async def test_names_and_users_follow_the_spec(pods: PodCluster, spec: dict[str, Any], text: str, log: str) -> None:
@@ -322,7 +324,7 @@ async def test_behavior_script_that_is_not_simulated_is_named(pods: PodCluster) 
 async def test_memory_limits_that_a_real_node_would_enforce_cause_warnings(pods: PodCluster) -> None:
     requests = pods.cluster.log_requests()
     await pods.create(container(resources={"limits": {"memory": "64Mi"}}))
-    for usage in ("60Mi", "2Gi"):
+    for usage in ("60Mi", "64Mi", "2Gi"):
         await pods.annotate(memory_usage=usage)
     (exceeded,) = requests.pop_warnings()
     assert "memory usage of 2Gi exceeds" in exceeded

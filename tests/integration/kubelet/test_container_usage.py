@@ -40,13 +40,28 @@ async def test_container_is_idle_and_below_its_limit_by_default(
 
 
 async def test_behavior_sets_the_usage_of_a_running_container(pods: PodCluster) -> None:
-    await pods.create(container(resources={"requests": SMALL}), container("other"))
+    await pods.create(container(resources={"requests": SMALL}), container("other"), initContainers=[container("done")])
     await pods.set_behavior(match={"container": "main"}, usage={"cpu": 2})
     assert await read_usage(pods) == {
         "main": {"cpu": "2000000000n", "memory": "5120Ki"},
         "other": {"cpu": "1000000n", "memory": "0"},
     }
     assert (await pods.client.get(NODE_METRICS, "", NODE))["usage"]["cpu"] == "2001000000n"
+
+
+@pytest.mark.pod_cluster(profile="kube32", board="esp32-s3-psram8")
+async def test_module_on_a_board_uses_all_that_it_reserves(pods: PodCluster) -> None:
+    limits = {"cpu": "1m", "memory": "32Ki", "esp32.io/psram": "64Ki"}
+    await pods.create(container(image="wasm://a", resources={"limits": limits}))
+    assert await read_usage(pods) == {"main": limits | {"cpu": "1000000n"}}
+
+
+@pytest.mark.parametrize("resource", [POD_METRICS, NODE_METRICS])
+async def test_unreachable_node_reports_no_usage(pods: PodCluster, resource: Resource) -> None:
+    await pods.create()
+    await pods.fault(NODE, "partitioned")
+    await pods.advance(60)
+    assert (await pods.client.list(resource)).items == []
 
 
 async def test_only_a_valid_annotation_takes_precedence_over_a_behavior(pods: PodCluster) -> None:
@@ -67,7 +82,9 @@ async def test_invalid_usage_is_rejected(pods: PodCluster, amount: str) -> None:
 async def test_usage_above_the_memory_limit_causes_a_warning(pods: PodCluster) -> None:
     requests = pods.cluster.log_requests()
     await pods.set_behavior(usage={"memory": "1Gi"})
-    await pods.create(container(resources={"limits": SMALL}))
+    await pods.create(
+        container(resources={"limits": SMALL}), container("fits", resources={"limits": {"memory": "1Gi"}})
+    )
     (warning,) = requests.pop_warnings()
     assert "uses 1Gi of memory, but its limit of 10Mi is not enforced" in warning
 

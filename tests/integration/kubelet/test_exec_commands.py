@@ -11,6 +11,7 @@ import pytest
 from kube32_sim.client import NODES, PODS
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.cluster.sync.operations import ClusterOperations
+from kube32_sim.kubelet.runtime.exec_functions import ExecResult
 from tests.support.apiserver import set_container_state
 from tests.support.exec_sessions import SUCCESS, V4, V5, Output, build_path, get_error, read_output, run, start_pod
 from tests.support.objects import node, pod
@@ -31,11 +32,13 @@ async def http(cluster: Cluster) -> AsyncIterator[aiohttp.ClientSession]:
         yield session
 
 
-async def test_unknown_program_fails_and_names_the_remedy(http) -> None:
+async def test_unknown_program_fails_and_names_the_remedy(cluster, http) -> None:
+    requests = cluster.log_requests()
     output = await run(http, "psql", "-c", "select 1")
     assert output.exit_code == 127
     assert b'the program "psql" is not simulated' in output.stderr
     assert b"ContainerBehavior" in output.stderr
+    assert requests.pop_warnings()[-1].startswith("pod/p: exec of `psql -c 'select 1'`: ")
 
 
 async def test_later_function_is_asked_first_and_can_decline(cluster, http) -> None:
@@ -52,6 +55,8 @@ async def test_later_function_is_asked_first_and_can_decline(cluster, http) -> N
     [
         (lambda request: 1 / 0, "division by zero"),
         (lambda request: 0, "not int"),
+        (lambda request: ExecResult(stdout=0), "must be str or bytes"),
+        (lambda request: ExecResult(exit_code=256), "between 0 and 255"),
         (lambda request: pytest.fail("no"), "no"),
     ],
 )
@@ -120,6 +125,20 @@ async def test_attach_says_that_the_command_is_not_run(cluster, http) -> None:
         output = await read_output(socket)
     assert output.stdout == b""
     assert b"its command is not run" in output.stderr
+
+
+async def test_attach_forwards_input_to_a_script(cluster, http) -> None:
+    await start_pod(cluster, "q", command=["head", "-n", "1"], stdin=True)
+    async with http.ws_connect(build_path(name="q", stdin=True), protocols=[V4]) as socket:
+        await socket.send_bytes(b"\x00a\n")
+        assert await read_output(socket) == Output(b"a\n", b"", SUCCESS)
+
+
+async def test_function_reads_a_terminal_with_echo_until_ctrl_d(cluster, http) -> None:
+    cluster.executor.functions.append(lambda request: request.read_stdin().upper())
+    async with http.ws_connect(build_path("a", stdin=True, tty=True), protocols=[V4]) as socket:
+        await socket.send_bytes(b"\x00hi\r\x04")
+        assert await read_output(socket) == Output(b"hi\r\nHI\r\n", b"", SUCCESS)
 
 
 def build_archive(name: str, data: bytes, mode: str = "w") -> bytes:

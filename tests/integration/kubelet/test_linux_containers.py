@@ -13,7 +13,7 @@ from kube32_sim.kubelet.linux.images import check_image_name
 from kube32_sim.kubelet.node import addresses
 from kube32_sim.kubelet.sync import PodSyncer
 from tests.support.pod_cluster import PodCluster, container
-from tests.support.scripts import KEEP
+from tests.support.scripts import KEEP, script
 
 HTTP = {"httpGet": {"port": 80}}
 without_resize_admission = pytest.mark.pod_cluster(disable_admission_plugins="PodResizeValidator")
@@ -72,6 +72,7 @@ async def test_failing_pull_backs_off_and_recovers(pods: PodCluster) -> None:
     await pods.client.delete(CONTAINER_BEHAVIORS, "", "b")
     await pods.advance(20)
     assert await pods.get_state() == "Running"
+    assert (await pods.count_events())['Pulling: Pulling image "main:1"'] == 4
 
 
 @pytest.mark.parametrize(
@@ -101,7 +102,9 @@ def test_valid_image_name_is_accepted(image: str) -> None:
     assert check_image_name(image) == ""
 
 
-@pytest.mark.parametrize("image", ["A", "a:", "a::1", "a//b", "https://a/b", "a@sha256:1", "a:${TAG}", "a" * 300])
+@pytest.mark.parametrize(
+    "image", ["A", "a:", "a::1", "a//b", "https://a/b", "a@sha256:1", "a:${TAG}", "a" * 300, "a..b/c"]
+)
 def test_invalid_image_name_is_rejected(image: str) -> None:
     assert check_image_name(image)
 
@@ -167,6 +170,12 @@ async def test_ephemeral_container_runs_once_and_leaves_the_pod_ready(pods: PodC
     await pods.advance(60)
     assert await pods.get_state("debug") == "Error:1"
     assert (await pods.get_condition("Ready"))["status"] == "True"
+
+
+async def test_ephemeral_container_can_debug_a_pod_that_is_initializing(pods: PodCluster) -> None:
+    await pods.create(initContainers=[script("sleep 60", "init")])
+    await pods.patch({"ephemeralContainers": [container("debug")]}, "ephemeralcontainers")
+    assert await pods.get_state("debug") == "Running"
 
 
 async def test_readiness_follows_its_delay_and_thresholds(pods: PodCluster) -> None:
@@ -370,6 +379,12 @@ async def test_pod_waits_for_an_address_until_a_finished_pod_releases_one(
     assert (await pods.get_status())["podIP"] == (await pods.get_status("task"))["podIP"]
 
 
+async def test_pod_in_the_host_network_has_the_address_of_its_node(pods: PodCluster) -> None:
+    await pods.create(hostNetwork=True)
+    status = await pods.get_status()
+    assert status["podIP"] == status["hostIP"]
+
+
 async def test_token_volume_keeps_the_specs_of_equal_pods_equal(pods: PodCluster) -> None:
     volumes = []
     for name in ("first", "second"):
@@ -551,8 +566,9 @@ async def test_rule_that_restarts_all_containers_causes_a_warning(pods: PodClust
 
 async def test_linux_node_rejects_a_windows_pod(pods: PodCluster) -> None:
     await pods.create(os={"name": "windows"})
-    status = await pods.get_status()
-    assert (status["phase"], status["reason"]) == ("Failed", "PodOSNotSupported")
+    await pods.create(name="linux", os={"name": "linux"})
+    assert pods.list_statuses() == ["Failed/PodOSNotSupported"]
+    assert await pods.get_state(name="linux") == "Running"
 
 
 async def test_deferred_resize_does_not_hold_the_resources_that_it_waits_for(pods: PodCluster) -> None:

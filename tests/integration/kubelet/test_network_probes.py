@@ -9,6 +9,7 @@ HTTP = {"httpGet": {"port": 80, "path": "/ready"}, "failureThreshold": 1}
 SLEEP = {"image": "busybox", "command": ["sleep", "infinity"]}
 PAUSE = {"image": "registry.k8s.io/pause:3.10"}
 LAUNCHER = {"command": ["sh", "-c", "echo starting; exec server"]}
+PORTS = [{"name": "metrics", "containerPort": 90}, {"name": "web", "containerPort": 81}]
 
 
 @pytest.mark.parametrize(
@@ -16,6 +17,7 @@ LAUNCHER = {"command": ["sh", "-c", "echo starting; exec server"]}
     [
         (SLEEP, HTTP, 'Get "http://{0}:80/ready": dial tcp {0}:80: connect: connection refused'),
         (PAUSE, {"tcpSocket": {"port": 80}}, "dial tcp {0}:80: connect: connection refused"),
+        (PAUSE | {"ports": PORTS}, {"tcpSocket": {"port": "web"}}, "dial tcp {0}:81: connect: connection refused"),
         (
             SLEEP,
             {"grpc": {"port": 9}},

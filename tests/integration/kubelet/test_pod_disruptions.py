@@ -26,6 +26,10 @@ async def get_node_condition(pods: PodCluster, kind: str) -> tuple[str, str]:
     return next((item["status"], item["reason"]) for item in conditions if item["type"] == kind)
 
 
+async def list_node_events(pods: PodCluster) -> set[str]:
+    return {event["reason"] for event in await pods.list_events(NODE) if event["source"]["component"] == "kubelet"}
+
+
 async def list_failed(pods: PodCluster) -> set[str]:
     failed = await pods.client.list(PODS, "default", field_selector="status.phase=Failed")
     return {pod["metadata"]["name"] for pod in failed.items}
@@ -149,6 +153,9 @@ async def test_memory_pressure_evicts_one_pod_at_a_time_in_order_of_rank(pods: P
         order += await list_failed(pods) - set(order)
         await pods.advance(10)
     assert order == ["d-greedy", "c-best-effort", "b-important", "a-within-request"]
+    await pods.heal(NODE)
+    reasons = {"Starting", "NodeHasInsufficientMemory", "EvictionThresholdMet", "NodeHasSufficientMemory"}
+    assert await list_node_events(pods) == reasons
 
 
 async def test_node_under_pressure_does_not_reject_a_running_pod_whose_image_changes(pods: PodCluster) -> None:
@@ -253,6 +260,7 @@ async def test_shutdown_stops_regular_pods_then_critical_ones_and_powers_off(pod
     ends = [(await pods.get_container(name=name))["state"]["terminated"]["finishedAt"] for name in ("p", "critical")]
     assert ends == ["2026-01-01T00:00:20Z", "2026-01-01T00:00:30Z"]
     assert (await get_node_condition(pods, "Ready"))[0] == "Unknown"
+    assert await list_node_events(pods) == {"Starting", "Shutdown", "NodeNotReady"}
     await pods.heal(NODE)
     assert (await get_node_condition(pods, "Ready"))[0] == "True"
 

@@ -80,7 +80,7 @@ async def test_disk_pressure_evicts_a_pod_and_stops_each_of_its_containers(pods:
     await pods.create(container("runner"), container("docker"), wait=5)
     await pods.fault(NODE, "disk-pressure")
     evicted, *killed = list(await pods.count_events())[-3:]
-    assert evicted.startswith("Evicted: The node was low on resource: ephemeral-storage. ")
+    assert evicted.startswith("Evicted: The node was low on resource: ephemeral-storage. Threshold quantity: 10Gi, ")
     assert killed == ["Killing: Stopping container runner", "Killing: Stopping container docker"]
     assert "building" not in await pods.read_log("runner")
 

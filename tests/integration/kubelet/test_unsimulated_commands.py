@@ -198,6 +198,7 @@ async def test_notice_says_what_a_matching_behavior_lacks(pods: PodCluster, beha
     [
         ("gcr.io/distroless/static-debian12:nonroot", False),
         ("registry.k8s.io/pause:3.10", False),
+        ("scratch", False),
         ("gcr.io/distroless/base:debug-nonroot", True),
     ],
 )

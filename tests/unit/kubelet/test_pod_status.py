@@ -19,6 +19,7 @@ from kube32_sim.kubelet.state.rejection import Rejection
 from tests.unit.kubelet.pods import T0, advance, deleted, pending_pod, simulate, start
 
 HOST, IP = "172.16.0.1", "10.128.0.1"
+SIDECAR = {"name": "log", "image": "log:1", "restartPolicy": "Always"}
 
 
 def status_of(obj: dict[str, Any], state: PodState) -> dict[str, Any]:
@@ -85,6 +86,7 @@ def test_readiness_gate_blocks_ready_condition() -> None:
     obj = pending_pod(readinessGates=[{"conditionType": "example.com/lit"}])
     status = status_of(obj, simulate(obj, 1).state)
     assert conditions(status)["Ready"] == ("False", "ReadinessGatesNotReady")
+    assert status["conditions"][2]["message"].endswith('readiness gate "example.com/lit" does not exist.')
     assert conditions(status)["ContainersReady"] == ("True", "")
     obj["status"]["conditions"] = [{"type": "example.com/lit", "status": "False"}]
     assert conditions(status_of(obj, simulate(obj, 1).state))["Ready"] == ("False", "ReadinessGatesNotReady")
@@ -149,9 +151,7 @@ def test_rejected_pod_reports_failure_reason() -> None:
 
 
 def test_init_container_is_completed_and_sidecar_is_running() -> None:
-    obj = pending_pod(
-        init=({"name": "prepare", "image": "i:1"}, {"name": "log", "image": "l:1", "restartPolicy": "Always"})
-    )
+    obj = pending_pod(init=({"name": "prepare", "image": "i:1"}, SIDECAR))
     done, sidecar = status_of(obj, simulate(obj, 1).state)["initContainerStatuses"]
     assert done["state"]["terminated"]["reason"] == "Completed"
     assert (done["ready"], done["started"]) == (True, False)
@@ -224,8 +224,7 @@ def test_container_restarts_if_its_state_is_restored_from_the_status_of_its_exit
 
 
 def test_stopped_sidecar_does_not_restart_if_a_pod_that_is_done_is_restored() -> None:
-    sidecar = {"name": "log", "image": "log:1", "restartPolicy": "Always"}
-    obj = pending_pod(policy="Never", init=(sidecar,), annotations={"run-seconds": "3"})
+    obj = pending_pod(policy="Never", init=(SIDECAR,), annotations={"run-seconds": "3"})
     obj["status"] = status_of(obj, simulate(obj, 3).checkpoints[-1])
     assert "terminated" in obj["status"]["initContainerStatuses"][0]["state"]
     restored = restore_pod_state(obj, T0 + 3)
