@@ -55,7 +55,8 @@ def renew_lease(api: Http, name: str) -> None:
     api("PUT", f"/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases/{name}", lease)
 
 
-def node(name: str, revision: int = 1, **fields: Any) -> JsonObject:
+def watched_node(name: str, revision: int = 1, **fields: Any) -> JsonObject:
+    """Build a board's Node with a resource version, as a list or watch returns it."""
     ready = {"type": "Ready", "status": "True", "reason": "", "message": ""}
     amounts = {"memory": "300Ki", "esp32.io/gpio": "30"}
     metadata = {"resourceVersion": str(revision), "labels": {"kube32.io/board": "esp32"}}

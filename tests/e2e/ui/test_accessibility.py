@@ -10,7 +10,7 @@ import pytest
 from selenium.webdriver import Keys
 
 from kube32_sim.apiserver import ui
-from tests.e2e.ui.helpers import find_violations, node, open_page
+from tests.e2e.ui.helpers import find_violations, open_page, watched_node
 from tests.support import programs
 from tests.support.browser import Browser
 from tests.support.fake_api import FakeApi
@@ -120,11 +120,11 @@ def test_focused_element_has_visible_outline(page: Browser) -> None:
 
 
 def test_focus_is_preserved_when_board_is_added(browser: Browser, fake: FakeApi) -> None:
-    fake.objects["nodes"] = [node("b"), node("c")]
+    fake.objects["nodes"] = [watched_node("b"), watched_node("c")]
     open_page(browser, fake.url)
     browser.wait("document.querySelectorAll('#boards h3').length === 2")
     browser.run("document.querySelectorAll('#boards a')[1].focus()")
-    fake.send("nodes", "ADDED", node("a", 11))
+    fake.send("nodes", "ADDED", watched_node("a", 11))
     browser.wait("document.querySelectorAll('#boards h3').length === 3")
     assert browser.focused() == "c"
 
@@ -144,13 +144,13 @@ def test_page_has_landmarks_and_ordered_headings(page: Browser) -> None:
 
 @pytest.mark.usefixtures("manual_timers")
 def test_screen_reader_announcements_are_batched(browser: Browser, fake: FakeApi) -> None:
-    fake.objects["nodes"] = [node("a")]
+    fake.objects["nodes"] = [watched_node("a")]
     open_page(browser, fake.url)
     browser.run("""window.announcements = [];
         new MutationObserver(() => window.announcements.push(document.querySelector('#announcement').textContent))
             .observe(document.querySelector('#announcement'), { childList: true });""")
     for number in range(50):
-        fake.send("nodes", "ADDED", node(f"n{number}", 100 + number))
+        fake.send("nodes", "ADDED", watched_node(f"n{number}", 100 + number))
     browser.wait("document.querySelector('#total-boards').textContent === '51 of 51'")
     browser.run("fireTimers(2999)")
     assert browser.run("return window.announcements") == []

@@ -9,7 +9,7 @@ import pytest
 from selenium.webdriver import Keys
 
 from kube32_sim.apimachinery.types import JsonObject
-from tests.e2e.ui.helpers import XSS, node, open_page
+from tests.e2e.ui.helpers import XSS, open_page, watched_node
 from tests.support import objects
 from tests.support.browser import Browser
 from tests.support.fake_api import FakeApi
@@ -35,7 +35,7 @@ def wait_for_boards(browser: Browser, *expected: str) -> None:
 
 def test_server_data_is_not_rendered_as_html(browser: Browser, fake: FakeApi) -> None:
     spec = {"taints": [{"key": XSS, "value": XSS, "effect": "NoSchedule"}]}
-    bad = node(XSS, spec=spec)
+    bad = watched_node(XSS, spec=spec)
     bad["metadata"] |= {"labels": {"kube32.io/board": XSS, XSS: XSS}, "annotations": {"sim.kube32.io/fault": XSS}}
     bad["status"]["conditions"].append({"type": XSS, "status": "True", "reason": XSS, "message": XSS})
     bad["status"]["allocatable"] = {"memory": XSS}
@@ -70,19 +70,19 @@ def test_trusted_types_policy_blocks_inner_html(browser: Browser, fake: FakeApi)
 
 
 def test_watch_events_update_board_list(browser: Browser, fake: FakeApi) -> None:
-    fake.objects["nodes"] = [node("a"), node("c")]
+    fake.objects["nodes"] = [watched_node("a"), watched_node("c")]
     open_page(browser, fake.url)
     wait_for_boards(browser, "a", "c")
-    fake.send("nodes", "ADDED", node("b", 11))
+    fake.send("nodes", "ADDED", watched_node("b", 11))
     wait_for_boards(browser, "a", "b", "c")
-    fake.send("nodes", "DELETED", node("c", 12))
+    fake.send("nodes", "DELETED", watched_node("c", 12))
     wait_for_boards(browser, "a", "b")
 
 
 def test_watch_resumes_from_last_resource_version(browser: Browser, fake: FakeApi) -> None:
     open_page(browser, fake.url)
     fake.send("nodes", "BOOKMARK", {"kind": "Node", "metadata": {"resourceVersion": "77"}})
-    fake.send("nodes", "ADDED", node("a", 78))
+    fake.send("nodes", "ADDED", watched_node("a", 78))
     wait_for_boards(browser, "a")
     fake.end("nodes")
     until(
@@ -94,10 +94,10 @@ def test_watch_resumes_from_last_resource_version(browser: Browser, fake: FakeAp
 
 @pytest.mark.usefixtures("manual_timers")  # The page must list again without a backoff.
 def test_expired_watch_triggers_relist(browser: Browser, fake: FakeApi) -> None:
-    fake.objects["nodes"] = [node("old")]
+    fake.objects["nodes"] = [watched_node("old")]
     open_page(browser, fake.url)
     wait_for_boards(browser, "old")
-    fake.objects["nodes"] = [node("new")]
+    fake.objects["nodes"] = [watched_node("new")]
     fake.send("nodes", "ERROR", {"kind": "Status", "code": 410, "reason": "Expired", "message": "too old"})
     wait_for_boards(browser, "new")
     browser.wait("document.body.dataset.connection === 'live'")
@@ -139,7 +139,7 @@ def test_forbidden_user_is_prompted_for_token(browser: Browser, tmp_path: Path) 
 
 
 def test_boards_stay_visible_when_pods_are_forbidden(browser: Browser, fake: FakeApi) -> None:
-    fake.objects["nodes"] = [node("a")]
+    fake.objects["nodes"] = [watched_node("a")]
     open_page(browser, fake.url)
     wait_for_boards(browser, "a")
     fake.list_error = 403, {"kind": "Status", "code": 403, "message": "pods are not for you"}
@@ -181,7 +181,7 @@ def test_preview_error_line_refers_to_pasted_manifest(browser: Browser, fake: Fa
 
 
 def test_hidden_page_pauses_watches(browser: Browser, fake: FakeApi) -> None:
-    fake.objects["nodes"] = [node("a")]
+    fake.objects["nodes"] = [watched_node("a")]
     open_page(browser, fake.url)
     hide = "Object.defineProperty(document, 'hidden', { value: arguments[0], configurable: true });"
     browser.run(f"{hide} document.dispatchEvent(new Event('visibilitychange'));", True)

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 import pytest
 from selenium.webdriver import Keys
 
-from tests.e2e.ui.helpers import advance, find_violations, node, open_page, open_tab, set_fault, wait_for_text
+from tests.e2e.ui.helpers import advance, find_violations, open_page, open_tab, set_fault, wait_for_text, watched_node
 from tests.support.browser import Browser
 from tests.support.fake_api import FakeApi
 from tests.support.objects import pod
@@ -85,7 +85,7 @@ def test_node_and_its_pod_open_their_details(browser: Browser, sized: SizedClust
 
 
 def test_map_is_one_tab_stop_and_opens_by_keyboard(browser: Browser, fake: FakeApi) -> None:
-    fake.objects["nodes"] = [node(f"n{number}") for number in range(500)]
+    fake.objects["nodes"] = [watched_node(f"n{number}") for number in range(500)]
     open_page(browser, fake.url)
     browser.run("document.querySelector('#color').focus()")
     browser.press(Keys.TAB)
@@ -103,13 +103,13 @@ def test_map_is_one_tab_stop_and_opens_by_keyboard(browser: Browser, fake: FakeA
     assert browser.focused() == "n499"
     browser.press(Keys.ESCAPE)
     assert browser.focused().startswith("n499: Ready")
-    fake.send("nodes", "MODIFIED", node("n499", 11, spec={"unschedulable": True}))
+    fake.send("nodes", "MODIFIED", watched_node("n499", 11, spec={"unschedulable": True}))
     browser.wait(f"{MAP_NAMES}[0] === 'n499'")
     assert browser.focused().startswith("n499: Ready, cordoned"), "the focus follows the node to the front"
 
 
 def test_filter_is_kept_in_url_and_few_matches_become_cards(browser: Browser, fake: FakeApi) -> None:
-    fake.objects["nodes"] = [node(f"n{number}") for number in range(60)]
+    fake.objects["nodes"] = [watched_node(f"n{number}") for number in range(60)]
     open_page(browser, fake.url, query="only=nonsense&view=nonsense&color=nonsense&tab=nonsense")
     assert len(browser.texts(".tile")) == 60
     open_page(browser, fake.url)
@@ -122,8 +122,8 @@ def test_filter_is_kept_in_url_and_few_matches_become_cards(browser: Browser, fa
 
 @pytest.mark.parametrize("theme", ["light", "dark"])
 def test_axe_reports_no_violations_in_map_and_details(browser: Browser, fake: FakeApi, theme: str) -> None:
-    cordoned = node("cordoned", spec={"unschedulable": True})
-    fake.objects["nodes"] = [cordoned, *(node(f"n{number}") for number in range(20))]
+    cordoned = watched_node("cordoned", spec={"unschedulable": True})
+    fake.objects["nodes"] = [cordoned, *(watched_node(f"n{number}") for number in range(20))]
     fake.responses["GET", "/api/v1/nodes/cordoned"] = 200, cordoned
     browser.emulate(prefers_color_scheme=theme, prefers_reduced_motion="reduce")
     open_page(browser, fake.url, query="view=map&selected=node/cordoned")

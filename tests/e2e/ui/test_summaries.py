@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
-from tests.e2e.ui.helpers import node
+from tests.e2e.ui.helpers import watched_node
 from tests.e2e.ui.module_proxy import Modules
 from tests.support.objects import pod
 
@@ -59,7 +59,7 @@ def test_rollout_progress_counts_ready_pods_as_kubectl_does(
 def test_failing_container_degrades_its_node(modules: Modules, field: str, state: JsonObject, shown: str) -> None:
     record = modules("objects.js", "podRecord", pod("p", status={field: [{"state": state}]}))
     assert record["shown"] == shown
-    health = modules("health.js", "nodeHealth", modules("objects.js", "nodeRecord", node("n")), [record])
+    health = modules("health.js", "nodeHealth", modules("objects.js", "nodeRecord", watched_node("n")), [record])
     assert health == {"state": "degraded", "text": "Ready, 1 pod failing"}
 
 

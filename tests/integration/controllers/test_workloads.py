@@ -16,7 +16,7 @@ from kube32_sim.client import (
     SERVICE_ACCOUNTS,
 )
 from tests.support.rules import jobs
-from tests.support.rules.deployments import deploy, deployment, get, image_of, new_image
+from tests.support.rules.deployments import deploy, fast_stopping_deployment, get, image_of, new_image
 from tests.support.rules.environment import condition, count_available, events_of, pods_of, record
 from tests.support.rules.workloads import by_node, daemonset, get_daemonset, get_job, job, names
 
@@ -34,7 +34,7 @@ async def list_names(env, resource, namespace=""):
 
 
 async def test_orphan_deletion_keeps_pods_and_foreground_deletion_waits(env):
-    await deploy(env, deployment(2))
+    await deploy(env, replicas=2)
     await env.client.delete(DEPLOYMENTS, "default", "web", options={"propagationPolicy": "Orphan"})
     await env.wait(2)
     assert await list_names(env, DEPLOYMENTS) == []
@@ -42,7 +42,7 @@ async def test_orphan_deletion_keeps_pods_and_foreground_deletion_waits(env):
     (orphan,) = (await env.client.list(REPLICA_SETS)).items
     assert "ownerReferences" not in orphan["metadata"]
 
-    await deploy(env, deployment(1, name="other"))
+    await deploy(env, replicas=1, name="other")
     await env.client.delete(DEPLOYMENTS, "default", "other", options={"propagationPolicy": "Foreground"})
     await env.wait(0)
     assert (await get(env, "other"))["metadata"]["deletionTimestamp"]
@@ -126,7 +126,7 @@ async def test_deleting_namespace_deletes_its_contents(env):
     await env.client.delete(SERVICE_ACCOUNTS, "play", "default")
     await env.wait(0)
     assert await list_names(env, SERVICE_ACCOUNTS, "play") == ["default"], "the account is recreated"
-    await env.client.create(DEPLOYMENTS, "play", deployment(2))
+    await env.client.create(DEPLOYMENTS, "play", fast_stopping_deployment(2))
     await env.client.create(JOBS, "play", job(seconds=1000))
     await env.wait(2)
     assert len(await pods_of(env, "play")) == 3

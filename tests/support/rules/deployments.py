@@ -17,7 +17,7 @@ NEVER = {READY_AFTER: "1000000"}  # annotations of pods that run but never becom
 TOO_LARGE = {"requests": {"memory": "1Ti"}}  # exceeds the memory of every node
 
 
-def deployment(
+def fast_stopping_deployment(
     replicas: int | None = None,
     *,
     name: str = "web",
@@ -26,7 +26,7 @@ def deployment(
     resources: JsonObject | None = None,
     **spec: Any,
 ) -> JsonObject:
-    """Build a Deployment. `annotations` and `resources` apply to its pods."""
+    """Build a Deployment whose pods have a grace period of 1 s. `annotations` and `resources` apply to the pods."""
     container: JsonObject = {"name": "c", "image": image} | ({"resources": resources} if resources else {})
     template = {
         "metadata": {"labels": {"app": name}, "annotations": dict(annotations or {})},
@@ -46,8 +46,8 @@ def new_image(image: str, annotations: Mapping[str, str | None] | None = None) -
     return {"spec": {"template": {**metadata, "spec": {"containers": [{"name": "c", "image": image}]}}}}
 
 
-async def create(env: ClusterEnv, obj: JsonObject) -> JsonObject:
-    return await env.client.create(DEPLOYMENTS, env.namespace, obj)
+async def create(env: ClusterEnv, **fields: Any) -> JsonObject:
+    return await env.client.create(DEPLOYMENTS, env.namespace, fast_stopping_deployment(**fields))
 
 
 async def get(env: ClusterEnv, name: str = "web") -> JsonObject:
@@ -77,10 +77,10 @@ async def rolled_out(env: ClusterEnv, name: str = "web") -> JsonObject:
     return current
 
 
-async def deploy(env: ClusterEnv, obj: JsonObject) -> JsonObject:
+async def deploy(env: ClusterEnv, **fields: Any) -> JsonObject:
     """Create a Deployment, and return it once it is rolled out."""
-    await create(env, obj)
-    return await rolled_out(env, obj["metadata"]["name"])
+    created = await create(env, **fields)
+    return await rolled_out(env, created["metadata"]["name"])
 
 
 async def live(env: ClusterEnv, name: str = "web") -> list[JsonObject]:

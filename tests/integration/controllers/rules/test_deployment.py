@@ -14,7 +14,7 @@ from tests.support.rules.deployments import (
     create,
     delete_pod,
     deploy,
-    deployment,
+    fast_stopping_deployment,
     get,
     live,
     names,
@@ -29,7 +29,7 @@ from tests.support.rules.workloads import controller_reference
 @pytest.mark.rule("D1", "D2")
 @pytest.mark.all_environments
 async def test_deleted_pod_is_replaced_within_one_interval(env: ClusterEnv) -> None:
-    await deploy(env, deployment(2))
+    await deploy(env, replicas=2)
     first, second = await names(env)
     await delete_pod(env, first)
 
@@ -46,7 +46,7 @@ async def test_deleted_pod_is_replaced_within_one_interval(env: ClusterEnv) -> N
 @pytest.mark.rule("D1")
 async def test_deployment_is_reconciled_every_second(env: ClusterEnv) -> None:
     await env.wait(0.25)
-    await create(env, deployment(1))
+    await create(env, replicas=1)
     await env.wait(0.5)
     assert await names(env) == []
     await env.wait(0.25)
@@ -62,7 +62,7 @@ async def test_deployment_is_reconciled_every_second(env: ClusterEnv) -> None:
 async def test_reconcile_interval_is_configurable(make_env) -> None:
     env = await make_env(reconcile_interval=5)
     await env.wait(1)
-    await create(env, deployment(1))
+    await create(env, replicas=1)
     await env.wait(3.5)
     assert await names(env) == []
     await env.wait(0.5)
@@ -71,7 +71,7 @@ async def test_reconcile_interval_is_configurable(make_env) -> None:
 
 @pytest.mark.rule("D2", "N13")
 async def test_pods_get_template_metadata_hash_label_and_owner(env: ClusterEnv) -> None:
-    created = await deploy(env, deployment(3, annotations={"team": "blue"}))
+    created = await deploy(env, replicas=3, annotations={"team": "blue"})
     pods = await live(env)
     (value,) = {pod["metadata"]["labels"][HASH] for pod in pods}
     assert re.fullmatch("[bcdfghjklmnpqrstvwxz2456789]{8}", value)
@@ -90,9 +90,9 @@ async def test_pods_get_template_metadata_hash_label_and_owner(env: ClusterEnv) 
 @pytest.mark.rule("N13", "N14")
 async def test_pods_get_default_tolerations_missing_from_template(env) -> None:
     own = {"key": "node.kubernetes.io/unreachable", "operator": "Exists", "effect": "NoExecute", "tolerationSeconds": 7}
-    obj = deployment(1)
+    obj = fast_stopping_deployment(1)
     obj["spec"]["template"]["spec"]["tolerations"] = [own]
-    await create(env, obj)
+    await env.client.create(DEPLOYMENTS, env.namespace, obj)
     await env.wait(1)
     (pod,) = await live(env)
     added = own | {"key": "node.kubernetes.io/not-ready", "tolerationSeconds": 300}
@@ -106,7 +106,7 @@ async def test_hash_depends_only_on_template(env: ClusterEnv) -> None:
         await env.wait(20)
         return {pod["metadata"]["labels"][HASH] for pod in await live(env)}
 
-    await create(env, deployment(2))
+    await create(env, replicas=2)
     first = await hashes()
     await patch(env, {"spec": {"replicas": 3}, "metadata": {"labels": {"a": "b"}, "annotations": {"a": "b"}}})
     assert await hashes() == first
@@ -116,14 +116,14 @@ async def test_hash_depends_only_on_template(env: ClusterEnv) -> None:
     await patch(env, new_image("i:1"))
     assert await hashes() == first
     await env.client.delete(DEPLOYMENTS, "default", "web")
-    await create(env, deployment(1))
+    await create(env, replicas=1)
     assert await hashes() == first
 
 
 @pytest.mark.rule("D2")
 async def test_long_name_is_truncated_in_pod_names(env: ClusterEnv) -> None:
     name = "w" * 63
-    await deploy(env, deployment(2, name=name))
+    await deploy(env, replicas=2, name=name)
     first, second = await names(env, name)
     assert first[:58] == second[:58] == "w" * 58
     assert len(first) == 63
@@ -132,9 +132,10 @@ async def test_long_name_is_truncated_in_pod_names(env: ClusterEnv) -> None:
 
 @pytest.mark.rule("D2")
 async def test_terminating_deployment_creates_no_pods(env: ClusterEnv) -> None:
-    obj = deployment(2)
+    obj = fast_stopping_deployment(2)
     obj["metadata"]["finalizers"] = ["example.com/wait"]
-    await deploy(env, obj)
+    await env.client.create(DEPLOYMENTS, env.namespace, obj)
+    await rolled_out(env)
     await env.client.delete(DEPLOYMENTS, "default", "web")
     before = await names(env)
     await delete_pod(env, before[0])
@@ -149,7 +150,7 @@ async def test_terminating_deployment_creates_no_pods(env: ClusterEnv) -> None:
 
 @pytest.mark.upstream
 async def test_terminating_and_finished_pods_are_replaced_but_not_scaled_down(env: ClusterEnv) -> None:
-    await create(env, deployment(2, resources=TOO_LARGE))
+    await create(env, replicas=2, resources=TOO_LARGE)
     await env.wait(1)
     terminating, failed = await names(env)
     await env.client.patch(PODS, "default", terminating, {"metadata": {"finalizers": ["example.com/wait"]}})
@@ -166,7 +167,7 @@ async def test_terminating_and_finished_pods_are_replaced_but_not_scaled_down(en
 
 @pytest.mark.rule("D3", "N20")
 async def test_evicted_pods_are_not_replaced(env: ClusterEnv) -> None:
-    await deploy(env, deployment(4))
+    await deploy(env, replicas=4)
     before = {pod["metadata"]["name"]: pod["metadata"]["uid"] for pod in await live(env)}
     lost, other = env.nodes
     await env.client.patch(NODES, "", other, {"spec": {"unschedulable": True}})
@@ -185,7 +186,7 @@ async def test_evicted_pods_are_not_replaced(env: ClusterEnv) -> None:
 
 @pytest.mark.rule("D9")
 async def test_rollout_creates_no_replica_sets(env: ClusterEnv) -> None:
-    await deploy(env, deployment(1))
+    await deploy(env, replicas=1)
     await patch(env, new_image("i:2"))
     await rolled_out(env)
     assert (await env.client.list(REPLICASETS, env.namespace)).items == []
@@ -196,7 +197,7 @@ async def test_rollout_creates_no_replica_sets(env: ClusterEnv) -> None:
 @pytest.mark.rule("D1")
 @pytest.mark.slow
 async def test_huge_replica_count_is_created_in_bursts_and_scales_down(env: ClusterEnv) -> None:
-    await create(env, deployment(2_147_483_647, resources=TOO_LARGE))
+    await create(env, replicas=2_147_483_647, resources=TOO_LARGE)
     await env.wait(1)
     assert len(await live(env)) == 500
     await env.wait(1)

@@ -10,7 +10,16 @@ from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import DEPLOYMENTS, NAMESPACES, PODS, SERVICE_ACCOUNTS
 from tests.support.objects import pod
-from tests.support.rules.deployments import create, deploy, deployment, get, live, names, patch, rolled_out
+from tests.support.rules.deployments import (
+    create,
+    deploy,
+    fast_stopping_deployment,
+    get,
+    live,
+    names,
+    patch,
+    rolled_out,
+)
 from tests.support.rules.environment import ClusterEnv, pods_of
 
 
@@ -27,7 +36,7 @@ async def is_deleted(env: ClusterEnv) -> bool:
 @pytest.mark.rule("D4")
 @pytest.mark.all_environments
 async def test_deleting_deployment_deletes_its_pods(env: ClusterEnv) -> None:
-    await deploy(env, deployment(2))
+    await deploy(env, replicas=2)
     await delete(env)
     assert await is_deleted(env)
 
@@ -41,9 +50,9 @@ async def test_deleting_deployment_deletes_its_pods(env: ClusterEnv) -> None:
 @pytest.mark.parametrize("disabled", ["garbage-collector", "deployment"])
 async def test_either_controller_alone_deletes_orphaned_pods(make_env, disabled) -> None:
     env = await make_env(controllers="*")
-    await deploy(env, deployment(2))
+    await deploy(env, replicas=2)
     other = await make_env(controllers=f"*,-{disabled}")
-    created = await create(other, deployment(2))
+    created = await create(other, replicas=2)
     for item in await live(env):
         owner = item["metadata"]["ownerReferences"][0] | {"uid": created["metadata"]["uid"]}
         metadata = {key: item["metadata"][key] for key in ("name", "labels")}
@@ -58,7 +67,7 @@ async def test_either_controller_alone_deletes_orphaned_pods(make_env, disabled)
 
 @pytest.mark.rule("D4")
 async def test_foreground_deletion_waits_for_pods(env: ClusterEnv) -> None:
-    await deploy(env, deployment(2))
+    await deploy(env, replicas=2)
     held, _ = await names(env)
     await env.client.patch(PODS, "default", held, {"metadata": {"finalizers": ["example.com/wait"]}})
     await delete(env, "Foreground")
@@ -75,14 +84,14 @@ async def test_foreground_deletion_waits_for_pods(env: ClusterEnv) -> None:
 
 @pytest.mark.rule("D4", "D1")
 async def test_orphaned_pods_survive_and_are_not_adopted(env: ClusterEnv) -> None:
-    await deploy(env, deployment(2))
+    await deploy(env, replicas=2)
     orphans = await names(env)
     await delete(env, "Orphan")
     await env.wait(30)
     assert await is_deleted(env)
     assert await names(env) == orphans
     assert [item["metadata"].get("ownerReferences") for item in await live(env)] == [None, None]
-    await deploy(env, deployment(2))
+    await deploy(env, replicas=2)
     assert len(await names(env)) == 4
     await delete(env)
     await env.wait(30)
@@ -91,11 +100,11 @@ async def test_orphaned_pods_survive_and_are_not_adopted(env: ClusterEnv) -> Non
 
 @pytest.mark.rule("D4", "D1")
 async def test_recreated_deployment_ignores_old_terminating_pods(env) -> None:
-    await deploy(env, deployment(2))
+    await deploy(env, replicas=2)
     held, old = await names(env)
     await env.client.patch(PODS, "default", held, {"metadata": {"finalizers": ["example.com/wait"]}})
     await delete(env)
-    await create(env, deployment(1, image="i:2"))
+    await create(env, replicas=1, image="i:2")
     await env.wait(1)
     current = await get(env)
     assert (current["status"]["unavailableReplicas"], current["status"]["replicas"]) == (1, 1)
@@ -114,7 +123,7 @@ def pod_with_owner(pod_name: str, **owner: Any) -> JsonObject:
 
 @pytest.mark.rule("D1")
 async def test_pods_with_matching_labels_are_not_adopted(env: ClusterEnv) -> None:
-    await create(env, deployment(1))
+    await create(env, replicas=1)
     await env.client.create(PODS, "default", pod("alone", labels={"app": "web"}))
     account = await env.client.get(SERVICE_ACCOUNTS, "default", "default")
     config = {"apiVersion": "v1", "kind": "ServiceAccount", "name": "default", "uid": account["metadata"]["uid"]}
@@ -134,7 +143,7 @@ async def test_pods_with_matching_labels_are_not_adopted(env: ClusterEnv) -> Non
     "wrong", [{"uid": "gone"}, {"name": "wbe"}, {"kind": "DaemonSet"}], ids=["uid", "name", "kind"]
 )
 async def test_pod_with_dangling_owner_is_deleted_without_affecting_others(env, wrong) -> None:
-    created = await deploy(env, deployment(2))
+    created = await deploy(env, replicas=2)
     before = await names(env)
     await env.client.create(PODS, "default", pod_with_owner("stray", **{"uid": created["metadata"]["uid"], **wrong}))
     await env.wait(40)
@@ -143,7 +152,7 @@ async def test_pod_with_dangling_owner_is_deleted_without_affecting_others(env, 
 
 @pytest.mark.rule("D1", "D4")
 async def test_cross_namespace_owner_reference_is_treated_as_dangling(env: ClusterEnv) -> None:
-    created = await deploy(env, deployment(2))
+    created = await deploy(env, replicas=2)
     before = await names(env)
     await env.client.create(NAMESPACES, "", {"metadata": {"name": "elsewhere"}})
     await env.client.create(PODS, "elsewhere", pod_with_owner("stray", uid=created["metadata"]["uid"]))
@@ -154,7 +163,7 @@ async def test_cross_namespace_owner_reference_is_treated_as_dangling(env: Clust
 
 @pytest.mark.rule("D1")
 async def test_ownership_uses_references_not_labels(env: ClusterEnv) -> None:
-    await deploy(env, deployment(2))
+    await deploy(env, replicas=2)
     first, _ = before = await names(env)
     await env.client.patch(PODS, "default", first, {"metadata": {"labels": {"app": "debug"}}})
     await env.wait(20)
@@ -169,7 +178,7 @@ async def test_ownership_uses_references_not_labels(env: ClusterEnv) -> None:
 @pytest.mark.rule("D4")
 async def test_deleting_namespace_deletes_deployment_pods(env: ClusterEnv) -> None:
     await env.client.create(NAMESPACES, "", {"metadata": {"name": "short"}})
-    await env.client.create(DEPLOYMENTS, "short", deployment(3))
+    await env.client.create(DEPLOYMENTS, "short", fast_stopping_deployment(3))
     await env.wait(20)
     assert len(await pods_of(env, "short")) == 3
     await env.client.delete(NAMESPACES, "", "short")

@@ -13,7 +13,7 @@ from tests.support.rules.deployments import (
     create,
     delete_pod,
     deploy,
-    deployment,
+    fast_stopping_deployment,
     get,
     images,
     live,
@@ -30,7 +30,7 @@ RECREATE = {"type": "Recreate", "rollingUpdate": None}
 
 @pytest.mark.upstream
 async def test_rollout_replaces_all_pods_within_max_unavailable(env: ClusterEnv) -> None:
-    await deploy(env, deployment(4, annotations={READY_AFTER: "0.5"}))
+    await deploy(env, replicas=4, annotations={READY_AFTER: "0.5"})
     old = await names(env)
     history = await record(env, PODS)
     await patch(env, new_image("i:2"))
@@ -48,7 +48,7 @@ async def test_rollout_replaces_all_pods_within_max_unavailable(env: ClusterEnv)
 
 @pytest.mark.upstream
 async def test_unready_stale_pods_do_not_block_a_rollout(env: ClusterEnv) -> None:
-    await create(env, deployment(3, resources=TOO_LARGE, strategy=rolling(1)))
+    await create(env, replicas=3, resources=TOO_LARGE, strategy=rolling(1))
     await env.wait(5)
     await patch(env, new_image("i:2"))
     await rolled_out(env)
@@ -57,7 +57,7 @@ async def test_unready_stale_pods_do_not_block_a_rollout(env: ClusterEnv) -> Non
 
 @pytest.mark.upstream
 async def test_unready_stale_pod_is_replaced_first(env: ClusterEnv) -> None:
-    await deploy(env, deployment(3, strategy=rolling(1)))
+    await deploy(env, replicas=3, strategy=rolling(1))
     await patch(env, new_image("i:2", NEVER))
     await env.wait(30)
     assert await images(env) == ["i:1", "i:1", "i:2", "i:2"], "at most 1 of 3 may be unavailable"
@@ -68,7 +68,7 @@ async def test_unready_stale_pod_is_replaced_first(env: ClusterEnv) -> None:
 
 @pytest.mark.upstream
 async def test_rollout_honors_min_ready_seconds(env: ClusterEnv) -> None:
-    await create(env, deployment(2, minReadySeconds=60))
+    await create(env, replicas=2, minReadySeconds=60)
     await env.wait(20)
     status = (await get(env))["status"]
     assert (status["readyReplicas"], status.get("availableReplicas")) == (2, None)
@@ -83,7 +83,7 @@ async def test_rollout_honors_min_ready_seconds(env: ClusterEnv) -> None:
 
 @pytest.mark.upstream
 async def test_rollback_reuses_pods_of_original_template(env: ClusterEnv) -> None:
-    await deploy(env, deployment(4))
+    await deploy(env, replicas=4)
     old = await names(env)
     await patch(env, new_image("i:2", NEVER))
     await env.wait(5)
@@ -96,7 +96,7 @@ async def test_rollback_reuses_pods_of_original_template(env: ClusterEnv) -> Non
 
 @pytest.mark.rule("D5")
 async def test_pod_without_hash_label_is_replaced(env: ClusterEnv) -> None:
-    await deploy(env, deployment(2))
+    await deploy(env, replicas=2)
     first, second = await names(env)
     await env.client.patch(PODS, "default", first, {"metadata": {"labels": {"pod-template-hash": None}}})
     await env.wait(20)
@@ -108,7 +108,7 @@ async def test_pod_without_hash_label_is_replaced(env: ClusterEnv) -> None:
 
 @pytest.mark.upstream
 async def test_paused_deployment_defers_rollout_until_resumed(env: ClusterEnv) -> None:
-    await deploy(env, deployment(2))
+    await deploy(env, replicas=2)
     await patch(env, {"spec": {"paused": True, **new_image("i:2")["spec"]}})
     await env.wait(5)
     assert (await get(env))["status"]["observedGeneration"] == 2
@@ -125,7 +125,7 @@ async def test_paused_deployment_defers_rollout_until_resumed(env: ClusterEnv) -
 
 @pytest.mark.upstream
 async def test_paused_rollout_scales_and_maintains_both_replica_sets(env: ClusterEnv) -> None:
-    await deploy(env, deployment(4))
+    await deploy(env, replicas=4)
     await patch(env, new_image("i:2", NEVER))
     await env.wait(5)
     await patch(env, {"spec": {"paused": True, "replicas": 5}})
@@ -139,7 +139,7 @@ async def test_paused_rollout_scales_and_maintains_both_replica_sets(env: Cluste
 
 @pytest.mark.upstream
 async def test_deployment_created_paused_has_no_pods_until_resumed(env: ClusterEnv) -> None:
-    await create(env, deployment(2, paused=True))
+    await create(env, replicas=2, paused=True)
     await env.wait(10)
     assert await pods_of(env) == []
     assert REVISION not in (await get(env))["metadata"].get("annotations", {})
@@ -149,7 +149,7 @@ async def test_deployment_created_paused_has_no_pods_until_resumed(env: ClusterE
 
 @pytest.mark.upstream
 async def test_paused_deployment_scales_its_latest_replica_set_up_from_zero(env: ClusterEnv) -> None:
-    await deploy(env, deployment(2))
+    await deploy(env, replicas=2)
     await patch(env, {"spec": {"paused": True, "replicas": 0, **new_image("i:2")["spec"]}})
     await env.wait(20)
     await patch(env, {"spec": {"replicas": 2}})
@@ -167,27 +167,27 @@ async def test_revision_increments_only_on_template_change(env: ClusterEnv) -> N
         current: str = (await get(env))["metadata"]["annotations"][REVISION]
         return current
 
-    await create(env, deployment(1))
+    await create(env, replicas=1)
     assert await revision() == "1"
     await patch(env, {"spec": {"replicas": 2, "minReadySeconds": 1}})
     assert await revision() == "1"
     await patch(env, new_image("i:2"))
     assert await revision() == "2"
     for image, expected in (("i:3", "3"), ("i:4", "4"), ("i:4", "4")):  # like `kubectl replace`
-        manifest = deployment(2, image=image)
+        manifest = fast_stopping_deployment(2, image=image)
         await env.client.update(DEPLOYMENTS, env.namespace, manifest)
         assert await revision() == expected
     copy = await get(env)
     copied = {"metadata": {"name": "copy", "annotations": copy["metadata"]["annotations"]}, "spec": copy["spec"]}
-    await create(env, copied)
+    await env.client.create(DEPLOYMENTS, env.namespace, copied)
     await env.wait(1)
     assert (await get(env, "copy"))["metadata"]["annotations"][REVISION] == "1"
 
 
 @pytest.mark.upstream
 async def test_deployment_replaced_while_paused_scales_old_template(env: ClusterEnv) -> None:
-    await deploy(env, deployment(1))
-    await env.client.update(DEPLOYMENTS, env.namespace, deployment(3, image="i:2", paused=True))
+    await deploy(env, replicas=1)
+    await env.client.update(DEPLOYMENTS, env.namespace, fast_stopping_deployment(3, image="i:2", paused=True))
     await env.wait(5)
     assert await images(env, ready=True) == ["i:1"] * 3
 
@@ -214,7 +214,7 @@ async def sizes(env: ClusterEnv) -> list[int]:
     [(7, "25%", "25%", [6, 3]), (1, "25%", "25%", [1, 1]), (3, 0, "10%", [2, 1]), (2, 3, 0, [2, 2]), (2, 0, 5, [0, 2])],
 )
 async def test_surge_and_unavailability_limit_a_stalled_rollout(env, replicas, surge, unavailable, expected) -> None:
-    await deploy(env, deployment(replicas, strategy=limits(surge, unavailable)))
+    await deploy(env, replicas=replicas, strategy=limits(surge, unavailable))
     await patch(env, new_image("i:2", NEVER))
     assert await sizes(env) == expected
 
@@ -222,7 +222,7 @@ async def test_surge_and_unavailability_limit_a_stalled_rollout(env, replicas, s
 @pytest.mark.upstream
 async def test_scaling_during_a_rollout_is_proportional(make_env) -> None:
     env = await make_env(board="linux")
-    await deploy(env, deployment(10, strategy=limits(3, 2)))
+    await deploy(env, replicas=10, strategy=limits(3, 2))
     await patch(env, new_image("i:2", NEVER))
     assert await sizes(env) == [8, 5]
     for replicas, expected in ((15, [11, 7]), (10, [8, 5]), (0, [0, 0])):
@@ -232,7 +232,7 @@ async def test_scaling_during_a_rollout_is_proportional(make_env) -> None:
 
 @pytest.mark.upstream
 async def test_recreate_waits_until_old_pods_have_terminated(env: ClusterEnv) -> None:
-    await deploy(env, deployment(3, strategy=RECREATE))
+    await deploy(env, replicas=3, strategy=RECREATE)
     node = (await live(env))[0]["spec"]["nodeName"]
     await env.unplug(node)
     await patch(env, new_image("i:2"))
@@ -244,7 +244,7 @@ async def test_recreate_waits_until_old_pods_have_terminated(env: ClusterEnv) ->
 
 @pytest.mark.upstream
 async def test_history_records_rollbacks_and_is_pruned_by_revision(env: ClusterEnv) -> None:
-    await create(env, deployment(1, revisionHistoryLimit=1))
+    await create(env, replicas=1, revisionHistoryLimit=1)
     for image in ("i:2", "i:1", "i:3"):
         await rolled_out(env)
         await patch(env, new_image(image) | {"metadata": {"annotations": {"kubernetes.io/change-cause": image}}})
@@ -263,7 +263,7 @@ async def test_history_records_rollbacks_and_is_pruned_by_revision(env: ClusterE
 @pytest.mark.upstream
 @pytest.mark.parametrize(("revision", "expected"), [(str(2**63 - 2), str(2**63 - 1)), ("+7", "8"), (str(2**63), "1")])
 async def test_revision_is_parsed_as_int64(env: ClusterEnv, revision: str, expected: str) -> None:
-    await deploy(env, deployment(1))
+    await deploy(env, replicas=1)
     await patch(env, {"spec": {"paused": True}})
     await patch(env, new_image("i:2"))
     metadata = (await replica_sets(env))[1]["metadata"]
@@ -276,7 +276,7 @@ async def test_revision_is_parsed_as_int64(env: ClusterEnv, revision: str, expec
 
 @pytest.mark.upstream
 async def test_rollout_emits_scaling_event_per_step(env: ClusterEnv) -> None:
-    await deploy(env, deployment(2))
+    await deploy(env, replicas=2)
     await patch(env, new_image("i:2"))
     await rolled_out(env)
     old, new = (item["metadata"]["name"] for item in (await replica_sets(env)).values())

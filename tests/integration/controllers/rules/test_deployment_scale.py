@@ -9,7 +9,16 @@ import pytest
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import DEPLOYMENTS
-from tests.support.rules.deployments import create, deploy, deployment, get, live, names, patch, rolled_out
+from tests.support.rules.deployments import (
+    create,
+    deploy,
+    fast_stopping_deployment,
+    get,
+    live,
+    names,
+    patch,
+    rolled_out,
+)
 from tests.support.rules.environment import ClusterEnv
 
 UNAVAILABLE = "spec.strategy.rollingUpdate.maxUnavailable"
@@ -24,7 +33,7 @@ async def scale(env: ClusterEnv, change: JsonObject) -> JsonObject:
 @pytest.mark.rule("D8")
 @pytest.mark.all_environments
 async def test_scale_gets_and_sets_replicas(env: ClusterEnv) -> None:
-    created = await deploy(env, deployment(2))
+    created = await deploy(env, replicas=2)
     result = await scale(env, {})
     assert (result["kind"], result["apiVersion"]) == ("Scale", "autoscaling/v1")
     copied = ("name", "namespace", "uid", "resourceVersion", "creationTimestamp")
@@ -41,7 +50,7 @@ async def test_scale_gets_and_sets_replicas(env: ClusterEnv) -> None:
 
 @pytest.mark.rule("D8")
 async def test_scale_rejects_stale_version_and_invalid_replicas(env: ClusterEnv) -> None:
-    await deploy(env, deployment(2))
+    await deploy(env, replicas=2)
     old = await scale(env, {})
     await scale(env, {"spec": {"replicas": 3}})
     for version in (old["metadata"]["resourceVersion"], "1"):
@@ -64,7 +73,7 @@ async def test_scale_rejects_stale_version_and_invalid_replicas(env: ClusterEnv)
 
 @pytest.mark.rule("D8")
 async def test_scaling_does_not_start_rollout(env: ClusterEnv) -> None:
-    await deploy(env, deployment(2))
+    await deploy(env, replicas=2)
     before = await names(env)
     await scale(env, {"spec": {"replicas": 4}})
     current = await rolled_out(env)
@@ -74,7 +83,7 @@ async def test_scaling_does_not_start_rollout(env: ClusterEnv) -> None:
 
 async def create_invalid(env: ClusterEnv, obj: JsonObject) -> tuple[int, list[tuple[str, str]]]:
     with pytest.raises(ApiError) as raised:
-        await create(env, obj)
+        await env.client.create(DEPLOYMENTS, env.namespace, obj)
     return raised.value.code, causes(raised.value)
 
 
@@ -84,10 +93,10 @@ def causes(error: ApiError) -> list[tuple[str, str]]:
 
 @pytest.mark.rule("D2")
 async def test_selector_must_match_template_and_is_immutable(env: ClusterEnv) -> None:
-    code, errors = await create_invalid(env, deployment(1, selector={"matchLabels": {"app": "other"}}))
+    code, errors = await create_invalid(env, fast_stopping_deployment(1, selector={"matchLabels": {"app": "other"}}))
     assert code == 422
     assert errors == [("spec.template.metadata.labels", f'Invalid value: {{"app":"web"}}: {MISMATCH}')]
-    await create(env, deployment(1))
+    await create(env, replicas=1)
     with pytest.raises(ApiError) as raised:
         await patch(env, {"spec": {"template": {"metadata": {"labels": {"app": "other"}}}}})
     assert [field for field, _ in causes(raised.value)] == ["spec.template.metadata.labels"]
@@ -101,7 +110,7 @@ async def test_selector_must_match_template_and_is_immutable(env: ClusterEnv) ->
 
 
 def without(*path: str) -> JsonObject:
-    obj = deployment(1)
+    obj = fast_stopping_deployment(1)
     parent = obj["spec"]
     for key in path[:-1]:
         parent = parent[key]
@@ -110,11 +119,11 @@ def without(*path: str) -> JsonObject:
 
 
 def rolling_with(**numbers: Any) -> JsonObject:
-    return deployment(1, strategy={"rollingUpdate": numbers})
+    return fast_stopping_deployment(1, strategy={"rollingUpdate": numbers})
 
 
 def with_pod_spec(**spec: Any) -> JsonObject:
-    obj = deployment(1)
+    obj = fast_stopping_deployment(1)
     obj["spec"]["template"]["spec"] |= spec
     return obj
 
@@ -127,11 +136,14 @@ def with_pod_spec(**spec: Any) -> JsonObject:
         (without("selector"), ["spec.selector", "spec.template.metadata.labels"]),
         (without("template", "metadata"), ["spec.template.metadata.labels"]),
         (without("template"), ["spec.template.metadata.labels", "spec.template.spec.containers"]),
-        (deployment(-1), ["spec.replicas"]),
-        (deployment(1, minReadySeconds=-1), ["spec.minReadySeconds"]),
-        (deployment(1, progressDeadlineSeconds=5, minReadySeconds=5), ["spec.progressDeadlineSeconds"]),
-        (deployment(1, strategy={"type": "Blue"}), ["spec.strategy"]),
-        (deployment(1, strategy={"type": "Recreate", "rollingUpdate": {}}), ["spec.strategy.rollingUpdate"]),
+        (fast_stopping_deployment(-1), ["spec.replicas"]),
+        (fast_stopping_deployment(1, minReadySeconds=-1), ["spec.minReadySeconds"]),
+        (fast_stopping_deployment(1, progressDeadlineSeconds=5, minReadySeconds=5), ["spec.progressDeadlineSeconds"]),
+        (fast_stopping_deployment(1, strategy={"type": "Blue"}), ["spec.strategy"]),
+        (
+            fast_stopping_deployment(1, strategy={"type": "Recreate", "rollingUpdate": {}}),
+            ["spec.strategy.rollingUpdate"],
+        ),
         (
             rolling_with(maxUnavailable="110%"),
             [UNAVAILABLE],

@@ -16,7 +16,6 @@ from tests.support.rules.deployments import (
     create,
     delete_pod,
     deploy,
-    deployment,
     get,
     images,
     names,
@@ -46,7 +45,7 @@ async def test_generation_increments_only_on_spec_or_annotation_change(env: Clus
         current = await get(env)
         return current["metadata"]["generation"], current["status"]["observedGeneration"]
 
-    created = await create(env, deployment(2))
+    created = await create(env, replicas=2)
     assert created["metadata"]["generation"] == 1
     assert await generation() == (1, 1), "status and revision writes do not count"
     await patch(env, {"metadata": {"labels": {"a": "b"}}})
@@ -72,7 +71,7 @@ async def test_generation_increments_only_on_spec_or_annotation_change(env: Clus
 
 @pytest.mark.rule("D6")
 async def test_observed_generation_updates_in_next_pass(env: ClusterEnv) -> None:
-    await deploy(env, deployment(1))
+    await deploy(env, replicas=1)
     await patch(env, {"spec": {"replicas": 2}})
     await env.wait(env.timings.reconcile)
     assert (await get(env))["status"]["observedGeneration"] == 2
@@ -80,7 +79,7 @@ async def test_observed_generation_updates_in_next_pass(env: ClusterEnv) -> None
 
 @pytest.mark.upstream
 async def test_conditions_track_creation_rollout_and_pod_loss(env: ClusterEnv) -> None:
-    await create(env, deployment(4, annotations=SLOW_START))
+    await create(env, replicas=4, annotations=SLOW_START)
     await env.wait(0)
     started = await env.now()
     replica_set = (await names(env))[0].rpartition("-")[0]
@@ -130,7 +129,7 @@ async def test_conditions_track_creation_rollout_and_pod_loss(env: ClusterEnv) -
 
 @pytest.mark.upstream
 async def test_status_counts_replicas_during_rollout(env: ClusterEnv) -> None:
-    await deploy(env, deployment(4))
+    await deploy(env, replicas=4)
     for node in env.nodes:
         await env.unplug(node)
     await patch(env, {"spec": {"strategy": {"rollingUpdate": {"maxUnavailable": 4}}}})
@@ -148,7 +147,7 @@ async def test_status_counts_replicas_during_rollout(env: ClusterEnv) -> None:
 
 @pytest.mark.upstream
 async def test_stalled_rollout_exceeds_deadline_and_can_recover(env) -> None:
-    await create(env, deployment(2, resources=TOO_LARGE, progressDeadlineSeconds=30))
+    await create(env, replicas=2, resources=TOO_LARGE, progressDeadlineSeconds=30)
     await env.wait(2)
     since = parse_time(condition(await get(env), "Progressing")["lastUpdateTime"])
     await env.wait(since + 30 - await env.now())
@@ -167,7 +166,7 @@ async def test_stalled_rollout_exceeds_deadline_and_can_recover(env) -> None:
 
 @pytest.mark.upstream
 async def test_progressing_condition_is_absent_without_deadline(env: ClusterEnv) -> None:
-    current = await deploy(env, deployment(1, progressDeadlineSeconds=2_147_483_647))
+    current = await deploy(env, replicas=1, progressDeadlineSeconds=2_147_483_647)
     assert [item["type"] for item in current["status"]["conditions"]] == ["Available"]
     await patch(env, {"spec": {"progressDeadlineSeconds": 60}})
     await patch(env, new_image("i:2"))
@@ -177,7 +176,7 @@ async def test_progressing_condition_is_absent_without_deadline(env: ClusterEnv)
 
 @pytest.mark.upstream
 async def test_pause_suspends_progress_deadline(env: ClusterEnv) -> None:
-    await create(env, deployment(1, resources=TOO_LARGE, progressDeadlineSeconds=60))
+    await create(env, replicas=1, resources=TOO_LARGE, progressDeadlineSeconds=60)
     await env.wait(5)
     await patch(env, {"spec": {"paused": True}})
     await env.wait(1)
@@ -212,7 +211,7 @@ async def test_available_requires_replicas_minus_max_unavailable(env, replicas, 
     quota = {"metadata": {"name": "q"}, "spec": {"hard": {"pods": str(needed - 1)}}}
     await env.client.create(QUOTAS, "default", quota)
     await env.wait(1)
-    await create(env, deployment(replicas, **({"strategy": strategy} if strategy else {})))
+    await create(env, replicas=replicas, **({"strategy": strategy} if strategy else {}))
     await env.wait(30)
     current = await get(env)
     assert current["status"].get("availableReplicas", 0) == needed - 1
@@ -228,7 +227,7 @@ async def test_rejected_pods_set_replica_failure_and_retry_with_backoff(env: Clu
     quota = {"metadata": {"name": "q"}, "spec": {"hard": {"pods": "1"}}}
     await env.client.create(QUOTAS, "default", quota)
     await env.wait(1)
-    await create(env, deployment(3))
+    await create(env, replicas=3)
     await env.wait(120)
     current = await get(env)
     value, reason, message = condition_state(current, "ReplicaFailure")
@@ -246,7 +245,7 @@ async def test_rejected_pods_set_replica_failure_and_retry_with_backoff(env: Clu
 @pytest.mark.upstream
 async def test_unavailable_replicas_is_capped_when_the_surge_exceeds_int32(env: ClusterEnv) -> None:
     await env.client.create(QUOTAS, "default", {"metadata": {"name": "q"}, "spec": {"hard": {"pods": "0"}}})
-    await create(env, deployment(2**31 - 1))
+    await create(env, replicas=2**31 - 1)
     await env.wait(0)
     await patch(env, new_image("other"))
     await env.wait(0)
@@ -256,7 +255,7 @@ async def test_unavailable_replicas_is_capped_when_the_surge_exceeds_int32(env: 
 
 @pytest.mark.upstream
 async def test_zero_replicas_is_available_and_complete(env: ClusterEnv) -> None:
-    await create(env, deployment(0))
+    await create(env, replicas=0)
     await env.wait(2)
     current = await get(env)
     assert (condition_state(current, "Available"), condition_state(current, "Progressing")) == (AVAILABLE, PROGRESSED)
@@ -269,7 +268,7 @@ async def test_zero_replicas_is_available_and_complete(env: ClusterEnv) -> None:
 @pytest.mark.upstream
 async def test_deployment_is_unavailable_while_only_node_is_down(make_env) -> None:
     env = await make_env(nodes=1)
-    await deploy(env, deployment(2))
+    await deploy(env, replicas=2)
     before = await names(env)
     await env.unplug(env.nodes[0])
     await env.wait(340)
@@ -283,7 +282,7 @@ async def test_deployment_is_unavailable_while_only_node_is_down(make_env) -> No
 
 @pytest.mark.rule("D7")
 async def test_idle_deployment_is_not_written(env: ClusterEnv) -> None:
-    await deploy(env, deployment(2))
+    await deploy(env, replicas=2)
     await env.wait(5)
     before = await get(env)
     await env.wait(3600)
@@ -296,7 +295,7 @@ async def test_rejected_replica_set_is_reported_and_retried(env: ClusterEnv) -> 
     quota = {"metadata": {"name": "q"}, "spec": {"hard": {"count/replicasets.apps": "0"}}}
     await env.client.create(QUOTAS, "default", quota)
     await env.wait(1)
-    await create(env, deployment(1))
+    await create(env, replicas=1)
     await env.wait(1)
     value, reason, message = condition_state(await get(env), "Progressing")
     assert (value, reason) == ("False", "ReplicaSetCreateError")

@@ -17,7 +17,6 @@ from tests.support.rules.deployments import (
     create,
     delete_pod,
     deploy,
-    deployment,
     get,
     images,
     live,
@@ -44,7 +43,7 @@ async def pod_names(env: ClusterEnv) -> list[str]:
     "spec", [{}, {"strategy": {"type": "Recreate"}}, {"strategy": rolling(0)}, {"paused": True, "minReadySeconds": 500}]
 )
 async def test_rollout_deletes_first_stale_pod_per_pass_regardless_of_availability(env: ClusterEnv, spec) -> None:
-    await deploy(env, deployment(4, **spec))
+    await deploy(env, replicas=4, **spec)
     old = await names(env)
     await patch(env, {"spec": {"template": {"spec": {"containers": [container(image="i:2", resources=TOO_LARGE)]}}}})
     for passes in range(1, 6):
@@ -57,7 +56,7 @@ async def test_rollout_deletes_first_stale_pod_per_pass_regardless_of_availabili
 @pytest.mark.rule("D5")
 @pytest.mark.all_environments
 async def test_rollout_replaces_all_pods(env: ClusterEnv) -> None:
-    await deploy(env, deployment(2))
+    await deploy(env, replicas=2)
     await patch(env, new_image("i:2"))
     assert condition(await rolled_out(env), "Progressing")["reason"] == "NewReplicaSetAvailable"
     assert await images(env, ready=True) == ["i:2", "i:2"]
@@ -65,7 +64,7 @@ async def test_rollout_replaces_all_pods(env: ClusterEnv) -> None:
 
 @pytest.mark.rule("D11")
 async def test_unfinished_rollout_is_progressing_past_its_deadline(env: ClusterEnv) -> None:
-    await create(env, deployment(2, resources=TOO_LARGE, progressDeadlineSeconds=5))
+    await create(env, replicas=2, resources=TOO_LARGE, progressDeadlineSeconds=5)
     await env.wait(20)
     progressing = condition(await get(env), "Progressing")
     assert (progressing["status"], progressing["reason"]) == ("True", "PodsUpdating")
@@ -75,7 +74,7 @@ async def test_unfinished_rollout_is_progressing_past_its_deadline(env: ClusterE
 @pytest.mark.rule("D3")
 async def test_scale_down_deletes_unready_then_stale_then_greatest_name(make_env: MakeEnv) -> None:
     env = await make_env(nodes=0)
-    await create(env, deployment(1))
+    await create(env, replicas=1)
     await env.wait(1)
     (first,) = await live(env)
     current = {key: first["metadata"][key] for key in ("labels", "ownerReferences")}
@@ -99,7 +98,7 @@ async def test_scale_down_deletes_unready_then_stale_then_greatest_name(make_env
 async def test_failed_deployment_and_daemonset_pods_are_not_replaced(make_env: MakeEnv) -> None:
     env = await make_env(nodes=0)
     await add_node(env, "a", labels={HOSTNAME: "a"})
-    await create(env, deployment(1))
+    await create(env, replicas=1)
     await env.client.create(DAEMONSETS, "default", daemonset())
     await env.wait(1)
     before = await pod_names(env)
@@ -113,7 +112,7 @@ async def test_failed_deployment_and_daemonset_pods_are_not_replaced(make_env: M
 
 
 async def test_pod_with_full_length_hash_is_up_to_date(env: ClusterEnv) -> None:
-    created = await deploy(env, deployment(1))
+    created = await deploy(env, replicas=1)
     (name,), full = await names(env), compute_template_hash(created["spec"]["template"])
     assert len(full) > 8
     await env.client.patch(PODS, "default", name, {"metadata": {"labels": {HASH: full}}})
@@ -192,7 +191,7 @@ async def test_daemonset_that_is_being_deleted_creates_no_pods(env: ClusterEnv) 
 async def test_large_scale_down_deletes_all_pods_but_limits_its_events(make_env: MakeEnv, monkeypatch) -> None:
     monkeypatch.setattr("kube32_controllers.kube32.deployment.MAX_EVENTS", 2)
     env = await make_env(nodes=0)
-    await create(env, deployment(5))
+    await create(env, replicas=5)
     await env.wait(2)
     await patch(env, {"spec": {"replicas": 0}})
     await env.wait(2)

@@ -10,7 +10,6 @@ from tests.support.rules.deployments import (
     create,
     delete_pod,
     deploy,
-    deployment,
     live,
     names,
     new_image,
@@ -60,22 +59,22 @@ async def test_overlapping_replica_sets_keep_their_own_pods(env):
 
 async def test_pods_that_the_kubelet_rejects_are_replaced_with_backoff(make_env):
     env = await make_env(scheduler_profile="kube32")
-    await create(env, deployment(1, resources={"limits": {"esp32.io/gpio-99": "1"}}))
+    await create(env, replicas=1, resources={"limits": {"esp32.io/gpio-99": "1"}})
     await env.wait(20)
     assert [item["status"]["phase"] for item in await pods_of(env)] == ["Failed"] * 5
 
 
 async def test_recreated_deployment_adopts_its_replica_set(env):
-    await deploy(env, deployment(2))
+    await deploy(env, replicas=2)
     before = await names(env)
     await env.client.delete(DEPLOYMENTS, "default", "web", options={"propagationPolicy": "Orphan"})
     await env.wait(1)
-    await deploy(env, deployment(2))
+    await deploy(env, replicas=2)
     assert await names(env) == before
 
 
 async def test_released_replica_set_causes_a_hash_collision(env):
-    await deploy(env, deployment(1))
+    await deploy(env, replicas=1)
     (name,) = await owners(env, *await names(env))
     await env.client.patch(REPLICA_SETS, "default", name, {"metadata": {"labels": None}})
     await env.wait(2)
@@ -86,7 +85,7 @@ async def test_released_replica_set_causes_a_hash_collision(env):
 async def test_disruption_budget_expects_the_deployment_replicas_during_a_surge(env):
     budget = {"metadata": {"name": "b"}, "spec": {"maxUnavailable": 1, "selector": {"matchLabels": WEB}}}
     await env.client.create(BUDGETS, "default", budget)
-    await deploy(env, deployment(2))
+    await deploy(env, replicas=2)
     await patch(env, {"spec": {"minReadySeconds": 60, **new_image("i:2")["spec"]}})
     await env.wait(10)
     status = (await env.client.get(BUDGETS, "default", "b"))["status"]
@@ -98,7 +97,7 @@ async def test_explanation_traces_pod_through_replica_set_to_deployment(env):
         chain = build_causal_chain(JournalIndex(env.cluster.journal), obj["metadata"]["uid"])
         return ", ".join(f"{link.about.kind} {link.reason}" for link in chain)
 
-    await deploy(env, deployment(1))
+    await deploy(env, replicas=1)
     (old,) = await live(env)
     await patch(env, new_image("i:2"))
     await rolled_out(env)
