@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from tests.support.http import Http
-from tests.support.waiting import WAIT_TIMEOUT
+from tests.support.waiting import WAIT_TIMEOUT, WORKLOAD_TIMEOUT
 
 FAST = ("--reconcile-interval", "100ms", "--lease-check-interval", "100ms")
 
@@ -51,6 +51,16 @@ def run_python(*arguments: str | Path) -> subprocess.CompletedProcess[str]:
     return subprocess.run(
         command, capture_output=True, text=True, env=command_environment(), check=False, timeout=WAIT_TIMEOUT
     )
+
+
+def run_to_completion(command: Sequence[str | Path], cwd: Path = CLONE, **environment: str) -> str:
+    """Run a long command that must succeed in `command_environment`, and return its stdout."""
+    variables = command_environment(**environment)
+    result = subprocess.run(
+        command, capture_output=True, text=True, cwd=cwd, env=variables, check=False, timeout=WORKLOAD_TIMEOUT
+    )
+    assert result.returncode == 0, result.stdout + result.stderr
+    return result.stdout
 
 
 def start_command(arguments: Sequence[str], log: Path) -> subprocess.Popen[str]:

@@ -2,32 +2,21 @@
 
 from __future__ import annotations
 
-import subprocess
 import sys
 from collections.abc import Sequence
 
 import pytest
 
 from tests.support import scenario
-from tests.support.servers import CLONE, command_environment
-from tests.support.waiting import WORKLOAD_TIMEOUT
+from tests.support.servers import run_to_completion
 
 pytestmark = pytest.mark.slow
 
 
 def run_in_subprocess(driver: str, seed: int, hash_seed: str) -> list[str]:
     """Run the scenario in a subprocess with the given PYTHONHASHSEED."""
-    process = subprocess.run(
-        [sys.executable, "-m", "tests.support.scenario", driver, str(seed)],
-        capture_output=True,
-        text=True,
-        env=command_environment(PYTHONHASHSEED=hash_seed),
-        cwd=CLONE,
-        timeout=WORKLOAD_TIMEOUT,
-        check=False,
-    )
-    assert process.returncode == 0, process.stderr
-    return process.stdout.splitlines()
+    command = [sys.executable, "-m", "tests.support.scenario", driver, str(seed)]
+    return run_to_completion(command, PYTHONHASHSEED=hash_seed).splitlines()
 
 
 def assert_same(expected: Sequence[str], other: Sequence[str]) -> None:

@@ -12,8 +12,8 @@ import psutil
 import pytest
 
 from tests.support.local_programs import is_alive
-from tests.support.servers import CLONE, command_environment
-from tests.support.waiting import WAIT_TIMEOUT, WORKLOAD_TIMEOUT, until
+from tests.support.servers import CLONE, command_environment, run_to_completion
+from tests.support.waiting import WAIT_TIMEOUT, until
 
 # Like `multiprocessing`, it forks a child that outlives it and inherits the sockets to the supervisors.
 SERVER = """
@@ -57,16 +57,7 @@ LOCAL_TESTS = "tests/integration/kubelet/local"
 
 def assert_tests_pass(prefix: list[str], directory: Path, markers: str) -> None:
     command = [*prefix, sys.executable, "-m", "pytest", "-q", "-p", "no:cacheprovider", f"--basetemp={directory}/t"]
-    result = subprocess.run(
-        [*command, "-m", markers, "-k", "not etcd", LOCAL_TESTS],
-        cwd=CLONE,
-        env=command_environment(),
-        capture_output=True,
-        text=True,
-        timeout=WORKLOAD_TIMEOUT,
-        check=False,
-    )
-    assert result.returncode == 0, result.stdout + result.stderr
+    run_to_completion([*command, "-m", markers, "-k", "not etcd", LOCAL_TESTS])
 
 
 @pytest.mark.slow

@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 
 from tests.support.objects import config_map
-from tests.support.servers import CLONE, FAST, Server, killable_server, start_command
+from tests.support.servers import CLONE, FAST, Server, clean_up_process, killable_server, start_command
 from tests.support.waiting import WAIT_TIMEOUT, until
 
 MAPS = "/api/v1/namespaces/default/configmaps"
@@ -84,8 +84,7 @@ def test_startup_fails_cleanly_on_full_disk(tmp_path: Path, monkeypatch: pytest.
     finally:
         resource.setrlimit(resource.RLIMIT_FSIZE, (soft, hard))
     assert process.wait(WAIT_TIMEOUT) == 1
-    assert process.stdout is not None
-    process.stdout.close()
+    clean_up_process(process)
     lines = [line for line in log.read_text().splitlines() if line.startswith("kube32-sim: ")]
     assert lines == [
         f"kube32-sim: --store: {path} cannot be written: disk I/O error; free up disk space or use another file"
@@ -128,8 +127,7 @@ def test_invalid_store_path_fails_startup_with_one_line_error(
     prepare(path)
     process = start_command(["serve", "--port", "0", "--store", f"sqlite:{path}"], log)
     assert process.wait(WAIT_TIMEOUT) == 1
-    assert process.stdout is not None
-    process.stdout.close()
+    clean_up_process(process)
     [line] = log.read_text().splitlines()
     assert line.startswith(f"kube32-sim: --store: {path} ")
     assert expected in line

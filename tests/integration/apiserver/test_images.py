@@ -10,8 +10,9 @@ import pytest
 from kube32_sim import Cluster
 from kube32_sim.client import BLOBS, DEPLOYMENTS, PODS
 from kube32_sim.options import CommandError
-from tests.integration.controllers.kube32_api.helpers import GROUP, WORKER, also_strict, names, read_manifest, wasm_pod
+from tests.integration.controllers.kube32_api.helpers import GROUP, WORKER, also_strict, read_manifest, wasm_pod
 from tests.support import objects
+from tests.support.apiserver import list_names
 from tests.support.snapshots import load_objects, save_all
 from tests.support.wire import connected
 
@@ -104,7 +105,7 @@ async def test_invalid_module_error_names_the_annotation(cluster, api):
         status = (await api("POST", POD_PATH, wasm_pod(annotations={BASE64: text}))).json()
         assert status["code"] == code
         assert f"metadata.annotations[{BASE64}]" in status["message"]
-    assert await names(cluster, BLOBS) == await names(cluster, PODS) == []
+    assert await list_names(cluster, BLOBS) == await list_names(cluster, PODS) == []
 
 
 @also_strict
@@ -157,7 +158,7 @@ async def test_malformed_annotation_in_snapshot_is_reported_and_does_not_block_u
     message = f"Pod default/p: metadata.annotations[{name}]: Invalid value"
     with pytest.raises(CommandError, match=re.escape(message)):
         await load_objects(cluster, [pod], strict=True)
-    assert await names(cluster, PODS) == []
+    assert await list_names(cluster, PODS) == []
     assert any(message in note for note in (await load_objects(cluster, [pod])).notes)
     await cluster.client.patch(PODS, "default", "p", {"metadata": {"labels": {"a": "b"}}})
 
@@ -173,7 +174,7 @@ async def test_dry_runs_and_rejected_writes_store_no_module(cluster, api):
         await api("PATCH", f"{POD_PATH}/p", {"metadata": {**module, "labels": {"?": ""}}}, **MERGE),
     ]
     assert [response.status for response in responses] == [201, 409, 422, 200, 422]
-    assert await names(cluster, BLOBS) == []
+    assert await list_names(cluster, BLOBS) == []
 
 
 async def test_strict_store_counts_each_referenced_module_once():
@@ -181,7 +182,7 @@ async def test_strict_store_counts_each_referenced_module_once():
     async with Cluster(clock="virtual", strict=True, nodes=0) as cluster, connected(cluster.port) as api:
         for name, module, code in (("a", first, 201), ("b", first, 201), ("c", second, 500)):
             assert (await api("POST", POD_PATH, wasm_pod(name, annotations=module))).status == code
-        assert len(await names(cluster, BLOBS)) == 1
+        assert len(await list_names(cluster, BLOBS)) == 1
         for name in "ab":
             await api("DELETE", f"{POD_PATH}/{name}")
         assert (await api("POST", POD_PATH, wasm_pod(annotations=second))).status == 201
@@ -193,7 +194,7 @@ async def test_only_referenced_and_recent_modules_are_retained(cluster):
     modules = [bytes([number]) for number in range(20)]
     for module in modules:
         await cluster.client.patch(PODS, "default", "p", {"metadata": {"annotations": inline(module)}})
-    assert await names(cluster, BLOBS) == sorted(map(digest, [MODULE, *modules[-9:]]))
+    assert await list_names(cluster, BLOBS) == sorted(map(digest, [MODULE, *modules[-9:]]))
 
 
 @pytest.mark.slow

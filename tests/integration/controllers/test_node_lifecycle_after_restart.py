@@ -13,6 +13,8 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import format_rfc3339_micro, parse_time
 from kube32_sim.client import EVENTS, LEASES, NODES, PODS
 from kube32_sim.cluster.cluster import Cluster
+from tests.support.apiserver import list_names
+from tests.support.node_health import get_ready_condition, get_ready_status
 from tests.support.objects import node, pod
 from tests.support.restart import RestartableCluster, RestartMode
 
@@ -33,17 +35,10 @@ async def create_nodes(server: RestartableCluster) -> Cluster:
 async def renew(cluster: Cluster, name: str) -> None:
     spec = {"holderIdentity": name, "leaseDurationSeconds": 15, "renewTime": format_rfc3339_micro(cluster.clock.now())}
     lease = {"metadata": {"name": name, "namespace": "kube-node-lease"}, "spec": spec}
-    current = (await cluster.client.list(LEASES, "kube-node-lease")).items
-    if name in {item["metadata"]["name"] for item in current}:
+    if name in await list_names(cluster, LEASES, "kube-node-lease"):
         await cluster.client.patch(LEASES, "kube-node-lease", name, {"spec": spec})
     else:
         await cluster.client.create(LEASES, "kube-node-lease", lease)
-
-
-async def ready(cluster: Cluster) -> JsonObject:
-    current = await cluster.client.get(NODES, "", "lost")
-    condition: JsonObject = next(item for item in current["status"]["conditions"] if item["type"] == "Ready")
-    return condition
 
 
 async def taints(cluster: Cluster) -> dict[str, JsonObject]:
@@ -60,10 +55,10 @@ async def test_ready_node_gets_full_lease_duration_after_restart(tmp_path: Path,
         await (await server.restart(mode, **DOWN)).advance("3h")
         cluster = await server.restart(mode, **UP)
         await cluster.advance("14s")
-        assert (await ready(cluster))["status"] == "True"
+        assert await get_ready_status(cluster, "lost") == "True"
         assert not await taints(cluster)
         await cluster.advance("2s")
-        assert (await ready(cluster))["status"] == "Unknown"
+        assert await get_ready_status(cluster, "lost") == "Unknown"
         assert set(await taints(cluster)) == {"NoSchedule"}
         await cluster.advance("15s")
         assert set(await taints(cluster)) == {"NoSchedule", "NoExecute"}
@@ -76,9 +71,9 @@ async def test_node_without_lease_gets_same_grace_period(tmp_path: Path) -> None
         await (await server.restart(**DOWN)).advance("3h")
         cluster = await server.restart(**UP)
         await cluster.advance("14s")
-        assert (await ready(cluster))["status"] == "True"
+        assert await get_ready_status(cluster, "lost") == "True"
         await cluster.advance("2s")
-        assert (await ready(cluster))["status"] == "Unknown"
+        assert await get_ready_status(cluster, "lost") == "Unknown"
 
 
 async def test_node_that_renews_within_grace_period_stays_ready(tmp_path: Path) -> None:
@@ -90,7 +85,7 @@ async def test_node_that_renews_within_grace_period_stays_ready(tmp_path: Path) 
         for _ in range(5):
             await cluster.advance("10s")
             await renew(cluster, "lost")
-        assert (await ready(cluster))["status"] == "True"
+        assert await get_ready_status(cluster, "lost") == "True"
         events = (await cluster.client.list(EVENTS)).items
         assert not [
             event for event in events if event["involvedObject"]["name"] == "lost" and event["reason"] == "NodeNotReady"
@@ -109,7 +104,7 @@ async def test_unreachable_node_keeps_its_taints_across_restart(tmp_path: Path) 
         await renew(cluster, "lost")
         await cluster.advance("1s")
         assert not await taints(cluster)
-        assert (await ready(cluster))["status"] == "Unknown", "only a kubelet restores Ready"
+        assert await get_ready_status(cluster, "lost") == "Unknown", "only a kubelet restores Ready"
 
 
 @pytest.mark.sample(1)
@@ -145,7 +140,7 @@ async def test_eviction_timeout_counts_from_transition_time_across_restart(tmp_p
         await create_nodes(server)
         await server.cluster.advance("20s")
         assert set(await taints(server.cluster)) == {"NoSchedule"}
-        lost = parse_time((await ready(server.cluster))["lastTransitionTime"])
+        lost = parse_time((await get_ready_condition(server.cluster, "lost"))["lastTransitionTime"])
         if downtime:
             await (await server.restart(**DOWN)).advance(downtime)
         cluster = await server.restart(**UP)
@@ -156,4 +151,4 @@ async def test_eviction_timeout_counts_from_transition_time_across_restart(tmp_p
         await cluster.advance("2s")
         added = parse_time((await taints(cluster))["NoExecute"]["timeAdded"])
         assert abs(added - max(lost + 15, cluster.clock.now() - 2)) <= 1
-        assert parse_time((await ready(cluster))["lastTransitionTime"]) == lost
+        assert parse_time((await get_ready_condition(cluster, "lost"))["lastTransitionTime"]) == lost

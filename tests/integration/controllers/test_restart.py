@@ -21,9 +21,9 @@ from kube32_sim.client import (
     QUOTAS,
     SERVICES,
     Client,
-    Resource,
 )
 from kube32_sim.cluster.cluster import Cluster
+from tests.support.apiserver import list_names
 from tests.support.objects import MAPS, config_map, pod, service
 from tests.support.restart import RestartableCluster, contents
 from tests.support.scenario import create_workloads, fail_and_recover_nodes, template, workload
@@ -31,11 +31,6 @@ from tests.support.scenario import create_workloads, fail_and_recover_nodes, tem
 
 async def pods_of(client: Client, app: str) -> list[JsonObject]:
     return (await client.list(PODS, "default", label_selector=f"app={app}")).items
-
-
-async def exists(client: Client, resource: Resource, namespace: str, name: str) -> bool:
-    items = (await client.list(resource, namespace)).items
-    return name in {item["metadata"]["name"] for item in items}
 
 
 @pytest.mark.sample(1)
@@ -121,12 +116,12 @@ async def test_namespace_deletion_resumes_and_waits_for_finalizers(tmp_path: Pat
             await client.delete(NAMESPACES, "", name)
         client = (await server.restart()).client
         await server.cluster.advance("60s")
-        assert not await exists(client, NAMESPACES, "", "going")
+        assert "going" not in await list_names(server.cluster, NAMESPACES)
         assert (await client.get(NAMESPACES, "", "held"))["status"]["phase"] == "Terminating"
         client = (await server.restart()).client
         await client.patch(MAPS, "held", "m", {"metadata": {"finalizers": None}})
         await server.cluster.advance("60s")
-        assert not await exists(client, NAMESPACES, "", "held")
+        assert "held" not in await list_names(server.cluster, NAMESPACES)
 
 
 @pytest.mark.sample(1)
@@ -139,7 +134,7 @@ async def test_cascading_deletion_resumes_after_restart(tmp_path: Path, policy: 
         await client.delete(DEPLOYMENTS, "default", "web", options={"propagationPolicy": policy})
         client = (await server.restart()).client
         await server.cluster.advance("60s")
-        assert not await exists(client, DEPLOYMENTS, "default", "web")
+        assert "web" not in await list_names(server.cluster, DEPLOYMENTS, "default")
         items = await pods_of(client, "web")
         assert len(items) == remaining
         assert not any(item["metadata"].get("ownerReferences") for item in items)
@@ -172,7 +167,7 @@ async def test_startup_reconciles_ip_addresses_with_services(tmp_path: Path) -> 
         await store.delete(("", "services"), "default/lost", lambda _: None)
         cluster = await server.restart()
         await cluster.settle()
-        addresses = {item["metadata"]["name"] for item in (await cluster.client.list(IP_ADDRESSES)).items}
+        addresses = await list_names(cluster, IP_ADDRESSES)
         assert live_ip in addresses
         assert orphaned_ip not in addresses
 

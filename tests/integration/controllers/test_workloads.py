@@ -15,6 +15,7 @@ from kube32_sim.client import (
     REPLICA_SETS,
     SERVICE_ACCOUNTS,
 )
+from tests.support.apiserver import list_names
 from tests.support.rules import jobs
 from tests.support.rules.deployments import deploy, fast_stopping_deployment, get, image_of, new_image
 from tests.support.rules.environment import condition, count_available, events_of, pods_of, record
@@ -29,15 +30,11 @@ async def env(make_env):
     return await make_env(nodes=3, scheduler_profile="kube32")
 
 
-async def list_names(env, resource, namespace=""):
-    return names((await env.client.list(resource, namespace)).items)
-
-
 async def test_orphan_deletion_keeps_pods_and_foreground_deletion_waits(env):
     await deploy(env, replicas=2)
     await env.client.delete(DEPLOYMENTS, "default", "web", options={"propagationPolicy": "Orphan"})
     await env.wait(2)
-    assert await list_names(env, DEPLOYMENTS) == []
+    assert await list_names(env.cluster, DEPLOYMENTS) == []
     assert len(await pods_of(env)) == 2
     (orphan,) = (await env.client.list(REPLICA_SETS)).items
     assert "ownerReferences" not in orphan["metadata"]
@@ -47,7 +44,7 @@ async def test_orphan_deletion_keeps_pods_and_foreground_deletion_waits(env):
     await env.wait(0)
     assert (await get(env, "other"))["metadata"]["deletionTimestamp"]
     await env.wait(2)
-    assert await list_names(env, DEPLOYMENTS) == []
+    assert await list_names(env.cluster, DEPLOYMENTS) == []
     assert len(await pods_of(env)) == 2
 
 
@@ -125,14 +122,14 @@ async def test_deleting_namespace_deletes_its_contents(env):
     await env.wait(0)
     await env.client.delete(SERVICE_ACCOUNTS, "play", "default")
     await env.wait(0)
-    assert await list_names(env, SERVICE_ACCOUNTS, "play") == ["default"], "the account is recreated"
+    assert await list_names(env.cluster, SERVICE_ACCOUNTS, "play") == ["default"], "the account is recreated"
     await env.client.create(DEPLOYMENTS, "play", fast_stopping_deployment(2))
     await env.client.create(JOBS, "play", job(seconds=1000))
     await env.wait(2)
     assert len(await pods_of(env, "play")) == 3
     await env.client.delete(NAMESPACES, "", "play")
     await env.wait(10)
-    assert "play" not in await list_names(env, NAMESPACES)
+    assert "play" not in await list_names(env.cluster, NAMESPACES)
     assert await pods_of(env, "play") == []
 
 
@@ -142,7 +139,7 @@ async def test_kube32_profile_deletes_empty_namespace_immediately(make_env):
     await env.wait(0)
     await env.client.delete(NAMESPACES, "", "play")
     await env.wait(0)
-    assert "play" not in await list_names(env, NAMESPACES)
+    assert "play" not in await list_names(env.cluster, NAMESPACES)
 
 
 async def test_finalizing_a_namespace_does_not_modify_the_callers_object(plane):

@@ -4,15 +4,14 @@ from __future__ import annotations
 
 import importlib.util
 import os
-import subprocess
 import sys
 from pathlib import Path
 
 import pytest
 
 from tests.support.decoders import DECODERS
-from tests.support.servers import command_environment
-from tests.support.waiting import WAIT_TIMEOUT, WORKLOAD_TIMEOUT
+from tests.support.servers import run_to_completion
+from tests.support.waiting import WAIT_TIMEOUT
 
 RUNS = int(os.environ.get("FUZZ_RUNS", "10000"))
 
@@ -32,13 +31,4 @@ def test_guided_fuzzing_finds_no_unexpected_exception(name: str, tmp_path: Path)
         "-verbosity=0",
     ]
     command = [sys.executable, "-m", "tests.support.guided", name, str(corpus), *flags]
-    result = subprocess.run(
-        [*command, f"-artifact_prefix={tmp_path}/"],
-        cwd=tmp_path,
-        env=command_environment(),
-        capture_output=True,
-        text=True,
-        timeout=WORKLOAD_TIMEOUT,
-        check=False,
-    )
-    assert result.returncode == 0, result.stderr[-4000:]
+    run_to_completion([*command, f"-artifact_prefix={tmp_path}/"], cwd=tmp_path)

@@ -8,7 +8,6 @@ from __future__ import annotations
 import asyncio
 import gc
 import json
-import subprocess
 import sys
 from collections.abc import Iterator
 from pathlib import Path
@@ -22,8 +21,7 @@ from tests.support.churn import ChurnRound
 from tests.support.memory_usage import Census, census, changed_counts, in_use, resident_bytes
 from tests.support.objects import pod
 from tests.support.seeds import choose_size
-from tests.support.servers import CLONE, command_environment
-from tests.support.waiting import WORKLOAD_TIMEOUT
+from tests.support.servers import run_to_completion
 
 pytestmark = pytest.mark.slow
 
@@ -115,17 +113,7 @@ async def run_soak(profile: str, store: str, folder: Path) -> None:
 def test_days_of_churn_keep_memory_stable(profile: str, store: str, tmp_path: Path) -> None:
     """Runs in a dedicated process, on the same event loop implementation as `serve`."""
     command = [sys.executable, "-m", "tests.stress.soak.test_churn", profile, store, str(tmp_path)]
-    result = subprocess.run(
-        command,
-        cwd=CLONE,
-        env=command_environment(),
-        timeout=WORKLOAD_TIMEOUT,
-        capture_output=True,
-        text=True,
-        check=False,
-    )
-    assert result.returncode == 0, result.stderr
-    leaked, before, after = json.loads(result.stdout)
+    leaked, before, after = json.loads(run_to_completion(command))
     assert not leaked, f"internal state leaked: {leaked}"
     growth = [later / earlier - 1 for earlier, later in zip(before, after, strict=True)]
     assert max(map(abs, growth)) <= 0.05, f"memory changed from {before} to {after}"

@@ -5,7 +5,8 @@ import pytest
 from kube32_sim import Cluster
 from kube32_sim.apiserver.endpoints import node_storage
 from kube32_sim.client import BLOBS
-from tests.integration.controllers.kube32_api.helpers import CONTROL_PLANE, WORKER, set_fault
+from tests.integration.controllers.kube32_api.helpers import CONTROL_PLANE, WORKER
+from tests.support.node_health import set_node_fault
 from tests.support.rbac import grant_to_user, rule
 from tests.support.wire import connected
 
@@ -62,5 +63,5 @@ async def test_storage_rejects_bad_paths_full_disks_and_stopped_nodes(cluster, a
         assert "--max-request-body-bytes" in (await upload.read_response()).json()["message"]
     monkeypatch.setattr(node_storage, "MAX_TOTAL_BYTES", 4)
     assert (await api("PUT", f"{STORAGE}/a", b"12345")).status == 507
-    await set_fault(cluster, WORKER, "stopped")
+    await set_node_fault(cluster, WORKER, "stopped")
     assert (await api("PUT", f"{STORAGE}/a", b"x")).status == 503

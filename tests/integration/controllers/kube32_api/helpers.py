@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from kube32_sim.client import EVENTS, NODES
+from kube32_sim.client import EVENTS
 from tests.support import objects
 
 GROUP = "/apis/kube32.io/v1"
@@ -25,16 +25,8 @@ def wasm_pod(name="p", *, requests=(), container=(), spec=(), **metadata):
     )
 
 
-async def names(cluster, resource):
-    return [obj["metadata"]["name"] for obj in (await cluster.client.list(resource)).items]
-
-
 async def event_reasons(cluster):
     return {event["reason"] for event in (await cluster.client.list(EVENTS)).items}
-
-
-async def set_fault(cluster, node, fault):
-    await cluster.client.patch(NODES, "", node, {"metadata": {"annotations": {"sim.kube32.io/fault": fault}}})
 
 
 async def first_row(api, plural):

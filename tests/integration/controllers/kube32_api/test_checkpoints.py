@@ -12,12 +12,12 @@ from tests.integration.controllers.kube32_api.helpers import (
     also_strict,
     event_reasons,
     first_row,
-    names,
     read_manifest,
-    set_fault,
     wasm_pod,
 )
 from tests.support import objects
+from tests.support.apiserver import list_names
+from tests.support.node_health import set_node_fault
 
 PATH = f"{GROUP}/namespaces/default/checkpoints"
 
@@ -68,7 +68,7 @@ async def test_move_recreates_pod_on_target_with_new_uid(cluster):
     assert len(uids) == 4
     assert {"Moving", "Moved"} <= await event_reasons(cluster)
     await cluster.advance(3600)
-    assert await names(cluster, CHECKPOINTS) == []
+    assert await list_names(cluster, CHECKPOINTS) == []
 
 
 async def test_move_prefers_the_emptier_node():
@@ -112,14 +112,14 @@ async def test_module_with_entry_point_blocks_pod_move(cluster):
 
 async def test_move_rolls_back_if_replacement_does_not_run(cluster):
     await run_pod(cluster, wasm_pod(annotations={"team": "a"}))
-    await set_fault(cluster, WORKER, "stopped")
+    await set_node_fault(cluster, WORKER, "stopped")
     status = await checkpoint(cluster, 65, action="Move")
     assert status["message"] == f"the pod did not run on node {WORKER}: timed out after 60s"
     pod = await cluster.client.get(PODS, "default", "p")
     assert (status["phase"], pod["spec"]["nodeName"], pod["status"]["phase"]) == ("Failed", CONTROL_PLANE, "Running")
     assert pod["metadata"]["annotations"] == {"team": "a"}
     await cluster.advance(3590)  # The hour of retention starts when the move ends.
-    assert len(await names(cluster, CHECKPOINTS)) == 1
+    assert len(await list_names(cluster, CHECKPOINTS)) == 1
 
 
 async def test_drain_moves_deployment_pods_within_their_budget(cluster, api):
@@ -129,10 +129,10 @@ async def test_drain_moves_deployment_pods_within_their_budget(cluster, api):
     await cluster.client.create(BUDGETS, "default", budget)
     await cluster.advance(5)
     await cluster.client.patch(NODES, "", CONTROL_PLANE, {"spec": {"unschedulable": True}})
-    before = await names(cluster, PODS)
+    before = await list_names(cluster, PODS)
     for name in before:
         await evict(cluster, api, name)
-    assert await names(cluster, PODS) == before
+    assert await list_names(cluster, PODS) == before
     assert [pod["spec"]["nodeName"] for pod in (await cluster.client.list(PODS)).items] == [WORKER, WORKER]
 
 
@@ -146,7 +146,7 @@ async def test_eviction_deletes_pods_that_cannot_move(cluster, api):
     ):
         await run_pod(cluster, pod)
         await evict(cluster, api, pod["metadata"]["name"])
-    assert await names(cluster, PODS) == ["movable"]
+    assert await list_names(cluster, PODS) == ["movable"]
 
 
 async def test_forged_eviction_checkpoint_does_not_delete_its_pod(cluster):
@@ -157,7 +157,7 @@ async def test_forged_eviction_checkpoint_does_not_delete_its_pod(cluster):
     }
     await cluster.client.create(CHECKPOINTS, "default", forged)
     await cluster.advance(5)
-    assert await names(cluster, PODS) == ["p"]
+    assert await list_names(cluster, PODS) == ["p"]
 
 
 async def test_pod_is_unmarked_if_server_stopped_right_after_completing_its_move(cluster):
@@ -186,9 +186,9 @@ async def test_move_fails_without_a_scheduler():
 async def stalled_move(cluster):
     """The name of a Checkpoint that is moving the pod `p` to a board that has just lost power."""
     await run_pod(cluster, wasm_pod())
-    await set_fault(cluster, WORKER, "stopped")
+    await set_node_fault(cluster, WORKER, "stopped")
     await checkpoint(cluster, 1, action="Move")
-    return (await names(cluster, CHECKPOINTS))[0]
+    return (await list_names(cluster, CHECKPOINTS))[0]
 
 
 async def test_checkpoint_waits_while_its_pod_is_being_moved(cluster, stalled_move):
@@ -212,6 +212,6 @@ async def test_move_fails_if_its_pod_is_deleted(cluster, stalled_move):
 
 
 async def test_failed_move_leaves_pod_to_the_scheduler_if_its_old_node_is_down(cluster, stalled_move):
-    await set_fault(cluster, CONTROL_PLANE, "stopped")
+    await set_node_fault(cluster, CONTROL_PLANE, "stopped")
     await cluster.advance(65)
     assert "nodeName" not in (await cluster.client.get(PODS, "default", "p"))["spec"]

@@ -12,11 +12,11 @@ from tests.integration.controllers.kube32_api.helpers import (
     also_strict,
     device,
     first_row,
-    names,
     read_manifest,
     wasm_pod,
 )
 from tests.support import objects
+from tests.support.apiserver import list_names
 from tests.support.snapshots import load_objects
 
 PATH = f"{GROUP}/namespaces/default/devices"
@@ -42,8 +42,8 @@ async def test_device_manifest_gets_a_service_and_driver_until_deleted(cluster, 
     assert container["resources"]["limits"] == {"memory": "3Ki", "hardware.kube32.io/ipc": "1", "esp32.io/gpio-5": "1"}
     await api("DELETE", f"{PATH}/porch-light")
     await cluster.advance(5)
-    assert await names(cluster, PODS) == []
-    assert "porch-light" not in await names(cluster, SERVICES)
+    assert await list_names(cluster, PODS) == []
+    assert "porch-light" not in await list_names(cluster, SERVICES)
 
 
 @also_strict
@@ -71,7 +71,7 @@ async def test_on_demand_driver_runs_until_idle_seconds_after_last_use(cluster, 
         assert (await api("POST", f"{PATH}/d/activate")).status == 200
         assert (await status_after(cluster, seconds))["phase"] == "Running"
     assert (await status_after(cluster, 5))["phase"] == "Idle"
-    assert await names(cluster, PODS) == []
+    assert await list_names(cluster, PODS) == []
     events = {event["reason"]: event["message"] for event in (await cluster.client.list(EVENTS)).items}
     assert events["Activated"] == "The Device is now Pending"
     assert events["Idle"] == "The Device is now Idle"
@@ -98,7 +98,7 @@ async def test_terminating_device_gets_no_driver(cluster):
     await cluster.client.delete(DEVICES, "default", "d")
     await cluster.client.patch(DEVICES, "default", "d", {"spec": {"activation": "Always"}})
     await cluster.advance(5)
-    assert await names(cluster, PODS) == []
+    assert await list_names(cluster, PODS) == []
 
 
 async def test_label_change_updates_driver_and_spec_change_replaces_it(cluster):
@@ -155,18 +155,18 @@ async def test_device_is_created_for_detected_chip_and_later_marked_absent(clust
     await cluster.client.create(DEVICES, "default", device(nodeName=WORKER, i2c={"mux": {"channel": 2}}))
     await cluster.client.delete(DEVICES, "default", name)
     await cluster.advance(1)
-    assert await names(cluster, DEVICES) == ["d"]
+    assert await list_names(cluster, DEVICES) == ["d"]
     by_selector = {"nodeName": None, "nodeSelector": {"kubernetes.io/hostname": WORKER}}
     await cluster.client.patch(DEVICES, "default", "d", {"spec": by_selector})
     await cluster.advance(1)
-    assert await names(cluster, DEVICES) == ["d"]
+    assert await list_names(cluster, DEVICES) == ["d"]
 
 
 async def test_foreign_pod_with_the_drivers_name_is_reported_and_kept(cluster):
     await cluster.client.create(PODS, "default", wasm_pod("d-driver"))
     await cluster.client.create(DEVICES, "default", device())
     assert (await status_after(cluster, 5))["message"] == "pod d-driver already exists and is not owned by this Device"
-    assert await names(cluster, PODS) == ["d-driver"]
+    assert await list_names(cluster, PODS) == ["d-driver"]
 
 
 async def test_invalid_device_from_a_snapshot_fails(cluster):
@@ -181,4 +181,4 @@ async def test_names_of_detected_devices_are_shortened_and_stay_unique(cluster):
         body = objects.node(f"{'n' * 60}{number}", metadata={"labels": {"i2c.kube32.io/0x77": "bus-0"}})
         await cluster.client.create(NODES, "", body)
     await cluster.advance(1)
-    assert [len(name) for name in await names(cluster, DEVICES)] == [63, 63]
+    assert [len(name) for name in await list_names(cluster, DEVICES)] == [63, 63]

@@ -8,7 +8,8 @@ from kube32_sim import Cluster
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.client import BLOBS, CHECKPOINTS, PODS
 from kube32_sim.storage.interface import StoreUnavailableError
-from tests.integration.controllers.kube32_api.helpers import WORKER, names, wasm_pod
+from tests.integration.controllers.kube32_api.helpers import WORKER, wasm_pod
+from tests.support.apiserver import list_names
 from tests.support.etcd import fresh_prefix
 from tests.support.waiting import eventually
 
@@ -57,7 +58,7 @@ async def test_module_is_stored_after_validation_and_before_its_object(etcd):
         patch = {"metadata": {"annotations": {"kube32.io/wasm-base64": "AGFzbQ=="}}}
         with pytest.raises(ApiError, match="restartPolicy"):
             await cluster.client.patch(PODS, "default", "p", patch | {"spec": {"restartPolicy": "x"}})
-        assert await names(cluster, BLOBS) == []
+        assert await list_names(cluster, BLOBS) == []
         pod = (await cluster.client.patch(PODS, "default", "p", patch))["metadata"]
         blob = (await cluster.client.get(BLOBS, "", pod["annotations"]["kube32.io/wasm-sha256"]))["metadata"]
         assert int(blob["resourceVersion"]) < int(pod["resourceVersion"])

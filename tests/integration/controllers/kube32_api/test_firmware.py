@@ -13,10 +13,10 @@ from tests.integration.controllers.kube32_api.helpers import (
     also_strict,
     event_reasons,
     first_row,
-    names,
-    set_fault,
     wasm_pod,
 )
+from tests.support.apiserver import list_names
+from tests.support.node_health import set_node_fault
 from tests.support.wire import connected
 
 IMAGE = bytes(range(251)) * 400 + b"kube32-version:v2.0\0"
@@ -64,7 +64,7 @@ async def test_image_is_uploaded_and_downloaded_in_ranges(cluster, api):
     assert (await api("GET", f"{download}33000&length=40000")).body == IMAGE[33_000:73_000]
     assert (await api("GET", f"{download}{len(IMAGE)}")).status == 416
     assert (await api("DELETE", FIRMWARE)).json()["status"]["phase"] == "Empty"
-    assert await names(cluster, BLOBS) == []
+    assert await list_names(cluster, BLOBS) == []
 
 
 @also_strict
@@ -79,9 +79,9 @@ async def test_image_as_large_as_firmware_slot_is_accepted(api):
 async def test_invalid_upload_stores_no_data(cluster, api):
     for fields, code in (({"offset": -1}, 400), ({"digest": "x"}, 400), ({"size": 5}, 400), ({"size": 0x340001}, 413)):
         status = (await upload(api, **fields)).json()
-        assert (status["code"], await names(cluster, BLOBS)) == (code, [])
+        assert (status["code"], await list_names(cluster, BLOBS)) == (code, [])
     assert (await upload(api, digest="0" * 64)).status == 422
-    assert ((await staged(api))["phase"], await names(cluster, BLOBS)) == ("Failed", ["firmware"])
+    assert ((await staged(api))["phase"], await list_names(cluster, BLOBS)) == ("Failed", ["firmware"])
 
 
 async def test_firmware_and_images_require_authorization(tmp_path):
@@ -130,9 +130,9 @@ async def test_unconfirmed_image_is_rolled_back_and_can_be_retried(cluster, api,
     await upload(api)
     await roll_out(cluster)
     await cluster.advance(20)
-    await set_fault(cluster, WORKER, fault)
+    await set_node_fault(cluster, WORKER, fault)
     await cluster.advance(seconds)
-    await set_fault(cluster, WORKER, None)
+    await set_node_fault(cluster, WORKER, None)
     status = await status_after(cluster, 60)
     assert (status["phase"], status["node"], status["updatedNodes"]) == ("Failed", WORKER, 0)
     assert status["message"].endswith(f"failed to update: image {DIGEST[:12]} was not confirmed and was rolled back")
@@ -143,7 +143,7 @@ async def test_unconfirmed_image_is_rolled_back_and_can_be_retried(cluster, api,
 
 async def test_rollout_fails_at_its_node_timeout(cluster, api):
     await upload(api)
-    await set_fault(cluster, WORKER, "stopped")
+    await set_node_fault(cluster, WORKER, "stopped")
     await roll_out(cluster, nodeTimeoutSeconds=60)
     await cluster.advance(30)
     assert [(await status_after(cluster, seconds))["phase"] for seconds in (29, 2)] == ["Progressing", "Failed"]

@@ -10,7 +10,7 @@ import pytest
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import parse_time
 from kube32_sim.client import CONTROLLER_REVISIONS, DAEMONSETS, PODS
-from tests.support.rules.deployments import image_of
+from tests.support.rules.deployments import image_of, new_image
 from tests.support.rules.environment import ClusterEnv, MakeEnv, count_available, is_ready, pods_of, record
 from tests.support.rules.workloads import HASH, READY_AFTER, by_node, daemonset, get_daemonset, names, owned_pods
 
@@ -36,9 +36,8 @@ async def wait_for_rollout(env: ClusterEnv, owner: JsonObject, image: str, withi
     return await env.until(all_ready, f"{image} runs on every node", within)
 
 
-async def update(env: ClusterEnv, image: str = "i:2", **spec: Any) -> JsonObject:
-    change = {"template": {"spec": {"containers": [{"name": "c", "image": image}]}}, **spec}
-    return await env.client.patch(DAEMONSETS, env.namespace, "agent", {"spec": change})
+async def update(env: ClusterEnv, image: str = "i:2") -> JsonObject:
+    return await env.client.patch(DAEMONSETS, env.namespace, "agent", new_image(image))
 
 
 async def patch_metadata(env: ClusterEnv, pod: JsonObject, **metadata: Any) -> None:

@@ -5,8 +5,9 @@ import pytest
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apis.core.node_state import is_node_ready
 from kube32_sim.client import EVENTS, NODES
-from tests.integration.controllers.kube32_api.helpers import set_fault, wasm_pod
+from tests.integration.controllers.kube32_api.helpers import wasm_pod
 from tests.support import objects
+from tests.support.node_health import set_node_fault
 from tests.support.wire import connected
 
 NODE = "/api/v1/nodes/desk"
@@ -35,7 +36,7 @@ async def send_kubelet_requests(api, free="256Ki"):
 
 @pytest.mark.parametrize("fault", ["stopped", "partitioned"])
 async def test_fault_fails_only_the_requests_of_the_kubelet(cluster, api, fault):
-    await set_fault(cluster, "desk", fault)
+    await set_node_fault(cluster, "desk", fault)
     assert [response.status for response in await send_kubelet_requests(api)] == [503] * 5
     assert (await api("GET", OWN_PODS)).status == 200
     assert (await api("GET", LEASE)).status == 404
@@ -60,7 +61,7 @@ async def test_fault_fails_only_the_requests_of_the_kubelet(cluster, api, fault)
 
 @pytest.mark.parametrize(("fault", "last_status"), [("flapping", 503), ("partitioned:20s", 200), ("stopped:20s", 200)])
 async def test_requests_succeed_again_after_the_period_of_a_fault(cluster, api, fault, last_status):
-    await set_fault(cluster, "desk", fault)
+    await set_node_fault(cluster, "desk", fault)
     for status in (503, 200, last_status):
         assert [response.status for response in await send_kubelet_requests(api)] == [status] * 5
         await cluster.advance(20)
@@ -68,7 +69,7 @@ async def test_requests_succeed_again_after_the_period_of_a_fault(cluster, api, 
 
 async def test_script_does_not_end_its_flapping_by_replacing_its_status(cluster, api):
     report = {"metadata": {"name": "desk"}, "status": {"conditions": READY}}
-    await set_fault(cluster, "desk", "flapping")
+    await set_node_fault(cluster, "desk", "flapping")
     await cluster.advance(30)
     assert (await api("PUT", f"{NODE}/status", report)).status == 200
     await cluster.advance(10)
@@ -78,7 +79,7 @@ async def test_script_does_not_end_its_flapping_by_replacing_its_status(cluster,
 @pytest.mark.parametrize("fault", ["slow", "brownout:30s"])
 async def test_other_faults_are_rejected(cluster, fault):
     with pytest.raises(ApiError, match="only stopped, partitioned and flapping are supported"):
-        await set_fault(cluster, "desk", fault)
+        await set_node_fault(cluster, "desk", fault)
 
 
 @pytest.mark.parametrize(("free", "is_warned"), [("256Ki", True), ("240Ki", False)])
