@@ -28,19 +28,6 @@ AMPLE_RESOURCES = {
 }
 """Node resources that are sufficient for most test pods."""
 
-
-DEPLOYMENT = {
-    "metadata": {"name": "web"},
-    "spec": {
-        "replicas": 2,
-        "selector": {"matchLabels": {"app": "web"}},
-        "template": {
-            "metadata": {"labels": {"app": "web"}},
-            "spec": {"containers": [{"name": "web", "image": "web:1"}]},
-        },
-    },
-}
-
 _API_VERSIONS = {"DaemonSet": "apps/v1", "Deployment": "apps/v1", "Job": "batch/v1"}
 
 
@@ -193,3 +180,6 @@ def replica_set(name: str, replicas: int = 1) -> JsonObject:
 
 def job(name: str, template: JsonObject, **spec: Any) -> JsonObject:
     return {"metadata": {"name": name}, "spec": {"template": template, **spec}}
+
+
+DEPLOYMENT = deployment("web", 2, template=pod_template("web", containers=[container(name="web", image="web:1")]))

@@ -16,7 +16,7 @@ from kube32_sim.client import CLOCKS, DAEMONSETS, DEPLOYMENTS, JOBS, NAMESPACES,
 from kube32_sim.client.http import HttpClient
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.storage.objects import Event
-from tests.support.objects import BUDGETS, ENDPOINTS, SLICES, pod, pod_spec, service
+from tests.support.objects import BUDGETS, ENDPOINTS, SLICES, job, pod, pod_spec, service
 
 Advance = Callable[[str], Awaitable[object]]
 
@@ -45,8 +45,7 @@ async def create_workloads(client: Client, advance: Advance) -> None:
     await client.create(DEPLOYMENTS, "shop", workload("web", template("web"), replicas=5))
     await client.create(DAEMONSETS, "shop", workload("agent", template("agent")))
     batch = template("batch", annotations=FINISHES, restartPolicy="Never")
-    job = {"completions": 5, "parallelism": 2, "template": batch}
-    await client.create(JOBS, "shop", {"metadata": {"name": "batch"}, "spec": job})
+    await client.create(JOBS, "shop", job("batch", batch, completions=5, parallelism=2))
     budget = {"minAvailable": 1, "selector": {"matchLabels": {"app": "web"}}}
     await client.create(BUDGETS, "shop", {"metadata": {"name": "web"}, "spec": budget})
     for number in range(3):

@@ -11,7 +11,7 @@ import pytest
 
 from tests.support.etcd import Etcd
 from tests.support.http import Http
-from tests.support.objects import deployment, job, pod_template, with_metadata
+from tests.support.objects import container, deployment, job, pod_template, with_metadata
 from tests.support.replicas import (
     LEASE,
     STABLE,
@@ -29,8 +29,7 @@ PODS = "/api/v1/namespaces/default/pods"
 
 def template(image: str, app: str, **fields: Any) -> dict[str, Any]:
     resources = {"requests": {"memory": "8Ki"}}
-    spec = {"containers": [{"name": "c", "image": image, "resources": resources}], **fields}
-    return pod_template(app, **spec)
+    return pod_template(app, containers=[container(image=image, resources=resources)], **fields)
 
 
 def images(client: Http, app: str = "web") -> list[str]:

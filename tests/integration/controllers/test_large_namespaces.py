@@ -34,23 +34,17 @@ LABELS = {"app": "web"}
 TERMINATING = {"deletionTimestamp": "2026-01-01T00:00:00Z", "deletionGracePeriodSeconds": 30}
 
 
+def ready_pod(number, **metadata):
+    address = f"10.1.{number // 250}.{number % 250 + 1}"
+    status = {"phase": "Running", "podIP": address, "conditions": [{"type": "Ready", "status": "True"}]}
+    pod = objects.named_pod(f"web-{number}", nodeName="missing") | {"status": status}
+    return objects.with_metadata(pod, namespace="large", labels=LABELS, **metadata)
+
+
 @asynccontextmanager
 async def large_namespace(profile="kubernetes", others=(), **metadata):
     """Yield a cluster whose namespace `large` contains `others` and COUNT ready pods on a node that does not exist."""
-    pods = [
-        {
-            "apiVersion": "v1",
-            "kind": "Pod",
-            "metadata": {"name": f"web-{number}", "namespace": "large", "labels": LABELS, **metadata},
-            "spec": objects.pod_spec(nodeName="missing"),
-            "status": {
-                "phase": "Running",
-                "podIP": f"10.1.{number // 250}.{number % 250 + 1}",
-                "conditions": [{"type": "Ready", "status": "True"}],
-            },
-        }
-        for number in range(COUNT)
-    ]
+    pods = [ready_pod(number, **metadata) for number in range(COUNT)]
     controllers = "*,-scheduler,-pod-garbage-collector"
     async with Cluster(profile=profile, nodes=0, clock="virtual", controllers=controllers) as cluster:
         await load_objects(cluster, [*others, *pods], {"complete": True, "foreign": False, "profile": profile})
@@ -115,8 +109,7 @@ async def test_requests_about_all_pods_decode_few_at_a_time(monkeypatch):
 
 async def test_pod_security_checks_one_pod_of_each_owner_first(monkeypatch):
     monkeypatch.setattr(pod_security, "MAX_CHECKED_PODS", 2)
-    metadata = {"name": "zeta", "namespace": "large"}
-    violating = {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": objects.pod_spec(hostPID=True)}
+    violating = objects.with_metadata(objects.named_pod("zeta", hostPID=True), namespace="large")
     others = [namespaced_config_map("root", "large", uid="u0"), violating]
     async with large_namespace(others=others, ownerReferences=[owner_reference("root", "u0")]) as cluster:
         request = WriteRequest(cluster.registry.table.get_by_group_resource(("", "namespaces")), "", "large")

@@ -12,6 +12,7 @@ from hypothesis import strategies as st
 
 from kube32_sim.apimachinery.types import JsonObject
 from tests.support.http import Http
+from tests.support.objects import manifest, pod_template, with_kind, workload
 from tests.support.properties import property_settings
 from tests.support.servers import Server
 
@@ -103,13 +104,9 @@ def api(bare_server: Server) -> Any:
     client.close()
 
 
-def config(name: str, data: Values) -> JsonObject:
-    return {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": name}, "data": data}
-
-
 def apply(api: Http, name: str, step: Apply) -> tuple[int, Any]:
     query = f"fieldManager={step.manager}&force={json.dumps(step.force)}"
-    return api.request("PATCH", f"{MAPS}/{name}?{query}", config(name, step.config), APPLY)
+    return api.request("PATCH", f"{MAPS}/{name}?{query}", manifest("ConfigMap", name, data=step.config), APPLY)
 
 
 def create_config_map(api: Http) -> str:
@@ -179,13 +176,10 @@ def test_list_items_are_owned_by_key(api: Http, first: list[str], second: list[s
     """Two managers apply containers to a Deployment, and then one changes its list."""
     name = f"managed-{next(numbers)}"
     deployments = "/apis/apps/v1/namespaces/default/deployments"
-    labels = {"app": name}
 
     def apply_containers(manager: str, names: list[str]) -> list[str]:
         containers = [{"name": item, "image": "i"} for item in names]
-        template = {"metadata": {"labels": labels}, "spec": {"containers": containers}}
-        spec = {"selector": {"matchLabels": labels}, "template": template}
-        body = {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": name}, "spec": spec}
+        body = with_kind("Deployment", workload(name, template=pod_template(name, containers=containers)))
         path = f"{deployments}/{name}?fieldManager={manager}&force=false"
         status, response = api.request("PATCH", path, body, APPLY)
         assert status in (200, 201), response

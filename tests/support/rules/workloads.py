@@ -26,10 +26,7 @@ def daemonset(
 ) -> JsonObject:
     """Build a DaemonSet. `pod` holds pod spec fields and optional `annotations`."""
     pod_template = template(image, **(pod or {}))
-    return {
-        "metadata": {"name": name},
-        "spec": {"selector": {"matchLabels": {"app": "it"}}, "template": pod_template, **spec},
-    }
+    return objects.with_metadata(objects.workload("it", template=pod_template, **spec), name=name)
 
 
 def job(

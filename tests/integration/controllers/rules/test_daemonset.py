@@ -320,9 +320,8 @@ async def test_selector_must_match_template_and_is_immutable(env: ClusterEnv):
 @pytest.mark.upstream
 async def test_pods_rejected_by_kubelet_are_replaced_with_backoff(make_env: MakeEnv):
     env = await make_env(nodes=1, board="esp32-c3", scheduler_profile="kube32")
-    needs = {"resources": {"limits": {"esp32.io/gpio-99": "1"}}}
-    body = daemonset(pod={"containers": [{"name": "c", "image": "i", **needs}]})
-    owner = await create(env, body)
+    container = objects.container(resources={"limits": {"esp32.io/gpio-99": "1"}})
+    owner = await create(env, daemonset(pod={"containers": [container]}))
     await env.wait(600)
     (pod,) = await owned_pods(env, owner)
     assert (pod["status"]["phase"], pod["status"]["reason"]) == ("Failed", "CapabilityAdmissionFailed")

@@ -10,7 +10,7 @@ from kube32_sim.apimachinery.meta import get_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import parse_time
 from kube32_sim.client import DAEMONSETS, DEPLOYMENTS, JOBS, NODES, PODS
-from tests.support.objects import pod, pod_spec, pod_template, workload
+from tests.support.objects import container, pod, pod_spec, pod_template, workload
 from tests.support.rules.environment import (
     ClusterEnv,
     MakeEnv,
@@ -261,8 +261,7 @@ async def test_pods_with_same_deadline_are_evicted_in_name_order(make_env: MakeE
     env = await make_env(nodes=3, board="esp32-s3-psram8")
     assert isinstance(env, VirtualEnv)
     names = [f"p{number:03}" for number in range(200)]
-    memory = {"resources": {"requests": {"memory": "1"}}}
-    containers = [{"name": "c", "image": "i", **memory}]
+    containers = [container(resources={"requests": {"memory": "1"}})]
     for name in reversed(names):
         await create_bound_pod(env, name, containers=containers)
     await create_bound_pod(env, "sooner", tolerations=[no_execute_toleration(UNREACHABLE, 299)], containers=containers)
