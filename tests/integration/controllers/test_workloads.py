@@ -17,7 +17,7 @@ from kube32_sim.client import (
 )
 from tests.support.apiserver import list_names
 from tests.support.rules import jobs
-from tests.support.rules.deployments import deploy, fast_stopping_deployment, get, image_of, new_image
+from tests.support.rules.deployments import deploy, get, image_of, new_image, web_deployment
 from tests.support.rules.environment import condition, count_available, events_of, pods_of, record
 from tests.support.rules.workloads import by_node, daemonset, get_daemonset, get_job, job, names
 
@@ -123,7 +123,7 @@ async def test_deleting_namespace_deletes_its_contents(env):
     await env.client.delete(SERVICE_ACCOUNTS, "play", "default")
     await env.wait(0)
     assert await list_names(env.cluster, SERVICE_ACCOUNTS, "play") == ["default"], "the account is recreated"
-    await env.client.create(DEPLOYMENTS, "play", fast_stopping_deployment(2))
+    await env.client.create(DEPLOYMENTS, "play", web_deployment(2))
     await env.client.create(JOBS, "play", job(seconds=1000))
     await env.wait(2)
     assert len(await pods_of(env, "play")) == 3

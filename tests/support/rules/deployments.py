@@ -17,7 +17,7 @@ NEVER = {READY_AFTER: "1000000"}  # annotations of pods that run but never becom
 TOO_LARGE = {"requests": {"memory": "1Ti"}}  # exceeds the memory of every node
 
 
-def fast_stopping_deployment(
+def web_deployment(
     replicas: int | None = None,
     *,
     name: str = "web",
@@ -26,7 +26,7 @@ def fast_stopping_deployment(
     resources: JsonObject | None = None,
     **spec: Any,
 ) -> JsonObject:
-    """Build a Deployment whose pods have a grace period of 1 s. `annotations` and `resources` apply to the pods."""
+    """Build the Deployment `web`, with a grace period of 1 s. `annotations` and `resources` apply to its pods."""
     container: JsonObject = {"name": "c", "image": image} | ({"resources": resources} if resources else {})
     template = {
         "metadata": {"labels": {"app": name}, "annotations": dict(annotations or {})},
@@ -47,7 +47,7 @@ def new_image(image: str, annotations: Mapping[str, str | None] | None = None) -
 
 
 async def create(env: ClusterEnv, **fields: Any) -> JsonObject:
-    return await env.client.create(DEPLOYMENTS, env.namespace, fast_stopping_deployment(**fields))
+    return await env.client.create(DEPLOYMENTS, env.namespace, web_deployment(**fields))
 
 
 async def get(env: ClusterEnv, name: str = "web") -> JsonObject:

@@ -14,13 +14,13 @@ from tests.support.rules.deployments import (
     create,
     delete_pod,
     deploy,
-    fast_stopping_deployment,
     get,
     live,
     names,
     new_image,
     patch,
     rolled_out,
+    web_deployment,
 )
 from tests.support.rules.environment import ClusterEnv, pods_of
 from tests.support.rules.workloads import controller_reference
@@ -90,7 +90,7 @@ async def test_pods_get_template_metadata_hash_label_and_owner(env: ClusterEnv) 
 @pytest.mark.rule("N13", "N14")
 async def test_pods_get_default_tolerations_missing_from_template(env) -> None:
     own = {"key": "node.kubernetes.io/unreachable", "operator": "Exists", "effect": "NoExecute", "tolerationSeconds": 7}
-    obj = fast_stopping_deployment(1)
+    obj = web_deployment(1)
     obj["spec"]["template"]["spec"]["tolerations"] = [own]
     await env.client.create(DEPLOYMENTS, env.namespace, obj)
     await env.wait(1)
@@ -132,7 +132,7 @@ async def test_long_name_is_truncated_in_pod_names(env: ClusterEnv) -> None:
 
 @pytest.mark.rule("D2")
 async def test_terminating_deployment_creates_no_pods(env: ClusterEnv) -> None:
-    obj = fast_stopping_deployment(2)
+    obj = web_deployment(2)
     obj["metadata"]["finalizers"] = ["example.com/wait"]
     await env.client.create(DEPLOYMENTS, env.namespace, obj)
     await rolled_out(env)

@@ -10,16 +10,7 @@ from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import DEPLOYMENTS, NAMESPACES, PODS, SERVICE_ACCOUNTS
 from tests.support.objects import pod
-from tests.support.rules.deployments import (
-    create,
-    deploy,
-    fast_stopping_deployment,
-    get,
-    live,
-    names,
-    patch,
-    rolled_out,
-)
+from tests.support.rules.deployments import create, deploy, get, live, names, patch, rolled_out, web_deployment
 from tests.support.rules.environment import ClusterEnv, pods_of
 
 
@@ -178,7 +169,7 @@ async def test_ownership_uses_references_not_labels(env: ClusterEnv) -> None:
 @pytest.mark.rule("D4")
 async def test_deleting_namespace_deletes_deployment_pods(env: ClusterEnv) -> None:
     await env.client.create(NAMESPACES, "", {"metadata": {"name": "short"}})
-    await env.client.create(DEPLOYMENTS, "short", fast_stopping_deployment(3))
+    await env.client.create(DEPLOYMENTS, "short", web_deployment(3))
     await env.wait(20)
     assert len(await pods_of(env, "short")) == 3
     await env.client.delete(NAMESPACES, "", "short")

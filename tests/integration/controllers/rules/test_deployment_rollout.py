@@ -13,7 +13,6 @@ from tests.support.rules.deployments import (
     create,
     delete_pod,
     deploy,
-    fast_stopping_deployment,
     get,
     images,
     live,
@@ -22,6 +21,7 @@ from tests.support.rules.deployments import (
     patch,
     rolled_out,
     rolling,
+    web_deployment,
 )
 from tests.support.rules.environment import ClusterEnv, count_available, events_of, is_ready, pods_of, record
 
@@ -174,7 +174,7 @@ async def test_revision_increments_only_on_template_change(env: ClusterEnv) -> N
     await patch(env, new_image("i:2"))
     assert await revision() == "2"
     for image, expected in (("i:3", "3"), ("i:4", "4"), ("i:4", "4")):  # like `kubectl replace`
-        manifest = fast_stopping_deployment(2, image=image)
+        manifest = web_deployment(2, image=image)
         await env.client.update(DEPLOYMENTS, env.namespace, manifest)
         assert await revision() == expected
     copy = await get(env)
@@ -187,7 +187,7 @@ async def test_revision_increments_only_on_template_change(env: ClusterEnv) -> N
 @pytest.mark.upstream
 async def test_deployment_replaced_while_paused_scales_old_template(env: ClusterEnv) -> None:
     await deploy(env, replicas=1)
-    await env.client.update(DEPLOYMENTS, env.namespace, fast_stopping_deployment(3, image="i:2", paused=True))
+    await env.client.update(DEPLOYMENTS, env.namespace, web_deployment(3, image="i:2", paused=True))
     await env.wait(5)
     assert await images(env, ready=True) == ["i:1"] * 3
 

@@ -9,16 +9,7 @@ import pytest
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import DEPLOYMENTS
-from tests.support.rules.deployments import (
-    create,
-    deploy,
-    fast_stopping_deployment,
-    get,
-    live,
-    names,
-    patch,
-    rolled_out,
-)
+from tests.support.rules.deployments import create, deploy, get, live, names, patch, rolled_out, web_deployment
 from tests.support.rules.environment import ClusterEnv
 
 UNAVAILABLE = "spec.strategy.rollingUpdate.maxUnavailable"
@@ -93,7 +84,7 @@ def causes(error: ApiError) -> list[tuple[str, str]]:
 
 @pytest.mark.rule("D2")
 async def test_selector_must_match_template_and_is_immutable(env: ClusterEnv) -> None:
-    code, errors = await create_invalid(env, fast_stopping_deployment(1, selector={"matchLabels": {"app": "other"}}))
+    code, errors = await create_invalid(env, web_deployment(1, selector={"matchLabels": {"app": "other"}}))
     assert code == 422
     assert errors == [("spec.template.metadata.labels", f'Invalid value: {{"app":"web"}}: {MISMATCH}')]
     await create(env, replicas=1)
@@ -110,7 +101,7 @@ async def test_selector_must_match_template_and_is_immutable(env: ClusterEnv) ->
 
 
 def without(*path: str) -> JsonObject:
-    obj = fast_stopping_deployment(1)
+    obj = web_deployment(1)
     parent = obj["spec"]
     for key in path[:-1]:
         parent = parent[key]
@@ -119,11 +110,11 @@ def without(*path: str) -> JsonObject:
 
 
 def rolling_with(**numbers: Any) -> JsonObject:
-    return fast_stopping_deployment(1, strategy={"rollingUpdate": numbers})
+    return web_deployment(1, strategy={"rollingUpdate": numbers})
 
 
 def with_pod_spec(**spec: Any) -> JsonObject:
-    obj = fast_stopping_deployment(1)
+    obj = web_deployment(1)
     obj["spec"]["template"]["spec"] |= spec
     return obj
 
@@ -136,14 +127,11 @@ def with_pod_spec(**spec: Any) -> JsonObject:
         (without("selector"), ["spec.selector", "spec.template.metadata.labels"]),
         (without("template", "metadata"), ["spec.template.metadata.labels"]),
         (without("template"), ["spec.template.metadata.labels", "spec.template.spec.containers"]),
-        (fast_stopping_deployment(-1), ["spec.replicas"]),
-        (fast_stopping_deployment(1, minReadySeconds=-1), ["spec.minReadySeconds"]),
-        (fast_stopping_deployment(1, progressDeadlineSeconds=5, minReadySeconds=5), ["spec.progressDeadlineSeconds"]),
-        (fast_stopping_deployment(1, strategy={"type": "Blue"}), ["spec.strategy"]),
-        (
-            fast_stopping_deployment(1, strategy={"type": "Recreate", "rollingUpdate": {}}),
-            ["spec.strategy.rollingUpdate"],
-        ),
+        (web_deployment(-1), ["spec.replicas"]),
+        (web_deployment(1, minReadySeconds=-1), ["spec.minReadySeconds"]),
+        (web_deployment(1, progressDeadlineSeconds=5, minReadySeconds=5), ["spec.progressDeadlineSeconds"]),
+        (web_deployment(1, strategy={"type": "Blue"}), ["spec.strategy"]),
+        (web_deployment(1, strategy={"type": "Recreate", "rollingUpdate": {}}), ["spec.strategy.rollingUpdate"]),
         (
             rolling_with(maxUnavailable="110%"),
             [UNAVAILABLE],
