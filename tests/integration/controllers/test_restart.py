@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import AsyncIterator
 from pathlib import Path
 
 import pytest
@@ -24,9 +25,15 @@ from kube32_sim.client import (
 )
 from kube32_sim.cluster.cluster import Cluster
 from tests.support.apiserver import list_names
-from tests.support.objects import MAPS, config_map, pod, service
+from tests.support.objects import MAPS, config_map, job, pod, service
 from tests.support.restart import RestartableCluster, contents
 from tests.support.scenario import create_workloads, fail_and_recover_nodes, template, workload
+
+
+@pytest.fixture
+async def server(tmp_path: Path) -> AsyncIterator[RestartableCluster]:
+    async with RestartableCluster(tmp_path) as server:
+        yield server
 
 
 async def pods_of(client: Client, app: str) -> list[JsonObject]:
@@ -55,35 +62,34 @@ async def test_rollout_completes_across_crashes(tmp_path: Path, crash_intervals:
 
 @pytest.mark.sample(1)
 @pytest.mark.parametrize("crash_intervals", [(4,), (1, 1, 4, 1, 3, 2, 1, 1)])
-async def test_job_reaches_exact_completions_across_crashes(tmp_path: Path, crash_intervals: tuple[int, ...]) -> None:
-    async with RestartableCluster(tmp_path) as server:
-        batch = template("batch", annotations={"sim.kube32.io/run-seconds": "3"}, restartPolicy="Never")
-        spec = {"completions": 7, "parallelism": 2, "template": batch}
-        await server.cluster.client.create(JOBS, "default", {"metadata": {"name": "batch"}, "spec": spec})
-        for seconds in crash_intervals:
-            await server.cluster.advance(seconds)
-            await server.restart()
-        cluster = server.cluster
-        await cluster.advance("60s")
-        job = await cluster.client.get(JOBS, "default", "batch")
-        assert (job["status"]["succeeded"], job["status"].get("failed", 0)) == (7, 0)
-        assert "Complete" in {item["type"] for item in job["status"]["conditions"]}
-        assert [item["status"]["phase"] for item in await pods_of(cluster.client, "batch")] == ["Succeeded"] * 7
+async def test_job_reaches_exact_completions_across_crashes(
+    server: RestartableCluster, crash_intervals: tuple[int, ...]
+) -> None:
+    batch = template("batch", annotations={"sim.kube32.io/run-seconds": "3"}, restartPolicy="Never")
+    await server.cluster.client.create(JOBS, "default", job("batch", batch, completions=7, parallelism=2))
+    for seconds in crash_intervals:
+        await server.cluster.advance(seconds)
+        await server.restart()
+    cluster = server.cluster
+    await cluster.advance("60s")
+    finished = await cluster.client.get(JOBS, "default", "batch")
+    assert (finished["status"]["succeeded"], finished["status"].get("failed", 0)) == (7, 0)
+    assert "Complete" in {item["type"] for item in finished["status"]["conditions"]}
+    assert [item["status"]["phase"] for item in await pods_of(cluster.client, "batch")] == ["Succeeded"] * 7
 
 
 @pytest.mark.slow
-async def test_job_failure_count_survives_restarts(tmp_path: Path) -> None:
-    async with RestartableCluster(tmp_path) as server:
-        fails = {"sim.kube32.io/run-seconds": "1", "sim.kube32.io/exit-code": "3"}
-        spec = {"backoffLimit": 2, "template": template("bad", annotations=fails, restartPolicy="Never")}
-        await server.cluster.client.create(JOBS, "default", {"metadata": {"name": "bad"}, "spec": spec})
-        for _ in range(3):
-            await server.cluster.advance("8s")
-            await server.restart()
-        await server.cluster.advance("120s")
-        status = (await server.cluster.client.get(JOBS, "default", "bad"))["status"]
-        assert status["failed"] == 3
-        assert {item["reason"] for item in status["conditions"]} == {"BackoffLimitExceeded"}
+async def test_job_failure_count_survives_restarts(server: RestartableCluster) -> None:
+    fails = {"sim.kube32.io/run-seconds": "1", "sim.kube32.io/exit-code": "3"}
+    spec = {"backoffLimit": 2, "template": template("bad", annotations=fails, restartPolicy="Never")}
+    await server.cluster.client.create(JOBS, "default", {"metadata": {"name": "bad"}, "spec": spec})
+    for _ in range(3):
+        await server.cluster.advance("8s")
+        await server.restart()
+    await server.cluster.advance("120s")
+    status = (await server.cluster.client.get(JOBS, "default", "bad"))["status"]
+    assert status["failed"] == 3
+    assert {item["reason"] for item in status["conditions"]} == {"BackoffLimitExceeded"}
 
 
 @pytest.mark.slow
@@ -104,40 +110,40 @@ async def test_daemonset_keeps_one_pod_per_node_across_restarts(tmp_path: Path) 
         assert [item["spec"]["containers"][0]["image"] for item in items] == ["j"] * 4
 
 
-async def test_namespace_deletion_resumes_and_waits_for_finalizers(tmp_path: Path) -> None:
-    async with RestartableCluster(tmp_path) as server:
-        client = server.cluster.client
-        for name in ("going", "held"):
-            await client.create(NAMESPACES, "", {"metadata": {"name": name}})
-            await client.create(PODS, name, pod("p"))
-        await client.create(MAPS, "held", {**config_map("m"), "metadata": {"name": "m", "finalizers": ["me.io/x"]}})
-        await server.cluster.advance("2s")
-        for name in ("going", "held"):
-            await client.delete(NAMESPACES, "", name)
-        client = (await server.restart()).client
-        await server.cluster.advance("60s")
-        assert "going" not in await list_names(server.cluster, NAMESPACES)
-        assert (await client.get(NAMESPACES, "", "held"))["status"]["phase"] == "Terminating"
-        client = (await server.restart()).client
-        await client.patch(MAPS, "held", "m", {"metadata": {"finalizers": None}})
-        await server.cluster.advance("60s")
-        assert "held" not in await list_names(server.cluster, NAMESPACES)
+async def test_namespace_deletion_resumes_and_waits_for_finalizers(server: RestartableCluster) -> None:
+    client = server.cluster.client
+    for name in ("going", "held"):
+        await client.create(NAMESPACES, "", {"metadata": {"name": name}})
+        await client.create(PODS, name, pod("p"))
+    await client.create(MAPS, "held", {**config_map("m"), "metadata": {"name": "m", "finalizers": ["me.io/x"]}})
+    await server.cluster.advance("2s")
+    for name in ("going", "held"):
+        await client.delete(NAMESPACES, "", name)
+    client = (await server.restart()).client
+    await server.cluster.advance("60s")
+    assert "going" not in await list_names(server.cluster, NAMESPACES)
+    assert (await client.get(NAMESPACES, "", "held"))["status"]["phase"] == "Terminating"
+    client = (await server.restart()).client
+    await client.patch(MAPS, "held", "m", {"metadata": {"finalizers": None}})
+    await server.cluster.advance("60s")
+    assert "held" not in await list_names(server.cluster, NAMESPACES)
 
 
 @pytest.mark.sample(1)
 @pytest.mark.parametrize(("policy", "remaining"), [("Foreground", 0), ("Orphan", 3), ("Background", 0)])
-async def test_cascading_deletion_resumes_after_restart(tmp_path: Path, policy: str, remaining: int) -> None:
-    async with RestartableCluster(tmp_path) as server:
-        client = server.cluster.client
-        await client.create(DEPLOYMENTS, "default", workload("web", template("web"), replicas=3))
-        await server.cluster.advance("10s")
-        await client.delete(DEPLOYMENTS, "default", "web", options={"propagationPolicy": policy})
-        client = (await server.restart()).client
-        await server.cluster.advance("60s")
-        assert "web" not in await list_names(server.cluster, DEPLOYMENTS, "default")
-        items = await pods_of(client, "web")
-        assert len(items) == remaining
-        assert not any(item["metadata"].get("ownerReferences") for item in items)
+async def test_cascading_deletion_resumes_after_restart(
+    server: RestartableCluster, policy: str, remaining: int
+) -> None:
+    client = server.cluster.client
+    await client.create(DEPLOYMENTS, "default", workload("web", template("web"), replicas=3))
+    await server.cluster.advance("10s")
+    await client.delete(DEPLOYMENTS, "default", "web", options={"propagationPolicy": policy})
+    client = (await server.restart()).client
+    await server.cluster.advance("60s")
+    assert "web" not in await list_names(server.cluster, DEPLOYMENTS, "default")
+    items = await pods_of(client, "web")
+    assert len(items) == remaining
+    assert not any(item["metadata"].get("ownerReferences") for item in items)
 
 
 async def test_cluster_ips_and_node_ports_stay_allocated(tmp_path: Path) -> None:
@@ -192,20 +198,17 @@ async def test_quota_usage_survives_restart(tmp_path: Path, controllers: str) ->
 
 
 @pytest.mark.slow
-async def test_events_expire_after_one_hour_across_restarts(tmp_path: Path) -> None:
-    async with RestartableCluster(tmp_path) as server:
-        await server.cluster.client.create(PODS, "default", pod("p"))
-        await server.cluster.advance("10s")
-        uids = {item["metadata"]["uid"] for item in (await server.cluster.client.list(EVENTS, "default")).items}
-        assert uids
-        await server.restart()
-        await server.cluster.advance("30m")
-        await server.restart()
-        assert uids <= {item["metadata"]["uid"] for item in (await server.cluster.client.list(EVENTS, "default")).items}
-        await server.cluster.advance("32m")
-        assert not uids & {
-            item["metadata"]["uid"] for item in (await server.cluster.client.list(EVENTS, "default")).items
-        }
+async def test_events_expire_after_one_hour_across_restarts(server: RestartableCluster) -> None:
+    await server.cluster.client.create(PODS, "default", pod("p"))
+    await server.cluster.advance("10s")
+    uids = {item["metadata"]["uid"] for item in (await server.cluster.client.list(EVENTS, "default")).items}
+    assert uids
+    await server.restart()
+    await server.cluster.advance("30m")
+    await server.restart()
+    assert uids <= {item["metadata"]["uid"] for item in (await server.cluster.client.list(EVENTS, "default")).items}
+    await server.cluster.advance("32m")
+    assert not uids & {item["metadata"]["uid"] for item in (await server.cluster.client.list(EVENTS, "default")).items}
 
 
 async def test_pending_pod_is_scheduled_on_node_added_at_restart(tmp_path: Path) -> None:
@@ -219,36 +222,32 @@ async def test_pending_pod_is_scheduled_on_node_added_at_restart(tmp_path: Path)
 
 
 @pytest.mark.slow
-async def test_disruption_budget_is_enforced_after_restart(tmp_path: Path) -> None:
-    async with RestartableCluster(tmp_path) as server:
-        client = server.cluster.client
-        await client.create(DEPLOYMENTS, "default", workload("web", template("web"), replicas=2))
-        spec = {"minAvailable": 2, "selector": {"matchLabels": {"app": "web"}}}
-        await client.create(BUDGETS, "default", {"metadata": {"name": "web"}, "spec": spec})
-        await server.cluster.advance("10s")
-        cluster = await server.restart()
-        await cluster.settle()
-        name = (await pods_of(cluster.client, "web"))[0]["metadata"]["name"]
-        with pytest.raises(ApiError, match="disruption budget"):
-            await cluster.client.create(
-                PODS, "default", {"metadata": {"name": name}}, subresource="eviction", name=name
-            )
+async def test_disruption_budget_is_enforced_after_restart(server: RestartableCluster) -> None:
+    client = server.cluster.client
+    await client.create(DEPLOYMENTS, "default", workload("web", template("web"), replicas=2))
+    spec = {"minAvailable": 2, "selector": {"matchLabels": {"app": "web"}}}
+    await client.create(BUDGETS, "default", {"metadata": {"name": "web"}, "spec": spec})
+    await server.cluster.advance("10s")
+    cluster = await server.restart()
+    await cluster.settle()
+    name = (await pods_of(cluster.client, "web"))[0]["metadata"]["name"]
+    with pytest.raises(ApiError, match="disruption budget"):
+        await cluster.client.create(PODS, "default", {"metadata": {"name": name}}, subresource="eviction", name=name)
 
 
 @pytest.mark.slow
-async def test_restarts_preserve_generations_and_managed_fields(tmp_path: Path) -> None:
-    async with RestartableCluster(tmp_path) as server:
-        client = server.cluster.client
-        await client.create(DEPLOYMENTS, "default", workload("web", template("web"), replicas=2))
-        await client.patch(DEPLOYMENTS, "default", "web", {"spec": {"replicas": 3}})
-        await server.cluster.advance("30s")
-        before = [*(await client.list(DEPLOYMENTS)).items, *(await client.list(PODS)).items]
-        for _ in range(3):
-            client = (await server.restart()).client
-            await server.cluster.advance("3s")
-        assert [*(await client.list(DEPLOYMENTS)).items, *(await client.list(PODS)).items] == before
-        node = await client.get(NODES, "", "esp32-node-01")
-        assert {entry["manager"] for entry in node["metadata"]["managedFields"]} == {"kubelet"}
+async def test_restarts_preserve_generations_and_managed_fields(server: RestartableCluster) -> None:
+    client = server.cluster.client
+    await client.create(DEPLOYMENTS, "default", workload("web", template("web"), replicas=2))
+    await client.patch(DEPLOYMENTS, "default", "web", {"spec": {"replicas": 3}})
+    await server.cluster.advance("30s")
+    before = [*(await client.list(DEPLOYMENTS)).items, *(await client.list(PODS)).items]
+    for _ in range(3):
+        client = (await server.restart()).client
+        await server.cluster.advance("3s")
+    assert [*(await client.list(DEPLOYMENTS)).items, *(await client.list(PODS)).items] == before
+    node = await client.get(NODES, "", "esp32-node-01")
+    assert {entry["manager"] for entry in node["metadata"]["managedFields"]} == {"kubelet"}
 
 
 @pytest.mark.slow
