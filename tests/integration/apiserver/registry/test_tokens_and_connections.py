@@ -51,6 +51,13 @@ async def test_token_cannot_be_bound_to_missing_object(cluster: Cluster, kind: s
     assert (error.code, error.message) == (404, f'{plural} "none" not found')
 
 
+async def test_token_cannot_be_bound_to_secret_with_other_uid(cluster: Cluster) -> None:
+    await create_objects(cluster)
+    error = await expect_api_error(request_token(cluster, {"kind": "Secret", "name": "s", "uid": "x"}))
+    assert error.code == 409
+    assert 'on Secret "s": the UID in the bound object reference (x) does not match' in error.message
+
+
 async def test_token_request_must_be_in_namespace_of_account(cluster: Cluster) -> None:
     await create_objects(cluster)
     error = await expect_api_error(request_token(cluster, namespace="other"))

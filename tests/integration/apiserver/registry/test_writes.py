@@ -184,12 +184,18 @@ async def test_update_without_resource_version_overwrites(cluster: Cluster) -> N
     assert (await cluster.client.get(MAPS, "default", "a"))["data"] == {"l": "2"}
 
 
+async def test_in_process_patch_checks_resource_version(cluster: Cluster) -> None:
+    created = await cluster.client.create(MAPS, "default", config_map("a"))
+    patch = {"metadata": {"resourceVersion": created["metadata"]["resourceVersion"]}, "data": {"k": "1"}}
+    await cluster.client.patch(MAPS, "default", "a", patch)
+    assert (await expect_api_error(cluster.client.patch(MAPS, "default", "a", patch))).reason == "Conflict"
+
+
 async def test_noop_write_creates_no_revision(cluster: Cluster) -> None:
     created = await cluster.client.create(MAPS, "default", config_map("a", k="1"))
-    version = {"resourceVersion": created["metadata"]["resourceVersion"]}
     before = cluster.store.revision
     again = await cluster.client.update(MAPS, "default", created)
-    patched = await cluster.client.patch(MAPS, "default", "a", {"metadata": version, "data": {"k": "1", "gone": None}})
+    patched = await cluster.client.patch(MAPS, "default", "a", {"data": {"k": "1", "gone": None}})
     assert again == patched == created
     assert cluster.store.revision == before
 
@@ -237,6 +243,15 @@ async def test_generate_name_fails_after_eight_collisions(cluster: Cluster, monk
 async def test_generated_name_is_truncated_to_63_characters(cluster: Cluster) -> None:
     created = await cluster.client.create(PODS, "default", pod(generateName="x" * 80))
     assert len(created["metadata"]["name"]) == 63
+
+
+@pytest.mark.parametrize("key", ["uid", "resourceVersion"])
+async def test_delete_checks_a_single_precondition(cluster: Cluster, key: str) -> None:
+    created = await cluster.client.create(MAPS, "default", config_map("a"))
+    with pytest.raises(ApiError, match=r"in the precondition \(12345\)"):
+        await cluster.client.delete(MAPS, "default", "a", options={"preconditions": {key: "12345"}})
+    await cluster.client.delete(MAPS, "default", "a", options={"preconditions": {key: created["metadata"][key]}})
+    assert (await expect_api_error(cluster.client.get(MAPS, "default", "a"))).reason == "NotFound"
 
 
 async def test_validation_error_message_is_size_limited(cluster: Cluster) -> None:

@@ -27,6 +27,12 @@ def managers_of(response: RawResponse) -> list[tuple[str, str, str]]:
     return [(entry["manager"], entry["operation"], entry.get("subresource", "")) for entry in managed_fields]
 
 
+async def test_repeated_apply_returns_identical_bytes(wire: RawConnection) -> None:
+    first = await apply(wire, f"{MAPS}/c", config_map_manifest(a="1"))
+    again = await apply(wire, f"{MAPS}/c", config_map_manifest(a="1"))
+    assert (again.status, again.body) == (200, first.body)
+
+
 DUPLICATE_KEY_YAML = b"apiVersion: v1\nkind: ConfigMap\nmetadata: {name: c}\ndata:\n  a: '1'\n  a: '2'\n"
 
 
@@ -99,6 +105,13 @@ async def test_apply_enforces_resource_version_precondition(wire: RawConnection)
     assert "the object has been modified" in stale.json()["message"]
     version = {"name": "c", "resourceVersion": created["resourceVersion"], "uid": created["uid"]}
     assert (await apply(wire, f"{MAPS}/c", config_map_manifest(a="2") | {"metadata": version})).status == 200
+
+
+async def test_managed_fields_list_applies_before_updates(wire: RawConnection) -> None:
+    await wire("POST", DEPLOYMENTS, deployment_manifest("d"), User_Agent="maker/1")
+    config = {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "d"}, "status": {"replicas": 1}}
+    applied = await apply(wire, f"{DEPLOYMENTS}/d/status", config)
+    assert managers_of(applied) == [("one", "Apply", "status"), ("maker", "Update", "")]
 
 
 def scale(replicas: int) -> dict[str, Any]:

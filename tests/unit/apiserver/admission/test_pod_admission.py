@@ -178,6 +178,13 @@ def test_checks_depend_on_policy_version() -> None:
     assert list_forbidden_reasons(spec, "restricted", "v1.0") == ["seLinuxOptions", "forbidden sysctls"]
 
 
+def test_warn_level_applies_without_enforce_level() -> None:
+    write_context = context("pods", {("", "namespaces"): [namespace(warn="baseline")]})
+    assert mutated(pod_to_admit(hostPID=True), write_context) == [
+        'would violate PodSecurity "baseline:latest": host namespaces (hostPID=true)'
+    ]
+
+
 def test_warn_level_defaults_to_enforce_level() -> None:
     workload = {"metadata": {"name": "d"}, "spec": {"template": pod_to_admit(hostPID=True)}}
 
