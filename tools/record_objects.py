@@ -13,6 +13,8 @@ case. Use times in 2001, because recent ones are not compared.
 
 Most requests are random edits of valid objects. Each was kept because it showed another error, warning, default or
 table cell than the others, or because its response changed when a rule of the simulator was broken on purpose.
+Requests that kube-apiserver answered differently from the simulator were left out, unless the difference is a known
+one. The replay therefore detects regressions, but does not measure how often the two servers agree.
 """
 
 from __future__ import annotations
