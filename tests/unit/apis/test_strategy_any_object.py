@@ -15,7 +15,7 @@ from kube32_sim.apimachinery.serializer.decode import decode_value
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.service.validation import validate_cluster_ips
 from kube32_sim.apiserver.registry.service_allocation import ServiceAllocators, allocate
-from tests.support.strategies import NOW, TABLE, UID, context_of
+from tests.support.strategies import NOW, TABLE, UID, builtin_object, context_of
 
 STORED_TYPES = [row for row in TABLE if row.is_stored]
 TEXTS = (
@@ -95,12 +95,7 @@ class ObjectGenerator:
 
 
 def random_object(resource: ResourceType, generator: ObjectGenerator) -> JsonObject:
-    body = {"kind": resource.kind, "apiVersion": resource.api_version, **generator.struct(resource.schema)}
-    body |= {
-        "kind": resource.kind,
-        "apiVersion": resource.api_version,
-        "metadata": {"name": generator.rng.choice(TEXTS)},
-    }
+    body = generator.struct(resource.schema) | builtin_object(resource.kind, generator.rng.choice(TEXTS))
     obj, _ = decode_value(body, resource.schema)
     return {key: value for key, value in obj.items() if key not in ("kind", "apiVersion")}
 
@@ -120,6 +115,7 @@ def test_strategy_does_not_raise_on_random_objects(resource: ResourceType) -> No
     generator = ObjectGenerator(7)
     for _ in range(12):
         old = run_create_hooks(resource, random_object(resource, generator))
+        before = copy.deepcopy(old)
         new = random_object(resource, generator)
         for subresource in ("", "status"):
             obj = copy.deepcopy(new)
@@ -132,6 +128,7 @@ def test_strategy_does_not_raise_on_random_objects(resource: ResourceType) -> No
                 resource.strategy.prepare_update(obj, old, context)
                 resource.strategy.validate_update(obj, old, context)
             resource.strategy.get_warnings(obj, old, context)
+            assert old == before, "the old object was changed"
 
 
 @pytest.mark.parametrize("resource", STORED_TYPES, ids=lambda row: f"{row.plural}.{row.version}.{row.group}")
