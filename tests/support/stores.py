@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from itertools import pairwise
 from typing import Any
 
@@ -21,6 +21,10 @@ async def create_map(store: Store, name: str, **data: str) -> StoredObject:
     return (await store.create(("", "configmaps"), f"a/{name}", stored_config_map(name, **data))).stored
 
 
+def retained_events(store: MemoryStore, resource: tuple[str, str]) -> Sequence[Event]:
+    return store.list_events_since(resource, store.get_bucket(resource).oldest_revision)
+
+
 def dump_store(store: MemoryStore) -> dict[str, Any]:
     """Check the store's invariants and return its objects, indexes and event history."""
     check_consistency(store)
@@ -35,10 +39,7 @@ def dump_store(store: MemoryStore) -> dict[str, Any]:
         "objects": {resource: [_object(stored) for stored in store.list(resource)] for resource in resources},
         "indexes": {resource: _indexes(store, resource) for resource in resources},
         "owned": {uid: sorted(owned) for uid, owned in store._owned.items()},
-        "events": {
-            resource: list(map(_event, store.list_events_since(resource, store.get_bucket(resource).oldest_revision)))
-            for resource in resources
-        },
+        "events": {resource: list(map(_event, retained_events(store, resource))) for resource in resources},
         "oldest": {resource: store.get_bucket(resource).oldest_revision for resource in resources},
         "order": [event.revision for event in store._log],
         "bytes": store._log_bytes,

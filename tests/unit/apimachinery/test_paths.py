@@ -16,9 +16,7 @@ from kube32_sim.apimachinery.paths import (
     uses_plain_text_not_found,
 )
 from kube32_sim.apimachinery.resources import ResourceType
-from kube32_sim.apis.builtin import build_builtin_table
-
-TABLE = build_builtin_table()
+from tests.support.strategies import TABLE
 
 
 def resource(path: str, method: str = "GET", query: str = "") -> tuple[str, ...]:

@@ -12,7 +12,7 @@ from kube32_sim.storage.interface import CompactedError
 from tests.support.objects import stored_config_map
 from tests.support.seeds import seeds
 from tests.support.store_model import MAPS, NAMESPACES, NODES, PODS, Model, step
-from tests.support.stores import check_consistency, create_map, dump_store
+from tests.support.stores import check_consistency, create_map, dump_store, retained_events
 
 
 @pytest.mark.parametrize("seed", seeds(range(12)))
@@ -189,12 +189,7 @@ async def test_history_size_limit_counts_deleted_objects(make_store) -> None:
         await store.create(MAPS, "a/a", obj)
         await store.delete(MAPS, "a/a", lambda _: None)
         check_consistency(store)
-    retained = {
-        id(s): len(s.raw)
-        for e in store.list_events_since(MAPS, store.get_bucket(MAPS).oldest_revision)
-        for s in (e.stored, e.previous)
-        if s
-    }
+    retained = {id(s): len(s.raw) for e in retained_events(store, MAPS) for s in (e.stored, e.previous) if s}
     assert sum(retained.values()) < 12_500
 
 

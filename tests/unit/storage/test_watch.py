@@ -9,10 +9,10 @@ import pytest
 from kube32_sim.apimachinery import selectors
 from kube32_sim.apimachinery.field_selectors import compile_field_selector
 from kube32_sim.apimachinery.util.clock import VirtualClock, yield_to_loop
-from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.apiserver.registry.lists import build_selection
 from kube32_sim.storage.watch import SENDS_PER_ITERATION, Selection, WatchBroadcaster
 from tests.support.seeds import seeds
+from tests.support.strategies import get_type
 
 PODS = ("", "pods")
 
@@ -32,10 +32,9 @@ class TupleEncoder:
 class WatchHarness:
     def __init__(self, make_store) -> None:
         self.clock = VirtualClock()
-        self.table = build_builtin_table()
         self.store = make_store(self.clock)
         self.broadcaster = WatchBroadcaster(self.store, self.clock.task_counter)
-        self.resource_type = self.table.get_by_path("", "v1", "pods")
+        self.resource_type = get_type("", "pods")
 
     def selection(self, namespace="", labels="", fields="") -> Selection:
         return build_selection(

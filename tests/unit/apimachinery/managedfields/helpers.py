@@ -8,10 +8,9 @@ from kube32_sim.apimachinery.managedfields.entries import decode_managed_fields
 from kube32_sim.apimachinery.managedfields.fieldset import format_path, iter_paths
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.serializer.decode import decode_value
-from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.apiserver.registry.field_manager import FieldManager, ManagerInfo
+from tests.support.strategies import TABLE
 
-TABLE = build_builtin_table()
 FIELDS = FieldManager(TABLE)
 T0, T1, T2 = (f"2026-01-01T00:00:0{second}Z" for second in range(3))
 

@@ -278,9 +278,7 @@ def test_conflicts_are_sorted_by_numeric_key():
     service = {"metadata": {"name": "s"}, "spec": {"ports": ports}}
     obj = applied("Service", None, service, "one", T0)
     renamed = {"metadata": {"name": "s"}, "spec": {"ports": [port | {"name": "x"} for port in ports]}}
-    with pytest.raises(ApiError) as caught:
-        applied("Service", obj, renamed, "two")
-    fields = [field for _, field in conflicts(caught.value)]
+    fields = [field for _, field in apply_conflicts("Service", obj, renamed, "two")]
     assert fields == [f'.spec.ports[port={port},protocol="TCP"].name' for port in (80, 443, 8080)]
 
 

@@ -49,8 +49,8 @@ def estimate_expression(expression: str, schema: dict[str, Any] | None = None) -
     return estimate_cost(compile_tree(expression, schema), sized_type(schema) if schema else None)
 
 
-def sized_type(schema: dict[str, Any]) -> SizedType:
-    kind = build_sized_type(schema)
+def sized_type(schema: dict[str, Any], **options: bool) -> SizedType:
+    kind = build_sized_type(schema, **options)
     assert kind is not None
     return kind
 

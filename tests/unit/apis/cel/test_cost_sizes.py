@@ -10,14 +10,9 @@ from kube32_sim.apimachinery.util.integers import MAX_UINT64
 from kube32_sim.apis.cel.cost_sizes import Range, SizedType, build_sized_type
 from kube32_sim.apis.cel.types import escape_property_name
 from tests.support.crds import object_schema
+from tests.unit.apis.cel.cost_helpers import sized_type
 
 _MAX_REQUEST_BYTES = 3 * 1024 * 1024
-
-
-def _sized(schema: dict[str, Any], **options: bool) -> SizedType:
-    kind = build_sized_type(schema, **options)
-    assert kind is not None
-    return kind
 
 
 @pytest.mark.parametrize(
@@ -51,7 +46,7 @@ def _sized(schema: dict[str, Any], **options: bool) -> SizedType:
 def test_schema_determines_kind_and_size_limits(
     schema: dict[str, Any], kind: str, max_size: int, min_bytes: int
 ) -> None:
-    sized = _sized(schema)
+    sized = sized_type(schema)
     assert (sized.kind, sized.max_size, sized.min_bytes) == (kind, max_size, min_bytes)
     assert sized.size == Range(0, max_size)
 
@@ -67,7 +62,7 @@ def test_schema_determines_kind_and_size_limits(
 )
 def test_untyped_schema_has_no_cel_type(schema: dict[str, Any]) -> None:
     assert build_sized_type(schema) is None
-    assert _sized(object_schema(a=schema)).fields == {}
+    assert sized_type(object_schema(a=schema)).fields == {}
 
 
 _SPEC = object_schema(
@@ -92,25 +87,25 @@ _SPEC = object_schema(
     ],
 )
 def test_path_resolves_to_nested_type(path: list[str], kind: str | None) -> None:
-    resolved = _sized(_SPEC).resolve_path(path)
+    resolved = sized_type(_SPEC).resolve_path(path)
     assert (resolved and resolved.kind) == kind
 
 
 def test_map_keys_have_zero_size() -> None:
-    labels = _sized(_SPEC).fields["labels"]
+    labels = sized_type(_SPEC).fields["labels"]
     assert labels.key is not None
     assert labels.key.size == Range(0, 0)
 
 
 def _root(**properties: Any) -> SizedType:
-    return _sized({"type": "object", "properties": properties, "required": ["kind"]}, resource_root=True)
+    return sized_type({"type": "object", "properties": properties, "required": ["kind"]}, resource_root=True)
 
 
 def test_resource_root_gets_implicit_type_meta_and_name() -> None:
     root = _root(metadata={"type": "object"})
-    assert root.resolve_path(["self", "metadata", "name"]) == root.fields["kind"] == _sized({"type": "string"})
+    assert root.resolve_path(["self", "metadata", "name"]) == root.fields["kind"] == sized_type({"type": "string"})
     assert root.min_bytes == 2 + len("kind") + 2 + 4
-    inner = _sized(object_schema(of={"type": "object", "x-kubernetes-embedded-resource": True}))
+    inner = sized_type(object_schema(of={"type": "object", "x-kubernetes-embedded-resource": True}))
     assert inner.resolve_path(["self", "of", "apiVersion"]) is not None
 
 
@@ -118,9 +113,9 @@ def test_name_limit_applies_only_if_all_standard_fields_are_declared() -> None:
     text, name = {"type": "string"}, {"type": "string", "maxLength": 5}
     metadata = object_schema(name=name, generateName=text)
     bounded = _root(kind=text, apiVersion=text, metadata=metadata).resolve_path(["self", "metadata", "name"])
-    assert bounded == _sized(name)
+    assert bounded == sized_type(name)
     overruled = _root(kind=text, metadata=metadata).resolve_path(["self", "metadata", "name"])
-    assert overruled == _sized(text)
+    assert overruled == sized_type(text)
 
 
 @pytest.mark.parametrize(

@@ -19,7 +19,7 @@ from kube32_sim.storage.interface import CompactedError, StoreError, StoreUnavai
 from tests.support.etcd import Etcd, Stores, running_etcd, stores_on
 from tests.support.objects import stored_config_map
 from tests.support.store_model import MAPS
-from tests.support.stores import check_consistency, create_map
+from tests.support.stores import check_consistency, create_map, retained_events
 from tests.support.waiting import NEVER, WAIT_TIMEOUT, eventually
 from tests.unit.storage.etcd.helpers import increment_counter
 
@@ -70,9 +70,7 @@ async def test_restarted_watch_delivers_missed_writes(stores: Stores, store: Etc
         await create_map(other, str(number))
     store._watcher.start()
     await stores.wait_until_all_synced()
-    assert [e.stored.key for e in store.list_events_since(MAPS, store.get_bucket(MAPS).oldest_revision)] == [
-        f"a/{n}" for n in range(10)
-    ]
+    assert [e.stored.key for e in retained_events(store, MAPS)] == [f"a/{n}" for n in range(10)]
 
 
 async def test_writes_are_not_sent_to_unresponsive_etcd(

@@ -72,12 +72,10 @@ async def test_writer_and_replica_match_reference_model(stores: Stores, seed: in
 
 async def test_store_reads_its_own_writes(store: EtcdStore) -> None:
     for number in range(50):
-        change = await store.create(MAPS, f"a/{number}", stored_config_map(str(number)))
-        assert store.get(MAPS, f"a/{number}") is change.stored
-        assert store.revision >= change.stored.revision
-        assert [e.revision for e in store.list_events_since(MAPS, change.stored.revision - 1)] == [
-            change.stored.revision
-        ]
+        stored = await create_map(store, str(number))
+        assert store.get(MAPS, f"a/{number}") is stored
+        assert store.revision >= stored.revision
+        assert [e.revision for e in store.list_events_since(MAPS, stored.revision - 1)] == [stored.revision]
 
 
 async def test_concurrent_updates_from_replicas_are_not_lost(stores: Stores) -> None:
@@ -268,7 +266,7 @@ async def test_replicas_agree_on_private_values(stores: Stores) -> None:
 async def test_replica_waits_for_revision_of_another_replica(store: EtcdStore, other: EtcdStore) -> None:
     assert await store.wait_for_revision(other.revision), "a replica must reach another's initial revision"
     for number in range(20):
-        revision = (await store.create(MAPS, f"a/{number}", stored_config_map(str(number)))).stored.revision
+        revision = (await create_map(store, str(number))).revision
         assert await other.wait_for_revision(revision)
         assert other.get(MAPS, f"a/{number}").revision == revision
 
@@ -332,9 +330,8 @@ async def test_history_before_open_is_compacted(store: EtcdStore) -> None:
     assert len(store.list_events_since(MAPS, start)) == 1
 
 
-async def test_objects_of_unregistered_type_are_loaded(stores: Stores) -> None:
+async def test_objects_of_unregistered_type_are_loaded(stores: Stores, store: EtcdStore) -> None:
     widgets = ("example.com", "widgets")
-    store = await stores.open()
     await store.create(widgets, "a/w", {"metadata": {"name": "w", "namespace": "a", "uid": "w"}, "spec": {"size": 1}})
     late = await stores.open()
     assert [s.get_object()["spec"] for s in late.list(widgets, "a")] == [{"size": 1}]

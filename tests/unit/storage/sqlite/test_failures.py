@@ -11,9 +11,8 @@ import pytest
 from kube32_sim.storage.interface import CompactedError, KeyNotFoundError, StoreUnavailableError
 from kube32_sim.storage.objects import Event, Heartbeat
 from kube32_sim.storage.sqlite import journal
-from kube32_sim.storage.sqlite.store import SqliteStore
 from tests.support.objects import stored_config_map, with_metadata
-from tests.support.stores import check_consistency, dump_store
+from tests.support.stores import check_consistency, dump_store, retained_events
 from tests.support.waiting import eventually
 from tests.unit.storage.sqlite.helpers import assert_survives_reopening, open_store
 
@@ -57,12 +56,12 @@ class StoreHarness:
         change = await self.store.update(MAPS, f"a/{name}", lambda stored: body)
         return change.stored.revision
 
+    async def assert_rolled_back(self, revision: int) -> None:
+        with pytest.raises(StoreUnavailableError):
+            await self.store.wait_until_durable(revision)
+
     async def wait_until_recovered(self) -> None:
         await eventually(lambda: not self.store.journal.health_error, "the store can be written again")
-
-    async def reopen(self) -> SqliteStore:
-        await self.store.close()
-        return open_store(self.path, **self.history)
 
 
 @pytest.fixture(autouse=True)
@@ -115,8 +114,7 @@ async def test_full_disk_rejects_writes_but_serves_reads_until_recovery(harness:
     await harness.create("there")
     await harness.fill_disk()
     rolled_back = await harness.create("large", 1 << 20)
-    with pytest.raises(StoreUnavailableError):
-        await harness.store.wait_until_durable(rolled_back)
+    await harness.assert_rolled_back(rolled_back)
     event_count = len(harness.events)
     for write in (
         harness.create("small"),
@@ -137,11 +135,11 @@ async def test_full_disk_rejects_writes_but_serves_reads_until_recovery(harness:
     assert later > rolled_back  # revisions are not reused
     await harness.store.wait_until_durable(later)
     assert harness.store.durable_revision == later
-    with pytest.raises(StoreUnavailableError):  # the rolled-back write stays failed after recovery
-        await harness.store.wait_until_durable(rolled_back)
+    await harness.assert_rolled_back(rolled_back)  # the rolled-back write stays failed after recovery
     assert await harness.store.get_or_create_private("key", lambda: b"secret") == b"secret"
     before = dump_store(harness.store)
-    reopened = await harness.reopen()
+    await harness.store.close()
+    reopened = open_store(harness.path)
     assert dump_store(reopened) == before
     assert await reopened.get_or_create_private("key", lambda: b"another") == b"secret"
     await reopened.close()
@@ -161,8 +159,7 @@ async def test_failed_commit_rolls_back_heartbeats_and_invalidates_writer(harnes
     await harness.fill_disk()
     await harness.create("large", 1 << 20)
     assert writer.beat(THIRD)
-    with pytest.raises(StoreUnavailableError):
-        await harness.store.wait_until_durable(writer.revision)
+    await harness.assert_rolled_back(writer.revision)
     assert dump_store(harness.store) == before
     assert [event.heartbeat for event in harness.events if event.heartbeat] == [SECOND, THIRD, SECOND]
     assert not writer.beat(THIRD)
@@ -183,8 +180,7 @@ async def test_rollback_restores_object_after_history_was_trimmed(tmp_path: Path
     await harness.fill_disk()
     for number in range(6):
         await harness.change("a", 1 << 18, number=str(number))
-    with pytest.raises(StoreUnavailableError):
-        await harness.store.wait_until_durable(harness.store.revision)
+    await harness.assert_rolled_back(harness.store.revision)
     check_consistency(harness.store)
     assert harness.store.list(MAPS)[0].get_object()["data"] == {"room": ""}
     assert harness.store.list_events_since(MAPS, harness.store.revision) == []
@@ -253,8 +249,7 @@ async def test_atomic_block_is_persisted_completely_or_not_at_all(tmp_path: Path
         for number in range(100):
             await harness.create(f"m{number}", 1 << 16)
     last = harness.store.revision
-    with pytest.raises(StoreUnavailableError):
-        await harness.store.wait_until_durable(last)
+    await harness.assert_rolled_back(last)
     assert dump_store(harness.store)["objects"] == before["objects"]
     await harness.free_disk()
     with harness.store.atomic():
@@ -277,8 +272,7 @@ async def test_earlier_commit_failure_aborts_open_atomic_block(harness: StoreHar
         await asyncio.sleep(0)
     assert harness.store.journal._in_flight is not None
     with pytest.raises(StoreUnavailableError), harness.store.atomic():  # noqa: PT012 - leaving the block raises too
-        with pytest.raises(StoreUnavailableError):
-            await harness.store.wait_until_durable(revision)
+        await harness.assert_rolled_back(revision)
         await harness.wait_until_recovered()
         with pytest.raises(StoreUnavailableError):
             await harness.create("part")
@@ -307,13 +301,9 @@ async def test_watch_resumes_after_compaction_to_rolled_back_revision(harness: S
     await harness.create("a")
     await harness.fill_disk()
     rolled_back = await harness.create("large", 1 << 20)
-    with pytest.raises(StoreUnavailableError):
-        await harness.store.wait_until_durable(rolled_back)
+    await harness.assert_rolled_back(rolled_back)
     await harness.free_disk()
     await harness.create("b")
     harness.store.compact(rolled_back)
-    assert [
-        event.stored.name
-        for event in harness.store.list_events_since(MAPS, harness.store.get_bucket(MAPS).oldest_revision)
-    ] == ["b"]
+    assert [event.stored.name for event in retained_events(harness.store, MAPS)] == ["b"]
     await harness.store.close()

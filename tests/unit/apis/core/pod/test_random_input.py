@@ -14,20 +14,12 @@ from kube32_sim.apimachinery.serializer.decode import decode
 from kube32_sim.apimachinery.strategy import ObjectReader, WriteContext
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation.meta import validate_metadata, validate_metadata_update
-from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.apiserver.admission.plugins import AdmissionConfig
 from kube32_sim.options.admission import DEFAULT_PLUGINS
 from tests.support import admission
+from tests.support.strategies import NOW, builtin_object, resource_type_of
 
-TABLE = build_builtin_table()
-KINDS = [
-    ("", "v1", "pods"),
-    ("", "v1", "nodes"),
-    ("", "v1", "namespaces"),
-    ("", "v1", "events"),
-    ("", "v1", "serviceaccounts"),
-    ("coordination.k8s.io", "v1", "leases"),
-]
+KINDS = ["Pod", "Node", "Namespace", "Event", "ServiceAccount", "Lease"]
 WORDS = ["", "a", "a", "web", "Bad Name", "x.y", "..", "../x", "/abs", "é", "100%", "Always", "None", "Exists", "In"]
 QUANTITIES = ["0", "1", "-1", "100m", "1Gi", "1e3", "0.5", "9223372036854775807"]
 
@@ -63,7 +55,7 @@ class RandomValueGenerator:
         if key and key.endswith("MicroTime"):
             return "2026-01-01T00:00:00.000000Z"
         if node.get("format") == "date-time" or (key and key.endswith("Time")):
-            return "2026-01-01T00:00:00Z"
+            return NOW
         if key and key.endswith("IntOrString"):
             return self.random.choice([0, 80, -1, 70000, "http", "x y"])
         if kind == "array":
@@ -88,13 +80,10 @@ class RandomValueGenerator:
         return {}
 
 
-@pytest.mark.parametrize("kind", KINDS, ids=lambda kind: kind[2])
-def test_random_objects_are_accepted_or_rejected_without_crashing(kind: tuple[str, str, str]) -> None:
-    resource_type = TABLE.get_by_path(*kind)
-    assert resource_type is not None
-    context = WriteContext(
-        resource_type, "ns" if resource_type.namespaced else "", "n", "2026-01-01T00:00:00Z", FakeCluster()
-    )
+@pytest.mark.parametrize("kind", KINDS)
+def test_random_objects_are_accepted_or_rejected_without_crashing(kind: str) -> None:
+    resource_type = resource_type_of(builtin_object(kind))
+    context = WriteContext(resource_type, "ns" if resource_type.namespaced else "", "n", NOW, FakeCluster())
     outcomes = set()
     previous: JsonObject | None = None
     for seed in range(120):
