@@ -9,8 +9,9 @@ import yaml
 from kube32_sim.cli import main
 from kube32_sim.cluster.sync.handle import BlockingCluster
 from tests.conformance.field_cases.helpers import apply_case, find_case
-from tests.integration.features.preview.helpers import status_of
-from tests.support.objects import container, deployment, pod, pod_manifest, pod_template, with_kind
+from tests.integration.features.preview.exports import write_export
+from tests.integration.features.preview.helpers import requesting, status_of, web
+from tests.support.objects import container, pod, pod_manifest, with_kind
 
 
 @pytest.fixture
@@ -177,8 +178,7 @@ def test_replacement_has_the_injected_sidecar(preview):
 
 
 def test_new_nodes_run_the_static_pods(preview):
-    template = pod_template("web", containers=[container(resources={"requests": {"cpu": "1"}})])
-    app = with_kind("Deployment", deployment("web", 5, template=template))
+    app = web(5, containers=requesting("1"))
     result = preview(json.dumps(app), "--nodes", str(find_case(41)), "--nodes-needed")
     assert result.exit_code == 0
     assert status_of(result)["nodesNeeded"]["total"] == 4
@@ -189,10 +189,8 @@ def test_new_nodes_run_the_static_pods(preview):
 def test_namespace_keeps_its_pods_in_its_pool(tmp_path, run_cli, annotation):
     export = find_case(69).read_text().replace("scheduler.alpha.kubernetes.io/node-selector", annotation)
     (tmp_path / "export.yaml").write_text(export)
-    template = pod_template("web", containers=[container(resources={"requests": {"cpu": "3"}})])
-    (tmp_path / "web.json").write_text(json.dumps(with_kind("Deployment", deployment("web", 2, template=template))))
-    files = ["--nodes", str(tmp_path / "export.yaml"), "-f", str(tmp_path / "web.json")]
-    result = run_cli("preview", *files, "-n", "team", "-o", "json")
+    app = write_export(tmp_path / "web.json", [web(2, containers=requesting("3"))])
+    result = run_cli("preview", "--nodes", tmp_path / "export.yaml", "-f", app, "-n", "team", "-o", "json")
     assert result.exit_code == 1
     assert [item["node"] for item in status_of(result)["placements"]] == ["team-0", None]
     assert f"the annotation {annotation} of namespace team" in result.stderr

@@ -1,5 +1,7 @@
 """Run `kube32-sim preview` in-process on objects."""
 
+from functools import partial
+
 import pytest
 
 from kube32_sim import Cluster
@@ -16,6 +18,24 @@ def preview_files(tmp_path, run_cli):
         return run_cli("preview", "--nodes", state, "-f", app, "-o", output, *options)
 
     return run
+
+
+def _read_stderr(preview_files, exit_code, *arguments, **options):
+    result = preview_files(*arguments, **options)
+    assert result.exit_code == exit_code, result.stderr
+    return result.stderr
+
+
+@pytest.fixture
+def passing_preview(preview_files):
+    """Return a function like `preview_files` that requires exit code 0, and returns stderr."""
+    return partial(_read_stderr, preview_files, 0)
+
+
+@pytest.fixture
+def failing_preview(preview_files):
+    """Return a function like `preview_files` that requires exit code 1, and returns stderr."""
+    return partial(_read_stderr, preview_files, 1)
 
 
 @pytest.fixture

@@ -10,6 +10,7 @@ from tests.support.objects import named_pod
 
 LAST_WEEK = "2026-02-22T12:00:00Z"
 DRIVER = "disk.example.com"
+MODE_VARIABLE = {"name": "MODE", "valueFrom": {"configMapKeyRef": {"name": "c", "key": "MODE"}}}
 
 
 def namespace(name, annotations=None, labels=None):
@@ -63,6 +64,11 @@ def failing(name, nodes, kind="Deployment", reason="CrashLoopBackOff", **pod_spe
 def updated(obj, section, **fields):
     """Return an object with further fields in one `section`, such as its metadata or status."""
     return {**obj, section: {**obj.get(section, {}), **fields}}
+
+
+def owned_by(obj, kind, name, api_version="example.com/v1", controller=True):
+    owner = {"apiVersion": api_version, "kind": kind, "name": name, "uid": "owner", "controller": controller}
+    return updated(obj, "metadata", ownerReferences=[owner])
 
 
 def build_object(api_version, kind, name, **spec):

@@ -3,8 +3,8 @@
 import pytest
 
 from tests.integration.features.preview.exports import bound_claim, failing, mounting, running, workload
-from tests.integration.features.preview.helpers import NODES, machine, requesting, status_of
-from tests.support.objects import named_pod, pod_manifest, sized_pod
+from tests.integration.features.preview.helpers import NODES, machine, quota, requesting, status_of
+from tests.support.objects import config_map_manifest, named_pod, pod_manifest, sized_pod
 
 
 @pytest.mark.parametrize(("build", "deleted"), [(running, ["api-0 on a", "api-1 on b"]), (failing, ["api-1 on b"])])
@@ -16,8 +16,8 @@ def test_deletion_is_suggested_only_if_scaling_down_can_remove_that_pod(preview_
     ]
 
 
-def test_unknown_pod_name_lists_unplaced_pods_first(preview_files):
-    err = preview_files(NODES, [workload("web", 9, containers=requesting("1"))], "--explain", "web").stderr
+def test_unknown_pod_name_lists_unplaced_pods_first(failing_preview):
+    err = failing_preview(NODES, [workload("web", 9, containers=requesting("1"))], "--explain", "web")
     assert "(new pods: default/web-8, default/web-0" in err
 
 
@@ -27,18 +27,17 @@ def test_uncordoning_is_suggested_before_tolerating_the_cordon(preview_files):
 
 
 @pytest.mark.parametrize(("operator", "is_named"), [("In", True), ("NotIn", False)])
-def test_nodes_needed_names_a_local_volume_as_the_cause(preview_files, operator, is_named):
+def test_nodes_needed_names_a_local_volume_as_the_cause(failing_preview, operator, is_named):
     terms = [{"matchExpressions": [{"key": "kubernetes.io/hostname", "operator": operator, "values": ["a"]}]}]
     claim = bound_claim(local={"path": "/data"}, nodeAffinity={"required": {"nodeSelectorTerms": terms}})
     pod = named_pod("p", volumes=mounting()["volumes"], containers=requesting("5"))
-    err = preview_files([*NODES, *claim], [pod], "--nodes-needed").stderr
+    err = failing_preview([*NODES, *claim], [pod], "--nodes-needed")
     assert ("a node-local volume ties these pods to an existing node: default/p" in err) == is_named
 
 
 def test_admitted_pod_that_waits_is_not_called_rejected(preview_files):
     pod = named_pod("p", containers=requesting("1", envFrom=[{"configMapRef": {"name": "typo"}}]))
-    config = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "config", "namespace": "default"}}
-    note = status_of(preview_files([*NODES, config], [pod]))["placements"][0]["note"]
+    note = status_of(preview_files([*NODES, config_map_manifest()], [pod]))["placements"][0]["note"]
     assert note.startswith("the pod does not start on a: CreateContainerConfigError")
 
 
@@ -55,5 +54,6 @@ SUGGESTIONS = {
 def test_explain_suggests_the_change_that_removes_the_obstacle(preview_files, text, pod):
     small = machine("a", amounts={"cpu": "4", "memory": "1G", "pods": "10"})
     tainted = machine("b", taints=[{"key": "room", "value": "lab", "effect": "NoSchedule"}])
-    changes = status_of(preview_files([small, tainted], [pod], "--explain", "p"))["changes"]
+    # The changed pod must get the quota that the pending one holds.
+    changes = status_of(preview_files([small, tainted, quota(pods="1")], [pod], "--explain", "p"))["changes"]
     assert text in [change["text"] for change in changes]

@@ -13,6 +13,7 @@ from tests.integration.features.preview.exports import (
     failing,
     mounting,
     namespace,
+    owned_by,
     restarted,
     running,
     shell,
@@ -36,6 +37,7 @@ from tests.support import objects
 from tests.support.objects import named_pod
 
 LARGE = {"containers": requesting("3")}
+EVICTING_NODE = machine("a", taints=[{"key": "retired", "effect": "NoExecute"}])
 GATED = named_pod("later", schedulingGates=[{"name": "queue"}], **LARGE)
 
 
@@ -84,11 +86,10 @@ def test_future_pod_is_named_only_if_the_change_takes_its_room(preview_files, wa
 
 
 @pytest.mark.parametrize("question", [DRAIN, SURVIVE, ("--how-many",), ("--nodes-needed",), ("--explain", "app-0")])
-def test_every_question_names_a_future_pod_without_room(preview_files, question):
+def test_every_question_names_a_future_pod_without_room(passing_preview, question):
     replicas = 1 if question in (DRAIN, SURVIVE) else 2
-    result = preview_files([*NODES, GATED], [workload("app", replicas, **LARGE)], *question)
-    assert result.exit_code == 0
-    assert "scheduling gate: default/later" in result.stderr
+    err = passing_preview([*NODES, GATED], [workload("app", replicas, **LARGE)], *question)
+    assert "scheduling gate: default/later" in err
 
 
 @pytest.mark.parametrize("phase", ["Succeeded", "Failed"])
@@ -100,58 +101,57 @@ def test_finished_pod_of_a_cordoned_node_needs_no_room(preview_files, phase):
     assert "warnings" not in status_of(preview_files(existing, [named_pod("p", **LARGE)]))
 
 
-def test_future_pod_that_never_had_room_is_not_named(preview_files):
-    assert "Warning" not in preview_files([machine("a"), *running("app", "a", **LARGE), GATED], [named_pod("p")]).stderr
+def test_future_pod_that_never_had_room_is_not_named(passing_preview):
+    assert "Warning" not in passing_preview([machine("a"), *running("app", "a", **LARGE), GATED], [named_pod("p")])
 
 
 @pytest.mark.parametrize(("priority", "cpu", "is_named"), [(9, "2", True), (9, "1", False), (0, "2", False)])
-def test_pod_without_room_is_named_if_it_would_preempt_the_new_pod(preview_files, priority, cpu, is_named):
+def test_pod_without_room_is_named_if_it_would_preempt_the_new_pod(passing_preview, priority, cpu, is_named):
     later = running("later", "c", priority=priority, **TOLERANT, **LARGE)
     existing = [machine("a"), DOWN_NODE, *later, *running("low", "a", containers=requesting("2"))]
-    result = preview_files(existing, [named_pod("p", containers=requesting(cpu))])
-    assert ("may soon need room" in result.stderr) == is_named
+    err = passing_preview(existing, [named_pod("p", containers=requesting(cpu))])
+    assert ("may soon need room" in err) == is_named
 
 
-def test_future_pod_that_preempts_another_is_not_blamed_on_the_change(preview_files):
+def test_future_pod_that_preempts_another_is_not_blamed_on_the_change(passing_preview):
     existing = [machine("a"), *running("first", "z", **LARGE), *running("second", "z", priority=9, **LARGE)]
-    assert "Warning" not in preview_files(existing, [named_pod("p")]).stderr
+    assert "Warning" not in passing_preview(existing, [named_pod("p")])
 
 
-def test_pod_does_not_block_its_own_replacement(preview_files):
+def test_pod_does_not_block_its_own_replacement(passing_preview):
     term = {"topologyKey": "zone", "labelSelector": {"matchLabels": {"app": "later"}}}
     affinity = {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}}
     nodes = [machine("a", {"zone": "1"}), machine("c", {"zone": "1"}, unschedulable=True)]
     existing = [*nodes, *running("later", "c", affinity=affinity, **LARGE)]
-    assert "already cordoned" in preview_files(existing, [named_pod("p", **LARGE)]).stderr
+    assert "already cordoned" in passing_preview(existing, [named_pod("p", **LARGE)])
 
 
-def test_future_pods_that_compete_with_each_other_are_not_blamed_on_the_change(preview_files):
+def test_future_pods_that_compete_with_each_other_are_not_blamed_on_the_change(passing_preview):
     existing = [machine("a"), DOWN_NODE, *failing("later", "cc", **TOLERANT, **LARGE)]
-    assert "Warning" not in preview_files(existing, [objects.config_map_manifest()]).stderr
+    assert "Warning" not in passing_preview(existing, [objects.config_map_manifest()])
 
 
 # The states of existing pods
 
 
-def test_pod_whose_node_is_missing_is_named_if_its_workload_loses_another_pod(preview_files):
-    assert "node was not found" in preview_files([*NODES, *running("app", "az")], [], *DRAIN).stderr
+def test_pod_whose_node_is_missing_is_named_if_its_workload_loses_another_pod(passing_preview):
+    assert "node was not found" in passing_preview([*NODES, *running("app", "az")], [], *DRAIN)
 
 
-def test_pod_whose_node_is_missing_is_named_if_the_count_uses_up_all_room(preview_files):
-    assert "node was not found" in preview_files([*NODES, *running("app", "z")], [named_pod("p")], "--how-many").stderr
+def test_pod_whose_node_is_missing_is_named_if_the_count_uses_up_all_room(passing_preview):
+    assert "node was not found" in passing_preview([*NODES, *running("app", "z")], [named_pod("p")], "--how-many")
 
 
-def test_pod_of_a_down_node_is_named_if_its_room_was_not_checked(preview_files, monkeypatch):
+def test_pod_of_a_down_node_is_named_if_its_room_was_not_checked(passing_preview, monkeypatch):
     monkeypatch.setattr("kube32_sim.features.preview.accounting.room.MAX_FUTURE_PODS", 1)
     existing = [*NODES, DOWN_NODE, *running("app", "cc", **TOLERANT)]
-    assert "may soon need room on the others: default/app-1" in preview_files(existing, [named_pod("p")]).stderr
-    assert "Warning" not in preview_files(existing, [objects.config_map_manifest()]).stderr
+    assert "may soon need room on the others: default/app-1" in passing_preview(existing, [named_pod("p")])
+    assert "Warning" not in passing_preview(existing, [objects.config_map_manifest()])
 
 
-def test_pod_that_tolerates_a_new_taint_only_for_a_while_is_named(preview_files):
+def test_pod_that_tolerates_a_new_taint_only_for_a_while_is_named(passing_preview):
     existing = running("app", "a", tolerations=[{"key": "retired", "operator": "Exists", "tolerationSeconds": 3600}])
-    tainted = machine("a", taints=[{"key": "retired", "effect": "NoExecute"}])
-    assert "NoExecute taint ends: default/app-0" in preview_files([*NODES, *existing], [tainted]).stderr
+    assert "NoExecute taint ends: default/app-0" in passing_preview([*NODES, *existing], [EVICTING_NODE])
 
 
 @pytest.mark.parametrize(
@@ -162,9 +162,8 @@ def test_pod_that_tolerates_a_new_taint_only_for_a_while_is_named(preview_files)
         ([named_pod("app", nodeName="a")], "pods without a controller would be deleted for good: default/app"),
     ],
 )
-def test_pod_that_a_change_evicts_is_named(preview_files, existing, warning):
-    tainted = machine("a", taints=[{"key": "retired", "effect": "NoExecute"}])
-    assert warning in preview_files([*NODES, *existing], [tainted]).stderr
+def test_pod_that_a_change_evicts_is_named(passing_preview, existing, warning):
+    assert warning in passing_preview([*NODES, *existing], [EVICTING_NODE])
 
 
 @pytest.mark.parametrize(("cpu", "code", "is_warning"), [("2", 1, True), ("1", 0, False)])
@@ -178,8 +177,7 @@ def test_pod_that_a_change_evicts_is_named(preview_files, existing, warning):
 def test_pod_that_holds_room_is_a_warning_only_if_room_is_lacking(
     preview_files, metadata, spec, warning, cpu, code, is_warning
 ):
-    old = named_pod("old", nodeName="a", **LARGE, **spec)
-    old["metadata"] |= metadata
+    old = objects.with_metadata(named_pod("old", nodeName="a", **LARGE, **spec), **metadata)
     result = preview_files([machine("a"), old], [named_pod("p", containers=requesting(cpu))], output="table")
     assert result.exit_code == code
     assert warning in result.stderr
@@ -199,23 +197,21 @@ def test_starting_pod_counts_for_a_budget_only_if_it_is_young(preview_files, cre
     assert err.count("stuck in ContainerCreating on b") == doubts
 
 
-def test_stuck_pod_starts_if_a_manifest_provides_what_it_waits_for(preview_files):
+def test_stuck_pod_starts_if_a_manifest_provides_what_it_waits_for(passing_preview):
     web = failing("web", "a", reason="ContainerCreating", **mounting(configMap={"name": "c"}))
     existing = [*NODES, objects.config_map_manifest("other"), *web]
-    assert "keeps pods that are not ready" in preview_files(existing, web[:1]).stderr
-    result = preview_files(existing, [objects.config_map_manifest(), web[0]])
-    assert "keeps pods that are not ready" not in result.stderr
+    assert "keeps pods that are not ready" in passing_preview(existing, web[:1])
+    assert "keeps pods that are not ready" not in passing_preview(existing, [objects.config_map_manifest(), web[0]])
 
 
 @pytest.mark.parametrize("reason", ["ImagePullBackOff", "CrashLoopBackOff"])
-def test_failing_pod_is_named_if_its_replacement_has_the_same_image(preview_files, reason):
+def test_failing_pod_is_named_if_its_replacement_has_the_same_image(passing_preview, reason):
     deployment, pod = failing("web", "a", reason=reason)
     existing = [*NODES, deployment, pod]
     warning = "becomes ready, unlike default/web-0"
-    assert warning in preview_files(existing, [], *DRAIN).stderr
-    assert warning in preview_files(existing, [restarted(deployment)]).stderr
-    result = preview_files(existing, [workload("web", containers=[objects.container(image="fixed")])])
-    assert warning not in result.stderr
+    assert warning in passing_preview(existing, [], *DRAIN)
+    assert warning in passing_preview(existing, [restarted(deployment)])
+    assert warning not in passing_preview(existing, [workload("web", containers=[objects.container(image="fixed")])])
 
 
 def test_explain_says_that_the_real_scheduler_disagrees(preview_files, tmp_path, run_cli):
@@ -231,23 +227,20 @@ def test_explain_says_that_the_real_scheduler_disagrees(preview_files, tmp_path,
 # Operators
 
 
-def test_change_to_the_workload_of_an_operator_is_named(preview_files):
+def test_change_to_the_workload_of_an_operator_is_named(passing_preview):
     deployment, pod = running("web", "a")
     update = restarted(workload("web"))
-    owner = {"apiVersion": "example.com/v1", "kind": "Shop", "name": "main", "uid": "1", "controller": True}
-    deployment["metadata"]["ownerReferences"] = [owner]
-    shop = {"apiVersion": "example.com/v1", "kind": "Shop", "metadata": {"name": "second"}, "spec": {"size": 3}}
-    err = preview_files([*NODES, deployment, pod], [update, shop]).stderr
+    shop = named("example.com/v1", "Shop", "second", spec={"size": 3})
+    err = passing_preview([*NODES, owned_by(deployment, "Shop", "main"), pod], [update, shop])
     assert "its controller Shop/main may undo the change" in err
     assert "any pods that it creates are ignored" in err
 
 
-def test_replacement_by_an_operator_passes_admission(preview_files):
-    pod = running("mq", "a")[1]
-    pod["metadata"]["ownerReferences"][0] |= {"apiVersion": "example.com/v1", "kind": "Broker"}
+def test_replacement_by_an_operator_passes_admission(passing_preview):
+    pod = owned_by(running("mq", "a")[1], "Broker", "mq")
     restricted = namespace("default", labels={"pod-security.kubernetes.io/enforce": "restricted"})
-    assert "may fail" not in preview_files([*NODES, pod], [], *DRAIN).stderr
-    assert "a replacement may fail: default/mq-0" in preview_files([*NODES, pod, restricted], [], *DRAIN).stderr
+    assert "may fail" not in passing_preview([*NODES, pod], [], *DRAIN)
+    assert "a replacement may fail: default/mq-0" in passing_preview([*NODES, pod, restricted], [], *DRAIN)
 
 
 # Admission
@@ -265,12 +258,11 @@ def test_every_question_applies_the_node_selector_of_a_namespace(preview_files, 
     assert status_of(result).get("capacity", {"rounds": 1})["rounds"] == 1
 
 
-def test_tolerations_of_a_namespace_are_applied(preview_files):
+def test_tolerations_of_a_namespace_are_applied(passing_preview):
     tolerations = json.dumps([{"key": "team", "operator": "Exists"}])
     team = namespace("default", {"scheduler.alpha.kubernetes.io/defaultTolerations": tolerations})
-    result = preview_files([machine("a", taints=[{"key": "team", "effect": "NoSchedule"}]), team], [named_pod("p")])
-    assert result.exit_code == 0
-    assert "PodTolerationRestriction applies" in result.stderr
+    err = passing_preview([machine("a", taints=[{"key": "team", "effect": "NoSchedule"}]), team], [named_pod("p")])
+    assert "PodTolerationRestriction applies" in err
 
 
 @pytest.mark.parametrize(
@@ -333,9 +325,9 @@ def test_doubt_about_a_new_pod_is_named(preview_files, existing, spec, warning):
     assert warning in text
 
 
-def test_pull_secret_that_exists_is_not_named(preview_files):
+def test_pull_secret_that_exists_is_not_named(passing_preview):
     pod = named_pod("p", imagePullSecrets=[{"name": "key"}])
-    assert "Warning" not in preview_files([*NODES, objects.manifest("Secret", "key")], [pod]).stderr
+    assert "Warning" not in passing_preview([*NODES, objects.manifest("Secret", "key")], [pod])
 
 
 @pytest.mark.parametrize(("has_evidence", "exit_code"), [(True, 0), (False, 1)])
@@ -353,22 +345,21 @@ def test_extended_resource_toleration_is_inferred_from_a_running_pod(preview_fil
 # Nodes
 
 
-def test_image_that_is_never_pulled_is_not_named_if_the_node_lists_it(preview_files):
+def test_image_that_is_never_pulled_is_not_named_if_the_node_lists_it(passing_preview):
     other = machine("b")
     other["status"]["images"] = [{"names": ["docker.io/library/local:1"]}]
     web = running("web", "a", containers=[objects.container(image="local:1", imagePullPolicy="Never")])
-    assert "Warning" not in preview_files([machine("a"), other, *web], [], *DRAIN).stderr
+    assert "Warning" not in passing_preview([machine("a"), other, *web], [], *DRAIN)
 
 
 @pytest.mark.parametrize(("cpu", "is_named"), [("2", True), ("4", False)])
-def test_rollout_that_needs_the_old_pods_node_by_chance_is_named(preview_files, cpu, is_named):
+def test_rollout_that_needs_the_old_pods_node_by_chance_is_named(passing_preview, cpu, is_named):
     spec = mounting()
     spec["containers"][0]["resources"] = {"requests": {"cpu": "100m"}}
     database = running("db", "a", **spec)
     busy = named_pod("busy", nodeName="b", containers=requesting(cpu))
-    result = preview_files([*NODES, busy, *bound_claim(), *database], [restarted(database[0])])
-    assert result.exit_code == 0
-    assert ("a ReadWriteOnce volume cannot be attached" in result.stderr) == is_named
+    err = passing_preview([*NODES, busy, *bound_claim(), *database], [restarted(database[0])])
+    assert ("a ReadWriteOnce volume cannot be attached" in err) == is_named
 
 
 # Scripts
@@ -376,15 +367,14 @@ def test_rollout_that_needs_the_old_pods_node_by_chance_is_named(preview_files, 
 ONLY_FIRST = shell('[ "$(hostname)" = db-0 ] || exit 1; sleep infinity')
 
 
-def test_stateful_set_whose_later_replicas_crash_fails(preview_files):
-    result = preview_files(NODES, [workload("db", 3, "StatefulSet", containers=ONLY_FIRST)])
-    assert result.exit_code == 1
-    assert "would exit with code 1 and keep restarting (in db-1, db-2)" in result.stderr
+def test_stateful_set_whose_later_replicas_crash_fails(failing_preview):
+    err = failing_preview(NODES, [workload("db", 3, "StatefulSet", containers=ONLY_FIRST)])
+    assert "would exit with code 1 and keep restarting (in db-1, db-2)" in err
 
 
-def test_how_many_names_the_replicas_that_crash(preview_files):
+def test_how_many_names_the_replicas_that_crash(passing_preview):
     stateful = workload("db", 1, "StatefulSet", containers=[{**ONLY_FIRST[0], **requesting("2")[0]}])
-    assert "keep restarting (in db-1" in preview_files([machine("a")], [stateful], "--how-many").stderr
+    assert "keep restarting (in db-1" in passing_preview([machine("a")], [stateful], "--how-many")
 
 
 def test_daemon_set_that_crashes_on_one_node_fails(preview_files):
@@ -393,17 +383,16 @@ def test_daemon_set_that_crashes_on_one_node_fails(preview_files):
     assert preview_files(NODES, [workload("agent", kind="DaemonSet", containers=containers)]).exit_code == 1
 
 
-def test_replicas_whose_scripts_were_not_run_are_named(preview_files, monkeypatch):
+def test_replicas_whose_scripts_were_not_run_are_named(passing_preview, monkeypatch):
     monkeypatch.setattr("kube32_sim.features.preview.questions.apply.containers.MAX_WATCHED_PODS", 1)
-    result = preview_files(NODES, [workload("db", 2, "StatefulSet", containers=ONLY_FIRST)])
-    assert result.exit_code == 0
-    assert "default/db-1: not checked, because only 1 pods of a workload run their scripts" in result.stderr
+    err = passing_preview(NODES, [workload("db", 2, "StatefulSet", containers=ONLY_FIRST)])
+    assert "default/db-1: not checked, because only 1 pods of a workload run their scripts" in err
 
 
 @pytest.mark.parametrize("question", [DRAIN, SURVIVE])
-def test_replacement_whose_script_fails_is_named(preview_files, question):
+def test_replacement_whose_script_fails_is_named(passing_preview, question):
     containers = shell('[ "$MODE" = good ] || exit 1; sleep infinity', envFrom=[{"configMapRef": {"name": "c"}}])
     existing = [*NODES, *running("web", "a", containers=containers)]
     warning = "a replacement may fail: Deployment/web"
-    assert warning in preview_files([*existing, objects.config_map_manifest(MODE="bad")], [], *question).stderr
-    assert warning not in preview_files(existing, [], *question).stderr  # The ConfigMap's content is unknown.
+    assert warning in passing_preview([*existing, objects.config_map_manifest(MODE="bad")], [], *question)
+    assert warning not in passing_preview(existing, [], *question)  # The ConfigMap's content is unknown.

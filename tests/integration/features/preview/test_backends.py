@@ -15,7 +15,16 @@ from tests.integration.features.preview.exports import (
     webhook,
     workload,
 )
-from tests.integration.features.preview.helpers import DRAIN, NODES, SURVIVE, machine, named, requesting, status_of
+from tests.integration.features.preview.helpers import (
+    DRAIN,
+    NODES,
+    SURVIVE,
+    machine,
+    named,
+    requesting,
+    status_of,
+    unready_machine,
+)
 from tests.support import objects
 from tests.support.crds import definition_manifest
 from tests.support.objects import named_pod
@@ -54,18 +63,14 @@ def test_pods_that_need_a_stranded_webhook_are_stranded_too(preview_files):
     assert "no ready pod would remain for Service default/hook" in result.stderr
 
 
-def test_evictions_that_fail_while_their_webhook_moves_are_named(preview_files):
+def test_evictions_that_fail_while_their_webhook_moves_are_named(passing_preview):
     existing = [*NODES, *running("app", "a"), *running("hook", "a"), service("hook"), webhook("hook", "pods/eviction")]
-    result = preview_files(existing, [], *DRAIN)
-    assert result.exit_code == 0
-    assert "would reject the eviction of Pod/app-0" in result.stderr
+    assert "would reject the eviction of Pod/app-0" in passing_preview(existing, [], *DRAIN)
 
 
-def test_rejected_cordon_ends_the_drain(preview_files):
+def test_rejected_cordon_ends_the_drain(failing_preview):
     existing = [*NODES, *failing("hook", "b"), service("hook"), webhook("hook", "nodes", "UPDATE")]
-    result = preview_files(existing, [], *DRAIN)
-    assert result.exit_code == 1
-    assert "node a could not be cordoned" in result.stderr
+    assert "node a could not be cordoned" in failing_preview(existing, [], *DRAIN)
 
 
 def test_recreating_a_webhook_that_admits_its_own_pods_fails(preview_files):
@@ -84,10 +89,9 @@ def test_recreating_a_webhook_that_admits_its_own_pods_fails(preview_files):
     ],
     ids=["partial export", "being installed"],
 )
-def test_webhook_that_is_only_probably_down_gets_a_warning(preview_files, existing, manifests, problem):
-    result = preview_files([*NODES, *existing], manifests)
-    assert result.exit_code == 0
-    assert f'default/hook {problem}, admission webhook "hook.example.com" may reject' in result.stderr
+def test_webhook_that_is_only_probably_down_gets_a_warning(passing_preview, existing, manifests, problem):
+    err = passing_preview([*NODES, *existing], manifests)
+    assert f'default/hook {problem}, admission webhook "hook.example.com" may reject' in err
 
 
 def test_webhooks_that_were_not_called_share_one_warning(preview_files):
@@ -107,36 +111,33 @@ def test_webhooks_that_were_not_called_share_one_warning(preview_files):
         ([], {"containers": CSI_SIDECAR}, "Deployment default/api (CSI controller)"),
     ],
 )
-def test_backend_that_loses_all_its_pods_is_named(preview_files, others, spec, name, nodes, is_named):
-    result = preview_files([*NODES, *running("api", nodes, **spec), *others], [], *DRAIN)
-    assert result.exit_code == 0
-    assert (name in result.stderr) == is_named
+def test_backend_that_loses_all_its_pods_is_named(passing_preview, others, spec, name, nodes, is_named):
+    err = passing_preview([*NODES, *running("api", nodes, **spec), *others], [], *DRAIN)
+    assert (name in err) == is_named
 
 
-def test_dns_is_recognized_without_its_service(preview_files):
+def test_dns_is_recognized_without_its_service(passing_preview):
     dns = running("coredns", "a", "DaemonSet", "kube-system", nodeSelector={"kubernetes.io/hostname": "a"})
     dns[1]["metadata"]["labels"]["k8s-app"] = "kube-dns"
-    err = preview_files([*NODES, *dns], [], *SURVIVE).stderr
+    err = passing_preview([*NODES, *dns], [], *SURVIVE)
     assert "no ready pod would remain for Service kube-system/kube-dns (cluster DNS) after losing a" in err
 
 
-def test_scaling_a_backend_to_zero_is_named(preview_files):
-    err = preview_files([*NODES, *running("api", "a"), service("api"), API_SERVICE], [workload("api", 0)]).stderr
+def test_scaling_a_backend_to_zero_is_named(passing_preview):
+    err = passing_preview([*NODES, *running("api", "a"), service("api"), API_SERVICE], [workload("api", 0)])
     assert "no ready pod would remain for Service default/api" in err
 
 
 @pytest.mark.parametrize(("drivers", "is_named"), [([], True), ([{"name": DRIVER, "nodeID": "b"}], False)])
-def test_node_without_the_csi_driver_is_named(preview_files, drivers, is_named):
+def test_node_without_the_csi_driver_is_named(passing_preview, drivers, is_named):
     csi_node = storage_object("CSINode", "b", spec={"drivers": drivers})
-    err = preview_files([*NODES, csi_node, *bound_claim(), *running("db", "a", **mounting())], [], *DRAIN).stderr
+    err = passing_preview([*NODES, csi_node, *bound_claim(), *running("db", "a", **mounting())], [], *DRAIN)
     assert (f"the CSI driver {DRIVER} is not registered" in err) == is_named
 
 
-def test_object_of_an_aggregated_api_is_not_rejected_as_unknown(preview_files):
-    gadget = {"apiVersion": "example.com/v1", "kind": "Gadget", "metadata": {"name": "g"}}
-    result = preview_files([*NODES, API_SERVICE, CONVERTED], [gadget])
-    assert result.exit_code == 0
-    assert "an aggregated API server handles it" in result.stderr
+def test_object_of_an_aggregated_api_is_not_rejected_as_unknown(passing_preview):
+    gadget = named("example.com/v1", "Gadget", "g")
+    assert "an aggregated API server handles it" in passing_preview([*NODES, API_SERVICE, CONVERTED], [gadget])
 
 
 def test_explain_does_not_suggest_deleting_the_last_pod_of_a_backend(preview_files):
@@ -149,10 +150,11 @@ def test_explain_does_not_suggest_deleting_the_last_pod_of_a_backend(preview_fil
 
 @pytest.mark.parametrize(
     ("component", "nodes", "survives"),
-    [("kube-scheduler", "a", False), ("kube-scheduler", "ab", True), ("etcd", "ab", False), ("etcd", "abc", True)],
+    [("kube-scheduler", "ad", False), ("kube-scheduler", "ab", True), ("etcd", "ab", False), ("etcd", "abc", True)],
 )
 def test_no_pod_is_replaced_without_the_control_plane(preview_files, component, nodes, survives):
     existing = [*NODES, machine("c"), *running("web", "a"), *(control_plane(name, component) for name in nodes)]
+    existing += [unready_machine("d"), control_plane("a", "kube-proxy")]
     result = preview_files(existing, [], *SURVIVE)
     assert status_of(result)["survival"]["survives"] == survives
     assert (f"({component}) would stop" not in result.stderr) == survives

@@ -9,13 +9,7 @@ from kube32_sim.features.preview.scheduling.profiles import create_dry_run
 from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.features.preview.warnings import Kind
 from tests.integration.features.preview import exports
-from tests.integration.features.preview.helpers import (
-    board,
-    create_placer,
-    simulate,
-    simulate_pods,
-    to_manifests,
-)
+from tests.integration.features.preview.helpers import board, create_placer, simulate, simulate_pods, to_manifests
 from tests.support import objects
 
 

@@ -3,6 +3,7 @@
 import pytest
 
 from tests.integration.features.preview.exports import (
+    MODE_VARIABLE,
     build_object,
     namespace,
     pod_denying_policy,
@@ -15,9 +16,8 @@ from tests.integration.features.preview.helpers import NODES, machine, quota
 from tests.support import objects
 
 WEB = running("web", "a")
-VARIABLE = {"name": "MODE", "valueFrom": {"configMapKeyRef": {"name": "c", "key": "MODE"}}}
 CONFIGURED = running(
-    "web", "a", containers=[objects.container(env=[VARIABLE])], nodeSelector={"kubernetes.io/hostname": "a"}
+    "web", "a", containers=[objects.container(env=[MODE_VARIABLE])], nodeSelector={"kubernetes.io/hostname": "a"}
 )
 EXISTING = [*NODES, objects.config_map_manifest(MODE="old"), *CONFIGURED]
 EXACT_QUOTA = quota(pods="1")
@@ -34,28 +34,26 @@ BREAKING_CHANGES = {
 
 
 @pytest.mark.parametrize(("reason", "manifests"), BREAKING_CHANGES.items(), ids=BREAKING_CHANGES)
-def test_change_that_prevents_a_replacement_is_named(preview_files, reason, manifests):
-    result = preview_files(EXISTING, manifests)
-    assert result.exit_code == 0, result.stderr
-    assert "Deployment/web could not be replaced" in result.stderr
-    assert reason in result.stderr
+def test_change_that_prevents_a_replacement_is_named(passing_preview, reason, manifests):
+    err = passing_preview(EXISTING, manifests)
+    assert "Deployment/web could not be replaced" in err
+    assert reason in err
 
 
-def test_harmless_change_gets_no_warning(preview_files):
-    assert "Warning" not in preview_files(EXISTING, [EXACT_QUOTA, objects.config_map_manifest(MODE="new")]).stderr
+def test_harmless_change_gets_no_warning(passing_preview):
+    assert "Warning" not in passing_preview(EXISTING, [EXACT_QUOTA, objects.config_map_manifest(MODE="new")])
 
 
-def test_pod_that_could_not_be_replaced_before_the_change_is_not_named(preview_files):
-    assert "Warning" not in preview_files([*NODES, *running("web", "a", nodeSelector={"a": "b"})], [EXACT_QUOTA]).stderr
+def test_pod_that_could_not_be_replaced_before_the_change_is_not_named(passing_preview):
+    assert "Warning" not in passing_preview([*NODES, *running("web", "a", nodeSelector={"a": "b"})], [EXACT_QUOTA])
 
 
-def test_workloads_beyond_the_limit_are_named(preview_files, monkeypatch):
+def test_workloads_beyond_the_limit_are_named(passing_preview, monkeypatch):
     monkeypatch.setattr("kube32_sim.features.preview.questions.apply.bystanders.MAX_REPLACED_PODS", 0)
-    result = preview_files(EXISTING, [EXACT_QUOTA])
-    assert "Deployment/web: not checked, because replacements are tried" in result.stderr
+    assert "Deployment/web: not checked, because replacements are tried" in passing_preview(EXISTING, [EXACT_QUOTA])
 
 
 @pytest.mark.parametrize(("name", "is_named"), [("typo", True), ("web", False)])
-def test_new_webhook_without_a_backend_is_named(preview_files, name, is_named):
-    result = preview_files([*NODES, *WEB, service("web")], [webhook(name)])
-    assert ("the missing Service default/typo" in result.stderr) == is_named
+def test_new_webhook_without_a_backend_is_named(passing_preview, name, is_named):
+    err = passing_preview([*NODES, *WEB, service("web")], [webhook(name)])
+    assert ("the missing Service default/typo" in err) == is_named

@@ -16,6 +16,7 @@ from tests.integration.features.preview.helpers import create_placer, machine
 from tests.integration.features.preview.random_states import random_state, template
 
 PROFILES = ("kube32", "kestrel")
+BEST_EFFORT_POD = {"metadata": {"name": "new", "namespace": "default"}, "spec": {"containers": [{"name": "c"}]}}
 SEEDS = range(80)
 
 
@@ -74,8 +75,7 @@ def test_capacity_of_mixed_workloads_counts_complete_rounds(profile: str) -> Non
 def test_pod_without_requests_has_unlimited_capacity() -> None:
     node = machine("n", amounts={"memory": "100Ki", "cpu": "240m"})
     for profile in PROFILES:
-        pod = {"metadata": {"name": "new", "namespace": "default"}, "spec": {"containers": [{"name": "c"}]}}
-        estimate = estimate_capacity(ClusterState([node], ()), [template(CandidatePod(pod))], profile)
+        estimate = estimate_capacity(ClusterState([node], ()), [template(CandidatePod(BEST_EFFORT_POD))], profile)
         unlimited = (estimate.rounds, estimate.additional_pods, estimate.stop_reason) == (None, None, None)
         assert unlimited is (profile != "kube32"), "kube32 assumes 16Ki"
         assert MAX_PODS == 50_000
@@ -83,8 +83,7 @@ def test_pod_without_requests_has_unlimited_capacity() -> None:
 
 def test_estimate_reports_limiting_resource_and_node_count() -> None:
     nodes = [machine(name, amounts={"memory": "100Ki"}, unschedulable=name == "c") for name in "abc"]
-    pod = {"metadata": {"name": "new", "namespace": "default"}, "spec": {"containers": [{"name": "c"}]}}
-    estimate = estimate_capacity(ClusterState(nodes, ()), [template(CandidatePod(pod))], "kube32")
+    estimate = estimate_capacity(ClusterState(nodes, ()), [template(CandidatePod(BEST_EFFORT_POD))], "kube32")
     assert estimate.rounds == 12  # 16Ki each
     assert estimate.stop_reason is not None
     assert estimate.stop_reason.limiting_factor == ("memory", 2)

@@ -8,15 +8,18 @@ from pathlib import Path
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
-from tests.integration.features.preview.exports import write_yaml
+from tests.integration.features.preview.exports import owned_by, updated, write_yaml
 from tests.integration.features.preview.helpers import machine
 from tests.support import objects
 from tests.support.servers import running_server
 
+HOW_MANY_WEB = ("-f", "web.yaml", "--how-many")
+ZONE = "topology.kubernetes.io/zone"
+
 
 def board_in_zone(name: str, zone: str, **labels: str) -> JsonObject:
     amounts = {"memory": "100Ki", "esp32.io/gpio": "8", "cpu": "2"}
-    return machine(name, {"topology.kubernetes.io/zone": zone, **labels}, amounts)
+    return machine(name, {ZONE: zone, **labels}, amounts)
 
 
 @pytest.fixture
@@ -119,12 +122,10 @@ def test_explain_suggests_two_changes_for_oversized_pod_and_cordoned_node(files:
 
 
 def test_explain_suggests_fixes_for_cordoned_and_unready_node(files: Path, preview) -> None:
-    dead = {**board_in_zone("a", "left"), "spec": {"unschedulable": True}}
+    dead = updated(board_in_zone("a", "left"), "spec", unschedulable=True)
     dead["status"]["conditions"] = [{"type": "Ready", "status": "Unknown"}]
     write_yaml(files / "nodes.yaml", dead)
-    write_yaml(
-        files / "huge.yaml", objects.sized_pod("huge", "90Ki", nodeSelector={"topology.kubernetes.io/zone": "left"})
-    )
+    write_yaml(files / "huge.yaml", objects.sized_pod("huge", "90Ki", nodeSelector={ZONE: "left"}))
     (change,) = preview_json(preview, "-f", "huge.yaml", "--explain", "huge")["status"]["changes"]
     assert change["text"] == "add one atoms3-lite board in zone left"
     write_yaml(files / "huge.yaml", objects.sized_pod("huge", "90Ki", nodeSelector={"kubernetes.io/hostname": "a"}))
@@ -146,11 +147,8 @@ def test_explain_reports_when_no_change_helps(files: Path, preview) -> None:
         (["--explain", "other"], "no pod default/other in the cluster (Pending pods: default/big)"),
         (["--explain", "old"], "pod default/old is already bound to node a"),
         (["--explain", "a/b/c"], "'a/b/c' is not a valid pod name; use NAME or NAMESPACE/NAME"),
-        (["-f", "web.yaml", "--how-many", "--count", "cache=3"], "--count: cache: no such workload"),
-        (
-            ["-f", "web.yaml", "--how-many", "--count", "web=0"],
-            "--count: the total must be between 1 and 50000 pods, got 0",
-        ),
+        ([*HOW_MANY_WEB, "--count", "cache=3"], "--count: cache: no such workload"),
+        ([*HOW_MANY_WEB, "--count", "web=0"], "--count: the total must be between 1 and 50000 pods, got 0"),
     ],
 )
 def test_invalid_pod_or_count_exits_with_1(arguments: list[str], message: str, preview) -> None:
@@ -179,7 +177,7 @@ def test_explain_and_how_many_work_against_running_server(tmp_path: Path, run_cl
 
 
 def test_how_many_option_prints_count_and_limiting_factor(preview) -> None:
-    result = preview("-f", "web.yaml", "--how-many")
+    result = preview(*HOW_MANY_WEB)
     assert result.exit_code == 0
     lines = result.stdout.splitlines()
     assert [line.split() for line in lines[:2]] == [["TEMPLATE", "MORE"], ["Deployment/web", "3"]]
@@ -189,18 +187,15 @@ def test_how_many_option_prints_count_and_limiting_factor(preview) -> None:
 
 def test_how_many_option_keeps_existing_pods_of_workload(files: Path, preview) -> None:
     owned = {**objects.sized_pod("web-x", "90Ki", nodeName="b"), "status": {"phase": "Pending"}}
-    owner = {"apiVersion": "apps/v1", "kind": "Deployment", "name": "web", "uid": "1", "controller": True}
-    owned["metadata"]["ownerReferences"] = [owner]
+    owned = owned_by(owned, "Deployment", "web", "apps/v1")
     write_yaml(files / "nodes.yaml", board_in_zone("a", "left"), board_in_zone("b", "right"), owned)
-    result = preview_json(preview, "-f", "web.yaml", "--how-many")
+    result = preview_json(preview, *HOW_MANY_WEB)
     assert result["status"]["capacity"]["templates"][0]["more"] == 2
 
 
 @pytest.mark.parametrize("profile", ["kube32", "kestrel"])
 def test_how_many_option_reports_each_workload(profile: str, preview) -> None:
-    result = preview_json(
-        preview, "-f", "web.yaml", "-f", "db.yaml", "--how-many", "--count", "web=2", "--profile", profile
-    )
+    result = preview_json(preview, *HOW_MANY_WEB, "-f", "db.yaml", "--count", "web=2", "--profile", profile)
     assert (result["kind"], result["spec"]) == ("CapacityPreview", {"profile": profile})
     capacity = result["status"]["capacity"]
     rows = [(row["name"], row["wanted"], row["fit"], row["perRound"], row["more"]) for row in capacity["templates"]]
@@ -209,7 +204,7 @@ def test_how_many_option_reports_each_workload(profile: str, preview) -> None:
 
 
 def test_wide_output_includes_per_node_tables(preview) -> None:
-    result = preview("-f", "web.yaml", "-f", "db.yaml", "--how-many", "--survive", "node", "-o", "wide")
+    result = preview(*HOW_MANY_WEB, "-f", "db.yaml", "--survive", "node", "-o", "wide")
     assert result.exit_code == 1
     out = result.stdout
     assert "NODE   DEPLOYMENT/WEB   DEPLOYMENT/DB   MEMORY%\n" in out

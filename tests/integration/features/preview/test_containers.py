@@ -24,10 +24,8 @@ def test_failing_hook_ends_the_release(preview_files, restart_policy):
 
 
 @pytest.mark.parametrize("script", ["echo done", "/app/migrate || exit 1"])
-def test_hook_that_succeeds_or_needs_its_image_is_not_reported(preview_files, script):
-    result = preview_files(MACHINES, [job("migrate", "pre-install", containers=shell(script)), web(1)])
-    assert result.exit_code == 0
-    assert "Warning" not in result.stderr
+def test_hook_that_succeeds_or_needs_its_image_is_not_reported(passing_preview, script):
+    assert "Warning" not in passing_preview(MACHINES, [job("migrate", "pre-install", containers=shell(script)), web(1)])
 
 
 def test_hook_that_succeeds_on_a_retry_is_not_reported(preview_files):
@@ -35,14 +33,14 @@ def test_hook_that_succeeds_on_a_retry_is_not_reported(preview_files):
     assert preview_files([*MACHINES, flaky], [job("migrate", "pre-install", containers=shell("true"))]).exit_code == 0
 
 
-def test_failing_job_is_warned_about(preview_files):
-    result = preview_files(MACHINES, [job("migrate", containers=shell("sleep 200; false"))])
-    assert result.exit_code == 0
-    assert 'Warning: Job/migrate: container "c" would exit with code 1' in result.stderr
+def test_failing_job_is_warned_about(passing_preview):
+    err = passing_preview(MACHINES, [job("migrate", containers=shell("sleep 200; false"))])
+    assert 'Warning: Job/migrate: container "c" would exit with code 1' in err
 
 
 NEVER_READY = shell("sleep infinity", readinessProbe={"exec": {"command": ["false"]}})
 ENDLESS = [objects.container(name="wait", command=["sleep", "infinity"])]
+INIT_HANGS = 'init container "wait" would still be running'
 BRIEF = [objects.container(command=["sleep", "1"])]
 FAILURES = {
     "late crash": (web(2, containers=shell("sleep 40; exit 2")), "would exit with code 2 and keep restarting"),
@@ -50,32 +48,25 @@ FAILURES = {
     "clean exit": (named_pod("p", containers=BRIEF), "would exit with code 0 and keep restarting"),
     "probe": (web(1, containers=NEVER_READY), "Readiness probe failed"),
     "hook": (job("migrate", "pre-install", containers=shell("sleep infinity")), "would still be running after 10m"),
-    "init": (named_pod("p", initContainers=ENDLESS), 'init container "wait" would still be running'),
-    "init without restarts": (
-        named_pod("p", initContainers=ENDLESS, restartPolicy="Never"),
-        'init container "wait" would still be running',
-    ),
+    "init": (named_pod("p", initContainers=ENDLESS), INIT_HANGS),
+    "init without restarts": (named_pod("p", initContainers=ENDLESS, restartPolicy="Never"), INIT_HANGS),
 }
 
 
 @pytest.mark.parametrize(("manifest", "message"), FAILURES.values(), ids=FAILURES)
-def test_container_that_crashes_or_hangs_fails_the_preview(preview_files, manifest, message):
-    result = preview_files(MACHINES, [manifest])
-    assert result.exit_code == 1
-    assert message in result.stderr
+def test_container_that_crashes_or_hangs_fails_the_preview(failing_preview, manifest, message):
+    assert message in failing_preview(MACHINES, [manifest])
 
 
 @pytest.mark.parametrize(
     "spec",
     [*({"runs": [{"duration": time, "exitCode": 1}]} for time in ("1s", "60s")), {"imagePull": {"error": "not found"}}],
 )
-def test_failing_behavior_does_not_keep_the_simulation_busy(preview_files, spec):
-    result = preview_files([*MACHINES, behavior() | {"spec": spec}], [web(1)])
-    assert result.exit_code == 1
-    assert "did not settle" not in result.stderr
+def test_failing_behavior_does_not_keep_the_simulation_busy(failing_preview, spec):
+    assert "did not settle" not in failing_preview([*MACHINES, behavior() | {"spec": spec}], [web(1)])
 
 
-def test_unchanged_pod_that_is_not_ready_is_warned_about(preview_files):
+def test_unchanged_pod_that_is_not_ready_is_warned_about(passing_preview):
     status = {"phase": "Running", "conditions": [{"type": "Ready", "status": "False"}]}
-    err = preview_files([*MACHINES, {**named_pod("p", nodeName="a"), "status": status}], [named_pod("p")]).stderr
+    err = passing_preview([*MACHINES, {**named_pod("p", nodeName="a"), "status": status}], [named_pod("p")])
     assert "Pod/p keeps pods that are not ready" in err

@@ -14,7 +14,7 @@ from tests.integration.features.preview.exports import (
     updated,
     workload,
 )
-from tests.integration.features.preview.helpers import DRAIN, NODES, READY, SURVIVE, budget, machine
+from tests.integration.features.preview.helpers import DRAIN, NODES, SURVIVE, budget, machine, unready_machine
 from tests.support import objects
 from tests.support.objects import named_pod
 
@@ -48,38 +48,36 @@ HARMLESS_DRAINS = {
     "pod needs no pod network": [*running("web", "a", hostNetwork=True), *STUCK],
     "unrelated DaemonSet crashes": [*WEB, *failing("logs", "ab", "DaemonSet")],
     "stuck pod may wait for its volume": [*WEB, *failing("other", "b", reason="ContainerCreating", **mounting())],
+    "autoscaler of another workload": [*running("api", "a"), vertical_autoscaler("Recreate")],
     "autoscaler only recommends": [*WEB, vertical_autoscaler("Off")],
 }
 
 
 @pytest.mark.parametrize(("warning", "existing"), DOUBTFUL_DRAINS.items(), ids=DOUBTFUL_DRAINS)
-def test_drain_names_the_sign_of_trouble(preview_files, warning, existing):
-    result = preview_files([*NODES, *existing], [], *DRAIN)
-    assert result.exit_code == 0, result.stderr
-    assert warning in result.stderr
-    assert result.stderr.count("Warning") == 1
+def test_drain_names_the_sign_of_trouble(passing_preview, warning, existing):
+    err = passing_preview([*NODES, *existing], [], *DRAIN)
+    assert warning in err
+    assert err.count("Warning") == 1
 
 
 @pytest.mark.parametrize("existing", HARMLESS_DRAINS.values(), ids=HARMLESS_DRAINS)
-def test_drain_ignores_trouble_that_cannot_affect_it(preview_files, existing):
-    result = preview_files([*NODES, *existing], [], *DRAIN)
-    assert result.exit_code == 0, result.stderr
-    assert "Warning" not in result.stderr
+def test_drain_ignores_trouble_that_cannot_affect_it(passing_preview, existing):
+    assert "Warning" not in passing_preview([*NODES, *existing], [], *DRAIN)
 
 
 @pytest.mark.parametrize("question", [(), SURVIVE, ("--how-many",), ("--nodes-needed",), ("--explain", "web-0")])
-def test_every_question_names_a_broken_node_that_ties_for_a_pod(preview_files, question):
-    result = preview_files([*NODES, *running("peer", "a"), *STUCK], [workload("web")], *question)
-    assert "stuck in ContainerCreating on b" in result.stderr
+def test_every_question_names_a_broken_node_that_ties_for_a_pod(passing_preview, question):
+    err = passing_preview([*NODES, *running("peer", "a"), *STUCK], [workload("web")], *question)
+    assert "stuck in ContainerCreating on b" in err
 
 
-def test_broken_node_that_cannot_get_the_pod_is_not_named(preview_files):
+def test_broken_node_that_cannot_get_the_pod_is_not_named(passing_preview):
     pod = named_pod("p", nodeSelector={"kubernetes.io/hostname": "a"})
-    assert "Warning" not in preview_files([*NODES, *running("peer", "a"), *STUCK], [pod]).stderr
+    assert "Warning" not in passing_preview([*NODES, *running("peer", "a"), *STUCK], [pod])
 
 
-def test_how_many_names_the_failing_pods_of_the_workload(preview_files):
-    assert "unlike default/web-0" in preview_files([*NODES, *failing("web", "a")], WEB[:1], "--how-many").stderr
+def test_how_many_names_the_failing_pods_of_the_workload(passing_preview):
+    assert "unlike default/web-0" in passing_preview([*NODES, *failing("web", "a")], WEB[:1], "--how-many")
 
 
 @pytest.mark.parametrize(
@@ -104,12 +102,10 @@ def test_ingresses_are_read_from_a_running_cluster(preview_simulator):
     assert "(Ingress shop)" in result.stderr
 
 
-def test_recreate_rollout_is_stuck_behind_a_pod_on_a_failed_node(preview_files):
-    down = updated(machine("a"), "status", conditions=[{**READY, "status": "Unknown"}])
+def test_recreate_rollout_is_stuck_behind_a_pod_on_a_failed_node(failing_preview):
     deployment = updated(WEB[0], "spec", strategy={"type": "Recreate"})
-    result = preview_files([down, machine("b"), deployment, WEB[1]], [restarted(deployment)])
-    assert result.exit_code == 1
-    assert "waits for pods to stop on nodes that are not Ready: a" in result.stderr
+    err = failing_preview([unready_machine("a"), machine("b"), deployment, WEB[1]], [restarted(deployment)])
+    assert "waits for pods to stop on nodes that are not Ready: a" in err
 
 
 def test_stateful_set_cannot_scale_up_behind_a_failing_replica(preview_files):
@@ -117,11 +113,10 @@ def test_stateful_set_cannot_scale_up_behind_a_failing_replica(preview_files):
     assert result.exit_code == 1
 
 
-def test_openshift_node_selector_does_not_hide_the_warning_about_tolerations(preview_files):
+def test_openshift_node_selector_does_not_hide_the_warning_about_tolerations(passing_preview):
     tolerations = "scheduler.alpha.kubernetes.io/defaultTolerations"
     annotations = {"openshift.io/node-selector": "pool=app", tolerations: '[{"key": "spot", "operator": "Exists"}]'}
     existing = [machine("a", {"pool": "app"}), namespace("team", annotations)]
-    result = preview_files(existing, [workload("web", namespace="team")])
-    assert result.exit_code == 0, result.stderr
-    assert [name in result.stderr for name in annotations] == [True, True]
-    assert result.stderr.count("Warning") == 2
+    err = passing_preview(existing, [workload("web", namespace="team")])
+    assert [name in err for name in annotations] == [True, True]
+    assert err.count("Warning") == 2

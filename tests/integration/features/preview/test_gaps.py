@@ -3,7 +3,7 @@
 import pytest
 
 from kube32_sim import Cluster
-from tests.integration.features.preview.exports import mounting, webhook
+from tests.integration.features.preview.exports import mounting, owned_by, webhook
 from tests.integration.features.preview.helpers import (
     NODES,
     NOW,
@@ -20,14 +20,15 @@ from tests.support.objects import named_pod
 
 READY = {"type": "Ready", "status": "True"}
 EXTERNAL = {"url": "https://injector.example.com"}
+SMALL_SIDECAR = requesting("1", name="proxy", restartPolicy="Always")
+LARGE_SIDECAR = requesting("2", name="proxy", restartPolicy="Always")
 INJECTOR = webhook("inject", kind="Mutating", clientConfig=EXTERNAL)
 SWITCHED_OFF = webhook("inject", kind="Mutating", clientConfig=EXTERNAL, objectSelector={"matchLabels": {"mesh": "on"}})
 
 
 def owned_pod(name, node, kind="Broker", api_version="example.com/v1", conditions=(READY,), **spec):
-    pod = named_pod(name, nodeName=node, **spec)
-    owner = {"apiVersion": api_version, "kind": kind, "name": "web", "uid": "owner", "controller": True}
-    pod["metadata"] |= {"labels": {"app": "web"}, "ownerReferences": [owner], "creationTimestamp": NOW}
+    pod = owned_by(named_pod(name, nodeName=node, **spec), kind, "web", api_version)
+    pod["metadata"] |= {"labels": {"app": "web"}, "creationTimestamp": NOW}
     return {**pod, "status": {"phase": "Running", "conditions": list(conditions)}}
 
 
@@ -94,7 +95,7 @@ def test_drain_waits_for_finalizers_that_no_controller_removes(preview_files, ph
 @pytest.mark.parametrize(
     "injected",
     [
-        {"initContainers": requesting("2", name="proxy", restartPolicy="Always")},
+        {"initContainers": LARGE_SIDECAR},
         {"containers": requesting("3")},
         {"nodeSelector": {"kubernetes.io/hostname": "a"}},
         {"runtimeClassName": "kata", "overhead": {"cpu": "2"}},
@@ -109,14 +110,15 @@ def test_replacement_gets_what_a_matching_or_unknown_webhook_added(preview_files
 
 
 def test_repeated_injection_is_named(preview_files):
-    existing = replicas({}, "a", initContainers=requesting("1", name="proxy", restartPolicy="Always"))
+    existing = replicas({}, "a", initContainers=SMALL_SIDECAR)
     result = drain(preview_files, *existing)
     assert "adds the same as to the running pods to the pods of ReplicaSet/web" in result.stderr
 
 
 def test_new_template_gets_the_sidecar_but_keeps_its_own_requests(preview_files):
-    sidecar = requesting("1", name="proxy", restartPolicy="Always")
-    existing = replicas({"containers": requesting("500m")}, "a", initContainers=sidecar, containers=requesting("100m"))
+    existing = replicas(
+        {"containers": requesting("500m")}, "a", initContainers=SMALL_SIDECAR, containers=requesting("100m")
+    )
     larger = {**web(3, containers=requesting("2")), "kind": "ReplicaSet"}
     assert nodes_of(status_of(preview_files([*NODES, INJECTOR, *existing], [larger]))) == ["b", None]
 
@@ -125,9 +127,14 @@ def test_replacement_runs_with_an_injected_runtime_class_that_was_not_exported(p
     assert drain(preview_files, *replicas({}, "a", runtimeClassName="gvisor")).exit_code == 0
 
 
+def test_replacement_gets_an_injected_toleration(passing_preview):
+    nodes = [machine("a"), machine("b", taints=[{"key": "spot", "effect": "NoSchedule"}])]
+    existing = replicas({}, "a", tolerations=[{"key": "spot", "operator": "Exists"}])
+    assert "admission adds the same" in passing_preview([*nodes, *existing], [], "--drain", "a")
+
+
 def test_how_many_counts_the_sidecar_of_an_existing_workload(preview_files):
-    sidecar = requesting("2", name="proxy", restartPolicy="Always")
-    existing = replicas({"containers": requesting("1")}, "a", initContainers=sidecar)
+    existing = replicas({"containers": requesting("1")}, "a", initContainers=LARGE_SIDECAR)
     out = preview_files([*NODES, INJECTOR, *existing], existing[:1], "--how-many", output="table").stdout
     assert out.splitlines()[1].split() == ["ReplicaSet/web", "1"]
 
@@ -163,10 +170,11 @@ def test_doubt_about_a_replacement_is_named(preview_files, template, running, wa
     assert warning in drain(preview_files, replica_set, owned_pod("old-0", "a", "ReplicaSet", "apps/v1", **spec)).stderr
 
 
-def test_pods_on_a_node_that_is_not_ready_are_named(preview_files):
-    down = unready_machine("c")
+def test_pods_on_a_node_that_is_not_ready_are_named(passing_preview):
     large = {"containers": requesting("3")}
-    err = preview_files([machine("a"), down, owned_pod("mq-0", "c", **large)], [named_pod("p", **large)]).stderr
+    err = passing_preview(
+        [machine("a"), unready_machine("c"), owned_pod("mq-0", "c", **large)], [named_pod("p", **large)]
+    )
     assert "may soon need room on the others: default/mq-0" in err
 
 
@@ -198,10 +206,8 @@ def test_new_node_runs_the_pod_of_a_custom_daemon_set(preview_files):
 
 
 def test_operator_of_a_blocking_budget_is_named(preview_files):
-    primary = owned_pod("db-1", "a")
-    blocking = budget(minAvailable=1)
-    blocking["metadata"]["ownerReferences"] = primary["metadata"]["ownerReferences"]
-    (blocked,) = status_of(drain(preview_files, primary, blocking))["drain"]["blocked"]
+    blocking = owned_by(budget(minAvailable=1), "Broker", "web")
+    (blocked,) = status_of(drain(preview_files, owned_pod("db-1", "a"), blocking))["drain"]["blocked"]
     assert "its controller Broker/web is not simulated" in blocked["message"]
 
 

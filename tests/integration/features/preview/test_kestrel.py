@@ -14,8 +14,15 @@ from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.kestrel import run
 from kube32_sim.kestrel.cluster import Cluster
 from kube32_sim.kestrel.specs import InvalidSpecError, parse_node, parse_pod
-from tests.integration.features.preview.exports import mounting, webhook, write_export
-from tests.integration.features.preview.helpers import HOSTNAME, machine, quota, to_manifests
+from tests.integration.features.preview.exports import (
+    MODE_VARIABLE,
+    mounting,
+    namespace,
+    updated,
+    webhook,
+    write_export,
+)
+from tests.integration.features.preview.helpers import HOSTNAME, NOW, machine, quota, to_manifests
 from tests.integration.features.preview.translated import (
     REQUIRED,
     node_object,
@@ -419,12 +426,15 @@ BEYOND_KESTREL = {
     "webhook": ([webhook("hook")], NEW_POD),
     "quota": ([quota(pods="9")], NEW_POD),
     "pending pod": ([objects.named_pod("earlier")], NEW_POD),
+    "terminating pod": ([updated(objects.named_pod("old", nodeName="a"), "metadata", deletionTimestamp=NOW)], NEW_POD),
+    "namespace rule": ([namespace("default", {"openshift.io/node-selector": "pool=app"})], NEW_POD),
     "existing pod": ([objects.named_pod("p", nodeName="a")], NEW_POD),
     "hook": ([], objects.with_metadata(NEW_POD, annotations={"helm.sh/hook": "test"})),
     "invalid pod": ([], objects.named_pod("No Name")),
     "invalid image": ([], objects.pod_manifest({"image": "No Image"})),
     "nodeName": ([], objects.named_pod("p", nodeName="a")),
     "claim": ([objects.claim_manifest("data")], objects.named_pod("p", **mounting())),
+    "missing key": ([objects.namespaced_config_map("c")], objects.pod_manifest({"env": [MODE_VARIABLE]})),
     "missing Secret": ([], objects.pod_manifest({"envFrom": [{"secretRef": {"name": "db"}}]})),
 }
 

@@ -131,7 +131,7 @@ def test_zone_analysis_requires_zone_labels() -> None:
     del state.nodes[0]["metadata"]["labels"]["topology.kubernetes.io/zone"]
     warnings = Warnings()
     find_failure_domains(state, "zone", warnings)
-    assert [warning.kind for warning in warnings] == [Kind.NODE_WITHOUT_ZONE]
+    assert [(warning.kind, warning.objects) for warning in warnings] == [(Kind.NODE_WITHOUT_ZONE, ("n0",))]
     del state.nodes[1]["metadata"]["labels"]["topology.kubernetes.io/zone"]
     with pytest.raises(PreviewError, match=r"--survive zone: no node has the label topology\.kubernetes\.io/zone"):
         find_failure_domains(state, "zone", Warnings())

@@ -11,6 +11,7 @@ from kube32_sim.features.preview.output import placements as printer
 from kube32_sim.features.preview.results import CandidatePod, NodeResult, Placement, Prediction, Victim
 
 SCORED = ("memory", "esp32.io/gpio")
+VICTIMS = (Victim("default/low-a", 0, "n2"), Victim("default/low-b", -5))
 TAINT = NodeResult("s3", "node(s) had untolerated taint(s)", detail="board=s3:NoSchedule")
 
 
@@ -80,8 +81,7 @@ def test_empty_table_has_only_headers() -> None:
 
 
 def test_preemption_row_lists_victims_and_has_no_score() -> None:
-    victims = (Victim("default/low-a", 0, "n2"), Victim("default/low-b", -5))
-    assert render_lines([placed("urgent", "n1", None, victims=victims)])[1] == (
+    assert render_lines([placed("urgent", "n1", None, victims=VICTIMS)])[1] == (
         "urgent   n1     <none>   evicts 2: default/low-a (to n2), default/low-b (pending)"
     )
 
@@ -135,12 +135,11 @@ def test_wide_output_marks_chosen_node_for_each_pod() -> None:
 
 
 def test_wide_output_lists_victims() -> None:
-    victims = (Victim("default/low-a", 0, "n2"), Victim("default/low-b", -5))
     node_results = (
         NodeResult("n1", "Insufficient cpu", detail="500m asked, 0 free"),
         NodeResult("n2", "Insufficient cpu"),
     )
-    assert render_lines([placed("urgent", "n1", None, victims=victims, node_results=node_results)], "wide")[3:] == [
+    assert render_lines([placed("urgent", "n1", None, victims=VICTIMS, node_results=node_results)], "wide")[3:] == [
         "default/urgent: n1",
         "  NODE   SCORE   REASON",
         "* n1     -       Insufficient cpu: 500m asked, 0 free; fits after evicting 2 pods",

@@ -3,10 +3,18 @@
 import pytest
 
 from kube32_sim import Cluster
-from tests.integration.features.preview.exports import default_storage_class, job, updated
+from tests.integration.features.preview.exports import (
+    default_storage_class,
+    job,
+    owned_by,
+    running,
+    updated,
+    workload,
+)
 from tests.integration.features.preview.helpers import (
     HOSTNAME,
     NODES,
+    SURVIVE,
     WEB,
     autoscaler,
     budget,
@@ -19,8 +27,10 @@ from tests.integration.features.preview.helpers import (
 from tests.support import objects
 from tests.support.objects import named_pod
 
-AGENT = {**web(1, containers=requesting("1")), "kind": "DaemonSet", "metadata": {"name": "agent"}}
-del AGENT["spec"]["replicas"]
+AGENT = workload("agent", kind="DaemonSet", containers=requesting("1"))
+BUDGET_NAME = "PodDisruptionBudget default/web"
+TWO_CPU_POD = named_pod("p", containers=requesting("2"))
+ONE_FREE_CPU = [machine("a"), named_pod("resident", nodeName="a", containers=requesting("3"))]
 
 
 @pytest.mark.sample(2)
@@ -56,16 +66,17 @@ def test_running_pod_survives_on_kube32_because_it_is_moved(run_cli, app):
     assert status_of(result)["survival"]["survives"]
 
 
-def test_stateful_set_survives_only_with_a_warning_about_fencing(preview_files):
-    result = preview_files(NODES, [{**web(1), "kind": "StatefulSet"}], "--survive", "node")
+@pytest.mark.parametrize(
+    "app", [workload("db", 1, "StatefulSet"), updated(job("j"), "spec", podReplacementPolicy="Failed")]
+)
+def test_controller_that_awaits_deletion_survives_only_with_a_warning_about_fencing(preview_files, app):
+    result = preview_files(NODES, [app], "--survive", "node")
     assert status_of(result)["survival"]["survives"] is True
     assert "out-of-service" in result.stderr
 
 
 def test_pod_of_an_unknown_controller_is_assumed_to_be_replaced(preview_files):
-    pod = objects.pod_manifest(nodeName="a")
-    owner = {"apiVersion": "example.com/v1", "kind": "Database", "name": "db", "uid": "1", "controller": True}
-    pod["metadata"]["ownerReferences"] = [owner]
+    pod = owned_by(objects.pod_manifest(nodeName="a"), "Database", "db")
     result = preview_files([*NODES, pod], [], "--survive", "node")
     assert status_of(result)["survival"]["survives"] is True
     assert "replaced by Database/db" in result.stderr
@@ -76,15 +87,9 @@ def test_pod_of_an_unknown_controller_is_assumed_to_be_replaced(preview_files):
     ("manifests", "blocker", "stranded", "exit_code", "completes"),
     [
         ([web(4), budget(maxUnavailable=1)], None, 0, 0, True),
-        ([web(2), budget(minAvailable=2)], "PodDisruptionBudget default/web", 0, 1, False),
+        ([web(2), budget(minAvailable=2)], BUDGET_NAME, 0, 1, False),
         ([web(2, containers=requesting("3"))], None, 1, 1, True),
-        (
-            [web(4, containers=requesting("2")), budget(maxUnavailable=1)],
-            "PodDisruptionBudget default/web",
-            1,
-            1,
-            False,
-        ),
+        ([web(4, containers=requesting("2")), budget(maxUnavailable=1)], BUDGET_NAME, 1, 1, False),
         ([objects.pod_manifest()], "no controller", 0, 1, False),
         ([AGENT], None, 0, 0, True),
     ],
@@ -129,8 +134,7 @@ def test_nodes_needed_selects_the_node_that_pods_can_use(preview_files):
 
 
 def test_how_many_is_limited_by_a_storage_quota(preview_files):
-    stateful = {**web(1), "kind": "StatefulSet"}
-    stateful["spec"]["volumeClaimTemplates"] = [objects.claim_manifest("data")]
+    stateful = updated(workload("web", 1, "StatefulSet"), "spec", volumeClaimTemplates=[objects.claim_manifest("data")])
     storage_class = default_storage_class("ebs.csi.aws.com")
     result = preview_files([*NODES, storage_class, quota(persistentvolumeclaims="3")], [stateful], "--how-many")
     capacity = status_of(result)["capacity"]
@@ -143,12 +147,41 @@ def test_how_many_shares_a_quota_between_workloads(preview_files):
     assert status_of(preview_files([*NODES, quota(pods="7")], manifests, "--how-many"))["capacity"]["rounds"] == 2
 
 
+def test_how_many_fits_only_the_requested_pods_that_a_quota_admits(preview_files):
+    manifests = [updated(job("task"), "spec", suspend=True), job("migrate", hook="pre-install")]
+    result = preview_files([*NODES, quota(pods="2")], manifests, "--how-many", "--count", "task=3")
+    assert status_of(result)["capacity"]["templates"] == [
+        {"name": "Job/task", "namespace": "default", "wanted": 3, "fit": 2, "perRound": 1, "more": 2}
+    ]
+
+
+UNCOUNTABLE = {
+    "contain no Pod or workload": [quota(pods="1")],
+    "a DaemonSet runs one pod per node": [AGENT],
+    "spec.ports: Required value": [web(1), objects.manifest("Service", "web", spec={})],
+    "spec.containers: Required value": [named_pod("p", containers=[])],
+}
+
+
+@pytest.mark.parametrize(("message", "manifests"), UNCOUNTABLE.items(), ids=UNCOUNTABLE)
+def test_how_many_rejects_what_it_cannot_count(failing_preview, message, manifests):
+    assert message in failing_preview(NODES, manifests, "--how-many")
+
+
+def test_no_number_of_standalone_pods_survives_although_there_is_room(preview_files):
+    result = preview_files(NODES, [TWO_CPU_POD], "--how-many", *SURVIVE)
+    assert status_of(result)["survival"]["rounds"] == 0
+
+
+def test_pod_that_fits_nowhere_does_not_survive(preview_files):
+    survival = status_of(preview_files(NODES, [web(1, containers=requesting("5"))], *SURVIVE))["survival"]
+    assert survival["survives"] is False
+
+
 def test_explain_omits_a_reduction_that_admission_rejects(preview_files):
-    resident = named_pod("resident", nodeName="a", containers=requesting("3"))
     minimum = objects.manifest("LimitRange", "l", spec={"limits": [{"type": "Container", "min": {"cpu": "2"}}]})
     for existing, is_suggested in (([], True), ([minimum], False)):
-        pod = objects.pod_manifest(containers=requesting("2"))
-        changes = status_of(preview_files([machine("a"), resident, *existing], [pod], "--explain", "p"))["changes"]
+        changes = status_of(preview_files([*ONE_FREE_CPU, *existing], [TWO_CPU_POD], "--explain", "p"))["changes"]
         assert any(change["kind"] == "request" for change in changes) == is_suggested
 
 
@@ -161,15 +194,13 @@ def test_explain_does_not_suggest_giving_up_nearly_all_of_a_request(preview_file
 
 def test_explain_does_not_suggest_scaling_below_an_autoscalers_minimum(preview_files):
     existing = [*NODES, web(2, containers=requesting("3")), {**autoscaler(2, 2), "status": {"desiredReplicas": 2}}]
-    pod = objects.pod_manifest(containers=requesting("2"))
-    changes = status_of(preview_files(existing, [pod], "--explain", "p"))["changes"]
+    changes = status_of(preview_files(existing, [TWO_CPU_POD], "--explain", "p"))["changes"]
     assert "delete" not in [change["kind"] for change in changes]
 
 
 def test_explain_suggests_deleting_only_the_last_pod_of_a_stateful_set(preview_files):
     stateful = {**web(2, containers=requesting("3")), "kind": "StatefulSet"}
-    pod = objects.pod_manifest(containers=requesting("2"))
-    changes = status_of(preview_files([*NODES, stateful], [pod], "--explain", "p"))["changes"]
+    changes = status_of(preview_files([*NODES, stateful], [TWO_CPU_POD], "--explain", "p"))["changes"]
     assert [change["from"] for change in changes if change["kind"] == "delete"] == ["web-1"]
 
 
@@ -181,27 +212,25 @@ def test_explain_admits_that_it_tried_nothing_for_a_denied_pod(preview_files):
 def test_nodes_needed_continues_after_a_hook_that_needs_a_node(preview_files):
     hook = named_pod("migrate", restartPolicy="Never", containers=requesting("3"))
     hook["metadata"]["annotations"] = {"helm.sh/hook": "pre-install"}
-    existing = [machine("a"), named_pod("resident", nodeName="a", containers=requesting("3"))]
-    result = preview_files(existing, [hook, web(3, containers=requesting("3"))], "--nodes-needed")
+    result = preview_files(ONE_FREE_CPU, [hook, web(3, containers=requesting("3"))], "--nodes-needed")
     needed = status_of(result)["nodesNeeded"]
     assert needed["total"] == 3
     assert needed["fits"] is True
 
 
-def test_how_many_names_the_maximum_of_an_autoscaler(preview_files):
-    err = preview_files(NODES, [web(1, containers=requesting("2")), autoscaler(1, 3)], "--how-many").stderr
+def test_how_many_names_the_maximum_of_an_autoscaler(passing_preview):
+    err = passing_preview(NODES, [web(1, containers=requesting("2")), autoscaler(1, 3)], "--how-many")
     assert "limits Deployment/web to 3 replicas" in err
 
 
-def test_quota_stops_counting_the_pods_of_a_failed_node(preview_files):
-    result = preview_files(NODES, [quota(pods="2"), web(2)], "--survive", "node")
-    assert result.exit_code == 0
-    assert "Deployment/web exceeds a quota until other pods are gone" in result.stderr
+def test_quota_stops_counting_the_pods_of_a_failed_node(passing_preview):
+    err = passing_preview(NODES, [quota(pods="2"), web(2)], "--survive", "node")
+    assert "Deployment/web exceeds a quota until other pods are gone" in err
 
 
 @pytest.mark.parametrize("question", [["--survive", "node"], ["--drain", "a"]])
-def test_stranded_pod_gets_a_reason(preview_files, question):
-    err = preview_files(NODES, [web(2, containers=requesting("3"))], *question).stderr
+def test_stranded_pod_gets_a_reason(failing_preview, question):
+    err = failing_preview(NODES, [web(2, containers=requesting("3"))], *question)
     assert "a pod of Deployment/web would not run: 0/2 nodes are available: 1 Insufficient cpu" in err
 
 
@@ -234,12 +263,9 @@ def test_nodes_needed_rules_out_more_nodes_only_after_trying_them(preview_files,
     assert "default/web-0" in result.stdout
 
 
-def test_nodes_needed_notices_pods_that_do_not_start_on_the_new_nodes(preview_files):
-    resident = named_pod("resident", nodeName="a", containers=requesting("3"))
+def test_nodes_needed_notices_pods_that_do_not_start_on_the_new_nodes(failing_preview):
     pod = named_pod("p", containers=requesting("3", command=["sh", "-c", "exit 1"]))
-    result = preview_files([machine("a"), resident], [pod], "--nodes-needed")
-    assert result.exit_code == 1
-    assert "keep restarting" in result.stderr
+    assert "keep restarting" in failing_preview(ONE_FREE_CPU, [pod], "--nodes-needed")
 
 
 def test_explain_suggests_a_node_like_the_existing_ones(preview_files):
@@ -257,12 +283,17 @@ def test_drain_evicts_nothing_from_a_node_with_a_bare_pod(preview_files):
 
 
 def test_drain_refuses_a_pod_whose_owner_is_not_a_controller(preview_files):
-    pod = named_pod("owned", nodeName="a")
-    pod["metadata"]["ownerReferences"] = [{"apiVersion": "example.com/v1", "kind": "Run", "name": "r", "uid": "1"}]
+    pod = owned_by(named_pod("owned", nodeName="a"), "Run", "r", controller=False)
     result = preview_files([*NODES, pod], [], "--drain", "a")
     assert result.exit_code == 1
     assert len(status_of(result)["drain"]["blocked"]) == 1
     assert status_of(result)["drain"]["evicted"] == []
+
+
+def test_drain_evicts_finished_pods_whoever_owns_them(preview_files):
+    pods = [running("agent", "a", "DaemonSet")[1], named_pod("bare", nodeName="a")]
+    result = preview_files([*NODES, *(pod | {"status": {"phase": "Failed"}} for pod in pods)], [], "--drain", "a")
+    assert status_of(result)["drain"]["evicted"] == ["default/agent-0", "default/bare"]
 
 
 def test_drain_waits_for_a_long_grace_period(preview_files):
@@ -296,11 +327,10 @@ def test_nodes_needed_warns_if_the_nodes_must_come_after_the_pods(preview_files,
 
 @pytest.mark.parametrize("has_owner", [True, False])
 def test_drain_leaves_a_mirror_pod_alone(preview_files, has_owner):
-    mirror = named_pod("static-a", nodeName="a")
-    mirror["metadata"]["annotations"] = {"kubernetes.io/config.mirror": "1"}
-    owner = {"apiVersion": "v1", "kind": "Node", "name": "a", "uid": "node-a", "controller": True}
-    mirror["metadata"]["ownerReferences"] = [owner] if has_owner else []
-    result = preview_files([*NODES, mirror], [web(2)], "--drain", "a")
+    mirror = updated(named_pod("static-a", nodeName="a"), "metadata", annotations={"kubernetes.io/config.mirror": "1"})
+    result = preview_files(
+        [*NODES, owned_by(mirror, "Node", "a", "v1") if has_owner else mirror], [web(2)], "--drain", "a"
+    )
     drain = status_of(result)["drain"]
     assert result.exit_code == 0
     assert drain["evicted"] == ["default/web-1"]
@@ -320,10 +350,9 @@ def test_nodes_needed_finds_that_fewer_suffice_if_they_come_first(preview_files)
 
 
 def test_nodes_needed_finds_a_node_for_pods_that_must_share_one(preview_files):
-    resident = named_pod("resident", nodeName="a", containers=requesting("3"))
     affinity = {"podAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [WEB]}}
     app = web(3, containers=requesting("1"), affinity=affinity)
-    result = preview_files([machine("a"), resident], [app], "--nodes-needed")
+    result = preview_files(ONE_FREE_CPU, [app], "--nodes-needed")
     assert result.exit_code == 0
     assert status_of(result)["nodesNeeded"]["total"] == 1
     assert "add the nodes before" in result.stderr

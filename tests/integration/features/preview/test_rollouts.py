@@ -49,8 +49,7 @@ def running(obj):
     return [*MACHINES, *(with_kind("Pod", pod) for pod in pods)]
 
 
-@pytest.mark.sample(4)
-@pytest.mark.parametrize("profile", ["kubernetes", "kestrel"])
+@pytest.mark.parametrize("profile", ["kubernetes", pytest.param("kestrel", marks=pytest.mark.slow)])
 @pytest.mark.parametrize(
     ("cpu", "new", "nodes", "deleted", "stuck", "exit_code"),
     [
@@ -201,9 +200,9 @@ def test_scaling_up_with_new_template_completes_if_capacity_suffices(preview_fil
     assert status_of(result)["workloads"][0]["kept"] == [], result.stderr
 
 
-def test_changed_selector_is_rejected(preview_files):
+def test_changed_selector_is_rejected(failing_preview):
     old = app(1, selector={"matchLabels": {"app": "old"}})
-    assert "field is immutable" in preview_files([*MACHINES, old], [app(1)]).stderr
+    assert "field is immutable" in failing_preview([*MACHINES, old], [app(1)])
 
 
 def test_existing_hook_job_runs_again(preview_files):
@@ -235,37 +234,33 @@ WITHOUT_SURGE = [
 
 
 @pytest.mark.parametrize("fields", WITHOUT_SURGE)
-def test_rollout_that_frees_its_quota_first_finishes(preview_files, fields):
-    result = preview_files([*running(app(cpu="1", **fields)), quota(cpu="6")], [app(cpu="2", **fields)])
-    assert result.exit_code == 0
-    assert "would be stuck" not in result.stderr
-    assert "may stall" not in result.stderr
+def test_rollout_that_frees_its_quota_first_finishes(passing_preview, fields):
+    err = passing_preview([*running(app(cpu="1", **fields)), quota(cpu="6")], [app(cpu="2", **fields)])
+    assert "would be stuck" not in err
+    assert "may stall" not in err
 
 
 @pytest.mark.parametrize("fields", WITHOUT_SURGE)
-def test_rollout_that_frees_its_quota_first_is_stuck_if_the_new_pods_exceed_it(preview_files, fields):
-    result = preview_files([*running(app(cpu="1", **fields)), quota(cpu="6")], [app(cpu="2500m", **fields)])
-    assert result.exit_code == 1
-    assert "would be stuck" in result.stderr
-    assert "may stall" not in result.stderr
+def test_rollout_that_frees_its_quota_first_is_stuck_if_the_new_pods_exceed_it(failing_preview, fields):
+    err = failing_preview([*running(app(cpu="1", **fields)), quota(cpu="6")], [app(cpu="2500m", **fields)])
+    assert "would be stuck" in err
+    assert "may stall" not in err
 
 
-def test_stateful_set_that_may_wait_for_the_quota_of_another_workload_gets_a_warning(preview_files):
+def test_stateful_set_that_may_wait_for_the_quota_of_another_workload_gets_a_warning(passing_preview):
     old, new = (app(3, cpu, kind="StatefulSet") for cpu in "12")
     other = exports.running("other", "a", containers=requesting("3"))
-    result = preview_files([*running(old), *other, quota(cpu="6")], [new, exports.workload("other", 0)])
-    assert result.exit_code == 0
-    assert "may stall" in result.stderr
-    assert "maxSurge" not in result.stderr
+    err = passing_preview([*running(old), *other, quota(cpu="6")], [new, exports.workload("other", 0)])
+    assert "may stall" in err
+    assert "maxSurge" not in err
 
 
 @pytest.mark.parametrize(("surge", "is_suggested"), [(0, False), (1, True)])
-def test_stalled_rollout_suggests_a_lower_surge_only_if_it_has_one(preview_files, surge, is_suggested):
+def test_stalled_rollout_suggests_a_lower_surge_only_if_it_has_one(failing_preview, surge, is_suggested):
     old, new = (app(3, "1", image, strategy=rolling(maxSurge=surge, maxUnavailable=1)) for image in ("v1", "v2"))
-    result = preview_files([*running(old), quota(pods="3")], [new])
-    assert result.exit_code == 1
-    assert "may stall" in result.stderr
-    assert ("lower maxSurge" in result.stderr) == is_suggested
+    err = failing_preview([*running(old), quota(pods="3")], [new])
+    assert "may stall" in err
+    assert ("lower maxSurge" in err) == is_suggested
 
 
 def test_denied_pods_of_old_and_new_replica_sets_have_different_names(preview_files):

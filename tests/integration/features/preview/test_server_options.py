@@ -3,7 +3,7 @@
 import pytest
 
 from kube32_sim import Cluster
-from tests.integration.features.preview.exports import build_object, storage_object, workload, write_export
+from tests.integration.features.preview.exports import build_object, storage_object, updated, workload, write_export
 from tests.integration.features.preview.helpers import (
     autoscaler,
     bin_packing_config,
@@ -57,8 +57,7 @@ def test_storage_provisioners_apply(preview_server, provisioners, code):
 
 @pytest.mark.parametrize(("disabled", "code"), [("", 1), ("NamespaceLifecycle", 0)])
 def test_admission_plugins_apply(preview_server, disabled, code):
-    pod = named_pod("p")
-    pod["metadata"]["namespace"] = "missing"
+    pod = updated(named_pod("p"), "metadata", namespace="missing")
     plugins = f"ServiceAccount,{disabled}".rstrip(",")
     assert preview_server([pod], profile="kubernetes", disable_admission_plugins=plugins).exit_code == code
 

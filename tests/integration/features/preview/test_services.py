@@ -24,6 +24,9 @@ from tests.support import crds, objects
 from tests.support.objects import named_pod
 
 ON_A = {"nodeSelector": {"kubernetes.io/hostname": "a"}}
+API_ON_A = [*NODES, *running("api", "a"), service("api")]
+RELABELED_SERVICE = updated(service("api"), "metadata", labels={"chart": "2"})
+ENDPOINTS = objects.manifest("Endpoints", "api")
 GATEWAY = "gateway.networking.k8s.io"
 INTERRUPTED = "internal Services would have no endpoints until a new pod is ready: default/api"
 DOWN = "no ready pod would remain for Service default/api"
@@ -41,21 +44,16 @@ def definition(group, kind, version="v1"):
 
 @pytest.mark.parametrize("question", [DRAIN, SURVIVE])
 @pytest.mark.parametrize(("nodes", "expected"), [("aa", [f"{INTERRUPTED}, default/api-metrics"]), ("ab", [])])
-def test_internal_services_are_named_if_all_their_pods_move(preview_files, question, nodes, expected):
+def test_internal_services_are_named_if_all_their_pods_move(passing_preview, question, nodes, expected):
     existing = [*NODES, *running("api", nodes), service("api"), service("api-metrics", "api")]
-    result = preview_files(existing, [], *question)
-    assert result.exit_code == 0
-    assert re.findall("Warning: (.*)", result.stderr) == expected
+    err = passing_preview(existing, [], *question)
+    assert re.findall("Warning: (.*)", err) == expected
 
 
 @pytest.mark.parametrize(("strategy", "warnings"), [("Recreate", [INTERRUPTED]), ("RollingUpdate", None)])
 def test_internal_service_is_named_if_a_rollout_interrupts_it(preview_files, strategy, warnings):
-    api = running("api", "a")
-    manifests = [
-        updated(service("api"), "metadata", labels={"chart": "2"}),
-        updated(restarted(api[0]), "spec", strategy={"type": strategy}),
-    ]
-    assert status_of(preview_files([*NODES, *api, service("api")], manifests)).get("warnings") == warnings
+    manifests = [RELABELED_SERVICE, updated(restarted(workload("api")), "spec", strategy={"type": strategy})]
+    assert status_of(preview_files(API_ON_A, manifests)).get("warnings") == warnings
 
 
 @pytest.mark.parametrize(
@@ -68,9 +66,9 @@ def test_internal_service_is_named_if_its_pods_are_lost(preview_files, manifests
     assert f"Warning: {DOWN}" in result.stderr
 
 
-def test_service_of_a_daemon_set_on_one_node_is_named_if_that_node_fails(preview_files):
+def test_service_of_a_daemon_set_on_one_node_is_named_if_that_node_fails(passing_preview):
     existing = [*NODES, *running("api", "a", "DaemonSet", **ON_A), service("api")]
-    assert f"{DOWN} after losing a" in preview_files(existing, [], *SURVIVE).stderr
+    assert f"{DOWN} after losing a" in passing_preview(existing, [], *SURVIVE)
 
 
 @pytest.mark.parametrize(
@@ -90,11 +88,9 @@ def test_changed_selector_fails_unless_it_matches_a_ready_pod(preview_files, app
 
 
 @pytest.mark.parametrize("question", [DRAIN, SURVIVE, ("--nodes-needed",), ("--explain", "api-1")])
-def test_selector_typo_fails_with_a_further_question(preview_files, question):
-    api = running("api", "a")
-    result = preview_files([*NODES, *api, service("api")], [service("api", "typo"), restarted(api[0])], *question)
-    assert result.exit_code == 1
-    assert f"kube32-sim: {DOWN}" in result.stderr
+def test_selector_typo_fails_with_a_further_question(failing_preview, question):
+    err = failing_preview(API_ON_A, [service("api", "typo"), restarted(workload("api"))], *question)
+    assert f"kube32-sim: {DOWN}" in err
 
 
 @pytest.mark.parametrize(
@@ -102,19 +98,13 @@ def test_selector_typo_fails_with_a_further_question(preview_files, question):
     [
         ("kube32", {}, [], 1, f"{DOWN}: the manifest removes its selector"),
         ("kubernetes", {}, [], 1, f"{DOWN}: the manifest removes its selector"),
-        (
-            "kubernetes",
-            {},
-            [objects.manifest("Endpoints", "api")],
-            0,
-            "Warning: Endpoints/api: v1 Endpoints is deprecated",
-        ),
+        ("kubernetes", {}, [ENDPOINTS], 0, "Warning: Endpoints/api: v1 Endpoints is deprecated"),
         ("kubernetes", {"type": "ExternalName", "externalName": "example.com"}, [], 0, ""),
     ],
 )
 def test_removed_selector_fails_without_another_target(preview_files, profile, spec, others, exit_code, message):
     manifests = [objects.with_kind("Service", objects.service("api", None, ports=[{"port": 443}], **spec)), *others]
-    result = preview_files([*NODES, *running("api", "a"), service("api")], manifests, "--profile", profile)
+    result = preview_files(API_ON_A, manifests, "--profile", profile)
     assert result.exit_code == exit_code
     assert message in result.stderr
 
@@ -154,11 +144,9 @@ def test_rollout_fails_if_new_pods_lack_the_label_of_their_service(preview_files
     ],
     ids=["typo", "alone", "pods unknown", "matches", "scaled to zero", "how many", "unmatched before"],
 )
-def test_new_selector_is_named_if_it_matches_nothing(preview_files, existing, manifests, question, is_named):
-    applied = updated(service("api"), "metadata", labels={"chart": "2"})
-    result = preview_files([*NODES, *existing], [applied, *manifests], *question)
-    assert result.exit_code == 0
-    assert ("no pod or workload matches the selector of Service default/api" in result.stderr) == is_named
+def test_new_selector_is_named_if_it_matches_nothing(passing_preview, existing, manifests, question, is_named):
+    err = passing_preview([*NODES, *existing], [RELABELED_SERVICE, *manifests], *question)
+    assert ("no pod or workload matches the selector of Service default/api" in err) == is_named
 
 
 def test_explain_may_suggest_deleting_the_last_pod_of_an_internal_service(preview_files):
@@ -184,21 +172,18 @@ def test_explain_may_suggest_deleting_the_last_pod_of_an_internal_service(previe
     ],
 )
 def test_route_is_named_if_it_sends_traffic_to_a_stopped_service(preview_files, existing, manifests, is_named):
-    existing = [*NODES, *running("api", "a"), service("api"), *existing]
-    warnings = status_of(preview_files(existing, [workload("api", 0), *manifests])).get("warnings")
+    warnings = status_of(preview_files([*API_ON_A, *existing], [workload("api", 0), *manifests])).get("warnings")
     assert warnings == [f"{DOWN} (HTTPRoute shop)" if is_named else DOWN]
 
 
-def test_service_that_is_exposed_and_broken_at_once_is_named(preview_files):
-    existing = [*NODES, *running("api", "a"), service("api")]
-    result = preview_files(existing, [service("api", "typo", externalIPs=["192.0.2.1"])])
-    assert f"{DOWN} (external IP)" in result.stderr
+def test_service_that_is_exposed_and_broken_at_once_is_named(failing_preview):
+    assert f"{DOWN} (external IP)" in failing_preview(API_ON_A, [service("api", "typo", externalIPs=["192.0.2.1"])])
 
 
 @pytest.mark.parametrize(("routes", "is_named"), [([], True), ([route()], False)])
-def test_service_without_ready_pods_is_named_if_it_gets_a_route(preview_files, routes, is_named):
+def test_service_without_ready_pods_is_named_if_it_gets_a_route(passing_preview, routes, is_named):
     existing = [*NODES, *failing("api", "a"), service("api"), definition(GATEWAY, "HTTPRoute"), *routes]
-    assert ("traffic would be sent where no pod is ready" in preview_files(existing, [route()]).stderr) == is_named
+    assert ("traffic would be sent where no pod is ready" in passing_preview(existing, [route()])) == is_named
 
 
 @pytest.mark.parametrize("added", [[], [{"name": "metrics", "containerPort": 9153}]])
@@ -315,18 +300,16 @@ def test_unreadable_kind_is_not_named_if_it_is_not_installed(list_warnings):
         ("aa", "ba", []),
     ],
 )
-def test_service_port_is_named_if_a_change_leaves_its_target_port_unmatched(preview_files, names, targets, expected):
+def test_service_port_is_named_if_a_change_leaves_its_target_port_unmatched(passing_preview, names, targets, expected):
     containers = (objects.container(ports=[{"name": name, "containerPort": 80}]) for name in names)
     old, new = (running("api", "ab", containers=[container]) for container in containers)
     before, after = (updated(service("api"), "spec", ports=[{"port": 80, "targetPort": name}]) for name in targets)
-    result = preview_files([*NODES, *old, before], [after, new[0]])
-    assert result.exit_code == 0
-    assert re.findall(r"Service ports would have no endpoints,? (\w+) .* default/api:80", result.stderr) == expected
+    err = passing_preview([*NODES, *old, before], [after, new[0]])
+    assert re.findall(r"Service ports would have no endpoints,? (\w+) .* default/api:80", err) == expected
 
 
 @pytest.mark.parametrize(("app", "is_down", "exit_code"), [("typo", True, 1), ("new", False, 0)])
 def test_how_many_fails_if_a_changed_selector_misses_the_counted_pods_too(preview_files, app, is_down, exit_code):
-    existing = [*NODES, *running("api", "a"), service("api")]
-    result = preview_files(existing, [service("api", app), workload("new")], "--how-many")
+    result = preview_files(API_ON_A, [service("api", app), workload("new")], "--how-many")
     assert result.exit_code == exit_code
     assert (DOWN in result.stderr) == is_down

@@ -13,7 +13,7 @@ from kube32_sim.features.preview.cluster_copy import running as simulator
 from kube32_sim.features.preview.cluster_copy.opening import open_copy
 from kube32_sim.features.preview.questions.apply.prediction import predict
 from kube32_sim.features.preview.source.state import ClusterState
-from tests.integration.features.preview.exports import job, pod_denying_policy, webhook
+from tests.integration.features.preview.exports import job, pod_denying_policy, updated, webhook
 from tests.integration.features.preview.helpers import (
     NODES,
     autoscaler,
@@ -33,12 +33,11 @@ from tests.support.objects import named_pod
 
 
 def test_admission_policy_of_the_cluster_denies_pods(preview_files):
-    policy, binding = pod_denying_policy()
-    result = preview_files([*NODES, policy, binding], [web(2)])
+    result = preview_files([*NODES, *pod_denying_policy()], [web(2)])
     assert result.exit_code == 1
     assert nodes_of(status_of(result)) == [None, None]
     assert "denied request: no" in status_of(result)["placements"][0]["message"]
-    assert preview_files([*NODES, policy, binding], [objects.pod_manifest()]).exit_code == 1
+    assert preview_files([*NODES, *pod_denying_policy()], [objects.pod_manifest()]).exit_code == 1
 
 
 @pytest.mark.parametrize("manifest", [web(1), objects.pod_manifest()])
@@ -59,11 +58,9 @@ async def test_matching_webhook_is_named_and_never_called(manifest):
     assert f"{manifest['kind']}/{manifest['metadata']['name']}" in warning
 
 
-def test_custom_resource_with_a_pod_template_is_named(preview_files):
+def test_custom_resource_with_a_pod_template_is_named(passing_preview):
     rollout = {**web(3), "apiVersion": "argoproj.io/v1alpha1", "kind": "Rollout"}
-    result = preview_files(NODES, [rollout])
-    assert result.exit_code == 0
-    assert "Rollout/web: its controller is not simulated" in result.stderr
+    assert "Rollout/web: its controller is not simulated" in passing_preview(NODES, [rollout])
 
 
 def test_missing_config_map_fails_only_if_config_maps_are_known(preview_files):
@@ -101,9 +98,11 @@ def test_new_job_keeps_its_resources(preview_files):
 def test_hooks_run_in_their_phases(preview_files):
     events = ("post-install", "test", "pre-upgrade", "pre-install", "pre-delete")
     hooks = [job(event, hook=event, containers=requesting("3")) for event in events]
+    for obj in (objects.config_map_manifest(), named_pod("argo", restartPolicy="Never")):
+        hooks.append(updated(obj, "metadata", annotations={"argocd.argoproj.io/hook": "PreSync"}))
     result = preview_files([machine("a")], [*hooks, web(1)])
     assert result.exit_code == 0
-    assert names_of(status_of(result)) == ["pre-install-0", "web-0", "post-install-0"]
+    assert names_of(status_of(result)) == ["argo", "pre-install-0", "web-0", "post-install-0"]
 
 
 def test_hook_that_cannot_run_ends_the_release(preview_files):
@@ -119,13 +118,13 @@ def test_pod_that_its_kubelet_rejects_is_not_replaced_forever(preview_files):
     assert "OutOfcpu" in status_of(result)["placements"][0]["note"]
 
 
-def test_simulation_that_does_not_settle_says_so(preview_files, monkeypatch):
+def test_simulation_that_does_not_settle_says_so(failing_preview, monkeypatch):
     monkeypatch.setattr(simulator, "SETTLE_LIMIT", 25.0)
     crashing = web(1)
     crashing["spec"]["template"]["metadata"]["annotations"] = {"sim.kube32.io/run-seconds": "5"}
-    result = preview_files(NODES, [crashing])
-    assert result.exit_code == 1
-    assert "did not settle" in result.stderr
+    err = failing_preview(NODES, [crashing])
+    assert "did not settle" in err
+    assert "the change would not finish" in err
 
 
 @pytest.mark.parametrize(("was_applied", "nodes"), [(True, ["linux-0"]), (False, [])])
@@ -165,10 +164,8 @@ def test_scheduler_config_changes_the_placement(preview_files, tmp_path):
     assert nodes_of(status_of(result)) == ["a", "a"]
 
 
-def test_controller_that_is_denied_another_object_fails_the_preview(preview_files):
-    result = preview_files([*NODES, quota(**{"count/replicasets.apps": "0"})], [web(1)])
-    assert result.exit_code == 1
-    assert "exceeded quota" in result.stderr
+def test_controller_that_is_denied_another_object_fails_the_preview(failing_preview):
+    assert "exceeded quota" in failing_preview([*NODES, quota(**{"count/replicasets.apps": "0"})], [web(1)])
 
 
 def test_node_under_pressure_keeps_its_taint(preview_files):
@@ -185,10 +182,9 @@ def test_rollout_that_a_quota_stalls_fails(preview_files, pods, is_delayed, exit
     assert ("Deployment/web exceeds a quota until other pods are gone" in result.stderr) == is_delayed
 
 
-def test_rollout_whose_old_pods_compete_for_the_quota_fails(preview_files):
-    result = preview_files([*NODES, quota(pods="5"), web(2)], [web(5, containers=requesting("500m"))])
-    assert result.exit_code == 1
-    assert "which may use up the quota" in result.stderr
+def test_rollout_whose_old_pods_compete_for_the_quota_fails(failing_preview):
+    err = failing_preview([*NODES, quota(pods="5"), web(2)], [web(5, containers=requesting("500m"))])
+    assert "which may use up the quota" in err
 
 
 async def predict_last(*changes):
@@ -208,17 +204,15 @@ async def test_rollback_whose_old_pods_compete_for_the_nodes_fails():
 
 
 async def test_recreating_and_scaling_an_unfinished_rollout_is_stuck():
-    fixed = web(1, containers=requesting("500m"))
-    fixed["spec"]["strategy"] = {"type": "Recreate"}
+    fixed = updated(web(1, containers=requesting("500m")), "spec", strategy={"type": "Recreate"})
     problems = await predict_last(web(2), web(2, containers=requesting("50")), fixed)
     assert "the rollout of Deployment/web would be stuck" in problems
 
 
-def test_pod_that_its_owner_would_delete_is_named(preview_files):
-    pod = named_pod("extra")
-    pod["metadata"]["labels"] = {"app": "web"}
+def test_pod_that_its_owner_would_delete_is_named(passing_preview):
+    pod = updated(named_pod("extra"), "metadata", labels={"app": "web"})
     replica_set = {**web(0), "kind": "ReplicaSet"}
-    assert "Pod/extra: creates no pods: a controller deletes it" in preview_files(NODES, [replica_set, pod]).stderr
+    assert "Pod/extra: creates no pods: a controller deletes it" in passing_preview(NODES, [replica_set, pod])
 
 
 def test_idle_autoscaler_restores_its_minimum(preview_files):
@@ -227,16 +221,14 @@ def test_idle_autoscaler_restores_its_minimum(preview_files):
 
 
 def test_job_keeps_running_past_its_deadline(preview_files):
-    brief = job("brief", containers=requesting("3"))
-    brief["spec"]["activeDeadlineSeconds"] = 5
+    brief = updated(job("brief", containers=requesting("3")), "spec", activeDeadlineSeconds=5)
     result = preview_files([machine("a")], [brief, web(1, containers=requesting("3"))])
     assert nodes_of(status_of(result)) == ["a", None]
 
 
-def test_template_of_a_paused_deployment_is_reported_as_untried(preview_files):
-    paused = web(1, containers=requesting("50"))
-    paused["spec"]["paused"] = True
-    assert "a new one is not tried" in preview_files([*NODES, web(1)], [paused]).stderr
+def test_template_of_a_paused_deployment_is_reported_as_untried(passing_preview):
+    paused = updated(web(1, containers=requesting("50")), "spec", paused=True)
+    assert "a new one is not tried" in passing_preview([*NODES, web(1)], [paused])
 
 
 def test_pod_with_an_invalid_image_name_does_not_start(preview_files):
@@ -244,7 +236,5 @@ def test_pod_with_an_invalid_image_name_does_not_start(preview_files):
     assert "InvalidImageName" in status_of(preview_files(NODES, [pod]))["placements"][0]["note"]
 
 
-def test_quota_that_a_manifest_raises_only_delays_the_waiting_pods(preview_files):
-    result = preview_files([*NODES, quota(pods="1"), web(3)], [quota(pods="9")])
-    assert result.exit_code == 0
-    assert "exceeds a quota" in result.stderr
+def test_quota_that_a_manifest_raises_only_delays_the_waiting_pods(passing_preview):
+    assert "exceeds a quota" in passing_preview([*NODES, quota(pods="1"), web(3)], [quota(pods="9")])

@@ -29,6 +29,7 @@ EXPRESSIONS = {"matchExpressions": [{"key": "app", "operator": "Exists"}]}
 ON_NODE = [{"key": "metadata.name", "operator": "In", "values": ["n"]}]
 NODE_TERM = {"nodeSelectorTerms": [{"matchExpressions": [{"key": "disk", "operator": "Exists"}]}]}
 ANTI, AFFINITY = "spec.affinity.podAntiAffinity", "spec.affinity.podAffinity"
+SECOND_TERM = f"{ANTI}.{REQUIRED}[1]"
 ONLY_LABELS = "supports only matchLabels"
 IGNORES_VOLUMES = "ignores volumes, but this one may restrict the choice of node"
 
@@ -38,22 +39,22 @@ def anti(**extra):
 
 
 UNSUPPORTED_CASES = [
-    (anti(labelSelector=EXPRESSIONS), f"{ANTI}.{REQUIRED}[1].labelSelector.matchExpressions", ONLY_LABELS),
-    (anti(matchLabelKeys=["k"]), f"{ANTI}.{REQUIRED}[1].matchLabelKeys", ONLY_LABELS),
-    (anti(mismatchLabelKeys=["k"]), f"{ANTI}.{REQUIRED}[1].mismatchLabelKeys", ONLY_LABELS),
+    (anti(labelSelector=EXPRESSIONS), f"{SECOND_TERM}.labelSelector.matchExpressions", ONLY_LABELS),
+    (anti(matchLabelKeys=["k"]), f"{SECOND_TERM}.matchLabelKeys", ONLY_LABELS),
+    (anti(mismatchLabelKeys=["k"]), f"{SECOND_TERM}.mismatchLabelKeys", ONLY_LABELS),
     (
         anti(namespaceSelector={"matchLabels": {"team": "a"}}),
-        f"{ANTI}.{REQUIRED}[1].namespaceSelector",
+        f"{SECOND_TERM}.namespaceSelector",
         "cannot select namespaces by label",
     ),
     (
         anti(namespaces=["a", "b"]),
-        f"{ANTI}.{REQUIRED}[1].namespaces",
+        f"{SECOND_TERM}.namespaces",
         "supports only one namespace or all namespaces per term",
     ),
     (
         anti(topologyKey="topology.kubernetes.io/region"),
-        f"{ANTI}.{REQUIRED}[1].topologyKey",
+        f"{SECOND_TERM}.topologyKey",
         "supports only kubernetes.io/hostname and topology.kubernetes.io/zone",
     ),
     (
@@ -118,6 +119,9 @@ UNSUPPORTED_CASES = [
         "does not track host ports (spec.hostNetwork)",
     ),
 ]
+EACH_UNSUPPORTED_FIELD = pytest.mark.parametrize(
+    ("spec", "field", "reason"), UNSUPPORTED_CASES, ids=[field for _, field, _ in UNSUPPORTED_CASES]
+)
 
 
 STATE = ClusterState([node_object("n", NODE_SPEC)], [])
@@ -138,9 +142,7 @@ async def test_stateful_set_volume_errors_point_to_source_fields():
     ]
 
 
-@pytest.mark.parametrize(
-    ("spec", "field", "reason"), UNSUPPORTED_CASES, ids=[field for _, field, _ in UNSUPPORTED_CASES]
-)
+@EACH_UNSUPPORTED_FIELD
 def test_unsupported_field_is_rejected_with_its_path(spec, field, reason):
     obj = pod_to_translate(container({"cpu": "1"}), **spec)
     source = "app.yaml, document 1 (Deployment web)"
@@ -221,9 +223,7 @@ def bound_pod(**spec):
     return on_node(pod_to_translate(container({"cpu": "1"}), **spec), "n")
 
 
-@pytest.mark.parametrize(
-    ("spec", "field", "reason"), UNSUPPORTED_CASES, ids=[field for _, field, _ in UNSUPPORTED_CASES]
-)
+@EACH_UNSUPPORTED_FIELD
 def test_existing_pods_may_use_unsupported_fields(spec, field, reason):
     """The exceptions are fields that affect resource accounting or could repel a new pod."""
     existing = bound_pod(**{key: value for key, value in spec.items() if key not in ("nodeName", "schedulingGates")})

@@ -105,12 +105,9 @@ async def test_read_cluster_reports_server_profile_and_scheduler():
 
 def test_unusual_running_pod_counts_and_other_kinds_are_ignored(preview_files):
     claims = {"resourceClaims": [{"name": "gpu", "resourceClaimName": "gpu"}]}
-    resident = objects.pod(
-        "old", requests={"memory": "24Gi"}, spec={"nodeName": "a", **claims}, status={"phase": "Running"}
-    )
-    existing = [machine("a"), with_kind("Pod", resident), objects.config_map_manifest()]
-    new = with_kind("Pod", objects.pod("new", requests={"memory": "24Gi"}))
-    status = status_of(preview_files(existing, [new]))
+    resident = updated(objects.sized_pod("old", "24Gi", nodeName="a", **claims), "status", phase="Running")
+    existing = [machine("a"), resident, objects.config_map_manifest()]
+    status = status_of(preview_files(existing, [objects.sized_pod("new", "24Gi")]))
     assert status["placements"][0]["nodes"][0]["detail"] == "memory 24Gi requested, 8Gi free of 32Gi"
     assert preview_files(existing, [web(1, **claims)]).exit_code == 1, "the claim does not exist"
 
@@ -122,17 +119,14 @@ def test_wide_output_shows_plugins_and_ties(preview_files):
 
 
 def test_daemon_set_follows_node_affinity(preview_files):
-    daemon = objects.workload("web", template=objects.pod_template("web", affinity=require_node("b")))
-    assert nodes_of(status_of(preview_files(map(machine, "abc"), [with_kind("DaemonSet", daemon)]))) == ["b"]
+    daemon = workload("web", kind="DaemonSet", affinity=require_node("b"))
+    assert nodes_of(status_of(preview_files(map(machine, "abc"), [daemon]))) == ["b"]
 
 
 def test_claim_templates_use_volumes_or_default_class(preview_files):
-    stateful = web(2) | {"kind": "StatefulSet"}
-    stateful["spec"]["volumeClaimTemplates"] = [objects.claim_manifest("data")]
-    volume = objects.manifest(
-        "PersistentVolume", "v", spec={"capacity": {"storage": "1Gi"}, "accessModes": ["ReadWriteOnce"]}
-    )
-    volume["spec"]["hostPath"] = {"path": "/data"}
+    stateful = updated(workload("web", 2, "StatefulSet"), "spec", volumeClaimTemplates=[objects.claim_manifest("data")])
+    spec = {"capacity": {"storage": "1Gi"}, "accessModes": ["ReadWriteOnce"], "hostPath": {"path": "/data"}}
+    volume = objects.manifest("PersistentVolume", "v", spec=spec)
     assert nodes_of(status_of(preview_files([machine("a")], [stateful, volume]))) == ["a", None]
     result = preview_files([machine("a"), default_storage_class("csi")], [stateful])
     assert result.exit_code == 0, result.stderr
@@ -165,33 +159,29 @@ def test_capacity_respects_pod_limit_and_host_ports(preview_files, spec, fit, su
     assert status["capacity"]["stop"]["lacking"] == lacking
 
 
-def test_preview_tolerates_duplicate_invalid_and_custom_objects(preview_files):
-    node = machine("a")
-    node["metadata"]["uid"] = "1"
+def test_preview_tolerates_duplicate_invalid_and_custom_objects(passing_preview):
+    node = updated(machine("a"), "metadata", uid="1")
     flux = {"apiVersion": "kustomize.toolkit.fluxcd.io/v1", "kind": "Kustomization", "metadata": {"name": "f"}}
-    result = preview_files([node, node, flux, objects.pod_manifest(hostNetwork="yes")], [web(1)])
-    assert result.exit_code == 0
-    assert result.stderr.count("the object is ignored") == 1
+    err = passing_preview([node, node, flux, objects.pod_manifest(hostNetwork="yes")], [web(1)])
+    assert err.count("the object is ignored") == 1
 
 
 def test_priority_class_is_inferred_from_pods_in_the_file(preview_files):
     existing = objects.pod_manifest(nodeName="a", priorityClassName="high", priority=9)
-    result = preview_files([machine("a"), existing], [web(1, priorityClassName="high")])
-    assert result.exit_code == 0, result.stderr
+    assert preview_files([machine("a"), existing], [web(1, priorityClassName="high")]).exit_code == 0
 
 
-def test_new_claim_warns_if_the_file_has_no_storage_class(preview_files):
-    assert "no StorageClass was found" in preview_files([machine("a")], [web(1), objects.claim_manifest("data")]).stderr
+def test_new_claim_warns_if_the_file_has_no_storage_class(passing_preview):
+    assert "no StorageClass was found" in passing_preview([machine("a")], [web(1), objects.claim_manifest("data")])
 
 
 @pytest.mark.parametrize("spec", [HOST_PORT, {"containers": [container(resources={"requests": {"cpu": "3"}})]}])
-def test_kubelet_rejects_preassigned_pod_that_does_not_fit(preview_files, spec):
-    result = preview_files([machine("a", unschedulable=True)], [web(2, nodeName="a", **spec)])
-    assert result.exit_code == 1
-    assert "1 of 2 pods would not pass kubelet admission" in result.stderr
+def test_kubelet_rejects_preassigned_pod_that_does_not_fit(failing_preview, spec):
+    err = failing_preview([machine("a", unschedulable=True)], [web(2, nodeName="a", **spec)])
+    assert "1 of 2 pods would not pass kubelet admission" in err
 
 
 def test_host_network_daemon_set_tolerates_unavailable_network(preview_files):
     node = machine("a", taints=[{"key": "node.kubernetes.io/network-unavailable", "effect": "NoSchedule"}])
-    daemon = objects.workload("web", template=objects.pod_template("web", hostNetwork=True))
-    assert nodes_of(status_of(preview_files([node], [with_kind("DaemonSet", daemon)]))) == ["a"]
+    daemon = workload("web", kind="DaemonSet", hostNetwork=True)
+    assert nodes_of(status_of(preview_files([node], [daemon]))) == ["a"]

@@ -67,11 +67,11 @@ def test_line_has_three_names_and_a_count_and_starts_with_system_components():
     ]
 
 
-def test_dns_is_not_cut_from_a_list_of_services(preview_files):
+def test_dns_is_not_cut_from_a_list_of_services(passing_preview):
     others = [service(name, "api", type="LoadBalancer") for name in "abc"]
     dns = updated(service("resolver", "api"), "metadata", labels={"k8s-app": "coredns"})
-    result = preview_files([*NODES, *running("api", "a"), *others, dns], [], "--drain", "a", output="table")
-    assert "cluster DNS" in result.stderr
+    err = passing_preview([*NODES, *running("api", "a"), *others, dns], [], "--drain", "a", output="table")
+    assert "cluster DNS" in err
 
 
 def test_only_the_default_output_abbreviates(preview_files):
@@ -99,11 +99,11 @@ def test_answer_and_its_reasons_come_first(preview_files, monkeypatch, manifests
 
 
 @pytest.mark.parametrize("profile", ["kubernetes", "kestrel"])
-def test_warning_of_admission_is_shown(preview_files, profile):
+def test_warning_of_admission_is_shown(passing_preview, profile):
     labeled = namespace("default", labels={"pod-security.kubernetes.io/warn": "restricted"})
-    result = preview_files([*NODES, labeled], [named_pod("p")], "--profile", profile)
-    assert "Warning: Pod/p: would violate PodSecurity" in result.stderr
+    err = passing_preview([*NODES, labeled], [named_pod("p")], "--profile", profile)
+    assert "Warning: Pod/p: would violate PodSecurity" in err
 
 
-def test_real_cluster_gets_no_warning_about_what_the_simulator_lacks(preview_files):
-    assert "Warning" not in preview_files(NODES, [build_object("networking.k8s.io/v1", "NetworkPolicy", "n")]).stderr
+def test_real_cluster_gets_no_warning_about_what_the_simulator_lacks(passing_preview):
+    assert "Warning" not in passing_preview(NODES, [build_object("networking.k8s.io/v1", "NetworkPolicy", "n")])

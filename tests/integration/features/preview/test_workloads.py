@@ -107,6 +107,7 @@ def test_kind_without_a_kube32_controller_fails(run):
         (named("apps/v1", "Deploymnet", "web"), 'in version "apps/v1"; did you mean Deployment in apps/v1?'),
         (named("extensions/v1beta1", "DaemonSet", "web"), "did you mean DaemonSet in apps/v1?"),
         (named("policy/v1beta1", "PodSecurityPolicy", "web"), 'no matches for kind "PodSecurityPolicy"'),
+        (exports.job("j", hook="pre-install", containers=[]), "(Job j): spec.template.spec.containers: Required"),
         (named("v1", "Service", "web", spec={}), "(Service web): spec.ports: Required value"),
     ],
 )
@@ -141,8 +142,7 @@ def test_changed_priority_class_value_is_rejected(run):
 
 
 def test_missing_namespace_is_rejected_only_if_namespaces_are_known(run):
-    elsewhere = named_pod("a")
-    elsewhere["metadata"]["namespace"] = "mine"
+    elsewhere = exports.updated(named_pod("a"), "metadata", namespace="mine")
     result = run(elsewhere)
     assert result.exit_code == 0
     assert 'Namespace "mine" was not found' in result.stderr
