@@ -14,10 +14,21 @@ from kube32_sim.apimachinery import quantity
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import VirtualClock
-from kube32_sim.client import DAEMONSETS, DEPLOYMENTS, JOBS, NAMESPACES, NODES, PODS, SERVICES, Resource
+from kube32_sim.client import (
+    CONFIG_MAPS,
+    DAEMONSETS,
+    DEPLOYMENTS,
+    ENDPOINTS,
+    JOBS,
+    NAMESPACES,
+    NODES,
+    PODS,
+    SERVICES,
+    Resource,
+)
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import ServeOptions
-from tests.support.objects import ENDPOINTS, MAPS, config_map, pod, pod_spec, service, sized_deployment, workload
+from tests.support.objects import config_map, pod, pod_spec, service, sized_deployment, workload
 from tests.support.seeds import seeds
 from tests.support.stores import check_consistency
 
@@ -169,7 +180,7 @@ async def test_namespace_deletion_removes_concurrently_created_objects(seed: int
             for step in range(20):
                 name = f"o-{number}-{step}"
                 try:
-                    await client.create(MAPS, "going", config_map(name))
+                    await client.create(CONFIG_MAPS, "going", config_map(name))
                     await client.create(DEPLOYMENTS, "going", sized_deployment(name, rng.randrange(3), "40Ki"))
                     await client.create(SERVICES, "going", service(name, {"app": name}))
                 except ApiError as error:
@@ -199,7 +210,7 @@ async def test_concurrent_owner_deletion_collects_dependents() -> None:
     async with Cluster(ServeOptions(port=0, nodes=0, clock="virtual")) as cluster:
         assert isinstance(cluster.clock, VirtualClock)
         client = cluster.client
-        owners = [await client.create(MAPS, "default", config_map(f"owner{n}")) for n in range(5)]
+        owners = [await client.create(CONFIG_MAPS, "default", config_map(f"owner{n}")) for n in range(5)]
         rng = random.Random(1)
         for number in range(60):
             refs = [
@@ -208,15 +219,15 @@ async def test_concurrent_owner_deletion_collects_dependents() -> None:
             ]
             obj = config_map(f"dependent{number}")
             obj["metadata"]["ownerReferences"] = refs
-            await client.create(MAPS, "default", obj)
+            await client.create(CONFIG_MAPS, "default", obj)
 
         async def delete(number: int, policy: str) -> None:
-            await client.delete(MAPS, "default", f"owner{number}", options={"propagationPolicy": policy})
+            await client.delete(CONFIG_MAPS, "default", f"owner{number}", options={"propagationPolicy": policy})
 
         policies = ("Background", "Foreground", "Background", "Foreground")
         await asyncio.gather(*(delete(number, policy) for number, policy in enumerate(policies)))
         await cluster.clock.advance(30)
-        remaining = (await client.list(MAPS, "default")).items
+        remaining = (await client.list(CONFIG_MAPS, "default")).items
         alive = owners[4]["metadata"]["uid"]
         assert [o["metadata"]["name"] for o in remaining if o["metadata"]["name"].startswith("owner")] == ["owner4"]
         for obj in remaining:

@@ -11,11 +11,16 @@ from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import (
     AUTOSCALERS,
+    BUDGETS,
     CHECKPOINTS,
+    CLAIMS,
+    CONFIG_MAPS,
     CRON_JOBS,
     DAEMONSETS,
     DEPLOYMENTS,
     DEVICES,
+    ENDPOINT_SLICES,
+    ENDPOINTS,
     FIRMWARE_ROLLOUTS,
     INGRESSES,
     JOBS,
@@ -27,6 +32,7 @@ from kube32_sim.client import (
     ROLE_BINDINGS,
     ROLES,
     SERVICES,
+    STATEFUL_SETS,
     Resource,
 )
 from kube32_sim.cluster.cluster import Cluster
@@ -34,19 +40,7 @@ from tests.support import policies
 from tests.support.apiserver import POLICIES, POLICY_BINDINGS
 from tests.support.crds import CRDS, crd_resource, custom_object, definition, object_schema, version
 from tests.support.firmware import stage_firmware
-from tests.support.objects import (
-    BUDGETS,
-    CLAIMS,
-    ENDPOINTS,
-    MAPS,
-    SLICES,
-    STATEFUL_SETS,
-    claim_manifest,
-    config_map,
-    node,
-    pod,
-    service,
-)
+from tests.support.objects import claim_manifest, config_map, node, pod, service
 from tests.support.scenario import FAULT, template, workload
 from tests.support.wire import RawConnection, connected
 
@@ -106,7 +100,7 @@ class ChurnRound:
         await self._create(POLICIES, policy, "")
         await self._create(POLICY_BINDINGS, policies.binding(self._namespace, self._namespace), "")
         with pytest.raises(ApiError):
-            await self._create(MAPS, config_map(f"no-{self._number}"))
+            await self._create(CONFIG_MAPS, config_map(f"no-{self._number}"))
 
     async def _create_objects(self) -> None:
         for app in ("web", "agent"):
@@ -119,7 +113,7 @@ class ChurnRound:
         await self._create(PODS, pod("nowhere", spec={"nodeSelector": {"no": str(self._number)}}))
         await self._create(PODS, pod("odd", annotations={"sim.kube32.io/exit-code": f"no{self._number}"}))
         await self._create(QUOTAS, {"metadata": {"name": "many"}, "spec": {"hard": {"count/configmaps": "3"}}})
-        await self._create(MAPS, config_map("kept", number=str(self._number)))
+        await self._create(CONFIG_MAPS, config_map("kept", number=str(self._number)))
         rules = [{"apiGroups": [""], "resources": ["pods"], "verbs": ["get"]}]
         await self._create(ROLES, {"metadata": {"name": "reader"}, "rules": rules})
         subject = {"kind": "User", "name": self._namespace, "apiGroup": "rbac.authorization.k8s.io"}
@@ -238,7 +232,7 @@ class ChurnRound:
             )
             await self._advance("20s")
         await self._client.patch(DEPLOYMENTS, self._namespace, "web", {"spec": {"replicas": 2}}, subresource="scale")
-        for resource in (ENDPOINTS, SLICES):
+        for resource in (ENDPOINTS, ENDPOINT_SLICES):
             await self._client.list(resource)
         await self._client.patch(self._things, self._namespace, "one", {"spec": {"size": 5}})
         await self._client.delete(self._things, self._namespace, "two")

@@ -6,16 +6,7 @@ from types import ModuleType
 from typing import Any
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.client import Resource
 
-MAPS = Resource("", "v1", "configmaps")
-REPLICASETS = Resource("apps", "v1", "replicasets")
-STATEFUL_SETS = Resource("apps", "v1", "statefulsets")
-CLAIMS = Resource("", "v1", "persistentvolumeclaims")
-VOLUMES = Resource("", "v1", "persistentvolumes")
-BUDGETS = Resource("policy", "v1", "poddisruptionbudgets")
-ENDPOINTS = Resource("", "v1", "endpoints")
-SLICES = Resource("discovery.k8s.io", "v1", "endpointslices")
 AMPLE_RESOURCES = {
     "memory": "300Ki",
     "esp32.io/psram": "8Mi",

@@ -12,11 +12,24 @@ from typing import Any
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.event_loops import create_event_loop
-from kube32_sim.client import CLOCKS, DAEMONSETS, DEPLOYMENTS, JOBS, NAMESPACES, NODES, PODS, SERVICES, Client
+from kube32_sim.client import (
+    BUDGETS,
+    CLOCKS,
+    DAEMONSETS,
+    DEPLOYMENTS,
+    ENDPOINT_SLICES,
+    ENDPOINTS,
+    JOBS,
+    NAMESPACES,
+    NODES,
+    PODS,
+    SERVICES,
+    Client,
+)
 from kube32_sim.client.http import HttpClient
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.storage.objects import Event
-from tests.support.objects import BUDGETS, ENDPOINTS, SLICES, job, pod, pod_spec, service
+from tests.support.objects import job, pod, pod_spec, service
 
 Advance = Callable[[str], Awaitable[object]]
 
@@ -52,7 +65,7 @@ async def create_workloads(client: Client, advance: Advance) -> None:
         await client.create(PODS, "default", pod(f"lone-{number}"))
     await client.create(PODS, "default", pod("nowhere", spec={"nodeSelector": {"no": "where"}}))
     await advance("60s")
-    for resource in (ENDPOINTS, SLICES):
+    for resource in (ENDPOINTS, ENDPOINT_SLICES):
         await client.list(resource)
 
 

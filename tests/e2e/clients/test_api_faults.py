@@ -15,11 +15,11 @@ from kubernetes import client, config
 from kubernetes.informer import ADDED, DELETED, SharedInformer
 
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.client import CONFIG_MAPS
 from kube32_sim.cluster.cluster import Cluster
 from tests.support.faults import SCENARIO, rule, scenario
 from tests.support.http import Http
 from tests.support.kubectl import Kubectl
-from tests.support.objects import MAPS
 from tests.support.servers import Server, running_server
 from tests.support.stores import check_consistency
 from tests.support.waiting import WAIT_TIMEOUT, eventually
@@ -142,7 +142,7 @@ async def test_kopf_operator_handles_all_objects_despite_faults() -> None:
         )
         names = {f"map-{number}" for number in range(12)}
         for name in names:
-            await cluster.client.create(MAPS, "default", {"metadata": {"name": name}})
+            await cluster.client.create(CONFIG_MAPS, "default", {"metadata": {"name": name}})
         annotation = "kopf.zalando.org/last-handled-configuration"
 
         def all_done() -> bool:

@@ -6,13 +6,11 @@ import asyncio
 from typing import Any
 
 from kube32_sim import Cluster
-from kube32_sim.client import NODES, PODS, Resource
+from kube32_sim.client import NODES, PODS, PRIORITY_CLASSES, Resource
 from tests.support.etcd import Etcd
 from tests.support.objects import pod
 from tests.support.replicas import ELECTION
 from tests.support.waiting import eventually
-
-CLASSES = Resource("scheduling.k8s.io", "v1", "priorityclasses")
 
 
 async def test_replicas_do_not_overcommit_node_and_leader_preempts(etcd: Etcd) -> None:
@@ -25,7 +23,7 @@ async def test_replicas_do_not_overcommit_node_and_leader_preempts(etcd: Etcd) -
         "election": ELECTION,
     }
     async with Cluster(**options) as first, Cluster(**options) as second:
-        await first.client.create(CLASSES, "", {"metadata": {"name": "high"}, "value": 100})
+        await first.client.create(PRIORITY_CLASSES, "", {"metadata": {"name": "high"}, "value": 100})
         await first.client.create(NODES, "", {"metadata": {"name": "n1", "labels": {"kubernetes.io/hostname": "n1"}}})
         allocatable = {"cpu": "3", "memory": "1Gi"}
         await first.client.patch(NODES, "", "n1", {"status": {"allocatable": allocatable}}, subresource="status")

@@ -9,11 +9,11 @@ import pytest
 from aetcd import rpc
 
 from kube32_sim import Cluster
-from kube32_sim.client import ApiError
+from kube32_sim.client import CONFIG_MAPS, ApiError
 from kube32_sim.options import LeaderElectionOptions
 from kube32_sim.storage.etcd.connection import REQUEST_TIMEOUT
 from tests.support.etcd import Etcd, fresh_prefix, stores_on
-from tests.support.objects import MAPS, config_map
+from tests.support.objects import config_map
 from tests.support.waiting import NEVER, eventually
 from tests.support.wire import connected
 
@@ -78,7 +78,7 @@ async def test_nospace_alarm_fails_readyz_but_not_livez(cluster: Cluster, member
     await wait_for_status(cluster, "/livez", 200)
     await set_nospace_alarm(member, "DEACTIVATE")
     await wait_for_status(cluster, "/readyz", 200)
-    await cluster.client.create(MAPS, "default", config_map("after"))
+    await cluster.client.create(CONFIG_MAPS, "default", config_map("after"))
     assert cluster.store.revision == revision + 1, "the probes created revisions"
 
 

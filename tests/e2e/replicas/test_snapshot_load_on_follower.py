@@ -8,9 +8,9 @@ import pytest
 
 from kube32_sim import Cluster
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.client import DEPLOYMENTS, PODS
+from kube32_sim.client import CONFIG_MAPS, DEPLOYMENTS, PODS
 from tests.support.etcd import Etcd
-from tests.support.objects import MAPS, deployment, namespaced_config_map
+from tests.support.objects import deployment, namespaced_config_map
 from tests.support.replicas import ELECTION
 from tests.support.snapshots import load_objects, owner_reference, save_all
 from tests.support.waiting import eventually
@@ -54,7 +54,7 @@ async def test_load_on_follower_neither_duplicates_pods_nor_collects_dependents(
         assert seen == pods
         await follower.client.create(DEPLOYMENTS, "default", deployment("after", 1))
         await follower.client.create(
-            MAPS, "default", namespaced_config_map("stray", ownerReferences=[owner_reference("none", "x")])
+            CONFIG_MAPS, "default", namespaced_config_map("stray", ownerReferences=[owner_reference("none", "x")])
         )
         await eventually(lambda: available(leader, "after", 1), "controllers resume")
         await eventually(lambda: leader.store.get(("", "configmaps"), "default/stray") is None, "the collector resumes")

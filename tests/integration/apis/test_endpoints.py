@@ -12,8 +12,8 @@ import pytest_asyncio
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.client import NAMESPACES, NODES, PODS, SERVICES, WatchEvent
-from tests.support.objects import ENDPOINTS, SLICES, pod, service
+from kube32_sim.client import ENDPOINT_SLICES, ENDPOINTS, NAMESPACES, NODES, PODS, SERVICES, WatchEvent
+from tests.support.objects import pod, service
 from tests.support.rules.environment import ClusterEnv, MakeEnv, VirtualEnv
 from tests.support.rules.scheduling import container, patch_pod_status
 from tests.support.wire import WAIT_TIMEOUT, connected
@@ -78,7 +78,7 @@ async def verified_addresses(env: ClusterEnv) -> tuple[list[str], list[str]]:
 
 async def slices(env: ClusterEnv, name: str = "web") -> list[JsonObject]:
     selector = f"kubernetes.io/service-name={name}"
-    return (await env.client.list(SLICES, env.namespace, label_selector=selector)).items
+    return (await env.client.list(ENDPOINT_SLICES, env.namespace, label_selector=selector)).items
 
 
 async def by_ports(env: ClusterEnv, name: str = "web") -> dict[tuple[int, ...], list[str]]:
@@ -186,7 +186,7 @@ async def test_endpoints_watch_matches_get(env: ClusterEnv) -> None:
 @pytest.mark.rule("E1")
 async def test_irrelevant_pod_changes_emit_no_watch_events(bare: ClusterEnv) -> None:
     await create_service(bare)
-    async with bare.client.watch(SLICES, "default", label_selector=WEB_SELECTOR) as events:
+    async with bare.client.watch(ENDPOINT_SLICES, "default", label_selector=WEB_SELECTOR) as events:
         assert (await next_event(events)).type == "ADDED"
         await start_pod(bare, "p", "10.0.0.1", ready="False")
         await bare.wait(0)
@@ -223,7 +223,7 @@ async def test_selectorless_and_external_name_services_have_no_endpoints(
     manifest = {"metadata": {"name": "web"}, "spec": {"ports": [{"port": 80}], **spec}}
     await bare.client.create(SERVICES, "default", manifest)
     await start_pod(bare, "p", "10.0.0.1")
-    for resource in (ENDPOINTS, SLICES):  # only the API server's own remain
+    for resource in (ENDPOINTS, ENDPOINT_SLICES):  # only the API server's own remain
         assert [obj["metadata"]["name"] for obj in (await bare.client.list(resource)).items] == ["kubernetes"]
 
 
@@ -403,7 +403,7 @@ async def test_pod_change_updates_only_its_slice(bare: ClusterEnv) -> None:
     for number in range(1000):
         await start_pod(bare, f"p{number}", f"10.0.{number // 250}.{number % 250}")
     location = await layout(bare)
-    async with bare.client.watch(SLICES, "default", label_selector=WEB_SELECTOR) as events:
+    async with bare.client.watch(ENDPOINT_SLICES, "default", label_selector=WEB_SELECTOR) as events:
         for _ in range(10):
             await next_event(events)
         for change in ("False", "True"):

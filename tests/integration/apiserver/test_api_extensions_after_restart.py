@@ -9,13 +9,20 @@ import pytest
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.client import API_SERVICES, CLUSTER_ROLE_BINDINGS, CLUSTER_ROLES, NAMESPACES, SERVICE_ACCOUNTS
+from kube32_sim.client import (
+    API_SERVICES,
+    CLUSTER_ROLE_BINDINGS,
+    CLUSTER_ROLES,
+    CONFIG_MAPS,
+    NAMESPACES,
+    SERVICE_ACCOUNTS,
+)
 from kube32_sim.client.http import HttpClient
 from kube32_sim.client.kubeconfig import Access
 from kube32_sim.storage.objects import StoredObject
 from tests.support.apiserver import POLICIES, add_unreachable_webhook, create_widget_crd, enforce_policy, list_names
 from tests.support.crds import CRDS, crd_resource, custom_object, definition, object_schema, version
-from tests.support.objects import MAPS, config_map
+from tests.support.objects import config_map
 from tests.support.policies import policy
 from tests.support.rbac import binding
 from tests.support.restart import RestartableCluster
@@ -123,7 +130,7 @@ async def test_webhooks_and_policies_are_enforced_after_restart(
     assert stored_policy["status"]["observedGeneration"] == 1
     cluster = await server.restart()
     with pytest.raises(ApiError, match="denied the request"):
-        await cluster.client.create(MAPS, "default", config_map("m"))
+        await cluster.client.create(CONFIG_MAPS, "default", config_map("m"))
     with pytest.raises(ApiError, match="not ok"):
         await cluster.client.create(NAMESPACES, "", {"metadata": {"name": "wrong"}})
     await cluster.client.create(NAMESPACES, "", {"metadata": {"name": "ok-1"}})
@@ -162,7 +169,7 @@ async def test_rbac_permissions_survive_restart(tmp_path: Path) -> None:
             tokens[name] = response["status"]["token"]
         cluster = await server.restart()
         async with HttpClient(Access(cluster.url, tokens["reader"], cluster.access.ca)) as http:
-            assert (await http.list(MAPS, "default")).items is not None
+            assert (await http.list(CONFIG_MAPS, "default")).items is not None
         async with HttpClient(Access(cluster.url, tokens["nobody"], cluster.access.ca)) as http:
             with pytest.raises(ApiError, match="forbidden"):
-                await http.list(MAPS, "default")
+                await http.list(CONFIG_MAPS, "default")

@@ -15,6 +15,7 @@ from kube32_sim.client import (
     API_SERVICES,
     DEPLOYMENTS,
     ENDPOINT_SLICES,
+    ENDPOINTS,
     EVENTS,
     FLOW_SCHEMAS,
     IP_ADDRESSES,
@@ -28,7 +29,7 @@ from kube32_sim.client import (
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import ServeOptions
 from tests.support.apiserver import bare_cluster
-from tests.support.objects import DEPLOYMENT, ENDPOINTS
+from tests.support.objects import DEPLOYMENT
 
 
 def managers(obj: JsonObject) -> set[str]:

@@ -9,9 +9,17 @@ from pathlib import Path
 import orjson
 import pytest
 
-from kube32_sim.client import API_SERVICES, FLOW_SCHEMAS, SERVICE_CIDRS, SERVICES
+from kube32_sim.client import (
+    API_SERVICES,
+    CONFIG_MAPS,
+    ENDPOINT_SLICES,
+    ENDPOINTS,
+    FLOW_SCHEMAS,
+    SERVICE_CIDRS,
+    SERVICES,
+)
 from tests.support.apiserver import add_unreachable_webhook
-from tests.support.objects import ENDPOINTS, MAPS, SLICES, config_map, service
+from tests.support.objects import config_map, service
 from tests.support.restart import RestartableCluster, RestartMode, contents
 from tests.support.webhook import rule
 
@@ -25,7 +33,7 @@ async def server(tmp_path: Path) -> AsyncIterator[RestartableCluster]:
 @pytest.mark.parametrize("mode", ["stop", "crash"])
 async def test_restart_on_same_port_writes_nothing(server: RestartableCluster, mode: RestartMode) -> None:
     first = server.cluster
-    await first.client.create(MAPS, "default", config_map("mine", a="1"))
+    await first.client.create(CONFIG_MAPS, "default", config_map("mine", a="1"))
     before, revision = contents(first), first.store.revision
     second = await server.restart(mode, port=first.port)
     assert contents(second) == before
@@ -51,7 +59,7 @@ async def test_restart_on_new_port_updates_only_kubernetes_service_and_endpoints
     assert (port["port"], port["targetPort"]) == (443, second.port)
     (subset,) = (await client.get(ENDPOINTS, "default", "kubernetes"))["subsets"]
     assert subset["ports"][0]["port"] == second.port
-    endpoint_slice = await client.get(SLICES, "default", "kubernetes")
+    endpoint_slice = await client.get(ENDPOINT_SLICES, "default", "kubernetes")
     assert (endpoint_slice["ports"][0]["port"], endpoint_slice["metadata"]["generation"]) == (second.port, 2)
 
 
@@ -59,12 +67,12 @@ async def test_restart_removes_only_stale_endpoints(tmp_path: Path) -> None:
     async with RestartableCluster(tmp_path, nodes=0) as server:
         for name in ("web", "gone"):
             await server.cluster.client.create(SERVICES, "default", service(name, {"app": name}))
-        for resource in (ENDPOINTS, SLICES):
+        for resource in (ENDPOINTS, ENDPOINT_SLICES):
             await server.cluster.client.list(resource, "default")
         before = contents(server.cluster)
         await server.cluster.client.delete(SERVICES, "default", "gone")  # No read refreshes the endpoints.
         cluster = await server.restart(port=server.cluster.port)
-        for resource in (ENDPOINTS, SLICES):
+        for resource in (ENDPOINTS, ENDPOINT_SLICES):
             items = (await cluster.client.list(resource, "default")).items
             names = {item["metadata"]["name"].partition("-")[0] for item in items}
             assert names == {"kubernetes", "web"}
@@ -78,7 +86,7 @@ async def test_deleted_kubernetes_service_is_recreated(tmp_path: Path) -> None:
         await server.cluster.client.delete(SERVICES, "default", "kubernetes")
         client = (await server.restart()).client
         assert (await client.get(SERVICES, "default", "kubernetes"))["spec"]["clusterIP"] == "10.96.0.1"
-        for resource in (ENDPOINTS, SLICES):
+        for resource in (ENDPOINTS, ENDPOINT_SLICES):
             assert [item["metadata"]["name"] for item in (await client.list(resource)).items] == ["kubernetes"]
 
 

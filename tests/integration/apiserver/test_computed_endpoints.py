@@ -15,11 +15,11 @@ from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import VirtualClock
 from kube32_sim.apiserver.registry import computed_endpoints
-from kube32_sim.client import NAMESPACES, PODS, SERVICES, WatchEvent
+from kube32_sim.client import ENDPOINT_SLICES, ENDPOINTS, NAMESPACES, PODS, SERVICES, WatchEvent
 from kube32_sim.cluster.cluster import Cluster
 from tests.support.apiserver import list_names, patch_pod_status
 from tests.support.endpoints import compute_endpoints, compute_slices
-from tests.support.objects import ENDPOINTS, SLICES, pod, service
+from tests.support.objects import pod, service
 from tests.support.seeds import seeds
 from tests.support.stores import check_consistency
 
@@ -27,7 +27,7 @@ from tests.support.stores import check_consistency
 @pytest_asyncio.fixture
 async def cluster() -> AsyncIterator[Cluster]:
     async with Cluster(nodes=0, controllers="endpoints", clock="virtual") as started:
-        for resource in (ENDPOINTS, SLICES):  # Remove the API server's static endpoints.
+        for resource in (ENDPOINTS, ENDPOINT_SLICES):  # Remove the API server's static endpoints.
             await started.store.delete((resource.group, resource.plural), "default/kubernetes", lambda _: None)
         yield started
         check_consistency(started.store)
@@ -53,7 +53,7 @@ async def endpoints(cluster: Cluster, name: str) -> tuple[list[str], list[str]]:
 
 
 async def slices(cluster: Cluster, name: str) -> list[JsonObject]:
-    result = await cluster.client.list(SLICES, "default", label_selector=f"kubernetes.io/service-name={name}")
+    result = await cluster.client.list(ENDPOINT_SLICES, "default", label_selector=f"kubernetes.io/service-name={name}")
     return result.items
 
 
@@ -157,7 +157,7 @@ async def test_selectorless_and_external_name_services_have_no_endpoints(cluster
     assert await list_names(cluster, ENDPOINTS, "default") == ["t"]
     await cluster.client.patch(SERVICES, "default", "t", {"spec": {"type": "ExternalName", "externalName": "x.y"}})
     assert (await cluster.client.list(ENDPOINTS, "default")).items == []
-    assert (await cluster.client.list(SLICES, "default")).items == []
+    assert (await cluster.client.list(ENDPOINT_SLICES, "default")).items == []
 
 
 async def test_pods_in_other_namespaces_are_ignored(cluster: Cluster) -> None:
@@ -174,8 +174,8 @@ async def test_reads_and_watches_match_full_recomputation_after_random_changes(
     cluster: Cluster, start_watch: Any, seed: int
 ) -> None:
     rng = random.Random(seed)
-    watchers = {resource: await start_watch(resource) for resource in (ENDPOINTS, SLICES)} if seed % 2 else {}
-    caches: dict[Any, dict[str, JsonObject]] = {ENDPOINTS: {}, SLICES: {}}
+    watchers = {resource: await start_watch(resource) for resource in (ENDPOINTS, ENDPOINT_SLICES)} if seed % 2 else {}
+    caches: dict[Any, dict[str, JsonObject]] = {ENDPOINTS: {}, ENDPOINT_SLICES: {}}
     for _ in range(120):
         await apply_random_change(cluster, rng)
         if rng.random() < 0.2:
@@ -183,13 +183,13 @@ async def test_reads_and_watches_match_full_recomputation_after_random_changes(
                 apply_events(caches[resource], await watcher.drain())
             services = [s.get_object() for s in cluster.store.list(("", "services"), "default")]
             pods = [p.get_object() for p in cluster.store.list(("", "pods"), "default")]
-            desired: dict[Any, list[JsonObject]] = {ENDPOINTS: [], SLICES: []}
+            desired: dict[Any, list[JsonObject]] = {ENDPOINTS: [], ENDPOINT_SLICES: []}
             for svc in services:
                 selector = svc["spec"].get("selector") or {}
                 selected = [p for p in pods if selector.items() <= (p["metadata"].get("labels") or {}).items()]
                 computed = compute_endpoints(svc, selected)
                 desired[ENDPOINTS] += [computed] if computed else []
-                desired[SLICES] += compute_slices(svc, selected)
+                desired[ENDPOINT_SLICES] += compute_slices(svc, selected)
             for resource, expected in desired.items():
                 items = (await cluster.client.list(resource, "default")).items
                 assert contents(items) == contents(expected)
@@ -258,7 +258,7 @@ async def apply_random_change(cluster: Cluster, rng: random.Random) -> None:
 
 
 async def test_recreated_service_gets_new_endpoints(cluster: Cluster, start_watch: Any) -> None:
-    watchers = [await start_watch(ENDPOINTS), await start_watch(SLICES)]
+    watchers = [await start_watch(ENDPOINTS), await start_watch(ENDPOINT_SLICES)]
     await cluster.client.create(SERVICES, "default", service("s", {"app": "x"}))
     await run_pod(cluster, "p", "10.0.0.1")
     uids = [{event.object["metadata"]["uid"] for event in await watcher.drain()} for watcher in watchers]
@@ -274,7 +274,7 @@ async def test_recreated_service_gets_new_endpoints(cluster: Cluster, start_watc
 async def test_watch_emits_only_relevant_changes(cluster: Cluster, start_watch: Any) -> None:
     await cluster.client.create(SERVICES, "default", service("s", {"app": "x"}))
     await cluster.client.create(SERVICES, "default", service("other", {"app": "y"}))
-    for resource in (ENDPOINTS, SLICES):
+    for resource in (ENDPOINTS, ENDPOINT_SLICES):
         watcher = await start_watch(resource)
         assert [event.type for event in await watcher.drain()] == ["ADDED", "ADDED"]
         name = f"p-{resource.plural}"
@@ -313,10 +313,10 @@ async def test_slice_generation_ignores_label_changes(cluster: Cluster) -> None:
     assert (relabelled["labels"]["l"], relabelled["generation"]) == ("m", 2)
 
 
-@pytest.mark.parametrize("resource", [ENDPOINTS, SLICES], ids=["endpoints", "slices"])
+@pytest.mark.parametrize("resource", [ENDPOINTS, ENDPOINT_SLICES], ids=["endpoints", "slices"])
 async def test_writes_to_computed_endpoints_return_405(cluster: Cluster, resource: Any) -> None:
     client, obj = cluster.client, {"metadata": {"name": "s"}, "addressType": "IPv4", "endpoints": []}
-    obj = obj if resource is SLICES else {"metadata": {"name": "s"}}
+    obj = obj if resource is ENDPOINT_SLICES else {"metadata": {"name": "s"}}
     for call in (
         client.create(resource, "default", obj),
         client.update(resource, "default", obj),
@@ -328,7 +328,7 @@ async def test_writes_to_computed_endpoints_return_405(cluster: Cluster, resourc
         assert (caught.value.code, caught.value.reason) == (405, "MethodNotAllowed")
 
 
-@pytest.mark.parametrize("resource", [ENDPOINTS, SLICES], ids=["endpoints", "slices"])
+@pytest.mark.parametrize("resource", [ENDPOINTS, ENDPOINT_SLICES], ids=["endpoints", "slices"])
 async def test_endpoints_are_writable_when_controller_is_disabled(resource: Any) -> None:
     async with Cluster(
         nodes=0, controllers="*,-endpoints,-endpointslice", profile="kubernetes", clock="virtual"
@@ -338,7 +338,7 @@ async def test_endpoints_are_writable_when_controller_is_disabled(resource: Any)
         await run_pod(cluster, "p", "10.0.0.1")
         assert [o["metadata"]["name"] for o in (await client.list(resource, "default")).items] == ["kubernetes"]
         obj = {"metadata": {"name": "s"}, "addressType": "IPv4", "endpoints": []}
-        await client.create(resource, "default", obj if resource is SLICES else {"metadata": {"name": "s"}})
+        await client.create(resource, "default", obj if resource is ENDPOINT_SLICES else {"metadata": {"name": "s"}})
         changed = await client.patch(resource, "default", "s", {"metadata": {"labels": {"a": "b"}}})
         assert changed["metadata"]["labels"] == {"a": "b"}
         await client.delete(resource, "default", "s")
@@ -354,7 +354,7 @@ class CallCounter:
             "handle_pod_event",
             self._counted("handle_pod_event", computed_endpoints.ServiceState.handle_pod_event),
         )
-        cluster.store.subscribe(self._on_write, [ENDPOINTS.group_resource, SLICES.group_resource])
+        cluster.store.subscribe(self._on_write, [ENDPOINTS.group_resource, ENDPOINT_SLICES.group_resource])
 
     def _counted(self, name: str, real: Any) -> Any:
         def call(*arguments: Any) -> Any:
@@ -408,7 +408,7 @@ async def test_pod_change_in_large_service_recomputes_one_endpoint(
     await cluster.client.create(SERVICES, "default", service("s", {"app": "x"}))
     for number in range(1000):
         await run_pod(cluster, f"p{number}", f"10.0.{number // 250}.{number % 250}")
-    watcher = await start_watch(SLICES)
+    watcher = await start_watch(ENDPOINT_SLICES)
     assert len(await watcher.drain()) == 1
     counter = CallCounter(cluster, monkeypatch)
     await make_ready(cluster, "p500", "False")

@@ -7,10 +7,10 @@ import pytest
 from kube32_sim.cli import main
 from kube32_sim.cli.arguments import build_parser
 from kube32_sim.cli.arguments.serve import build_serve_options
+from kube32_sim.client import CONFIG_MAPS
 from kube32_sim.options import DEFAULT_LIMITS, Limits
 from kube32_sim.storage.interface import CompactedError
 from tests.support.apiserver import bare_cluster
-from tests.support.objects import MAPS
 
 
 def test_flag_defaults_match_limits() -> None:
@@ -27,12 +27,12 @@ async def test_watch_history_respects_count_and_age_limits() -> None:
     limits = Limits(watch_history_events=5, watch_history_bytes=1 << 20, watch_history_duration=60)
     async with bare_cluster(clock="virtual", limits=limits) as cluster:
         for number in range(10):
-            await cluster.client.create(MAPS, "default", {"metadata": {"name": f"c{number}"}})
+            await cluster.client.create(CONFIG_MAPS, "default", {"metadata": {"name": f"c{number}"}})
         retained = cluster.store.list_events_since(
             ("", "configmaps"), cluster.store.get_bucket(("", "configmaps")).oldest_revision
         )
         assert [event.stored.name for event in retained] == ["c5", "c6", "c7", "c8", "c9"]
         await cluster.advance(61)
-        await cluster.client.create(MAPS, "default", {"metadata": {"name": "late"}})
+        await cluster.client.create(CONFIG_MAPS, "default", {"metadata": {"name": "late"}})
         with pytest.raises(CompactedError):
             cluster.store.list_events_since(("", "configmaps"), retained[-1].revision - 1)

@@ -28,12 +28,12 @@ from kube32_sim.apis.cel.environment import Environment
 from kube32_sim.apiserver.endpoints import bodies
 from kube32_sim.apiserver.endpoints.openapi.documents import DocumentCache
 from kube32_sim.apiserver.registry import prepare
-from kube32_sim.client import NAMESPACES, Resource
+from kube32_sim.client import CONFIG_MAPS, NAMESPACES, Resource
 from kube32_sim.features.preview import resource as previews
 from kube32_sim.features.snapshot.importer.validation import ImportValidator
 from tests.support import crds, policies
 from tests.support.apiserver import create_widget_crd, enforce_policy
-from tests.support.objects import MAPS, config_map, config_map_manifest, deployment_manifest, manifest, pod
+from tests.support.objects import config_map, config_map_manifest, deployment_manifest, manifest, pod
 from tests.support.waiting import WAIT_TIMEOUT
 from tests.support.webhook import rule
 
@@ -99,18 +99,18 @@ async def send(cluster: Cluster, method: str, path: str, body: Any, content_type
 async def test_another_write_completes_during_an_expensive_request(
     cluster: Cluster, interleave: Interleave, owner: Any, name: str, path: str, body: Any
 ) -> None:
-    interleave(owner, name, lambda: cluster.client.create(MAPS, "default", config_map("other")))
+    interleave(owner, name, lambda: cluster.client.create(CONFIG_MAPS, "default", config_map("other")))
     await send(cluster, "POST" if body else "GET", path, body)
-    assert await cluster.client.get(MAPS, "default", "other")
+    assert await cluster.client.get(CONFIG_MAPS, "default", "other")
 
 
 async def test_validation_of_a_pod_with_large_defaults_is_offloaded(cluster: Cluster, interleave: Interleave) -> None:
     limits = [{"type": "Container", "default": {f"example.com/r{number}": "1" for number in range(1000)}}]
     limit_range = {"metadata": {"name": "large"}, "spec": {"limits": limits}}
     await cluster.client.create(Resource("", "v1", "limitranges"), "default", limit_range)
-    interleave(prepare, "_validate_create", lambda: cluster.client.create(MAPS, "default", config_map("other")))
+    interleave(prepare, "_validate_create", lambda: cluster.client.create(CONFIG_MAPS, "default", config_map("other")))
     await send(cluster, "POST", "/api/v1/namespaces/default/pods", pod("small"))
-    assert await cluster.client.get(MAPS, "default", "other")
+    assert await cluster.client.get(CONFIG_MAPS, "default", "other")
 
 
 @pytest.mark.parametrize("step", ["_validate_create", "_validate_update"])
@@ -132,7 +132,7 @@ async def test_large_create_fails_if_its_namespace_is_deleted_meanwhile(
     await cluster.settle()
     interleave(prepare, "_validate_create", lambda: cluster.client.delete(NAMESPACES, "", "doomed"))
     with pytest.raises(ApiError, match="being terminated"):
-        await cluster.client.create(MAPS, "doomed", config_map("c", a=LARGE))
+        await cluster.client.create(CONFIG_MAPS, "doomed", config_map("c", a=LARGE))
 
 
 @pytest.mark.parametrize("with_policy", [False, True])
@@ -142,22 +142,22 @@ async def test_concurrent_patches_of_a_large_object_all_succeed(
     if with_policy:
         await enforce_policy(cluster, policies.policy("true", rules=[rule(["configmaps"], ["UPDATE"])]))
     monkeypatch.setattr("kube32_sim.apiserver.registry.registry.MAX_ATTEMPTS", 1)
-    await cluster.client.create(MAPS, "default", config_map("c", a=LARGE))
-    await asyncio.gather(*(cluster.client.patch(MAPS, "default", "c", {"data": {key: "1"}}) for key in "bcd"))
-    assert (await cluster.client.get(MAPS, "default", "c"))["data"].keys() == set("abcd")
+    await cluster.client.create(CONFIG_MAPS, "default", config_map("c", a=LARGE))
+    await asyncio.gather(*(cluster.client.patch(CONFIG_MAPS, "default", "c", {"data": {key: "1"}}) for key in "bcd"))
+    assert (await cluster.client.get(CONFIG_MAPS, "default", "c"))["data"].keys() == set("abcd")
 
 
 async def test_stream_of_small_patches_does_not_starve_a_large_patch(cluster: Cluster) -> None:
-    await cluster.client.create(MAPS, "default", config_map("c"))
+    await cluster.client.create(CONFIG_MAPS, "default", config_map("c"))
     patch = {"data": {"large": LARGE}}
     large = asyncio.create_task(send(cluster, "PATCH", f"{MAPS_PATH}/c", patch, "application/merge-patch+json"))
     count = 0
     while not large.done():
         count += 1
-        await cluster.client.patch(MAPS, "default", "c", {"data": {"count": str(count)}})
+        await cluster.client.patch(CONFIG_MAPS, "default", "c", {"data": {"count": str(count)}})
         await asyncio.sleep(0)
     await large
-    assert (await cluster.client.get(MAPS, "default", "c"))["data"] == {"large": LARGE, "count": str(count)}
+    assert (await cluster.client.get(CONFIG_MAPS, "default", "c"))["data"] == {"large": LARGE, "count": str(count)}
 
 
 async def test_expensive_steps_leave_a_worker_thread_for_other_requests() -> None:

@@ -13,11 +13,14 @@ from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import (
     CLOCKS,
+    CONFIG_MAPS,
     DEPLOYMENTS,
+    ENDPOINTS,
     EVENTS,
     NAMESPACES,
     NODES,
     PODS,
+    REPLICA_SETS,
     SERVICES,
     Client,
     Resource,
@@ -25,7 +28,7 @@ from kube32_sim.client import (
 )
 from kube32_sim.client.http import HttpClient
 from kube32_sim.cluster.cluster import Cluster
-from tests.support.objects import ENDPOINTS, MAPS, REPLICASETS, config_map, deployment, node, pod, replica_set, service
+from tests.support.objects import config_map, deployment, node, pod, replica_set, service
 from tests.support.stores import check_consistency
 from tests.support.waiting import WAIT_TIMEOUT, eventually
 
@@ -82,17 +85,17 @@ def summarize(events: Iterable[WatchEvent]) -> list[tuple[str, str]]:
 
 
 async def test_client_supports_create_get_list_update_patch_and_delete(client: Client) -> None:
-    created = await client.create(MAPS, "default", config_map("a", k="1"))
+    created = await client.create(CONFIG_MAPS, "default", config_map("a", k="1"))
     assert (created["kind"], created["apiVersion"], created["data"]) == ("ConfigMap", "v1", {"k": "1"})
-    assert await client.get(MAPS, "default", "a") == created
-    listed = await client.list(MAPS, "default")
+    assert await client.get(CONFIG_MAPS, "default", "a") == created
+    listed = await client.list(CONFIG_MAPS, "default")
     assert [strip_generated_fields(item)["data"] for item in listed.items] == [{"k": "1"}]
     assert int(listed.resource_version) >= int(created["metadata"]["resourceVersion"])
-    updated = await client.update(MAPS, "default", {**created, "data": {"k": "2"}})
+    updated = await client.update(CONFIG_MAPS, "default", {**created, "data": {"k": "2"}})
     assert updated["data"] == {"k": "2"}
-    merged = await client.patch(MAPS, "default", "a", {"data": {"l": "3", "k": None}})
+    merged = await client.patch(CONFIG_MAPS, "default", "a", {"data": {"l": "3", "k": None}})
     assert merged["data"] == {"l": "3"}
-    status = await client.delete(MAPS, "default", "a")
+    status = await client.delete(CONFIG_MAPS, "default", "a")
     assert status == {
         "kind": "Status",
         "apiVersion": "v1",
@@ -100,7 +103,7 @@ async def test_client_supports_create_get_list_update_patch_and_delete(client: C
         "status": "Success",
         "details": {"name": "a", "kind": "configmaps", "uid": created["metadata"]["uid"]},
     }
-    assert (await client.list(MAPS, "default")).items == []
+    assert (await client.list(CONFIG_MAPS, "default")).items == []
 
 
 async def test_strategic_patch_merges_lists_by_key(client: Client) -> None:
@@ -126,12 +129,12 @@ async def test_client_supports_pod_status_binding_and_eviction_subresources(clie
 
 
 async def test_scale_subresource_supports_patch_and_update(client: Client) -> None:
-    await client.create(REPLICASETS, "default", replica_set("r", 1))
-    scaled = await client.patch(REPLICASETS, "default", "r", {"spec": {"replicas": 4}}, subresource="scale")
+    await client.create(REPLICA_SETS, "default", replica_set("r", 1))
+    scaled = await client.patch(REPLICA_SETS, "default", "r", {"spec": {"replicas": 4}}, subresource="scale")
     assert (scaled["kind"], scaled["spec"]) == ("Scale", {"replicas": 4})
-    result = await client.update(REPLICASETS, "default", {**scaled, "spec": {"replicas": 2}}, subresource="scale")
+    result = await client.update(REPLICA_SETS, "default", {**scaled, "spec": {"replicas": 2}}, subresource="scale")
     assert (result["kind"], result["spec"]) == ("Scale", {"replicas": 2})
-    assert (await client.get(REPLICASETS, "default", "r"))["spec"]["replicas"] == 2
+    assert (await client.get(REPLICA_SETS, "default", "r"))["spec"]["replicas"] == 2
 
 
 async def test_pod_deletion_returns_the_pod(client: Client) -> None:
@@ -149,13 +152,13 @@ async def test_cluster_scoped_objects_support_create_patch_and_list(client: Clie
 
 
 async def test_list_at_past_revision_succeeds_and_future_revision_times_out(client: Client) -> None:
-    await client.create(MAPS, "default", config_map("a"))
-    before = await client.list(MAPS, "default")
-    await client.create(MAPS, "default", config_map("b"))
-    past = await client.list(MAPS, "default", at=before.resource_version)
+    await client.create(CONFIG_MAPS, "default", config_map("a"))
+    before = await client.list(CONFIG_MAPS, "default")
+    await client.create(CONFIG_MAPS, "default", config_map("b"))
+    past = await client.list(CONFIG_MAPS, "default", at=before.resource_version)
     assert past == before
     future = str(int(before.resource_version) + 1000)
-    status = await result_or_status(client.list(MAPS, "default", at=future))
+    status = await result_or_status(client.list(CONFIG_MAPS, "default", at=future))
     assert (status["code"], status["reason"]) == (504, "Timeout")
 
 
@@ -213,27 +216,29 @@ async def test_legacy_binding_binds_its_pod(client: Client) -> None:
 
 FailingRequest = Callable[[Client], Awaitable[Any]]
 FAILURES: dict[str, FailingRequest] = {
-    "not found": lambda c: c.get(MAPS, "default", "none"),
-    "exists": lambda c: c.create(MAPS, "default", config_map("there")),
-    "invalid": lambda c: c.create(MAPS, "default", config_map("Not A Name")),
-    "no name": lambda c: c.create(MAPS, "default", {"metadata": {}}),
-    "wrong type": lambda c: c.create(MAPS, "default", {"metadata": {"name": "a"}, "data": {"k": 1}}),
+    "not found": lambda c: c.get(CONFIG_MAPS, "default", "none"),
+    "exists": lambda c: c.create(CONFIG_MAPS, "default", config_map("there")),
+    "invalid": lambda c: c.create(CONFIG_MAPS, "default", config_map("Not A Name")),
+    "no name": lambda c: c.create(CONFIG_MAPS, "default", {"metadata": {}}),
+    "wrong type": lambda c: c.create(CONFIG_MAPS, "default", {"metadata": {"name": "a"}, "data": {"k": 1}}),
     "wrong type of spec": lambda c: c.create(PODS, "default", {"metadata": {"name": "a"}, "spec": "x"}),
-    "version on create": lambda c: c.create(MAPS, "default", {"metadata": {"name": "a", "resourceVersion": "1"}}),
-    "other namespace": lambda c: c.create(MAPS, "default", {"metadata": {"name": "a", "namespace": "other"}}),
-    "no namespace": lambda c: c.create(MAPS, "nowhere", config_map("a")),
-    "stale": lambda c: c.update(MAPS, "default", {"metadata": {"name": "there", "resourceVersion": "1"}}),
-    "update of missing object": lambda c: c.update(MAPS, "default", config_map("none")),
-    "patch of missing object": lambda c: c.patch(MAPS, "default", "none", {"data": {}}),
-    "patch of the name": lambda c: c.patch(MAPS, "default", "there", {"metadata": {"name": "b"}}),
-    "patch of type": lambda c: c.patch(MAPS, "default", "there", {"data": {"k": 1}}),
+    "version on create": lambda c: c.create(
+        CONFIG_MAPS, "default", {"metadata": {"name": "a", "resourceVersion": "1"}}
+    ),
+    "other namespace": lambda c: c.create(CONFIG_MAPS, "default", {"metadata": {"name": "a", "namespace": "other"}}),
+    "no namespace": lambda c: c.create(CONFIG_MAPS, "nowhere", config_map("a")),
+    "stale": lambda c: c.update(CONFIG_MAPS, "default", {"metadata": {"name": "there", "resourceVersion": "1"}}),
+    "update of missing object": lambda c: c.update(CONFIG_MAPS, "default", config_map("none")),
+    "patch of missing object": lambda c: c.patch(CONFIG_MAPS, "default", "none", {"data": {}}),
+    "patch of the name": lambda c: c.patch(CONFIG_MAPS, "default", "there", {"metadata": {"name": "b"}}),
+    "patch of type": lambda c: c.patch(CONFIG_MAPS, "default", "there", {"data": {"k": 1}}),
     "bad strategic patch": lambda c: c.patch(PODS, "default", "pod", {"spec": {"containers": "x"}}, kind="strategic"),
     "immutable": lambda c: c.patch(PODS, "default", "pod", {"spec": {"nodeName": "n2"}}),
-    "delete of missing object": lambda c: c.delete(MAPS, "default", "none"),
-    "uid precondition": lambda c: c.delete(MAPS, "default", "there", options={"preconditions": {"uid": "x"}}),
-    "bad options": lambda c: c.delete(MAPS, "default", "there", options={"propagationPolicy": "Sometimes"}),
-    "bad option type": lambda c: c.delete(MAPS, "default", "there", options={"gracePeriodSeconds": "5"}),
-    "label selector": lambda c: c.list(MAPS, "default", label_selector="a in"),
+    "delete of missing object": lambda c: c.delete(CONFIG_MAPS, "default", "none"),
+    "uid precondition": lambda c: c.delete(CONFIG_MAPS, "default", "there", options={"preconditions": {"uid": "x"}}),
+    "bad options": lambda c: c.delete(CONFIG_MAPS, "default", "there", options={"propagationPolicy": "Sometimes"}),
+    "bad option type": lambda c: c.delete(CONFIG_MAPS, "default", "there", options={"gracePeriodSeconds": "5"}),
+    "label selector": lambda c: c.list(CONFIG_MAPS, "default", label_selector="a in"),
     "field selector": lambda c: c.list(PODS, "default", field_selector="spec.image=x"),
     "unknown type": lambda c: c.list(Resource("", "v1", "nothings")),
     "status of missing object": lambda c: c.patch(PODS, "default", "none", {"status": {}}, subresource="status"),
@@ -243,7 +248,7 @@ FAILURES: dict[str, FailingRequest] = {
     "eviction of missing object": lambda c: c.create(
         PODS, "default", {"metadata": {"name": "none"}}, subresource="eviction", name="none"
     ),
-    "scale below 0": lambda c: c.patch(REPLICASETS, "default", "set", {"spec": {"replicas": -1}}, subresource="scale"),
+    "scale below 0": lambda c: c.patch(REPLICA_SETS, "default", "set", {"spec": {"replicas": -1}}, subresource="scale"),
     "computed": lambda c: c.create(ENDPOINTS, "default", {"metadata": {"name": "e"}}),
     "computed patch": lambda c: c.patch(ENDPOINTS, "default", "e", {"metadata": {}}),
     "computed delete": lambda c: c.delete(ENDPOINTS, "default", "e"),
@@ -271,9 +276,9 @@ async def test_fault_scenario_can_be_created_patched_and_updated(client: Client)
 @pytest.mark.sample(10)
 @pytest.mark.parametrize("failing", FAILURES.values(), ids=FAILURES)
 async def test_both_clients_return_the_same_errors(cluster: Cluster, failing: FailingRequest) -> None:
-    await cluster.client.create(MAPS, "default", config_map("there"))
+    await cluster.client.create(CONFIG_MAPS, "default", config_map("there"))
     await cluster.client.create(PODS, "default", pod("pod", spec={"nodeName": "n1"}))
-    await cluster.client.create(REPLICASETS, "default", replica_set("set"))
+    await cluster.client.create(REPLICA_SETS, "default", replica_set("set"))
     before = cluster.store.revision
     async with HttpClient(cluster.access) as over_http:
         local, remote = await result_or_status(failing(cluster.client)), await result_or_status(failing(over_http))
@@ -285,19 +290,19 @@ async def test_both_clients_return_the_same_errors(cluster: Cluster, failing: Fa
 
 
 async def test_watch_starts_with_existing_objects(client: Client) -> None:
-    await client.create(MAPS, "default", config_map("a"))
+    await client.create(CONFIG_MAPS, "default", config_map("a"))
     for since in ("", "0"):
-        async with client.watch(MAPS, "default", resource_version=since) as events:
+        async with client.watch(CONFIG_MAPS, "default", resource_version=since) as events:
             assert summarize(await take(events, 1)) == [("ADDED", "a")]
 
 
 async def test_watch_resumes_from_list_resource_version(client: Client) -> None:
-    await client.create(MAPS, "default", config_map("a"))
-    since = (await client.list(MAPS, "default")).resource_version
-    await client.patch(MAPS, "default", "a", {"data": {"k": "v"}})
-    async with client.watch(MAPS, "default", resource_version=since) as events:
-        await client.create(MAPS, "default", config_map("b"))
-        await client.delete(MAPS, "default", "a")
+    await client.create(CONFIG_MAPS, "default", config_map("a"))
+    since = (await client.list(CONFIG_MAPS, "default")).resource_version
+    await client.patch(CONFIG_MAPS, "default", "a", {"data": {"k": "v"}})
+    async with client.watch(CONFIG_MAPS, "default", resource_version=since) as events:
+        await client.create(CONFIG_MAPS, "default", config_map("b"))
+        await client.delete(CONFIG_MAPS, "default", "a")
         received = await take(events, 3)
     assert summarize(received) == [("MODIFIED", "a"), ("ADDED", "b"), ("DELETED", "a")]
     revisions = [int(event.object["metadata"]["resourceVersion"]) for event in received]
@@ -315,9 +320,9 @@ async def test_watch_filters_by_label_and_field_selectors(client: Client) -> Non
 
 
 async def test_expired_watch_receives_error_event(client: Client, cluster: Cluster) -> None:
-    await client.create(MAPS, "default", config_map("a"))
+    await client.create(CONFIG_MAPS, "default", config_map("a"))
     cluster.store.compact(cluster.store.revision)
-    async with client.watch(MAPS, "default", resource_version="2") as events:
+    async with client.watch(CONFIG_MAPS, "default", resource_version="2") as events:
         received = [event async for event in events]
     assert [event.type for event in received] == ["ERROR"]
     assert (received[0].object["code"], received[0].object["reason"]) == (410, "Expired")
@@ -327,7 +332,7 @@ async def test_expired_watch_receives_error_event(client: Client, cluster: Clust
 @pytest.mark.parametrize("since", ["x", "-1", "1.5", "999999999", "9" * 30])
 async def test_watch_rejects_invalid_resource_version(cluster: Cluster, since: str) -> None:
     async def watch(client: Client) -> None:
-        async with client.watch(MAPS, "default", resource_version=since):
+        async with client.watch(CONFIG_MAPS, "default", resource_version=since):
             raise AssertionError("the watch should have been rejected")
 
     async with HttpClient(cluster.access) as over_http:
@@ -335,8 +340,8 @@ async def test_watch_rejects_invalid_resource_version(cluster: Cluster, since: s
 
 
 async def test_closed_watch_is_unregistered(client: Client, cluster: Cluster) -> None:
-    async with client.watch(MAPS) as events:
-        await client.create(MAPS, "default", config_map("a"))
+    async with client.watch(CONFIG_MAPS) as events:
+        await client.create(CONFIG_MAPS, "default", config_map("a"))
         await take(events, 1)
         assert cluster.broadcaster.count_watchers() == 1
     await eventually(lambda: cluster.broadcaster.count_watchers() == 0, "the watch is closed")

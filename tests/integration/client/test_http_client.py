@@ -13,11 +13,11 @@ from aiohttp.test_utils import RawTestServer, TestServer
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.util.key_pairs import load_key_pair
-from kube32_sim.client import DEPLOYMENTS, LEASES, NODES, PODS, Resource, UnreachableError, WatchEvent
+from kube32_sim.client import CONFIG_MAPS, DEPLOYMENTS, LEASES, NODES, PODS, Resource, UnreachableError, WatchEvent
 from kube32_sim.client.http import HttpClient, build_path
 from kube32_sim.client.kubeconfig import Access
 from kube32_sim.cluster.cluster import Cluster
-from tests.support.objects import MAPS, manifest
+from tests.support.objects import manifest
 
 Handler = Callable[[web.Request], Awaitable[web.StreamResponse]]
 Serve = Callable[[Handler], Awaitable[HttpClient]]
@@ -212,19 +212,19 @@ def test_build_path_joins_and_escapes_segments() -> None:
 
 async def test_http_writes_produce_same_watch_events_in_both_clients(virtual_cluster: Cluster) -> None:
     async with HttpClient(virtual_cluster.access) as client:
-        revision = (await client.list(MAPS, "default")).resource_version
-        created = await client.create(MAPS, "default", manifest("ConfigMap", "a"))
+        revision = (await client.list(CONFIG_MAPS, "default")).resource_version
+        created = await client.create(CONFIG_MAPS, "default", manifest("ConfigMap", "a"))
         created["data"] = {"k": "v"}
-        await client.update(MAPS, "default", created)
-        await client.patch(MAPS, "default", "a", {"data": {"k": None, "l": "w"}})
-        assert (await client.get(MAPS, "default", "a"))["data"] == {"l": "w"}
+        await client.update(CONFIG_MAPS, "default", created)
+        await client.patch(CONFIG_MAPS, "default", "a", {"data": {"k": None, "l": "w"}})
+        assert (await client.get(CONFIG_MAPS, "default", "a"))["data"] == {"l": "w"}
         with pytest.raises(ApiError) as caught:
-            await client.update(MAPS, "default", created)
+            await client.update(CONFIG_MAPS, "default", created)
         assert caught.value.reason == "Conflict"
-        await client.delete(MAPS, "default", "a")
+        await client.delete(CONFIG_MAPS, "default", "a")
         for watcher in (client, virtual_cluster.client):
             kinds = []
-            async with watcher.watch(MAPS, "default", resource_version=revision) as events:
+            async with watcher.watch(CONFIG_MAPS, "default", resource_version=revision) as events:
                 async for event in events:
                     kinds.append((event.type, event.object.get("data")))
                     if event.type == "DELETED":

@@ -11,14 +11,14 @@ import pytest
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.meta import get_name
-from kube32_sim.client import DEPLOYMENTS, EVENTS, LEASES, NODES, PODS, SERVICES
+from kube32_sim.client import DEPLOYMENTS, ENDPOINTS, EVENTS, LEASES, NODES, PODS, SERVICES
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.cluster.profile import KUBE32
 from kube32_sim.options import ServeOptions
 from tests.support import objects
 from tests.support.http import Http
 from tests.support.node_health import get_ready_status, set_node_fault
-from tests.support.objects import DEPLOYMENT, ENDPOINTS, deployment
+from tests.support.objects import DEPLOYMENT, deployment
 from tests.support.stores import check_consistency
 
 

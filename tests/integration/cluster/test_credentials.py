@@ -23,7 +23,7 @@ from kube32_sim.apis.core.service_account_tokens import (
 )
 from kube32_sim.apiserver.server import tls
 from kube32_sim.apiserver.server.certificate_authority import issue_server_certificate
-from kube32_sim.client import NODES, SECRETS, SERVICE_ACCOUNTS, Resource
+from kube32_sim.client import CONFIG_MAPS, NODES, SECRETS, SERVICE_ACCOUNTS, Resource
 from kube32_sim.client.http import HttpClient
 from kube32_sim.client.kubeconfig import Access
 from kube32_sim.cluster.cluster import Cluster
@@ -31,7 +31,6 @@ from kube32_sim.cluster.credentials import ensure_ca, get_last_revision
 from kube32_sim.options import ServeOptions
 from kube32_sim.storage.memory import MemoryStore
 from kube32_sim.storage.objects import Event
-from tests.support.objects import MAPS
 from tests.support.restart import RestartableCluster, RestartMode
 from tests.support.servers import admin_token_file
 from tests.support.snapshots import load_objects, save_all
@@ -203,8 +202,8 @@ async def test_generated_ids_are_deterministic_and_unique_across_restarts(tmp_pa
                 cluster.store.subscribe(record)
                 for _ in range(4):
                     body = {"metadata": {"generateName": "n-"}}
-                    config_map = await cluster.client.create(MAPS, "default", body)
-                    await cluster.client.delete(MAPS, "default", config_map["metadata"]["name"])
+                    config_map = await cluster.client.create(CONFIG_MAPS, "default", body)
+                    await cluster.client.delete(CONFIG_MAPS, "default", config_map["metadata"]["name"])
                 cluster = await server.restart("stop", port=cluster.port)
         return created
 

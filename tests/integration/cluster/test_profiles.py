@@ -8,11 +8,11 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.client import NAMESPACES, NODES, PODS, SERVICES, Resource
+from kube32_sim.client import ENDPOINT_SLICES, NAMESPACES, NODES, PODS, SERVICES, Resource
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import CommandError
 from kube32_sim.storage.interface import StoreError
-from tests.support.objects import SLICES, container, namespaced_config_map, node, pod, service
+from tests.support.objects import container, namespaced_config_map, node, pod, service
 from tests.support.snapshots import load_objects, save_all
 
 BARE: dict[str, Any] = {"nodes": 0, "controllers": "none", "clock": "virtual"}
@@ -27,7 +27,7 @@ async def list_names(cluster: Cluster, resource: Resource, selector: str = "") -
 async def test_api_rules_follow_profile_without_controllers(profile: str, is_kube32: bool) -> None:
     async with Cluster(profile=profile, **BARE) as cluster:
         await cluster.client.create(SERVICES, "default", service("web", {"app": "web"}))
-        assert ("web" in await list_names(cluster, SLICES)) == is_kube32
+        assert ("web" in await list_names(cluster, ENDPOINT_SLICES)) == is_kube32
         assert ("kube32-cluster" in await list_names(cluster, NAMESPACES)) == is_kube32
         assert ("taints" not in (await cluster.client.create(NODES, "", node("n")))["spec"]) == is_kube32
 
@@ -42,10 +42,10 @@ async def test_numbered_slice_is_renamed_when_new_service_needs_its_name() -> No
         await client.create(
             SERVICES, "default", service("web", {"app": "web"}, ports=[{"port": 80, "targetPort": "http"}])
         )
-        assert await list_names(cluster, SLICES, f"{label}=web") == ["web", "web-1"]
+        assert await list_names(cluster, ENDPOINT_SLICES, f"{label}=web") == ["web", "web-1"]
         await client.create(SERVICES, "default", service("web-1", {"app": "other"}))
-        assert await list_names(cluster, SLICES, f"{label}=web") == ["web", "web-2"]
-        assert await list_names(cluster, SLICES, f"{label}=web-1") == ["web-1"]
+        assert await list_names(cluster, ENDPOINT_SLICES, f"{label}=web") == ["web", "web-2"]
+        assert await list_names(cluster, ENDPOINT_SLICES, f"{label}=web-1") == ["web-1"]
 
 
 async def test_store_and_copy_preserve_profile(tmp_path: Path) -> None:

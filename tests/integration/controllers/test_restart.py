@@ -11,6 +11,7 @@ from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import (
     BUDGETS,
+    CONFIG_MAPS,
     DAEMONSETS,
     DEPLOYMENTS,
     EVENTS,
@@ -25,7 +26,7 @@ from kube32_sim.client import (
 )
 from kube32_sim.cluster.cluster import Cluster
 from tests.support.apiserver import list_names
-from tests.support.objects import MAPS, config_map, job, pod, service
+from tests.support.objects import config_map, job, pod, service
 from tests.support.restart import RestartableCluster, contents
 from tests.support.scenario import create_workloads, fail_and_recover_nodes, template, workload
 
@@ -115,7 +116,7 @@ async def test_namespace_deletion_resumes_and_waits_for_finalizers(server: Resta
     for name in ("going", "held"):
         await client.create(NAMESPACES, "", {"metadata": {"name": name}})
         await client.create(PODS, name, pod("p"))
-    await client.create(MAPS, "held", {**config_map("m"), "metadata": {"name": "m", "finalizers": ["me.io/x"]}})
+    await client.create(CONFIG_MAPS, "held", {**config_map("m"), "metadata": {"name": "m", "finalizers": ["me.io/x"]}})
     await server.cluster.advance("2s")
     for name in ("going", "held"):
         await client.delete(NAMESPACES, "", name)
@@ -124,7 +125,7 @@ async def test_namespace_deletion_resumes_and_waits_for_finalizers(server: Resta
     assert "going" not in await list_names(server.cluster, NAMESPACES)
     assert (await client.get(NAMESPACES, "", "held"))["status"]["phase"] == "Terminating"
     client = (await server.restart()).client
-    await client.patch(MAPS, "held", "m", {"metadata": {"finalizers": None}})
+    await client.patch(CONFIG_MAPS, "held", "m", {"metadata": {"finalizers": None}})
     await server.cluster.advance("60s")
     assert "held" not in await list_names(server.cluster, NAMESPACES)
 
@@ -188,13 +189,13 @@ async def test_quota_usage_survives_restart(tmp_path: Path, controllers: str) ->
             status = {"hard": {"configmaps": "3"}, "used": {"configmaps": "0"}}
             await client.patch(QUOTAS, "default", "q", {"status": status}, subresource="status")
         await server.cluster.advance("5s")
-        await client.create(MAPS, "default", config_map("a"))
-        await client.create(MAPS, "default", config_map("b"))
+        await client.create(CONFIG_MAPS, "default", config_map("a"))
+        await client.create(CONFIG_MAPS, "default", config_map("b"))
         client = (await server.restart()).client
         await server.cluster.advance("5s")
-        await client.create(MAPS, "default", config_map("c"))
+        await client.create(CONFIG_MAPS, "default", config_map("c"))
         with pytest.raises(ApiError, match="exceeded quota"):
-            await client.create(MAPS, "default", config_map("d"))
+            await client.create(CONFIG_MAPS, "default", config_map("d"))
 
 
 @pytest.mark.slow

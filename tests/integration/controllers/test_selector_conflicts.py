@@ -2,8 +2,7 @@
 
 import pytest
 
-from kube32_sim.client import DAEMONSETS, DEPLOYMENTS, EVENTS, JOBS, PODS, REPLICA_SETS
-from tests.support.objects import STATEFUL_SETS
+from kube32_sim.client import DAEMONSETS, DEPLOYMENTS, EVENTS, JOBS, PODS, REPLICA_SETS, STATEFUL_SETS
 from tests.support.scenario import template, workload
 
 INDEXED = {"manualSelector": True, "completionMode": "Indexed", "completions": 1}

@@ -15,12 +15,11 @@ import pytest
 
 from kube32_sim import Cluster
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.client import DEPLOYMENTS, NODES, PODS, Resource
+from kube32_sim.client import CONFIG_MAPS, DEPLOYMENTS, NODES, PODS, Resource
 from kube32_sim.storage.interface import StoreError
 from tests.support.snapshots import load_files
 
 FIXTURES = Path(__file__).parent
-CONFIG_MAPS = Resource("", "v1", "configmaps")
 WIDGETS = Resource("example.com", "v1", "widgets")
 PLACEMENTS = {
     "agent-14a3b": "esp32-s3-1",

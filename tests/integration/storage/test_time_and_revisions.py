@@ -9,9 +9,9 @@ import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import EPOCH, parse_time
-from kube32_sim.client import CLOCKS, LEASES, NAMESPACES, PODS
+from kube32_sim.client import CLOCKS, CONFIG_MAPS, LEASES, NAMESPACES, PODS
 from kube32_sim.client.http import HttpClient
-from tests.support.objects import MAPS, config_map, pod
+from tests.support.objects import config_map, pod
 from tests.support.restart import RestartableCluster, RestartMode, contents
 from tests.support.stores import check_consistency
 from tests.support.waiting import WAIT_TIMEOUT
@@ -68,21 +68,23 @@ async def test_objects_are_restored_byte_for_byte(tmp_path: Path, mode: RestartM
     async with RestartableCluster(tmp_path, **BARE) as server:
         client = server.cluster.client
         for number in range(20):
-            await client.create(MAPS, "default", config_map(f"m{number}", text='ä\u2028"\\ \U0001f600', n=str(number)))
+            await client.create(
+                CONFIG_MAPS, "default", config_map(f"m{number}", text='ä\u2028"\\ \U0001f600', n=str(number))
+            )
         for number in range(0, 20, 3):
-            await client.patch(MAPS, "default", f"m{number}", {"data": {"n": "changed"}})
-        await client.patch(MAPS, "default", "m1", {"metadata": {"finalizers": ["me.io/x"]}})
+            await client.patch(CONFIG_MAPS, "default", f"m{number}", {"data": {"n": "changed"}})
+        await client.patch(CONFIG_MAPS, "default", "m1", {"metadata": {"finalizers": ["me.io/x"]}})
         for number in range(0, 20, 4):
-            await client.delete(MAPS, "default", f"m{number}")
-        await client.delete(MAPS, "default", "m1")
+            await client.delete(CONFIG_MAPS, "default", f"m{number}")
+        await client.delete(CONFIG_MAPS, "default", "m1")
         before, revision = contents(server.cluster), server.cluster.store.revision
         cluster = await server.restart(mode, port=server.cluster.port)
         assert contents(cluster) == before
         assert cluster.store.revision == revision
-        assert (await cluster.client.get(MAPS, "default", "m1"))["metadata"]["deletionTimestamp"]
-        created = await cluster.client.create(MAPS, "default", config_map("new"))
+        assert (await cluster.client.get(CONFIG_MAPS, "default", "m1"))["metadata"]["deletionTimestamp"]
+        created = await cluster.client.create(CONFIG_MAPS, "default", config_map("new"))
         assert int(created["metadata"]["resourceVersion"]) > revision
-        await cluster.client.patch(MAPS, "default", "m1", {"metadata": {"finalizers": None}})
+        await cluster.client.patch(CONFIG_MAPS, "default", "m1", {"metadata": {"finalizers": None}})
         assert "default/m1" not in {key for _, _, key in contents(cluster)}
         check_consistency(cluster.store)  # type: ignore[attr-defined]
 
@@ -90,12 +92,12 @@ async def test_objects_are_restored_byte_for_byte(tmp_path: Path, mode: RestartM
 async def test_watch_resumes_from_revision_before_restart(tmp_path: Path) -> None:
     async with RestartableCluster(tmp_path, **BARE) as server:
         async with HttpClient(server.cluster.access) as client:
-            start = (await client.list(MAPS, "default")).resource_version
-            await client.create(MAPS, "default", config_map("a"))
+            start = (await client.list(CONFIG_MAPS, "default")).resource_version
+            await client.create(CONFIG_MAPS, "default", config_map("a"))
             await client.create(NAMESPACES, "", {"metadata": {"name": "other"}})
-            middle = (await client.create(MAPS, "default", config_map("b")))["metadata"]["resourceVersion"]
-            await client.patch(MAPS, "default", "a", {"data": {"x": "y"}})
-            await client.delete(MAPS, "default", "b")
+            middle = (await client.create(CONFIG_MAPS, "default", config_map("b")))["metadata"]["resourceVersion"]
+            await client.patch(CONFIG_MAPS, "default", "a", {"data": {"x": "y"}})
+            await client.delete(CONFIG_MAPS, "default", "b")
         cluster = await server.restart()
         async with HttpClient(cluster.access) as client:
             assert await read_events(client, start, 4) == [
@@ -106,13 +108,13 @@ async def test_watch_resumes_from_revision_before_restart(tmp_path: Path) -> Non
             ]
             assert await read_events(client, middle, 2) == [("MODIFIED", "a"), ("DELETED", "b")]
             newer = asyncio.get_running_loop().create_task(read_events(client, middle, 3))
-            await client.create(MAPS, "default", config_map("c"))
+            await client.create(CONFIG_MAPS, "default", config_map("c"))
             assert (await newer)[2] == ("ADDED", "c")
 
 
 async def read_events(client: HttpClient, since: str, number: int) -> list[tuple[str, str]]:
     seen: list[tuple[str, str]] = []
-    async with asyncio.timeout(WAIT_TIMEOUT), client.watch(MAPS, "default", resource_version=since) as events:
+    async with asyncio.timeout(WAIT_TIMEOUT), client.watch(CONFIG_MAPS, "default", resource_version=since) as events:
         async for event in events:
             seen.append((event.type, event.object["metadata"].get("name") or event.object["reason"]))
             if len(seen) == number:
@@ -123,24 +125,24 @@ async def read_events(client: HttpClient, since: str, number: int) -> list[tuple
 async def test_compacted_revision_stays_expired_after_restart(tmp_path: Path) -> None:
     async with RestartableCluster(tmp_path, **BARE) as server:
         client = server.cluster.client
-        start = (await client.list(MAPS, "default")).resource_version
+        start = (await client.list(CONFIG_MAPS, "default")).resource_version
         for name in "abc":
-            await client.create(MAPS, "default", config_map(name))
+            await client.create(CONFIG_MAPS, "default", config_map(name))
         server.cluster.store.compact(server.cluster.store.revision)
-        later = (await client.create(MAPS, "default", config_map("d")))["metadata"]["resourceVersion"]
+        later = (await client.create(CONFIG_MAPS, "default", config_map("d")))["metadata"]["resourceVersion"]
         cluster = await server.restart()
         async with HttpClient(cluster.access) as http:
             assert await read_events(http, start, 1) == [("ERROR", "Expired")]
-            await http.create(MAPS, "default", config_map("e"))
+            await http.create(CONFIG_MAPS, "default", config_map("e"))
             assert await read_events(http, later, 1) == [("ADDED", "e")]
 
 
 async def test_continue_token_stays_valid_after_restart(tmp_path: Path) -> None:
     async with RestartableCluster(tmp_path, **BARE) as server:
         for number in range(10):
-            await server.cluster.client.create(MAPS, "default", config_map(f"m{number}"))
+            await server.cluster.client.create(CONFIG_MAPS, "default", config_map(f"m{number}"))
         first = await page(server, "limit=4")
-        await server.cluster.client.delete(MAPS, "default", "m7")
+        await server.cluster.client.delete(CONFIG_MAPS, "default", "m7")
         await server.restart(port=server.cluster.port)
         rest = await page(server, f"limit=20&continue={first['metadata']['continue']}")
         assert rest["metadata"]["resourceVersion"] == first["metadata"]["resourceVersion"]

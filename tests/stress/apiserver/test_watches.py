@@ -13,11 +13,10 @@ from hypothesis import strategies as st
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.client import NODES, Client, Resource, WatchEvent
+from kube32_sim.client import CONFIG_MAPS, NODES, Client, Resource, WatchEvent
 from kube32_sim.client.http import HttpClient
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import ServeOptions
-from tests.support.objects import MAPS
 from tests.support.properties import property_settings
 from tests.support.stores import check_consistency
 from tests.support.waiting import WAIT_TIMEOUT
@@ -35,12 +34,12 @@ class WatchTarget(NamedTuple):
 
 
 TARGETS = (
-    WatchTarget(MAPS, "", "", {}),
-    WatchTarget(MAPS, "app=a", "", {"labels": {"app": "a"}}),
-    WatchTarget(MAPS, "app!=a", "", {}),
-    WatchTarget(MAPS, "app in (a, b)", "", {"labels": {"app": "b"}}),
-    WatchTarget(MAPS, "!app", "", {}),
-    WatchTarget(MAPS, "app=a", "metadata.name!=two", {"labels": {"app": "a"}}),
+    WatchTarget(CONFIG_MAPS, "", "", {}),
+    WatchTarget(CONFIG_MAPS, "app=a", "", {"labels": {"app": "a"}}),
+    WatchTarget(CONFIG_MAPS, "app!=a", "", {}),
+    WatchTarget(CONFIG_MAPS, "app in (a, b)", "", {"labels": {"app": "b"}}),
+    WatchTarget(CONFIG_MAPS, "!app", "", {}),
+    WatchTarget(CONFIG_MAPS, "app=a", "metadata.name!=two", {"labels": {"app": "a"}}),
     WatchTarget(NODES, "", "spec.unschedulable=true", {"unschedulable": True}),
     WatchTarget(NODES, "app", "spec.unschedulable=false", {"labels": {"app": "a"}}),
 )
@@ -72,7 +71,7 @@ Step = Write | StartWatch | Compact
 writes = st.builds(
     Write,
     st.sampled_from(["update", "update", "patch", "strategic", "delete"]),
-    st.sampled_from([MAPS, NODES]),
+    st.sampled_from([CONFIG_MAPS, NODES]),
     st.sampled_from(["one", "two"]),
     st.sampled_from([{}, {"app": "a"}, {"app": "b"}, {"other": "c"}]),
     st.booleans(),
@@ -153,7 +152,7 @@ def body(resource: Resource, name: str, labels: JsonObject, unschedulable: bool)
 
 async def write(client: Client, step: Write) -> None:
     """Perform a write, or create the object if it does not exist."""
-    namespace = "default" if step.resource == MAPS else ""
+    namespace = "default" if step.resource == CONFIG_MAPS else ""
     obj = body(step.resource, step.name, step.labels, step.unschedulable)
     try:
         if step.verb == "update":
@@ -194,7 +193,7 @@ async def finish(client: Client, reflector: Reflector, task: asyncio.Task[None])
     target, number = reflector.target, str(reflector.number)
     obj = body(target.resource, f"last-{number}", {}, target.matching.get("unschedulable", False))
     obj["metadata"] |= {"labels": target.matching.get("labels", {}), "annotations": {END: number}}
-    await client.create(target.resource, "default" if target.resource == MAPS else "", obj)
+    await client.create(target.resource, "default" if target.resource == CONFIG_MAPS else "", obj)
     async with asyncio.timeout(WAIT_TIMEOUT):
         await task
     assert reflector.cache == await reflector.list_objects(str(reflector.revision))

@@ -16,6 +16,7 @@ from kube32_sim.apis.kube32.migration import FINISHED_PHASES
 from kube32_sim.apis.kube32.strategy import is_rollout_active
 from kube32_sim.client import (
     CHECKPOINTS,
+    CLAIMS,
     CRON_JOBS,
     DAEMONSETS,
     DEPLOYMENTS,
@@ -26,12 +27,14 @@ from kube32_sim.client import (
     PODS,
     REPLICA_SETS,
     SERVICES,
+    STATEFUL_SETS,
+    VOLUMES,
     Client,
     Resource,
 )
 from tests.stress.crash.server import Write
 from tests.support.firmware import stage_firmware
-from tests.support.objects import CLAIMS, STATEFUL_SETS, VOLUMES, claim_manifest, pod
+from tests.support.objects import claim_manifest, pod
 from tests.support.scenario import template, workload
 
 State = Mapping[Resource, Sequence[JsonObject]]

@@ -6,10 +6,10 @@ from kube32_controllers.common.serviceaccount import SERVICE_ACCOUNTS, ServiceAc
 
 from kube32_sim.apimachinery.util.clock import parse_time
 from kube32_sim.apis.builtin import build_builtin_table
-from kube32_sim.client import NAMESPACES, PODS
+from kube32_sim.client import CONFIG_MAPS, NAMESPACES, PODS
 from kube32_sim.client.runtime.controller import Create, Delete, Patch, Update
 from kube32_sim.cluster.cluster import Cluster
-from tests.support.objects import MAPS, with_metadata
+from tests.support.objects import with_metadata
 from tests.support.workload_objects import NOW, FakeLister
 
 DELETED = "2026-01-01T00:00:00Z"
@@ -143,7 +143,7 @@ async def test_large_namespace_is_emptied_in_batches(monkeypatch):
         await cluster.client.create(NAMESPACES, "", {"metadata": {"name": "large"}})
         for number in range(110):
             metadata = {"name": f"m{number:03}", "finalizers": ["x.example/y"] if number < 30 else []}
-            await cluster.client.create(MAPS, "large", {"metadata": metadata})
+            await cluster.client.create(CONFIG_MAPS, "large", {"metadata": metadata})
         await cluster.client.delete(NAMESPACES, "", "large")
         await cluster.settle()
         remaining = [stored.name for stored in cluster.store.list(("", "configmaps"), "large")]
@@ -153,6 +153,6 @@ async def test_large_namespace_is_emptied_in_batches(monkeypatch):
         assert len(batch_sizes) > 5
         assert max(batch_sizes) < 40, "no batch may contain all objects"
         for name in remaining:
-            await cluster.client.patch(MAPS, "large", name, {"metadata": {"finalizers": None}})
+            await cluster.client.patch(CONFIG_MAPS, "large", name, {"metadata": {"finalizers": None}})
         await cluster.settle()
         assert cluster.store.get(("", "namespaces"), "large") is None

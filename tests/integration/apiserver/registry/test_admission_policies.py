@@ -11,9 +11,10 @@ from kube32_sim.apiserver.admission.policy import validating
 from kube32_sim.apiserver.registry import policies
 from kube32_sim.apiserver.registry.prepare import Preparer
 from kube32_sim.apiserver.registry.write import Write
+from kube32_sim.client import CONFIG_MAPS
 from kube32_sim.cluster.cluster import Cluster
 from tests.support.apiserver import POLICIES, POLICY_BINDINGS, enforce_policy
-from tests.support.objects import MAPS, config_map
+from tests.support.objects import config_map
 from tests.support.policies import binding, policy
 from tests.support.webhook import rule
 
@@ -65,15 +66,15 @@ async def test_policy_is_compiled_once_per_revision(cluster: Cluster, monkeypatc
     monkeypatch.setattr(validating, "compile_validating", counting_compile)
     await enforce_policy(cluster, policy("true", rules=MAP_RULES))
     for name in "abc":
-        await cluster.client.create(MAPS, "default", config_map(name))
+        await cluster.client.create(CONFIG_MAPS, "default", config_map(name))
     assert len(seen) == 1
     await cluster.client.create(POLICY_BINDINGS, "", binding(name="c"))
-    await cluster.client.create(MAPS, "default", config_map("d"))
+    await cluster.client.create(CONFIG_MAPS, "default", config_map("d"))
     assert len(seen) == 1
     stored = await cluster.client.get(POLICIES, "", "p")
     stored["spec"]["validations"] = [{"expression": "1 == 1"}]
     await cluster.client.update(POLICIES, "", stored)
-    await cluster.client.create(MAPS, "default", config_map("e"))
+    await cluster.client.create(CONFIG_MAPS, "default", config_map("e"))
     assert len(seen) == 2
 
 
@@ -83,10 +84,10 @@ async def test_recreated_policy_is_recompiled(cluster: Cluster) -> None:
         await cluster.client.create(POLICIES, "", policy(expression, rules=MAP_RULES))
         manifest = config_map(f"a{allowed}".lower())
         if allowed:
-            await cluster.client.create(MAPS, "default", manifest)
+            await cluster.client.create(CONFIG_MAPS, "default", manifest)
         else:
             with pytest.raises(Exception, match="denied request: failed expression: false"):
-                await cluster.client.create(MAPS, "default", manifest)
+                await cluster.client.create(CONFIG_MAPS, "default", manifest)
         await cluster.client.delete(POLICIES, "", "p")
 
 
@@ -95,19 +96,19 @@ async def test_retry_after_a_conflict_runs_a_policy_that_was_added_meanwhile(
     cluster: Cluster, monkeypatch: pytest.MonkeyPatch, operation: str
 ) -> None:
     client = cluster.client
-    await client.create(MAPS, "default", config_map("a"))
+    await client.create(CONFIG_MAPS, "default", config_map("a"))
     prepare = Preparer.prepare
 
     async def prepare_and_lose_race(preparer: Preparer, write: Write) -> None:
         monkeypatch.setattr(Preparer, "prepare", prepare)
         await prepare(preparer, write)
-        await client.patch(MAPS, "default", "a", {"data": {"winner": "1"}})
+        await client.patch(CONFIG_MAPS, "default", "a", {"data": {"winner": "1"}})
         await enforce_policy(cluster, policy("false", rules=[rule(["configmaps"], [operation])]))
 
     monkeypatch.setattr(Preparer, "prepare", prepare_and_lose_race)
     if operation == "UPDATE":
-        request = client.patch(MAPS, "default", "a", {"data": {"loser": "1"}})
+        request = client.patch(CONFIG_MAPS, "default", "a", {"data": {"loser": "1"}})
     else:
-        request = client.delete(MAPS, "default", "a")
+        request = client.delete(CONFIG_MAPS, "default", "a")
     with pytest.raises(ApiError, match="denied request: failed expression: false"):
         await request

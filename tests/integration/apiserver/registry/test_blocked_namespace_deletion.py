@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from kube32_sim.client import NAMESPACES
+from kube32_sim.client import CONFIG_MAPS, NAMESPACES
 from kube32_sim.cluster.cluster import Cluster
 from tests.support.apiserver import POLICY_BINDINGS, enforce_policy, list_names
-from tests.support.objects import MAPS, config_map
+from tests.support.objects import config_map
 from tests.support.policies import policy
 from tests.support.webhook import rule
 
@@ -16,7 +16,7 @@ async def test_blocked_namespace_reports_failure_and_is_deleted_once_unblocked()
         validation = {"expression": "false", "message": "not now"}
         await enforce_policy(cluster, policy(validation, rules=[rule(["configmaps"], ["DELETE"])]))
         await client.create(NAMESPACES, "", {"metadata": {"name": "ns"}})
-        await client.create(MAPS, "ns", config_map("kept"))
+        await client.create(CONFIG_MAPS, "ns", config_map("kept"))
         await client.delete(NAMESPACES, "", "ns")
         await cluster.advance("5s")
         status = (await client.get(NAMESPACES, "", "ns"))["status"]

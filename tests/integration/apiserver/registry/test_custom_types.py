@@ -10,11 +10,11 @@ import pytest
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.offload import LARGE_INPUT_BYTES
 from kube32_sim.apiserver.admission.policy.typechecking import collect_type_warnings
-from kube32_sim.client import API_SERVICES, NAMESPACES, Resource
+from kube32_sim.client import API_SERVICES, CONFIG_MAPS, NAMESPACES, Resource
 from kube32_sim.cluster.cluster import Cluster
 from tests.support.apiserver import create_widget_crd, list_names
 from tests.support.crds import CRDS, crd_resource, custom_object, definition, object_schema, version
-from tests.support.objects import MAPS, config_map, with_metadata
+from tests.support.objects import config_map, with_metadata
 from tests.support.policies import policy
 from tests.support.stores import check_consistency
 from tests.support.webhook import expect_api_error
@@ -202,7 +202,7 @@ async def test_custom_resources_are_deleted_with_namespace_or_owner() -> None:
         owner = await cluster.client.create(WIDGETS, "default", custom_object("owner"))
         reference = {"apiVersion": "example.com/v1", "kind": "Widget", "name": "owner", "uid": owner["metadata"]["uid"]}
         owned = with_metadata(config_map("owned"), ownerReferences=[reference])
-        await cluster.client.create(MAPS, "default", owned)
+        await cluster.client.create(CONFIG_MAPS, "default", owned)
         dependent = custom_object("below", metadata={"ownerReferences": [reference]})
         await cluster.client.create(WIDGETS, "default", dependent)
         await cluster.client.delete(NAMESPACES, "", "ns")
@@ -210,7 +210,7 @@ async def test_custom_resources_are_deleted_with_namespace_or_owner() -> None:
         await cluster.advance("5s")
         assert (await cluster.client.list(WIDGETS)).items == []
         assert (await expect_api_error(cluster.client.get(NAMESPACES, "", "ns"))).code == 404
-        assert (await expect_api_error(cluster.client.get(MAPS, "default", "owned"))).code == 404
+        assert (await expect_api_error(cluster.client.get(CONFIG_MAPS, "default", "owned"))).code == 404
         check_consistency(cluster.store)
 
 

@@ -10,46 +10,48 @@ import pytest
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.options import DeleteOptions
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.client import NODES, PODS, Client
+from kube32_sim.client import CONFIG_MAPS, NODES, PODS, Client
 from kube32_sim.cluster.cluster import Cluster
 from tests.integration.apiserver.registry.helpers import write_request
 from tests.support.apiserver import list_names, patch_pod_status
-from tests.support.objects import MAPS, config_map, node, pod, with_metadata
+from tests.support.objects import config_map, node, pod, with_metadata
 from tests.support.stores import check_consistency
 from tests.support.webhook import expect_api_error
 
 
-async def is_deleted(client: Client, name: str, resource: Any = MAPS) -> bool:
+async def is_deleted(client: Client, name: str, resource: Any = CONFIG_MAPS) -> bool:
     listed = await client.list(resource, "default", field_selector=f"metadata.name={name}")
     return not listed.items
 
 
 async def test_object_remains_until_last_finalizer_is_removed(cluster: Cluster) -> None:
     client = cluster.client
-    await client.create(MAPS, "default", with_metadata(config_map("a"), finalizers=["x.example/one", "x.example/two"]))
+    await client.create(
+        CONFIG_MAPS, "default", with_metadata(config_map("a"), finalizers=["x.example/one", "x.example/two"])
+    )
     start = cluster.store.revision
-    await client.delete(MAPS, "default", "a")
-    marked = await client.get(MAPS, "default", "a")
+    await client.delete(CONFIG_MAPS, "default", "a")
+    marked = await client.get(CONFIG_MAPS, "default", "a")
     assert marked["metadata"]["deletionTimestamp"] == cluster.clock.now_rfc3339()
     assert marked["metadata"]["deletionGracePeriodSeconds"] == 0
     revision = cluster.store.revision
-    await client.delete(MAPS, "default", "a")
+    await client.delete(CONFIG_MAPS, "default", "a")
     assert cluster.store.revision == revision  # a repeated delete is a no-op
-    await client.patch(MAPS, "default", "a", {"metadata": {"finalizers": ["x.example/two"]}})
-    last = await client.patch(MAPS, "default", "a", {"metadata": {"finalizers": None}})
+    await client.patch(CONFIG_MAPS, "default", "a", {"metadata": {"finalizers": ["x.example/two"]}})
+    last = await client.patch(CONFIG_MAPS, "default", "a", {"metadata": {"finalizers": None}})
     assert "finalizers" not in last["metadata"]
     assert await is_deleted(client, "a")
-    events = cluster.store.list_events_since(MAPS.group_resource, start)
+    events = cluster.store.list_events_since(CONFIG_MAPS.group_resource, start)
     assert [event.type for event in events] == ["MODIFIED", "MODIFIED", "DELETED"]
 
 
 @pytest.mark.parametrize(("policy", "finalizer"), [("Foreground", "foregroundDeletion"), ("Orphan", "orphan")])
 async def test_propagation_policy_sets_finalizer(cluster: Cluster, policy: str, finalizer: str) -> None:
-    await cluster.client.create(MAPS, "default", config_map("a"))
-    marked = await cluster.client.delete(MAPS, "default", "a", options={"propagationPolicy": policy})
+    await cluster.client.create(CONFIG_MAPS, "default", config_map("a"))
+    marked = await cluster.client.delete(CONFIG_MAPS, "default", "a", options={"propagationPolicy": policy})
     assert marked["metadata"]["finalizers"] == [finalizer]
-    assert await cluster.client.delete(MAPS, "default", "a") == marked, "the first policy still applies"
-    response = await cluster.client.delete(MAPS, "default", "a", options={"propagationPolicy": "Background"})
+    assert await cluster.client.delete(CONFIG_MAPS, "default", "a") == marked, "the first policy still applies"
+    response = await cluster.client.delete(CONFIG_MAPS, "default", "a", options={"propagationPolicy": "Background"})
     assert response["kind"] == "Status"
     assert await is_deleted(cluster.client, "a")
 
@@ -118,22 +120,22 @@ async def test_deletion_timestamp_is_capped_at_year_9999(cluster: Cluster) -> No
 async def test_deletecollection_skips_objects_deleted_or_created_after_listing(cluster: Cluster) -> None:
     client, group_resource = cluster.client, ("", "configmaps")
     for name in "abc":
-        await client.create(MAPS, "default", config_map(name))
+        await client.create(CONFIG_MAPS, "default", config_map(name))
     listed = cluster.store.list(group_resource, "default")
-    await client.delete(MAPS, "default", "a")
-    await client.delete(MAPS, "default", "b")
-    await client.create(MAPS, "default", config_map("b", new="yes"))
-    await client.create(MAPS, "default", config_map("d"))
-    await client.patch(MAPS, "default", "c", {"data": {"changed": "meanwhile"}})
-    await cluster.registry.delete_collection(write_request(cluster, MAPS), listed, DeleteOptions())
-    assert await list_names(cluster, MAPS, "default") == ["b", "d"]
+    await client.delete(CONFIG_MAPS, "default", "a")
+    await client.delete(CONFIG_MAPS, "default", "b")
+    await client.create(CONFIG_MAPS, "default", config_map("b", new="yes"))
+    await client.create(CONFIG_MAPS, "default", config_map("d"))
+    await client.patch(CONFIG_MAPS, "default", "c", {"data": {"changed": "meanwhile"}})
+    await cluster.registry.delete_collection(write_request(cluster, CONFIG_MAPS), listed, DeleteOptions())
+    assert await list_names(cluster, CONFIG_MAPS, "default") == ["b", "d"]
 
 
 async def test_deletecollection_enforces_preconditions(cluster: Cluster) -> None:
-    await cluster.client.create(MAPS, "default", config_map("a"))
+    await cluster.client.create(CONFIG_MAPS, "default", config_map("a"))
     listed = cluster.store.list(("", "configmaps"), "default")
     for options in (DeleteOptions(uid="other"), DeleteOptions(resource_version="1")):
-        delete = cluster.registry.delete_collection(write_request(cluster, MAPS), listed, options)
+        delete = cluster.registry.delete_collection(write_request(cluster, CONFIG_MAPS), listed, options)
         assert (await expect_api_error(delete)).reason == "Conflict"
     assert not await is_deleted(cluster.client, "a")
 
@@ -158,11 +160,11 @@ async def test_concurrent_writes_and_deletes_produce_consistent_events(cluster: 
             name = f"m{(number + step) % 3}"
             try:
                 if (number + step) % 4 == 0:
-                    await client.delete(MAPS, "default", name)
+                    await client.delete(CONFIG_MAPS, "default", name)
                 elif (number + step) % 4 == 1:
-                    await client.create(MAPS, "default", config_map(name))
+                    await client.create(CONFIG_MAPS, "default", config_map(name))
                 else:
-                    await client.patch(MAPS, "default", name, {"data": {f"k{number}": str(step)}})
+                    await client.patch(CONFIG_MAPS, "default", name, {"data": {f"k{number}": str(step)}})
             except ApiError as error:
                 if error.code not in (404, 409):
                     raise
@@ -183,7 +185,7 @@ async def test_concurrent_writes_and_deletes_produce_consistent_events(cluster: 
 
 @pytest.mark.parametrize("condition", [DeleteOptions(uid=""), DeleteOptions(resource_version="")])
 async def test_empty_precondition_never_matches(cluster: Cluster, condition: DeleteOptions) -> None:
-    await cluster.client.create(MAPS, "default", config_map("a"))
-    error = await expect_api_error(cluster.registry.delete(write_request(cluster, MAPS, "a"), condition))
+    await cluster.client.create(CONFIG_MAPS, "default", config_map("a"))
+    error = await expect_api_error(cluster.registry.delete(write_request(cluster, CONFIG_MAPS, "a"), condition))
     assert error.code == 409
     assert "in the precondition ()" in error.message

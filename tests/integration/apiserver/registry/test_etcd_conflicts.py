@@ -12,10 +12,10 @@ from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.users import User
 from kube32_sim.apiserver.registry import registry
 from kube32_sim.apiserver.registry.binding import SCHEDULER_USER
-from kube32_sim.client import NODES, PODS, SERVICES
+from kube32_sim.client import CONFIG_MAPS, NODES, PODS, SERVICES
 from kube32_sim.cluster.cluster import Cluster
 from tests.support.etcd import Etcd, fresh_prefix
-from tests.support.objects import MAPS, config_map, sized_pod
+from tests.support.objects import config_map, sized_pod
 from tests.support.waiting import eventually
 
 NAMES = ("board-0", "board-1")
@@ -119,15 +119,15 @@ async def test_concurrent_patches_from_both_servers_all_succeed(
     clusters: list[Cluster], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(registry, "MAX_ATTEMPTS", 1)  # It does not limit updates that need no webhook or policy.
-    await clusters[0].client.create(MAPS, "default", config_map("shared"))
+    await clusters[0].client.create(CONFIG_MAPS, "default", config_map("shared"))
     keys = [f"key{number}" for number in range(20)]
     await asyncio.gather(
         *(
-            clusters[number % 2].client.patch(MAPS, "default", "shared", {"data": {key: "1"}})
+            clusters[number % 2].client.patch(CONFIG_MAPS, "default", "shared", {"data": {key: "1"}})
             for number, key in enumerate(keys)
         )
     )
-    result = await clusters[0].client.patch(MAPS, "default", "shared", {})
+    result = await clusters[0].client.patch(CONFIG_MAPS, "default", "shared", {})
     assert result["data"].keys() == set(keys)
 
 
@@ -136,9 +136,9 @@ async def test_update_is_not_rejected_because_of_an_outdated_cache(
     clusters: list[Cluster], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     cluster = clusters[0]
-    await cluster.client.create(MAPS, "default", config_map("shared"))
+    await cluster.client.create(CONFIG_MAPS, "default", config_map("shared"))
     outdated = cluster.store.get(("", "configmaps"), "default/shared")
-    latest = await cluster.client.patch(MAPS, "default", "shared", {"data": {"a": "1"}})
+    latest = await cluster.client.patch(CONFIG_MAPS, "default", "shared", {"data": {"a": "1"}})
     get = cluster.store.get
     answers = [outdated, outdated]  # for the size estimate and the first attempt
 
@@ -146,6 +146,6 @@ async def test_update_is_not_rejected_because_of_an_outdated_cache(
         return answers.pop() if key == "default/shared" and answers else get(group_resource, key)
 
     monkeypatch.setattr(cluster.store, "get", get_outdated)
-    updated = await cluster.client.update(MAPS, "default", {**latest, "data": {"a": "2"}})
+    updated = await cluster.client.update(CONFIG_MAPS, "default", {**latest, "data": {"a": "2"}})
     assert not answers
     assert updated["data"] == {"a": "2"}

@@ -10,11 +10,11 @@ import pytest
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.registry import eviction
-from kube32_sim.client import NODES, PODS
+from kube32_sim.client import BUDGETS, NODES, PODS
 from kube32_sim.cluster.cluster import Cluster
 from tests.integration.apiserver.registry.helpers import write_request
 from tests.support.apiserver import patch_pod_status
-from tests.support.objects import BUDGETS, node, pod
+from tests.support.objects import node, pod
 from tests.support.webhook import expect_api_error
 
 

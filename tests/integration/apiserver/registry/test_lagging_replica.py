@@ -14,12 +14,12 @@ from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.group_resources import IP_ADDRESSES
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.registry.service_addresses import build_ip_address
-from kube32_sim.client import NAMESPACES, PODS, SERVICES
+from kube32_sim.client import CONFIG_MAPS, NAMESPACES, PODS, SERVICES
 from kube32_sim.cluster.cluster import Cluster
 from tests.integration.controllers.kube32_api.helpers import GROUP, wasm_pod
 from tests.support.crds import CRDS, definition
 from tests.support.etcd import Etcd, fresh_prefix
-from tests.support.objects import MAPS, config_map
+from tests.support.objects import config_map
 from tests.support.waiting import WAIT_TIMEOUT
 from tests.unit.storage.etcd.helpers import PausedWatch, await_after_resume
 
@@ -58,7 +58,7 @@ async def test_read_reflects_another_replicas_write(
     writer: Cluster, replica: Cluster, method: str, suffix: str
 ) -> None:
     paused = PausedWatch(replica.store)
-    await writer.client.create(MAPS, "default", config_map("new"))
+    await writer.client.create(CONFIG_MAPS, "default", config_map("new"))
     assert (await send(replica, f"{MAPS_PATH}/new?resourceVersion=0"))[0] == 404
     status, text = await await_after_resume(paused, send(replica, MAPS_PATH + suffix, method))
     assert status == 200
@@ -67,9 +67,9 @@ async def test_read_reflects_another_replicas_write(
 
 @pytest.mark.slow
 async def test_new_watch_starts_at_the_latest_state(writer: Cluster, replica: Cluster) -> None:
-    await replica.client.create(MAPS, "default", config_map("a"))
+    await replica.client.create(CONFIG_MAPS, "default", config_map("a"))
     paused = PausedWatch(replica.store)
-    await writer.client.patch(MAPS, "default", "a", {"data": {"key": "new"}})
+    await writer.client.patch(CONFIG_MAPS, "default", "a", {"data": {"key": "new"}})
     _, first_event = await await_after_resume(paused, send(replica, f"{MAPS_PATH}?watch=1"))
     assert '"key":"new"' in first_event
 
@@ -97,10 +97,10 @@ async def test_image_of_another_replica_is_served(etcd: Etcd) -> None:
 @pytest.mark.slow
 async def test_namespace_of_another_replica_accepts_objects(writer: Cluster, replica: Cluster) -> None:
     with pytest.raises(ApiError, match='namespaces "new" not found'):
-        await replica.client.create(MAPS, "new", config_map("a"))
+        await replica.client.create(CONFIG_MAPS, "new", config_map("a"))
     paused = PausedWatch(replica.store)
     await writer.client.create(NAMESPACES, "", {"metadata": {"name": "new"}})
-    await await_after_resume(paused, replica.client.create(MAPS, "new", config_map("a")))
+    await await_after_resume(paused, replica.client.create(CONFIG_MAPS, "new", config_map("a")))
 
 
 async def test_node_port_is_unique_when_leftover_addresses_are_taken_over(writer: Cluster, replica: Cluster) -> None:

@@ -10,12 +10,12 @@ import pytest
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.client import NODES, PODS, Resource
+from kube32_sim.client import NODES, PODS, REPLICA_SETS, Resource
 from kube32_sim.cluster.cluster import Cluster
 from tests.integration.apiserver.registry.helpers import write_request
 from tests.support.apiserver import patch_pod_status
 from tests.support.crds import definition
-from tests.support.objects import REPLICASETS, claim_manifest, pod, replica_set, with_metadata
+from tests.support.objects import claim_manifest, pod, replica_set, with_metadata
 from tests.support.webhook import expect_api_error
 
 
@@ -119,11 +119,11 @@ async def test_binding_does_not_modify_the_previous_revision(cluster: Cluster) -
 
 
 async def test_scale_update_checks_uid(cluster: Cluster) -> None:
-    created = await cluster.client.create(REPLICASETS, "default", replica_set("web"))
+    created = await cluster.client.create(REPLICA_SETS, "default", replica_set("web"))
     scale = {"metadata": {"name": "web", "uid": created["metadata"]["uid"]}, "spec": {"replicas": 5}}
-    assert (await cluster.client.update(REPLICASETS, "default", scale, subresource="scale"))["spec"] == {"replicas": 5}
+    assert (await cluster.client.update(REPLICA_SETS, "default", scale, subresource="scale"))["spec"] == {"replicas": 5}
     with pytest.raises(ApiError, match=r"StorageError: .* UID in precondition: other"):
-        await cluster.client.update(REPLICASETS, "default", with_metadata(scale, uid="other"), subresource="scale")
+        await cluster.client.update(REPLICA_SETS, "default", with_metadata(scale, uid="other"), subresource="scale")
 
 
 async def test_recreate_replaces_only_the_live_pod_with_the_given_uid(cluster: Cluster) -> None:

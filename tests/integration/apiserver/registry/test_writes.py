@@ -16,12 +16,12 @@ from kube32_sim.apiserver.admission.plugins import PluginChain
 from kube32_sim.apiserver.registry import prepare, subresources
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.apiserver.registry.write import KindHook
-from kube32_sim.client import NAMESPACES, NODES, PODS, RESOURCE_CLAIMS, SERVICES, Resource
+from kube32_sim.client import BUDGETS, CONFIG_MAPS, NAMESPACES, NODES, PODS, RESOURCE_CLAIMS, SERVICES, Resource
 from kube32_sim.cluster.cluster import Cluster
 from tests.integration.apiserver.registry.helpers import write_request
 from tests.support.apiserver import create_widget_crd, patch_pod_status
 from tests.support.crds import ANY_OBJECT_SCHEMA, CRDS, object_schema, version
-from tests.support.objects import BUDGETS, MAPS, config_map, node, pod, service, with_metadata
+from tests.support.objects import config_map, node, pod, service, with_metadata
 from tests.support.restart import contents
 from tests.support.webhook import expect_api_error
 
@@ -36,7 +36,7 @@ async def test_write_steps_run_in_order(cluster: Cluster, monkeypatch: pytest.Mo
 
         return call
 
-    strategy = write_request(cluster, MAPS).resource_type.strategy
+    strategy = write_request(cluster, CONFIG_MAPS).resource_type.strategy
     for name in ("set_defaults", "prepare_create", "validate", "get_warnings", "prepare_update", "validate_update"):
         monkeypatch.setattr(strategy, name, spy(name, getattr(strategy, name)))
     for name in ("mutate", "validate"):
@@ -49,7 +49,7 @@ async def test_write_steps_run_in_order(cluster: Cluster, monkeypatch: pytest.Mo
         monkeypatch.setattr(hook, name, spy(f"hook.{name}", getattr(KindHook(), name)))
     cluster.registry.planner._plans.clear()
     cluster.store.subscribe(lambda event: steps.append(event.type))
-    await cluster.client.create(MAPS, "default", config_map("a"))
+    await cluster.client.create(CONFIG_MAPS, "default", config_map("a"))
     assert steps == [
         "hook.prepare",
         "set_defaults",
@@ -64,7 +64,7 @@ async def test_write_steps_run_in_order(cluster: Cluster, monkeypatch: pytest.Mo
         "hook.after_create",
     ]
     steps.clear()
-    await cluster.client.update(MAPS, "default", config_map("a", k="v"))
+    await cluster.client.update(CONFIG_MAPS, "default", config_map("a", k="v"))
     assert [step for step in steps if step != "validate"] == [
         "hook.prepare",
         "set_defaults",
@@ -149,53 +149,53 @@ async def test_dry_run_has_no_side_effects(scheduling: Cluster) -> None:
 
 
 async def test_dry_run_returns_same_errors_as_real_write(cluster: Cluster) -> None:
-    await cluster.client.create(MAPS, "default", config_map("a"))
+    await cluster.client.create(CONFIG_MAPS, "default", config_map("a"))
     registry = cluster.registry
-    dry = write_request(cluster, MAPS, dry_run=True)
+    dry = write_request(cluster, CONFIG_MAPS, dry_run=True)
     assert (await expect_api_error(registry.create(dry, config_map("a")))).reason == "AlreadyExists"
     assert (await expect_api_error(registry.create(dry, config_map("A!")))).reason == "Invalid"
     stale = config_map("a") | {"metadata": {"name": "a", "resourceVersion": "1"}}
     assert (
-        await expect_api_error(registry.update(write_request(cluster, MAPS, "a", dry_run=True), stale))
+        await expect_api_error(registry.update(write_request(cluster, CONFIG_MAPS, "a", dry_run=True), stale))
     ).reason == "Conflict"
-    missing = write_request(cluster, MAPS, "b", dry_run=True)
+    missing = write_request(cluster, CONFIG_MAPS, "b", dry_run=True)
     assert (await expect_api_error(registry.delete(missing, DeleteOptions(dry_run=True)))).reason == "NotFound"
 
 
 async def test_only_one_concurrent_update_succeeds(cluster: Cluster) -> None:
-    created = await cluster.client.create(MAPS, "default", config_map("a"))
+    created = await cluster.client.create(CONFIG_MAPS, "default", config_map("a"))
 
     async def update(value: str) -> str:
         try:
-            await cluster.client.update(MAPS, "default", created | {"data": {"k": value}})
+            await cluster.client.update(CONFIG_MAPS, "default", created | {"data": {"k": value}})
         except ApiError as error:
             return error.reason
         return value
 
     outcomes = await asyncio.gather(*(update(str(number)) for number in range(10)))
     assert sorted(outcomes)[1:] == ["Conflict"] * 9
-    stored = await cluster.client.get(MAPS, "default", "a")
+    stored = await cluster.client.get(CONFIG_MAPS, "default", "a")
     assert stored["data"]["k"] == sorted(outcomes)[0]
 
 
 async def test_update_without_resource_version_overwrites(cluster: Cluster) -> None:
-    await cluster.client.create(MAPS, "default", config_map("a", k="1"))
-    await cluster.client.update(MAPS, "default", config_map("a", l="2"))
-    assert (await cluster.client.get(MAPS, "default", "a"))["data"] == {"l": "2"}
+    await cluster.client.create(CONFIG_MAPS, "default", config_map("a", k="1"))
+    await cluster.client.update(CONFIG_MAPS, "default", config_map("a", l="2"))
+    assert (await cluster.client.get(CONFIG_MAPS, "default", "a"))["data"] == {"l": "2"}
 
 
 async def test_in_process_patch_checks_resource_version(cluster: Cluster) -> None:
-    created = await cluster.client.create(MAPS, "default", config_map("a"))
+    created = await cluster.client.create(CONFIG_MAPS, "default", config_map("a"))
     patch = {"metadata": {"resourceVersion": created["metadata"]["resourceVersion"]}, "data": {"k": "1"}}
-    await cluster.client.patch(MAPS, "default", "a", patch)
-    assert (await expect_api_error(cluster.client.patch(MAPS, "default", "a", patch))).reason == "Conflict"
+    await cluster.client.patch(CONFIG_MAPS, "default", "a", patch)
+    assert (await expect_api_error(cluster.client.patch(CONFIG_MAPS, "default", "a", patch))).reason == "Conflict"
 
 
 async def test_noop_write_creates_no_revision(cluster: Cluster) -> None:
-    created = await cluster.client.create(MAPS, "default", config_map("a", k="1"))
+    created = await cluster.client.create(CONFIG_MAPS, "default", config_map("a", k="1"))
     before = cluster.store.revision
-    again = await cluster.client.update(MAPS, "default", created)
-    patched = await cluster.client.patch(MAPS, "default", "a", {"data": {"k": "1", "gone": None}})
+    again = await cluster.client.update(CONFIG_MAPS, "default", created)
+    patched = await cluster.client.patch(CONFIG_MAPS, "default", "a", {"data": {"k": "1", "gone": None}})
     assert again == patched == created
     assert cluster.store.revision == before
 
@@ -247,17 +247,17 @@ async def test_generated_name_is_truncated_to_63_characters(cluster: Cluster) ->
 
 @pytest.mark.parametrize("key", ["uid", "resourceVersion"])
 async def test_delete_checks_a_single_precondition(cluster: Cluster, key: str) -> None:
-    created = await cluster.client.create(MAPS, "default", config_map("a"))
+    created = await cluster.client.create(CONFIG_MAPS, "default", config_map("a"))
     with pytest.raises(ApiError, match=r"in the precondition \(12345\)"):
-        await cluster.client.delete(MAPS, "default", "a", options={"preconditions": {key: "12345"}})
-    await cluster.client.delete(MAPS, "default", "a", options={"preconditions": {key: created["metadata"][key]}})
-    assert (await expect_api_error(cluster.client.get(MAPS, "default", "a"))).reason == "NotFound"
+        await cluster.client.delete(CONFIG_MAPS, "default", "a", options={"preconditions": {key: "12345"}})
+    await cluster.client.delete(CONFIG_MAPS, "default", "a", options={"preconditions": {key: created["metadata"][key]}})
+    assert (await expect_api_error(cluster.client.get(CONFIG_MAPS, "default", "a"))).reason == "NotFound"
 
 
 async def test_validation_error_message_is_size_limited(cluster: Cluster) -> None:
     owners = [{"apiVersion": "v1", "kind": "Pod", "name": "p", "uid": str(n), "controller": True} for n in range(3000)]
     obj = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "many", "ownerReferences": owners}}
-    error = await expect_api_error(cluster.client.create(MAPS, "default", obj))
+    error = await expect_api_error(cluster.client.create(CONFIG_MAPS, "default", obj))
     assert error.code == 422
     assert len(error.message) < 4 * MAX_ERROR_TEXT_LENGTH
 
@@ -274,23 +274,23 @@ async def test_update_of_missing_object_with_uid_conflicts_only_if_it_could_crea
     assert error.code == 409
     assert f"Code: 4, Key: /registry/{key}, ResourceVersion: 0, AdditionalErrorMsg" in error.message
     assert error.message.endswith("Precondition failed: UID in precondition: old, UID in object meta: ")
-    assert (await expect_api_error(cluster.registry.update(write_request(cluster, MAPS, "x"), body))).code == 404
+    assert (await expect_api_error(cluster.registry.update(write_request(cluster, CONFIG_MAPS, "x"), body))).code == 404
 
 
 @pytest.mark.parametrize("name", ["", None])
 async def test_patch_cannot_remove_name(cluster: Cluster, name: str | None) -> None:
-    await cluster.client.create(MAPS, "default", config_map("a"))
-    error = await expect_api_error(cluster.client.patch(MAPS, "default", "a", {"metadata": {"name": name}}))
+    await cluster.client.create(CONFIG_MAPS, "default", config_map("a"))
+    error = await expect_api_error(cluster.client.patch(CONFIG_MAPS, "default", "a", {"metadata": {"name": name}}))
     message = "the name of the object (a based on URL) was undeterminable: name must be provided"
     assert (error.code, error.message) == (400, message)
 
 
 async def test_namespace_mismatch_is_reported_before_name_mismatch(cluster: Cluster) -> None:
-    await cluster.client.create(MAPS, "default", config_map("a"))
+    await cluster.client.create(CONFIG_MAPS, "default", config_map("a"))
     wrong = {"metadata": {"name": "b", "namespace": "other"}}
     for call in (
-        cluster.client.patch(MAPS, "default", "a", wrong),
-        cluster.registry.update(write_request(cluster, MAPS, "a"), wrong),
+        cluster.client.patch(CONFIG_MAPS, "default", "a", wrong),
+        cluster.registry.update(write_request(cluster, CONFIG_MAPS, "a"), wrong),
     ):
         assert "the namespace of the provided object does not match" in (await expect_api_error(call)).message
 

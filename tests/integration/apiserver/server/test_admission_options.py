@@ -8,11 +8,11 @@ from pathlib import Path
 import pytest
 
 from kube32_sim.apimachinery.users import User
-from kube32_sim.client import NAMESPACES, NODES, PODS, SERVICES
+from kube32_sim.client import CONFIG_MAPS, NAMESPACES, NODES, PODS, SERVICES
 from kube32_sim.options import OptionError
 from tests.support import rbac
 from tests.support.apiserver import bare_cluster
-from tests.support.objects import MAPS, node, pod
+from tests.support.objects import node, pod
 from tests.support.webhook import MUTATING, VALIDATING, WebhookServer, expect_api_error, rule
 
 
@@ -106,15 +106,15 @@ async def test_owner_references_need_permissions() -> None:
         jane = cluster.client.with_identity("test", User("jane", "", ("system:authenticated",)))
         owner = {"apiVersion": "apps/v1", "kind": "Deployment", "name": "web", "uid": "1", "blockOwnerDeletion": True}
         owned = {"metadata": {"name": "owned", "ownerReferences": [owner]}}
-        error = await expect_api_error(jane.create(MAPS, "default", owned))
+        error = await expect_api_error(jane.create(CONFIG_MAPS, "default", owned))
         assert "cannot set blockOwnerDeletion" in error.message
         unblocking = {"name": "unblocking", "ownerReferences": [owner | {"blockOwnerDeletion": False}]}
-        await jane.create(MAPS, "default", {"metadata": unblocking})
+        await jane.create(CONFIG_MAPS, "default", {"metadata": unblocking})
 
         await rbac.grant_to_user(cluster.client, "jane", rbac.rule("update", "deployments/finalizers", "apps"))
-        await jane.create(MAPS, "default", owned)
+        await jane.create(CONFIG_MAPS, "default", owned)
         orphan = {"metadata": {"ownerReferences": None}}
-        error = await expect_api_error(jane.patch(MAPS, "default", "owned", orphan))
+        error = await expect_api_error(jane.patch(CONFIG_MAPS, "default", "owned", orphan))
         assert "cannot set an ownerRef on a resource you can't delete" in error.message
 
 

@@ -12,6 +12,7 @@ import pytest
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apiserver.endpoints import watch
 from kube32_sim.apiserver.filters.inflight import ConcurrencyLimiter, parse_timeout
+from kube32_sim.client import CONFIG_MAPS as MAPS_TYPE
 from kube32_sim.client import PODS
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import Limits
@@ -25,7 +26,6 @@ from tests.integration.apiserver.server.helpers import (
     sized_config_map,
 )
 from tests.support.loop_time import pace_event_loop
-from tests.support.objects import MAPS as MAPS_TYPE
 from tests.support.objects import config_map, restarting_pod
 from tests.support.waiting import eventually
 from tests.support.wire import RawConnection, connected, encode_head

@@ -15,9 +15,9 @@ from kube32_sim.apimachinery.serializer import protobuf
 from kube32_sim.apimachinery.serializer.protobuf.messages import META, get_message_class
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.endpoints.formats import JsonFormat, TableFormat, VersioningCodec
-from kube32_sim.client import DEPLOYMENTS
+from kube32_sim.client import CONFIG_MAPS, DEPLOYMENTS
 from kube32_sim.cluster.cluster import Cluster
-from tests.support.objects import MAPS, config_map_manifest, deployment, manifest
+from tests.support.objects import config_map_manifest, deployment, manifest
 from tests.support.wire import RawConnection, connected
 
 PATH = "/api/v1/namespaces/default/configmaps"
@@ -46,7 +46,7 @@ UNKNOWN_FORMAT = "the body of the request was in an unknown format - accepted me
     ],
 )
 async def test_protobuf_response_matches_json(bare: Cluster, wire: RawConnection, path: str) -> None:
-    await bare.client.create(MAPS, "default", config_map_manifest("a", k="v"))
+    await bare.client.create(CONFIG_MAPS, "default", config_map_manifest("a", k="v"))
     plain = await wire("GET", path)
     response = await wire("GET", path, Accept=PROTOBUF)
     assert (response.status, response.header("Content-Type")) == (plain.status, PROTOBUF)
@@ -122,7 +122,7 @@ async def read_frames(wire: RawConnection) -> AsyncIterator[tuple[str, JsonObjec
 
 
 async def test_watch_streams_protobuf_events(bare: Cluster, wire: RawConnection) -> None:
-    await bare.client.create(MAPS, "default", config_map_manifest("a", k="v"))
+    await bare.client.create(CONFIG_MAPS, "default", config_map_manifest("a", k="v"))
     query = "watch=1&allowWatchBookmarks=true&sendInitialEvents=true&resourceVersionMatch=NotOlderThan"
     await wire.send_request("GET", f"{PATH}?{query}", Accept=f"{PROTOBUF};stream=watch")
     head = await wire.read_head()
@@ -133,7 +133,7 @@ async def test_watch_streams_protobuf_events(bare: Cluster, wire: RawConnection)
     kind, obj = await anext(events)
     assert (kind, obj["kind"]) == ("BOOKMARK", "ConfigMap")
     assert obj["metadata"]["annotations"] == {"k8s.io/initial-events-end": "true"}
-    await bare.client.delete(MAPS, "default", "a")
+    await bare.client.delete(CONFIG_MAPS, "default", "a")
     kind, obj = await anext(events)
     assert (kind, obj["metadata"]["name"]) == ("DELETED", "a")
 
@@ -208,7 +208,7 @@ async def test_every_table_can_show_a_bookmark(bare: Cluster) -> None:
 async def test_json_is_indented_for_browsers_curl_and_pretty_requests(
     bare: Cluster, wire: RawConnection, query: str, headers: dict[str, str], indented: bool
 ) -> None:
-    await bare.client.create(MAPS, "default", config_map_manifest("a", k="v"))
+    await bare.client.create(CONFIG_MAPS, "default", config_map_manifest("a", k="v"))
     for path in (f"{PATH}/a", PATH, f"{PATH}/none", "/api/v1"):
         response = await wire("GET", path + query, **headers)
         assert response.body.startswith(b'{\n  "kind": "') == indented, path
@@ -247,7 +247,7 @@ async def test_request_content_encoding_is_ignored(wire: RawConnection) -> None:
 async def test_cbor_is_rejected(
     bare: Cluster, wire: RawConnection, method: str, content_type: str, message: str
 ) -> None:
-    await bare.client.create(MAPS, "default", config_map_manifest("a"))
+    await bare.client.create(CONFIG_MAPS, "default", config_map_manifest("a"))
     path = PATH if method == "POST" else f"{PATH}/a"
     response = await wire(method, path, b"\xd9\xd9\xf7\xa0", Content_Type=content_type)
     assert (response.status, response.json()["reason"]) == (415, "UnsupportedMediaType")
@@ -319,6 +319,6 @@ async def test_create_only_resources_do_not_support_tables(bare: Cluster, wire: 
 
 async def test_status_is_not_converted_to_table_or_partial_metadata(bare: Cluster, wire: RawConnection) -> None:
     for variant in (TABLE, PARTIAL):
-        await bare.client.create(MAPS, "default", config_map_manifest("a"))
+        await bare.client.create(CONFIG_MAPS, "default", config_map_manifest("a"))
         deleted = await wire("DELETE", f"{PATH}/a", Accept=f"application/json{variant}")
         assert (deleted.status, deleted.json()["kind"]) == (200, "Status")

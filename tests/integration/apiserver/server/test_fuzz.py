@@ -12,11 +12,12 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery.util.clock import VirtualClock
+from kube32_sim.client import CONFIG_MAPS
 from kube32_sim.client import NAMESPACES as NAMESPACE_TYPE
 from kube32_sim.cluster.cluster import Cluster
 from tests.integration.apiserver.server.helpers import handler_of
 from tests.support.fuzzing import NAMESPACES, Fuzzer, FuzzRequest
-from tests.support.objects import MAPS, config_map
+from tests.support.objects import config_map
 from tests.support.seeds import choose_size
 from tests.support.stores import check_consistency
 from tests.support.wire import RawConnection, RawResponse, connected, encode_head
@@ -124,7 +125,7 @@ async def fuzz(seed: int, count: int, controllers: str, caplog: Any, profile: st
         assert isinstance(cluster.clock, VirtualClock)
         for name in NAMESPACES:
             await cluster.client.create(NAMESPACE_TYPE, "", {"metadata": {"name": name}})
-            await cluster.client.create(MAPS, name, config_map("kept", k="v"))
+            await cluster.client.create(CONFIG_MAPS, name, config_map("kept", k="v"))
         counts: dict[str, int] = {}
         readers = [asyncio.create_task(drain(wire, counts)) for wire in wires]
         fuzzer, client, disconnects = Fuzzer(seed), ReconnectingClient(cluster.port), 0

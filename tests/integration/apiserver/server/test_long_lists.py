@@ -19,9 +19,9 @@ from kube32_sim.apiserver.endpoints.list_stream import (
     compute_joined_size,
     join_in_chunks,
 )
-from kube32_sim.client import PODS
+from kube32_sim.client import CONFIG_MAPS, PODS
 from kube32_sim.cluster.cluster import Cluster
-from tests.support.objects import MAPS, pod
+from tests.support.objects import pod
 from tests.support.wire import RawConnection
 
 LIST = "/api/v1/namespaces/default/configmaps"
@@ -49,7 +49,7 @@ def test_chunks_concatenate_to_the_joined_parts(parts: list[bytes]) -> None:
 async def create_config_maps(cluster: Cluster, count: int) -> None:
     for number in range(count):
         obj = {"metadata": {"name": f"map-{number:03}"}, "data": {"text": "a long list, " * 400}}
-        await cluster.client.create(MAPS, "default", obj)
+        await cluster.client.create(CONFIG_MAPS, "default", obj)
 
 
 async def test_streamed_list_is_complete_and_connection_is_reusable(bare: Cluster, wire: RawConnection) -> None:
@@ -87,7 +87,7 @@ async def test_streamed_list_is_a_consistent_snapshot(bare: Cluster, wire: RawCo
     await create_config_maps(bare, 300)
     await wire.send_request("GET", LIST, Connection="close")
     head = await wire.read_head()
-    await bare.client.delete(MAPS, "default", "map-299")
+    await bare.client.delete(CONFIG_MAPS, "default", "map-299")
     rest = await wire.rest()
     assert len(rest) == int(head.header("Content-Length"))
     assert b'"name":"map-299"' in rest

@@ -5,11 +5,11 @@ from __future__ import annotations
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.client import DEPLOYMENTS, NAMESPACES, PODS, Resource
+from kube32_sim.client import CONFIG_MAPS, DEPLOYMENTS, NAMESPACES, PODS, Resource
 from kube32_sim.cluster.cluster import Cluster
 from tests.support.apiserver import POLICIES, POLICY_BINDINGS, create_widget_crd, enforce_policy, list_names
 from tests.support.crds import CRDS, crd_resource, custom_object, definition, object_schema, version
-from tests.support.objects import MAPS, config_map, with_kind
+from tests.support.objects import config_map, with_kind
 from tests.support.policies import binding, mutating_policy, params_of, policy, stored_deployment
 from tests.support.wire import RawConnection
 
@@ -42,7 +42,7 @@ async def test_policy_enforces_limit_from_config_map_param(bare: Cluster, wire: 
     denied = await wire("POST", PATH, stored_deployment(replicas=3))
     assert denied.status == 422
     assert "no params found for policy binding" in denied.json()["message"]
-    await bare.client.create(MAPS, "default", config_map("limit", most="2"))
+    await bare.client.create(CONFIG_MAPS, "default", config_map("limit", most="2"))
     denied = await wire("POST", PATH, stored_deployment(replicas=3))
     message = "ValidatingAdmissionPolicy 'p' with binding 'b' denied request: at most 2"
     assert (denied.status, denied.json()["reason"]) == (403, "Forbidden")

@@ -14,10 +14,11 @@ import yaml
 from kube32_sim.apimachinery import paths
 from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.apiserver.endpoints.non_resource import NonResourceHandler
+from kube32_sim.client import REPLICA_SETS
 from kube32_sim.cluster.cluster import Cluster
 from tests.integration.apiserver.server.helpers import create_config_maps
 from tests.support import faults
-from tests.support.objects import REPLICASETS, config_map_manifest, replica_set
+from tests.support.objects import config_map_manifest, replica_set
 from tests.support.wire import RawConnection, connected, encode_head
 
 PATH = "/api/v1/namespaces/default/configmaps"
@@ -173,7 +174,7 @@ async def test_error_response_includes_warnings(wire: RawConnection) -> None:
 
 
 async def test_scale_checks_unknown_fields_and_resource_version(bare: Cluster, wire: RawConnection) -> None:
-    await bare.client.create(REPLICASETS, "default", replica_set("r"))
+    await bare.client.create(REPLICA_SETS, "default", replica_set("r"))
     path = "/apis/apps/v1/namespaces/default/replicasets/r/scale"
     body = {"metadata": {"name": "r"}, "spec": {"replicas": 2}, "odd": 1}
     for method, media in (("PUT", "application/json"), ("PATCH", "application/merge-patch+json")):

@@ -12,13 +12,13 @@ import pytest
 from kube32_sim.apimachinery.util.clock import yield_to_loop
 from kube32_sim.apiserver.endpoints import watch
 from kube32_sim.apiserver.server import app
-from kube32_sim.client import NAMESPACES, PODS
+from kube32_sim.client import CONFIG_MAPS, NAMESPACES, PODS
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import Limits
 from tests.integration.apiserver.server.helpers import create_config_maps
 from tests.support.apiserver import bare_cluster
 from tests.support.loop_time import skip_time
-from tests.support.objects import MAPS, config_map, pod, with_metadata
+from tests.support.objects import config_map, pod, with_metadata
 from tests.support.waiting import NEVER, WAIT_TIMEOUT, eventually
 from tests.support.wire import RawConnection, connected
 
@@ -32,9 +32,9 @@ async def put(cluster: Cluster, name: str, size: int = 0, **labels: str) -> int:
     """Create or update a ConfigMap and return its new revision."""
     obj = with_metadata(config_map(name, text="x" * size), labels=labels)
     if cluster.store.get(("", "configmaps"), f"default/{name}") is None:
-        stored = await cluster.client.create(MAPS, "default", obj)
+        stored = await cluster.client.create(CONFIG_MAPS, "default", obj)
     else:
-        stored = await cluster.client.update(MAPS, "default", obj)
+        stored = await cluster.client.update(CONFIG_MAPS, "default", obj)
     return int(stored["metadata"]["resourceVersion"])
 
 
@@ -43,7 +43,7 @@ async def wait_for_watchers(cluster: Cluster, count: int) -> None:
 
 
 async def drop(cluster: Cluster, name: str) -> None:
-    await cluster.client.delete(MAPS, "default", name)
+    await cluster.client.delete(CONFIG_MAPS, "default", name)
 
 
 def revision(event: Event) -> int:
@@ -118,7 +118,7 @@ async def test_concurrent_writes_cause_no_lost_or_duplicate_events(bare: Cluster
     async with asyncio.TaskGroup() as group:
         for number in range(12):
             await iterate(8)
-            listed = await bare.client.list(MAPS, "default", label_selector=selector.partition("=")[2])
+            listed = await bare.client.list(CONFIG_MAPS, "default", label_selector=selector.partition("=")[2])
             state = {o["metadata"]["name"]: o["metadata"]["resourceVersion"] for o in listed.items}
             query, initial_state = [
                 ("", {}),
@@ -135,7 +135,7 @@ async def test_concurrent_writes_cause_no_lost_or_duplicate_events(bare: Cluster
         await writing
         await wait_for_watchers(bare, 12)
         await put(bare, "the-end", app="x")
-    final = await bare.client.list(MAPS, "default", label_selector=selector.partition("=")[2])
+    final = await bare.client.list(CONFIG_MAPS, "default", label_selector=selector.partition("=")[2])
     expected = {o["metadata"]["name"]: o["metadata"]["resourceVersion"] for o in final.items}
     for query, initial_state, task in readers:
         assert apply_events(task.result(), initial_state) == expected, query

@@ -6,12 +6,12 @@ import asyncio
 
 import pytest
 
-from kube32_sim.client import DEPLOYMENTS, NAMESPACES, NODES, PODS, QUOTAS, Resource
+from kube32_sim.client import CONFIG_MAPS, DEPLOYMENTS, NAMESPACES, NODES, PODS, QUOTAS, Resource
 from kube32_sim.cluster.cluster import Cluster
 from tests.support import crds
 from tests.support.apiserver import bare_cluster, create_widget_crd
 from tests.support.loop_time import skip_time
-from tests.support.objects import MAPS, container, deployment, node, pod_manifest
+from tests.support.objects import container, deployment, node, pod_manifest
 from tests.support.webhook import VALIDATING, rule
 
 LIMIT_RANGES = Resource("", "v1", "limitranges")
@@ -36,7 +36,10 @@ async def test_api_rules_do_not_depend_on_controllers(controllers) -> None:
         await cluster.advance(1)
         current = await client.get(NODES, "", "n")
         assert await client.update(NODES, "", current, subresource="status") == current
-        assert "client-ca-file" in (await client.get(MAPS, "kube-system", "extension-apiserver-authentication"))["data"]
+        assert (
+            "client-ca-file"
+            in (await client.get(CONFIG_MAPS, "kube-system", "extension-apiserver-authentication"))["data"]
+        )
 
 
 async def test_quota_counts_huge_pages_but_not_the_overhead_of_unlimited_pods() -> None:
@@ -60,7 +63,8 @@ async def test_replicas_cannot_exceed_a_quota_together(etcd) -> None:
         await first.client.patch(QUOTAS, "default", "q", status, subresource="status")
         async with Cluster(**options) as second:
             writes = [
-                c.client.create(MAPS, "default", {"metadata": {"generateName": "m"}}) for c in (first, second) * 5
+                c.client.create(CONFIG_MAPS, "default", {"metadata": {"generateName": "m"}})
+                for c in (first, second) * 5
             ]
             results = await asyncio.gather(*writes, return_exceptions=True)
     assert sum(isinstance(result, dict) for result in results) == 3

@@ -15,11 +15,11 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.admission.webhook.client import ServiceResolver, WebhookUnreachableError
 from kube32_sim.apiserver.admission.webhook.review import MAX_RESPONSE_BYTES
 from kube32_sim.apiserver.registry.registry import MAX_ATTEMPTS
-from kube32_sim.client import DEPLOYMENTS, NAMESPACES, SERVICES, Resource
+from kube32_sim.client import CONFIG_MAPS, DEPLOYMENTS, NAMESPACES, SERVICES, Resource
 from kube32_sim.client.http import HttpClient
 from kube32_sim.cluster.cluster import Cluster
 from tests.support.loop_time import pace_event_loop
-from tests.support.objects import MAPS, config_map, deployment
+from tests.support.objects import config_map, deployment
 from tests.support.ports import reserve_port
 from tests.support.webhook import (
     ALLOWED,
@@ -41,7 +41,7 @@ EVERYTHING = rule(["*/*"], ["*"], "*", "*")
 
 async def create_error(cluster: Cluster, name: str = "a") -> str:
     """Assert that a create fails with an internal error, and return the message without its prefix."""
-    error = await expect_api_error(cluster.client.create(MAPS, "default", config_map(name)))
+    error = await expect_api_error(cluster.client.create(CONFIG_MAPS, "default", config_map(name)))
     assert (error.code, error.reason) == (500, "InternalError")
     assert error.details == {"causes": [{"message": error.message.removeprefix("Internal error occurred: ")}]}
     assert cluster.store.get(("", "configmaps"), f"default/{name}") is None
@@ -129,9 +129,9 @@ async def test_invalid_responses_follow_failure_policy(bare: Cluster, hook: Webh
     await hook.configure(bare, kind, "v", CREATE_MAPS, failurePolicy="Ignore")
     for number, (response, _) in enumerate(INVALID_RESPONSES.values()):
         hook.handlers["v"] = respond_with(response)
-        await bare.client.create(MAPS, "default", config_map(f"a{number}"))
+        await bare.client.create(CONFIG_MAPS, "default", config_map(f"a{number}"))
     hook.handlers["v"] = lambda _: {"allowed": False}  # Ignore does not apply to denials.
-    assert (await expect_api_error(bare.client.create(MAPS, "default", config_map("b")))).code == 400
+    assert (await expect_api_error(bare.client.create(CONFIG_MAPS, "default", config_map("b")))).code == 400
 
 
 async def test_invalid_patch_fails_regardless_of_failure_policy(bare: Cluster, hook: WebhookServer) -> None:
@@ -145,9 +145,9 @@ async def test_invalid_patch_fails_regardless_of_failure_policy(bare: Cluster, h
     hook.handlers["m"] = lambda _: patch_response({"op": "add", "path": "/data", "value": 3})
     assert "cannot unmarshal number" in await create_error(bare)
     hook.handlers["m"] = lambda _: ALLOWED
-    await bare.client.create(MAPS, "default", config_map("a"))
+    await bare.client.create(CONFIG_MAPS, "default", config_map("a"))
     hook.handlers["m"] = lambda _: label_response("m")
-    error = await expect_api_error(bare.client.delete(MAPS, "default", "a"))
+    error = await expect_api_error(bare.client.delete(CONFIG_MAPS, "default", "a"))
     assert error.message.endswith("attempted to modify the object, which is not supported for this operation")
 
 
@@ -190,7 +190,7 @@ async def test_webhook_times_out_without_blocking_other_writes(bare: Cluster, ho
 async def test_v1beta1_review_skips_uid_and_patch_type_checks(bare: Cluster, hook: WebhookServer) -> None:
     await hook.configure(bare, MUTATING, "m", CREATE_MAPS, admissionReviewVersions=["v2", "v1beta1"])
     hook.handlers["m"] = lambda _: {**label_response("m"), "patchType": None, "uid": "x"}
-    created = await bare.client.create(MAPS, "default", config_map("a"))
+    created = await bare.client.create(CONFIG_MAPS, "default", config_map("a"))
     assert created["metadata"]["labels"] == {"m": "1"}
     assert hook.bodies[0]["apiVersion"] == "admission.k8s.io/v1beta1"
 
@@ -204,7 +204,7 @@ async def test_validating_webhooks_are_called_concurrently(bare: Cluster, hook: 
 
     for name in ("v", "w"):
         await hook.configure(bare, VALIDATING, name, CREATE_MAPS, handler=handle)
-    await bare.client.create(MAPS, "default", config_map("a"))
+    await bare.client.create(CONFIG_MAPS, "default", config_map("a"))
     assert sorted(hook.called) == ["v", "w"]
 
 
@@ -218,50 +218,50 @@ async def test_webhook_can_call_api_server_on_virtual_clock(hook: WebhookServer)
 
         async def handle(request: JsonObject) -> JsonObject:
             name = request["object"]["metadata"].get("generateName") or request["name"]
-            await client.create(MAPS, "default", config_map(f"made-for-{name.strip('-')}"))
+            await client.create(CONFIG_MAPS, "default", config_map(f"made-for-{name.strip('-')}"))
             return ALLOWED
 
         rules = (rule(["pods"], ["CREATE"]), rule(["deployments"], ["CREATE"], "apps"))
         await hook.configure(cluster, MUTATING, "m", *rules, handler=handle)
         await client.create(DEPLOYMENTS, "default", deployment("d"))
         await cluster.advance("10s")
-        names = [item["metadata"]["name"] for item in (await client.list(MAPS, "default")).items]
+        names = [item["metadata"]["name"] for item in (await client.list(CONFIG_MAPS, "default")).items]
         assert [name.rpartition("-")[0] for name in names] == ["made-for", "made-for-d"]
         assert hook.called == ["m", "m"]
 
 
 async def test_concurrent_change_during_admission_restarts_write(bare: Cluster, hook: WebhookServer) -> None:
     """A write that specifies a resourceVersion gets a conflict instead."""
-    await bare.client.create(MAPS, "default", config_map("a", k="v"))
+    await bare.client.create(CONFIG_MAPS, "default", config_map("a", k="v"))
     others = [{"data": {"other": "1"}}]
 
     async def handle(request: JsonObject) -> JsonObject:
         if others and request["userInfo"]["username"] == "system:admin":
-            await bare.client.patch(MAPS, "default", "a", others.pop())
+            await bare.client.patch(CONFIG_MAPS, "default", "a", others.pop())
         return ALLOWED
 
     await hook.configure(bare, VALIDATING, "v", rule(["configmaps"], ["UPDATE", "DELETE"]), handler=handle)
-    await bare.client.patch(MAPS, "default", "a", {"data": {"mine": "1"}})
+    await bare.client.patch(CONFIG_MAPS, "default", "a", {"data": {"mine": "1"}})
     assert [item["object"]["data"] for item in hook.reviews] == [
         {"k": "v", "mine": "1"},
         {"k": "v", "other": "1"},
         {"k": "v", "other": "1", "mine": "1"},
     ]
-    current = await bare.client.get(MAPS, "default", "a")
+    current = await bare.client.get(CONFIG_MAPS, "default", "a")
     assert current["data"] == {"k": "v", "other": "1", "mine": "1"}
     others.append({"data": {"other": "2"}})
-    error = await expect_api_error(bare.client.update(MAPS, "default", {**current, "data": {}}))
+    error = await expect_api_error(bare.client.update(CONFIG_MAPS, "default", {**current, "data": {}}))
     assert error.code == 409
     others.append({"data": {"other": "3"}})
-    put = await bare.client.update(MAPS, "default", config_map("a", k="w"))
+    put = await bare.client.update(CONFIG_MAPS, "default", config_map("a", k="w"))
     assert (put["data"], len(put["metadata"]["managedFields"])) == ({"k": "w"}, 1)
     others.append({"data": {"other": "4"}})
-    await bare.client.delete(MAPS, "default", "a")
+    await bare.client.delete(CONFIG_MAPS, "default", "a")
     assert hook.reviews[-1]["oldObject"]["data"]["other"] == "4"
 
 
 async def test_repeated_concurrent_changes_end_in_conflict(bare: Cluster, hook: WebhookServer) -> None:
-    await bare.client.create(MAPS, "default", config_map("a"))
+    await bare.client.create(CONFIG_MAPS, "default", config_map("a"))
     count = iter(range(1000))
 
     def handle(request: JsonObject) -> JsonObject:
@@ -272,17 +272,17 @@ async def test_repeated_concurrent_changes_end_in_conflict(bare: Cluster, hook: 
         return ALLOWED
 
     await hook.configure(bare, VALIDATING, "v", rule(["configmaps"], ["UPDATE"]), handler=handle)
-    error = await expect_api_error(bare.client.patch(MAPS, "default", "a", {"data": {"mine": "1"}}))
+    error = await expect_api_error(bare.client.patch(CONFIG_MAPS, "default", "a", {"data": {"mine": "1"}}))
     assert (error.code, len(hook.reviews)) == (409, MAX_ATTEMPTS)
 
 
 async def test_concurrent_delete_or_create_during_admission_fails_write(bare: Cluster, hook: WebhookServer) -> None:
     await bare.client.create(NAMESPACES, "", {"metadata": {"name": "n"}})
-    await bare.client.create(MAPS, "n", config_map("a"))
+    await bare.client.create(CONFIG_MAPS, "n", config_map("a"))
 
     async def handle(request: JsonObject) -> JsonObject:
         if request["operation"] == "UPDATE":
-            await bare.client.delete(MAPS, "n", "a")
+            await bare.client.delete(CONFIG_MAPS, "n", "a")
         elif request["name"] == "twice":
             stored = bare.store.get(("", "configmaps"), "n/twice")
             if stored is None:
@@ -292,9 +292,9 @@ async def test_concurrent_delete_or_create_during_admission_fails_write(bare: Cl
         return ALLOWED
 
     await hook.configure(bare, VALIDATING, "v", ALL_MAPS, handler=handle)
-    assert (await expect_api_error(bare.client.patch(MAPS, "n", "a", {"data": {"k": "v"}}))).code == 404
-    assert (await expect_api_error(bare.client.create(MAPS, "n", config_map("twice")))).reason == "AlreadyExists"
-    assert (await expect_api_error(bare.client.create(MAPS, "n", config_map("c")))).code in (403, 404)
+    assert (await expect_api_error(bare.client.patch(CONFIG_MAPS, "n", "a", {"data": {"k": "v"}}))).code == 404
+    assert (await expect_api_error(bare.client.create(CONFIG_MAPS, "n", config_map("twice")))).reason == "AlreadyExists"
+    assert (await expect_api_error(bare.client.create(CONFIG_MAPS, "n", config_map("c")))).code in (403, 404)
     assert bare.store.get(("", "configmaps"), "n/c") is None
 
 
@@ -305,14 +305,14 @@ async def test_unreachable_catch_all_webhook_can_be_deleted(bare: Cluster) -> No
     for kind in (MUTATING, VALIDATING):
         await bare.client.patch(kind, "", "v", {"metadata": {"labels": {"a": "b"}}})
         await bare.client.delete(kind, "", "v")
-    await bare.client.create(MAPS, "default", config_map("a"))
+    await bare.client.create(CONFIG_MAPS, "default", config_map("a"))
 
 
 async def test_delete_collection_calls_webhook_per_object(
     bare: Cluster, wire: RawConnection, hook: WebhookServer
 ) -> None:
     for name in ("a", "b"):
-        await bare.client.create(MAPS, "default", config_map(name))
+        await bare.client.create(CONFIG_MAPS, "default", config_map(name))
     await hook.configure(bare, VALIDATING, "v", rule(["configmaps"], ["DELETE"]))
     hook.handlers["v"] = lambda request: {"allowed": request["name"] != "b"}
     response = await wire(
@@ -338,7 +338,7 @@ async def test_webhook_is_reachable_through_external_name_service(bare: Cluster)
         await bare.client.delete(SERVICES, "default", "hook")
         external = {"type": "ExternalName", "externalName": "localhost"}
         await bare.client.create(SERVICES, "default", {"metadata": {"name": "hook"}, "spec": external})
-        await bare.client.create(MAPS, "default", config_map("a"))
+        await bare.client.create(CONFIG_MAPS, "default", config_map("a"))
         assert hook.called == ["v"]
         other = {"metadata": {"name": "other"}, "spec": external}
         await bare.client.create(SERVICES, "default", other)

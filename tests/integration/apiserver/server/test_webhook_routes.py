@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from kube32_sim.client import PODS, SERVICES
+from kube32_sim.client import CONFIG_MAPS, PODS, SERVICES
 from kube32_sim.cluster.cluster import Cluster
 from tests.support.apiserver import bare_cluster, patch_pod_status
-from tests.support.objects import MAPS, config_map, pod, service
+from tests.support.objects import config_map, pod, service
 from tests.support.webhook import MUTATING, VALIDATING, WebhookServer, expect_api_error, rule
 from tests.support.wire import RawConnection
 
@@ -40,7 +40,7 @@ async def test_webhook_is_skipped_only_while_a_ready_pod_backs_it(
 async def test_kube32_profile_does_not_skip_webhooks() -> None:
     async with Cluster(nodes=0, controllers="none") as cluster:
         await install(cluster, WebhookServer())
-        assert (await expect_api_error(cluster.client.create(MAPS, "default", config_map("a")))).code == 500
+        assert (await expect_api_error(cluster.client.create(CONFIG_MAPS, "default", config_map("a")))).code == 500
 
 
 @pytest.mark.parametrize(("port", "called"), [("", ["m", "v"]), (":443", ["m", "v"]), (":80", [])])
@@ -49,5 +49,5 @@ async def test_routed_service_port_is_called(port: str, called: list[str]) -> No
         routes = [f"default/hook{port}=127.0.0.1:{hook.port}"]
         async with bare_cluster(webhook_routes=routes) as cluster:
             await install(cluster, hook)
-            await cluster.client.create(MAPS, "default", config_map("a"))
+            await cluster.client.create(CONFIG_MAPS, "default", config_map("a"))
     assert hook.called == called

@@ -5,11 +5,11 @@ from __future__ import annotations
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.client import AUTOSCALERS, DEPLOYMENTS, LEASES, NAMESPACES, NODES, PODS, Resource
+from kube32_sim.client import AUTOSCALERS, CONFIG_MAPS, DEPLOYMENTS, LEASES, NAMESPACES, NODES, PODS, Resource
 from kube32_sim.cluster.cluster import Cluster
 from tests.support.apiserver import create_widget_crd
 from tests.support.crds import custom_object, object_schema, version
-from tests.support.objects import MAPS, config_map, deployment, node, pod, with_metadata
+from tests.support.objects import config_map, deployment, node, pod, with_metadata
 from tests.support.webhook import (
     MUTATING,
     VALIDATING,
@@ -27,7 +27,7 @@ ALL_MAPS = rule(["configmaps"], ["*"])
 
 
 async def create_config_map(cluster: Cluster, name: str = "a", **labels: str) -> JsonObject:
-    return await cluster.client.create(MAPS, "default", with_metadata(config_map(name), labels=labels))
+    return await cluster.client.create(CONFIG_MAPS, "default", with_metadata(config_map(name), labels=labels))
 
 
 async def test_admission_review_describes_create_request(
@@ -59,9 +59,9 @@ async def test_admission_review_describes_create_request(
 async def test_update_and_delete_reviews_include_old_object(bare: Cluster, hook: WebhookServer) -> None:
     await create_config_map(bare)
     await hook.configure(bare, VALIDATING, "v", ALL_MAPS)
-    await bare.client.update(MAPS, "default", config_map("a", k="v"))
-    await bare.client.patch(MAPS, "default", "a", {"data": {"k": "w"}})
-    await bare.client.delete(MAPS, "default", "a", options={"propagationPolicy": "Background"})
+    await bare.client.update(CONFIG_MAPS, "default", config_map("a", k="v"))
+    await bare.client.patch(CONFIG_MAPS, "default", "a", {"data": {"k": "w"}})
+    await bare.client.delete(CONFIG_MAPS, "default", "a", options={"propagationPolicy": "Background"})
     actual = [
         (item["operation"], item["options"]["kind"], (item["object"] or {}).get("data"), item["oldObject"].get("data"))
         for item in hook.reviews
@@ -77,7 +77,7 @@ async def test_update_and_delete_reviews_include_old_object(bare: Cluster, hook:
 async def test_review_of_dry_run_delete_has_dry_run_option(bare: Cluster, hook: WebhookServer) -> None:
     await create_config_map(bare)
     await hook.configure(bare, VALIDATING, "v", ALL_MAPS)
-    await bare.client.delete(MAPS, "default", "a", options={"dryRun": ["All"]})
+    await bare.client.delete(CONFIG_MAPS, "default", "a", options={"dryRun": ["All"]})
     assert hook.reviews[0]["options"]["dryRun"] == ["All"]
 
 
@@ -188,8 +188,8 @@ async def test_webhooks_match_by_rules_selectors_and_conditions(bare: Cluster, h
     await bare.client.patch(NAMESPACES, "", "default", {"metadata": {"labels": {"x": "y"}}})
     hook.reviews.clear()
     await create_config_map(bare, "b", app="a")
-    await bare.client.update(MAPS, "default", config_map("b"))  # The old object matches the selector.
-    await bare.client.delete(MAPS, "default", "b")
+    await bare.client.update(CONFIG_MAPS, "default", config_map("b"))  # The old object matches the selector.
+    await bare.client.delete(CONFIG_MAPS, "default", "b")
     assert sorted(hook.called) == ["namespaces", "objects", "objects"]
 
 
@@ -336,10 +336,10 @@ async def test_custom_resource_is_converted_to_webhook_version(
 async def test_name_is_generated_between_mutating_and_validating_webhooks(bare: Cluster, hook: WebhookServer) -> None:
     await hook.configure(bare, MUTATING, "m", CREATE_MAPS)
     await hook.configure(bare, VALIDATING, "v", CREATE_MAPS)
-    created = await bare.client.create(MAPS, "default", {"metadata": {"generateName": "a-"}})
+    created = await bare.client.create(CONFIG_MAPS, "default", {"metadata": {"generateName": "a-"}})
     assert [review.get("name") for review in hook.reviews] == [None, created["metadata"]["name"]]
     hook.handlers["m"] = lambda _: patch_response({"op": "add", "path": "/metadata/name", "value": "mine"})
-    created = await bare.client.create(MAPS, "default", {"metadata": {"generateName": "a-"}})
+    created = await bare.client.create(CONFIG_MAPS, "default", {"metadata": {"generateName": "a-"}})
     assert created["metadata"]["name"] == "mine"
 
 

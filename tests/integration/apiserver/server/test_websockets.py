@@ -10,10 +10,10 @@ import aiohttp
 import pytest
 import pytest_asyncio
 
-from kube32_sim.client import NODES, PODS
+from kube32_sim.client import CONFIG_MAPS, NODES, PODS
 from kube32_sim.cluster.cluster import Cluster
 from tests.support.apiserver import set_container_state
-from tests.support.objects import MAPS, config_map, node, pod
+from tests.support.objects import config_map, node, pod
 from tests.support.waiting import eventually
 from tests.support.wire import RawConnection
 
@@ -45,17 +45,17 @@ async def running(bare: Cluster) -> dict:
 
 async def test_watch_sends_one_text_message_per_event(bare, http) -> None:
     for name in ("a", "b"):
-        await bare.client.create(MAPS, "default", config_map(name))
+        await bare.client.create(CONFIG_MAPS, "default", config_map(name))
     async with http.ws_connect(CONFIG_MAP_WATCH) as socket:
         assert [(await socket.receive_json())["object"]["metadata"]["name"] for _ in range(2)] == ["a", "b"]
-        await bare.client.create(MAPS, "default", config_map("large", key="x" * 70_000))
-        await bare.client.delete(MAPS, "default", "a")
+        await bare.client.create(CONFIG_MAPS, "default", config_map("large", key="x" * 70_000))
+        await bare.client.delete(CONFIG_MAPS, "default", "a")
         assert [(await socket.receive_json())["type"] for _ in range(2)] == ["ADDED", "DELETED"]
     await eventually(lambda: bare.watchers() == 0, "the watch ends")
 
 
 async def test_protobuf_watch_sends_binary_messages_without_a_length_prefix(bare, http) -> None:
-    await bare.client.create(MAPS, "default", config_map("a"))
+    await bare.client.create(CONFIG_MAPS, "default", config_map("a"))
     async with http.ws_connect(CONFIG_MAP_WATCH, headers={"Accept": "application/vnd.kubernetes.protobuf"}) as socket:
         assert (await socket.receive_bytes()).startswith(b"\n\x05ADDED")
 

@@ -6,8 +6,7 @@ import re
 
 import pytest
 
-from kube32_sim.client import DEPLOYMENTS, NODES, PODS
-from tests.support.objects import REPLICASETS
+from kube32_sim.client import DEPLOYMENTS, NODES, PODS, REPLICA_SETS
 from tests.support.rules.deployments import (
     HASH,
     TOO_LARGE,
@@ -189,7 +188,7 @@ async def test_rollout_creates_no_replica_sets(env: ClusterEnv) -> None:
     await deploy(env, replicas=1)
     await patch(env, new_image("i:2"))
     await rolled_out(env)
-    assert (await env.client.list(REPLICASETS, env.namespace)).items == []
+    assert (await env.client.list(REPLICA_SETS, env.namespace)).items == []
     pods = await live(env)
     assert [pod["metadata"]["ownerReferences"][0]["kind"] for pod in pods] == ["Deployment"]
 

@@ -9,8 +9,8 @@ import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import EPOCH, format_rfc3339, parse_time
-from kube32_sim.client import DEPLOYMENTS, EVENTS, LEASES, NODES, PODS, SERVICES
-from tests.support.objects import ENDPOINTS, deployment, pod, service
+from kube32_sim.client import DEPLOYMENTS, ENDPOINTS, EVENTS, LEASES, NODES, PODS, SERVICES
+from tests.support.objects import deployment, pod, service
 from tests.support.rules.environment import (
     ClusterEnv,
     MakeEnv,

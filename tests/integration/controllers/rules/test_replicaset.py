@@ -2,10 +2,10 @@
 
 import pytest
 
-from kube32_sim.client import DEPLOYMENTS, PODS, REPLICA_SETS, REPLICATION_CONTROLLERS
+from kube32_sim.client import BUDGETS, DEPLOYMENTS, PODS, REPLICA_SETS, REPLICATION_CONTROLLERS
 from kube32_sim.features.why.causal_chain import build_causal_chain
 from kube32_sim.features.why.journal_index import JournalIndex
-from tests.support.objects import BUDGETS, pod, replica_set
+from tests.support.objects import pod, replica_set
 from tests.support.rules.deployments import (
     create,
     delete_pod,

@@ -12,7 +12,7 @@ import pytest_asyncio
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.ids import IdGenerator
-from kube32_sim.client import PODS
+from kube32_sim.client import CONFIG_MAPS, PODS
 from kube32_sim.client.http import HttpClient
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.features.faults.named import build_effect, build_rule
@@ -21,7 +21,7 @@ from kube32_sim.kubelet.node_types import get_builtin_node_types
 from kube32_sim.options import HeartbeatConfig, OptionError
 from tests.support.faults import SCENARIO, SCENARIOS, rule, scenario
 from tests.support.loop_time import fast_forward, skip_time
-from tests.support.objects import MAPS, pod
+from tests.support.objects import pod
 from tests.support.stores import check_consistency
 from tests.support.waiting import NEVER, Stopwatch, eventually
 from tests.support.wire import RawConnection, RawResponse, connected
@@ -49,7 +49,7 @@ async def create(wire: RawConnection, name: str) -> RawResponse:
 
 
 async def exists(cluster: Cluster, name: str) -> bool:
-    return any(item["metadata"]["name"] == name for item in (await cluster.client.list(MAPS, "default")).items)
+    return any(item["metadata"]["name"] == name for item in (await cluster.client.list(CONFIG_MAPS, "default")).items)
 
 
 async def test_scenario_can_be_created_listed_and_deleted(wire: RawConnection) -> None:
@@ -151,7 +151,7 @@ async def test_injected_errors_match_kubernetes(
     assert (status["reason"], status["message"]) == (reason, message)
     assert response.header("Retry-After") == retry_after
     assert response.header(FAULT_HEADER) == "on-purpose"
-    assert (await bare.client.get(MAPS, "default", "a")) == before  # nothing was written
+    assert (await bare.client.get(CONFIG_MAPS, "default", "a")) == before  # nothing was written
 
 
 @pytest.mark.parametrize("effect", [{"status": 500}, {"status": 502}, {"status": 504}, {"reset": True}])
@@ -291,7 +291,7 @@ async def test_watch_event_limit_counts_live_events(
         seen.append(event)
         if event["type"] == "BOOKMARK":
             for number in range(5):
-                await bare.client.create(MAPS, "default", {"metadata": {"name": f"a{number}"}})
+                await bare.client.create(CONFIG_MAPS, "default", {"metadata": {"name": f"a{number}"}})
     assert [event["type"] for event in seen] == ["BOOKMARK", "ADDED", "ADDED", "ADDED", *last]
     assert [event["object"]["metadata"]["name"] for event in seen[1:4]] == ["a0", "a1", "a2"]
     if last:
@@ -410,7 +410,7 @@ async def test_outage_ends_streams_and_fails_requests_until_it_is_over(
     assert (await wire("GET", "/api", User_Agent="kube32-sim/1.0")).status == 200
     with pytest.raises(ConnectionError):
         await anext(watch)
-    await bare.client.create(MAPS, "default", {"metadata": {"name": "missed"}})
+    await bare.client.create(CONFIG_MAPS, "default", {"metadata": {"name": "missed"}})
 
     await skip_time(NEVER)
     async with connected(bare.port) as later:
@@ -456,7 +456,7 @@ async def test_watch_fault_does_not_affect_other_watchers(
     watch = f"{MAPS_PATH}?watch=1&timeoutSeconds={NEVER}"
     cut, whole = await other.watch(watch, User_Agent="unlucky"), await wire.watch(watch)
     for number in range(3):
-        await bare.client.create(MAPS, "default", {"metadata": {"name": f"a{number}"}})
+        await bare.client.create(CONFIG_MAPS, "default", {"metadata": {"name": f"a{number}"}})
     assert len([event async for event in cut]) == 1
     await skip_time(NEVER)
     assert len([event async for event in whole]) == 3

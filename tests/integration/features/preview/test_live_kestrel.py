@@ -10,15 +10,13 @@ import pytest
 from kube32_sim import Cluster
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import is_terminating
-from kube32_sim.client import NODES, PODS, Resource
+from kube32_sim.client import NODES, PODS, PRIORITY_CLASSES
 from kube32_sim.features.preview.questions.kestrel.placer import PodPlacer
 from kube32_sim.features.preview.results import CandidatePod, Placement
 from kube32_sim.features.preview.source.state import ClusterState
 from tests.integration.features.preview.translated import node_object, pod_from_kestrel
 from tests.support.seeds import seeds
 from tests.unit.kestrel.sequences import PRESETS, SequenceGenerator
-
-CLASSES = Resource("scheduling.k8s.io", "v1", "priorityclasses")
 
 
 def class_name(spec: JsonObject) -> str:
@@ -78,7 +76,7 @@ async def test_each_new_pod_matches_preview_of_current_state(preset: str, seed: 
     async with Cluster(**options) as cluster:
         client = cluster.client
         for obj in build_priority_classes(pods):
-            await client.create(CLASSES, "", obj)
+            await client.create(PRIORITY_CLASSES, "", obj)
         for obj in nodes:
             await client.create(NODES, "", obj)
             await client.patch(NODES, "", obj["metadata"]["name"], {"status": obj["status"]}, subresource="status")
@@ -116,7 +114,7 @@ async def test_random_churn_never_overcommits_and_converges(seed: int) -> None:
     options = {"nodes": 3, "board": "linux", "clock": "virtual", "scheduler_profile": "kestrel", "seed": seed}
     async with Cluster(**options) as cluster:
         for value in (10, 100, 1000):
-            await cluster.client.create(CLASSES, "", {"metadata": {"name": f"p{value}"}, "value": value})
+            await cluster.client.create(PRIORITY_CLASSES, "", {"metadata": {"name": f"p{value}"}, "value": value})
         for number in range(60):
             requested = {"cpu": f"{rng.choice((300, 700, 1500, 2500))}m", "memory": "16Mi"}
             spec: JsonObject = {"containers": [{"name": "c", "image": "i", "resources": {"requests": requested}}]}

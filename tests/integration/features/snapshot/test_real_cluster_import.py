@@ -11,17 +11,15 @@ from kube32_sim import Cluster
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.meta import find_condition, get_name
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.client import DEPLOYMENTS, EVENTS, NODES, PODS, SERVICES, Resource
+from kube32_sim.client import CONFIG_MAPS, DEPLOYMENTS, EVENTS, IP_ADDRESSES, NODES, PODS, SERVICES, Resource
 from kube32_sim.features.snapshot.reader import read_snapshot
 from kube32_sim.kubelet.takeover.nodes import resolve_node_type
 from tests.integration.features.preview.exports import write_export
 from tests.support import objects
 from tests.support.node_health import set_node_fault
-from tests.support.objects import MAPS
 from tests.support.snapshots import KIND, load_files, load_objects
 
 OVENS = Resource("example.com", "v1", "ovens")
-ADDRESSES = Resource("networking.k8s.io", "v1", "ipaddresses")
 
 
 @pytest.fixture
@@ -136,7 +134,7 @@ async def test_imported_deployment_scales_and_rolls_out(imported: Cluster) -> No
 
 
 async def test_imported_service_ips_are_reserved(imported: Cluster) -> None:
-    held = [address["metadata"]["name"] for address in (await imported.client.list(ADDRESSES)).items]
+    held = [address["metadata"]["name"] for address in (await imported.client.list(IP_ADDRESSES)).items]
     assert {"10.96.0.1", "10.96.0.10", "10.96.123.45"} <= set(held)
     conflicting = {"metadata": {"name": "late"}, "spec": {"clusterIP": "10.96.123.45", "ports": [{"port": 80}]}}
     with pytest.raises(ApiError, match="provided IP is already allocated"):
@@ -150,10 +148,10 @@ async def test_custom_resources_keep_spec_and_status(imported: Cluster) -> None:
 
 async def test_terminating_object_waits_for_its_finalizer(imported: Cluster) -> None:
     await imported.advance("5m")
-    held = await imported.client.get(MAPS, "shop", "held")
+    held = await imported.client.get(CONFIG_MAPS, "shop", "held")
     assert held["metadata"]["deletionTimestamp"] == "2026-03-02T10:00:00Z"
-    await imported.client.patch(MAPS, "shop", "held", {"metadata": {"finalizers": None}})
-    assert "held" not in [item["metadata"]["name"] for item in (await imported.client.list(MAPS)).items]
+    await imported.client.patch(CONFIG_MAPS, "shop", "held", {"metadata": {"finalizers": None}})
+    assert "held" not in [item["metadata"]["name"] for item in (await imported.client.list(CONFIG_MAPS)).items]
 
 
 async def test_leave_nodes_option_starts_no_kubelets(cluster: Cluster) -> None:

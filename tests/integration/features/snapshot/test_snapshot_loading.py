@@ -11,12 +11,12 @@ from kube32_sim import Cluster
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.sim import GROUP
-from kube32_sim.client import NAMESPACES, NODES, PODS, SERVICES
+from kube32_sim.client import CONFIG_MAPS, NAMESPACES, NODES, PODS, SERVICES
 from kube32_sim.client.http import HttpClient
 from kube32_sim.features.snapshot.importer import resource
 from kube32_sim.options import CommandError
 from tests.support.crds import definition_manifest
-from tests.support.objects import MAPS, manifest, named_pod, namespaced_config_map, service, with_kind, with_metadata
+from tests.support.objects import manifest, named_pod, namespaced_config_map, service, with_kind, with_metadata
 from tests.support.servers import CLONE
 from tests.support.snapshots import load_files, load_objects, owner_reference
 from tests.support.stores import check_consistency
@@ -31,11 +31,11 @@ BEHAVIOR = {"apiVersion": "sim.kube32.io/v1alpha1", "kind": "ContainerBehavior",
 
 
 async def get_config_map(cluster: Cluster, name: str) -> JsonObject:
-    return await cluster.client.get(MAPS, "default", name)
+    return await cluster.client.get(CONFIG_MAPS, "default", name)
 
 
 def has_config_map(cluster: Cluster, name: str) -> bool:
-    return cluster.store.get(MAPS.group_resource, f"default/{name}") is not None
+    return cluster.store.get(CONFIG_MAPS.group_resource, f"default/{name}") is not None
 
 
 def in_default_namespace(obj: JsonObject) -> JsonObject:
@@ -89,7 +89,7 @@ async def test_load_reports_every_invalid_object(cluster: Cluster) -> None:
 
 
 async def test_existing_object_aborts_the_load(cluster: Cluster) -> None:
-    await cluster.client.create(MAPS, "default", namespaced_config_map("old"))
+    await cluster.client.create(CONFIG_MAPS, "default", namespaced_config_map("old"))
     with pytest.raises(CommandError, match=r"test.jsonl, line 2: ConfigMap default/old already exists"):
         await load_objects(cluster, [namespaced_config_map("new"), namespaced_config_map("old")])
     assert not has_config_map(cluster, "new")
@@ -102,7 +102,7 @@ async def test_node_without_a_simulated_kubelet_is_not_replaced(cluster: Cluster
 
 
 async def test_skip_keeps_existing_object_and_remaps_owner_references(cluster: Cluster) -> None:
-    old = await cluster.client.create(MAPS, "default", namespaced_config_map("owner") | {"data": {"old": "1"}})
+    old = await cluster.client.create(CONFIG_MAPS, "default", namespaced_config_map("owner") | {"data": {"old": "1"}})
     child = namespaced_config_map("child", ownerReferences=[owner_reference("owner", UID)])
     result = await load_objects(cluster, [child, namespaced_config_map("owner", uid=UID)], on_conflict="Skip")
     assert result.notes == ["ConfigMap: skipped 1 existing object"]
@@ -114,14 +114,14 @@ async def test_skip_keeps_existing_object_and_remaps_owner_references(cluster: C
 
 
 async def test_skip_assigns_distinct_uids_to_objects_without_one(cluster: Cluster) -> None:
-    old = await cluster.client.create(MAPS, "default", namespaced_config_map("old"))
+    old = await cluster.client.create(CONFIG_MAPS, "default", namespaced_config_map("old"))
     await load_objects(cluster, map(namespaced_config_map, ("old", "a", "b")), on_conflict="Skip")
     loaded = [await get_config_map(cluster, name) for name in ("a", "b")]
     assert len({old["metadata"]["uid"], *(obj["metadata"]["uid"] for obj in loaded)}) == 3
 
 
 async def test_replace_overwrites_existing_object(cluster: Cluster) -> None:
-    await cluster.client.create(MAPS, "default", namespaced_config_map("old") | {"data": {"old": "1"}})
+    await cluster.client.create(CONFIG_MAPS, "default", namespaced_config_map("old") | {"data": {"old": "1"}})
     result = await load_objects(cluster, [namespaced_config_map("old", uid=UID)], on_conflict="Replace")
     assert (result.loaded, result.replaced) == (1, 1)
     loaded = await get_config_map(cluster, "old")
@@ -135,7 +135,7 @@ async def test_replace_overwrites_existing_object(cluster: Cluster) -> None:
 
 
 async def test_colliding_uid_is_remapped(cluster: Cluster) -> None:
-    taken = await cluster.client.create(MAPS, "default", namespaced_config_map("old"))
+    taken = await cluster.client.create(CONFIG_MAPS, "default", namespaced_config_map("old"))
     uid = taken["metadata"]["uid"]
     child = namespaced_config_map("child", ownerReferences=[owner_reference("new", uid)])
     await load_objects(cluster, [child, namespaced_config_map("new", uid=uid)])
@@ -156,7 +156,7 @@ async def test_missing_owner_references_are_dropped_only_for_partial_snapshots(c
 
 
 async def test_partial_snapshot_keeps_owners_that_exist_or_are_not_served(cluster: Cluster) -> None:
-    old = await cluster.client.create(MAPS, "default", namespaced_config_map("old"))
+    old = await cluster.client.create(CONFIG_MAPS, "default", namespaced_config_map("old"))
     kept = [owner_reference("old", old["metadata"]["uid"]), owner_reference("tune", OTHER) | {"kind": "Tune"}]
     await load_objects(cluster, [namespaced_config_map("child", ownerReferences=[*kept, owner_reference("gone", UID)])])
     assert (await get_config_map(cluster, "child"))["metadata"]["ownerReferences"] == kept

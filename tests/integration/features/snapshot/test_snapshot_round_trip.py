@@ -18,7 +18,6 @@ from kube32_sim.features.snapshot.files import open_writer
 from tests.support.crds import CRDS, definition_manifest, version
 from tests.support.node_health import set_node_fault
 from tests.support.objects import (
-    MAPS,
     config_map_manifest,
     job,
     namespaced_config_map,
@@ -44,8 +43,8 @@ async def populate(cluster: Cluster) -> None:
     spec = sized_pod("once", "8Ki", restartPolicy="Never")["spec"]
     template = {"metadata": {"annotations": {"sim.kube32.io/run-seconds": "100"}}, "spec": spec}
     await client.create(JOBS, "default", job("once", template))
-    await client.create(MAPS, "default", namespaced_config_map("held", finalizers=["example.com/hold"]))
-    await client.delete(MAPS, "default", "held")
+    await client.create(CONFIG_MAPS, "default", namespaced_config_map("held", finalizers=["example.com/hold"]))
+    await client.delete(CONFIG_MAPS, "default", "held")
 
 
 async def test_round_trip_preserves_all_objects() -> None:

@@ -13,7 +13,7 @@ import pytest
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.util.clock import VirtualClock
-from kube32_sim.client import EVENTS, PODS, Resource
+from kube32_sim.client import CONFIG_MAPS, EVENTS, PODS
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.cluster.sync.operations import ClusterOperations
 from kube32_sim.features.strict import surface
@@ -37,7 +37,6 @@ from tests.support.wire import RawConnection, RawResponse, connected
 
 CORE, APPS = "/api/v1/namespaces/default", "/apis/apps/v1/namespaces/default"
 MAPS = f"{CORE}/configmaps"
-CONFIG_MAPS = Resource("", "v1", "configmaps")
 MERGE = {"Content_Type": "application/merge-patch+json"}
 APPLY = {"Content_Type": "application/apply-patch+yaml"}
 PROTOBUF = {"Content_Type": "application/vnd.kubernetes.protobuf"}

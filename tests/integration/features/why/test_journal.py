@@ -8,12 +8,12 @@ import pytest
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.client import DEPLOYMENTS, LEASES, NODES, PODS
+from kube32_sim.client import CONFIG_MAPS, DEPLOYMENTS, LEASES, NODES, PODS
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.features.why.journal import CHANGED, CREATED, DELETED, REMOVED, Journal, JournalEntry
 from tests.integration.apiserver.registry.helpers import write_request
 from tests.support.apiserver import bare_cluster
-from tests.support.objects import MAPS, config_map, node, pod
+from tests.support.objects import config_map, node, pod
 from tests.support.scenario import template, workload
 from tests.support.stores import check_consistency
 
@@ -73,7 +73,7 @@ async def test_journal_ignores_status_labels_leases_and_other_kinds(cluster: Clu
         NODES, "", "n", {"status": {"conditions": [{"type": "Ready", "status": "True"}]}}, subresource="status"
     )
     await client.patch(NODES, "", "n", {"metadata": {"labels": {"a": "b"}}})
-    await client.create(MAPS, "default", config_map("m"))
+    await client.create(CONFIG_MAPS, "default", config_map("m"))
     lease = {"metadata": {"name": "n"}, "spec": {"holderIdentity": "n"}}
     await client.create(LEASES, "kube-node-lease", lease)
     await client.patch(LEASES, "kube-node-lease", "n", {"spec": {"leaseDurationSeconds": 7}})

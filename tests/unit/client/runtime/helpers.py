@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from kube32_sim.apimachinery.util.clock import EPOCH, VirtualClock
 from kube32_sim.apis.builtin import build_builtin_table
+from kube32_sim.client import CONFIG_MAPS
 from kube32_sim.client.runtime.controller import Controller, ReconcileResult
 from kube32_sim.client.runtime.lister import StoreLister
 from kube32_sim.client.runtime.runner import ControllerRunner
 from kube32_sim.storage.memory import MemoryStore
-from tests.support.objects import MAPS
 
 GROUP_RESOURCE = ("", "configmaps")
 
@@ -47,7 +47,7 @@ class FakeClient:
 class FakeController(Controller):
     """Controller that records (elapsed seconds, key) and delegates to `handler`."""
 
-    watches = (MAPS,)
+    watches = (CONFIG_MAPS,)
 
     def __init__(self, handler=None):
         self.seen, self.handler = [], handler or (lambda key, now: ReconcileResult())

@@ -6,7 +6,7 @@ import pytest
 
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.util.clock import EPOCH, yield_to_loop
-from kube32_sim.client import PODS
+from kube32_sim.client import CONFIG_MAPS, PODS
 from kube32_sim.client.runtime.apply import apply
 from kube32_sim.client.runtime.controller import (
     Create,
@@ -21,7 +21,7 @@ from kube32_sim.client.runtime.lister import StoreLister
 from kube32_sim.client.runtime.retries import FutileRetries
 from kube32_sim.client.runtime.runner import DelayingQueue
 from kube32_sim.storage.interface import StoreUnavailableError
-from tests.support.objects import MAPS, pod
+from tests.support.objects import pod
 from tests.unit.client.runtime.helpers import FakeClient, FakeController
 
 
@@ -133,7 +133,7 @@ async def test_conflict_requeues_key(env):
     obj = {"metadata": {"name": "a"}}
     env.client.fails["update"] = errors.conflict("", "configmaps", "a", errors.OPTIMISTIC_LOCK_MSG)
     controller = FakeController(
-        lambda key, now: ReconcileResult((Update(MAPS, "d", obj), Emit({}, "Normal", "Done", "", "x")))
+        lambda key, now: ReconcileResult((Update(CONFIG_MAPS, "d", obj), Emit({}, "Normal", "Done", "", "x")))
     )
     env.run(controller, 1.0)
     await env.clock.settle()
@@ -330,7 +330,7 @@ async def test_failed_create_skips_only_creates_of_same_resource():
     actions = (
         Create(PODS, "d", pod),
         Create(PODS, "d", pod),
-        Create(MAPS, "d", pod),
+        Create(CONFIG_MAPS, "d", pod),
         Delete(PODS, "d", "q", "uid"),
         Patch(PODS, "d", "q", {"status": {}}, "status", failure_patch),
         Patch(PODS, "d", "r", {"status": {}}, "status"),
@@ -410,7 +410,9 @@ async def test_rejections_log_warning_and_conflicts_log_debug(env, caplog):
     caplog.set_level(logging.DEBUG)
     await env.put("a")
     env.client.fails["update"] = errors.conflict("", "configmaps", "a", errors.OPTIMISTIC_LOCK_MSG)
-    env.run(FakeController(lambda key, now: ReconcileResult((Update(MAPS, "d", {"metadata": {"name": "a"}}),))), 1.0)
+    env.run(
+        FakeController(lambda key, now: ReconcileResult((Update(CONFIG_MAPS, "d", {"metadata": {"name": "a"}}),))), 1.0
+    )
     await env.clock.settle()
     assert [r.levelname for r in caplog.records if "fake" in r.message] == ["DEBUG"]
     env.client.fails["update"] = errors.bad_request("never")

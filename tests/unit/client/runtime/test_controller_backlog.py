@@ -8,17 +8,17 @@ import pytest
 
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.util.clock import yield_to_loop
+from kube32_sim.client import CONFIG_MAPS
 from kube32_sim.client.runtime.apply import apply
 from kube32_sim.client.runtime.controller import Delete, ReconcileResult, Update
 from kube32_sim.client.runtime.lister import StoreLister
 from kube32_sim.storage.objects import StoredObject
-from tests.support.objects import MAPS
 from tests.unit.client.runtime.helpers import GROUP_RESOURCE, FakeClient, FakeController
 
 
 async def test_long_action_list_yields_and_can_be_cancelled():
     client = FakeClient()
-    actions = [Delete(MAPS, "d", str(number), "u") for number in range(100)]
+    actions = [Delete(CONFIG_MAPS, "d", str(number), "u") for number in range(100)]
     work = asyncio.ensure_future(apply(actions, client, client))
     iterations = 0
     while not work.done():
@@ -44,31 +44,31 @@ async def put_owned(env, numbers, owner_uid):
 async def test_prefetch_of_owned_objects_yields_and_stays_current(env):
     await put_owned(env, range(600), "o")
     lister = StoreLister(env.store)
-    work = asyncio.ensure_future(lister.prefetch_owned(MAPS, "o"))
+    work = asyncio.ensure_future(lister.prefetch_owned(CONFIG_MAPS, "o"))
     await yield_to_loop()
     assert not work.done()
     read = await work
     await env.store.update(GROUP_RESOURCE, "d/m007", lambda old: {**old.copy(), "data": {"new": "1"}})
     await env.store.delete(GROUP_RESOURCE, "d/m008", lambda _: None)
-    assert read.list_owned(MAPS, "o") == lister.list_owned(MAPS, "o")
-    assert len(read.list_owned(MAPS, "o")) == 599
+    assert read.list_owned(CONFIG_MAPS, "o") == lister.list_owned(CONFIG_MAPS, "o")
+    assert len(read.list_owned(CONFIG_MAPS, "o")) == 599
 
 
 async def test_prefetch_catches_up_with_concurrent_writes(env, monkeypatch):
     await put_owned(env, range(300), "o")
-    work = asyncio.ensure_future(StoreLister(env.store).prefetch_owned(MAPS, "o"))
+    work = asyncio.ensure_future(StoreLister(env.store).prefetch_owned(CONFIG_MAPS, "o"))
     await yield_to_loop()
     await put_owned(env, range(300, 600), "o")
     lister = await work
     monkeypatch.delattr(StoredObject, "get_object")
-    assert len(lister.list_owned(MAPS, "o")) == 600
+    assert len(lister.list_owned(CONFIG_MAPS, "o")) == 600
 
 
 async def test_runner_asks_for_the_prefetch_target_of_each_key(env):
     await env.put("a")
     controller = FakeController()
     keys = []
-    controller.get_prefetch_target = lambda key, lister: keys.append(key) or (MAPS, "o")
+    controller.get_prefetch_target = lambda key, lister: keys.append(key) or (CONFIG_MAPS, "o")
     env.run(controller, 1.0)
     await env.clock.settle()
     assert keys == ["d/a"]
@@ -82,7 +82,7 @@ async def test_garbage_collection_is_paused_until_the_last_prefetch_is_released(
     for uid in ("small", "large"):
         controller = FakeController(lambda key, now: enabled.append(gc.isenabled()) or ReconcileResult())
         controller.map_to_keys = lambda resource, obj, lister: ("d/owner",)
-        controller.get_prefetch_target = lambda key, lister, uid=uid: (MAPS, uid)
+        controller.get_prefetch_target = lambda key, lister, uid=uid: (CONFIG_MAPS, uid)
         env.run(controller, None)
     await env.clock.settle()
     assert enabled == [False, False]
@@ -123,7 +123,9 @@ async def test_slow_reconciliation_delays_the_next_one(env, monkeypatch, duratio
 @pytest.mark.logs_exception
 async def test_repeated_failure_is_logged_once_until_it_changes_or_clears(env, caplog):
     await env.put("a")
-    controller = FakeController(lambda key, now: ReconcileResult((Update(MAPS, "d", {"metadata": {"name": "a"}}),)))
+    controller = FakeController(
+        lambda key, now: ReconcileResult((Update(CONFIG_MAPS, "d", {"metadata": {"name": "a"}}),))
+    )
 
     async def warnings_for(reason):
         caplog.clear()
@@ -151,7 +153,7 @@ async def test_long_pass_returns_to_keys_that_have_changed_again(env):
         await env.put("a", time=str(env.clock.now()))
 
     def handle(key, now):
-        return ReconcileResult(() if key == "d/a" else (Delete(MAPS, "d", "other", "u"),))
+        return ReconcileResult(() if key == "d/a" else (Delete(CONFIG_MAPS, "d", "other", "u"),))
 
     env.client.delete = take_a_second_and_change_a
     for name in "abcdef":

@@ -4,9 +4,9 @@ import asyncio
 
 import pytest
 
+from kube32_sim.client import CONFIG_MAPS
 from kube32_sim.storage.interface import StoreUnavailableError
 from tests.support.etcd import Etcd, stores_on
-from tests.support.objects import MAPS
 from tests.unit.storage.etcd.helpers import PausedWatch
 
 
@@ -15,9 +15,9 @@ async def test_catch_up_waits_only_for_the_clusters_own_prefix(etcd: Etcd) -> No
     async with stores_on(etcd) as own, stores_on(etcd) as others:
         store = await own.open()
         PausedWatch(store)
-        await (await others.open()).create(MAPS.group_resource, "a/a", obj)
+        await (await others.open()).create(CONFIG_MAPS.group_resource, "a/a", obj)
         await store.catch_up()
-        await (await own.open()).create(MAPS.group_resource, "a/a", obj)
+        await (await own.open()).create(CONFIG_MAPS.group_resource, "a/a", obj)
         store._etcd.timeout = 0.05
         with pytest.raises(StoreUnavailableError):
             await store.catch_up()

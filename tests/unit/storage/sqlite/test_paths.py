@@ -11,9 +11,10 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery.util.clock import RealClock, format_rfc3339
+from kube32_sim.client import CONFIG_MAPS
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.storage.sqlite.journal import RETRY_HINT
-from tests.support.objects import MAPS, config_map
+from tests.support.objects import config_map
 from tests.support.servers import command_environment
 from tests.support.waiting import WAIT_TIMEOUT, eventually
 from tests.support.wire import connected
@@ -105,7 +106,7 @@ async def test_stored_time_ahead_of_system_clock_logs_warning(tmp_path: Path, ca
     assert caplog.records == []
     for _ in range(2):  # writes on the real clock must not reset the stored time
         async with Cluster(store=store, clock="real", **BARE) as cluster:
-            await cluster.client.create(MAPS, "default", {"metadata": {"generateName": "a-"}})
+            await cluster.client.create(CONFIG_MAPS, "default", {"metadata": {"generateName": "a-"}})
         (record,) = caplog.records
         text = record.getMessage()
         assert f"is {format_rfc3339(reached)}, but the system time is " in text
