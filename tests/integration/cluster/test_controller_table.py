@@ -7,7 +7,7 @@ import re
 import pytest
 
 from kube32_sim import Cluster, ServeOptions
-from kube32_sim.client import ENDPOINT_SLICES, ENDPOINTS, JOBS, SERVICES
+from kube32_sim.client import ENDPOINT_SLICES, ENDPOINTS, JOBS, SERVICES, VOLUMES
 from kube32_sim.cluster.controller_table import CONTROLLERS, UNSIMULATED_CONTROLLERS
 from kube32_sim.cluster.profile import resolve_profile
 from kube32_sim.options import PROFILES, OptionError
@@ -105,6 +105,13 @@ async def test_job_expiry_can_be_disabled_without_jobs(controllers: str, jobs: i
         await cluster.client.create(JOBS, "default", EXPIRING_JOB)
         await cluster.advance("1m")
         assert len(cluster.store.list(("batch", "jobs"))) == jobs
+
+
+async def test_binder_starts_for_a_volume_without_any_claim() -> None:
+    spec = {"capacity": {"storage": "1Gi"}, "accessModes": ["ReadWriteOnce"], "hostPath": {"path": "/data"}}
+    async with Cluster(profile="kubernetes", clock="virtual") as cluster:
+        await cluster.client.create(VOLUMES, "", {"metadata": {"name": "disk"}, "spec": spec})
+        await cluster.wait_for("pv/disk", "jsonpath={.status.phase}=Available", timeout="1s")
 
 
 async def test_finished_job_expires_without_the_job_controller() -> None:

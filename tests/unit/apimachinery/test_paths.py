@@ -57,6 +57,7 @@ def test_resource_path_is_split_into_parts(path: str, expected: tuple[str, ...])
         ("GET", "/api/v1/pods", "watch=maybe", "watch"),
         ("GET", "/api/v1/pods", "watch", "watch"),
         ("GET", "/api/v1/pods", "watch=false", "list"),
+        ("GET", "/api/v1/pods", "watch=False", "list"),
         ("GET", "/api/v1/pods", "watch=0", "list"),
         ("GET", "/api/v1/namespaces/d/pods/p", "watch=1", "get"),
         ("POST", "/api/v1/namespaces/d/pods", "", "create"),

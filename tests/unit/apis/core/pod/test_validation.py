@@ -149,6 +149,12 @@ def test_dotted_name_deprecated_label_and_duplicate_env_warn() -> None:
     ]
 
 
+@pytest.mark.parametrize(("value", "warnings"), [("$(A)", 1), ("$(A):more", 0)])
+def test_duplicate_env_warns_unless_it_extends_the_previous_value(value: str, warnings: int) -> None:
+    body = pod_manifest({"env": [{"name": "A", "value": "1"}, {"name": "A", "value": value}]})
+    assert len(create_warnings(body)) == warnings
+
+
 def test_template_warnings_include_field_path() -> None:
     template = {"spec": {"imagePullSecrets": [{"name": "a"}, {"name": "a"}]}}
     assert get_pod_template_warnings(copy.deepcopy(template), "spec.template") == [
