@@ -1,6 +1,6 @@
 """The OpenAPI definitions of Kubernetes and of registered API groups, with accessors for their fields.
 
-The Kubernetes definitions are read on first use (about 10 ms) from a data file that `setup.py` generates.
+The Kubernetes definitions are read on first use from a data file that `tools/` has a generator for.
 Keys are definition names, such as `io.k8s.api.core.v1.Pod`.
 """
 

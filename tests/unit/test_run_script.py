@@ -27,8 +27,7 @@ def clone(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     monkeypatch.setattr(run, "CLONE", str(tmp_path))
     monkeypatch.setattr(run, "VENV", str(tmp_path / ".venv"))
     shutil.copy(CLONE / "pyproject.toml", tmp_path)
-    shutil.copy(CLONE / "setup.py", tmp_path)
-    (tmp_path / run.GENERATED_FILE).parent.mkdir(parents=True)
+    (tmp_path / "kube32_sim").mkdir()
     shutil.copy(CLONE / "kube32_sim/version.py", tmp_path / "kube32_sim")
     shutil.copytree(CLONE / "requirements", tmp_path / "requirements")
     return tmp_path
@@ -45,14 +44,10 @@ def installed(clone: Path, monkeypatch: pytest.MonkeyPatch) -> list[str]:
             run.get_stamp_path(group).unlink(missing_ok=True)
         return ["pip"]
 
-    def install_project(pip: list[str]) -> None:
-        steps.append("project")
-        (clone / run.GENERATED_FILE).touch()
-
     monkeypatch.setattr(run, "create_venv", create_venv)
     monkeypatch.setattr(run, "find_pip", lambda: ["pip"])
     monkeypatch.setattr(run, "install_lock_file", lambda pip, group: steps.append(f"{group}.txt"))
-    monkeypatch.setattr(run, "install_project", install_project)
+    monkeypatch.setattr(run, "install_project", lambda pip: steps.append("project"))
     return steps
 
 
@@ -76,28 +71,13 @@ def test_dev_venv_also_serves_runtime_commands(clone: Path, installed: list[str]
 
 
 @pytest.mark.parametrize(
-    "file",
-    [
-        "pyproject.toml",
-        "setup.py",
-        "kube32_sim/version.py",
-        "kube32_sim/apimachinery/swagger-v1.99.0.json",
-        "requirements/runtime.txt",
-        "requirements/dev.txt",
-    ],
+    "file", ["pyproject.toml", "kube32_sim/version.py", "requirements/runtime.txt", "requirements/dev.txt"]
 )
 def test_changed_dependencies_rebuild_the_venv_with_test_tools(file: str, clone: Path, installed: list[str]) -> None:
     run.ensure_dependencies("dev")
     (clone / file).write_text("changed")
     run.ensure_dependencies("runtime")
     assert installed == ["new", "dev.txt", "project"] * 2
-
-
-def test_deleted_data_file_is_generated_again(clone: Path, installed: list[str]) -> None:
-    run.ensure_dependencies("runtime")
-    (clone / run.GENERATED_FILE).unlink()
-    run.ensure_dependencies("runtime")
-    assert installed.count("project") == 2
 
 
 def fake_pip(exit_code: int) -> list[str]:
@@ -152,7 +132,6 @@ def test_waiting_process_reports_the_lock_holder(clone: Path, installed: list[st
         )
         assert other.stderr
         message = other.stderr.readline()
-        (clone / run.GENERATED_FILE).touch()
         run.get_stamp_path("runtime").write_text(run.compute_fingerprint())
     out, err = other.communicate()
     assert message == f"run.py: waiting for another run.py (pid {os.getpid()}) to finish installing\n"
@@ -174,7 +153,6 @@ def read_requirements() -> dict[str, list[str]]:
         "runtime": common + extras["etcd"],
         "dev": common + [text for text in extras["dev"] if not text.startswith("kube32-sim[")],
         "docs": common + extras["docs"],
-        "openapi": groups["openapi"],
         "release": groups["release"],
         "wine": [text for text in PYPROJECT["project"]["dependencies"] if not text.startswith("uvloop")],
     }
@@ -182,7 +160,7 @@ def read_requirements() -> dict[str, list[str]]:
 
 def test_dependency_groups_repeat_the_build_requirements() -> None:
     groups = PYPROJECT["dependency-groups"]
-    assert groups["build"] + groups["openapi"] == PYPROJECT["build-system"]["requires"]
+    assert groups["build"] == PYPROJECT["build-system"]["requires"]
 
 
 def test_only_libraries_whose_internals_we_use_have_an_upper_bound() -> None:

@@ -1,6 +1,6 @@
 """Test that the OpenAPI v2 operations match those of Kubernetes.
 
-They are read from the copy of swagger.json that setup.py describes. Without one, they are read from the source of the
+They are read from the copy of swagger.json in tools/, if there is one. Otherwise they are read from the source of the
 kubernetes_asyncio client, which is generated from that file.
 """
 
@@ -18,10 +18,8 @@ import pytest
 from kube32_sim.apimachinery.paths import parse
 from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.apiserver.endpoints.openapi import OpenAPIHandler
-from kube32_sim.version import KUBERNETES
-from tests.support.servers import CLONE
+from tools.generate_openapi_definitions import SWAGGER
 
-SWAGGER = CLONE / f"kube32_sim/apimachinery/swagger-{KUBERNETES}.json"
 ALPHA = {"ignoreStoreReadErrorWithClusterBreakingPotential", "shardSelector"}  # feature-gated, so not published
 _OPERATION = re.compile(r"\n    def (\w+)_with_http_info")
 _CALL = re.compile(r"call_api\(\s*'([^']+)', '([A-Z]+)'")
