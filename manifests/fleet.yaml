@@ -1,70 +1,101 @@
-# Three cordoned ESP32-C3 Nodes without kubelets. They send no heartbeats, so they become unreachable after 15 seconds
-# and get the NoExecute taint 15 seconds later.
+# A greenhouse with twelve boards. Each Node names its type of board, and the simulated kubelet supplies the rest.
+# A label such as i2c.kube32.io/0x77 attaches a sensor, for which a Device appears.
 #
 # Try:
-#   kubectl get nodes -L kube32.io/board            The nodes change from Ready to NotReady.
-#   kubectl get events --field-selector involvedObject.kind=Node
-#                                                   With --strict, only the latest 64 events are retained.
-#   kubectl describe node greenhouse-0              Shows conditions, taints and capacity.
-#
-# To use one, run `python3 run.py kubelet --name greenhouse-0 --board esp32-c3`, then `kubectl uncordon greenhouse-0`.
+#   python3 run.py serve --nodes manifests/fleet.yaml
+#                                                   Starts these boards instead of the default ones.
+#   kubectl apply -f manifests/fleet.yaml           Or adds them to a running simulator.
+#   kubectl get nodes -L kube32.io/board,zone
+#   kubectl get devices                             Six air sensors, a scale and a card reader.
+#   python3 run.py preview --nodes manifests/fleet.yaml -f manifests/blinky.yaml
+#                                                   Needs no server.
+---
+# The control plane.
+apiVersion: v1
+kind: Node
+metadata:
+  name: gateway
+  labels: { zone: shed, node-role.kubernetes.io/control-plane: "" }
+  annotations: { sim.kube32.io/runs-as: generic }
+---
+# Each growing bay has a BME688 air sensor.
+apiVersion: v1
+kind: Node
+metadata:
+  name: bay-1
+  labels: { zone: north, i2c.kube32.io/0x77: bus-0 }
+  annotations: { sim.kube32.io/runs-as: esp32-s3 }
 ---
 apiVersion: v1
 kind: Node
 metadata:
-  name: greenhouse-0
-  labels:
-    kubernetes.io/hostname: greenhouse-0
-    kubernetes.io/arch: riscv32
-    kube32.io/board: esp32-c3
-    node-role.kubernetes.io/worker: ""
-    site: greenhouse
-spec:
-  unschedulable: true
-status:
-  capacity:
-    { cpu: "1", memory: 320Ki, esp32.io/gpio: "8", esp32.io/i2c: "1", esp32.io/uart: "1", esp32.io/adc: "4" }
-  allocatable:
-    { cpu: "1", memory: 224Ki, esp32.io/gpio: "8", esp32.io/i2c: "1", esp32.io/uart: "1", esp32.io/adc: "4" }
-  conditions:
-    - { type: Ready, status: "True", reason: KubeletReady, message: kubelet is posting ready status }
+  name: bay-2
+  labels: { zone: north, i2c.kube32.io/0x77: bus-0 }
+  annotations: { sim.kube32.io/runs-as: esp32-s3 }
 ---
 apiVersion: v1
 kind: Node
 metadata:
-  name: greenhouse-1
-  labels:
-    kubernetes.io/hostname: greenhouse-1
-    kubernetes.io/arch: riscv32
-    kube32.io/board: esp32-c3
-    node-role.kubernetes.io/worker: ""
-    site: greenhouse
-spec:
-  unschedulable: true
-status:
-  capacity:
-    { cpu: "1", memory: 320Ki, esp32.io/gpio: "8", esp32.io/i2c: "1", esp32.io/uart: "1", esp32.io/adc: "4" }
-  allocatable:
-    { cpu: "1", memory: 224Ki, esp32.io/gpio: "8", esp32.io/i2c: "1", esp32.io/uart: "1", esp32.io/adc: "4" }
-  conditions:
-    - { type: Ready, status: "True", reason: KubeletReady, message: kubelet is posting ready status }
+  name: bay-3
+  labels: { zone: north, i2c.kube32.io/0x77: bus-0 }
+  annotations: { sim.kube32.io/runs-as: esp32-c3 }
 ---
 apiVersion: v1
 kind: Node
 metadata:
-  name: greenhouse-2
-  labels:
-    kubernetes.io/hostname: greenhouse-2
-    kubernetes.io/arch: riscv32
-    kube32.io/board: esp32-c3
-    node-role.kubernetes.io/worker: ""
-    site: greenhouse
-spec:
-  unschedulable: true
-status:
-  capacity:
-    { cpu: "1", memory: 320Ki, esp32.io/gpio: "8", esp32.io/i2c: "1", esp32.io/uart: "1", esp32.io/adc: "4" }
-  allocatable:
-    { cpu: "1", memory: 224Ki, esp32.io/gpio: "8", esp32.io/i2c: "1", esp32.io/uart: "1", esp32.io/adc: "4" }
-  conditions:
-    - { type: Ready, status: "True", reason: KubeletReady, message: kubelet is posting ready status }
+  name: bay-4
+  labels: { zone: south, i2c.kube32.io/0x77: bus-0 }
+  annotations: { sim.kube32.io/runs-as: esp32-s3 }
+---
+apiVersion: v1
+kind: Node
+metadata:
+  name: bay-5
+  labels: { zone: south, i2c.kube32.io/0x77: bus-0 }
+  annotations: { sim.kube32.io/runs-as: esp32-c3 }
+---
+apiVersion: v1
+kind: Node
+metadata:
+  name: bay-6
+  labels: { zone: south, i2c.kube32.io/0x77: bus-0 }
+  annotations: { sim.kube32.io/runs-as: esp32-c3 }
+---
+# The pumps have no sensors.
+apiVersion: v1
+kind: Node
+metadata:
+  name: pump-1
+  labels: { zone: north }
+  annotations: { sim.kube32.io/runs-as: esp32-c6 }
+---
+apiVersion: v1
+kind: Node
+metadata:
+  name: pump-2
+  labels: { zone: south }
+  annotations: { sim.kube32.io/runs-as: esp32-c6 }
+---
+# A board with PSRAM, for images.
+apiVersion: v1
+kind: Node
+metadata:
+  name: camera
+  labels: { zone: south }
+  annotations: { sim.kube32.io/runs-as: esp32-s3-psram8 }
+---
+# A scale for the harvest.
+apiVersion: v1
+kind: Node
+metadata:
+  name: scale
+  labels: { zone: shed, i2c.kube32.io/0x26: bus-0 }
+  annotations: { sim.kube32.io/runs-as: atoms3-lite }
+---
+# An RFID card reader.
+apiVersion: v1
+kind: Node
+metadata:
+  name: door
+  labels: { zone: shed, i2c.kube32.io/0x28: bus-0 }
+  annotations: { sim.kube32.io/runs-as: cardputer }

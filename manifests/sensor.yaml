@@ -1,7 +1,7 @@
 # A DaemonSet that reads the internal temperature sensor of every ESP32-S3.
 #
 # Try:
-#   kubectl get daemonset sensor                    Each matching node has one pod; those in fleet.yaml do not match.
+#   kubectl get daemonset sensor                    Each matching node has one pod.
 #   kubectl get pods -l app=sensor -o wide          Each pod selects its node by kubernetes.io/hostname.
 #   kubectl logs -l app=sensor                      In the simulator, the logs come from an annotation.
 apiVersion: apps/v1

@@ -7,8 +7,6 @@ from typing import Any
 import pytest
 import yaml
 
-from kube32_sim.kubelet.node.objects import build_node_labels, format_amounts
-from kube32_sim.kubelet.node_types import get_builtin_node_types
 from tests.support.kubectl import Kubectl
 from tests.support.servers import CLONE, running_server
 from tests.support.waiting import until
@@ -55,28 +53,23 @@ def test_all_examples_reach_expected_state(kubectl: Kubectl) -> None:
     kubectl("apply", "-f", str(MANIFESTS))
     expected = {
         "blinky": ["Running"] * 3,
-        "sensor": ["Running"] * 2,
+        "sensor": ["Running"] * 9,
         "i2c": ["Succeeded"] * 2,
         "oversized": ["Pending"],
     }
     until(lambda: pod_phases(kubectl) == expected, "everything runs except the oversized pod")
     kubectl("wait", "--for=condition=Available", "deployment/blinky")
     kubectl("wait", "--for=condition=Complete", "job/i2c-scan")
-    assert kubectl("logs", "-l", "app=sensor", "--tail=1") == "t=21.5 C\n" * 2
+    assert kubectl("logs", "-l", "app=sensor", "--tail=1") == "t=21.5 C\n" * 9
     slices = kubectl.json("get", "endpointslices", "-l", "kubernetes.io/service-name=board-status")["items"]
-    assert [(item["ports"][0]["port"], len(item["endpoints"])) for item in slices] == [(7000, 5)]
-    nodes = {node["metadata"]["name"]: node["spec"] for node in kubectl.json("get", "nodes")["items"]}
-    assert [name for name, spec in nodes.items() if spec.get("unschedulable")] == [
-        "greenhouse-0",
-        "greenhouse-1",
-        "greenhouse-2",
-    ]
+    assert [(item["ports"][0]["port"], len(item["endpoints"])) for item in slices] == [(7000, 12)]
+    until(lambda: len(kubectl.json("get", "devices")["items"]) == 8, "each sensor of the fleet has a Device")
 
 
-def test_reapplying_leaves_everything_but_nodes_unchanged(kubectl: Kubectl) -> None:
+def test_reapplying_leaves_everything_unchanged(kubectl: Kubectl) -> None:
     kubectl("apply", "-f", str(MANIFESTS))
     lines = kubectl("apply", "-f", str(MANIFESTS)).splitlines()
-    assert [line for line in lines if not line.startswith("node/") and not line.endswith(" unchanged")] == []
+    assert [line for line in lines if not line.endswith(" unchanged")] == []
 
 
 @pytest.mark.parametrize("path", sorted(MANIFESTS.glob("*.yaml")), ids=lambda path: path.name)
@@ -85,16 +78,3 @@ def test_manifest_has_header_comment_with_kubectl_commands(path: Path) -> None:
     assert text.startswith("# ")
     assert "# Try:\n" in text
     assert "kubectl" in text
-
-
-def test_fleet_nodes_match_their_node_type() -> None:
-    nodes = list(yaml.safe_load_all((MANIFESTS / "fleet.yaml").read_text()))
-    assert len(nodes) == 3
-    for node in nodes:
-        metadata, status = node["metadata"], node["status"]
-        node_type = get_builtin_node_types()[metadata["labels"]["kube32.io/board"]]
-        assert status["capacity"].items() <= format_amounts(node_type.compute_capacity()).items()
-        assert status["allocatable"].items() <= format_amounts(node_type.compute_allocatable()).items()
-        assert metadata["labels"].items() - build_node_labels(metadata["name"], node_type).items() == {
-            ("site", "greenhouse")
-        }
