@@ -11,14 +11,20 @@ from kube32_sim.apimachinery.meta import get_annotations, get_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import format_rfc3339
 from kube32_sim.apimachinery.util.special_files import read_with_timeout
-from kube32_sim.apimachinery.util.terminal import format_table, pluralize
+from kube32_sim.apimachinery.util.terminal import format_table, pluralize, print_stderr
+from kube32_sim.apis.core.node_state import CONTROL_PLANE_LABEL
 from kube32_sim.apis.sim import API_VERSION, GROUP
 from kube32_sim.apis.sim.annotations import FAULT, get_fault_period, parse_fault, parse_pod_fault
 from kube32_sim.cli.commands.output import format_document, write_stdout
 from kube32_sim.cli.commands.requests import call_server
 from kube32_sim.client import FAULT_SCENARIOS, NODES, Client
 from kube32_sim.client.kubeconfig import Access, find_access
-from kube32_sim.fault_kinds import NODE_FAULT_SYNTAX, POD_FAULT_SYNTAX, explain_invalid_node_fault
+from kube32_sim.fault_kinds import (
+    NODE_FAULT_SYNTAX,
+    POD_FAULT_SYNTAX,
+    SILENCING_FAULT_KINDS,
+    explain_invalid_node_fault,
+)
 from kube32_sim.features.faults.inject import FaultError, inject_node_fault, inject_pod_fault, select_nodes
 from kube32_sim.options import CommandError, OptionError
 from kube32_sim.options.stdin import read_stdin
@@ -26,6 +32,7 @@ from kube32_sim.options.stdin import read_stdin
 NAME = "cluster"
 NONE = "none"
 NO_FAULTS_MESSAGE = "no API faults are set\n"
+_OUTAGES = (*SILENCING_FAULT_KINDS, "brownout", "shutdown")
 
 ClientCall = Callable[[Client], Coroutine[None, None, str]]
 
@@ -77,6 +84,13 @@ def _build_node_fault_call(parsed: argparse.Namespace) -> ClientCall:
 
 async def _set_node_faults(client: Client, names: list[str], fault: str) -> str:
     await inject_node_fault(client, names, None if fault == NONE else fault)
+    if fault.partition(":")[0] in _OUTAGES:
+        for node in (await client.list(NODES, label_selector=CONTROL_PLANE_LABEL)).items:
+            if get_name(node) in names:
+                print_stderr(
+                    f"Note: {get_name(node)} hosts the control plane, but the simulated control plane keeps running. "
+                    "A real one would fail with its node."
+                )
     return "".join(f"node/{name} {'healed' if fault == NONE else fault}\n" for name in names)
 
 

@@ -58,9 +58,18 @@ def test_board_command_sets_and_clears_node_faults(faults: RunCommand, fleet: Ku
     assert list_faults(fleet) == [None, None, None]
 
 
+@pytest.mark.parametrize("target", [["esp32-node-01", "esp32-node-02"], ["-l", "kube32.io/board"]])
+def test_stopping_the_control_plane_board_says_that_the_simulation_goes_on(
+    faults: RunCommand, target: list[str]
+) -> None:
+    (note,) = faults("node", *target, "stopped:2m").stderr.splitlines()
+    assert note.startswith("Note: esp32-node-01 hosts the control plane, but the simulated control plane keeps running")
+
+
 def test_commands_select_show_and_clear_node_faults(fleet, faults):
     injected = faults("node", "-l", CARDPUTERS, "flapping")
     assert injected.stdout == "node/esp32-node-02 flapping\nnode/esp32-node-03 flapping\n"
+    assert injected.stderr == ""
     fleet.fault("esp32-node-03", "slow")
     fleet.advance(25)
     assert faults("show").stdout.splitlines()[:3] == [
