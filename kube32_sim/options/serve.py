@@ -246,8 +246,8 @@ class ServeOptions(OptionSet):
     on_unsimulated: str = Option(
         Choice(get_args(UnsimulatedMode), "MODE"),
         help="What happens when the simulator cannot run a container's command: assume that it works, or fail with "
-        "exit code 127. Applies to Jobs, Helm tests and pods with restartPolicy Never. The pytest fixtures "
-        "default to fail.",
+        "exit code 127. Applies to Jobs, Helm tests and pods with restartPolicy Never on Linux nodes. On a board, "
+        "such a Job succeeds, and pytest warns about it. The pytest fixtures default to fail.",
         default="assume",
         section=Section.SIMULATION,
     ).field()
