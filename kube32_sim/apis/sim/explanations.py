@@ -44,6 +44,11 @@ def _build_cause_schema() -> JsonObject:
             "source": describe_string(
                 "Recorded (observed directly), Event (from an Event) or Object (from the pod's fields)."
             ),
+            "count": describe_integer("How often the event has occurred, if it is the last of several equal ones."),
+            "firstTime": describe_ref(_TIME, "Time of the first of the events in count."),
+            "collapsed": describe_boolean(
+                "A node's short history leaves the event out, because it is old or repeated."
+            ),
         },
     )
 

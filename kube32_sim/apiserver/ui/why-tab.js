@@ -24,7 +24,7 @@ export function callout(text) {
 export async function renderWhy({ api, ref, signal }) {
   const status = await explain(api, ref, signal);
   const { summary, hints = [], problems = [], upcoming = [], logs = [], causes = [], containers = [], notes = [] } = status;
-  const history = h("ol", { class: "rows causes" }, ...causes.map((cause) => causeItem(cause, ref)));
+  const history = h("ol", { class: "rows causes" }, ...causes.flatMap((cause, index) => (cause.collapsed ? [] : causeItem(cause, index, ref))));
   return [
     h("p", {}, summary),
     ...section("Problems", problems),
@@ -54,11 +54,12 @@ function describeNodes({ nodes = [], nodesLeftOut }) {
   return nodesLeftOut ? [...lines, `and ${pluralize(nodesLeftOut, "more node")}`] : lines;
 }
 
-function causeItem({ time, reason, message = "", actor, about, because = [], source = "Recorded" }, ref) {
+function causeItem({ time, reason, message = "", actor, about, because = [], source = "Recorded", count, firstTime }, index, ref) {
   const facts = [`by ${actor}`];
   if (because.length) facts.push(`because of ${because.map((index) => index + 1).join(" and ")}`);
   if (source !== "Recorded") facts.push(source === "Event" ? "inferred from an event" : "inferred from the object");
-  return h("li", {},
+  if (count) facts.push(`${count} times since ${formatTime(firstTime)}`);
+  return h("li", { value: index + 1 },
     h("div", { class: "line" }, h("strong", {}, reason), h("time", {}, formatTime(time))),
     h("p", {}, message),
     h("p", { class: "about" }, ...describeSubject(about, ref), facts.join(", ")));

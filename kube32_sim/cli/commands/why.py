@@ -28,7 +28,6 @@ SHORT_NAMES = {
     "Node": "no",
 }
 MAX_NODES = 10  # above this, nodes are counted by reason instead of listed
-MAX_NODE_HISTORY = 20  # A flapping node adds hundreds of entries per hour.
 
 
 def run(parsed: argparse.Namespace) -> int:
@@ -80,7 +79,7 @@ def _render(explanation: JsonObject, output: str) -> str:
         lines.append(f"Last log lines of container {log['container']} in pod {log['pod']}:")
         lines += [*(f"     {line}" for line in log["lines"]), ""]
     now = parse_time(status["now"])
-    shown = _select_recent(causes) if target.get("kind") == "Node" else range(len(causes))
+    shown = [number for number, cause in enumerate(causes) if not cause.get("collapsed")]
     lines += [line for number in shown for line in _format_cause(number, causes[number], target["uid"], now)]
     if len(shown) < len(causes):
         lines.append(f"Note: {len(shown)} of {len(causes)} entries are shown; use -o yaml to see the older ones.")
@@ -90,15 +89,6 @@ def _render(explanation: JsonObject, output: str) -> str:
     lines += [f"Hint: {hint}." for hint in status.get("hints", [])]
     lines += [f"Note: {note}." for note in status.get("notes", [])]
     return "\n".join(map(escape_unprintable, lines)) + "\n"
-
-
-def _select_recent(causes: list[JsonObject]) -> list[int]:
-    """Return the indexes of the newest entries, and of the older ones that led to them."""
-    selected = set(range(len(causes))[-MAX_NODE_HISTORY:])
-    for number in reversed(range(len(causes))):
-        if number in selected:
-            selected.update(causes[number].get("because", ()))
-    return sorted(selected)
 
 
 def _format_cause(number: int, cause: JsonObject, uid: str, now: float) -> list[str]:
@@ -116,6 +106,8 @@ def _format_cause(number: int, cause: JsonObject, uid: str, now: float) -> list[
         facts.append(f"because of {' and '.join(because)}")
     if cause.get("source", "Recorded") != "Recorded":
         facts.append(f"inferred from {'an event' if cause['source'] == 'Event' else 'the pod itself'}")
+    if cause.get("count"):
+        facts.append(f"{cause['count']} times since {format_rfc3339(parse_time(cause['firstTime']))}")
     heading = f"{number + 1:>3}  {format_rfc3339(timestamp)} ({age} ago)  {cause['reason']}: {', '.join(facts)}"
     return [heading, f"     {cause.get('message', '')}"]
 

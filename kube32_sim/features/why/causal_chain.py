@@ -6,8 +6,9 @@ transitive causes in chronological order.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import NamedTuple
 
 from kube32_sim.apimachinery.group_resources import PODS
@@ -24,6 +25,8 @@ from kube32_sim.features.why.journal_index import (
 )
 
 Description = tuple[str, str, str]
+MAX_EXPANDED_LINKS = 20
+_TIMESTAMP = re.compile(r"\d{4}-\d\d-\d\dT[\d:.]+Z")
 
 
 def get_actor(entry: JournalEntry) -> str:
@@ -155,6 +158,8 @@ class CausalLink:
         revision: The resourceVersion of the write, or 0 if unknown.
         node: The node to which this step bound a pod, if any.
         cause_indexes: Positions of the step's causes, all earlier in the chain.
+        repeated_at: The times of the earlier steps that this one repeats.
+        is_collapsed: A short history leaves the step out. See `collapse_history`.
     """
 
     at: float
@@ -167,6 +172,8 @@ class CausalLink:
     node: str = ""
     cause_indexes: tuple[int, ...] = ()
     source: str = RECORDED
+    repeated_at: tuple[float, ...] = ()
+    is_collapsed: bool = False
 
 
 class _LinkKey(NamedTuple):
@@ -194,6 +201,30 @@ def build_causal_chain(index: JournalIndex, uid: str, others: Sequence[IndexedEn
         stack += index.find_causes(indexed)
     order = {part: number for number, part in enumerate(sorted(parts))}
     return [_build_link(index, parts[part], part, order) for part in order]
+
+
+def collapse_history(links: Sequence[CausalLink]) -> list[CausalLink]:
+    """Mark the links that a short history leaves out, because a flapping node adds hundreds per hour.
+
+    A link repeats another if they differ only in their times, and so do their causes. The short history has the last
+    of each of the `MAX_EXPANDED_LINKS` most recent series of such links, and the links that led to them.
+    """
+    series_by_key: dict[object, list[int]] = {}
+    series_of: list[list[int]] = []  # for each link, the indexes of all links that are like it
+    for number, link in enumerate(links):
+        causes = tuple(series_of[cause][0] for cause in link.cause_indexes)
+        key = (link.about.uid, link.reason, _TIMESTAMP.sub("", link.message), causes)
+        series_of.append(series_by_key.setdefault(key, []))
+        series_of[number].append(number)
+    expanded = set(sorted(series[-1] for series in series_by_key.values())[-MAX_EXPANDED_LINKS:])
+    result = []
+    for number, link in reversed(list(enumerate(links))):
+        if number in expanded:
+            expanded.update(link.cause_indexes)
+        series = series_of[number]
+        repeated_at = tuple(links[index].at for index in series[:-1]) if number == series[-1] else ()
+        result.append(replace(link, repeated_at=repeated_at, is_collapsed=number not in expanded))
+    return result[::-1]
 
 
 def _get_part_indexes(entry: JournalEntry) -> Sequence[int]:

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 
 from kube32_sim.apimachinery.group_resources import NODES, PODS
-from kube32_sim.apimachinery.meta import get_annotations, get_conditions, get_name
+from kube32_sim.apimachinery.meta import get_annotations, get_conditions, get_controller_of, get_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.terminal import format_noun_and_names, pluralize
 from kube32_sim.apis.core.node_state import get_node_type_name, has_simulated_kubelet, reports_free_resources
-from kube32_sim.apis.core.pod.state import is_finished
+from kube32_sim.apis.core.pod.state import is_finished, is_terminating
 from kube32_sim.apis.kube32 import modules
 from kube32_sim.apis.printers.helpers import get_condition_status
 from kube32_sim.apis.sim.annotations import FAULT, parse_fault
@@ -122,6 +122,30 @@ def describe_unreachable_pods(store: Store, pods: Iterable[JsonObject]) -> list[
         if stored is not None and _is_unreachable(stored.get_object()):
             lines.append(f"{format_noun_and_names('pod', names)}: the status is stale, because {node} is unreachable")
     return lines[:MAX_PROBLEMS]
+
+
+def describe_failed_pods(pods: Iterable[JsonObject], *, upstream: bool) -> list[str]:
+    """Return the remedy for the failed pods that nothing replaces, such as those that their kubelet has rejected.
+
+    `upstream` says whether Kubernetes's controllers run, instead of kube32's.
+    """
+    groups: dict[tuple[str, str], list[str]] = {}
+    for pod in pods:
+        if pod["status"].get("phase") != "Failed" or is_terminating(pod):
+            continue
+        kind = (get_controller_of(pod) or {}).get("kind")
+        if kind in ("Deployment", "DaemonSet") and not upstream:
+            remedy = f"kube32 never replaces a failed pod of a {kind}; fix the cause, and then delete the pod"
+        elif kind is None and pod["status"].get("reason"):  # Without a reason, its containers have simply exited.
+            remedy = "a failed pod is never retried or replaced; fix the cause, delete the pod, and create it again"
+        else:
+            continue
+        groups.setdefault((remedy, pod["metadata"]["namespace"]), []).append(get_name(pod))
+    return [
+        f"{remedy}: `kubectl delete pod -n {namespace} {' '.join(names[:MAX_PROBLEMS])}`"
+        + (f", and {len(names) - MAX_PROBLEMS} more" if len(names) > MAX_PROBLEMS else "")
+        for (remedy, namespace), names in groups.items()
+    ]
 
 
 def describe_container_images(store: Store, pods: Iterable[JsonObject]) -> list[str]:

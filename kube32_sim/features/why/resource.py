@@ -13,13 +13,14 @@ from kube32_controllers.common.util.unbinding import is_daemon_pod
 
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.authorization import AuthorizationAttributes
-from kube32_sim.apimachinery.group_resources import ENDPOINT_SLICES, EVENTS, NODES, PODS
+from kube32_sim.apimachinery.group_resources import DEVICES, ENDPOINT_SLICES, EVENTS, NODES, PODS
 from kube32_sim.apimachinery.meta import get_controller_of, get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.users import User
 from kube32_sim.apimachinery.util.causes import ObjectRef, build_object_ref
 from kube32_sim.apimachinery.util.clock import format_rfc3339, format_rfc3339_micro, parse_optional_time
 from kube32_sim.apimachinery.util.terminal import pluralize
+from kube32_sim.apis import kube32
 from kube32_sim.apis.core.node_state import has_simulated_kubelet
 from kube32_sim.apis.core.pod.state import SCHEDULER_NAMES, is_ready
 from kube32_sim.apis.sim import API_VERSION, GROUP
@@ -28,7 +29,7 @@ from kube32_sim.apiserver.registry.registry import Registry
 from kube32_sim.apiserver.registry.virtual_resources import authorize_read
 from kube32_sim.features.boards.hints import collect_hints
 from kube32_sim.features.why import claims, objects, services, workloads
-from kube32_sim.features.why.causal_chain import EVENT, OBJECT, CausalLink, build_causal_chain
+from kube32_sim.features.why.causal_chain import EVENT, OBJECT, CausalLink, build_causal_chain, collapse_history
 from kube32_sim.features.why.diagnosis import PodDiagnoser, Problem, get_pinned_node
 from kube32_sim.features.why.journal import CREATED, Journal
 from kube32_sim.features.why.journal_index import RESOURCE_BY_KIND, JournalIndex
@@ -186,12 +187,15 @@ class ExplanationResource:
             error = errors.not_found(group, plural, target.name)
             error.message += f" in namespace {target.namespace}" if target.namespace else " in the cluster"
             error.message += " or in the recorded history"
+            if namesakes := self._list_namesakes(request.user, target):
+                error.message += f"; did you mean {' or '.join(namesakes)}?"
             raise error
 
+        links = build_causal_chain(index, uid)
         status: JsonObject = {
             "object": _serialize_ref(target._replace(uid=uid), with_kind=True),
             "summary": "deleted" if stored is None else objects.summarize(store, target.kind, stored.get_object()),
-            "causes": [_serialize_link(link) for link in build_causal_chain(index, uid)],
+            "causes": [_serialize_link(link) for link in (collapse_history(links) if target.kind == "Node" else links)],
             "notes": self._build_notices(None),
         }
         if not any(item.entry.action == CREATED for item in index.list_by_uid(uid)):
@@ -208,7 +212,7 @@ class ExplanationResource:
         if self._may_list(user, "pods", target.namespace):
             pods = objects.list_pods(store, target.kind, stored)
             if target.kind == "Service":
-                status["problems"] += services.describe_problems(store, stored.get_object(), pods)
+                status["problems"] += self._describe_service(user, stored.get_object(), pods)
             elif target.kind == "Node":
                 pods += objects.list_waiting_pods(store, target.name)
             elif target.kind in workloads.KINDS and (target.kind != "DaemonSet" or self._may_list(user, "nodes")):
@@ -238,6 +242,21 @@ class ExplanationResource:
             ]
             status["problems"] += objects.describe_events(events)
 
+    def _describe_service(self, user: User, service: JsonObject, pods: Sequence[JsonObject]) -> list[str]:
+        """Return why a Service lacks ready endpoints. If it belongs to a Device, the Device says why it has no pod."""
+        store = self._registry.store
+        name = services.get_device_name(service)
+        if pods or name is None:
+            return services.describe_problems(store, service, pods)
+        namespace = service["metadata"]["namespace"]
+        if not self._may_list(user, "devices", namespace, kube32.GROUP):
+            return [f"Device {name} has no driver pod, and may be idle; its phase requires permission to list devices"]
+        device = store.get(DEVICES, f"{namespace}/{name}")
+        if device is None:
+            return [f"Device {name}, which this Service belongs to, no longer exists"]
+        node = store.get(NODES, get_nested(device.get_object(), "status.nodeName") or "")
+        return services.describe_device(device.get_object(), node if self._may_list(user, "nodes") else None)
+
     def _add_forecast(
         self, status: JsonObject, user: User, kind: str, obj: JsonObject, pods: Sequence[JsonObject]
     ) -> None:
@@ -250,13 +269,14 @@ class ExplanationResource:
         status["notes"] += self._forecast.explain_failures(nodes)
 
     def _add_diagnosis(self, status: JsonObject, user: User, pods: Sequence[JsonObject]) -> list[Problem]:
-        """Add the problems of some pods and the logs that go with them, and return the problems."""
+        """Add the problems of some pods, with their logs and remedies, and return the problems."""
         diagnoser = PodDiagnoser(self._registry, user, self._explain_fit)
         problems = diagnoser.diagnose(pods)
         shown = problems[: objects.MAX_PROBLEMS]
         status["problems"] += [problem.message if "pod" in status else problem.describe() for problem in shown]
         if omitted := len(problems) - len(shown):
             status["problems"].append(f"and {pluralize(omitted, 'more problem')} with pods")
+        status["hints"] += objects.describe_failed_pods(pods, upstream=self._profile == "kubernetes")
         status["logs"] = [
             {"pod": problem.pod, "container": problem.container, "lines": problem.log}
             for problem in shown
@@ -375,13 +395,24 @@ class ExplanationResource:
         error.message += f" in namespace {target.namespace} or in the recorded history"
         if target.uid:
             error.message += f" (UID {target.uid})"
+        elif namesakes := self._list_namesakes(user, target):
+            error.message += f"; did you mean {' or '.join(namesakes)}?"
         elif namespaces:
             error.message += f"; a pod with this name exists in namespace {namespaces[0]}"
-        elif self._may_list(user, "nodes") and self._registry.store.get(NODES, target.name):
-            error.message += f"; did you mean node/{target.name}?"
         elif similar:
             error.message += f"; did you mean {' or '.join(similar[:MAX_SUGGESTIONS])}?"
         return error
+
+    def _list_namesakes(self, user: User, target: ObjectRef) -> list[str]:
+        """Return `KIND/NAME` for each workload, Service or node of another kind that has the target's name."""
+        namesakes = []
+        for kind in objects.KINDS:
+            group, plural = RESOURCE_BY_KIND[kind]
+            namespace = "" if kind == "Node" else target.namespace or "default"
+            stored = self._registry.store.get((group, plural), f"{namespace}/{target.name}".removeprefix("/"))
+            if stored is not None and kind != target.kind and self._may_list(user, plural, namespace, group):
+                namesakes.append(f"{kind.lower()}/{target.name}")
+        return namesakes
 
     def _build_links(
         self, pod_ref: ObjectRef, pod: JsonObject | None, index: JournalIndex
@@ -526,5 +557,8 @@ def _serialize_link(link: CausalLink) -> JsonObject:
         "node": link.node,
         "because": list(link.cause_indexes),
         "source": link.source,
+        "count": link.repeated_at and len(link.repeated_at) + 1,
+        "firstTime": link.repeated_at and format_rfc3339_micro(link.repeated_at[0]),
+        "collapsed": link.is_collapsed,
     }
     return {key: value for key, value in fields.items() if value}

@@ -5,9 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from kube32_sim.apimachinery.group_resources import ENDPOINT_SLICES, PODS
-from kube32_sim.apimachinery.meta import get_name, get_nested
+from kube32_sim.apimachinery.meta import get_controller_of, get_name, get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.terminal import format_names, format_noun_and_names, pluralize
+from kube32_sim.apis import kube32
+from kube32_sim.apis.core.node_state import is_node_ready
 from kube32_sim.apis.core.pod.state import is_terminating
 from kube32_sim.apis.discovery.endpoint_slices import SERVICE_LABEL
 from kube32_sim.apis.discovery.endpoints import (
@@ -18,6 +20,7 @@ from kube32_sim.apis.discovery.endpoints import (
     selects_pods,
 )
 from kube32_sim.apis.printers.helpers import format_labels
+from kube32_sim.features.why.diagnosis import join_details
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import StoredObject
 
@@ -63,6 +66,30 @@ def describe_problems(store: Store, service: JsonObject, pods: Sequence[JsonObje
     selector = service["spec"]["selector"]
     evidence = describe_label_values("pod", store.list(PODS, namespace), selector)
     return [f"the selector {format_labels(selector)} matches no pod in namespace {namespace}; {evidence}"]
+
+
+def get_device_name(service: JsonObject) -> str | None:
+    """Return the name of the kube32 Device that a Service belongs to, if it belongs to one."""
+    owner = get_controller_of(service)
+    return owner["name"] if owner and (owner["apiVersion"], owner["kind"]) == (kube32.API_VERSION, "Device") else None
+
+
+def describe_device(device: JsonObject, node: StoredObject | None) -> list[str]:
+    """Return why a Device has no driver pod, and how to start one. `node` is the Device's node, if it is known."""
+    name = get_name(device)
+    status = device.get("status") or {}
+    if status.get("phase") == "Idle":
+        path = f"/apis/{kube32.API_VERSION}/namespaces/{device['metadata']['namespace']}/devices/{name}/activate"
+        lines = [
+            f"Device {name} is idle: its driver pod runs only while the Device is in use",
+            f"to activate it, run `kubectl create --raw {path} -f /dev/null`",
+            "to keep its driver running, set its spec.activation to Always",
+        ]
+    else:
+        lines = [join_details(f"Device {name} is {status.get('phase', 'Pending')}", status.get("message"))]
+    if node is not None and not node.summarize(is_node_ready):
+        lines.append(f"its node {node.name} is not ready, so the driver cannot start")
+    return lines
 
 
 def describe_label_values(noun: str, candidates: Sequence[StoredObject], selector: dict[str, str]) -> str:

@@ -114,7 +114,9 @@ def test_history_of_a_flapping_node_is_shortened_but_keeps_its_cause(why: RunCom
         cluster.fault("esp32-node-02", "flapping")
         cluster.advance("20m")
         text = why("node/esp32-node-02", "--server", cluster.url).stdout
-    assert len(text.splitlines()) < 70
+    (expiry,) = (line for line in text.splitlines() if "LeaseExpired" in line)
+    assert expiry.endswith("because of 2, 30 times since 2026-01-01T00:00:15Z")
+    assert len(text.splitlines()) < 20
     assert "(none) -> flapping" in text
     assert "node esp32-node-02 (flapping) comes back online at " in text.partition("Due next:\n")[2]
     assert "use -o yaml to see the older ones" in text

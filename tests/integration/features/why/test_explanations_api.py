@@ -295,6 +295,16 @@ async def test_name_suggestions_require_list_pods_permission(api: RawConnection,
     assert message.endswith("; a pod with this name exists in namespace kube-system")
 
 
+async def test_workload_is_suggested_only_to_a_user_who_may_list_it(
+    cluster: Cluster, api: RawConnection, grant: Grant
+) -> None:
+    await cluster.client.create(DAEMONSETS, "default", workload("agent", template("agent", **UNSCHEDULABLE)))
+    await grant(CREATE_EXPLANATIONS, rule("get", "pods"))
+    assert (await explain_as_mary(api, "agent")).json()["message"] == f'pods "agent" {NOT_FOUND}'
+    await grant({"verbs": ["list"], "apiGroups": ["apps"], "resources": ["daemonsets"]}, namespace="default")
+    assert (await explain_as_mary(api, "agent")).json()["message"].endswith("; did you mean daemonset/agent?")
+
+
 async def test_workload_reveals_only_what_the_user_may_read(cluster: Cluster, api: RawConnection, grant: Grant) -> None:
     await cluster.client.create(DAEMONSETS, "default", workload("agent", template("agent", **UNSCHEDULABLE)))
     body = {"spec": {"object": {"kind": "DaemonSet", "name": "agent"}}}

@@ -8,10 +8,10 @@ import pytest
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.client import DAEMONSETS, DEPLOYMENTS, JOBS, LEASES, NODES, PODS, STATEFUL_SETS, Resource
+from kube32_sim.client import DAEMONSETS, DEPLOYMENTS, JOBS, LEASES, NODES, PODS, SERVICES, STATEFUL_SETS, Resource
 from kube32_sim.cluster.cluster import Cluster
 from tests.support.explanations import explain
-from tests.support.objects import container, job, node, pod, pod_template, workload
+from tests.support.objects import container, job, node, pod, pod_template, service, workload
 
 HOSTNAME = "kubernetes.io/hostname"
 TOO_LARGE = "8Mi"
@@ -254,3 +254,64 @@ def test_failed_job_is_explained_even_after_its_deletion(fleet: Cluster) -> None
     assert any(problem.startswith("Failed is True: BackoffLimitExceeded") for problem in status["problems"])
     fleet.delete("job/app")
     assert explain(fleet, "Job", "app")["summary"] == "deleted"
+
+
+@only_kube32
+@pytest.mark.parametrize(("resource", "kind"), [(DEPLOYMENTS, "Deployment"), (DAEMONSETS, "DaemonSet")])
+def test_rejected_pod_is_replaced_only_when_it_is_deleted_as_advised(
+    fleet: Cluster, resource: Resource, kind: str
+) -> None:
+    limited = container(
+        image="wasm://embedded/echo", resources={"requests": {"memory": "16Ki"}, "limits": {"memory": TOO_LARGE}}
+    )
+    start(fleet, resource, template=pod_template("app", containers=[limited], nodeSelector={HOSTNAME: WORKER}))
+    fleet.advance(600)
+    (name,) = (item["metadata"]["name"] for item in fleet.list("pods"))
+    for status in (explain(fleet, kind, "app"), explain(fleet, "Pod", name)):
+        assert status["hints"][0] == (
+            f"kube32 never replaces a failed pod of a {kind}; fix the cause, and then delete the pod: "
+            f"`kubectl delete pod -n default {name}`"
+        )
+
+    fleet.delete(f"pod/{name}")
+    fleet.advance(10)
+    assert len(fleet.list("pods")) == 1
+
+
+def test_rejected_pod_without_an_owner_must_be_created_again(fleet: Cluster) -> None:
+    fleet.client.create(PODS, "default", pod("app", spec=wasm_template(TOO_LARGE, nodeName=WORKER)["spec"]))
+    fleet.advance(10)
+    hint = explain(fleet, "Pod", "app")["hints"][0]
+    assert hint.endswith("delete the pod, and create it again: `kubectl delete pod -n default app`")
+
+
+@only_kubernetes
+def test_rejected_pod_needs_no_remedy_if_kubernetes_replaces_it(fleet: Cluster) -> None:
+    limited = container(
+        image="wasm://embedded/echo", resources={"requests": {"memory": "16Ki"}, "limits": {"memory": TOO_LARGE}}
+    )
+    start(fleet, DAEMONSETS, template=pod_template("app", containers=[limited]))
+    status = explain(fleet, "DaemonSet", "app")
+    assert "OutOfmemory" in str(status["problems"])
+    assert "kubectl delete" not in str(status)
+
+
+@only_kube32
+@pytest.mark.parametrize("kind", ["Pod", "DaemonSet"])
+def test_name_of_another_kind_suggests_that_object(fleet: Cluster, kind: str) -> None:
+    start(fleet, DEPLOYMENTS)
+    fleet.client.create(SERVICES, "default", service("app", {"app": "app"}))
+    with pytest.raises(ApiError) as raised:
+        explain(fleet, kind, "app")
+    assert raised.value.message.endswith("; did you mean deployment/app or service/app?")
+
+
+@only_kubernetes
+def test_history_of_a_node_collapses_only_outages_with_the_same_cause(fleet: Cluster) -> None:
+    for fault in ("stopped:2m", "flapping:2m"):
+        fleet.fault(WORKER, fault)
+        fleet.advance("19m")
+    causes = explain(fleet, "Node", WORKER)["causes"]
+    expiries = [cause for cause in causes if cause["reason"] == "LeaseExpired"]
+    assert len(expiries) == 6
+    assert [cause.get("count") for cause in expiries if not cause.get("collapsed")] == [None, 5]

@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+from contextlib import closing
+
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.client import ENDPOINT_SLICES, NODES, PODS, SERVICES
+from kube32_sim.client import DEVICES, ENDPOINT_SLICES, NODES, PODS, SERVICES
 from kube32_sim.cluster.cluster import Cluster
 from tests.support.commands import RunCommand
 from tests.support.explanations import explain
+from tests.support.http import Http
 from tests.support.objects import node, pod, service
 
 WEB = {"app": "web"}
@@ -95,3 +98,36 @@ def test_endpoint_without_conditions_counts_as_ready() -> None:
     with Cluster(clock="virtual", profile="kubernetes", nodes=0) as cluster:
         cluster.client.create(ENDPOINT_SLICES, "default", endpoint_slice)
         assert explain_service(cluster, service("web", None))["summary"] == "1 ready endpoint"
+
+
+@pytest.mark.parametrize("fleet", [{}, {"strict": True}], indirect=True, ids=["kube32", "strict"])
+def test_service_of_an_idle_device_gets_an_endpoint_when_it_is_activated_as_advised(fleet: Cluster) -> None:
+    spec = {"driver": "chip-temp", "nodeName": "esp32-node-02"}
+    fleet.client.create(DEVICES, "default", {"metadata": {"name": "probe"}, "spec": spec})
+    fleet.advance(2)
+    cause, remedy, _ = explain(fleet, "Service", "probe")["problems"]
+    assert cause == "Device probe is idle: its driver pod runs only while the Device is in use"
+    path = "/apis/kube32.io/v1/namespaces/default/devices/probe/activate"
+    assert remedy == f"to activate it, run `kubectl create --raw {path} -f /dev/null`"
+    with closing(Http(fleet.url)) as http:
+        http.post(path, {})
+    fleet.advance(5)
+    assert explain(fleet, "Service", "probe")["summary"] == "1 ready endpoint"
+
+
+@pytest.mark.parametrize("fleet", [{}], indirect=True, ids=["kube32"])
+@pytest.mark.parametrize(
+    ("board", "expected"),
+    [
+        ("typo", "Device probe is Pending: node typo not found"),
+        ("esp32-node-02", "its node esp32-node-02 is not ready, so the driver cannot start"),
+    ],
+)
+def test_service_of_a_device_says_what_keeps_its_driver_from_starting(
+    fleet: Cluster, board: str, expected: str
+) -> None:
+    spec = {"driver": "chip-temp", "nodeName": board}
+    fleet.client.create(DEVICES, "default", {"metadata": {"name": "probe"}, "spec": spec})
+    fleet.fault("esp32-node-02", "stopped")
+    fleet.advance(20)
+    assert explain(fleet, "Service", "probe")["problems"][-1] == expected
