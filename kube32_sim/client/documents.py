@@ -19,6 +19,7 @@ _LINE = re.compile(r"\bline (\d+)")
 _DOCUMENT_MARKER = re.compile(rb"\n(?:---(?!\S)|\.\.\.(?!\S).*)")
 _CONTENT_LINE = re.compile(rb"^(?![#%])[^\S\n]*\S", re.MULTILINE)
 _SPACE = re.compile(r"\s*")
+_LARGE_EXPORT_BYTES = 2 * jsontext.MAX_VALUES  # Programs write such files, so they are not searched for duplicate keys.
 _MAX_ALIAS_GROWTH = 10  # bytes that YAML aliases may add for each byte of a stream
 
 
@@ -30,33 +31,35 @@ class Document(NamedTuple):
     error_message: str = ""
 
 
-def parse_documents(data: bytes) -> Iterator[Document]:
-    """Yield the non-empty documents of a stream in order."""
+def parse_documents(data: bytes, *, limit_size: bool = True) -> Iterator[Document]:
+    """Yield the non-empty documents of a stream in order. With `limit_size`, each must be as small as a request."""
     if data.startswith(UTF16_MARKS):
         data = data.decode("utf-16", "replace").encode()
     data = data.removeprefix(_UTF8_BOM)
-    documents = _parse_json_stream(data) if data.lstrip().startswith(b"{") else None
+    documents = _parse_json_stream(data, limit_size) if data.lstrip().startswith(b"{") else None
     if documents is not None:
         yield from documents
         return
-    yield from _parse_yaml_stream(data)
+    yield from _parse_yaml_stream(data, limit_size)
 
 
-def _parse_json_stream(data: bytes) -> list[Document] | None:
+def _parse_json_stream(data: bytes, limit_size: bool) -> list[Document] | None:
     """Parse concatenated JSON values. Return None for anything else, such as a YAML flow mapping."""
     try:
-        return [_parse_json_document(data)]
+        return [_parse_json_document(data, limit_size)]
     except jsontext.JsonError:
         pass
     try:
         text = data.decode()
-        return [_parse_json_document(text[start:end].encode()) for start, end in _find_json_spans(text)]
+        return [_parse_json_document(text[start:end].encode(), limit_size) for start, end in _find_json_spans(text)]
     except (ValueError, RecursionError):
         return None
 
 
-def _parse_json_document(data: bytes) -> Document:
+def _parse_json_document(data: bytes, limit_size: bool) -> Document:
     value = jsontext.loads(data)
+    if not limit_size and len(data) > _LARGE_EXPORT_BYTES:
+        return Document(value)
     may_have_duplicates = jsontext.may_have_duplicate_keys(data, jsontext.encode_within_limits(value))
     duplicates = field_validation.find_strict_errors(data, ()) if may_have_duplicates else ()
     return Document(value, tuple(map(_format_duplicate_warning, duplicates)))
@@ -91,7 +94,7 @@ def _split_yaml_stream(data: bytes) -> Iterator[tuple[int, bytes]]:
     yield first_line, data[start:]
 
 
-def _parse_yaml_stream(data: bytes) -> Iterator[Document]:
+def _parse_yaml_stream(data: bytes, limit_size: bool) -> Iterator[Document]:
     # With a budget for each document, a stream of many small documents could still exhaust memory.
     alias_budget = yamltext.AliasBudget(yamltext.MAX_ALIASED_BYTES + _MAX_ALIAS_GROWTH * len(data))
     if b"\r" in data:  # YAML treats all three kinds of line break alike.
@@ -100,7 +103,7 @@ def _parse_yaml_stream(data: bytes) -> Iterator[Document]:
         if not _CONTENT_LINE.search(part):  # Directives such as `%YAML` cannot be parsed without a document.
             continue
         try:
-            value, repeated = yamltext.loads(part, alias_budget)
+            value, repeated = yamltext.loads(part, alias_budget, limit_size=limit_size)
         except yamltext.YamlError as error:
             yield Document(None, error_message=_offset_line_numbers(str(error), line))
             continue

@@ -12,7 +12,6 @@ from pathlib import Path
 from textwrap import dedent
 from typing import Any
 
-from kube32_sim.apimachinery.meta import get_nested
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.serializer.decode.diagnose import get_json_type_name
 from kube32_sim.apimachinery.types import JsonObject
@@ -92,15 +91,6 @@ def read_manifests(paths: Sequence[str], default_namespace: str = "default") -> 
     return reader.manifests
 
 
-def decode_manifests(display_name: str, data: bytes) -> list[Manifest]:
-    """Build manifests from the content of one file, with the same checks as `read_manifests`."""
-    reader = _ManifestReader("default")
-    reader.add_documents(display_name, data)
-    if reader.problems:
-        raise ManifestError("\n".join(reader.problems))
-    return reader.manifests
-
-
 def parse_manifests(values: Iterable[tuple[Any, str]]) -> list[Manifest]:
     """Build manifests from parsed (value, source) pairs, with the same checks as `read_manifests`."""
     reader = _ManifestReader("default")
@@ -173,7 +163,7 @@ class _ManifestReader:
         problems = list(_validate_object(value))
         if problems:
             self.problems += [f"{source}: {text}" for text in problems]
-        elif not _is_list(value):
+        elif not is_list(value):
             namespace = value["metadata"].get("namespace") or self.namespace
             self.manifests.append(Manifest(value, source, namespace, warnings))
         else:
@@ -183,8 +173,13 @@ class _ManifestReader:
                 )
 
 
-def _is_list(value: JsonObject) -> bool:
-    """Return whether an object is a List or a typed list such as PodList."""
+def is_list(value: JsonObject) -> bool:
+    """Return whether a value with a kind is a List or a typed list such as PodList.
+
+    The kind of a custom resource can also end in `List`, but only an object has a name.
+    """
+    if value.get("apiVersion") != "v1" and isinstance(value.get("metadata"), dict) and value["metadata"].get("name"):
+        return False
     return bool(value["kind"] == "List" or (value["kind"].endswith("List") and "items" in value))
 
 
@@ -213,7 +208,7 @@ def _validate_object(value: Any) -> Iterator[str]:
         yield f"apiVersion: unexpected GroupVersion string: {value['apiVersion']}"
     if value["kind"] == _KUSTOMIZATION and value["apiVersion"].startswith("kustomize.config.k8s.io/"):
         yield "a Kustomization is not a manifest; try kubectl kustomize DIRECTORY | kube32-sim preview -f -"
-    elif _is_list(value):
+    elif is_list(value):
         if not isinstance(value.get("items"), list | None):
             yield f"items must be an array, not {_describe_type(value['items'])}"
     else:
@@ -286,8 +281,7 @@ def _flatten(obj: JsonObject) -> Iterator[JsonObject]:
     for name in ("kind",) if obj.get("kind") == "List" else ("apiVersion", "kind"):
         if not isinstance(obj.get(name), str):
             raise UsageValueError(f"the manifest has no {name}: {obj!r:.200}")
-    # A custom resource such as an AllowList may have `items` too, but a typed list has no name.
-    if obj["kind"] == "List" or (_is_list(obj) and not get_nested(obj, "metadata.name")):
+    if is_list(obj):
         for item in obj.get("items") or ():
             yield from _flatten(_inherit_type_meta(dict(item), obj))
     else:

@@ -14,7 +14,7 @@ from kube32_sim.client import Resource
 from kube32_sim.client.http import HttpClient
 from kube32_sim.features.snapshot.load import LoadOptions, LoadResult, load
 from kube32_sim.features.snapshot.reader import SnapshotContents, SourceLocation, read_snapshot
-from kube32_sim.features.snapshot.save import SnapshotSaver, save
+from kube32_sim.features.snapshot.save import SnapshotSaver
 
 KIND = str(Path(__file__).with_name("kind.yaml"))
 COMPUTED = ("Endpoints", "EndpointSlice")
@@ -30,7 +30,9 @@ async def load_objects(
     """Load objects into a cluster. Without a snapshot `header`, they are treated as a foreign export."""
     lines = [orjson.dumps(obj) for obj in objects]
     sources = [SourceLocation("test.jsonl", line=number) for number, _ in enumerate(lines, 1)]
-    return await _load(cluster, SnapshotContents(lines, sources, header or {}), LoadOptions(**options))
+    return await _load(
+        cluster, SnapshotContents(lines, sources, {"objects": len(lines), **(header or {})}), LoadOptions(**options)
+    )
 
 
 async def _load(cluster: Cluster, objects: SnapshotContents, options: LoadOptions) -> LoadResult:
@@ -40,10 +42,9 @@ async def _load(cluster: Cluster, objects: SnapshotContents, options: LoadOption
 
 async def save_all(cluster: Cluster, *excluded: Resource) -> list[JsonObject]:
     """Return the snapshot header followed by all objects."""
-    result: list[JsonObject] = []
     async with HttpClient(cluster.access) as client:
-        await save(SnapshotSaver(client, frozenset(excluded)), result.append, lambda types, done: None)
-    return result
+        snapshot = await SnapshotSaver(client, frozenset(excluded)).read(lambda types, done: None)
+    return [snapshot.header, *map(orjson.loads, snapshot.lines)]
 
 
 def by_identity(objects: Sequence[JsonObject]) -> dict[tuple[str, str, str], JsonObject]:

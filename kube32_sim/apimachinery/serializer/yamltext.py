@@ -87,6 +87,7 @@ class _OpenCollection:
 @dataclass(slots=True)
 class _ParserState:
     alias_budget: AliasBudget
+    limit_size: bool
     stack: list[_OpenCollection] = field(default_factory=list)
     anchors: dict[str, _Anchor] = field(default_factory=dict)
     duplicate_keys: list[str] = field(default_factory=list)
@@ -97,19 +98,20 @@ class _ParserState:
     expanded_size: int = 0  # estimated bytes so far, including expanded aliases
 
 
-def loads(data: bytes, alias_budget: AliasBudget | None = None) -> tuple[Any, list[str]]:
+def loads(data: bytes, alias_budget: AliasBudget | None = None, *, limit_size: bool = True) -> tuple[Any, list[str]]:
     """Parse the first document of a YAML stream, raising `YamlError` if it is invalid or too large.
 
     Return the document's value (None if it is empty) and up to `MAX_STRICT_ERRORS` messages about duplicate keys.
+    Without `limit_size`, the document may have more than `MAX_NODES` nodes.
     """
     # A late import saves about 20 ms for commands that handle no YAML.
     import yaml
 
-    is_large = len(data) >= _MIN_CACHED_BYTES
-    if is_large and (cached := _PARSED.get(data)):
+    is_cacheable = limit_size and len(data) >= _MIN_CACHED_BYTES
+    if is_cacheable and (cached := _PARSED.get(data)):
         value, duplicate_keys = marshal.loads(cached)
         return value, duplicate_keys
-    state = _ParserState(alias_budget or AliasBudget())
+    state = _ParserState(alias_budget or AliasBudget(), limit_size)
     handlers = _get_event_handlers()
     try:
         for event in _parse_events(data):
@@ -120,7 +122,7 @@ def loads(data: bytes, alias_budget: AliasBudget | None = None) -> tuple[Any, li
                 break
     except yaml.YAMLError as error:
         raise YamlError(f"yaml: {_format_error(error)}") from None
-    if is_large and not state.anchors:  # Whether aliases are accepted depends on the caller's budget.
+    if is_cacheable and not state.anchors:  # Whether aliases are accepted depends on the caller's budget.
         _PARSED.add(data, marshal.dumps((state.root, state.duplicate_keys)))  # JSON would lose infinite numbers.
     return state.root, state.duplicate_keys
 
@@ -198,7 +200,7 @@ def _format_error(error: Exception) -> str:
 
 def _count_node(state: _ParserState) -> None:
     state.node_count += 1
-    if state.node_count + state.aliased_node_count > MAX_NODES:
+    if state.node_count + state.aliased_node_count > MAX_NODES and state.limit_size:
         raise YamlError(f"yaml: document contains more than {MAX_NODES} nodes; send it as JSON")
 
 

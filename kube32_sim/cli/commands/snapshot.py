@@ -5,6 +5,7 @@ from __future__ import annotations
 import argparse
 import asyncio
 import sys
+from contextlib import suppress
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.util.ids import IdGenerator
@@ -16,7 +17,7 @@ from kube32_sim.client.kubeconfig import Access, find_access
 from kube32_sim.features.snapshot import files
 from kube32_sim.features.snapshot.load import LoadOptions, LoadResult, load
 from kube32_sim.features.snapshot.reader import SnapshotContents, read_snapshot
-from kube32_sim.features.snapshot.save import MAX_ATTEMPTS, RevisionExpiredError, SaveResult, SnapshotSaver, save
+from kube32_sim.features.snapshot.save import MAX_ATTEMPTS, RevisionExpiredError, Snapshot, SnapshotSaver
 from kube32_sim.options import CommandError
 
 
@@ -48,16 +49,21 @@ def _explain_error(server: str, action: str, error: ApiError) -> str:
     return f"{server}: {error.message}"
 
 
-async def _save(access: Access, file: str, excluded: frozenset[Resource]) -> SaveResult:
+async def _save(access: Access, file: str, excluded: frozenset[Resource]) -> Snapshot:
+    with files.open_writer(file) as writer:
+        snapshot = await _read_cluster(access, excluded)
+        writer.write(snapshot.header)
+        for line in snapshot.lines:
+            writer.write_json(line)
+    return snapshot
+
+
+async def _read_cluster(access: Access, excluded: frozenset[Resource]) -> Snapshot:
     async with HttpClient(access, timeout=None) as client:
         for _ in range(MAX_ATTEMPTS):
-            try:
-                with files.open_writer(file) as writer, show_percent_bar("percent of all types") as progress:
-                    return await save(SnapshotSaver(client, excluded), writer.write, progress)
-            except RevisionExpiredError:
-                if files.is_stream(file):
-                    break
-        raise CommandError(f"{access.server} compacted its history during the save; try again when it is less busy")
+            with suppress(RevisionExpiredError), show_percent_bar("percent of all types") as progress:
+                return await SnapshotSaver(client, excluded).read(progress)
+    raise CommandError(f"{access.server} compacted its history during the save; try again when it is less busy")
 
 
 async def _load(access: Access, objects: SnapshotContents, options: LoadOptions) -> LoadResult:
@@ -69,11 +75,11 @@ async def _load(access: Access, objects: SnapshotContents, options: LoadOptions)
             return await load(client, name, objects, options, progress)
 
 
-def _report_saved(saved: SaveResult, file: str) -> None:
-    for warning in saved.warnings:
+def _report_saved(saved: Snapshot, file: str) -> None:
+    for warning in saved.left_out:
         print_stderr(f"kube32-sim: {warning}")
     destination = "" if file == files.STDIO else f" in {file}"
-    print_stderr(f"{pluralize(saved.objects, 'object')} as of {saved.header['spec']['time']} saved{destination}")
+    print_stderr(f"{pluralize(len(saved.lines), 'object')} as of {saved.header['spec']['time']} saved{destination}")
 
 
 def _report_loaded(loaded: LoadResult, options: LoadOptions) -> None:

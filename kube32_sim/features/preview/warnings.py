@@ -236,6 +236,7 @@ class Kind(Enum):
         "{path} has no {objects} objects, so any that the cluster has are ignored; export the cluster with kube32-sim"
         " snapshot save",
     )
+    SNAPSHOT_INCOMPLETE = Definition(Severity.UNCERTAIN, "incomplete snapshots", "{objects}")
     OTHER_CONTROLLERS = Definition(
         Severity.UNCERTAIN,
         "the simulator's controllers",

@@ -22,6 +22,7 @@ from kube32_sim.options import CommandError
 from kube32_sim.options.stdin import read_stdin
 
 STDIO = "-"
+YAML_DOCUMENT_END = b"..."  # Every document ends with this line, so that one that was cut off can be recognized.
 _GZIP_MAGIC = b"\x1f\x8b"
 _SQLITE_MAGIC = b"SQLite format 3\0"
 _YAML_SUFFIXES = (".yaml", ".yml")
@@ -47,11 +48,15 @@ class ObjectWriter:
         self._yaml = as_yaml
 
     def write(self, obj: object) -> None:
-        self._sink.write(_encode_yaml(obj) if self._yaml else orjson.dumps(obj, option=orjson.OPT_APPEND_NEWLINE))
+        self.write_json(orjson.dumps(obj))
+
+    def write_json(self, data: bytes) -> None:
+        """Write an object that is already encoded as one line of JSON."""
+        self._sink.write((_encode_yaml(orjson.loads(data)) if self._yaml else data) + b"\n")
 
 
 def _encode_yaml(obj: object) -> bytes:
-    return b"---\n" + yamltext.dumps(obj, allow_unicode=True).encode()
+    return b"---\n" + yamltext.dumps(obj, allow_unicode=True).encode() + YAML_DOCUMENT_END
 
 
 @contextmanager

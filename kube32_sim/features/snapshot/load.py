@@ -47,10 +47,13 @@ async def load(
     """Upload and import a snapshot under `name`, calling `progress` with each part's object count.
 
     Raises:
-        CommandError: Objects are invalid or conflict. The message lists their source locations.
+        CommandError: Objects are invalid or conflict, in which case the message lists their source locations. Or the
+            load is strict, and a file has lost objects.
         ApiError: The server rejected the request for another reason.
         UnreachableError: The server cannot be reached.
     """
+    if options.strict and objects.losses:
+        raise CommandError("\n".join([*objects.losses, "nothing was loaded; to load what is left, omit --strict"]))
     problems: list[str] = []
     hint = ""
     response: JsonObject = {}
@@ -79,7 +82,8 @@ async def load(
         lines = [*problems[:MAX_ERRORS], *([f"and {omitted} more"] if omitted > 0 else []), f"nothing was loaded{hint}"]
         raise CommandError("\n".join(lines))
     status = response["status"]
-    return LoadResult(status.get("loaded", 0), status.get("replaced", 0), list(status.get("notes") or ()))
+    notes = [*objects.losses, *objects.left_out, *(status.get("notes") or ())]
+    return LoadResult(status.get("loaded", 0), status.get("replaced", 0), notes)
 
 
 class _UploadPart(NamedTuple):

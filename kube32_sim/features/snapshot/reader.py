@@ -16,7 +16,8 @@ import orjson
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis import sim
 from kube32_sim.client.documents import parse_documents
-from kube32_sim.features.snapshot.files import STDIO, read_file
+from kube32_sim.client.manifests import is_list
+from kube32_sim.features.snapshot.files import STDIO, YAML_DOCUMENT_END, read_file
 from kube32_sim.options import DEFAULT_PROFILE, CommandError
 from kube32_sim.storage.gc_pause import pause_gc
 
@@ -26,6 +27,8 @@ _TYPE_META_PATTERN = re.compile(rb'\{"apiVersion":"([a-z0-9./-]+)","kind":"([A-Z
 _TIMESTAMP_PATTERN = re.compile(
     rb'"(?:creationTimestamp|renewTime|lastHeartbeatTime)":"(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d)[.\d]*Z"'
 )
+_COUNT_PATTERN = re.compile(rb"\W*apiVersion\W+sim\.kube32\.io/\w+\W+kind\W+Snapshot\W+spec\W+objects\W+(\d{1,12})")
+"""The start of a header as `snapshot save` writes it, in JSON or YAML, up to the number of objects."""
 _SIM_PROVIDER_ID = b'"providerID":"kube32-sim://'
 _YAML_MARKERS = (b"---", b"...", b"#")
 """Line prefixes that cannot occur in JSON."""
@@ -48,16 +51,26 @@ class SourceLocation(NamedTuple):
 
 @dataclass(slots=True)
 class SnapshotContents:
-    """Objects as JSON lines, their source locations, and the snapshot header (empty if absent)."""
+    """Objects as JSON lines, their source locations, and the spec of the snapshot header (empty if absent).
+
+    Attributes:
+        metadata: The metadata of the header.
+        losses: A message for each file that has fewer objects than were saved in it.
+        left_out: Messages that name what could not be read when the files were saved.
+    """
 
     lines: list[bytes] = field(default_factory=list)
     sources: list[SourceLocation] = field(default_factory=list)
     header: JsonObject = field(default_factory=dict)
+    metadata: JsonObject = field(default_factory=dict)
     warnings: list[str] = field(default_factory=list)
+    losses: list[str] = field(default_factory=list)
+    left_out: list[str] = field(default_factory=list)
 
     @property
     def is_complete(self) -> bool:
-        return bool(self.header.get("complete"))
+        """Whether the objects are known to be all that the cluster had. Older files have no count to prove that."""
+        return bool(self.header.get("complete")) and self.header.get("objects") == len(self.lines)
 
     @property
     def is_from_real_cluster(self) -> bool:
@@ -118,7 +131,10 @@ class _SnapshotParser:
         self._crds: list[tuple[bytes, SourceLocation]] = []
         self._objects: list[tuple[bytes, SourceLocation]] = []
         self._headers: list[JsonObject] = []
+        self._metadata: JsonObject = {}
         self._warnings: list[str] = []
+        self._losses: list[str] = []
+        self._left_out: list[str] = []
 
     def add_file(self, file: str) -> None:
         try:
@@ -127,11 +143,26 @@ class _SnapshotParser:
             self.problems.append(str(error))
             return
         display_name = "stdin" if file == STDIO else file
-        lines = split_json_lines(data)
+        earlier_headers = len(self._headers)
+        earlier_objects = self._count_objects()
+        lines = _split_json_lines(data)
         if lines is not None:
-            self._parse_lines(lines, display_name)
+            self._parse_lines(_drop_unfinished_line(lines), display_name)
         else:
-            self._parse_documents(data, display_name)
+            self._parse_documents(_drop_unfinished_document(data), display_name)
+        if headers := self._headers[earlier_headers:]:
+            self._check_count(display_name, headers, self._count_objects() - earlier_objects)
+
+    def _count_objects(self) -> int:
+        return len(self._crds) + len(self._objects)
+
+    def _check_count(self, display_name: str, headers: Sequence[JsonObject], found: int) -> None:
+        """Record a loss if a file has fewer objects than its headers state."""
+        saved = sum(spec["objects"] for spec in headers if isinstance(spec.get("objects"), int))
+        if found < saved:
+            self._losses.append(f"{display_name}: the snapshot is incomplete: it has {found} of {saved} saved objects")
+        elif not found:  # Every cluster has objects, so the file may have been cut off before its count.
+            self._losses.append(f"{display_name}: the snapshot is incomplete: it has no objects")
 
     def build_contents(self, file_count: int) -> SnapshotContents:
         entries = self._crds + self._objects
@@ -147,7 +178,15 @@ class _SnapshotParser:
                 header["profile"] = profiles[0]
         lines = [line for line, _ in entries]
         sources = [source for _, source in entries]
-        return SnapshotContents(lines, sources, header, self._warnings)
+        return SnapshotContents(
+            lines,
+            sources,
+            header,
+            metadata=self._metadata,
+            warnings=self._warnings,
+            losses=self._losses,
+            left_out=self._left_out,
+        )
 
     def _parse_lines(self, lines: Sequence[bytes], display_name: str) -> None:
         kinds = _KindCache()
@@ -169,7 +208,7 @@ class _SnapshotParser:
 
     def _parse_documents(self, data: bytes, display_name: str) -> None:
         number = 0
-        for number, document in enumerate(parse_documents(data), 1):
+        for number, document in enumerate(parse_documents(data, limit_size=False), 1):
             source = SourceLocation(display_name, document=number)
             self._warnings += [f"{source}: {text}" for text in document.warnings]
             if document.error_message:
@@ -186,15 +225,21 @@ class _SnapshotParser:
         kind = value.get("kind")
         api_version = value.get("apiVersion")
         if kind == _HEADER_KIND and api_version == sim.API_VERSION:
-            spec = value.get("spec")
-            self._headers.append(spec if isinstance(spec, dict) else {})
-        elif isinstance(kind, str) and (kind == "List" or (kind.endswith("List") and "items" in value)):
+            self._add_header(value, source)
+        elif isinstance(kind, str) and is_list(value):
             self._add_list(value, kind, source)
         else:
             try:
                 self._add_line(orjson.dumps(value), kind if isinstance(kind, str) else "", source)
             except (orjson.JSONEncodeError, RecursionError) as error:
                 self.problems.append(f"{source}: {error}")
+
+    def _add_header(self, value: JsonObject, source: SourceLocation) -> None:
+        spec = value["spec"] if isinstance(value.get("spec"), dict) else {}
+        self._headers.append(spec)
+        self._metadata = value.get("metadata") or {}
+        if isinstance(spec.get("leftOut"), list):
+            self._left_out += [f"{source.file}: {message}" for message in spec["leftOut"]]
 
     def _add_list(self, value: JsonObject, kind: str, source: SourceLocation) -> None:
         items = value.get("items")
@@ -216,7 +261,32 @@ class _SnapshotParser:
         (self._crds if kind == _CRD_KIND else self._objects).append((line, source))
 
 
-def split_json_lines(data: bytes) -> list[bytes] | None:
+def _drop_unfinished_line(lines: list[bytes]) -> list[bytes]:
+    """Return the lines of a file without the last one, if it is a snapshot that was cut off inside that line."""
+    count = _COUNT_PATTERN.match(lines[0])
+    if count is not None and 1 < len(lines) <= int(count[1]) + 1:
+        try:
+            orjson.loads(lines[-1])
+        except orjson.JSONDecodeError:
+            return lines[:-1]
+    return lines
+
+
+def _drop_unfinished_document(data: bytes) -> bytes:
+    """Return YAML without its last document, if it is a snapshot that was cut off inside that document.
+
+    The beginning of an object is often valid YAML, and could be loaded with some of its fields missing.
+    """
+    count = _COUNT_PATTERN.match(data)
+    if count is None:
+        return data
+    starts = data.count(b"\n---")
+    # A file whose end markers an editor has removed can only be checked by its count.
+    was_cut_off = 0 < starts == data.count(b"\n" + YAML_DOCUMENT_END) <= int(count[1])
+    return data.rpartition(b"\n---")[0] if was_cut_off else data
+
+
+def _split_json_lines(data: bytes) -> list[bytes] | None:
     """Split data in JSON lines format. Return None for YAML or multi-line JSON."""
     first = next((line.strip() for line in BytesIO(data) if not line.isspace()), b"")
     if not _is_json_line(first):

@@ -1,17 +1,21 @@
 """Read all objects of a simulated or real cluster at one revision.
 
-Only standard API calls are used: discovery, and paginated lists at an exact resourceVersion.
+Only standard API calls are used: discovery, and paginated lists at an exact resourceVersion. The header states the
+number of objects, so that a load can tell whether the file has lost some.
 """
 
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Callable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from typing import Protocol
 
+import orjson
+
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.apimachinery.meta import get_annotations
-from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.group_resources import CRDS
+from kube32_sim.apimachinery.meta import get_annotations, get_name, is_condition_true
+from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.util.clock import RealClock, format_rfc3339
 from kube32_sim.apis import sim
 from kube32_sim.client import CLOCKS, ENDPOINT_SLICES, ENDPOINTS, Resource, UnreachableError
@@ -35,13 +39,17 @@ class RestClient(Protocol):
     ) -> JsonObject: ...
 
 
-@dataclass(slots=True)
-class SaveResult:
-    """The snapshot header, the number of saved objects, and warnings about unreadable API groups."""
+@dataclass(frozen=True, slots=True)
+class Snapshot:
+    """The header of a snapshot, and the JSON of each object."""
 
     header: JsonObject
-    objects: int = 0
-    warnings: list[str] = field(default_factory=list)
+    lines: list[bytes]
+
+    @property
+    def left_out(self) -> list[str]:
+        """Messages that name what could not be read."""
+        return list(self.header["spec"].get("leftOut", ()))
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,42 +64,76 @@ class DiscoveredResource:
         return f"{self.resource.group}/{self.resource.version}" if self.resource.group else self.resource.version
 
 
+_ServedVersions = dict[GroupResource, list[DiscoveredResource]]
+"""The versions of each resource, starting with the preferred one."""
+
+
 class RevisionExpiredError(Exception):
     """The server compacted the revision while it was being read."""
 
 
 class SnapshotSaver:
-    """Reader of all objects in a cluster, except those of the `excluded` resources."""
+    """Reader of all objects in a cluster, except those of the `excluded` resources. Use it only once."""
 
     def __init__(self, client: RestClient, excluded: frozenset[Resource] = frozenset()) -> None:
         self._client = client
         self._excluded = excluded
-        self._warnings: list[str] = []
+        self._left_out: list[str] = []
 
-    async def prepare(self) -> tuple[SaveResult, list[DiscoveredResource], str]:
-        """Return a result holding the header, the resource types in save order, and the revision to read."""
-        self._warnings = []
+    async def read(self, progress: Callable[[int, int], None]) -> Snapshot:
+        """Read the cluster, calling `progress(total_types, finished_types)`.
+
+        Raises RevisionExpiredError, ApiError or UnreachableError.
+        """
         version = (await self._client.request("GET", "/version")).get("gitVersion")
         if not isinstance(version, str):
             raise UnreachableError("GET /version: the response has no gitVersion; this is not a Kubernetes API server")
-        types = [discovered for discovered in await self._discover() if discovered.resource not in self._excluded]
-        for discovered in types:
-            if discovered.resource in _COMPUTED_RESOURCES:
-                await self._get_page(discovered, {"limit": "1"})
+        served = await self._discover()
+        for versions in served.values():
+            if versions[0].resource in _COMPUTED_RESOURCES:
+                await self._get_page(versions[0], {"limit": "1"})
         namespaces = await self._client.request("GET", "/api/v1/namespaces", {"limit": "1"})
         revision = str(namespaces["metadata"]["resourceVersion"])
         clock = await self._get_clock()
+        types = await self._choose_versions(served, revision)
+        lines: list[bytes] = []
+        for done, discovered in enumerate(types):
+            progress(len(types), done)
+            lines += [orjson.dumps(obj) async for obj in self._iter_objects(discovered, revision)]
         spec = {
+            "objects": len(lines),  # The reader looks for this first, before it parses the file.
             **_get_time_and_profile(clock),
             "server": version,
             "resourceVersion": revision,
             "foreign": _SIM_VERSION_SUFFIX not in version,
-            "complete": not (self._excluded or self._warnings),
+            "complete": not (self._excluded or self._left_out),
         }
+        if self._left_out:
+            spec["leftOut"] = self._left_out
         header: JsonObject = {"apiVersion": sim.API_VERSION, "kind": "Snapshot", "spec": spec}
         if options := get_annotations(clock or {"metadata": {}}).get(sim.PREVIEW_OPTIONS_ANNOTATION):
             header["metadata"] = {"annotations": {sim.PREVIEW_OPTIONS_ANNOTATION: options}}
-        return SaveResult(header, warnings=self._warnings), types, revision
+        return Snapshot(header, lines)
+
+    async def _choose_versions(self, served: _ServedVersions, revision: str) -> list[DiscoveredResource]:
+        """Return the resources in save order, each in its CRD's storage version or else in its preferred version."""
+        chosen = {name: versions[0] for name, versions in served.items()}
+        crds = [crd async for crd in self._iter_objects(chosen[CRDS], revision)] if CRDS in chosen else []
+        for crd in crds:
+            name = (crd["spec"]["group"], crd["spec"]["names"]["plural"])
+            storage = next(entry["name"] for entry in crd["spec"]["versions"] if entry.get("storage"))
+            stored = next((item for item in served.get(name, ()) if item.resource.version == storage), None)
+            if stored is not None:
+                chosen[name] = stored
+            elif name in chosen:
+                self._left_out.append(
+                    f"{get_name(crd)}: saved as {chosen[name].resource.version}, because the storage version {storage} "
+                    f"is not served; any fields that only {storage} has are left out"
+                )
+            elif is_condition_true(crd, "Established"):
+                self._left_out.append(f"{get_name(crd)}: any objects are left out, because no version is served")
+        included = (discovered for discovered in chosen.values() if discovered.resource not in self._excluded)
+        return sorted(included, key=_get_dependency_sort_key)
 
     async def _get_clock(self) -> JsonObject | None:
         """Return the Clock, or None if the server is not a simulator."""
@@ -100,13 +142,14 @@ class SnapshotSaver:
         except ApiError:
             return None
 
-    async def iter_object_pages(self, discovered: DiscoveredResource, revision: str) -> AsyncIterator[list[JsonObject]]:
-        """Yield pages of a type's objects at `revision`. Raises RevisionExpiredError if it is compacted."""
+    async def _iter_objects(self, discovered: DiscoveredResource, revision: str) -> AsyncIterator[JsonObject]:
+        """Yield a type's objects at `revision`. Raises RevisionExpiredError if it is compacted."""
         query = {"limit": str(PAGE_SIZE), "resourceVersion": revision, "resourceVersionMatch": "Exact"}
+        type_meta = {"apiVersion": discovered.api_version, "kind": discovered.kind}
         while True:
             page = await self._get_page(discovered, query)
-            type_meta = {"apiVersion": discovered.api_version, "kind": discovered.kind}
-            yield [{**type_meta, **item} for item in page.get("items") or ()]
+            for item in page.get("items") or ():
+                yield {**type_meta, **item}
             token = (page.get("metadata") or {}).get("continue")
             if not token:
                 return
@@ -120,30 +163,31 @@ class SnapshotSaver:
                 raise RevisionExpiredError from error
             raise
 
-    async def _discover(self) -> list[DiscoveredResource]:
-        resources = await self._discover_version("", "v1", set())
+    async def _discover(self) -> _ServedVersions:
+        resources = await self._discover_version("", "v1")
         groups = await self._client.request("GET", "/apis")
         for group in groups.get("groups") or ():
             preferred = group["preferredVersion"]["version"]
             versions = [preferred, *(entry["version"] for entry in group["versions"] if entry["version"] != preferred)]
-            seen: set[str] = set()
             for version in versions:
-                resources += await self._discover_version(group["name"], version, seen)
-        return sorted(resources, key=_get_dependency_sort_key)
+                resources += await self._discover_version(group["name"], version)
+        served: _ServedVersions = {}
+        for discovered in resources:
+            served.setdefault(discovered.resource.group_resource, []).append(discovered)
+        return served
 
-    async def _discover_version(self, group: str, version: str, seen: set[str]) -> list[DiscoveredResource]:
+    async def _discover_version(self, group: str, version: str) -> list[DiscoveredResource]:
         path = f"/apis/{group}/{version}" if group else f"/api/{version}"
         try:
             response = await self._client.request("GET", path)
         except ApiError as error:  # An aggregated API server may be unavailable.
-            self._warnings.append(f"{path} cannot be read: {error.message}")
+            self._left_out.append(f"{path}: any objects are left out, because it cannot be read: {error.message}")
             return []
         resources = []
         for entry in response.get("resources") or ():
             name = entry["name"]
             is_stored = "/" not in name and _REQUIRED_VERBS.issubset(entry.get("verbs") or ())
-            if is_stored and name not in seen and (group, name) not in _ALIASED_RESOURCES:
-                seen.add(name)
+            if is_stored and (group, name) not in _ALIASED_RESOURCES:
                 resources.append(DiscoveredResource(Resource(group, version, name), entry["kind"]))
         return resources
 
@@ -156,24 +200,6 @@ def _get_dependency_sort_key(discovered: DiscoveredResource) -> int:
     if plural in first:
         return first.index(plural)
     return 100 + last.index(plural) if plural in last else 50
-
-
-async def save(
-    saver: SnapshotSaver, write: Callable[[JsonObject], None], progress: Callable[[int, int], None]
-) -> SaveResult:
-    """Write the header and every object, calling `progress(total_types, finished_types)`.
-
-    Output may be partial after a RevisionExpiredError, ApiError or UnreachableError.
-    """
-    saved, types, revision = await saver.prepare()
-    write(saved.header)
-    for done, discovered in enumerate(types):
-        progress(len(types), done)
-        async for page in saver.iter_object_pages(discovered, revision):
-            for obj in page:
-                write(obj)
-            saved.objects += len(page)
-    return saved
 
 
 def _get_time_and_profile(clock: JsonObject | None) -> JsonObject:

@@ -60,6 +60,7 @@ def test_real_cluster_dump_can_be_loaded_and_saved(server: Server, snapshot: Run
     objects = [orjson.loads(line) for line in file.read_bytes().splitlines()]
     assert {"Oven", "Secret", "Lease", "Pod"} <= {obj["kind"] for obj in objects}
     assert objects[0]["spec"] | {"resourceVersion": "", "time": ""} == {
+        "objects": len(objects) - 1,
         "time": "",
         "server": f"{KUBERNETES}+kube32-sim",
         "resourceVersion": "",

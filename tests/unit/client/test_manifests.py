@@ -5,7 +5,7 @@ import json
 
 import pytest
 
-from kube32_sim.client.manifests import ManifestError, decode_manifests, parse_manifests, read_manifests
+from kube32_sim.client.manifests import ManifestError, parse_manifests, read_manifests
 
 POD = "apiVersion: v1\nkind: Pod\nmetadata:\n  name: {}\n"
 
@@ -211,7 +211,7 @@ def test_kind_ending_in_list_without_items_is_an_object(tmp_path):
 
 
 def test_manifests_from_memory_are_validated_too():
-    with pytest.raises(ManifestError, match="a, document 1: this is a list of Kestrel operations"):
-        decode_manifests("a", b'[["add_node"]]')
+    with pytest.raises(ManifestError, match="a: this is a list of Kestrel operations"):
+        parse_manifests([([["add_node"]], "a")])
     with pytest.raises(ManifestError, match="a: must be an object, not null"):
         parse_manifests([(None, "a")])

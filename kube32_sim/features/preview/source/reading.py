@@ -19,7 +19,7 @@ from kube32_sim.apis import sim
 from kube32_sim.apis.core.node_state import get_node_type_name, reports_free_resources
 from kube32_sim.apis.sim.annotations import BOARD_DEFINITION
 from kube32_sim.client import CLOCKS, NODES, PODS, Resource, UnreachableError
-from kube32_sim.client.manifests import Manifest, decode_manifests, parse_manifests
+from kube32_sim.client.manifests import Manifest, parse_manifests
 from kube32_sim.features.preview.results import PreviewError
 from kube32_sim.features.preview.source.decoding import RESOURCE_TYPES, decode_existing, describe_unknown_kind
 from kube32_sim.features.preview.source.kinds import (
@@ -35,9 +35,7 @@ from kube32_sim.features.preview.source.references import find_pod_spec, iter_re
 from kube32_sim.features.preview.source.server_options import read_options
 from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.features.preview.warnings import Kind, Warnings
-from kube32_sim.features.snapshot.files import STDIO
-from kube32_sim.features.snapshot.files import read_file as read_bytes
-from kube32_sim.features.snapshot.reader import split_json_lines
+from kube32_sim.features.snapshot.reader import read_snapshot
 from kube32_sim.storage.gc_pause import pause_gc
 
 if TYPE_CHECKING:
@@ -54,7 +52,6 @@ _RESTRICTING_KINDS = (
     "ValidatingWebhookConfiguration",
     "MutatingWebhookConfiguration",
 )
-LARGE_EXPORT_BYTES = 1 << 20
 
 
 class ListRequest(NamedTuple):
@@ -261,15 +258,19 @@ def read_file(path: str) -> ClusterState:
     """
     collector = _FileCollector()
     with pause_gc():
-        header, manifests = _parse_file(path)
-        for manifest in manifests:
+        contents = read_snapshot([path])
+        for manifest in parse_manifests(
+            zip(map(orjson.loads, contents.lines), map(str, contents.sources), strict=True)
+        ):
             collector.add(manifest)
     if collector.problems:
         raise PreviewError("\n".join(collector.problems))
     nodes = collector.objects.pop("Node", [])
     if not nodes:
         raise PreviewError(f"{path}: the file contains no Node objects")
-    is_complete = bool(get_nested(header, "spec.complete"))
+    for message in (*contents.losses, *contents.left_out):
+        collector.warnings.add(Kind.SNAPSHOT_INCOMPLETE, message)
+    is_complete = bool(contents.header.get("complete")) and not contents.losses
     # A Node with a UID shows that the file was exported from a cluster, so warn about the kinds that the export may
     # have left out. A handwritten file is taken to describe the whole cluster.
     if not is_complete and "uid" in nodes[0]["metadata"]:
@@ -279,41 +280,9 @@ def read_file(path: str) -> ClusterState:
     return replace(
         collector.build(nodes, pods),
         is_complete=is_complete,
-        server_profile=str(get_nested(header, "spec.profile") or ""),
-        server_options=read_options(header),
+        server_profile=str(contents.header.get("profile") or ""),
+        server_options=read_options({"metadata": contents.metadata}),
     )
-
-
-def _parse_file(path: str) -> tuple[JsonObject, list[Manifest]]:
-    """Return the file's snapshot header, or `{}` if it has none, and its objects."""
-    name = "standard input" if path == STDIO else path
-    data = read_bytes(path)
-    lines = split_json_lines(data)
-    if lines is not None:
-        # After an error, fall through to the general parser, which reports the position.
-        with suppress(orjson.JSONDecodeError):
-            values = [(orjson.loads(line), f"{name}, line {number}") for number, line in enumerate(lines, 1) if line]
-            if len(values) > 1:
-                header = values.pop(0)[0] if _is_header(values[0][0]) else {}
-                return header, parse_manifests(values)
-    # The general parser limits the size of a document, so parse a large export as plain JSON.
-    if len(data) > LARGE_EXPORT_BYTES:
-        with suppress(orjson.JSONDecodeError):
-            return {}, parse_manifests([(orjson.loads(data), f"{name}, document 1")])
-    first, separator, rest = data.removeprefix(b"---\n").partition(b"\n---\n")
-    if separator and b"\nkind: Snapshot\n" in first:
-        # A late import saves about 20 ms for commands that handle no YAML.
-        import yaml
-
-        # After an error, fall through to the general parser, which reports the position.
-        with suppress(yaml.YAMLError):
-            if _is_header(header := yaml.safe_load(first)):
-                return header, decode_manifests(name, b"---\n" + rest)
-    return {}, decode_manifests(name, data)
-
-
-def _is_header(value: object) -> bool:
-    return isinstance(value, dict) and (value.get("apiVersion"), value.get("kind")) == (sim.API_VERSION, "Snapshot")
 
 
 def _infer_classes(kind: str, pods: Iterable[JsonObject]) -> list[JsonObject]:

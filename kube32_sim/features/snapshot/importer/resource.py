@@ -265,18 +265,22 @@ class SnapshotResource:
             dry_run=request.dry_run,
             simulated_nodes=self._simulated_nodes,
         )
-        notes = session.build_notes()
-        if not request.dry_run:
-            notes += await self._set_clock(time)
+        clock_notes: list[str] = []
+
+        def before_first_write() -> None:
+            clock_notes.extend(self._set_clock(time))
             self._registry.ids.reseed(session.digest)  # The snapshot may come from the same seed.
-        transaction = ImportTransaction(self._registry, session.objects, session.converter, options)
+
+        transaction = ImportTransaction(self._registry, session.objects, session.converter, options, before_first_write)
         session.objects = []
         try:
             result = await (transaction.run() if request.dry_run else self._run_exclusive(transaction.run))
         except ApiError as error:
-            error.message += transaction.format_recovery_hint()
+            error.message += transaction.format_recovery_hint() + "".join(f"; {note}" for note in clock_notes)
             raise
-        result.notes = notes + result.notes
+        if clock_notes:
+            await self._registry.store.persist_time(self._registry.clock.now())
+        result.notes = session.build_notes() + clock_notes + result.notes
         if request.dry_run:
             return _build_response(request.name, "Checked", result)
         if result.nodes:
@@ -284,7 +288,7 @@ class SnapshotResource:
             result.notes.append(f"{pluralize(len(result.nodes), 'node')} {verb} now run by simulated kubelets")
         return _build_response(request.name, "Loaded", result)
 
-    async def _set_clock(self, time: float | None) -> list[str]:
+    def _set_clock(self, time: float | None) -> list[str]:
         """Move a virtual or ticking clock forward to the snapshot's time, so that ages and timeouts carry over.
 
         Return a note for the user, or an empty list if the clock was not changed.
@@ -293,7 +297,6 @@ class SnapshotResource:
         if time is None or not isinstance(clock, VirtualClock) or time <= clock.now():
             return []
         clock.jump_forward(ceil(time))  # Keep timers on whole seconds, as on a new clock.
-        await self._registry.store.persist_time(clock.now())
         return [f"the {clock.mode.lower()} clock was set to {clock.now_rfc3339()}, the time of the snapshot"]
 
 

@@ -139,7 +139,11 @@ class ImportResult:
 
 
 class ImportTransaction:
-    """A single import of validated objects. `run` sorts the `objects` list in place."""
+    """A single import of validated objects. `run` sorts the `objects` list in place.
+
+    `before_first_write` is called once the objects have passed all checks. It is not called for a dry run, or if there
+    is nothing to store.
+    """
 
     def __init__(
         self,
@@ -147,6 +151,7 @@ class ImportTransaction:
         objects: list[ValidatedObject],
         converter: WorkloadConverter,
         options: ImportOptions,
+        before_first_write: Callable[[], None],
     ):
         self._registry = registry
         self._store = registry.store
@@ -154,7 +159,8 @@ class ImportTransaction:
         self._board_pods = index_external_board_pods(objects)
         self._converter = converter if options.foreign else None
         self._options = options
-        self._now = registry.clock.now_rfc3339()
+        self._before_first_write = before_first_write
+        self._has_begun = False
         self._uids: dict[str, str] = {}  # UID in the snapshot -> UID in this cluster
         self._snapshot_uids: set[str] = set()
         self._to_replace: dict[tuple[GroupResource, str], str] = {}
@@ -192,6 +198,11 @@ class ImportTransaction:
         self._to_replace.clear()
         accepted = self._resolve_conflicts(objects)
         self._check_cluster_ips(accepted)
+        if accepted and not self._options.dry_run and not self._has_begun:
+            self._has_begun = True
+            self._before_first_write()
+        for validated in accepted:
+            self._register_uid(validated)
         await yield_to_loop()
         return accepted
 
@@ -242,8 +253,6 @@ class ImportTransaction:
         if conflicts:
             raise _build_conflict_error(conflicts, f"objects already exist; nothing was loaded ({CONFLICT_HINT})")
         self._result.notes += [f"{kind}: skipped {pluralize(n, 'existing object')}" for kind, n in skipped.items()]
-        for validated in accepted:
-            self._register_uid(validated)
         return accepted
 
     def _check_cluster_ips(self, objects: Sequence[ValidatedObject]) -> None:
@@ -323,10 +332,11 @@ class ImportTransaction:
         for group_resource, key in self._to_replace:
             with suppress(KeyNotFoundError):
                 await self._store.delete(group_resource, key, lambda current: None)
+        now = self._registry.clock.now_rfc3339()
         for name in namespaces:
             with suppress(KeyExistsError):
                 await self._store.create(
-                    NAMESPACES, name, _build_namespace(name, self._registry.ids.generate_uid(), self._now)
+                    NAMESPACES, name, _build_namespace(name, self._registry.ids.generate_uid(), now)
                 )
                 self._result.loaded += 1
         if not self._store.is_optimistic:
@@ -446,7 +456,7 @@ class ImportTransaction:
             if not spec.get("clusterIP") and spec.get("type") != "ExternalName":
                 allocation.allocate(obj, None)
             try:
-                await allocation.addresses.reserve(obj, None, self._now)
+                await allocation.addresses.reserve(obj, None, self._registry.clock.now_rfc3339())
                 await store.create(group_resource, validated.key, obj)
             except TransactionConflictError:
                 allocation.addresses.release(get_cluster_ips(obj))
@@ -476,14 +486,16 @@ class ImportTransaction:
     def _owner_exists(self, owner: JsonObject) -> bool:
         """Return whether an owner exists or is assumed to exist, so that the reference to it is kept.
 
-        Owners are assumed to exist if the snapshot is complete or their kind is not served. Other dangling references
-        are dropped so that a partial snapshot does not trigger garbage collection.
+        Owners are assumed to exist if the snapshot is complete or their kind is unknown. Other dangling references are
+        dropped so that a partial snapshot does not trigger garbage collection, even once their version is served.
         """
         if self._options.complete or owner["uid"] in self._snapshot_uids or owner["uid"] in self._uids:
             return True
-        group, _, version = owner["apiVersion"].rpartition("/")
-        served = self._registry.table.get_by_kind(group, version, owner["kind"]) is not None
-        return not served or self._store.get_by_uid(owner["uid"]) is not None
+        table = self._registry.table
+        group = owner["apiVersion"].rpartition("/")[0]
+        stored_types = (table.get_by_group_resource(name) for name in table.list_group_resources() if name[0] == group)
+        is_known = any(resource_type.kind == owner["kind"] for resource_type in stored_types)
+        return not is_known or self._store.get_by_uid(owner["uid"]) is not None
 
     def _adopt_node(self, node: JsonObject) -> None:
         name = node["metadata"]["name"]

@@ -1,4 +1,4 @@
-"""Test importing CRDs that have incomplete status or invalid fields."""
+"""Test saving custom resources, and importing CRDs that have incomplete status or invalid fields."""
 
 from __future__ import annotations
 
@@ -11,10 +11,11 @@ import pytest
 from kube32_sim import Cluster
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.client import Resource
+from kube32_sim.client import CONFIG_MAPS, Resource
 from kube32_sim.options import CommandError
 from tests.support.crds import CRDS, definition_manifest, object_schema, version
-from tests.support.snapshots import load_objects
+from tests.support.objects import namespaced_config_map
+from tests.support.snapshots import by_identity, load_objects, owner_reference, save_all
 
 THINGS = Resource("example.com", "v1", "things")
 SCHEMA = object_schema(spec=object_schema(size={"type": "integer"}))
@@ -64,6 +65,48 @@ async def test_existing_crd_conflicts_only_if_its_spec_differs(cluster: Cluster)
     uid = (await cluster.client.get(CRDS, "", "things.example.com"))["metadata"]["uid"]
     assert (await load_objects(cluster, [definition_manifest("things", "Thing")], on_conflict="Replace")).replaced == 1
     assert (await cluster.client.get(CRDS, "", "things.example.com"))["metadata"]["uid"] == uid
+
+
+async def create_thing_with_two_versions(cluster: Cluster, *, served: tuple[bool, bool]) -> None:
+    """Create a Thing that is stored as v1, with a field that the preferred version v2 lacks."""
+    other = version("v2", schema=object_schema(spec=object_schema()), stored=False)
+    await cluster.client.create(CRDS, "", definition_manifest("things", "Thing", version(schema=SCHEMA), other))
+    await cluster.client.create(THINGS, "default", THING | {"spec": {"size": 3}})
+    versions = [version(schema=SCHEMA, served=served[0]), other | {"served": served[1]}]
+    await cluster.client.patch(CRDS, "", "things.example.com", {"spec": {"versions": versions}})
+
+
+async def test_custom_resource_is_saved_in_its_storage_version(cluster: Cluster) -> None:
+    await create_thing_with_two_versions(cluster, served=(True, True))
+    header, *objects = await save_all(cluster)
+    assert by_identity(objects)["Thing", "default", "a"]["spec"] == {"size": 3}
+    assert header["spec"]["complete"] is True
+
+
+async def test_save_names_a_storage_version_that_is_not_served(cluster: Cluster) -> None:
+    await create_thing_with_two_versions(cluster, served=(False, True))
+    header, *objects = await save_all(cluster)
+    assert by_identity(objects)["Thing", "default", "a"]["apiVersion"] == "example.com/v2"
+    assert header["spec"]["leftOut"] == [
+        "things.example.com: saved as v2, because the storage version v1 is not served; "
+        "any fields that only v1 has are left out"
+    ]
+
+
+async def test_save_names_a_crd_without_a_served_version(cluster: Cluster) -> None:
+    await create_thing_with_two_versions(cluster, served=(False, False))
+    header, *_ = await save_all(cluster)
+    assert header["spec"]["leftOut"] == ["things.example.com: any objects are left out, because no version is served"]
+    assert header["spec"]["complete"] is False
+
+
+async def test_dependent_of_a_left_out_object_survives_when_its_version_is_served_again(cluster: Cluster) -> None:
+    owner = owner_reference("a", "left-out") | {"apiVersion": "example.com/v1", "kind": "Thing"}
+    unserved = definition_manifest("things", "Thing", version(served=False))
+    await load_objects(cluster, [unserved, namespaced_config_map("child", ownerReferences=[owner])])
+    await cluster.client.patch(CRDS, "", "things.example.com", {"spec": {"versions": [version()]}})
+    await cluster.advance("1m")
+    assert "ownerReferences" not in (await cluster.client.get(CONFIG_MAPS, "default", "child"))["metadata"]
 
 
 def corruptions(value: Any, path: tuple[Any, ...] = ()) -> Iterator[tuple[tuple[Any, ...], Any]]:

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import json
 from inspect import getclosurevars
+from pathlib import Path
 from typing import Any
 
 import pytest
@@ -15,7 +17,7 @@ from kube32_sim.client import CONFIG_MAPS, NAMESPACES, NODES, PODS, SERVICES
 from kube32_sim.client.http import HttpClient
 from kube32_sim.features.snapshot.importer import resource
 from kube32_sim.options import CommandError
-from tests.support.crds import definition_manifest
+from tests.support.crds import custom_object, definition_manifest
 from tests.support.objects import manifest, named_pod, namespaced_config_map, service, with_kind, with_metadata
 from tests.support.servers import CLONE
 from tests.support.snapshots import load_files, load_objects, owner_reference
@@ -93,6 +95,41 @@ async def test_existing_object_aborts_the_load(cluster: Cluster) -> None:
     with pytest.raises(CommandError, match=r"test.jsonl, line 2: ConfigMap default/old already exists"):
         await load_objects(cluster, [namespaced_config_map("new"), namespaced_config_map("old")])
     assert not has_config_map(cluster, "new")
+
+
+@pytest.mark.parametrize("cause", ["conflict", "conflict after a CRD", "cluster IP"])
+async def test_refused_load_does_not_move_the_clock(cluster: Cluster, cause: str) -> None:
+    await cluster.client.create(CONFIG_MAPS, "default", namespaced_config_map("old"))
+    objects = {
+        "conflict": [namespaced_config_map("old")],
+        "conflict after a CRD": [CRD, namespaced_config_map("old")],
+        "cluster IP": [service_at("second", "10.96.0.1")],
+    }
+    revision = cluster.store.revision
+    with pytest.raises(CommandError, match="nothing was loaded"):
+        await load_objects(cluster, objects[cause], {"time": "2026-06-01T00:00:00Z"})
+    assert cluster.clock.now_rfc3339() == "2026-01-01T00:00:00Z"
+    assert cluster.store.revision == revision
+
+
+async def test_load_that_skips_every_object_does_not_move_the_clock(cluster: Cluster) -> None:
+    await load_objects(cluster, [custom_object("a")], {"time": "2026-06-01T00:00:00Z"})
+    assert cluster.clock.now_rfc3339() == "2026-01-01T00:00:00Z"
+
+
+async def test_snapshot_that_lost_an_owner_loads_with_a_warning_unless_strict(cluster: Cluster, tmp_path: Path) -> None:
+    header = {"apiVersion": "sim.kube32.io/v1alpha1", "kind": "Snapshot", "spec": {"objects": 2, "complete": True}}
+    child = namespaced_config_map("child", ownerReferences=[owner_reference("lost", UID)])
+    file = tmp_path / "state.jsonl"
+    file.write_text(f"{json.dumps(header)}\n{json.dumps(child)}\n")
+    with pytest.raises(CommandError, match="it has 1 of 2 saved objects\nnothing was loaded"):
+        await load_files(cluster, str(file), strict=True)
+    assert not has_config_map(cluster, "child")
+
+    result = await load_files(cluster, str(file))
+    assert result.notes[0] == f"{file}: the snapshot is incomplete: it has 1 of 2 saved objects"
+    await cluster.advance("1m")
+    assert has_config_map(cluster, "child")
 
 
 async def test_node_without_a_simulated_kubelet_is_not_replaced(cluster: Cluster) -> None:

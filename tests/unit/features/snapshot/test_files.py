@@ -6,12 +6,14 @@ import gzip
 import io
 import stat
 import sys
+from collections.abc import Callable
 from pathlib import Path
 from types import SimpleNamespace
 
 import orjson
 import pytest
 
+from kube32_sim.apimachinery.serializer import yamltext
 from kube32_sim.features.snapshot.files import open_writer
 from kube32_sim.features.snapshot.reader import read_snapshot
 from kube32_sim.options import CommandError
@@ -19,6 +21,7 @@ from tests.support.objects import namespaced_config_map
 from tests.support.snapshots import KIND
 
 A, B = namespaced_config_map("a"), namespaced_config_map("b")
+HEADER = {"apiVersion": "sim.kube32.io/v1alpha1", "kind": "Snapshot"}
 DEFINITION = {"apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition", "metadata": {"name": "x"}}
 
 
@@ -120,6 +123,75 @@ def test_combined_snapshots_keep_only_the_latest_time_and_a_common_profile(tmp_p
         read_snapshot([*boards, write("2028", "kubernetes")])
 
 
+def write_snapshot(file: Path, *objects: object) -> bytes:
+    with open_writer(str(file)) as writer:
+        for obj in ({**HEADER, "spec": {"objects": len(objects), "complete": True}}, *objects):
+            writer.write(obj)
+    return file.read_bytes()
+
+
+@pytest.mark.parametrize("name", ["state.jsonl", "state.yaml"])
+def test_snapshot_that_is_cut_off_keeps_only_whole_objects(tmp_path: Path, name: str) -> None:
+    file = tmp_path / name
+    data = write_snapshot(file, A, B)
+    assert read_snapshot([str(file)]).is_complete
+    line_ends = {index + 1 for index, byte in enumerate(data[:-1]) if byte == ord("\n")}
+    for end in sorted({*line_ends, len(data) - 10}):
+        if end < data.index(b"Snapshot"):
+            continue  # What is left is not recognizable as a snapshot, and is rejected as an invalid object.
+        file.write_bytes(data[:end])
+        contents = read_snapshot([str(file)])
+        assert not contents.is_complete
+        assert "the snapshot is incomplete" in contents.losses[0]
+        assert [orjson.loads(line) for line in contents.lines] in ([], [A])
+
+
+def test_other_file_does_not_hide_that_a_snapshot_lost_an_object(tmp_path: Path) -> None:
+    file = tmp_path / "state.jsonl"
+    file.write_bytes(write_snapshot(file, A, B).replace(lines(A), b""))
+    assert read_snapshot([KIND, str(file)]).losses == [
+        f"{file}: the snapshot is incomplete: it has 1 of 2 saved objects"
+    ]
+
+
+@pytest.mark.parametrize(
+    ("name", "edit"),
+    [
+        ("state.jsonl", bytes.rstrip),
+        ("state.yaml", lambda data: data.replace(b"...\n", b"")),
+        ("state.yaml", lambda data: data.replace(b"\n", b"\r\n")),
+        ("state.yaml", lambda data: data + b"---\n" + lines(namespaced_config_map("c"))),
+    ],
+)
+def test_edited_snapshot_has_lost_nothing(tmp_path: Path, name: str, edit: Callable[[bytes], bytes]) -> None:
+    file = tmp_path / name
+    file.write_bytes(edit(write_snapshot(file, A, B)))
+    assert read_snapshot([str(file)]).losses == []
+    assert names(file)[:2] == ["a", "b"]
+
+
+def test_older_snapshot_without_a_count_is_not_known_to_be_complete(tmp_path: Path) -> None:
+    file = tmp_path / "state.jsonl"
+    file.write_bytes(lines({**HEADER, "spec": {"complete": True}}, A))
+    contents = read_snapshot([str(file)])
+    assert contents.losses == []
+    assert not contents.is_complete
+
+
+@pytest.mark.parametrize("kind", ["AllowList", "List"])
+def test_custom_resource_whose_kind_ends_in_list_is_one_object(tmp_path: Path, kind: str) -> None:
+    write_snapshot(tmp_path / "state.jsonl", A | {"apiVersion": "example.com/v1", "kind": kind, "items": []})
+    assert names(tmp_path / "state.jsonl") == ["a"]
+
+
+def test_yaml_snapshot_may_have_an_object_that_is_too_large_for_a_request(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(yamltext, "MAX_NODES", 100)
+    write_snapshot(tmp_path / "state.yaml", A | {"spec": [0] * 100})
+    assert names(tmp_path / "state.yaml") == ["a"]
+
+
 def test_file_is_written_atomically(tmp_path: Path) -> None:
     file = tmp_path / "state.jsonl"
     with open_writer(str(file)) as writer:
@@ -168,4 +240,4 @@ def test_name_selects_the_format_and_destination(tmp_path: Path, capsys: pytest.
         with open_writer(name) as writer:
             writer.write({"kind": "Pod"})
     assert capsys.readouterr().out == '{"kind":"Pod"}\n'
-    assert gzip.decompress((tmp_path / "state.yaml.gz").read_bytes()) == b"---\nkind: Pod\n"
+    assert gzip.decompress((tmp_path / "state.yaml.gz").read_bytes()) == b"---\nkind: Pod\n...\n"

@@ -64,7 +64,9 @@ def lines(monkeypatch: pytest.MonkeyPatch) -> Lines:
 
 async def send(simulator: Simulator, lines: Lines) -> LoadResult:
     objects = SnapshotContents(
-        lines, [SourceLocation("a.jsonl", number) for number, _ in enumerate(lines, 1)], {"complete": True}
+        lines,
+        [SourceLocation("a.jsonl", number) for number, _ in enumerate(lines, 1)],
+        {"complete": True, "objects": len(lines)},
     )
     return await load(simulator, "test", objects, LoadOptions("Skip"), lambda sent: None)
 
