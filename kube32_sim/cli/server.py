@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import asyncio
 import gc
+import logging
+import os
 from contextlib import AsyncExitStack
 from dataclasses import replace
 
@@ -13,6 +15,8 @@ from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.kubelet.takeover.nodes import list_simulated_types
 from kube32_sim.options import ServeOptions
 from kube32_sim.storage.gc_pause import pause_gc
+
+log = logging.getLogger(__name__)
 
 
 def _tune_gc() -> None:
@@ -32,6 +36,10 @@ async def serve(options: ServeOptions) -> None:
             cluster = await stack.enter_async_context(Cluster(replace(options, kubeconfig=path)))
             _tune_gc()
         if path is not None:
+            if os.environ.get("KUBE32_API_TOKEN"):
+                log.warning(
+                    "KUBE32_API_TOKEN is set, but only kube32 uses it; to require a token here, use --token-file"
+                )
             node_types = list_simulated_types(cluster.options, cluster.store)
             # Print all lines in one write, so that closing the pipe after the first line cannot stop the server.
             print("\n".join(format_banner(cluster.options, node_types, cluster.url, cluster.port, path)), flush=True)

@@ -52,7 +52,8 @@ def create_scheduler(options: ServeOptions, profile: Profile, store: Store) -> S
     """Create the scheduler and subscribe it to the store. Return None if the scheduler is disabled."""
     if "scheduler" not in profile.controllers:
         return None
-    scheduler = Scheduler(create_algorithm(profile.scheduler, options.scheduler_config), options.reconcile_interval)
+    algorithm = create_algorithm(profile.scheduler, options.scheduler_config, profile.firmware)
+    scheduler = Scheduler(algorithm, options.reconcile_interval)
     scheduler.load(store)
     related = scheduler.cache.model.related_kinds
     for group_resource, kind in related.items():

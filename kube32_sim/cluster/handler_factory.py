@@ -105,7 +105,11 @@ def _list_inner_middleware(profile: Profile, backend: ApiBackend, simulation: Si
     middleware: list[Middleware] = [
         partial(wrap_with_node_faults, store, simulation.external_kubelets.note_rejected_request)
     ]
-    if profile.api.warn_about_boards and "scheduler" in profile.controllers:
+    if (
+        profile.api.warn_about_boards
+        and "scheduler" in profile.controllers
+        and not profile.firmware.has_constant_memory
+    ):
         middleware.append(OvercommitDetector(store, backend.recorder.record).wrap)
     hints = KubectlHints(
         backend.registry, simulation.runtime, has_kube32_workloads=profile.api.lenient and profile.has_controllers

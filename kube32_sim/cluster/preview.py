@@ -127,7 +127,7 @@ class PreviewControlPlane:
             registry.ids,
             nodes=(),
             heartbeat_config=self._options.heartbeat,
-            rules=self._profile.kubelet._replace(reports_progress=False),
+            rules=self._profile.kubelet._replace(reports_progress=False, firmware=self._spec.firmware),
             runtime=runtime,
         )
 
@@ -185,7 +185,9 @@ def _derive_options(spec: ControlPlaneSpec, parent: ServeOptions | None) -> Serv
         )
     if parent is not None and resolve_profile(parent).name == spec.profile:
         options = replace(options, **{name: getattr(parent, name) for name in INHERITED_OPTIONS})
-    return replace(options, strict=spec.is_strict)
+    return replace(
+        options, strict=spec.is_strict, firmware=None if spec.profile == KUBERNETES.name else spec.firmware.name
+    )
 
 
 class _FreezingRuntime(ContainerRuntime):

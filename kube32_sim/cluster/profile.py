@@ -17,9 +17,11 @@ from kube32_sim.kubelet.node_types import NodeType, get_builtin_node_types, load
 from kube32_sim.options import (
     DEFAULT_KUBELET_RULES,
     KUBELET_RULES_BY_PROFILE,
+    Firmware,
     KubeletRules,
     OptionError,
     ServeOptions,
+    get_firmware,
 )
 from kube32_sim.options.admission import DEFAULT_PLUGINS
 from kube32_sim.scheduler.algorithms import load_scheduler_config
@@ -80,6 +82,11 @@ class Profile:
     replica_sets: bool = False
     controllers: Mapping[str, ControllerDescriptor] = field(default_factory=dict)
     unavailable_controllers: tuple[str, ...] = ()
+
+    @property
+    def firmware(self) -> Firmware:
+        """The version of kube32 that the control plane and the simulated boards run."""
+        return self.kubelet.firmware
 
     @property
     def has_controllers(self) -> bool:
@@ -151,13 +158,14 @@ def resolve_profile(options: ServeOptions) -> Profile:
         controllers=controllers,
         unavailable_controllers=selection.unavailable,
         scheduler=scheduler,
+        kubelet=base.kubelet._replace(firmware=get_firmware(options.firmware)),
     )
 
     plugins = base.admission_plugins
     if options.strict:
         plugins -= {"ServiceAccount"}
         api = replace(profile.api, strict=True)
-        profile = replace(profile, api=api, kubelet=KubeletRules(loads_modules=True))
+        profile = replace(profile, api=api, kubelet=profile.kubelet._replace(loads_modules=True))
     if base is KUBERNETES and not profile.has_controllers:
         # A standalone kube-apiserver, as in envtest: nothing creates ServiceAccounts, and no add-on needs the CA.
         plugins -= {"ServiceAccount"}

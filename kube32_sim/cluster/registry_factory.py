@@ -5,6 +5,7 @@ from __future__ import annotations
 import logging
 from collections.abc import Callable, Sequence
 from dataclasses import replace
+from functools import partial
 
 from kube32_sim.apimachinery.authorization import Authorizer
 from kube32_sim.apimachinery.group_resources import VALIDATING_POLICIES
@@ -84,6 +85,7 @@ def build_registry(
     def may_exit_by_itself(pod: JsonObject, container: JsonObject, behavior: ContainerBehavior | None) -> bool:
         return runs_locally(pod, container) or config.may_exit_by_itself(pod, container, behavior)
 
+    simulate = partial(simulate_usage, firmware=profile.firmware)
     extensions = RegistryExtensions(
         authorizer=authorizer,
         signing_key=deps.credentials.key,
@@ -94,7 +96,7 @@ def build_registry(
         service_allocation=None if api.strict else _build_service_allocation(options, store, clock, ids),
         extra_hooks=[*hooks, *extra_hooks],
         observers=[deps.journal],
-        metrics=None if is_bare_api_server else ResourceMetrics(store, clock, simulate_usage),
+        metrics=None if is_bare_api_server else ResourceMetrics(store, clock, simulate),
     )
     registry = Registry(
         table=deps.table,
@@ -156,7 +158,7 @@ def _build_board_hooks(profile: Profile, deps: ClusterDependencies, *, has_sched
     hooks: list[KindHook] = [NodeFaultHook(ignores_pressure=profile.api.lenient and has_scheduler)]
     if profile.api.warn_about_boards and profile.has_controllers:
         blobs = BlobStore(deps.store, deps.clock, deps.ids)
-        hooks.append(PodWarningHook(deps.store, blobs, has_scheduler=has_scheduler))
+        hooks.append(PodWarningHook(deps.store, blobs, profile.firmware, has_scheduler=has_scheduler))
     if profile.api.lenient or "node-lifecycle" in profile.controllers:
         hooks.append(LeaseWarningHook(deps.store, deps.clock))
     if profile.api.lenient and "deployment" in profile.controllers:

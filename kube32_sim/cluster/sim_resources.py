@@ -47,6 +47,7 @@ class SimResources:
             persist=self.deps.store.persist_time,
             profile=self.profile.name,
             scheduler=self.profile.scheduler,
+            firmware=self.profile.firmware.name,
             annotations=publish_options(self.options),
         )
         virtual = self.backend.registry.virtual
@@ -76,6 +77,7 @@ class SimResources:
             simulated_nodes=[name for name, _ in self.options.boards],
             max_bytes=self.options.limits.max_object_bytes,
             profile=self.profile.name,
+            firmware=self.profile.firmware.name,
             keep_replica_sets=self.profile.replica_sets,
         )
 
@@ -90,6 +92,7 @@ class SimResources:
             scheduler_profile=self.profile.scheduler,
             scheduler_config=self.options.scheduler_config,
             strict=self.options.strict,
+            firmware=self.profile.firmware,
             admission=build_admission_config(self.options),
             control_plane_factory=self._create_preview_control_plane,
         )
@@ -111,5 +114,6 @@ class SimResources:
             runtime=self.simulation.runtime,
             profile=self.options.profile,
             forecast=self.callbacks.create_forecast(),
+            firmware=self.profile.firmware,
         )
         return await explanations.explain(request, obj)

@@ -10,7 +10,15 @@ from typing import Any
 from kube32_sim.apimachinery.resources import ResourceTable
 from kube32_sim.apimachinery.util.clock import Clock
 from kube32_sim.cluster.stored_nodes import restore_node_options
-from kube32_sim.options import DEFAULT_LIMITS, DEFAULT_PROFILE, Limits, ServeOptions, StoreConfig
+from kube32_sim.options import (
+    BASELINE,
+    DEFAULT_LIMITS,
+    DEFAULT_PROFILE,
+    Limits,
+    ServeOptions,
+    StoreConfig,
+    get_firmware,
+)
 from kube32_sim.storage.interface import Store, StoreCheck, StoreError, StoreUnavailableError
 from kube32_sim.storage.memory import MemoryStore
 
@@ -58,20 +66,36 @@ async def open_store(
     return SqliteStore(config.path, table, clock, check, **history)
 
 
-def _resolve_stored_profile(options: ServeOptions, private: Mapping[str, bytes]) -> str:
-    """Return the profile name recorded in a store's private entries, or the default if none is recorded.
+def _encode_profile(options: ServeOptions) -> bytes:
+    """Return the record of the profile, such as `kube32`, and of a firmware other than the baseline: `kube32/0.1`.
+
+    With a single entry, replicas agree on both, and a version that knows no firmware refuses the store.
+    """
+    firmware = "" if get_firmware(options.firmware) is BASELINE else f"/{options.firmware}"
+    return f"{options.profile or DEFAULT_PROFILE}{firmware}".encode()
+
+
+def _apply_stored_profile(options: ServeOptions, record: bytes) -> ServeOptions:
+    """Return the options with the profile and firmware of a store's record, which is empty in the oldest stores.
 
     Raises:
-        StoreError: `--profile` or `--strict` conflicts with the store's profile.
+        StoreError: `--profile`, `--firmware` or `--strict` conflicts with the record.
     """
-    profile = private.get(_PROFILE_KEY, b"").decode() or DEFAULT_PROFILE
-    if options.profile not in (None, profile) or (options.strict and profile != DEFAULT_PROFILE):
-        option = f"--profile {options.profile}" if options.profile else "--strict"
-        raise StoreError(
-            f"{option} conflicts with --store {options.store}, which has the {profile} profile; "
-            f"omit {option} or use another store"
-        )
-    return profile
+    profile, _, name = (record.decode() or DEFAULT_PROFILE).partition("/")
+    firmware = (name or BASELINE.name) if profile == DEFAULT_PROFILE else None
+    stored = f"the {profile} profile"
+    if options.profile not in (None, profile):
+        option = f"--profile {options.profile}"
+    elif options.strict and profile != DEFAULT_PROFILE:
+        option = "--strict"
+    elif options.firmware not in (None, firmware):
+        option = f"--firmware {options.firmware}"
+        stored = f"the {firmware} firmware" if firmware else stored
+    else:
+        return replace(options, profile=profile, firmware=firmware)
+    raise StoreError(
+        f"{option} conflicts with --store {options.store}, which has {stored}; omit {option} or use another store"
+    )
 
 
 def _has_objects(store: Store) -> bool:
@@ -79,22 +103,22 @@ def _has_objects(store: Store) -> bool:
 
 
 def apply_stored_options(options: ServeOptions, store: Store, private: Mapping[str, bytes]) -> ServeOptions:
-    """Complete the options with the profile and the nodes of a store that has objects, or raise StoreError."""
+    """Complete the options with the profile, firmware and nodes of a store that has objects, or raise StoreError."""
     if not _has_objects(store):
         return options
-    return restore_node_options(replace(options, profile=_resolve_stored_profile(options, private)), store, private)
+    return restore_node_options(_apply_stored_profile(options, private.get(_PROFILE_KEY, b"")), store, private)
 
 
 async def ensure_options(store: Store, options: ServeOptions) -> ServeOptions:
-    """Return the options completed from a store, and record the profile if the store has none yet.
+    """Return the options completed from a store, and record the profile and firmware if it has none yet.
 
     Raises StoreError if the options conflict with the store, or if its nodes cannot be simulated.
     """
     # Look for objects first. A replica that is creating the cluster writes the private values before any object.
     if _has_objects(store):
         options = apply_stored_options(options, store, await store.read_private())
-    profile = await store.get_or_create_private(_PROFILE_KEY, (options.profile or DEFAULT_PROFILE).encode)
-    return replace(options, profile=_resolve_stored_profile(options, {_PROFILE_KEY: profile}))
+    record = await store.get_or_create_private(_PROFILE_KEY, lambda: _encode_profile(options))
+    return _apply_stored_profile(options, record)
 
 
 def to_startup_error(error: StoreUnavailableError, config: StoreConfig) -> StoreError:

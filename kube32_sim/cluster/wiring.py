@@ -43,6 +43,7 @@ def build_admission_config(options: ServeOptions) -> AdmissionConfig:
         default_toleration_seconds=options.default_toleration_seconds,
         plugins=profile.admission_plugins,
         board_annotations=profile.api.board_annotations,
+        sets_overhead=profile.firmware.sets_overhead,
         require_namespace=not profile.api.strict,
         resolve_classes=not profile.api.strict,
         require_default_account=(

@@ -18,9 +18,10 @@ from kube32_sim.apimachinery.util.clock import (
 from kube32_sim.apimachinery.util.crashes import BackgroundTaskError
 from kube32_sim.apimachinery.util.durations import parse_duration
 from kube32_sim.apimachinery.util.ids import IdGenerator
-from kube32_sim.apis.sim import API_VERSION, GROUP, PROFILE_LABEL, SCHEDULER_LABEL
+from kube32_sim.apis.sim import API_VERSION, FIRMWARE_LABEL, GROUP, PROFILE_LABEL, SCHEDULER_LABEL
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.client import CLOCKS
+from kube32_sim.options import BASELINE
 
 if TYPE_CHECKING:  # The `clock` command imports this module, and must not load the API server.
     from kube32_sim.features.external_kubelets import ExternalKubelets
@@ -44,15 +45,19 @@ class ClockResource:
         profile: str,
         scheduler: str,
         annotations: Mapping[str, str],
+        firmware: str = BASELINE.name,
     ) -> None:
         self._clock = clock
         self._kubelets = kubelets
         self._persist = persist
+        labels = {PROFILE_LABEL: profile, SCHEDULER_LABEL: scheduler}
+        if firmware != BASELINE.name:
+            labels[FIRMWARE_LABEL] = firmware
         self._metadata = {
             "name": NAME,
             "uid": ids.generate_uid(),
             "creationTimestamp": clock.now_rfc3339(),
-            "labels": {PROFILE_LABEL: profile, SCHEDULER_LABEL: scheduler},
+            "labels": labels,
         }
         if annotations:
             self._metadata["annotations"] = dict(annotations)

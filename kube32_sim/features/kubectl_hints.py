@@ -13,18 +13,18 @@ from aiohttp import web
 
 from kube32_sim.apimachinery import errors, quantity
 from kube32_sim.apimachinery.group_resources import NODES, PODS
-from kube32_sim.apimachinery.meta import get_name, get_nested
+from kube32_sim.apimachinery.meta import get_annotations, get_name, get_nested
 from kube32_sim.apimachinery.options import LogOptions
 from kube32_sim.apimachinery.paths import Endpoint, RequestTarget
 from kube32_sim.apimachinery.serializer.negotiation import get_body_encoding
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.core.node_state import reports_free_resources
+from kube32_sim.apis.core.node_state import MEMORY_FREE_ANNOTATION, reports_free_resources
+from kube32_sim.apis.kube32.memory import WASM_PAGE
 from kube32_sim.apiserver.endpoints.bodies import decode_untyped
 from kube32_sim.apiserver.endpoints.request_context import HandlerFunc, RequestContext
 from kube32_sim.apiserver.endpoints.responses import build_warning_header
 from kube32_sim.apiserver.registry import logs
 from kube32_sim.apiserver.registry.registry import Registry
-from kube32_sim.kubelet.board.admission import WASM_PAGE
 from kube32_sim.kubelet.runtime.explain import explain_containers
 from kube32_sim.kubelet.runtime.manager import ContainerRuntime
 
@@ -136,7 +136,9 @@ class KubectlHints:
 
 def _check_room_to_debug(node: JsonObject) -> None:
     """Reject `kubectl debug node/NAME` for a full board, because kubectl would wait for its pod without a timeout."""
-    free = quantity.parse_value(get_nested(node, "status.allocatable.memory") or "0")
+    free = quantity.parse_amount(
+        get_annotations(node).get(MEMORY_FREE_ANNOTATION) or get_nested(node, "status.allocatable.memory")
+    )
     if reports_free_resources(node) and free < WASM_PAGE:
         raise errors.bad_request(
             f"a debugging pod needs {WASM_PAGE // 1024}Ki of memory, but node {get_name(node)} has {free // 1024}Ki "

@@ -22,7 +22,7 @@ from kube32_sim.apimachinery.validation.names import validate_label_value, valid
 from kube32_sim.apis.core.node_state import BOARD_LABEL, CONTROL_PLANE_LABEL, WORKER_LABEL, get_node_type_name
 from kube32_sim.apis.kube32.peripherals import ADC, GPIO, PERIPHERALS, PSRAM, ROUTED_PERIPHERALS, Peripheral
 from kube32_sim.apis.sim.annotations import BOARD_DEFINITION
-from kube32_sim.options import LINUX, OptionError, format_choices, read_board_file
+from kube32_sim.options import BASELINE, LINUX, Firmware, OptionError, format_choices, read_board_file
 
 KIB = 1024
 SD = "hardware.kube32.io/sd"
@@ -75,6 +75,7 @@ class NodeType:
         labels: Labels in addition to the well-known ones.
         definition: The fields of a user-defined board as JSON. They are stored in the Node.
         host_ip: The node's IP address. If empty, the address is derived from the node name.
+        firmware: What a board runs. A kubelet applies it with `with_firmware`, so other code need not.
     """
 
     name: str
@@ -89,6 +90,7 @@ class NodeType:
     definition: str = ""
     control_plane: bool = False
     host_ip: str = ""
+    firmware: Firmware = BASELINE
 
     @property
     def is_fully_specified(self) -> bool:
@@ -119,6 +121,10 @@ class NodeType:
         control_plane = CONTROL_PLANE_LABEL in (node["metadata"].get("labels") or {})
         return self if control_plane == self.control_plane else replace(self, control_plane=control_plane)
 
+    def with_firmware(self, firmware: Firmware) -> NodeType:
+        """Return this node type as it is when it runs a firmware."""
+        return self if firmware is self.firmware else replace(self, firmware=firmware)
+
 
 class BoardType(NodeType):
     """The type of a board that the simulator or a board file defines. It always has a chip."""
@@ -131,10 +137,12 @@ class BoardType(NodeType):
         return True
 
     def compute_capacity(self) -> dict[str, int]:
-        return {"cpu": self.cores, "memory": self.memory, **self.chip.get_extended_resources()}
+        limit = {"pods": self.firmware.max_pods} if self.firmware.max_pods else {}
+        return {"cpu": self.cores, "memory": self.memory, **limit, **self.chip.get_extended_resources()}
 
     def compute_allocatable(self) -> dict[str, int]:
         amounts = super().compute_allocatable()
+        amounts["memory"] = self.firmware.pod_memory.get(self.name, amounts["memory"])
         if self.chip.shared_pool:
             amounts[PSRAM] = amounts["memory"]
         return amounts

@@ -4,6 +4,7 @@ The command-line parser and the pytest plugin import this package, so it must ne
 """
 
 from kube32_sim.options.errors import CommandError, OptionError, format_choices, format_flag_name, format_invalid_value
+from kube32_sim.options.firmware import BASELINE, FIRMWARES, Firmware, get_firmware
 from kube32_sim.options.groups import (
     DEFAULT_ELECTION,
     DEFAULT_LIMITS,
@@ -33,12 +34,14 @@ from kube32_sim.options.parsers import StoreConfig, WebhookRoutes, parse_store_u
 from kube32_sim.options.serve import KUBECONFIG, SCHEDULER_PROFILES, SERVE_OPTIONS, OptionKeywords, ServeOptions
 
 __all__ = [
+    "BASELINE",
     "BOARDS",
     "DEFAULT_ELECTION",
     "DEFAULT_KUBELET_RULES",
     "DEFAULT_LIMITS",
     "DEFAULT_PROFILE",
     "ELECTION_JITTER",
+    "FIRMWARES",
     "KUBECONFIG",
     "KUBELET_RULES_BY_PROFILE",
     "LINUX",
@@ -52,6 +55,7 @@ __all__ = [
     "SERVE_OPTIONS",
     "CommandError",
     "EtcdTlsOptions",
+    "Firmware",
     "HeartbeatConfig",
     "KubeletRules",
     "LeaderElectionOptions",
@@ -65,6 +69,7 @@ __all__ = [
     "format_flag_name",
     "format_invalid_value",
     "get_default_node_type",
+    "get_firmware",
     "parse_store_url",
     "parse_webhook_routes",
     "read_board_file",

@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from kube32_sim.options.errors import OptionError, format_invalid_value
+from kube32_sim.options.firmware import BASELINE, Firmware
 from kube32_sim.options.parsers import is_number
 
 DEFAULT_PROFILE = "kube32"  # also the profile of files that do not name one
@@ -106,6 +107,7 @@ class KubeletRules(NamedTuple):
 
     Attributes:
         loads_modules: A board fails pods whose Wasm module is missing or invalid, and counts the runtime's memory.
+        firmware: What a board runs.
         waits_for_volumes: Pods on Linux nodes wait for the sources of their volumes.
         survives_power_loss: A Linux node restarts its containers after a power loss, instead of deleting its pods.
         checks_placement: A Linux node also checks CPU, ephemeral storage, the pod limit, node affinity and host ports.
@@ -116,6 +118,7 @@ class KubeletRules(NamedTuple):
     """
 
     loads_modules: bool = False
+    firmware: Firmware = BASELINE
     waits_for_volumes: bool = False
     survives_power_loss: bool = False
     checks_placement: bool = False

@@ -15,6 +15,7 @@ from kube32_sim.apimachinery.util.hosts import is_loopback
 from kube32_sim.options.admission import parse_admission_plugins
 from kube32_sim.options.declaration import Option, OptionSet, Section, get_options
 from kube32_sim.options.errors import OptionError, format_choices, format_invalid_value
+from kube32_sim.options.firmware import FIRMWARES
 from kube32_sim.options.groups import (
     DEFAULT_ELECTION,
     DEFAULT_LIMITS,
@@ -69,6 +70,7 @@ from kube32_sim.options.values import (
 )
 
 ProfileName: TypeAlias = Literal["kube32", "kubernetes"]
+FirmwareName: TypeAlias = Literal["baseline", "0.1"]
 SchedulerName: TypeAlias = Literal["kube32", "kestrel", "kubernetes"]
 ClockMode: TypeAlias = Literal["real", "virtual", "ticking"]
 UnsimulatedMode: TypeAlias = Literal["assume", "fail"]
@@ -197,6 +199,13 @@ class ServeOptions(OptionSet):
         Choice(PROFILES),
         help="System to simulate: kube32 or kubernetes.",
         default_text="the profile of an existing store, or kube32",
+        section=Section.SIMULATION,
+        common=True,
+    ).field()
+    firmware: str | None = Option(
+        Choice(tuple(FIRMWARES)),
+        help="Version of kube32 to simulate: baseline, from before its first release, or 0.1.",
+        default_text="the firmware of an existing store, or baseline",
         section=Section.SIMULATION,
         common=True,
     ).field()
@@ -562,6 +571,7 @@ class OptionKeywords(TypedDict, total=False):
     pod_stop_latency: DurationLike | None
     node_status_update_frequency: DurationLike
     profile: ProfileName | None
+    firmware: FirmwareName | None
     strict: bool
     clock: ClockMode
     clock_speed: float
@@ -637,6 +647,8 @@ def _check_profiles(options: ServeOptions) -> None:
         )
     if options.strict and options.profile == "kubernetes":
         raise OptionError("--strict enforces kube32's limits and cannot be used with --profile kubernetes")
+    if options.firmware and options.profile == "kubernetes":
+        raise OptionError("--firmware selects a version of kube32 and cannot be used with --profile kubernetes")
     if options.storage_provisioners and options.profile != "kubernetes":
         raise OptionError("--storage-provisioner requires --profile kubernetes, because kube32 provisions no volumes")
 

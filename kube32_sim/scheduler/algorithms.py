@@ -6,7 +6,7 @@ import json
 import logging
 from typing import TYPE_CHECKING
 
-from kube32_sim.options import OptionError
+from kube32_sim.options import BASELINE, Firmware, OptionError
 from kube32_sim.options.values import ConfigDocument
 from kube32_sim.scheduler.interface import SchedulingAlgorithm
 from kube32_sim.scheduler.kube32.algorithm import Kube32Algorithm
@@ -32,10 +32,12 @@ def load_algorithm(name: str) -> type[SchedulingAlgorithm]:
     return Kube32Algorithm
 
 
-def create_algorithm(name: str, document: ConfigDocument | None = None) -> SchedulingAlgorithm:
+def create_algorithm(
+    name: str, document: ConfigDocument | None = None, firmware: Firmware = BASELINE
+) -> SchedulingAlgorithm:
     """Create an algorithm. `document` is a `--scheduler-config`, whose warnings are logged."""
     if document is None:
-        return load_algorithm(name)()
+        return Kube32Algorithm(firmware) if name == Kube32Algorithm.name else load_algorithm(name)()
     # A late import saves about 7 ms for clusters with another scheduler.
     from kube32_sim.scheduler.kubernetes.algorithm import KubernetesAlgorithm
 

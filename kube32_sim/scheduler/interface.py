@@ -65,7 +65,7 @@ class SchedulingAlgorithm(ABC):
     """
 
     name: ClassVar[str]
-    model: ClassVar[ResourceModel]
+    model: ResourceModel
     event_driven: ClassVar[bool] = False
     reclaims_pods: ClassVar[bool] = False
 

@@ -94,7 +94,8 @@ async def describe_cluster(cluster: RunningCluster, first_request: int, failure:
     if activity := _find_wait_on_frozen_clock(cluster, requests):
         lines.append(f"  hint: {FROZEN_CLOCK_HINT.format(activity=activity)}")
     lines += [f"  hint: {text}" for text in cluster.faults.describe_unused_rules()]
-    lines += [f"  hint: {hint}" for hint in collect_hints(cluster.registry.store, unready, cluster.options.profile)]
+    hints = collect_hints(cluster.registry.store, unready, cluster.options.profile, cluster.profile.firmware)
+    lines += [f"  hint: {hint}" for hint in hints]
     lines += [f"  hint: {hint}" for hint in list_unused_rules(cluster.runtime) if hint not in failure]
     problems = format_pod_problems(cluster.registry, pods)
     lines += [_shorten(line, mentioned) for line in problems]

@@ -14,7 +14,7 @@ BOARD_LABEL = "kube32.io/board"
 CONTROL_PLANE_LABEL = "node-role.kubernetes.io/control-plane"
 WORKER_LABEL = "node-role.kubernetes.io/worker"
 MEMORY_FREE_ANNOTATION = "kube32.io/memory-free"
-_MEMORY_RESOURCES = ("memory", "esp32.io/psram", "esp.io/psram")
+MEMORY_RESOURCES = ("memory", "esp32.io/psram", "esp.io/psram")
 _MICROCONTROLLER_MEMORY = range(16 << 10, 33 << 20)
 """Memory sizes in bytes that identify a board. An ESP32 has up to 32Mi of PSRAM and under 1Mi of internal memory."""
 LEASE_NAMESPACE = "kube-node-lease"
@@ -79,7 +79,7 @@ def list_constant_resources(node: JsonObject) -> tuple[str, ...]:
     Newer kube32 firmware reports constant memory and PSRAM, and puts the free memory in an annotation. It still reports
     only the pins and buses that are free. Keep `constantMemory` in the web page's `objects.js` in sync with this.
     """
-    return _MEMORY_RESOURCES if MEMORY_FREE_ANNOTATION in (node["metadata"].get("annotations") or {}) else ()
+    return MEMORY_RESOURCES if MEMORY_FREE_ANNOTATION in (node["metadata"].get("annotations") or {}) else ()
 
 
 def is_node_ready(node: JsonObject) -> bool:

@@ -8,6 +8,7 @@ PREFIX = "io.kube32.v1"
 WASM_BASE64 = "kube32.io/wasm-base64"
 WASM_SHA256 = "kube32.io/wasm-sha256"
 WASM_SIZE = "kube32.io/wasm-size"
+WASM_STACK = "kube32.io/wasm-stack"
 RESTORE_FROM = "kube32.io/restore-from"  # names the Checkpoint of a pod that is being moved
 I2C_LABEL_PREFIX = "i2c.kube32.io/"
 I2C_DEVICES = "kube32.io/i2c-devices"

@@ -6,6 +6,7 @@ The facts are from kube32's `images/` directory, `docs/architecture/wasm-runtime
 from __future__ import annotations
 
 import re
+from collections.abc import Mapping
 from difflib import get_close_matches
 from typing import Literal, NamedTuple
 
@@ -53,7 +54,11 @@ class ModuleSource(NamedTuple):
 
 def find_module_source(pod: JsonObject) -> ModuleSource:
     """Return the source of the first container's module. `pod` can also be a pod template."""
-    image = get_image(pod)
+    return find_image_source(get_image(pod), get_annotations(pod))
+
+
+def find_image_source(image: str, annotations: Mapping[str, str]) -> ModuleSource:
+    """Return the source of a container's module, given its image and its pod's annotations."""
     if match := _CARD_REFERENCE.fullmatch(image):
         stem = "-".join(filter(None, match.groups()))
         return ModuleSource("card", f"images/{stem}.wasm")
@@ -61,7 +66,7 @@ def find_module_source(pod: JsonObject) -> ModuleSource:
     name = re.split("[:@]", image.rpartition("/")[2], maxsplit=1)[0]
     if name in EMBEDDED_MODULES:
         return ModuleSource("embedded", name)
-    digest = get_annotations(pod).get(WASM_SHA256, "")
+    digest = annotations.get(WASM_SHA256, "")
     return ModuleSource("inline", digest) if is_sha256(digest) else ModuleSource("missing", name)
 
 

@@ -20,6 +20,7 @@ _TYPES = (blobs, clocks, explanations, faults, node_forecasts, previews, snapsho
 
 
 PROFILE_LABEL = f"{GROUP}/profile"  # on the Clock, so that clients can look up the profile of a server
+FIRMWARE_LABEL = f"{GROUP}/firmware"  # also on the Clock, unless the firmware is the baseline
 SCHEDULER_LABEL = f"{GROUP}/scheduler-profile"  # also on the Clock
 # Also on the Clock: a JSON object of the `ServeOptions` that affect previews and differ from their defaults.
 PREVIEW_OPTIONS_ANNOTATION = f"{GROUP}/preview-options"

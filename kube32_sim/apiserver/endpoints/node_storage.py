@@ -22,7 +22,7 @@ from kube32_sim.apiserver.registry.registry import Registry
 
 MAX_PATH_BYTES = 96
 MAX_FILE_BYTES = 8 << 20
-FLASH_BYTES = 0x380000  # the storage partition, which a board without a card uses
+FLASH_BYTES = 384 << 10  # the storage partition, which a board without a card uses
 # Files are held in the server's memory, so all boards together get far less space than a card has.
 MAX_TOTAL_BYTES = 64 << 20
 MAX_TOTAL_FILES = 4096

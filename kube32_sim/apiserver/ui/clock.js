@@ -5,11 +5,13 @@ import { showError } from "./widgets.js";
 
 const PATH = "apis/sim.kube32.io/v1alpha1/clocks/cluster";
 const PROFILE_LABEL = "sim.kube32.io/profile";
+const FIRMWARE_LABEL = "sim.kube32.io/firmware";
 const POLL_INTERVAL_MS = 1000; // other clients can also advance a virtual clock
 
-/** Calls onDraw(now) whenever it shows the time. */
+/** Calls onDraw(now) whenever it shows the time, and onFirmware(name) whenever it has read the Clock. */
 export class Clock {
-  constructor(api, onDraw) {
+  constructor(api, onDraw, onFirmware) {
+    this.onFirmware = onFirmware;
     this.onDraw = onDraw;
     this.api = api;
     this.mode = "";
@@ -42,7 +44,9 @@ export class Clock {
     try {
       const { metadata, status } = await this.api.request("GET", PATH);
       this.applyStatus(status);
-      setText($("server-profile"), metadata.labels?.[PROFILE_LABEL] ?? "–");
+      const { [PROFILE_LABEL]: profile = "–", [FIRMWARE_LABEL]: firmware } = metadata.labels ?? {};
+      setText($("server-profile"), firmware ? `${profile} ${firmware}` : profile);
+      this.onFirmware(firmware);
     } catch {
       // The watches already report connection errors.
     } finally {

@@ -21,7 +21,7 @@ const PAUSE_DELAY_MS = 2000; // hidden pages close their watches, because browse
 
 setUpTheme();
 const api = new Api();
-const clock = new Clock(api, drawTimers);
+const clock = new Clock(api, drawTimers, (firmware) => state.setFirmware(firmware));
 const dirty = { all: false, settings: false, waiting: false, events: false, nodes: new Set() };
 const state = new State(onChange);
 const page = new PageLocation(onNavigate);

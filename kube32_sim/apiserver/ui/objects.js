@@ -1,6 +1,6 @@
 // Reduce API objects to the records that the page displays.
 
-import { RESOURCES, amounts, boardRequests, podRequests } from "./quantities.js";
+import { RELEASE_DEFAULT_MEMORY, RESOURCES, amounts, boardRequests, podRequests } from "./quantities.js";
 
 export const FAULT = "sim.kube32.io/fault";
 
@@ -65,6 +65,7 @@ export function podRecord(pod) {
     message: waitingText(spec, scheduled, status),
     request: podRequests(spec),
     boardRequest: boardRequests(spec),
+    releaseRequest: boardRequests(spec, RELEASE_DEFAULT_MEMORY),
   };
 }
 
@@ -132,14 +133,16 @@ export function eventRecord(event) {
 }
 
 /** Return a node's allocatable resources minus the pods that they do not already account for. */
-export function freeResources(node, pods) {
+export function freeResources(node, pods, firmware) {
+  const isRelease = firmware === "0.1";
   const free = [...node.reported];
   for (const pod of pods) {
     if (pod.finished) continue;
     const isReported = node.reportsFree && !pod.unsettled && pod.revision <= node.revision;
+    const boardRequest = isRelease ? pod.releaseRequest : pod.boardRequest;
     for (let index = 0; index < RESOURCES.length; index++) {
-      if (isReported && !(node.constantMemory && RESOURCES[index].bytes)) continue;
-      if (free[index] !== null) free[index] -= (node.reportsFree ? pod.boardRequest : pod.request)[index];
+      if (isReported && !((isRelease || node.constantMemory) && RESOURCES[index].bytes)) continue;
+      if (free[index] !== null) free[index] -= (node.reportsFree ? boardRequest : pod.request)[index];
     }
   }
   return free;

@@ -15,6 +15,7 @@ export const RESOURCES = [
 ];
 const ALIASES = { "esp.io/psram": "esp32.io/psram", "esp.io/gpio": "esp32.io/gpio" };
 const DEFAULT_MEMORY = 16 * 1024; // for pods that declare no memory
+export const RELEASE_DEFAULT_MEMORY = 64 * 1024; // the same under `--firmware 0.1`
 
 /** Parse a quantity, rounding away from zero. The resource `cpu` is in millicores. Invalid quantities count as 0. */
 export function parseQuantity(text, resource) {
@@ -52,11 +53,11 @@ export function amounts(map, fallback) {
 }
 
 /** Return a pod's requests as kube32 counts them. Keep in sync with `compute_pod_request` in `scheduler/kube32/model.py`. */
-export function boardRequests(spec) {
+export function boardRequests(spec, defaultMemory = DEFAULT_MEMORY) {
   const containers = (spec?.containers ?? []).map(({ resources = {} }) =>
     amounts(Object.keys(resources.requests ?? {}).length ? resources.requests : resources.limits));
   const [memory, ...others] = RESOURCES.map((_, index) => containers.reduce((sum, entry) => sum + entry[index], 0));
-  return [(memory || DEFAULT_MEMORY) + parseQuantity(spec?.overhead?.memory), ...others];
+  return [(memory || defaultMemory) + parseQuantity(spec?.overhead?.memory), ...others];
 }
 
 /** Return a pod's effective requests. Keep in sync with `compute_effective_pod_requests` in `apis/core/pod/requests.py`. */

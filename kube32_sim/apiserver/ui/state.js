@@ -18,12 +18,20 @@ export class State {
     this.onNode = new Map(); // node name -> pod key -> pod
     this.waiting = new Map();
     this.synced = new Set(); // resources that have been listed
+    this.firmware = undefined; // the server's `--firmware`, unless it is the baseline
   }
 
   /** Discard all cached objects. */
   reset() {
     for (const list of [this.listNodes, this.listPods, this.listEvents, this.listForecasts]) list.call(this, []);
     this.synced.clear();
+    this.onChange("all");
+  }
+
+  setFirmware(firmware) {
+    if (firmware === this.firmware) return;
+    this.firmware = firmware;
+    for (const node of this.nodes.values()) this.updateDerived(node);
     this.onChange("all");
   }
 
@@ -90,7 +98,7 @@ export class State {
     node.forecast = this.forecasts.get(node.name);
     // A Node that was only applied from a file has no kubelet at all.
     node.scripted = Boolean(node.forecast?.external && node.forecast.renewTime);
-    node.free = freeResources(node, pods);
+    node.free = freeResources(node, pods, this.firmware);
     node.health = nodeHealth(node, pods);
   }
 

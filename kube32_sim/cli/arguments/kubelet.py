@@ -38,6 +38,8 @@ def add_parser(commands: Commands) -> None:
         help="Kubelet behavior to simulate: kube32 or kubernetes. Should match the server's --profile. "
         "(default: %(default)s)",
     )
+    firmware = SERVE_OPTIONS["firmware"]._replace(default_text="baseline; should match the server's --firmware")
+    add_flag(parser, "firmware", firmware)
     board = SERVE_OPTIONS["board"]._replace(default_text="generic, or linux with --profile kubernetes")
     add_flag(parser, "board", board)
     add_serve_flags(parser, "board_file")

@@ -25,6 +25,19 @@ RUN_PY_COMMANDS = ("test",)
 """Commands that only `run.py` provides."""
 _SYNONYMS = {"run": "serve", "start": "serve", "status": "show", "get": "show", "step": "advance", "k8s": "kubernetes"}
 """Words from other tools, mapped to the command or value to suggest."""
+_KUBE32_FLAGS = (
+    *("--data-dir", "--egress-ca", "--enable-flash", "--heap-budget", "--ingress-port", "--ipc-port", "--join"),
+    *("--kubelet-name", "--node-id", "--node-ip", "--node-name", "--peer", "--pod-port", "--psram", "--role"),
+    *("--sim-i2c", "--system-reserved", "--tls", "--token", "--workers"),
+    *("--board", "--eviction-timeout", "--lease-interval", "--not-ready-timeout", "--port", "--reconcile-interval"),
+    "--worker-board",
+)
+"""The options of kube32's own `kube32-sim`, which has no commands."""
+_TWO_PROGRAMS = (
+    "Two programs are named kube32-sim, and `kube32 sim` starts the first one on PATH. This one simulates kube32's API "
+    "and runs no Wasm; start it with `kube32-sim serve`. To run kube32's own, put it first on PATH or use "
+    "`kube32 sim --docker`"
+)
 
 
 class Parser(argparse.ArgumentParser):
@@ -50,6 +63,10 @@ class Parser(argparse.ArgumentParser):
         ends = {"--", *self._iter_subcommands()}
         for argument in takewhile(lambda argument: argument not in ends, arguments):
             option = argument.partition("=")[0]
+            # `serve` has some of these options, and for `--token` and `--tls`, a suggestion helps more.
+            is_foreign = option in _KUBE32_FLAGS and not any(name.startswith(option) for name in known)
+            if is_foreign and (self.get_default("command") == "serve" or "serve" in ends):
+                self.error(f"{option} is an option of kube32's own simulator. {_TWO_PROGRAMS}")
             if option.startswith("--") and option not in known and " " not in argument:
                 # The dashes would make all short options look alike.
                 for name in difflib.get_close_matches(option[2:], [option[2:] for option in known], 1, cutoff=0.7):
@@ -65,6 +82,8 @@ class Parser(argparse.ArgumentParser):
             message += ' (use OPTION=VALUE if the value starts with "-")'
         elif message.endswith("required: ACTION"):
             message += f" ({', '.join(self._iter_subcommands())})"
+        elif message.endswith("required: COMMAND"):  # This is what a plain `kube32 sim` runs.
+            message += f". {_TWO_PROGRAMS}"
         super().error(escape_unprintable(message))
 
     def _get_value(self, action: argparse.Action, arg_string: str) -> Any:

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import argparse
 
-from kube32_sim.cli.arguments.flags import add_serve_flags
+from kube32_sim.cli.arguments.flags import add_flag, add_serve_flags
 from kube32_sim.cli.arguments.parser import SERVER_LOOKUP_HELP, Commands, add_command, add_server_options
+from kube32_sim.options import SERVE_OPTIONS
 
 
 class _StoreQuestion(argparse.Action):
@@ -97,6 +98,11 @@ def _add_scheduling_options(parser: argparse.ArgumentParser) -> None:
         help="Answer as `serve --strict` would: count the memory of the Wasm runtime, load each pod's module, and "
         "reject what kube32 does not serve. Requires the kube32 profile.",
     )
+    firmware = SERVE_OPTIONS["firmware"]._replace(
+        default_text="the simulator's; for other clusters and files, 0.1 if a Node has the annotation "
+        "kube32.io/memory-free"
+    )
+    add_flag(parser, "firmware", firmware)
     parser.add_argument(
         "-o",
         "--output",

@@ -16,6 +16,7 @@ from kube32_sim.options import (
     format_choices,
     format_invalid_value,
     get_default_node_type,
+    get_firmware,
 )
 
 
@@ -41,16 +42,18 @@ def _build_kubelet_runner(parsed: argparse.Namespace) -> Work:
         )
     heartbeat = ServeOptions(
         profile=parsed.profile,
+        firmware=parsed.firmware,
         node_lease_duration_seconds=parsed.node_lease_duration_seconds,
         node_status_update_frequency=parsed.node_status_update_frequency,
         lease_interval=parsed.lease_interval,
     ).heartbeat
+    rules = KUBELET_RULES_BY_PROFILE[parsed.profile]._replace(firmware=get_firmware(parsed.firmware))
     servers = find_servers(parsed.server, parsed.kubeconfig, context=parsed.context)
 
     async def run_all_kubelets() -> None:
         # This takes about 300 ms, so it waits until signals are handled.
         from kube32_sim.kubelet.process import run_kubelets
 
-        await run_kubelets(servers, names, board, heartbeat, node_types, KUBELET_RULES_BY_PROFILE[parsed.profile])
+        await run_kubelets(servers, names, board, heartbeat, node_types, rules)
 
     return run_all_kubelets

@@ -120,6 +120,7 @@ def _check_operations_options(parsed: argparse.Namespace) -> None:
         ("--board-file", parsed.board_file, empty),
         ("--scheduler-config", parsed.scheduler_config, "operations always use the kestrel profile"),
         ("--strict", parsed.strict, "operations always use the kestrel profile"),
+        ("--firmware", parsed.firmware, "operations always use the kestrel profile"),
         ("--limit", parsed.limit, "there are no per-node results"),
         (
             f"--profile {parsed.profile}",

@@ -8,7 +8,9 @@ import re
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
+from kube32_sim.apimachinery.meta import get_name
 from kube32_sim.apimachinery.util.terminal import print_stderr
+from kube32_sim.apis.core.node_state import MEMORY_FREE_ANNOTATION, list_constant_resources
 from kube32_sim.cli.commands.output import write_stdout
 from kube32_sim.cli.failures import report_failure
 from kube32_sim.cli.progress import show_progress_bar
@@ -24,7 +26,8 @@ from kube32_sim.features.preview.scheduling.profiles import detect_profile, find
 from kube32_sim.features.preview.source.reading import add_board_types, assume_pod_limits, read_cluster, read_file
 from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.features.preview.warnings import Kind, PreviewWarning
-from kube32_sim.options import OptionError, ServeOptions
+from kube32_sim.options import DEFAULT_PROFILE, OptionError, ServeOptions
+from kube32_sim.options.firmware import RELEASE_0_1
 from kube32_sim.options.nodes import LINUX
 from kube32_sim.options.serve import SchedulerName
 
@@ -33,12 +36,12 @@ _NODE_COUNTS = re.compile(r"-?\d+|[^/]*=[^/]*")
 
 
 async def read_input(parsed: argparse.Namespace) -> tuple[ClusterState, list[Manifest]]:
-    """Return the cluster's state and the manifests, and fill in `parsed.profile` and `parsed.namespace`."""
+    """Return the cluster's state and the manifests, and fill in the profile, firmware and namespace of `parsed`."""
     config = None
     if parsed.scheduler_config is not None:
         parsed.profile = "kubernetes"
         config = ServeOptions(scheduler_config=parsed.scheduler_config).scheduler_config
-    _check_strict(parsed)
+    _check_board_options(parsed)
     if parsed.nodes:
         parsed.namespace = parsed.namespace or DEFAULT_NAMESPACE
         manifests = read_manifests(parsed.filename, parsed.namespace)
@@ -55,7 +58,8 @@ async def read_input(parsed: argparse.Namespace) -> tuple[ClusterState, list[Man
     if not parsed.profile:
         parsed.profile, reason = detect_profile(state.nodes)
         print_stderr(f"Using --profile {parsed.profile} because {reason}")
-    _check_strict(parsed, state.server_profile)
+    _check_board_options(parsed, state.server_profile)
+    parsed.firmware = parsed.firmware or _choose_firmware(parsed.profile, state)
     if config is None and parsed.profile == "kubernetes" and "scheduler_config" in state.server_options:
         config = ServeOptions(scheduler_config=state.server_options["scheduler_config"]).scheduler_config
     if parsed.nodes and parsed.profile == "kubernetes":
@@ -65,9 +69,22 @@ async def read_input(parsed: argparse.Namespace) -> tuple[ClusterState, list[Man
     return replace(state, scheduler_config=config), manifests
 
 
-def _check_strict(parsed: argparse.Namespace, server_profile: str = "") -> None:
+def _check_board_options(parsed: argparse.Namespace, server_profile: str = "") -> None:
     if parsed.strict and (conflict := find_strict_conflict(parsed.profile, server_profile)):
         raise OptionError(f"--strict {conflict}")
+    effect = "selects a version of kube32"
+    if parsed.firmware and (conflict := find_strict_conflict(parsed.profile, server_profile, effect)):
+        raise OptionError(f"--firmware {conflict}")
+
+
+def _choose_firmware(profile: str, state: ClusterState) -> str:
+    """Return the firmware of a running simulator. For another source, detect a release, and print that choice."""
+    released = next(filter(list_constant_resources, state.nodes), None)
+    if released is None or state.server_scheduler or profile != DEFAULT_PROFILE:
+        return state.firmware.name
+    reason = f"node {get_name(released)} has the annotation {MEMORY_FREE_ANNOTATION}"
+    print_stderr(f"Using --firmware {RELEASE_0_1.name} because {reason}")
+    return RELEASE_0_1.name
 
 
 def _is_count(nodes: str) -> bool:
@@ -85,6 +102,7 @@ async def _create_empty_cluster(parsed: argparse.Namespace, manifests: Sequence[
         nodes=parsed.nodes,
         profile="kubernetes" if profile == "kubernetes" or (only_linux and profile == "kestrel") else "kube32",
         scheduler_profile=profile,
+        firmware=parsed.firmware,
         board_file=parsed.board_file,
         clock="virtual",
     )

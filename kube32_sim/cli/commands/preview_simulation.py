@@ -30,7 +30,7 @@ from kube32_sim.features.preview.output.placements import render_document
 from kube32_sim.features.preview.output.warnings import Verdict, format_warnings
 from kube32_sim.features.preview.questions.apply.placements import PlacementReporter
 from kube32_sim.features.preview.questions.apply.prediction import check_manifests, count_requested_pods, predict
-from kube32_sim.features.preview.questions.board_overhead import make_strict
+from kube32_sim.features.preview.questions.board_overhead import apply_board_rules
 from kube32_sim.features.preview.questions.drain import drain_nodes, select_nodes
 from kube32_sim.features.preview.questions.explain.explanation import (
     audit_pending_pod,
@@ -42,7 +42,7 @@ from kube32_sim.features.preview.questions.survive import analyze_failures
 from kube32_sim.features.preview.results import CandidatePod, Placement, Prediction, PreviewError
 from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.features.preview.warnings import Kind, Warnings
-from kube32_sim.options import ServeOptions
+from kube32_sim.options import ServeOptions, get_firmware
 from kube32_sim.scheduler.cache import get_pod_key
 
 _EXPECTED_TRIALS = 20  # of a search for the number of nodes, for the progress bar
@@ -68,8 +68,7 @@ async def simulate(
     if details:
         check_output_size(parsed, total, len(state.nodes))
     parent = ServeOptions(**{**state.server_options, "profile": state.server_profile}) if state.server_options else None
-    if parsed.strict:
-        state = make_strict(state)
+    state = apply_board_rules(state, strict=parsed.strict, firmware=get_firmware(parsed.firmware))
     async with open_copy(state, parsed.profile, partial(PreviewControlPlane, parent=parent), manifests) as cluster:
         if parsed.how_many:
             return _print_answer(parsed, await _count_pods(parsed, cluster, manifests))

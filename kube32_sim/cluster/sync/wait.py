@@ -356,7 +356,9 @@ class ConditionWaiter:
             problems = workloads.describe_problems(self._target.resource_type.kind, obj, pods, nodes, upstream=upstream)
             lines += format_section("problems", problems)
         lines += format_pod_problems(self._cluster.registry, subjects)
-        hints = collect_hints(self._cluster.registry.store, subjects, self._cluster.options.profile)
+        hints = collect_hints(
+            self._cluster.registry.store, subjects, self._cluster.options.profile, self._cluster.profile.firmware
+        )
         lines += [f"  hint: {hint}" for hint in hints]
         lines += self._describe_upcoming(obj, subjects)
         uids = {obj["metadata"]["uid"], *(pod["metadata"]["uid"] for pod in pods)}

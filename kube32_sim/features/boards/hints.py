@@ -1,4 +1,4 @@
-"""Explain that a pod is too large for a cluster of microcontrollers."""
+"""Explain that a pod is too large for a cluster of microcontrollers, and what its size consists of."""
 
 from __future__ import annotations
 
@@ -6,25 +6,33 @@ from collections.abc import Iterable, Iterator, Sequence
 
 from kube32_sim.apimachinery.group_resources import NODES
 from kube32_sim.apimachinery.leniency import BOARD_DOMAINS
+from kube32_sim.apimachinery.meta import get_nested
 from kube32_sim.apimachinery.quantity import parse_amount
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.core.node_state import get_simulated_node_type, reports_free_resources
+from kube32_sim.apis.core.node_state import get_simulated_node_type, list_constant_resources, reports_free_resources
 from kube32_sim.apis.core.pod.state import is_ready
+from kube32_sim.apis.kube32.memory import read_linear_memory, read_overhead
 from kube32_sim.kubelet.node.objects import format_amount
 from kube32_sim.kubelet.node_types import detect_node_type
+from kube32_sim.kubelet.state.rejection import INSUFFICIENT_MEMORY
+from kube32_sim.options import BASELINE, Firmware
+from kube32_sim.scheduler.cache import get_scheduled_condition
 from kube32_sim.scheduler.kube32.model import compute_pod_request, index_amounts_by_name, read_node
 from kube32_sim.storage.interface import Store
 
 
-def explain_oversized_pod(nodes: Store | Sequence[JsonObject], spec: JsonObject, profile: str | None) -> str:
+def explain_oversized_pod(
+    nodes: Store | Sequence[JsonObject], spec: JsonObject, profile: str | None, firmware: Firmware = BASELINE
+) -> str:
     """Return a hint if a pod needs more of a resource than any board has when it is empty, and otherwise "".
 
     There is no hint unless the cluster has nodes and all of them are boards. `nodes` are the cluster's nodes, or
     the store that holds them. `profile` is the cluster's profile.
     """
-    requests = index_amounts_by_name(compute_pod_request(spec).amounts)
+    requests = index_amounts_by_name(compute_pod_request(spec, firmware=firmware).amounts)
     # The scheduler ignores a limit next to a request, but the board then allocates the whole limit.
-    limit = sum(parse_amount(resources.get("memory", 0)) for resources in _list_resources(spec, "limits"))
+    overhead = read_overhead(spec)
+    limit = sum(parse_amount(resources.get("memory", 0)) for resources in _list_resources(spec, "limits")) + overhead
     needed = requests | {"memory": max(requests["memory"], limit)}
     largest = {name: 0 for name, amount in needed.items() if amount > 0}
     has_boards = False
@@ -41,24 +49,60 @@ def explain_oversized_pod(nodes: Store | Sequence[JsonObject], spec: JsonObject,
     name, most = next(iter(largest.items()))
     field = "request" if requests[name] > most else "limit"
     amount = requests[name] if field == "request" else limit
+    size = format_amount(name, amount)
+    if name == "memory" and overhead:
+        size = f"{format_amount(name, amount - overhead)} plus {format_amount(name, overhead)} of overhead"
     remedy = "for Linux nodes, start the simulator with --profile kubernetes"
-    if profile == "kubernetes" or _uses_hardware(spec):
+    if profile == "kubernetes" or overhead or _uses_hardware(spec):
         remedy = "ask for less, or add a larger board with --nodes or --board-file"
     return (
-        f"the nodes are ESP32 microcontrollers, and the {name} {field} of {format_amount(name, amount)} "
+        f"the nodes are ESP32 microcontrollers, and the {name} {field} of {size} "
         f"is more than any board has (largest: {format_amount(name, most)}); {remedy}"
     )
 
 
-def collect_hints(nodes: Store | Sequence[JsonObject], pods: Iterable[JsonObject], profile: str | None) -> list[str]:
+def collect_hints(
+    nodes: Store | Sequence[JsonObject], pods: Iterable[JsonObject], profile: str | None, firmware: Firmware = BASELINE
+) -> list[str]:
     """Return the distinct hints of `explain_oversized_pod` for those pods that are neither ready nor complete."""
     stuck = (pod for pod in pods if not is_ready(pod) and pod.get("status", {}).get("phase") != "Succeeded")
     # Replicas have equal resources, and each hint costs a pass over the nodes.
     specs = {
-        repr([container.get("resources") for container in pod["spec"]["containers"]]): pod["spec"] for pod in stuck
+        repr(
+            [pod["spec"].get("overhead"), *(container.get("resources") for container in pod["spec"]["containers"])]
+        ): pod["spec"]
+        for pod in stuck
     }
-    hints = (explain_oversized_pod(nodes, spec, profile) for spec in specs.values())
+    hints = (explain_oversized_pod(nodes, spec, profile, firmware) for spec in specs.values())
     return list(dict.fromkeys(filter(None, hints)))
+
+
+def describe_memory_needs(pods: Iterable[JsonObject], firmware: Firmware) -> list[str]:
+    """Return the request and overhead of the pods that lack memory, if the firmware sets overhead."""
+    short = filter(_lacks_memory, pods) if firmware.sets_overhead else ()
+    return list(dict.fromkeys(_describe_memory_need(pod["spec"], firmware) for pod in short))
+
+
+def _lacks_memory(pod: JsonObject) -> bool:
+    """Return whether the scheduler or a kubelet has refused a pod for lack of memory."""
+    status = pod.get("status") or {}
+    reasons = [get_nested(container, "state.waiting.reason") for container in status.get("containerStatuses") or ()]
+    is_refused = INSUFFICIENT_MEMORY in reasons or status.get("reason") == "OutOfmemory"
+    return is_refused or "Insufficient memory" in get_scheduled_condition(pod).get("message", "")
+
+
+def _describe_memory_need(spec: JsonObject, firmware: Firmware) -> str:
+    overhead = read_overhead(spec)
+    request = index_amounts_by_name(compute_pod_request(spec, firmware=firmware).amounts)["memory"] - overhead
+    # A board gives a pod its whole limit or its PSRAM request, which the scheduler does not count as memory.
+    memory, psram = read_linear_memory(spec["containers"])
+    size = max(memory, psram) if spec.get("nodeName") else request
+    declared = _list_resources(spec, "requests") + _list_resources(spec, "limits")
+    source = "a request" if any("memory" in resources for resources in declared) else "the default request"
+    if size != request:
+        source = "a PSRAM request" if size == psram else "a limit"
+    total, own, extra = (format_amount("memory", amount) for amount in (size + overhead, size, overhead))
+    return f"the pod needs {total} of memory: {source} of {own} plus {extra} of overhead for the Wasm runtime"
 
 
 def _iter_empty_boards(nodes: Store | Sequence[JsonObject]) -> Iterator[dict[str, int] | None]:
@@ -71,11 +115,12 @@ def _read_empty_board(node: JsonObject) -> dict[str, int] | None:
     """Return the resources that a board offers when it has no pods, or None if the node is not a board."""
     if not reports_free_resources(node):
         return None
-    amounts = index_amounts_by_name(read_node(node).capacity)
+    report = read_node(node)
+    amounts = index_amounts_by_name(report.capacity)
     node_type = detect_node_type(node) if get_simulated_node_type(node) else None
-    if node_type is None:
-        return amounts
-    allocatable = node_type.compute_allocatable()
+    allocatable = node_type.compute_allocatable() if node_type else {}
+    constant = list_constant_resources(node)
+    allocatable |= {name: amount for name, amount in index_amounts_by_name(report.free).items() if name in constant}
     return {name: allocatable.get(name, amount) for name, amount in amounts.items()}
 
 

@@ -1,6 +1,7 @@
 """Warn when an external board does not subtract its running pods from `status.allocatable`.
 
 kube32's scheduler treats a board's allocatable memory as free, so a constant value lets it bind pods without limit.
+A board that declares its memory as constant runs kube32 0.1, so it gets an Event that recommends `--firmware` instead.
 """
 
 from __future__ import annotations
@@ -18,6 +19,7 @@ from kube32_sim.apimachinery.quantity import parse_amount
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.node_state import (
     LEASE_NAMESPACE,
+    MEMORY_FREE_ANNOTATION,
     has_simulated_kubelet,
     list_constant_resources,
     reports_free_resources,
@@ -30,10 +32,15 @@ from kube32_sim.client.runtime.controller import Emit
 from kube32_sim.features.boards.external_faults import get_object_name, read_field
 from kube32_sim.scheduler.kube32.model import compute_pod_request, index_amounts_by_name
 from kube32_sim.storage.interface import Store
+from kube32_sim.storage.objects import StoredObject
 
 log = logging.getLogger(__name__)
 
 REASON = "ConstantAllocatable"
+NEWER_FIRMWARE_MESSAGE = (
+    f"the annotation {MEMORY_FREE_ANNOTATION} shows that this board runs kube32 0.1 or later, but the server simulates "
+    "an earlier version, which fits more pods on a board; start the server with --firmware 0.1"
+)
 STALE_RENEWALS = 3  # A kubelet may renew its Lease before it reports the status that accounts for a new pod.
 
 
@@ -56,6 +63,7 @@ class OvercommitDetector:
         self._store = store
         self._record_event = record_event
         self._reports: dict[str, _Report] = {}
+        self._newer_boards: set[str] = set()  # the UIDs of the Nodes that have been told about `--firmware`
 
     def wrap(self, handler: HandlerFunc, endpoint: Endpoint, target: RequestTarget) -> HandlerFunc:
         """Wrap the handler of writes to Nodes and Leases. A simple script renews its Lease and reports nothing else."""
@@ -77,6 +85,9 @@ class OvercommitDetector:
         name = await get_object_name(context)
         node = self._store.get(NODES, name)
         allocatable = "" if node is None else node.summarize(_get_reported_memory)
+        if node is not None and node.uid not in self._newer_boards and node.summarize(list_constant_resources):
+            self._newer_boards.add(node.uid)
+            self._warn(node, "NewerFirmware", NEWER_FIRMWARE_MESSAGE)
         if node is None or not allocatable:
             self._reports.pop(name, None)
             return ""
@@ -106,9 +117,12 @@ class OvercommitDetector:
         if not report.is_recorded:  # Scripts ignore Warning headers, so also log it and record an Event.
             report.is_recorded = True
             log.warning("%s", message)
-            reference = {"kind": "Node", "name": name, "uid": node.uid}
-            self._record_event(Emit(reference, "Warning", REASON, message, "kube32-sim"))
+            self._warn(node, REASON, message)
         return message
+
+    def _warn(self, node: StoredObject, reason: str, message: str) -> None:
+        reference = {"kind": "Node", "name": node.name, "uid": node.uid}
+        self._record_event(Emit(reference, "Warning", reason, message, "kube32-sim"))
 
     def _sum_requests(self, node: str, get_request: Callable[[JsonObject], int]) -> int:
         return sum(pod.summarize(get_request) for pod in self._store.list_by_field(PODS, "spec.nodeName", node))

@@ -13,9 +13,11 @@ from kube32_sim.apis.core.node_state import has_simulated_kubelet, reports_free_
 from kube32_sim.apis.kube32 import WASM_SHA256, modules, node_files
 from kube32_sim.apis.kube32.peripherals import PSRAM
 from kube32_sim.apiserver.admission.plugins.pod_security import POD_TEMPLATE_PATHS
+from kube32_sim.apiserver.admission.plugins.wasm_overhead import set_overhead
 from kube32_sim.apiserver.registry.kinds.inline_images import BlobStore
 from kube32_sim.apiserver.registry.write import KindHook, Write
 from kube32_sim.features.boards.hints import explain_oversized_pod
+from kube32_sim.options import Firmware
 from kube32_sim.storage.interface import Store
 
 WORKLOAD_APIS = ("apps/v1", "batch/v1")
@@ -28,7 +30,8 @@ class PodWarningHook(KindHook):
     `has_scheduler` tells whether the pods of a missing node are rescheduled.
     """
 
-    def __init__(self, store: Store, blobs: BlobStore, *, has_scheduler: bool) -> None:
+    def __init__(self, store: Store, blobs: BlobStore, firmware: Firmware, *, has_scheduler: bool) -> None:
+        self._firmware = firmware
         self._store = store
         self._blobs = blobs
         self._has_scheduler = has_scheduler
@@ -52,12 +55,15 @@ class PodWarningHook(KindHook):
             template = get_nested(write.obj, path)
             if not get_nested(template, "spec.containers") or template == get_nested(write.old, path):
                 return
-            warnings = list(self._check_pod({"metadata": {}, **template}, write))
+            pod = {"metadata": {}, **template, "spec": dict(template["spec"])}
+            if self._firmware.sets_overhead:
+                set_overhead(pod)
+            warnings = list(self._check_pod(pod, write))
         # A commit is repeated after a conflict with another replica.
         write.warnings += [warning for warning in warnings if warning not in write.warnings]
 
     def _check_pod(self, pod: JsonObject, write: Write) -> Iterator[str]:
-        if hint := explain_oversized_pod(self._store, pod["spec"], "kube32"):
+        if hint := explain_oversized_pod(self._store, pod["spec"], "kube32", self._firmware):
             yield hint
         if problem := self._check_module(pod, write):
             yield problem

@@ -28,13 +28,14 @@ from kube32_sim.features.preview.cluster_copy.control_plane import ControlPlaneF
 from kube32_sim.features.preview.cluster_copy.opening import open_copy
 from kube32_sim.features.preview.output.placements import build_document
 from kube32_sim.features.preview.questions.apply.prediction import check_manifests, predict
-from kube32_sim.features.preview.questions.board_overhead import make_strict
+from kube32_sim.features.preview.questions.board_overhead import apply_board_rules
 from kube32_sim.features.preview.questions.kestrel.admission import admit_pods, is_kestrel_preview
 from kube32_sim.features.preview.questions.kestrel.placer import place_pods
 from kube32_sim.features.preview.results import MAX_NODE_RESULTS, Prediction, PreviewError
 from kube32_sim.features.preview.scheduling.profiles import DEFAULT_PROFILE, PROFILES, find_strict_conflict
 from kube32_sim.features.preview.source.live import CapturedState, MayList, TranslationCache
 from kube32_sim.features.preview.source.state import ClusterState
+from kube32_sim.options import BASELINE, Firmware
 from kube32_sim.options.values import ConfigDocument
 from kube32_sim.storage.gc_pause import pause_gc
 
@@ -72,6 +73,7 @@ class PreviewResource:
         scheduler_profile: str,
         scheduler_config: ConfigDocument | None,
         strict: bool,
+        firmware: Firmware,
         admission: AdmissionConfig,
         control_plane_factory: ControlPlaneFactory,
     ) -> None:
@@ -80,6 +82,7 @@ class PreviewResource:
         self._scheduler_profile = scheduler_profile
         self._scheduler_config = scheduler_config
         self._strict = strict
+        self._firmware = firmware
         self._admission = admission
         self._control_plane_factory = control_plane_factory
         self._translations: TranslationCache | None = None
@@ -133,8 +136,8 @@ class PreviewResource:
     async def _simulate(self, request: _PreviewRequest, captured: CapturedState, max_pods: int) -> Prediction:
         """Predict with a copy of the cluster, which is garbage on return and so never reaches an older generation."""
         state = self._add_settings(await offload(captured.decode), request)
-        if request.strict:
-            state = await offload(make_strict, state)
+        if request.strict or self._firmware.has_constant_memory:
+            state = await offload(partial(apply_board_rules, state, strict=request.strict, firmware=self._firmware))
         factory = self._control_plane_factory
         async with open_copy(state, request.profile, factory, request.manifests, max_pods) as cluster:
             return await predict(cluster, request.manifests, details=True, limit=request.limit)
@@ -166,11 +169,12 @@ class PreviewResource:
 
     def _add_settings(self, state: ClusterState, request: _PreviewRequest) -> ClusterState:
         config = self._scheduler_config if request.profile == self._scheduler_profile else None
+        firmware = {} if self._firmware is BASELINE else {"firmware": self._firmware.name}
         return replace(
             state,
             server_profile=self._profile,
             server_scheduler=self._scheduler_profile,
-            server_options={"strict": True} if self._strict else {},
+            server_options=firmware | ({"strict": True} if self._strict else {}),
             scheduler_config=config,
         )
 

@@ -18,7 +18,7 @@ from kube32_sim.apis import sim
 from kube32_sim.client.documents import parse_documents
 from kube32_sim.client.manifests import is_list
 from kube32_sim.features.snapshot.files import STDIO, YAML_DOCUMENT_END, read_file
-from kube32_sim.options import DEFAULT_PROFILE, CommandError
+from kube32_sim.options import BASELINE, DEFAULT_PROFILE, CommandError
 from kube32_sim.storage.gc_pause import pause_gc
 
 _HEADER_KIND = "Snapshot"
@@ -168,7 +168,7 @@ class _SnapshotParser:
         entries = self._crds + self._objects
         if len(self._headers) == file_count == 1:
             header = self._headers[0]
-        else:  # Combined snapshots keep only the latest time and the common profile.
+        else:  # Combined snapshots keep only the latest time and the common profile and firmware.
             times = [spec["time"] for spec in self._headers if spec.get("time")]
             header = {"time": max(times)} if times else {}
             profiles = sorted(set(map(_get_profile, self._headers)) - {""})
@@ -176,6 +176,13 @@ class _SnapshotParser:
                 raise CommandError(f"snapshots of different profiles cannot be combined: {', '.join(profiles)}")
             if profiles:
                 header["profile"] = profiles[0]
+            firmwares = sorted(
+                {str(spec.get("firmware", BASELINE.name)) for spec in self._headers if _get_profile(spec)}
+            )
+            if len(firmwares) > 1:
+                raise CommandError(f"snapshots of different firmwares cannot be combined: {', '.join(firmwares)}")
+            if firmwares:
+                header["firmware"] = firmwares[0]
         lines = [line for line, _ in entries]
         sources = [source for _, source in entries]
         return SnapshotContents(

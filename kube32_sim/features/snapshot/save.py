@@ -206,4 +206,5 @@ def _get_time_and_profile(clock: JsonObject | None) -> JsonObject:
     if clock is None:
         return {"time": format_rfc3339(RealClock().now())}
     labels = clock.get("metadata", {}).get("labels", {})
-    return {"time": clock["status"]["now"], "profile": labels.get(sim.PROFILE_LABEL, DEFAULT_PROFILE)}
+    firmware = {"firmware": labels[sim.FIRMWARE_LABEL]} if sim.FIRMWARE_LABEL in labels else {}
+    return {"time": clock["status"]["now"], "profile": labels.get(sim.PROFILE_LABEL, DEFAULT_PROFILE), **firmware}

@@ -27,7 +27,7 @@ from kube32_sim.apis.sim import API_VERSION, GROUP
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.apiserver.registry.registry import Registry
 from kube32_sim.apiserver.registry.virtual_resources import authorize_read
-from kube32_sim.features.boards.hints import collect_hints
+from kube32_sim.features.boards.hints import collect_hints, describe_memory_needs
 from kube32_sim.features.why import claims, objects, services, workloads
 from kube32_sim.features.why.causal_chain import EVENT, OBJECT, CausalLink, build_causal_chain, collapse_history
 from kube32_sim.features.why.diagnosis import PodDiagnoser, Problem, get_pinned_node
@@ -36,6 +36,7 @@ from kube32_sim.features.why.journal_index import RESOURCE_BY_KIND, JournalIndex
 from kube32_sim.features.why.upcoming import Forecast
 from kube32_sim.kubelet.runtime.explain import explain_containers
 from kube32_sim.kubelet.runtime.manager import ContainerRuntime
+from kube32_sim.options import BASELINE, Firmware
 from kube32_sim.storage.objects import StoredObject
 
 RELEVANT_REASONS = frozenset(
@@ -134,7 +135,9 @@ class ExplanationResource:
         runtime: ContainerRuntime,
         profile: str | None = None,
         forecast: Forecast | None = None,
+        firmware: Firmware = BASELINE,
     ) -> None:
+        self._firmware = firmware
         self._forecast = forecast
         self._profile = profile
         self._runtime = runtime
@@ -292,7 +295,8 @@ class ExplanationResource:
         """Add what the nodes reveal about some pods. The user must be allowed to list nodes."""
         store = self._registry.store
         status["problems"] += objects.describe_unreachable_pods(store, pods)
-        status["hints"] += collect_hints(store, pods, self._profile)
+        status["hints"] += describe_memory_needs(pods, self._firmware)
+        status["hints"] += collect_hints(store, pods, self._profile, self._firmware)
         status["hints"] += objects.describe_container_images(store, pods)
 
     def _explain_pod(self, request: WriteRequest, target: ObjectRef) -> JsonObject:

@@ -7,10 +7,11 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from kube32_sim.apimachinery.meta import get_annotations
+from kube32_sim.apimachinery.meta import get_annotations, get_nested
 from kube32_sim.apimachinery.quantity import parse_amount
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.requests import Amounts
+from kube32_sim.apis.kube32.memory import RUNTIME_OVERHEAD, read_linear_memory, read_overhead
 from kube32_sim.apis.kube32.peripherals import PIN_RESOURCES, PSRAM
 from kube32_sim.kubelet.board.firewall import FirewallError, HardwareClaims, UnitAllocator, read_claims
 from kube32_sim.kubelet.board.lifecycle import (
@@ -29,23 +30,18 @@ from kube32_sim.kubelet.state.grant import ResourceGrant
 from kube32_sim.kubelet.state.pod import AdvanceResult, create_pod_state
 from kube32_sim.kubelet.state.rejection import CAPABILITY_FAILURE, FIREWALL_PREFIX, INSUFFICIENT_MEMORY, Rejection
 
-WASM_PAGE = 64 * KIB  # linear memory of a pod that declares none
-RUNTIME_OVERHEAD = 20 * KIB
-"""Memory that a pod takes beyond its linear memory: compiled code, the value stack and the interpreter's structures.
-
-kube32's `docs/benchmarks.md` measures 20,072, 23,536 and 25,400 bytes for three 3 KiB pods on a cardputer. That is a
-mean overhead of 19.5 KiB. A 24 KiB pod takes 42,976 bytes.
-"""
-
 
 def admit(worker: PodWorker, problems: StartProblems, context: NodeContext, now: float) -> AdvanceResult:
     """Start a pod's container or reject the pod. A board admits a pod again before each restart.
 
-    The first of these that fails decides: the board's resources, the container's environment, and its module.
+    The first of these that fails decides: the pod limit, the board's resources, the container's environment, and its
+    module.
     """
     pod = trim_pod_for_board(worker.pod)
     runtime = worker.runtime
     state = worker.entry.state or create_pod_state(pod, now)
+    if worker.entry.state is None and context.rules.firmware.max_pods and (rejection := _check_pod_limit(context)):
+        return reject_pod(state, rejection, now)
     if worker.entry.grant is None:
         grant = context.pods.ledger.check(worker.pod, context.status.node)
         if isinstance(grant, Rejection):
@@ -64,11 +60,20 @@ def admit(worker: PodWorker, problems: StartProblems, context: NodeContext, now:
     return start_on_board(pod, state, runtime, now)
 
 
+def _check_pod_limit(context: NodeContext) -> Rejection | None:
+    """Return a rejection if the board has as many unfinished pods as it reports room for, counting those that wait."""
+    # Read the limit from the Node, because an imported board may have another one, or none.
+    limit = parse_amount(get_nested(context.status.node, "status.allocatable.pods"))
+    count = sum(entry.state is not None and not entry.state.is_terminal for entry in context.state.pods.values())
+    return build_out_of_resource_rejection("pods", 1, count, limit) if 0 < limit <= count else None
+
+
 class BoardLedger(ResourceLedger):
     """The memory, pins and buses that running pods hold on a board.
 
     If the board type is unknown, pins and buses are only counted instead of being tracked individually. `overhead`
-    is the number of bytes that each pod takes in addition to its linear memory.
+    is the number of bytes that each pod takes in addition to its linear memory. A firmware that sets `spec.overhead`
+    counts that instead.
     """
 
     def __init__(self, node_type: NodeType, overhead: int = 0) -> None:
@@ -110,7 +115,7 @@ class BoardLedger(ResourceLedger):
             for name, amount in grant.amounts.items():
                 if name in free:
                     free[name] = max(0, free[name] - amount)
-        for name in free.keys() & ("memory", PSRAM):
+        for name in () if self._node_type.firmware.has_constant_memory else free.keys() & ("memory", PSRAM):
             free[name] -= free[name] % KIB
         return free
 
@@ -119,12 +124,13 @@ class BoardLedger(ResourceLedger):
 
     def _compute_memory_usage(self, spec: JsonObject) -> Amounts:
         """Return the bytes that a pod takes from memory and from PSRAM."""
-        memory, psram = _get_memory_requests(spec)
+        memory, psram = read_linear_memory(spec.get("containers") or ())
+        overhead = read_overhead(spec) if self._node_type.firmware.sets_overhead else self._overhead
         if PSRAM not in self._total:
-            return {"memory": max(memory, psram) + self._overhead}
+            return {"memory": max(memory, psram) + overhead}
         if self._node_type.chip is not None and self._node_type.chip.shared_pool:
-            return dict.fromkeys(("memory", PSRAM), max(memory, psram) + self._overhead)
-        return {"memory": memory + self._overhead, PSRAM: psram}
+            return dict.fromkeys(("memory", PSRAM), max(memory, psram) + overhead)
+        return {"memory": memory + overhead, PSRAM: psram}
 
     def _allocate(self, pod: JsonObject, memory: Amounts, claims: HardwareClaims, *, running: bool) -> ResourceGrant:
         if not claims.named and not claims.counts:
@@ -168,23 +174,8 @@ def compute_board_usage(
         if ledger is not None:
             amounts = ledger.restore(pod).amounts
         else:
-            memory, psram = _get_memory_requests(pod["spec"])
+            memory, psram = read_linear_memory(pod["spec"].get("containers") or ())
             amounts = {"memory": memory, PSRAM: psram, **read_claims(pod["spec"]).count_by_resource()}
         for name, amount in amounts.items():
             used[name] = used.get(name, 0) + amount
     return used
-
-
-def _get_memory_requests(spec: JsonObject) -> tuple[int, int]:
-    """Return the bytes of memory and of PSRAM that a pod needs on a board.
-
-    Memory is the sum of the containers' limits or, if that is zero, of their requests. It defaults to one Wasm page.
-    """
-    limit = request = psram = 0
-    for container in spec.get("containers") or ():
-        resources = container.get("resources") or {}
-        requests = resources.get("requests") or resources.get("limits") or {}
-        limit += parse_amount((resources.get("limits") or {}).get("memory"))
-        request += parse_amount(requests.get("memory"))
-        psram += parse_amount(requests.get(PSRAM) or requests.get("esp.io/psram"))
-    return limit or request or WASM_PAGE, psram

@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from kube32_sim.apimachinery.meta import get_annotations
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis import kube32
-from kube32_sim.apis.core.node_state import list_constant_resources
+from kube32_sim.apis.core.node_state import MEMORY_FREE_ANNOTATION, MEMORY_RESOURCES, list_constant_resources
 from kube32_sim.apis.sim.annotations import BOARD_DEFINITION
 from kube32_sim.kubelet.node.objects import (
     NO_MEMORY_PRESSURE,
@@ -16,6 +16,7 @@ from kube32_sim.kubelet.node.objects import (
     RESOURCE_ALIASES,
     NodeBuilder,
     NodeCondition,
+    format_amount,
     format_amounts,
     index_conditions_by_type,
 )
@@ -33,7 +34,6 @@ _BOARD_INFO = {
 
 _MEMORY_PRESSURE = ("MemoryPressure", "True", "KubeletHasMemoryPressure", "kubelet has insufficient memory available")
 _FACTORY_FIRMWARE = {
-    kube32.FIRMWARE_VERSION: "0.1.0",
     kube32.FIRMWARE_SHA256: hashlib.sha256(b"kube32-sim factory firmware").hexdigest(),
     kube32.FIRMWARE_SLOT: "ota_0",
     kube32.FIRMWARE_STATE: "Confirmed",
@@ -49,9 +49,17 @@ class BoardNodeBuilder(NodeBuilder):
         # Prefer the Node's existing annotations to the factory values, so that a firmware update survives a restart of
         # the simulator.
         annotations = {key: existing.get(key, factory) for key, factory in _FACTORY_FIRMWARE.items()}
+        is_updated = annotations[kube32.FIRMWARE_SHA256] != _FACTORY_FIRMWARE[kube32.FIRMWARE_SHA256]
+        updated_version = existing.get(kube32.FIRMWARE_VERSION) if is_updated else None
+        annotations[kube32.FIRMWARE_VERSION] = updated_version or self.node_type.firmware.version
         if self.node_type.definition:
             annotations[BOARD_DEFINITION] = self.node_type.definition
         return annotations
+
+    def build_usage_annotations(self, free: Mapping[str, int]) -> dict[str, str]:
+        if not self.node_type.firmware.has_constant_memory:
+            return {}
+        return {MEMORY_FREE_ANNOTATION: format_amount("memory", free.get("memory", 0))}
 
     def build_spec(self, name: str) -> JsonObject:
         return {}
@@ -69,12 +77,12 @@ class BoardNodeBuilder(NodeBuilder):
         return READY, _MEMORY_PRESSURE if is_full else NO_MEMORY_PRESSURE
 
     def get_reported_amounts(self, free: Mapping[str, int], node: JsonObject | None) -> Mapping[str, int]:
-        if node is None or not (constant := list_constant_resources(node)):
+        if not (self.node_type.firmware.has_constant_memory or (node and list_constant_resources(node))):
             return free
         # Newer firmware reports the total of some resources instead of the free amount, and the scheduler subtracts the
         # pods' requests itself. Keep reporting totals on such a Node, or its pods would count twice.
         totals = self.node_type.compute_allocatable()
-        return {name: totals.get(name, amount) if name in constant else amount for name, amount in free.items()}
+        return {name: totals.get(name, amount) if name in MEMORY_RESOURCES else amount for name, amount in free.items()}
 
     def format_resources(self, values: Mapping[str, int]) -> dict[str, str]:
         """Also list each resource under its `esp.io/` alias. An imported board gets only the aliases that it had."""

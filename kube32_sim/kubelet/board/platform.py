@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.kube32.memory import RUNTIME_OVERHEAD
 from kube32_sim.apis.sim.annotations import NodeFault
 from kube32_sim.kubelet.board import admission, lifecycle
 from kube32_sim.kubelet.board.firmware import FirmwareUpdater
@@ -44,12 +45,12 @@ class BoardPlatform(Platform):
     restore_state = staticmethod(restore_board_state)
 
     def __init__(self, node_type: NodeType, rules: KubeletRules) -> None:
-        self.node_builder = BoardNodeBuilder(node_type)
-        self._node_type = node_type
+        self._node_type = node_type.with_firmware(rules.firmware)
+        self.node_builder = BoardNodeBuilder(self._node_type)
         self._rules = rules
 
     def create_ledger(self) -> ResourceLedger:
-        return admission.BoardLedger(self._node_type, admission.RUNTIME_OVERHEAD if self._rules.loads_modules else 0)
+        return admission.BoardLedger(self._node_type, RUNTIME_OVERHEAD if self._rules.loads_modules else 0)
 
     def on_fault_change(self, before: NodeFault, context: NodeContext) -> None:
         """Do nothing, because a board has neither an eviction manager nor a graceful shutdown."""

@@ -8,6 +8,7 @@ from collections.abc import Mapping
 from functools import lru_cache
 
 from kube32_sim.apimachinery import quantity
+from kube32_sim.apimachinery.meta import get_annotations
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import format_rfc3339, format_rfc3339_micro, parse_time
 from kube32_sim.apis import kube32
@@ -62,6 +63,10 @@ class NodeBuilder(ABC):
     def build_annotations(self, existing: Mapping[str, str]) -> dict[str, str]:
         """Return the kubelet's annotations for a Node that has `existing` so far."""
 
+    def build_usage_annotations(self, free: Mapping[str, int]) -> dict[str, str]:
+        """Return the annotations that the kubelet writes with each status report. Most nodes have none."""
+        return {}
+
     @abstractmethod
     def build_spec(self, name: str) -> JsonObject:
         """Return the fields of the Node's spec other than `providerID`."""
@@ -99,7 +104,8 @@ class NodeBuilder(ABC):
     def build_node(self, name: str, free: Mapping[str, int], now: float, ttl: int | None = None) -> JsonObject:
         """Build the Node object that a kubelet registers."""
         metadata: JsonObject = {"name": name, "labels": build_node_labels(name, self.node_type)}
-        if annotations := self.build_annotations({}) | ({} if ttl is None else {TTL_ANNOTATION: str(ttl)}):
+        own = self.build_annotations({}) | self.build_usage_annotations(free)
+        if annotations := own | ({} if ttl is None else {TTL_ANNOTATION: str(ttl)}):
             metadata["annotations"] = annotations
         spec = {"providerID": f"{PROVIDER}{self.node_type.name}/{name}", **self.build_spec(name)}
         status = self._build_status(name, free, None, now)
@@ -176,7 +182,7 @@ class NodeBuilder(ABC):
         status = node.get("status") or {}
         conditions = status.get("conditions") or ()
         timestamp = next((item.get("lastHeartbeatTime") for item in conditions if item.get("type") == "Ready"), None)
-        if not timestamp:
+        if not timestamp or not self.build_usage_annotations(free).items() <= get_annotations(node).items():
             return ""
         expected = self.build_heartbeat_patch(free, node, parse_time(timestamp))
         same = expected["allocatable"].items() <= (status.get("allocatable") or {}).items()

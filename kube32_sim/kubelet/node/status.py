@@ -139,8 +139,14 @@ class NodeStatusManager:
         metadata = self._builder.build_metadata_patch(node) if self._builder.node_type.is_fully_specified else {}
         if metadata:
             node = await self._client.patch(NODES, "", self.name, {"metadata": metadata})
-        status = {"status": self._build_full_status(free, node, now)}
-        return await self._client.patch(NODES, "", self.name, status, subresource="status", kind="strategic")
+        return await self._write_status(self._build_full_status(free, node, now), free)
+
+    async def _write_status(self, status: JsonObject, free: Amounts) -> JsonObject:
+        """Patch the Node's status, and the annotations that belong to a report, and return the Node."""
+        patch = {"status": status}
+        if annotations := self._builder.build_usage_annotations(free):
+            patch["metadata"] = {"annotations": annotations}
+        return await self._client.patch(NODES, "", self.name, patch, subresource="status", kind="strategic")
 
     def _build_full_status(self, free: Amounts, node: JsonObject, now: float) -> JsonObject:
         """Build a complete status patch. An imported Node keeps its capacity, addresses and system info."""
@@ -262,9 +268,7 @@ class NodeStatusManager:
         changes = self.state.capacity_changes
         status["allocatable"] |= changes
         try:
-            node = await self._client.patch(
-                NODES, "", self.name, {"status": status}, subresource="status", kind="strategic"
-            )
+            node = await self._write_status(status, free)
         except ApiError as error:
             if error.code != 404:
                 raise

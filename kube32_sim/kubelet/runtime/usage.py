@@ -10,10 +10,12 @@ from kube32_sim.apimachinery.group_resources import CONTAINER_BEHAVIORS, NODES, 
 from kube32_sim.apimachinery.meta import get_annotations, get_name
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apis.core.node_state import has_simulated_kubelet, is_node_ready
+from kube32_sim.apis.kube32.memory import read_overhead
 from kube32_sim.apis.sim.annotations import CPU_USAGE, MEMORY_USAGE, is_non_negative_quantity
 from kube32_sim.apis.sim.container_behaviors import ContainerBehavior, parse_container_behavior
 from kube32_sim.kubelet.runtime.container_ids import WASM_ID_PREFIX
 from kube32_sim.kubelet.runtime.interface import is_wasm_container
+from kube32_sim.options import BASELINE, Firmware
 from kube32_sim.storage.interface import Store
 
 _ANNOTATIONS = {"cpu": CPU_USAGE, "memory": MEMORY_USAGE}
@@ -26,7 +28,9 @@ PodUsage = dict[str, dict[str, int]]
 """Amounts by container and resource. CPU is in nanocores, and memory and PSRAM are in bytes."""
 
 
-def simulate_usage(store: Store, resource: GroupResource, obj: JsonObject) -> dict[str, dict[str, int]]:
+def simulate_usage(
+    store: Store, resource: GroupResource, obj: JsonObject, firmware: Firmware = BASELINE
+) -> dict[str, dict[str, int]]:
     """Return the simulated resource usage of a node or pod.
 
     The result maps the node's name, or the name of each running container of the pod, to amounts by resource.
@@ -36,11 +40,11 @@ def simulate_usage(store: Store, resource: GroupResource, obj: JsonObject) -> di
     if resource == PODS:
         node = store.get(NODES, obj["spec"].get("nodeName", ""))
         is_reporting = node is not None and is_reporting_usage(node.get_object())
-        return simulate_pod_usage(obj, behaviors) if is_reporting else {}
+        return simulate_pod_usage(obj, behaviors, firmware) if is_reporting else {}
     if not is_reporting_usage(obj):
         return {}
     pods = store.list_by_field(PODS, "spec.nodeName", get_name(obj))
-    containers = [usage for pod in pods for usage in simulate_pod_usage(pod.get_object(), behaviors).values()]
+    containers = [usage for pod in pods for usage in simulate_pod_usage(pod.get_object(), behaviors, firmware).values()]
     return {
         get_name(obj): {name: sum(usage[name] for usage in containers) for name in _ANNOTATIONS} | _parse_overrides(obj)
     }
@@ -62,7 +66,9 @@ def create_usage_reader(
     return partial(_read_declared_usage if only_declared else simulate_pod_usage, behaviors=behaviors)
 
 
-def simulate_pod_usage(pod: JsonObject, behaviors: Iterable[ContainerBehavior]) -> PodUsage:
+def simulate_pod_usage(
+    pod: JsonObject, behaviors: Iterable[ContainerBehavior], firmware: Firmware = BASELINE
+) -> PodUsage:
     """Return the usage of a pod's running containers, regardless of the state of its node.
 
     The pod's annotations take precedence over the first of `behaviors` that matches a container, and that over the
@@ -77,7 +83,7 @@ def simulate_pod_usage(pod: JsonObject, behaviors: Iterable[ContainerBehavior]) 
     for container in (*spec["containers"], *spec.get("initContainers", ())):
         if container["name"] in running:
             described = _find_described_usage(pod, container, behaviors)
-            default = _compute_default_usage(pod, container, running[container["name"]])
+            default = _compute_default_usage(pod, container, running[container["name"]], firmware)
             containers[container["name"]] = default | described | overrides
             overrides = dict.fromkeys(overrides, 0)  # The annotation is the pod's total, so count it only once.
     return containers
@@ -99,10 +105,13 @@ def _find_described_usage(
     return {name: _parse_amount(name, text) for name, text in usage.items()}
 
 
-def _compute_default_usage(pod: JsonObject, container: JsonObject, status: JsonObject) -> dict[str, int]:
+def _compute_default_usage(
+    pod: JsonObject, container: JsonObject, status: JsonObject, firmware: Firmware
+) -> dict[str, int]:
     """Return the usage of a running container, whose status is given, if no test has set it.
 
-    On a Linux node it is idle, so that no autoscaler scales it up. On a board, it uses what it requests.
+    On a Linux node it is idle, so that no autoscaler scales it up. On a board, it uses what it requests, and any
+    overhead that the firmware sets.
     """
     resources = container.get("resources", {})
     amounts = resources.get("limits", {}) | resources.get("requests", {})
@@ -111,7 +120,10 @@ def _compute_default_usage(pod: JsonObject, container: JsonObject, status: JsonO
         usage["esp32.io/psram"] = quantity.parse_value(psram)
     # Usage is cached with the pod, so it cannot depend on the Node. The container's ID shows which runtime started it,
     # and only a board may omit that.
-    if not status.get("containerID", WASM_ID_PREFIX).startswith(WASM_ID_PREFIX):
+    is_on_board = status.get("containerID", WASM_ID_PREFIX).startswith(WASM_ID_PREFIX)
+    if is_on_board and firmware.sets_overhead:
+        usage["memory"] = (usage["memory"] or firmware.default_memory) + read_overhead(pod["spec"])
+    if not is_on_board:
         usage |= {"cpu": _IDLE_NANOCORES, "memory": usage["memory"] // 2}
     elif is_wasm_container(pod, container):  # A board reserves a module's memory in full, so that much is in use.
         return usage

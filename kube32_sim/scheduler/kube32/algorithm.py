@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from kube32_sim.scheduler.kube32.model import MODEL
+from kube32_sim.options import BASELINE, Firmware
+from kube32_sim.scheduler.kube32.model import build_model
 from kube32_sim.scheduler.policy_algorithm import PolicyAlgorithm
 
 
@@ -13,5 +14,8 @@ class Kube32Algorithm(PolicyAlgorithm):
     """
 
     name = "kube32"
-    model = MODEL
     reclaims_pods = True
+
+    def __init__(self, firmware: Firmware = BASELINE) -> None:
+        self.model = build_model(firmware)
+        super().__init__()

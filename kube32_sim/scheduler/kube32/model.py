@@ -4,17 +4,18 @@ from __future__ import annotations
 
 from collections import Counter
 from dataclasses import replace
-from functools import lru_cache
+from functools import lru_cache, partial
 
 import orjson
 
 from kube32_sim.apimachinery.quantity import parse_amount
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.core.node_state import is_node_ready
+from kube32_sim.apis.core.node_state import MEMORY_RESOURCES, is_node_ready
 from kube32_sim.apis.core.pod.requests import compute_effective_pod_requests, get_container_requests_or_limits
 from kube32_sim.apis.kube32.peripherals import GPIO, PERIPHERALS, PSRAM, UNIT_PREFIXES
 from kube32_sim.kestrel.models import Amounts, Node, PodSpec, Request, ResourceCheck
 from kube32_sim.kestrel.policies import SchedulingPolicy
+from kube32_sim.options import BASELINE, Firmware
 from kube32_sim.scheduler.cache import PodInfo, PodRequirements, ResourceModel
 
 _PREFIX = "esp32.io/"
@@ -28,15 +29,18 @@ KUBE32 = SchedulingPolicy(
     "kube32",
     fitted=("memory", PSRAM, *PERIPHERALS),
     scored=("memory", GPIO),
-    defaults={"memory": 16 * 1024},
+    defaults={"memory": BASELINE.default_memory},
     scores_by_allocatable=True,
 )
 """kube32's scheduler, which schedules by memory and peripherals and does not support taints, affinity or preemption."""
 
+POD_SLOTS = "pods"  # follows the policy's other resources if the firmware limits the number of pods
+UNLIMITED_PODS = 1 << 31  # the slots of a node that reports no limit
+_POD_SLOT_CHECK = ResourceCheck(len(KUBE32.fitted), 1, "Too many pods")
 _ALIAS_NAME_PAIRS = [(name.replace(_PREFIX, _ALIAS_PREFIX), name) for name in KUBE32.fitted]
 
 
-def compute_pod_request(spec: JsonObject, node_name: str = "") -> Request:
+def compute_pod_request(spec: JsonObject, node_name: str = "", *, firmware: Firmware = BASELINE) -> Request:
     """Compute the resource request of a pod spec.
 
     Init containers are ignored, and so are the limits of a container that has any request. A request for a specific
@@ -46,11 +50,11 @@ def compute_pod_request(spec: JsonObject, node_name: str = "") -> Request:
     resources = [container.get("resources") or {} for container in spec.get("containers") or ()]
     declared = [entry.get("requests") or entry.get("limits") or {} for entry in resources]
     relevant = declared, spec.get("overhead"), spec.get("nodeSelector")
-    return _decode_request(orjson.dumps(relevant), node_name)
+    return _decode_request(orjson.dumps(relevant), node_name, firmware)
 
 
 @lru_cache(maxsize=4096)
-def _decode_request(encoded: bytes, node_name: str) -> Request:
+def _decode_request(encoded: bytes, node_name: str, firmware: Firmware) -> Request:
     """Build a request from a JSON-encoded partial spec. Most pods have equal requests, so cache the result."""
     declared, overhead, node_selector = orjson.loads(encoded)
     totals = Counter[str]()
@@ -58,13 +62,16 @@ def _decode_request(encoded: bytes, node_name: str) -> Request:
         totals.update(index_amounts_by_name(_read_tracked_amounts(quantities)))
         names = [name.replace(_ALIAS_PREFIX, _PREFIX) for name in quantities]
         totals.update(counted for name in names for prefix, counted in NAMED_BUSES.items() if name.startswith(prefix))
-    totals["memory"] = (totals["memory"] or KUBE32.defaults["memory"]) + parse_amount((overhead or {}).get("memory", 0))
+    totals["memory"] = (totals["memory"] or firmware.default_memory) + parse_amount((overhead or {}).get("memory", 0))
     amounts = tuple(totals[name] for name in KUBE32.fitted)
     checks = tuple(
         ResourceCheck(index, totals[name], f"Insufficient {name}")
         for index, name in enumerate(KUBE32.fitted)
         if totals[name] > 0
     )
+    if firmware.max_pods:
+        amounts = (*amounts, 1)
+        checks = (_POD_SLOT_CHECK, *checks)
     selector = tuple(sorted((node_selector or {}).items()))
     return _intern_requirements(Request(amounts, checks, selector, node_name=node_name)).spec.request
 
@@ -75,17 +82,16 @@ def _intern_requirements(request: Request) -> PodRequirements:
     return PodRequirements(PodSpec(request), request.amounts)
 
 
-def _read_pod(pod: JsonObject, previous: PodInfo | None) -> PodRequirements:
+def _read_pod(firmware: Firmware, pod: JsonObject, previous: PodInfo | None) -> PodRequirements:
     if previous:
         return previous.requirements
     spec = pod.get("spec") or {}
-    request = compute_pod_request(spec)
+    request = compute_pod_request(spec, firmware=firmware)
     if "initContainers" not in spec and "resources" not in spec:
         return _intern_requirements(request)
     # An ordinary kubelet also reserves memory for init containers and pod-level resources.
-    effective = request._replace(
-        amounts=(compute_effective_pod_requests(spec, get_container_memory)["memory"], *request.amounts[1:])
-    )
+    memory = compute_effective_pod_requests(spec, get_container_memory, {"memory": firmware.default_memory})["memory"]
+    effective = request._replace(amounts=(memory, *request.amounts[1:]))
     return replace(_intern_requirements(request), ordinary_spec=PodSpec(effective))
 
 
@@ -112,19 +118,21 @@ def _get_unschedulable_reason(node: JsonObject) -> str:
     return "" if is_node_ready(node) else NOT_READY
 
 
-def read_node(node: JsonObject) -> Node:
+def read_node(node: JsonObject, firmware: Firmware = BASELINE) -> Node:
     """Convert a Node object to the scheduler's model, without subtracting pods. Ignore taints and zones."""
     metadata = node["metadata"]
     status = node.get("status") or {}
     allocatable = status.get("allocatable") or {}
     capacity = status.get("capacity") or {}
-    reported = _read_tracked_amounts(allocatable or capacity)
+    offered = allocatable or capacity
+    slots = (min(parse_amount(offered.get(POD_SLOTS)) or UNLIMITED_PODS, UNLIMITED_PODS),) if firmware.max_pods else ()
+    reported = _read_tracked_amounts(offered) + slots
     return Node(
         metadata["name"],
         zone="",
         labels=metadata.get("labels") or {},
         taints=(),
-        capacity=_read_tracked_amounts(allocatable | capacity),
+        capacity=_read_tracked_amounts(allocatable | capacity) + slots,
         free=reported,
         allocatable=reported,
         unschedulable_reason=_get_unschedulable_reason(node),
@@ -132,8 +140,18 @@ def read_node(node: JsonObject) -> Node:
 
 
 def index_amounts_by_name(amounts: Amounts) -> dict[str, int]:
-    """Return the amounts keyed by resource name."""
-    return dict(zip(KUBE32.fitted, amounts, strict=True))
+    """Return the amounts keyed by resource name, without the pod slots."""
+    return dict(zip(KUBE32.fitted, amounts, strict=False))
 
 
-MODEL = ResourceModel(KUBE32, KUBE32.fitted, read_node, _read_pod, schedules_all_pods=True)
+def build_model(firmware: Firmware) -> ResourceModel:
+    """Return the model of the scheduler in a version of kube32."""
+    resources = (*KUBE32.fitted, POD_SLOTS) if firmware.max_pods else KUBE32.fitted
+    return ResourceModel(
+        replace(KUBE32, fitted=resources, defaults={"memory": firmware.default_memory}),
+        resources,
+        partial(read_node, firmware=firmware),
+        partial(_read_pod, firmware),
+        schedules_all_pods=True,
+        constant_resources=(*MEMORY_RESOURCES, POD_SLOTS) if firmware.has_constant_memory else (),
+    )

@@ -108,7 +108,7 @@ def build_object(step: dict[str, Any], revision: int) -> dict[str, Any]:
 @HYPOTHESIS_SETTINGS
 @given(steps=st.lists(pods | nodes, max_size=14))
 def test_free_resources_match_scheduler_cache(modules: Modules, steps: list[dict[str, Any]]) -> None:
-    cache, events = SchedulerCache(Kube32Algorithm.model), []
+    cache, events = SchedulerCache(Kube32Algorithm().model), []
     bound: dict[str, str] = {}
     for revision, step in enumerate(map(dict, steps), 1):
         if step["what"] == "pod":

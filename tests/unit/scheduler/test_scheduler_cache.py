@@ -129,7 +129,7 @@ def test_decisions_match_reference_after_every_change(seed, mode, monkeypatch):
 
 @pytest.fixture
 def cache():
-    return SchedulerCache(Kube32Algorithm.model)
+    return SchedulerCache(Kube32Algorithm().model)
 
 
 def test_only_unbound_schedulable_pods_are_waiting(cache):

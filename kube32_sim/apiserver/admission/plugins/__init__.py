@@ -43,6 +43,7 @@ from kube32_sim.apiserver.admission.plugins import (
     sim_annotations,
     storage,
     tolerations,
+    wasm_overhead,
 )
 from kube32_sim.apiserver.admission.plugins.config import AdmissionConfig as AdmissionConfig
 
@@ -134,11 +135,14 @@ def build_chain(resource_type: ResourceInfo, verb: str, subresource: str, config
             validators=validators,
             enforces_quota=has_quota and (is_resize or group_resource == CLAIMS),
         )
+    mutators = _keep_enabled(_MUTATORS.get(group_resource, {}), config)
+    if config.sets_overhead and group_resource == PODS:
+        mutators.append(wasm_overhead.mutate)  # The default stack depends on the memory that LimitRanger may have set.
     return PluginChain(
         verb,
         config,
         checks_namespace=checks_namespace,
-        mutators=_keep_enabled(_MUTATORS.get(group_resource, {}), config),
+        mutators=mutators,
         validators=validators,
         policy_warnings=_select_policy_warnings(group_resource, verb) if "PodSecurity" in config.plugins else (),
         simulation_warnings=_select_simulation_warnings(resource_type, verb, config),
@@ -184,7 +188,7 @@ def _find_validators(
     validators["OwnerReferencesPermissionEnforcement"] = optional.check_owner_permissions
     if group_resource == CLAIMS and verb == "update":
         validators["PersistentVolumeClaimResize"] = storage.check_resize
-    if group_resource == PODS and verb == "create" and config.resolve_classes:
+    if group_resource == PODS and verb == "create" and config.resolve_classes and not config.sets_overhead:
         validators["RuntimeClass"] = lambda obj, old, context: runtime_class.validate(obj, context)
     if group_resource == SIGNING_REQUESTS and verb == "create":
         validators["CertificateSubjectRestriction"] = certificates.check_subject
@@ -212,6 +216,8 @@ def _select_simulation_warnings(
         )
     if config.annotation_warnings and group_resource == PODS and verb == "create":
         collectors.append(lambda obj, old, context: sim_annotations.collect_completion_warnings(obj, context, config))
+    if config.board_annotations and group_resource in board_annotations.ANNOTATION_PATHS:
+        collectors.append(board_annotations.collect_warnings)
     if resource_type.group == "resource.k8s.io" and "resourceclaim" in config.controllers:
         collectors.append(lambda obj, old, context: unsupported_dra.collect_warnings(resource_type.kind, obj))
     if config.unreconciled_warnings and verb == "create":

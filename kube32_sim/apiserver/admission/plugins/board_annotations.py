@@ -1,4 +1,4 @@
-"""Reject malformed pin annotations and inline Wasm modules on pods and pod templates."""
+"""Check kube32's annotations on pods and pod templates: reject malformed ones, and warn about unsimulated ones."""
 
 from __future__ import annotations
 
@@ -20,6 +20,13 @@ ANNOTATION_PATHS = {
     **{key: (_OWN_PATH, ".".join((*path, _OWN_PATH))) for key, path in POD_TEMPLATE_PATHS.items()},
 }
 """Paths of the annotations that can hold a module. The last path of each resource leads to the pod's annotations."""
+_MIGRATION = "kube32.io/migration"
+_UNSIMULATED_EFFECTS = {
+    "kube32.io/prefer-nodes": "the scheduler prefers no node; use a nodeSelector",
+    "kube32.io/placement": "the pod is neither placed nor moved by a board's speed or hardware; use a nodeSelector",
+    "kube32.io/checkpoint-interval": "no Checkpoint is saved periodically; create one yourself",
+    _MIGRATION: "Auto does not move the pod off a full node; create a Checkpoint to move it",
+}
 _TO_STANDARD_BASE64 = str.maketrans("-_", "+/", " \t\r\n")
 
 
@@ -48,6 +55,18 @@ def find_errors(
                 yield errors.forbidden_field(field, f"may not be set through the {subresource} subresource")
             elif problem := _find_problem(name, text):
                 yield errors.invalid_value(field, text if len(text) <= 80 else f"{text[:40]}...", problem)
+
+
+def collect_warnings(obj: JsonObject, old: JsonObject | None, context: WriteContext) -> list[str]:
+    """Return a warning for each new or changed annotation that has an effect in kube32, but not in the simulator."""
+    return [
+        f"{path}[{name}] is not simulated: {_UNSIMULATED_EFFECTS[name]}"
+        for path in ANNOTATION_PATHS[context.resource_type.group_resource]
+        for name, text in (get_nested(obj, path) or {}).items()
+        if name in _UNSIMULATED_EFFECTS
+        and (name != _MIGRATION or text == "Auto")
+        and (get_nested(old, path) or {}).get(name) != text
+    ]
 
 
 def _find_problem(name: str, text: str) -> str:

@@ -18,7 +18,8 @@ class AdmissionConfig:
     Attributes:
         plugins: The names of the enabled plugins.
         default_toleration_seconds: Duration of the default not-ready and unreachable tolerations.
-        board_annotations: Reject malformed `kube32.io/` pin annotations and inline modules.
+        board_annotations: Reject malformed `kube32.io/` pin annotations and inline modules, and warn about others.
+        sets_overhead: A pod's overhead is that of the Wasm runtime, whatever its client or its RuntimeClass says.
         require_namespace: Reject new objects whose namespace does not exist.
         resolve_classes: Apply a pod's PriorityClass and RuntimeClass, and require them to exist.
         require_default_account: ServiceAccount admission also rejects a pod if the `default` account is missing.
@@ -36,6 +37,7 @@ class AdmissionConfig:
     plugins: frozenset[str] = frozenset(DEFAULT_PLUGINS) - {"ServiceAccount"}
     default_toleration_seconds: int = 300
     board_annotations: bool = False
+    sets_overhead: bool = False
     require_namespace: bool = True
     resolve_classes: bool = True
     require_default_account: bool = False

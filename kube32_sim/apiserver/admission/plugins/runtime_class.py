@@ -28,7 +28,7 @@ def mutate(verb: str, obj: JsonObject, old: JsonObject | None, context: WriteCon
     spec = obj["spec"]
     runtime_class = _get_runtime_class(obj, context)
     overhead = _get_overhead(runtime_class)
-    if overhead:
+    if overhead and not config.sets_overhead:
         if spec.get("overhead") and not _are_quantities_equal(spec["overhead"], overhead):
             raise build_forbidden_error(context, obj, _OVERHEAD_MISMATCH)
         spec["overhead"] = dict(overhead)

@@ -15,6 +15,7 @@ from kube32_sim.apiserver.registry.write import KindHook
 from kube32_sim.client.runtime.apply import EventSink
 from kube32_sim.features.preview.cluster_copy.admission import InferredAdmission
 from kube32_sim.features.preview.cluster_copy.scope import RunScope
+from kube32_sim.options import Firmware
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -36,6 +37,7 @@ class ControlPlaneSpec:
     binds_daemon_pods: bool
     is_simulator: bool
     is_strict: bool
+    firmware: Firmware
     admission: InferredAdmission
     start_time: float
     pod_hook: KindHook

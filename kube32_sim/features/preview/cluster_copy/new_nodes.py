@@ -19,7 +19,7 @@ from kube32_sim.apimachinery.group_resources import (
 )
 from kube32_sim.apimachinery.meta import get_annotations, get_labels, get_name, get_nested
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.core.node_state import CONTROL_PLANE_LABEL
+from kube32_sim.apis.core.node_state import CONTROL_PLANE_LABEL, MEMORY_FREE_ANNOTATION
 from kube32_sim.apis.core.pod.state import is_active
 from kube32_sim.apis.sim.annotations import BOARD_DEFINITION
 from kube32_sim.features.preview.cluster_copy.pod_roles import is_mirror_pod, is_tied_to_node
@@ -31,6 +31,7 @@ from kube32_sim.features.preview.warnings import Kind
 from kube32_sim.scheduler.cache import HOSTNAME_LABEL, ZONE_LABEL
 
 _STORAGE_CAPACITIES = SCHEDULING_KINDS["CSIStorageCapacity"]
+_HARDWARE_ANNOTATIONS = (BOARD_DEFINITION, MEMORY_FREE_ANNOTATION)
 REMOVAL_TAINTS = ("ToBeDeletedByClusterAutoscaler", "karpenter.sh/disrupt", "node.cloudprovider.kubernetes.io/shutdown")
 """The prefixes of the taints that mark a node as about to be removed."""
 # These taints describe the health or the life cycle of one machine, not the kind of node.
@@ -114,7 +115,7 @@ def _reset_node(node: JsonObject) -> JsonObject:
     """Return a node without its identity, its health problems and its cordon."""
     spec = node.get("spec") or {}
     status = node.get("status") or {}
-    annotations = {key: value for key, value in get_annotations(node).items() if key == BOARD_DEFINITION}
+    annotations = {key: value for key, value in get_annotations(node).items() if key in _HARDWARE_ANNOTATIONS}
     taints = [taint for taint in spec.get("taints") or () if not taint["key"].startswith(_TRANSIENT_TAINTS)]
     return {
         "metadata": {"name": get_name(node), "labels": get_labels(node), "annotations": annotations},

@@ -137,13 +137,15 @@ class ClusterCopy:
         self.reserved_names: set[tuple[str, str]] = set()
         self.on_webhook: WebhookStandIn = lambda webhook, request, is_mutating: None
         self.on_pod_created: Callable[[int], object] = int
-        self.scheduler = ObservedScheduler(create_algorithm(profile, state.scheduler_config), self._observe_attempt)
+        algorithm = create_algorithm(profile, state.scheduler_config, state.firmware)
+        self.scheduler = ObservedScheduler(algorithm, self._observe_attempt)
         spec = ControlPlaneSpec(
             profile=self.cluster_profile,
             scheduler=self.scheduler,
             binds_daemon_pods=profile == state.server_scheduler and not self.scheduler.algorithm.event_driven,
             is_simulator=bool(state.server_profile),
             is_strict=self.is_strict,
+            firmware=state.firmware,
             admission=admission,
             start_time=find_start_time(state),
             pod_hook=_PodHook(self),

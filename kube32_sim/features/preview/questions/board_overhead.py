@@ -1,4 +1,4 @@
-"""Count the memory of the Wasm runtime for `--strict`, or warn about the pods that fit only without it."""
+"""Apply `--strict` and `--firmware` to a state, or warn about the pods that fit only without the Wasm runtime."""
 
 from __future__ import annotations
 
@@ -7,38 +7,77 @@ from collections.abc import Callable, Iterable, Sequence
 from copy import deepcopy
 from dataclasses import replace
 
-from kube32_sim.apimachinery.meta import get_name
+from kube32_sim.apimachinery.meta import get_annotations, get_name
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.core.node_state import get_simulated_node_type
+from kube32_sim.apis.core.node_state import (
+    MEMORY_FREE_ANNOTATION,
+    get_simulated_node_type,
+    list_constant_resources,
+    reports_free_resources,
+)
 from kube32_sim.apis.core.pod.state import is_terminating
+from kube32_sim.apis.kube32.memory import RUNTIME_OVERHEAD
+from kube32_sim.apiserver.admission.plugins.wasm_overhead import set_overhead
 from kube32_sim.features.preview.scheduling.boards import find_node_type, get_revision, is_running
 from kube32_sim.features.preview.source.state import ClusterState, get_object_key
 from kube32_sim.features.preview.warnings import Kind, Warnings
-from kube32_sim.kubelet.board.admission import RUNTIME_OVERHEAD, BoardLedger
-from kube32_sim.kubelet.node.objects import format_amounts
+from kube32_sim.kubelet.board.admission import BoardLedger
+from kube32_sim.kubelet.board.platform import BoardPlatform
 from kube32_sim.kubelet.node_types import KIB
+from kube32_sim.options import Firmware, KubeletRules
 
 
-def make_strict(state: ClusterState) -> ClusterState:
-    """Return the state as a strict server would have it, whose boards subtract the runtime of each running pod.
+def apply_board_rules(state: ClusterState, *, strict: bool, firmware: Firmware) -> ClusterState:
+    """Return the state as a server with this firmware would have it, and with `--strict` if either has that.
 
-    Real boards already do that, so only simulated ones change.
+    Simulated boards report again, and a simulator's pods get the firmware's overhead. Real boards keep their reports.
     """
-    if state.is_strict:
-        return state
+    options = {**state.server_options, "firmware": firmware.name, "strict": strict or state.is_strict}
+    changed = replace(state, server_options=options)
+    if state.server_profile and firmware is not state.firmware:
+        changed = replace(changed, pods=[_with_overhead(pod, firmware) for pod in state.pods])
+    if firmware is not state.firmware or changed.is_strict != state.is_strict:
+        changed = replace(changed, nodes=_report_again(changed))
+    if firmware.has_constant_memory:
+        changed = replace(changed, nodes=list(map(_mark_as_constant, changed.nodes)))
+    return changed
+
+
+def _with_overhead(pod: JsonObject, firmware: Firmware) -> JsonObject:
+    pod = {**pod, "spec": {name: value for name, value in pod["spec"].items() if name != "overhead"}}
+    if firmware.sets_overhead:
+        set_overhead(pod)
+    return pod
+
+
+def _report_again(state: ClusterState) -> list[JsonObject]:
+    """Return the nodes with the reports that the simulated boards would send under the state's settings."""
     running = defaultdict(list)
     for pod in filter(is_running, state.pods):
         running[pod["spec"].get("nodeName")].append(pod)
     # The scheduler takes a board's report to cover only the pods with an older revision.
     revision = str(max(map(get_revision, (*state.nodes, *state.pods)), default=0))
-    nodes = deepcopy(state.nodes)
+    rules = KubeletRules(loads_modules=state.is_strict, firmware=state.firmware)
+    nodes = deepcopy(list(state.nodes))
     for node in filter(get_simulated_node_type, nodes):
-        node_type = find_node_type(node)
-        if node_type and node_type.reports_free_resources and (pods := running[get_name(node)]):
-            ledger = BoardLedger(node_type, RUNTIME_OVERHEAD)
-            node["status"]["allocatable"] = format_amounts(ledger.compute_allocatable(map(ledger.restore, pods)))
+        if (node_type := find_node_type(node)) and node_type.reports_free_resources:
+            board = BoardPlatform(node_type, rules)
+            ledger = board.create_ledger()
+            free = ledger.compute_allocatable(map(ledger.restore, running[get_name(node)]))
+            builder = board.node_builder
+            get_annotations(node).pop(MEMORY_FREE_ANNOTATION, None)
+            node.setdefault("status", {})["capacity"] = builder.format_resources(builder.node_type.compute_capacity())
+            node["status"]["allocatable"] = builder.format_resources(builder.get_reported_amounts(free, node))
             node["metadata"]["resourceVersion"] = revision
-    return replace(state, nodes=nodes, server_options={**state.server_options, "strict": True})
+    return nodes
+
+
+def _mark_as_constant(node: JsonObject) -> JsonObject:
+    """Return a board with the annotation that keeps the copy from adding its pods back to its allocatable memory."""
+    if list_constant_resources(node) or not reports_free_resources(node):
+        return node
+    annotations = {**get_annotations(node), MEMORY_FREE_ANNOTATION: ""}
+    return {**node, "metadata": {**node["metadata"], "annotations": annotations}}
 
 
 def check_board_overhead(

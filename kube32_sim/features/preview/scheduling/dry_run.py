@@ -15,7 +15,7 @@ from kube32_sim.features.preview.warnings import Warnings
 from kube32_sim.kestrel.bindings import Pod
 from kube32_sim.kestrel.filters import find_static_rejection_reason
 from kube32_sim.kestrel.models import PodSpec, Request
-from kube32_sim.options.nodes import KubeletRules
+from kube32_sim.options.nodes import DEFAULT_KUBELET_RULES, KubeletRules
 from kube32_sim.scheduler.interface import SchedulingAlgorithm
 from kube32_sim.scheduler.kestrel.translation.affinity import ParsedTerm
 from kube32_sim.scheduler.kestrel.translation.unsupported import FieldProblem
@@ -52,7 +52,7 @@ class DryRunScheduler:
         warnings: What the algorithm ignores in the initial state. Searches add their own.
         list_existing: Lists the initially bound pods, oldest first. Called on demand.
         kubelet_nodes: The Nodes whose kubelets can reject a pod, by name.
-        strict: Boards count the memory of the Wasm runtime.
+        rules: Those of the kubelets.
     """
 
     def __init__(
@@ -62,9 +62,9 @@ class DryRunScheduler:
         list_existing: Callable[[], Iterable[BoundPod]],
         kubelet_nodes: Mapping[str, JsonObject],
         *,
-        strict: bool = False,
+        rules: KubeletRules = DEFAULT_KUBELET_RULES,
     ) -> None:
-        self._rules = KubeletRules(loads_modules=strict)
+        self.rules = rules
         self.algorithm = algorithm
         self.cache = algorithm.cache
         self.table = algorithm.cache.table
@@ -139,7 +139,7 @@ class DryRunScheduler:
             from kube32_sim.kubelet.platforms import select_platform
 
             node_type = find_node_type(self.kubelet_nodes[node])
-            self._ledgers[node] = select_platform(node_type, self._rules).create_ledger() if node_type else None
+            self._ledgers[node] = select_platform(node_type, self.rules).create_ledger() if node_type else None
             pods = self.existing_pods.get(node, ())
             for pod in sorted(pods, key=lambda pod: (not is_running(pod.obj), get_grant_restore_sort_key(pod.obj))):
                 self._grant(pod)

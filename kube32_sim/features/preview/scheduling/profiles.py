@@ -13,6 +13,7 @@ from kube32_sim.features.preview.scheduling.dry_run import BoundPod, DryRunSched
 from kube32_sim.features.preview.scheduling.kestrel_input import load_kestrel
 from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.features.preview.warnings import Warnings
+from kube32_sim.options import KubeletRules
 from kube32_sim.scheduler.algorithms import create_algorithm
 from kube32_sim.scheduler.cache import (
     get_pod_key,
@@ -35,7 +36,7 @@ def create_dry_run(
     """Load a state for placing the `candidates` pods. Raise PreviewError for what Kestrel does not support."""
     if profile == KestrelAlgorithm.name:
         return load_kestrel(state, candidates, Translator())
-    algorithm = create_algorithm(profile, state.scheduler_config)
+    algorithm = create_algorithm(profile, state.scheduler_config, state.firmware)
     cache = algorithm.cache
     for kind in algorithm.model.related_kinds.values():
         for obj in state.objects.get(kind, ()):
@@ -50,9 +51,9 @@ def create_dry_run(
             if pod["spec"].get("nodeName") and (entry := cache.get_assigned_pod(get_pod_key(pod))):
                 yield BoundPod(pod, pod["spec"]["nodeName"], entry)
 
-    return DryRunScheduler(
-        algorithm, Warnings(), list_existing, {get_name(node): node for node in state.nodes}, strict=strict
-    )
+    nodes = {get_name(node): node for node in state.nodes}
+    rules = KubeletRules(loads_modules=strict, firmware=state.firmware)
+    return DryRunScheduler(algorithm, Warnings(), list_existing, nodes, rules=rules)
 
 
 def select_cluster_profile(state: ClusterState, profile: str) -> str:
@@ -73,7 +74,7 @@ def detect_profile(nodes: Sequence[JsonObject]) -> tuple[str, str]:
     return KubernetesAlgorithm.name, "the cluster has no kube32 boards"
 
 
-def find_strict_conflict(profile: str | None, server_profile: str) -> str:
-    """Return why a preview cannot be strict, or "". A profile that is not known is empty."""
+def find_strict_conflict(profile: str | None, server_profile: str, effect: str = "enforces kube32's limits") -> str:
+    """Return why a preview cannot be strict, or have another `effect`, or "". A profile that is not known is empty."""
     others = [name for name in (profile, server_profile) if name and name != DEFAULT_PROFILE]
-    return f"enforces kube32's limits and cannot be used with --profile {others[0]}" if others else ""
+    return f"{effect} and cannot be used with --profile {others[0]}" if others else ""

@@ -11,12 +11,13 @@ from dataclasses import fields
 from kube32_sim.apimachinery.meta import get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.sim import PREVIEW_OPTIONS_ANNOTATION
-from kube32_sim.options import CommandError, ServeOptions
+from kube32_sim.options import BASELINE, FIRMWARES, CommandError, ServeOptions
 
 INHERITED_OPTIONS = (
     "default_toleration_seconds",
     "disable_admission_plugins",
     "enable_admission_plugins",
+    "firmware",
     "storage_provisioners",
     "strict",
 )
@@ -29,7 +30,7 @@ def publish_options(options: ServeOptions) -> dict[str, str]:
     changed = {
         option.name: getattr(options, option.name)
         for option in fields(options)
-        if option.name in _PLAIN_OPTIONS and getattr(options, option.name) != option.default
+        if option.name in _PLAIN_OPTIONS and getattr(options, option.name) not in (option.default, BASELINE.name)
     }
     if options.scheduler_config is not None:
         changed["scheduler_config"] = json.loads(options.scheduler_config.json)
@@ -43,4 +44,6 @@ def read_options(source: JsonObject) -> JsonObject:
         published = dict(json.loads(annotations.get(PREVIEW_OPTIONS_ANNOTATION, "{}")))
     except (AttributeError, TypeError, ValueError):
         raise CommandError(f"the annotation {PREVIEW_OPTIONS_ANNOTATION} is not a JSON object; remove it") from None
+    if published.get("firmware", BASELINE.name) not in tuple(FIRMWARES):
+        raise CommandError(f"the cluster has the unknown firmware {published['firmware']!r}; upgrade kube32-sim")
     return {name: published[name] for name in (*_PLAIN_OPTIONS, "scheduler_config") if name in published}

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.features.preview.warnings import Warnings
+from kube32_sim.options import Firmware, get_firmware
 
 if TYPE_CHECKING:
     from kube32_sim.kubelet.node_types import NodeType
@@ -44,6 +45,10 @@ class ClusterState:
     @property
     def is_strict(self) -> bool:
         return bool(self.server_options.get("strict"))
+
+    @property
+    def firmware(self) -> Firmware:
+        return get_firmware(self.server_options.get("firmware"))
 
     def index_objects(self, kind: str) -> dict[tuple[str, str], JsonObject]:
         """Return the `objects` of a kind by namespace and name."""

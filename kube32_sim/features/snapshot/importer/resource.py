@@ -37,7 +37,7 @@ from kube32_sim.features.snapshot.importer.validation import (
     SkippedObjectError,
     ValidatedObject,
 )
-from kube32_sim.options import DEFAULT_LIMITS, DEFAULT_PROFILE
+from kube32_sim.options import BASELINE, DEFAULT_LIMITS, DEFAULT_PROFILE
 from kube32_sim.storage.gc_pause import pause_gc
 from kube32_sim.storage.objects import EncodedObject
 
@@ -141,7 +141,7 @@ class SnapshotResource:
         run_exclusive: Runs the import, pausing the leader's controllers if leader election is enabled.
         computed: Resources that the server derives from others, which are not imported.
         simulated_nodes: Names of the nodes that already have a simulated kubelet.
-        profile: The server's profile. Snapshots of another profile are rejected.
+        profile, firmware: Those of the server. Snapshots of a simulator with others are rejected.
         keep_replica_sets: Do not transfer the pods of ReplicaSets to their Deployments.
     """
 
@@ -154,10 +154,11 @@ class SnapshotResource:
         max_bytes: int = DEFAULT_LIMITS.max_object_bytes,
         profile: str = DEFAULT_PROFILE,
         *,
+        firmware: str = BASELINE.name,
         keep_replica_sets: bool = False,
     ) -> None:
         self._keep_replica_sets = keep_replica_sets
-        self._profile = profile
+        self._settings = {"profile": profile, "firmware": firmware}
         self._registry = registry
         self._run_exclusive = run_exclusive
         self._computed = frozenset(computed)
@@ -179,7 +180,7 @@ class SnapshotResource:
         request = request._replace(name=name)
         policy = _parse_conflict_policy(name, spec)
         time = _parse_snapshot_time(name, spec)
-        self._check_profile(name, spec.get("profile", ""))
+        self._check_settings(name, spec)
         session = self._get_session(name, spec)
         data = spec.get("lines", "").encode("utf-8", "surrogatepass")
         session.staging = True
@@ -210,14 +211,18 @@ class SnapshotResource:
         task.add_done_callback(self._in_flight.discard)
         return await asyncio.shield(task)
 
-    def _check_profile(self, name: str, profile: str) -> None:
-        if profile and profile != self._profile:
-            self._drop_session(name)
-            message = (
-                f"the snapshot has the {profile} profile, but the server has the {self._profile} profile; "
-                f"start the server with --profile {profile}"
-            )
-            raise _build_invalid_error([FieldError("FieldValueInvalid", "spec.profile", message)])
+    def _check_settings(self, name: str, spec: JsonObject) -> None:
+        if not spec.get("profile"):  # The objects are not from a simulator.
+            return
+        for option, own in self._settings.items():
+            saved = spec.get(option) or BASELINE.name
+            if saved != own:
+                self._drop_session(name)
+                message = (
+                    f"the snapshot has the {saved} {option}, but the server has the {own} {option}; "
+                    f"start the server with --{option} {saved}"
+                )
+                raise _build_invalid_error([FieldError("FieldValueInvalid", f"spec.{option}", message)])
 
     def _get_session(self, name: str, spec: JsonObject) -> _ImportSession:
         part = spec.get("part", 0)

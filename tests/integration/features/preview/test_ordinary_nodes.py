@@ -104,7 +104,7 @@ async def test_live_scheduler_and_previews_subtract_running_pods(tmp_path: Path,
 def test_pods_are_recounted_when_a_board_becomes_an_ordinary_node(
     profile: str, memory_index: int, deleted: bool
 ) -> None:
-    cache = SchedulerCache(load_algorithm(profile).model)
+    cache = SchedulerCache(load_algorithm(profile)().model)
     cache.put_pod(RUNNING_POD, 1)
     cache.put_node(node_with_15_gib(**{"esp32.io/gpio": "1"}), 2)
     assert cache.table.nodes["linux-0"].free[memory_index] == 15 << 30

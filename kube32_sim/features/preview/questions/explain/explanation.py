@@ -174,7 +174,7 @@ class _ChangeSearch:
         """Yield two reduced requests, or a relaxed constraint or a node fix together with a second change."""
         scheduler = self._scheduler
         pod = self._pod
-        for request in list_container_requests(pod, defaults=bool(scheduler.policy.defaults)):
+        for request in list_container_requests(pod, defaults=scheduler.policy.defaults):
             for second in propose_reductions(scheduler, request.with_amount(pod, 0)):
                 for first in propose_reductions(scheduler, second.apply_to(pod), only=request.resource):
                     if first.field != second.field:

@@ -167,13 +167,14 @@ def propose_node_additions(
     known = (*map(detect_node_type, state.nodes), *state.board_types)
     node_types |= {board.name: replace(board, control_plane=False) for board in known if board and board.definition}
     zones = sorted({get_labels(node).get(ZONE_LABEL, "") for node in state.nodes} - {""})[:_MAX_ZONES]
+    builders = {kind: select_platform(item, scheduler.rules).node_builder for kind, item in node_types.items()}
     built = {
         kind: NodeTemplate(
-            select_platform(item).node_builder.build_node(
-                _generate_unique_name(f"{kind}-new", taken), item.compute_allocatable(), 0.0
+            builder.build_node(
+                _generate_unique_name(f"{kind}-new", taken), builder.node_type.compute_allocatable(), 0.0
             )
         )
-        for kind, item in node_types.items()
+        for kind, builder in builders.items()
     }
     for kind, template in sorted(built.items(), key=lambda item: item[1].size):
         for zone in zones or [""]:
@@ -192,7 +193,7 @@ def _has_room(scheduler: DryRunScheduler, pod: JsonObject, node: JsonObject) -> 
     result = evaluate_node(scheduler.policy, scheduler.get_request(pod), scheduler.cache.model.read_node(node))
     node_type = find_node_type(node)
     is_admitted = node_type is None or isinstance(
-        select_platform(node_type).create_ledger().check(pod, node), ResourceGrant
+        select_platform(node_type, scheduler.rules).create_ledger().check(pod, node), ResourceGrant
     )
     return is_admitted and not isinstance(result, str)
 

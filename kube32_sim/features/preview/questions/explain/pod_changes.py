@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
 from functools import partial
 from typing import Any
@@ -11,7 +11,7 @@ from typing import Any
 from kube32_sim.apimachinery import quantity
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod import REQUIRED
-from kube32_sim.apis.core.pod.requests import DEFAULT_MEMORY, get_container_requests_or_limits
+from kube32_sim.apis.core.pod.requests import get_container_requests_or_limits
 from kube32_sim.features.preview.cluster_copy.new_nodes import NodeTemplate
 from kube32_sim.features.preview.scheduling.dry_run import DryRunScheduler
 from kube32_sim.kestrel.filters import find_untolerated_taint
@@ -143,10 +143,10 @@ def _get_nanos_per_unit(resource: str) -> int:
     return NANOS_PER_UNIT["cpu"] if resource == "cpu" else quantity.NANO
 
 
-def list_container_requests(pod: JsonObject, *, defaults: bool) -> list[ContainerRequest]:
+def list_container_requests(pod: JsonObject, *, defaults: Mapping[str, int]) -> list[ContainerRequest]:
     """Return the positive resource requests of a pod's containers and init containers.
 
-    With `defaults`, the default memory request is added for the first container if no container specifies memory.
+    The memory in the scheduler's `defaults`, if any, is added for the first container if no container specifies memory.
     """
     requests = list[ContainerRequest]()
     has_memory = False
@@ -165,7 +165,9 @@ def list_container_requests(pod: JsonObject, *, defaults: bool) -> list[Containe
                     )
     if defaults and not has_memory and pod["spec"].get("containers"):
         first = pod["spec"]["containers"][0]
-        requests.append(ContainerRequest("containers", 0, str(first.get("name", "")), "memory", DEFAULT_MEMORY, None))
+        requests.append(
+            ContainerRequest("containers", 0, str(first.get("name", "")), "memory", defaults["memory"], None)
+        )
     return requests
 
 
@@ -175,7 +177,7 @@ def propose_reductions(scheduler: DryRunScheduler, pod: JsonObject, only: str = 
     `only` restricts the search to one resource.
     """
     best: dict[str, ProposedChange] = {}
-    for request in list_container_requests(pod, defaults=bool(scheduler.policy.defaults)):
+    for request in list_container_requests(pod, defaults=scheduler.policy.defaults):
         if only and request.resource != only:
             continue
         maximum = _find_largest_fitting_amount(scheduler, request, pod)
@@ -237,7 +239,7 @@ def compute_request_headroom(scheduler: DryRunScheduler, pod: JsonObject) -> lis
     The requests with the least relative headroom come first. Requests that can grow without limit are omitted.
     """
     headroom = []
-    for request in list_container_requests(pod, defaults=bool(scheduler.policy.defaults)):
+    for request in list_container_requests(pod, defaults=scheduler.policy.defaults):
         fits = request.amount
         while 2 * fits < _SEARCH_LIMIT and scheduler.can_run(request.with_amount(pod, 2 * fits)):
             fits *= 2

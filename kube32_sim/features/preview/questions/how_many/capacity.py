@@ -9,11 +9,13 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
+from functools import cached_property
 from math import gcd
 from operator import sub
 
 from kube32_sim.apimachinery.meta import get_name
 from kube32_sim.apis.core.node_state import reports_free_resources
+from kube32_sim.apis.kube32.memory import RUNTIME_OVERHEAD
 from kube32_sim.features.preview.questions.board_overhead import check_board_overhead
 from kube32_sim.features.preview.results import CandidatePod
 from kube32_sim.features.preview.scheduling.dry_run import BoundPod, DryRunScheduler, count_shortages
@@ -21,7 +23,7 @@ from kube32_sim.features.preview.scheduling.kestrel_input import check_pod_limit
 from kube32_sim.features.preview.scheduling.profiles import create_dry_run
 from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.kestrel.models import Amounts
-from kube32_sim.kubelet.board.admission import RUNTIME_OVERHEAD
+from kube32_sim.scheduler.kube32.model import POD_SLOTS, UNLIMITED_PODS
 
 MAX_PODS = 50_000  # if this many pods fit, no limit is reported
 # The search stops after this many rounds that consume no resources, because any number of such pods would fit.
@@ -240,7 +242,7 @@ class CapacityPlanner:
         names = sorted({bound_pod.node for bound_pod in bound_pods})
         nodes = {name: tuple(counts[name, index] for index in range(len(self.templates))) for name in names}
         free_after = _compute_free_by_node(self.scheduler)
-        if self.state.is_strict:
+        if self.state.is_strict and not self.state.firmware.sets_overhead:
             self._subtract_runtime(bound_pods, free_after)
         by_node = {name: self._compute_usage([name], free_after) for name in sorted(self.scheduler.table.nodes)}
         return nodes, self._compute_usage(list(by_node), free_after), by_node
@@ -264,8 +266,15 @@ class CapacityPlanner:
                 free_before=sum(self._free_before[name][index] for name in names),
                 free_after=max(0, sum(free_after[name][index] for name in names)),
             )
-            for index, resource in enumerate(self.scheduler.resources)
+            for index, resource in enumerate(self._limited_resources)
         )
+
+    @cached_property
+    def _limited_resources(self) -> Sequence[str]:
+        """The scheduler's resources, without the last one if that is the number of pods and a node has no limit."""
+        resources = self.scheduler.resources
+        is_unlimited = any(node.capacity[-1] == UNLIMITED_PODS for node in self.scheduler.table.nodes.values())
+        return resources[:-1] if resources[-1] == POD_SLOTS and is_unlimited else resources
 
     def _check_nodes(self, bound_pods: Sequence[BoundPod]) -> None:
         """Warn about the nodes whose real kubelets would not run all the pods that the scheduler gave them."""
@@ -274,7 +283,7 @@ class CapacityPlanner:
         check_pod_limits(
             (node for node in self.state.nodes if get_name(node) in used), scheduler.cache, scheduler.warnings
         )
-        if self.state.is_strict:
+        if self.state.is_strict or self.state.firmware.sets_overhead:
             return  # The copy, whose kubelets count the overhead, confirms the count.
         check_board_overhead(
             ((bound_pod.node, bound_pod.obj) for bound_pod in bound_pods),

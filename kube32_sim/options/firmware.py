@@ -1,0 +1,51 @@
+"""The versions of kube32 that `--firmware` selects. `docs/reference/firmware.md` compares them."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class Firmware:
+    """The rules in which versions of kube32 differ. Sizes are in bytes.
+
+    Attributes:
+        name: The value of `--firmware`.
+        version: The version that simulated boards report until they are updated.
+        default_memory: What the scheduler counts for a pod that declares no memory.
+        max_pods: The number of unfinished pods that a board accepts, or None if there is no limit.
+        has_constant_memory: Allocatable memory and PSRAM do not depend on the pods, so the scheduler subtracts every
+            unfinished pod. Boards publish their free memory in an annotation.
+        sets_overhead: The server sets a new pod's `spec.overhead` to the memory that the Wasm runtime takes.
+        pod_memory: The allocatable memory of the board types for which it differs from `boards.toml`.
+    """
+
+    name: str
+    version: str
+    default_memory: int
+    max_pods: int | None = None
+    has_constant_memory: bool = False
+    sets_overhead: bool = False
+    pod_memory: Mapping[str, int] = field(default_factory=dict)
+
+
+BASELINE = Firmware("baseline", version="0.0.0", default_memory=16 * 1024)
+"""kube32 before its first release. This is the default, and the firmware of files that do not name one."""
+
+RELEASE_0_1 = Firmware(
+    "0.1",
+    version="0.1.0",
+    default_memory=64 * 1024,
+    max_pods=64,
+    has_constant_memory=True,
+    sets_overhead=True,
+    pod_memory={"cardputer": 80 * 1024, "atoms3-lite": 80 * 1024},
+)
+
+FIRMWARES = {firmware.name: firmware for firmware in (BASELINE, RELEASE_0_1)}
+
+
+def get_firmware(name: str | None) -> Firmware:
+    """Return the firmware for a validated `--firmware` value, or the baseline if there is none."""
+    return FIRMWARES[name] if name else BASELINE
