@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
-from kube32_controllers.common.scheduler import Scheduler, build_creation_events
+from kube32_controllers.common.scheduler import Scheduler
+from kube32_controllers.kube32.scheduler import BoardScheduler, build_creation_event
 
 from kube32_sim.apimachinery.authorization import Authorizer
 from kube32_sim.apimachinery.types import JsonObject
@@ -18,7 +19,7 @@ from kube32_sim.apiserver.registry.rbac import build_authorizer
 from kube32_sim.apiserver.registry.registry import Registry
 from kube32_sim.apiserver.registry.write import KindHook
 from kube32_sim.client.runtime.recorder import EventRecorder
-from kube32_sim.cluster.controller_manager import MeteredBinder, create_recorder
+from kube32_sim.cluster.controller_manager import create_recorder
 from kube32_sim.cluster.dependencies import ClusterDependencies
 from kube32_sim.cluster.profile import Profile
 from kube32_sim.cluster.registry_factory import build_registry
@@ -61,14 +62,14 @@ def build_backend(
         http_broadcaster = WatchBroadcaster(store, deps.clock.task_counter, durable_only=True)
     metrics = ClusterMetrics(scheduler)
 
-    def record_scheduling_events(pod: JsonObject) -> None:
+    def record_creation_event(pod: JsonObject) -> None:
         # The recorder writes through the registry, so it is created after this hook.
-        for event in build_creation_events(pod):
+        if event := build_creation_event(pod):
             recorder.record(event)
 
     pod_binding = None
-    if scheduler is not None and not scheduler.algorithm.event_driven:
-        pod_binding = PodBindingHook(store, MeteredBinder(scheduler, metrics.scheduling), record_scheduling_events)
+    if isinstance(scheduler, BoardScheduler):
+        pod_binding = PodBindingHook(store, scheduler, record_creation_event)
     registry = build_registry(
         options=options,
         profile=profile,

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from kube32_controllers.common.node_monitor import NodeTimeouts
 from kube32_controllers.common.scheduler import Scheduler
+from kube32_controllers.kube32.scheduler import BoardScheduler
 
 from kube32_sim.apimachinery.authorization import Authorizer
 from kube32_sim.apimachinery.resources import ResourceTable
@@ -55,7 +56,7 @@ class ControllerContext:
     @property
     def has_board_scheduler(self) -> bool:
         """Whether the `kube32` or `kestrel` algorithm schedules the pods."""
-        return self.scheduler is not None and not self.scheduler.algorithm.event_driven
+        return isinstance(self.scheduler, BoardScheduler)
 
 
 Triggers = Mapping[GroupResource, tuple[bytes, ...] | Callable[[bytes, Store], bool]]

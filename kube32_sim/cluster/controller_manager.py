@@ -8,15 +8,16 @@ from functools import partial
 from typing import TYPE_CHECKING, TypeVar
 
 from kube32_controllers.common.node_monitor import ExternalHeartbeats, LocalLease, NodeTimeouts, find_no_lease
-from kube32_controllers.common.pre_bind import COMPONENT as SCHEDULER_COMPONENT
+from kube32_controllers.common.scheduler import COMPONENT as SCHEDULER_COMPONENT
 from kube32_controllers.common.scheduler import Scheduler
+from kube32_controllers.kube32.kestrel_scheduler import KestrelScheduler
+from kube32_controllers.kube32.scheduler import Kube32Scheduler
 
 from kube32_sim.apimachinery.authorization import ALWAYS_ALLOW, Authorizer
-from kube32_sim.apimachinery.group_resources import NODES, PODS
 from kube32_sim.apimachinery.resources import ResourceTable
 from kube32_sim.apimachinery.users import User, build_service_account_user
 from kube32_sim.apimachinery.util.clock import Clock, RealClock
-from kube32_sim.apimachinery.util.metrics import ClusterMetrics, ControllerMetrics, SchedulingMetrics, stopwatch
+from kube32_sim.apimachinery.util.metrics import ClusterMetrics, ControllerMetrics, SchedulingMetrics
 from kube32_sim.apis.core.service_account_tokens import SigningKey
 from kube32_sim.apiserver.loopback import LocalClient
 from kube32_sim.apiserver.registry.computed_endpoints import ComputedEndpoints
@@ -30,6 +31,7 @@ from kube32_sim.cluster.on_demand_controllers import OnDemandController
 from kube32_sim.cluster.profile import Profile, resolve_profile
 from kube32_sim.options import ServeOptions
 from kube32_sim.scheduler.algorithms import create_algorithm
+from kube32_sim.scheduler.interface import SchedulingAlgorithm
 from kube32_sim.storage.interface import Store
 
 if TYPE_CHECKING:
@@ -53,14 +55,18 @@ def create_scheduler(options: ServeOptions, profile: Profile, store: Store) -> S
     if "scheduler" not in profile.controllers:
         return None
     algorithm = create_algorithm(profile.scheduler, options.scheduler_config, profile.firmware)
-    scheduler = Scheduler(algorithm, options.reconcile_interval)
-    scheduler.load(store)
-    related = scheduler.cache.model.related_kinds
-    for group_resource, kind in related.items():
-        for stored in store.list(group_resource):
-            scheduler.cache.put_object(kind, stored.get_object())
-    store.subscribe(scheduler.cache.observe, [NODES, PODS, *related], [NODES])
+    scheduler = build_scheduler(algorithm, options.reconcile_interval)
+    scheduler.follow(store)
     return scheduler
+
+
+def build_scheduler(algorithm: SchedulingAlgorithm, interval: float = 1.0) -> Scheduler:
+    """Return the scheduler that acts on an algorithm's decisions. Its cache is empty."""
+    if algorithm.name == "kubernetes":
+        from kube32_controllers.upstream.scheduler import UpstreamScheduler
+
+        return UpstreamScheduler(algorithm, interval)
+    return (KestrelScheduler if algorithm.name == "kestrel" else Kube32Scheduler)(algorithm, interval)
 
 
 def create_recorder(client: LocalClient, clock: Clock) -> EventRecorder:
@@ -89,24 +95,6 @@ def build_node_timeouts(
         external=external,
         get_last_outage_time=store.get_last_outage_time,
     )
-
-
-class MeteredBinder:
-    """A `hooks.Binder` that records metrics for scheduling attempts made during pod creation."""
-
-    def __init__(self, scheduler: Scheduler, metrics: SchedulingMetrics) -> None:
-        self._scheduler = scheduler
-        self._metrics = metrics
-
-    def bind_on_create(self, pod: dict[str, object], now: str) -> object:
-        started = stopwatch()
-        events = self._scheduler.bind_on_create(pod, now)
-        if events:
-            self._metrics.record("scheduled" if events[0].type == "Normal" else "unschedulable", stopwatch() - started)
-        return events
-
-    def check_fit(self, pod: dict[str, object], node: str) -> str:
-        return self._scheduler.check_fit(pod, node)
 
 
 class SchedulerControllerMetrics(ControllerMetrics):

@@ -23,7 +23,7 @@ from kube32_sim.client.runtime.controller import Controller
 from kube32_sim.client.runtime.runner import ControllerRunner
 from kube32_sim.cluster.backend import build_backend
 from kube32_sim.cluster.controller_descriptor import ControllerContext, ControllerDescriptor
-from kube32_sim.cluster.controller_manager import ControllerManager
+from kube32_sim.cluster.controller_manager import ControllerManager, build_scheduler
 from kube32_sim.cluster.dependencies import ClusterDependencies
 from kube32_sim.cluster.profile import KUBERNETES, Profile, resolve_profile
 from kube32_sim.features.preview.cluster_copy.control_plane import ControlPlaneSpec
@@ -71,11 +71,12 @@ class PreviewControlPlane:
             credentials=Credentials(users_by_token=None, token="", key=self._key, context=None, ca=None),
             journal=Journal(clock),
         )
+        self.scheduler = build_scheduler(spec.algorithm)
         backend = build_backend(
             self._options,
             self._profile,
             deps,
-            spec.scheduler,
+            self.scheduler,
             extra_hooks=[spec.pod_hook],
             instead_of_webhooks=spec.on_webhook,
         )
@@ -107,7 +108,7 @@ class PreviewControlPlane:
             errors,
             binds_daemon_pods=self._spec.binds_daemon_pods,
             options=self._options,
-            scheduler=self._spec.scheduler,
+            scheduler=self.scheduler,
             table=registry.table,
             store=registry.store,
             client=self.client,
@@ -175,7 +176,7 @@ class PreviewControlPlane:
 def _derive_options(spec: ControlPlaneSpec, parent: ServeOptions | None) -> ServeOptions:
     # A preview reports only the final state, so pods can start and stop without the usual delays.
     options = ServeOptions(port=0, nodes=0, clock="virtual", pod_start_latency=0, pod_stop_latency=0)
-    options = replace(options, profile=spec.profile, scheduler_profile=spec.scheduler.algorithm.name)
+    options = replace(options, profile=spec.profile, scheduler_profile=spec.algorithm.name)
     if not spec.is_simulator and spec.profile == KUBERNETES.name:
         return replace(
             options,

@@ -1,4 +1,4 @@
-"""The scheduling algorithms and their cache. Performs no I/O; `kube32_controllers.common.scheduler` binds the pods.
+"""The scheduling algorithms and their cache. Performs no I/O; the schedulers in `kube32_controllers` bind the pods.
 
 `kube32`, `kestrel` and `kubernetes` each implement `interface.SchedulingAlgorithm` and convert API objects for it.
 

@@ -59,15 +59,10 @@ class SchedulingAlgorithm(ABC):
     Attributes:
         name: The value of `--scheduler-profile`.
         model: Converts API objects to the records in the cache.
-        event_driven: Pods are bound after their creation and retried when the cluster changes. Otherwise they are bound
-            during creation and retried periodically.
-        reclaims_pods: The pods of missing nodes are unbound, and binding discards a pod's earlier conditions.
     """
 
     name: ClassVar[str]
     model: ResourceModel
-    event_driven: ClassVar[bool] = False
-    reclaims_pods: ClassVar[bool] = False
 
     def __init__(self) -> None:
         self.cache = SchedulerCache(self.model)

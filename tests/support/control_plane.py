@@ -2,8 +2,8 @@
 
 from contextlib import asynccontextmanager
 
-from kube32_controllers.common.scheduler import Scheduler, build_creation_events
 from kube32_controllers.common.util.unbinding import UNBIND
+from kube32_controllers.kube32.scheduler import Kube32Scheduler, build_creation_event
 
 from kube32_sim.apimachinery.util.clock import VirtualClock
 from kube32_sim.apimachinery.util.ids import IdGenerator
@@ -44,16 +44,15 @@ class ControlPlane:
         enable_leniency(table)
         self.store = MemoryStore(table, self.clock)
         self.view = StoreLister(self.store)
-        self.scheduler = Scheduler(Kube32Algorithm())
-        self.scheduler.load(self.store)
-        self.store.subscribe(self.scheduler.cache.observe, [("", "nodes"), ("", "pods")], [("", "nodes")])
+        self.scheduler = Kube32Scheduler(Kube32Algorithm())
+        self.scheduler.follow(self.store)
         ids = IdGenerator(0)
         broadcaster = WatchBroadcaster(self.store, self.clock.task_counter)
         self.journal = Journal(self.clock)
         addresses = ServiceAllocators(ids, "10.96.0.0/16", (30000, 32767))
         config = AdmissionConfig(plugins=AdmissionConfig().plugins - {"TaintNodesByCondition"})
         extensions = RegistryExtensions(
-            pod_binding=PodBindingHook(self.store, self.scheduler, self._record_creation_events) if binds else None,
+            pod_binding=PodBindingHook(self.store, self.scheduler, self._record_creation_event) if binds else None,
             service_allocation=ServiceAllocationHook(self.store, self.clock, ids, addresses),
             observers=[self.journal],
         )
@@ -70,8 +69,8 @@ class ControlPlane:
         self.recorder = EventRecorder(self.client, self.clock)
         self._running = []
 
-    def _record_creation_events(self, pod):
-        for event in build_creation_events(pod):
+    def _record_creation_event(self, pod):
+        if event := build_creation_event(pod):
             self.recorder.record(event)
 
     def run(self, controller, interval):

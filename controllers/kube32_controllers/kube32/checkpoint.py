@@ -7,8 +7,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 
-from kube32_controllers.common.scheduler import build_scheduled_condition
 from kube32_controllers.common.util.status import build_status_patch
+from kube32_controllers.kube32.scheduler import build_scheduled_condition
 from kube32_sim.apimachinery.meta import get_annotations, get_name, is_condition_true
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, build_object_ref

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 
 from kube32_controllers.common.util.ownership import build_controller_reference
-from kube32_controllers.common.util.resource_claims import build_deallocation
+from kube32_controllers.upstream.claim_reservation import build_deallocation
 from kube32_sim.apimachinery.meta import get_annotations, get_controller_of, get_name, has_controller
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, build_object_ref

@@ -73,6 +73,7 @@ class SchedulerMetricsSource(Protocol):
     """The scheduler attributes that the metrics endpoint reads."""
 
     profile: str
+    metrics: SchedulingMetrics
     cache: Any  # provides the pending pods
 
 
@@ -82,4 +83,4 @@ class ClusterMetrics:
     def __init__(self, scheduler: SchedulerMetricsSource | None = None) -> None:
         self.scheduler = scheduler
         self.controllers: dict[str, ControllerMetrics] = {}
-        self.scheduling = SchedulingMetrics()
+        self.scheduling = SchedulingMetrics() if scheduler is None else scheduler.metrics

@@ -14,7 +14,6 @@ class Kube32Algorithm(PolicyAlgorithm):
     """
 
     name = "kube32"
-    reclaims_pods = True
 
     def __init__(self, firmware: Firmware = BASELINE) -> None:
         self.model = build_model(firmware)

@@ -26,7 +26,6 @@ class KubernetesAlgorithm(SchedulingAlgorithm):
 
     name = "kubernetes"
     model = MODEL
-    event_driven = True
 
     def __init__(self, config: SchedulerConfig = DEFAULT_CONFIG) -> None:
         self.config = config

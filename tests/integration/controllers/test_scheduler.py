@@ -2,13 +2,14 @@
 
 import pytest
 from kube32_controllers.common.scheduler import (
-    Scheduler,
     build_bind_actions,
     build_unschedulable_actions,
     build_unschedulable_condition,
     get_retry_period,
 )
 from kube32_controllers.common.util.pod_conditions import with_condition
+from kube32_controllers.kube32.scheduler import Kube32Scheduler, build_creation_event
+from kube32_controllers.upstream.scheduler import UpstreamScheduler
 
 from kube32_sim.client import EVENTS, PODS
 from kube32_sim.client.runtime.controller import Create, Emit, Patch, ReconcileResult, Update
@@ -27,28 +28,29 @@ TOO_BIG = "0/1 nodes are available: 1 Insufficient memory."
 @pytest.fixture
 def scheduler():
     """A scheduler that knows one node, `a`."""
-    scheduler = Scheduler(Kube32Algorithm())
+    scheduler = Kube32Scheduler(Kube32Algorithm())
     scheduler.cache.put_node(stored_node("a", allocatable=NODE_RESOURCES), 1)
     return scheduler
 
 
 def test_create_binds_pod_and_emits_scheduled_event(scheduler):
     obj = defaulted_pod("p", {"memory": "10Ki"})
-    events = scheduler.bind_on_create(obj, NOW)
+    scheduler.bind_on_create(obj, NOW)
     assert obj["spec"]["nodeName"] == "a"
     assert obj["status"] == {
         "phase": "Pending",
         "conditions": [{"type": "PodScheduled", "status": "True", "lastTransitionTime": NOW}],
     }
     reference = {"kind": "Pod", "apiVersion": "v1", "namespace": "default", "name": "p", "uid": "uid-p"}
-    assert events == [
+    assert build_creation_event(obj) == (
         Emit(reference, "Normal", "Scheduled", "Successfully assigned default/p to a", "default-scheduler")
-    ]
+    )
 
 
 def test_create_marks_oversized_pod_unschedulable(scheduler):
     obj = defaulted_pod("p", {"memory": "1Mi"})
-    (event,) = scheduler.bind_on_create(obj, NOW)
+    scheduler.bind_on_create(obj, NOW)
+    event = build_creation_event(obj)
     assert "nodeName" not in obj["spec"]
     assert get_scheduled_condition(obj) == {
         "type": "PodScheduled",
@@ -64,20 +66,21 @@ def test_create_marks_oversized_pod_unschedulable(scheduler):
 def test_bound_pod_skips_scheduling(scheduler):
     obj = defaulted_pod("p", nodeName="elsewhere")
     before = {**obj["spec"]}, {**obj["status"]}
-    assert scheduler.bind_on_create(obj, NOW) == []
+    scheduler.bind_on_create(obj, NOW)
+    assert build_creation_event(obj) is None
     assert (obj["spec"], obj["status"]) == before
 
 
 @pytest.mark.parametrize(
     ("memory", "node", "reason"),
-    [("100Ki", "a", ""), ("101Ki", "a", "Insufficient memory"), ("1Ki", "b", "the node does not exist")],
+    [("100Ki", "a", None), ("101Ki", "a", "Insufficient memory"), ("1Ki", "b", "the node does not exist")],
 )
 def test_fit_check_gives_the_reason_of_one_node(scheduler, memory, node, reason):
     assert scheduler.check_fit(defaulted_pod("p", {"memory": memory}), node) == reason
 
 
 def test_pod_that_waits_for_its_resource_claim_is_neither_reported_nor_retried():
-    scheduler = Scheduler(KubernetesAlgorithm())
+    scheduler = UpstreamScheduler(KubernetesAlgorithm())
     scheduler.cache.put_node(objects.node("a"), 1)
     obj = defaulted_pod("p", resourceClaims=[{"name": "gpu", "resourceClaimName": "missing"}])
     scheduler.cache.put_pod(obj, 2)

@@ -111,7 +111,7 @@ def test_namespace_cleanup_cause_references_namespace():
 
 def test_binding_cause_includes_placement_scores():
     placement = Placement("n0", 73, (71, "n1"))
-    (bind,) = build_bind_actions(defaulted_pod("p"), "n0", placement)
+    (bind,) = build_bind_actions(defaulted_pod("p"), "n0", placement=placement)
     assert (bind.cause.reason, bind.cause.placement) == ("Scheduled", placement)
 
 

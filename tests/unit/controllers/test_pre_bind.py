@@ -1,8 +1,8 @@
 """Test the scheduler's checks of volumes and its reservation of ResourceClaims before it binds a pod."""
 
 import pytest
-from kube32_controllers.common.pre_bind import PreBindError, Reservation, check_volumes_bound
-from kube32_controllers.common.util.resource_claims import plan_reservation
+from kube32_controllers.upstream.claim_reservation import plan_reservation
+from kube32_controllers.upstream.pre_bind import PreBindError, Reservation, check_volumes_bound
 
 from kube32_sim.apimachinery.util.causes import Cause, Placement
 from kube32_sim.apis.resource.pod_claims import FINALIZER

@@ -15,13 +15,16 @@ from kube32_sim.storage.objects import StoredObject
 
 
 class Binder(Protocol):
-    """The scheduler operations that the registry needs when it creates or binds a pod."""
+    """The scheduler operations that the registry needs when it creates or binds a pod.
 
-    def bind_on_create(self, pod: JsonObject, now: str) -> object:
+    `kube32_controllers.kube32.scheduler.BoardScheduler` implements them.
+    """
+
+    def bind_on_create(self, pod: JsonObject, now: str) -> None:
         """Schedule a pod that is about to be stored, modifying the pod in place."""
 
-    def check_fit(self, pod: JsonObject, node: str) -> str:
-        """Return the reason why a pod does not fit on a node, or "" if it fits."""
+    def check_fit(self, pod: JsonObject, node: str) -> str | None:
+        """Return the reason why a pod does not fit on a node, or None if it fits."""
 
 
 class PodBindingHook(KindHook):

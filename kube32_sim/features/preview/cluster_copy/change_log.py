@@ -3,11 +3,9 @@
 from __future__ import annotations
 
 from collections import defaultdict, deque
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass, field
 
-from kube32_controllers.common.scheduler import Scheduler
-from kube32_controllers.common.util.unbinding import is_daemon_pod
 from kube32_controllers.upstream.deployment.replica_sets import strip_hash_label
 
 from kube32_sim.apimachinery.group_resources import DEPLOYMENTS
@@ -15,46 +13,17 @@ from kube32_sim.apimachinery.meta import get_controller_of
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import is_active, is_terminating
 from kube32_sim.client import PODS
-from kube32_sim.client.runtime.controller import Emit, Lister, ReconcileResult
+from kube32_sim.client.runtime.controller import Emit
 from kube32_sim.features.preview.results import NodeResult
 from kube32_sim.features.preview.scheduling.node_results import NodeEvaluator, PluginEvaluator
 from kube32_sim.kubelet.runtime.unsimulated import parse_start_notice
 from kube32_sim.scheduler.cache import PodInfo
 from kube32_sim.scheduler.interface import SchedulingAlgorithm
+from kube32_sim.scheduler.kubernetes.algorithm import KubernetesAlgorithm
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import Event, StoredObject
 
-# Seconds after which the scheduler looks again at a pod that it holds back in favor of DaemonSet pods.
-HOLD_INTERVAL = 10.0
-
 Workload = tuple[str, str]  # a namespace, and a kind and name such as `Deployment/web` or `Pod/web`
-
-
-class ObservedScheduler(Scheduler):
-    """A scheduler that passes each pod to `on_attempt` before it decides.
-
-    While `only_daemon_pods` is set, other pending pods wait.
-    """
-
-    def __init__(self, algorithm: SchedulingAlgorithm, on_attempt: Callable[[JsonObject, PodInfo], None]) -> None:
-        super().__init__(algorithm)
-        self._on_attempt = on_attempt
-        self.only_daemon_pods = False
-
-    def bind_on_create(self, pod: JsonObject, now: str) -> list[Emit]:
-        if self.handles(pod):
-            self._on_attempt(pod, self.cache.read_incoming_pod(pod))
-        return super().bind_on_create(pod, now)
-
-    def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
-        info = self.cache.waiting.get(key)
-        namespace, _, name = key.partition("/")
-        pod = lister.get(PODS, namespace, name)
-        if info is not None and pod is not None:
-            if self.only_daemon_pods and not is_daemon_pod(pod):
-                return ReconcileResult(requeue_at=now + HOLD_INTERVAL)
-            self._on_attempt(pod, info)
-        return super().reconcile(key, lister, now)
 
 
 def without_node(pod: JsonObject) -> JsonObject:
@@ -160,6 +129,11 @@ class ChangeLog:
     _unreplaced: dict[Workload, deque[str]] = field(default_factory=lambda: defaultdict(deque))
     _evaluator: NodeEvaluator | None = None
 
+    @property
+    def is_upstream(self) -> bool:
+        """Whether the algorithm is kube-scheduler's, which binds a pod only after its creation."""
+        return isinstance(self.algorithm, KubernetesAlgorithm)
+
     def record(self, emit: Emit) -> None:
         """Handle an event of a controller."""
         if emit.reason == "FailedAttachVolume":
@@ -224,7 +198,7 @@ class ChangeLog:
         if not decision.node and not decision.victims:
             # The kube32 scheduler tells the client why a standalone pod does not fit when the pod is created. Record
             # that first reason, because boards report different free amounts once the earlier pods have started.
-            if is_first and not self.algorithm.event_driven and get_controller_of(pod) is None:
+            if is_first and not self.is_upstream and get_controller_of(pod) is None:
                 self.refusals[info.uid] = self.evaluate(info, "", None, decision.message)
             return
         record = self.evaluate(info, decision.node or decision.nominated, decision.score, decision.message)
@@ -245,7 +219,7 @@ class ChangeLog:
             record.tied = tuple(tied)
         if self.details and not self.algorithm.find_unsupported_reason(info):
             if self._evaluator is None:
-                self._evaluator = (PluginEvaluator if self.algorithm.event_driven else NodeEvaluator)(self.algorithm)
+                self._evaluator = (PluginEvaluator if self.is_upstream else NodeEvaluator)(self.algorithm)
             record.node_results = self._evaluator.evaluate(spec, node, self.limit)
             record.omitted = len(self.algorithm.cache.table.nodes) - len(record.node_results)
         return record

@@ -16,6 +16,7 @@ from kube32_sim.client.runtime.apply import EventSink
 from kube32_sim.features.preview.cluster_copy.admission import InferredAdmission
 from kube32_sim.features.preview.cluster_copy.scope import RunScope
 from kube32_sim.options import Firmware
+from kube32_sim.scheduler.interface import SchedulingAlgorithm
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -24,7 +25,7 @@ class ControlPlaneSpec:
 
     Attributes:
         profile: The value of `serve --profile`.
-        scheduler: Has an empty cache, which the caller must keep up to date.
+        algorithm: The scheduling rules. It has an empty cache, which the caller must keep up to date.
         binds_daemon_pods: The DaemonSet controller bypasses the scheduler, as it does with `--scheduler-profile`.
         is_simulator: The state comes from a simulator. Any other cluster is assumed to run all its provisioners.
         admission: The plugins of a cluster other than a simulator.
@@ -33,7 +34,7 @@ class ControlPlaneSpec:
     """
 
     profile: str
-    scheduler: Scheduler
+    algorithm: SchedulingAlgorithm
     binds_daemon_pods: bool
     is_simulator: bool
     is_strict: bool
@@ -50,6 +51,7 @@ class ControlPlane(Protocol):
 
     registry: Registry
     client: LocalClient
+    scheduler: Scheduler
 
     async def serve_custom_types(self) -> None:
         """Serve the types of the CRDs that were written directly to the store."""

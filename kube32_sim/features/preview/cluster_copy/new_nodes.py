@@ -6,6 +6,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
 import orjson
+from kube32_controllers.common.util.unbinding import is_daemon_pod
 
 from kube32_sim.apimachinery import quantity
 from kube32_sim.apimachinery.group_resources import (
@@ -137,7 +138,7 @@ def _rename_labels(labels: Mapping[str, str], old: str, new: str) -> dict[str, s
 
 async def add_nodes(cluster: ClusterCopy, templates: Mapping[str, NodeTemplate]) -> None:
     """Add a node for each name, and settle. Their DaemonSet pods are scheduled before other pending pods."""
-    cluster.scheduler.only_daemon_pods = True
+    cluster.scheduler.is_held_back = lambda pod: not is_daemon_pod(pod)
     # A trial leaves the controllers stopped. Start them first, or they would take the new nodes for existing ones.
     await cluster.catch_up()
     for name, template in templates.items():
@@ -151,7 +152,7 @@ async def add_nodes(cluster: ClusterCopy, templates: Mapping[str, NodeTemplate])
             await _add_running_pod(cluster, pod, f"{get_name(pod).removesuffix(f'-{template.name}')}-{name}", name)
             cluster.warnings.add(Kind.NEW_NODE_RUNS_PODS, get_name(pod))
     await cluster.settle()
-    cluster.scheduler.only_daemon_pods = False
+    cluster.scheduler.is_held_back = None
     await cluster.settle()
 
 

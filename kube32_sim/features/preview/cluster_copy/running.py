@@ -29,7 +29,6 @@ from kube32_sim.features.preview.cluster_copy.admission import InferredAdmission
 from kube32_sim.features.preview.cluster_copy.backends import Backend, Backends
 from kube32_sim.features.preview.cluster_copy.change_log import (
     ChangeLog,
-    ObservedScheduler,
     find_workload,
     has_old_template,
 )
@@ -138,11 +137,10 @@ class ClusterCopy:
         self.on_webhook: WebhookStandIn = lambda webhook, request, is_mutating: None
         self.on_pod_created: Callable[[int], object] = int
         algorithm = create_algorithm(profile, state.scheduler_config, state.firmware)
-        self.scheduler = ObservedScheduler(algorithm, self._observe_attempt)
         spec = ControlPlaneSpec(
             profile=self.cluster_profile,
-            scheduler=self.scheduler,
-            binds_daemon_pods=profile == state.server_scheduler and not self.scheduler.algorithm.event_driven,
+            algorithm=algorithm,
+            binds_daemon_pods=profile == state.server_scheduler and algorithm.name != "kubernetes",
             is_simulator=bool(state.server_profile),
             is_strict=self.is_strict,
             firmware=state.firmware,
@@ -153,6 +151,8 @@ class ClusterCopy:
             events=self,
         )
         self._control_plane = factory(spec)
+        self.scheduler = self._control_plane.scheduler
+        self.scheduler.on_attempt = self._observe_attempt
         self.registry = self._control_plane.registry
         self.client = self._control_plane.client
         self.store = self.registry.store

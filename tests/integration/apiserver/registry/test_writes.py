@@ -83,7 +83,7 @@ def capture_state(cluster: Cluster) -> tuple[Any, ...]:
     """Capture all state that a write could change."""
     registry: Any = cluster.registry
     allocators = registry.service_allocation._allocators
-    scheduler = registry.pod_binding.binder._scheduler
+    scheduler = registry.pod_binding.binder
     return (
         cluster.store.revision,
         contents(cluster),

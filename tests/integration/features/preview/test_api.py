@@ -58,7 +58,7 @@ async def cluster() -> AsyncIterator[Cluster]:
 def fingerprint(cluster: Cluster) -> bytes:
     """Serialize the store revision and the scheduler cache, which a preview must not change."""
     check_consistency(cluster.store)
-    scheduler: Any = cluster.registry.pod_binding.binder._scheduler
+    scheduler: Any = cluster.registry.pod_binding.binder
     nodes = {
         name: (node.free, node.capacity, node.unschedulable_reason)
         for name, node in scheduler.cache.table.nodes.items()

@@ -117,7 +117,7 @@ class PlacementReporter:
 
         victims = tuple(map(self._describe_victim, record.victims))
         message = f"Successfully assigned {latest.key} to {node}"
-        if victims and self._cluster.scheduler.algorithm.event_driven:
+        if victims and self._log.is_upstream:
             message = record.message
         elif victims:
             message += f" after evicting {pluralize(len(victims), 'pod')}"

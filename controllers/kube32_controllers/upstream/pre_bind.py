@@ -9,7 +9,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import NamedTuple
 
-from kube32_controllers.common.util.resource_claims import plan_reservation
+from kube32_controllers.common.scheduler import COMPONENT
+from kube32_controllers.upstream.claim_reservation import plan_reservation
 from kube32_sim.apimachinery.meta import get_annotations
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, Placement, build_object_ref
@@ -19,7 +20,6 @@ from kube32_sim.scheduler.cache import SchedulerCache
 from kube32_sim.scheduler.interface import BOUND_BY_CONTROLLER, SELECTED_NODE, Decision
 from kube32_sim.scheduler.kubernetes.volume_matching import is_accessible, is_fully_bound
 
-COMPONENT = "default-scheduler"
 BIND_TIMEOUT = 600.0  # seconds that a pod waits for its volumes before it is scheduled again
 
 

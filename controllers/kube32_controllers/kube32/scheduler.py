@@ -1,0 +1,148 @@
+"""Bind pods to boards as kube32's scheduler does.
+
+pod is created          bound in the same write, or stored as Unschedulable (`bind_on_create`)
+every pass              pending pods are tried again, oldest first (`_try_pending_pod`)
+its node is missing     unbound, so that it is scheduled again (`Kube32Scheduler`)
+
+This module acts on the choice of a node. The choice itself is made by `kube32_sim.scheduler.kube32`, with Kestrel's
+filters and scores.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import replace
+
+from kube32_controllers.common.scheduler import (
+    COMPONENT,
+    Scheduler,
+    build_bind_actions,
+    build_failed_scheduling_event,
+    build_scheduled_event,
+    build_unschedulable_actions,
+    build_unschedulable_condition,
+)
+from kube32_controllers.common.util.pod_conditions import with_condition
+from kube32_controllers.common.util.unbinding import UNBIND, build_unbound_pod, is_daemon_pod
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.causes import Cause, ObjectRef, record_placement
+from kube32_sim.apimachinery.util.clock import format_rfc3339
+from kube32_sim.apimachinery.util.metrics import stopwatch
+from kube32_sim.apis.core.pod.state import is_terminating
+from kube32_sim.client import PODS
+from kube32_sim.client.runtime.controller import Action, Emit, Lister, ReconcileResult, Update
+from kube32_sim.scheduler.cache import PodInfo, get_pod_key, get_scheduled_condition
+from kube32_sim.scheduler.interface import Decision, SchedulingAlgorithm
+
+
+class BoardScheduler(Scheduler):
+    """Binds a pod while it is being created, and retries the pods that did not fit once per interval."""
+
+    resets_conditions = False
+    """Whether binding a pending pod discards its earlier conditions."""
+
+    def bind_on_create(self, pod: JsonObject, now: str) -> None:
+        """Set the node of a pod that is about to be stored, or mark the pod as unschedulable.
+
+        The API server calls this through `PodBindingHook`. `pod` is modified in place, unless it already has a node.
+        The caller must store the pod before its next `await`, because only that write reserves the node's memory.
+        """
+        if not self.handles(pod):
+            return
+        started = stopwatch()
+        info = self.cache.read_incoming_pod(pod)
+        self.on_attempt(pod, info)
+        decision = self.algorithm.schedule(info)
+        if decision.node is None:
+            condition = build_unschedulable_condition(decision.message, now, pod["metadata"].get("generation"))
+        else:
+            condition = build_scheduled_condition(now)
+            pod["spec"]["nodeName"] = decision.node
+        pod["status"] = with_condition(pod.get("status") or {}, condition)
+        if decision.nominated:
+            pod["status"]["nominatedNodeName"] = decision.nominated
+        record_placement(pod, self.algorithm.describe(decision))
+        self.metrics.record("unschedulable" if decision.node is None else "scheduled", stopwatch() - started)
+
+    def _try_pending_pod(self, pod: JsonObject, info: PodInfo, lister: Lister, now: float) -> ReconcileResult:
+        """Try a pending pod again: bind it if it fits now, or else report why not and plan the next try."""
+        decision = self.algorithm.schedule(info)
+        if decision.node is None:
+            actions = self._plan_failure(pod, decision, lister, format_rfc3339(now))
+            return self._retry_later(info, actions, interval=self._interval, now=now)
+        placement = self.algorithm.describe(decision)
+        return ReconcileResult(
+            build_bind_actions(pod, decision.node, placement=placement, reset=self.resets_conditions)
+        )
+
+    def _plan_failure(self, pod: JsonObject, decision: Decision, lister: Lister, now: str) -> tuple[Action, ...]:
+        """Return the actions for a pod that fits on no node."""
+        return build_unschedulable_actions(pod, decision.message, now)
+
+    def check_fit(self, pod: JsonObject, node: str) -> str | None:
+        """Return the reason why a pod does not fit on a node, or None if it fits."""
+        if node not in self.cache.table.nodes:
+            return "the node does not exist"
+        return self.algorithm.explain(self.cache.read_pod(pod), [self.cache.table.nodes[node]])[node] or None
+
+
+class Kube32Scheduler(BoardScheduler):
+    """The default scheduler. It also reclaims the pods of nodes that do not exist."""
+
+    resets_conditions = True
+
+    def __init__(self, algorithm: SchedulingAlgorithm, interval: float = 1.0) -> None:
+        super().__init__(algorithm, interval)
+        self._known_nodes: set[str] = set()
+
+    def sweep(self, lister: Lister, now: float) -> Iterator[str | None]:
+        """Yield the keys of the pending pods, and then those of the pods whose node is missing."""
+        yield from super().sweep(lister, now)
+        # The cache omits finished pods, so also check the nodes of the previous pass, which may have only such pods.
+        previous = self._known_nodes
+        self._known_nodes = self.cache.collect_referenced_nodes()
+        missing = sorted((previous | self._known_nodes).difference(self.cache.table.nodes))
+        yield from [get_pod_key(pod) for node in missing for pod in lister.list_by_field(PODS, "spec.nodeName", node)]
+
+    def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
+        namespace, _, name = key.partition("/")
+        pod = lister.get(PODS, namespace, name)
+        if pod is not None and pod["spec"].get("nodeName"):
+            return ReconcileResult(self._plan_reclaim(pod, format_rfc3339(now)))
+        return super().reconcile(key, lister, now)
+
+    def _plan_reclaim(self, pod: JsonObject, now: str) -> tuple[Action, ...]:
+        """Return the actions that unbind a pod from a missing node and mark the pod as unschedulable.
+
+        Return no actions if the node exists, or if the pod is terminating or belongs to a DaemonSet.
+        """
+        node = pod["spec"]["nodeName"]
+        if node in self.cache.table.nodes or is_terminating(pod) or is_daemon_pod(pod):
+            return ()
+        # kube32's message says why the pod, with its nodeName still set, fits on none of the existing nodes.
+        spec = self.cache.read_pod(pod).requirements.spec
+        pinned = replace(spec, request=spec.request._replace(node_name=node))
+        message = self.algorithm.decide(pinned).message
+        unbound = build_unbound_pod(pod)
+        condition = build_unschedulable_condition(message, now, pod["metadata"].get("generation"))
+        unbound["status"] = with_condition(unbound["status"], condition)
+        cause = Cause(COMPONENT, "NodeGone", f"its node {node} does not exist", ObjectRef("Node", "", node))
+        update = Update(PODS, pod["metadata"]["namespace"], unbound, subresource=UNBIND, cause=cause)
+        return update, build_failed_scheduling_event(pod, message)
+
+
+def build_scheduled_condition(now: str) -> JsonObject:
+    return {"type": "PodScheduled", "status": "True", "lastTransitionTime": now}
+
+
+def build_creation_event(pod: JsonObject) -> Emit | None:
+    """Return the Event that reports what `bind_on_create` did with a pod, or None if it did nothing.
+
+    Record it only once the pod is stored, because the write may still fail or be a dry run.
+    """
+    condition = get_scheduled_condition(pod)
+    if condition.get("status") == "True" and pod["spec"].get("nodeName"):
+        return build_scheduled_event(pod, pod["spec"]["nodeName"])
+    if condition.get("status") == "False" and condition.get("reason") == "Unschedulable":
+        return build_failed_scheduling_event(pod, condition.get("message", ""))
+    return None
