@@ -18,11 +18,11 @@ from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.apis.default_classes import DEFAULT_STORAGE_CLASS_KEYS, LOCAL_PROVISIONER, STANDARD_CLASS
 from kube32_sim.apis.discovery.endpoint_slices import SERVICE_LABEL
+from kube32_sim.apis.discovery.endpoints import KUBERNETES_SERVICE_KEY
 from kube32_sim.apis.networking import SERVICE_CIDR_FINALIZER
 from kube32_sim.apis.rbac import GROUP as RBAC_GROUP
 from kube32_sim.apis.rbac.bootstrap import load_bootstrap_objects
 from kube32_sim.apiserver.loopback import LocalClient
-from kube32_sim.apiserver.registry.computed_endpoints import KUBERNETES_SERVICE_KEY
 from kube32_sim.apiserver.registry.custom_types import API_SERVER_MANAGER
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.apiserver.registry.rbac import RulesWriter

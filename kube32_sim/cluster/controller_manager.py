@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, TypeVar
 from kube32_controllers.common.node_monitor import ExternalHeartbeats, LocalLease, NodeTimeouts, find_no_lease
 from kube32_controllers.common.scheduler import COMPONENT as SCHEDULER_COMPONENT
 from kube32_controllers.common.scheduler import Scheduler
+from kube32_controllers.kube32.endpoints import ComputedEndpoints
 from kube32_controllers.kube32.kestrel_scheduler import KestrelScheduler
 from kube32_controllers.kube32.scheduler import Kube32Scheduler
 
@@ -20,7 +21,6 @@ from kube32_sim.apimachinery.util.clock import Clock, RealClock
 from kube32_sim.apimachinery.util.metrics import ClusterMetrics, ControllerMetrics, SchedulingMetrics
 from kube32_sim.apis.core.service_account_tokens import SigningKey
 from kube32_sim.apiserver.loopback import LocalClient
-from kube32_sim.apiserver.registry.computed_endpoints import ComputedEndpoints
 from kube32_sim.client.runtime.apply import EventSink
 from kube32_sim.client.runtime.controller import Controller, Create, Emit
 from kube32_sim.client.runtime.lister import StoreLister

@@ -160,7 +160,7 @@ def _create_daemonset(context: ControllerContext) -> Controller:
 
 
 def _create_upstream_job(context: ControllerContext) -> Controller:
-    from kube32_controllers.upstream.job import UpstreamJobController
+    from kube32_controllers.upstream.job.controller import UpstreamJobController
 
     return UpstreamJobController()
 

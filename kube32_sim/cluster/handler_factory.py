@@ -7,6 +7,8 @@ from collections.abc import Mapping
 from contextlib import suppress
 from functools import partial
 
+from kube32_controllers.kube32.endpoints import COMPUTED_RESOURCES
+
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.util.clock import Clock
 from kube32_sim.apiserver.authentication.authenticator import Authenticator
@@ -19,7 +21,6 @@ from kube32_sim.apiserver.filters.rejections import RejectionCounter
 from kube32_sim.apiserver.loopback import LocalClient
 from kube32_sim.apiserver.metrics.collector import MetricsCollector
 from kube32_sim.apiserver.metrics.requests import RequestMetrics
-from kube32_sim.apiserver.registry.computed_endpoints import COMPUTED_RESOURCES
 from kube32_sim.apiserver.registry.custom_types import API_SERVER_MANAGER
 from kube32_sim.apiserver.registry.registry import Registry
 from kube32_sim.apiserver.registry.tokens import BearerTokenAuthenticator

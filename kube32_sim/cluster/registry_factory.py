@@ -7,6 +7,8 @@ from collections.abc import Callable, Sequence
 from dataclasses import replace
 from functools import partial
 
+from kube32_controllers.kube32.endpoints import ComputedEndpoints
+
 from kube32_sim.apimachinery.authorization import Authorizer
 from kube32_sim.apimachinery.group_resources import VALIDATING_POLICIES
 from kube32_sim.apimachinery.types import JsonObject
@@ -16,7 +18,6 @@ from kube32_sim.apis.sim.container_behaviors import ContainerBehavior
 from kube32_sim.apiserver.admission.webhook.client import WebhookClient
 from kube32_sim.apiserver.admission.webhook.configuration import WebhookStandIn
 from kube32_sim.apiserver.admission.webhook.dispatcher import StoreWebhookDispatcher
-from kube32_sim.apiserver.registry.computed_endpoints import ComputedEndpoints
 from kube32_sim.apiserver.registry.dynamic_admission import DynamicAdmission
 from kube32_sim.apiserver.registry.interfaces import WriteRules
 from kube32_sim.apiserver.registry.kinds.inline_images import BlobStore

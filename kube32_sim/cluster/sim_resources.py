@@ -6,9 +6,10 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import TYPE_CHECKING
 
+from kube32_controllers.kube32.endpoints import COMPUTED_RESOURCES
+
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.sim import GROUP
-from kube32_sim.apiserver.registry.computed_endpoints import COMPUTED_RESOURCES
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.client import CLOCKS
 from kube32_sim.cluster.backend import ApiBackend

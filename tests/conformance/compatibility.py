@@ -7,11 +7,12 @@ import re
 import tomllib
 from collections.abc import Iterable, Mapping, Sequence
 
+from kube32_controllers.kube32.endpoints import COMPUTED_RESOURCES
+
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.apis.metrics import NODE_METRICS, POD_METRICS
 from kube32_sim.apis.unreconciled_kinds import UNRECONCILED_KINDS, get_creation_warnings
-from kube32_sim.apiserver.registry.computed_endpoints import COMPUTED_RESOURCES
 from kube32_sim.cluster.profile import resolve_profile
 from kube32_sim.options import ServeOptions
 from kube32_sim.version import KUBERNETES_RELEASE

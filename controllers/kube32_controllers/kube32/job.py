@@ -7,9 +7,16 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from kube32_controllers.common.job.completion import BACKOFF_LIMIT_EXCEEDED, COMPLETIONS_REACHED
-from kube32_controllers.common.job.controller import JobController, ensure_condition, find_finished_condition
-from kube32_controllers.common.job.pods import COMPONENT, build_remove_finalizer_patch, has_tracking_finalizer
+from kube32_controllers.common.job import (
+    BACKOFF_LIMIT_EXCEEDED,
+    COMPLETIONS_REACHED,
+    COMPONENT,
+    JobController,
+    build_remove_finalizer_patch,
+    ensure_condition,
+    find_finished_condition,
+    has_tracking_finalizer,
+)
 from kube32_controllers.common.util.pod_control import (
     BURST,
     build_pod_creation,

@@ -4,8 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from kube32_controllers.common.job.controller import find_finished_condition
-from kube32_controllers.common.job.pods import COMPONENT
+from kube32_controllers.common.job import COMPONENT, find_finished_condition
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
 from kube32_sim.apimachinery.util.clock import parse_time

@@ -19,6 +19,7 @@ from kube32_sim.apis.ip_validation import parse_ip
 Ports = tuple[tuple[str, int, str, str], ...]  # (name, number, protocol, appProtocol), resolved for a pod
 
 HEADLESS_LABEL = "service.kubernetes.io/headless"
+KUBERNETES_SERVICE_KEY = "default/kubernetes"  # The API server writes this Service's endpoints itself.
 
 
 @dataclass(frozen=True, slots=True)

@@ -20,7 +20,7 @@ Objects are processed in the request's API version and converted when they are s
 needs the object in another version, `run_with_conversions` calls the webhook and then runs the step again.
 
 Under the `kube32` profile, the registry computes Endpoints and EndpointSlices when they are read or watched
-(`computed_endpoints.py`). It also replaces inline images with digests before admission, and stores them only if the
+(`ComputedResources`). It also replaces inline images with digests before admission, and stores them only if the
 write is accepted (`kinds/inline_images.py`).
 
 Events and heartbeats have fast paths, because they are most of the writes. `own_events.py` stores the simulator's own

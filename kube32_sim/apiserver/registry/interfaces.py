@@ -92,6 +92,15 @@ def merge_converted_metadata(original: JsonObject, converted: JsonObject) -> Jso
     return metadata
 
 
+class ComputedResources(Protocol):
+    """Read-only resources that are derived from others, as kube32's Endpoints are."""
+
+    group_resources: frozenset[GroupResource]
+
+    async def ensure_fresh(self, group_resource: GroupResource) -> str:
+        """Bring a resource up to date before a read. Return a warning if it is still stale, otherwise ""."""
+
+
 class WriteObserver(Protocol):
     """Observer that is notified synchronously of registry writes, before they are durable.
 

@@ -31,11 +31,16 @@ from kube32_sim.apiserver.admission.webhook.client import WebhookClient
 from kube32_sim.apiserver.endpoints.apply_configuration import ApplyConfiguration
 from kube32_sim.apiserver.registry import identity
 from kube32_sim.apiserver.registry.commit import Committer
-from kube32_sim.apiserver.registry.computed_endpoints import ComputedEndpoints
 from kube32_sim.apiserver.registry.deletion import default_to_background, is_finalized
 from kube32_sim.apiserver.registry.dynamic_admission import DynamicAdmission
 from kube32_sim.apiserver.registry.field_manager import FieldManager, ManagerInfo
-from kube32_sim.apiserver.registry.interfaces import WriteObserver, WriteRequest, WriteResult, WriteRules
+from kube32_sim.apiserver.registry.interfaces import (
+    ComputedResources,
+    WriteObserver,
+    WriteRequest,
+    WriteResult,
+    WriteRules,
+)
 from kube32_sim.apiserver.registry.kinds.custom import CustomResourceHook
 from kube32_sim.apiserver.registry.kinds.inline_images import BlobStore, InlineImageHook
 from kube32_sim.apiserver.registry.kinds.pods import PodBindingHook
@@ -93,7 +98,7 @@ class RegistryExtensions:
     service_allocation: ServiceAllocationHook | None = None
     extra_hooks: Sequence[KindHook] = ()
     observers: Sequence[WriteObserver] = ()
-    computed: ComputedEndpoints | None = None
+    computed: ComputedResources | None = None
     metrics: ResourceMetrics | None = None
 
 

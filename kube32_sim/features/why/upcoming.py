@@ -14,7 +14,7 @@ from typing import Protocol, TypeVar
 from kube32_controllers.common.node_monitor import NodeMonitorBase, is_marked_unknown
 from kube32_controllers.kube32.eviction import compute_eviction_time
 from kube32_controllers.kube32.node_lifecycle import NodeLifecycleController
-from kube32_controllers.upstream.job import UpstreamJobController
+from kube32_controllers.upstream.job.controller import UpstreamJobController
 from kube32_controllers.upstream.node_lifecycle import NodeTaintController, TaintEvictionController
 
 from kube32_sim.apimachinery.group_resources import JOBS, NODES

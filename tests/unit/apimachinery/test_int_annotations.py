@@ -1,7 +1,7 @@
 """Test that integers in annotations are parsed as Go parses an int64."""
 
 import pytest
-from kube32_controllers.common.job.pods import INDEX_ANNOTATION, get_completion_index
+from kube32_controllers.upstream.job.pods import INDEX_ANNOTATION, get_completion_index
 
 from kube32_sim.apimachinery.meta import parse_int_annotation
 

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from kube32_controllers.common.job.controller import reconcile_job
-from kube32_controllers.common.job.pods import INDEX_ANNOTATION, TRACKING_FINALIZER
+from kube32_controllers.common.job import TRACKING_FINALIZER
+from kube32_controllers.upstream.job.pods import INDEX_ANNOTATION
+from kube32_controllers.upstream.job.sync import reconcile_job
 
 from kube32_sim.apimachinery.util.clock import format_rfc3339
 from kube32_sim.client import JOBS

@@ -1,13 +1,14 @@
 """Test that one reconcile creates or deletes at most a burst of pods, with accurate status and events."""
 
 import pytest
-from kube32_controllers.common.job.controller import JobController, reconcile_job
+from kube32_controllers.common.job import JobController
 from kube32_controllers.common.util.pod_control import (
     BURST,
     CreationBudget,
     compute_creation_budget,
     plan_orphan_deletions,
 )
+from kube32_controllers.upstream.job.sync import reconcile_job
 from kube32_controllers.upstream.replicaset import ReplicaSetController
 
 from kube32_sim.apimachinery.util.clock import format_rfc3339

@@ -1,7 +1,6 @@
 """Test the causes that controllers attach to their actions."""
 
 import pytest
-from kube32_controllers.common.job.controller import reconcile_job
 from kube32_controllers.common.namespace import RemainingObjects, reconcile_namespace
 from kube32_controllers.common.node_monitor import NodeObservation
 from kube32_controllers.common.pod_garbage_collector import (
@@ -12,6 +11,7 @@ from kube32_controllers.common.pod_garbage_collector import (
 from kube32_controllers.common.scheduler import build_bind_actions, build_unschedulable_actions
 from kube32_controllers.kube32.eviction import build_eviction_actions
 from kube32_controllers.kube32.node_lifecycle import reconcile_node
+from kube32_controllers.upstream.job.sync import reconcile_job
 
 from kube32_sim.apimachinery.util.causes import Cause, ObjectRef, Placement
 from kube32_sim.apis.builtin import build_builtin_table

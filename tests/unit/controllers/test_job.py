@@ -1,8 +1,9 @@
 """Tests for the Job controller's pod creation, pod counting and conditions."""
 
 import pytest
-from kube32_controllers.common.job.controller import JobController, reconcile_job
-from kube32_controllers.common.job.pods import INDEX_ANNOTATION
+from kube32_controllers.common.job import JobController
+from kube32_controllers.upstream.job.pods import INDEX_ANNOTATION
+from kube32_controllers.upstream.job.sync import reconcile_job
 from kube32_controllers.upstream.ttl_after_finished import reconcile_ttl
 
 from kube32_sim.apimachinery.util.clock import format_rfc3339

@@ -1,7 +1,7 @@
 """Tests for the backoff before a Job replaces failed pods."""
 
 import pytest
-from kube32_controllers.common.job.policies import FAILURE_COUNT_ANNOTATION, WHOLE_JOB, compute_backoff_deadlines
+from kube32_controllers.upstream.job.policies import FAILURE_COUNT_ANNOTATION, WHOLE_JOB, compute_backoff_deadlines
 
 from kube32_sim.apimachinery.util.clock import format_rfc3339
 from kube32_sim.client.runtime.controller import Create

@@ -1,7 +1,7 @@
 """Tests for a Job's podFailurePolicy, backoffLimitPerIndex and successPolicy."""
 
 import pytest
-from kube32_controllers.common.job.policies import IGNORED_COUNT_ANNOTATION, match_pod_failure_policy
+from kube32_controllers.upstream.job.policies import IGNORED_COUNT_ANNOTATION, match_pod_failure_policy
 
 from kube32_sim.client.runtime.controller import Create
 from tests.support.workload_objects import actions_of

@@ -1,6 +1,6 @@
 """Only kube32's controllers manage a pod whose owner reference lacks `controller: true`."""
 
-from kube32_controllers.common.job.controller import JobController
+from kube32_controllers.common.job import JobController
 from kube32_controllers.kube32.job import Kube32JobController
 
 from kube32_sim.client import PODS

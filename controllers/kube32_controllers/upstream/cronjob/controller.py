@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from copy import deepcopy
 from math import inf
 
-from kube32_controllers.common.job.controller import find_finished_condition
+from kube32_controllers.common.job import find_finished_condition
 from kube32_controllers.common.util.ownership import build_controller_reference
 from kube32_controllers.common.util.pod_control import filter_owned_pods, is_namespace_terminating
 from kube32_controllers.common.util.status import build_status_patch

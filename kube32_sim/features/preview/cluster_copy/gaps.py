@@ -6,7 +6,7 @@ from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 
-from kube32_controllers.common.job.pods import TRACKING_FINALIZER
+from kube32_controllers.common.job import TRACKING_FINALIZER
 from kube32_controllers.common.util.pod_control import resolve_int_or_percent
 
 from kube32_sim.apimachinery.meta import get_conditions, get_controller_of, get_labels, get_nested

@@ -5,8 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
-from kube32_controllers.common.job.pods import JobPods, get_completion_index, is_indexed
-from kube32_controllers.common.job.policies import (
+from kube32_controllers.common.job import BACKOFF_LIMIT_EXCEEDED, COMPLETIONS_REACHED, find_true_condition
+from kube32_controllers.upstream.job.pods import JobPods, get_completion_index, is_indexed
+from kube32_controllers.upstream.job.policies import (
     find_fail_job_message,
     find_failed_indexes,
     match_pod_failure_policy,
@@ -16,22 +17,13 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import parse_time
 from kube32_sim.apis.batch.indexes import NO_INDEXES, IndexSet, format_indexes, parse_indexes, to_index_set
 
-# The (reason, message) of each outcome.
-COMPLETIONS_REACHED = ("CompletionsReached", "Reached expected number of succeeded pods")
-BACKOFF_LIMIT_EXCEEDED = ("BackoffLimitExceeded", "Job has reached the specified backoff limit")
+# The (reason, message) of the outcomes that only Kubernetes has.
 DEADLINE_EXCEEDED = ("DeadlineExceeded", "Job was active longer than specified deadline")
 MAX_FAILED_INDEXES_EXCEEDED = (
     "MaxFailedIndexesExceeded",
     "Job has exceeded the specified maximal number of failed indexes",
 )
 FAILED_INDEXES = ("FailedIndexes", "Job has failed indexes")
-
-
-def find_true_condition(status: JsonObject, kind: str) -> JsonObject | None:
-    conditions = status.get("conditions", [])
-    return next(
-        (condition for condition in conditions if condition["type"] == kind and condition["status"] == "True"), None
-    )
 
 
 @dataclass(frozen=True, slots=True)

@@ -9,11 +9,17 @@ from __future__ import annotations
 from collections.abc import Iterable
 from math import inf
 
-from kube32_controllers.common.job.controller import JobController, find_finished_condition, is_managed, reconcile_job
-from kube32_controllers.common.job.pods import COMPONENT, TRACKING_FINALIZER, has_tracking_finalizer
-from kube32_controllers.common.job.policies import compute_backoff_deadlines
+from kube32_controllers.common.job import (
+    COMPONENT,
+    TRACKING_FINALIZER,
+    JobController,
+    find_finished_condition,
+    has_tracking_finalizer,
+)
 from kube32_controllers.common.util.ownership import MIN_AGE, AdoptingController
 from kube32_controllers.common.util.pod_control import get_workload
+from kube32_controllers.upstream.job.policies import compute_backoff_deadlines
+from kube32_controllers.upstream.job.sync import is_managed, reconcile_job
 from kube32_sim.apimachinery.meta import get_controller_of
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import JOBS, PODS, Resource
@@ -28,6 +34,7 @@ class UpstreamJobController(JobController, AdoptingController):
     api_version = "batch/v1"
     kind = "Job"
     component = COMPONENT
+    sync = staticmethod(reconcile_job)
 
     def __init__(self) -> None:
         AdoptingController.__init__(self)

@@ -1,8 +1,11 @@
-"""Compute Endpoints and EndpointSlices lazily from Services and Pods.
+"""Compute Endpoints and EndpointSlices from Services and Pods, as kube32 does, instead of running a controller.
 
-They are stored like any other object, so lists, watches and resourceVersions work as usual. They are refreshed only
-before a read, or right after a change if there are watchers. Services are indexed by selector label and cache each
-pod's entries, so a pod change does not rescan other pods.
+a Service or pod changes    its Services are marked as outdated (`_on_service_changed`, `_on_pod_changed`)
+a client reads              the outdated objects are computed first (`ensure_fresh`)
+a client watches            they are computed right after each change (`_sync_watched`)
+
+The results are stored like any other object, so lists, watches and resourceVersions work as usual. Which pods are
+listed, and whether as ready, is decided in `kube32_sim.apis.discovery.endpoints`.
 """
 
 from __future__ import annotations
@@ -18,7 +21,13 @@ from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.util.clock import Clock, yield_to_loop
 from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.apis.discovery.endpoint_slices import MANAGED_BY, MANAGER, SERVICE_LABEL, build_numbered_slices
-from kube32_sim.apis.discovery.endpoints import PodEndpoint, build_endpoints, resolve_active_pod_endpoints, selects_pods
+from kube32_sim.apis.discovery.endpoints import (
+    KUBERNETES_SERVICE_KEY,
+    PodEndpoint,
+    build_endpoints,
+    resolve_active_pod_endpoints,
+    selects_pods,
+)
 from kube32_sim.storage.interface import KeyExistsError, KeyNotFoundError, Store, StoreUnavailableError
 from kube32_sim.storage.objects import Event, StoredObject
 from kube32_sim.storage.watch import WatchBroadcaster
@@ -26,7 +35,6 @@ from kube32_sim.storage.watch import WatchBroadcaster
 log = logging.getLogger(__name__)
 
 COMPUTED_RESOURCES = (ENDPOINTS, ENDPOINT_SLICES)
-KUBERNETES_SERVICE_KEY = "default/kubernetes"  # its endpoints come from bootstrap instead
 
 YIELD_EVERY = 256  # pods decoded between yields to the event loop
 RETRY_INTERVAL = 1.0  # seconds to wait after a store failure
@@ -81,7 +89,11 @@ class ServiceState:
 
 
 class ComputedEndpoints:
-    """Derives the read-only Endpoints and EndpointSlices from Services and Pods."""
+    """Derives the read-only Endpoints and EndpointSlices from Services and Pods.
+
+    Services are indexed by a label of their selector and remember each pod's entries, so that a change to one pod does
+    not read the others.
+    """
 
     group_resources = frozenset(COMPUTED_RESOURCES)
 
@@ -102,7 +114,8 @@ class ComputedEndpoints:
         self._slices: dict[str, set[str]] = {}
         self._service_uids: dict[str, str] = {}  # the Service that each Endpoints object was built for
         self._dirty: dict[GroupResource, dict[str, None]] = {ENDPOINTS: {}, ENDPOINT_SLICES: {}}
-        self._scheduled = self._writing = False
+        self._scheduled = False
+        self._writing = False
         self._mark_stored_dirty()
         for stored in store.list(SERVICES):
             self._track_service(stored)
@@ -127,14 +140,15 @@ class ComputedEndpoints:
 
     def _track_service(self, stored: StoredObject) -> None:
         if selects_pods(stored.get_object()):
-            service_state = self._services[stored.key] = ServiceState(stored)
+            service_state = ServiceState(stored)
+            self._services[stored.key] = service_state
             self._label_index.setdefault(service_state.index_key, {})[stored.key] = service_state
             self._mark_dirty(stored.key)
 
     def _on_service_changed(self, event: Event) -> None:
         key = event.stored.key
         prefix = key.rpartition("-")[0]
-        if key in self._slices.get(prefix, ()):  # the Service `web-1` takes over the name of a slice of `web`
+        if key in self._slices.get(prefix, ()):  # The Service `web-1` takes the name of a slice of `web`.
             self._mark_dirty(prefix, [ENDPOINT_SLICES])
         previous = self._services.pop(key, None)
         if previous is not None:
@@ -211,7 +225,7 @@ class ComputedEndpoints:
         lock = self._locks[group_resource]
         if not self._dirty[group_resource] and not lock.locked():
             return
-        async with lock:  # concurrent readers wait for the refresh in progress
+        async with lock:  # Concurrent readers wait for the refresh in progress.
             while self._dirty[group_resource]:
                 await self._store.wait_until_writable()
                 key = next(iter(self._dirty[group_resource]))
@@ -232,7 +246,7 @@ class ComputedEndpoints:
             await self._delete_object(ENDPOINTS, key)
             return
         uid = service_state.service["metadata"]["uid"]
-        if self._service_uids.get(key, uid) != uid:  # the Service was recreated, so recreate its Endpoints
+        if self._service_uids.get(key, uid) != uid:  # The Service was recreated, so recreate its Endpoints.
             await self._delete_object(ENDPOINTS, key)
         self._service_uids[key] = uid
         await self._store_object(
@@ -291,7 +305,7 @@ class ComputedEndpoints:
         stored = self._store.get(group_resource, key)
         if stored is None:
             metadata["uid"] = self._ids.generate_uid()
-            with suppress(KeyExistsError), self._mark_own_writes():  # another server created it first
+            with suppress(KeyExistsError), self._mark_own_writes():  # Another server may create it first.
                 await self._store.create(group_resource, key, obj)
             return
         old = stored.get_object()

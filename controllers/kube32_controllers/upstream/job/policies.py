@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
 
-from kube32_controllers.common.job.pods import JobPods, classify_pods, get_completion_index, is_indexed
 from kube32_controllers.common.util.pod_control import get_creation_time
+from kube32_controllers.upstream.job.pods import JobPods, classify_pods, get_completion_index, is_indexed
 from kube32_sim.apimachinery.meta import get_conditions, get_nested, get_phase, parse_int_annotation
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import parse_time

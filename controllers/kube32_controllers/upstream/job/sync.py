@@ -9,30 +9,42 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import islice
 
-from kube32_controllers.common.job.completion import (
+from kube32_controllers.common.job import (
+    COMPONENT,
+    build_remove_finalizer_patch,
+    ensure_condition,
+    find_finished_condition,
+    find_true_condition,
+    has_tracking_finalizer,
+)
+from kube32_controllers.common.util.pod_control import (
+    BURST,
+    build_pod_creation,
+    build_pod_deletion_with_event,
+    compute_creation_budget,
+    create_merge_patch,
+    filter_owned_pods,
+    find_earliest_after,
+)
+from kube32_controllers.upstream.job.completion import (
     JobCounts,
     JobOutcome,
     compute_active_deadline,
     count_finished_pods,
     determine_outcome,
-    find_true_condition,
 )
-from kube32_controllers.common.job.pods import (
-    COMPONENT,
+from kube32_controllers.upstream.job.pods import (
     JobPods,
     build_job_pod,
-    build_remove_finalizer_patch,
     classify_pods,
     find_surplus_indexed_pods,
     get_completion_index,
-    has_tracking_finalizer,
     is_indexed,
-    plan_orphan_cleanup,
     plan_uncounted_deletions,
     replaces_only_failed_pods,
     sort_for_deletion,
 )
-from kube32_controllers.common.job.policies import (
+from kube32_controllers.upstream.job.policies import (
     FAILURE_COUNT_ANNOTATION,
     IGNORED_COUNT_ANNOTATION,
     WHOLE_JOB,
@@ -41,33 +53,15 @@ from kube32_controllers.common.job.policies import (
     find_pods_awaiting_replacement,
     has_backoff_limit_per_index,
 )
-from kube32_controllers.common.util.pod_control import (
-    BURST,
-    build_owned_pods_query,
-    build_owner_deleted_cause,
-    build_pod_creation,
-    build_pod_deletion_with_event,
-    compute_creation_budget,
-    create_merge_patch,
-    filter_owned_pods,
-    find_earliest_after,
-    find_orphaned_pods,
-    get_object_key,
-    get_owner_key,
-    is_namespace_terminating,
-)
-from kube32_sim.apimachinery.meta import get_controller_of
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
 from kube32_sim.apimachinery.util.clock import format_rfc3339
 from kube32_sim.apis.batch.indexes import IndexSet, to_index_set
 from kube32_sim.apis.core.pod.state import is_ready
-from kube32_sim.client import JOBS, PODS, Resource
+from kube32_sim.client import JOBS
 from kube32_sim.client.runtime.controller import (
     Action,
-    Controller,
     Emit,
-    Lister,
     Patch,
     ReconcileResult,
     build_object_reference,
@@ -145,12 +139,6 @@ def _plan_status_and_finalizer_patches(
 def _build_status_patches(reference: JsonObject, old: JsonObject, new: JsonObject) -> list[Patch]:
     patch = create_merge_patch(old, new)
     return [Patch(JOBS, reference["namespace"], reference["name"], {"status": patch}, "status")] if patch else []
-
-
-def find_finished_condition(job: JsonObject) -> JsonObject | None:
-    """Return the Job's Complete or Failed condition with status True, or None if the Job is unfinished."""
-    status = job.get("status", {})
-    return find_true_condition(status, "Complete") or find_true_condition(status, "Failed")
 
 
 def _plan_active_pod_deletions(
@@ -286,30 +274,6 @@ def _calculate_status(
     return status, events
 
 
-def ensure_condition(
-    conditions: list[JsonObject], kind: str, value: str, reason: str, message: str, now: float
-) -> list[JsonObject]:
-    """Return the conditions with the condition of type `kind` added or replaced.
-
-    If that condition already has the status `value`, return the list unchanged.
-    """
-    current = next((condition for condition in conditions if condition["type"] == kind), None)
-    if current is not None and current["status"] == value:
-        return conditions
-    timestamp = format_rfc3339(now)
-    added = {
-        "type": kind,
-        "status": value,
-        "lastProbeTime": timestamp,
-        "lastTransitionTime": timestamp,
-        "reason": reason,
-        "message": message,
-    }
-    if current is None:
-        return [*conditions, added]
-    return [added if condition["type"] == kind else condition for condition in conditions]
-
-
 def _update_suspended_condition(
     job: JsonObject, reference: JsonObject, conditions: list[JsonObject], now: float
 ) -> tuple[list[JsonObject], list[Emit]]:
@@ -327,51 +291,3 @@ def _build_finished_event(reference: JsonObject, outcome: JobOutcome) -> Emit:
     if outcome.kind == "FailureTarget":
         return Emit(reference, "Warning", outcome.reason, outcome.message, COMPONENT)
     return Emit(reference, "Normal", "Completed", "Job completed", COMPONENT)
-
-
-class JobController(Controller):
-    """Reconciles Jobs, and cleans up the pods that they leave behind.
-
-    The keys are `namespace/name` for a Job, `namespace/name/uid` for a deleted Job, and `namespace//name` for a pod
-    that has the tracking finalizer but no Job.
-    """
-
-    watches: tuple[Resource, ...] = (JOBS, PODS)
-    sync: staticmethod[[JsonObject, Iterable[JsonObject], float], ReconcileResult] = staticmethod(reconcile_job)
-    get_owner = staticmethod(get_controller_of)
-
-    def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
-        if resource == JOBS:
-            return (get_object_key(obj, JOBS, lister),)
-        key = get_owner_key(obj, JOBS, "batch", "Job", lister, self.get_owner)
-        if key is not None:
-            return (key,)
-        metadata = obj["metadata"]
-        return (f"{metadata['namespace']}//{metadata['name']}",) if has_tracking_finalizer(obj) else ()
-
-    def get_prefetch_target(self, key: str, lister: Lister) -> tuple[Resource, str] | None:
-        return build_owned_pods_query(JOBS, key, lister)
-
-    def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
-        namespace, name, *rest = key.split("/")
-        if not name:
-            return self._reconcile_orphan(lister.get(PODS, namespace, rest[0]))
-        if rest:
-            orphans = find_orphaned_pods(lister, "Job", key, self.get_owner)
-            cause = build_owner_deleted_cause("Job", key)
-            return ReconcileResult(tuple(plan_orphan_cleanup(orphans, cause)))
-        job = lister.get(JOBS, namespace, name)
-        if job is None:
-            return ReconcileResult()
-        pods = lister.list_owned(PODS, job["metadata"]["uid"])
-        if is_namespace_terminating(lister, namespace):  # Create nothing, but do not block the deletion of pods.
-            tracked = (pod for pod in pods if has_tracking_finalizer(pod) and "deletionTimestamp" in pod["metadata"])
-            return ReconcileResult(tuple(map(build_remove_finalizer_patch, tracked)))
-        return self.sync(job, pods, now)
-
-    def _reconcile_orphan(self, pod: JsonObject | None) -> ReconcileResult:
-        if pod is None or not has_tracking_finalizer(pod):
-            return ReconcileResult()
-        owner = self.get_owner(pod)
-        has_job = owner is not None and owner.get("kind") == "Job"
-        return ReconcileResult(() if has_job else (build_remove_finalizer_patch(pod),))

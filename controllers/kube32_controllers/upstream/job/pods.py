@@ -9,9 +9,14 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from itertools import islice
 
+from kube32_controllers.common.job import (
+    COMPONENT,
+    TRACKING_FINALIZER,
+    build_remove_finalizer_patch,
+    has_tracking_finalizer,
+)
 from kube32_controllers.common.util.pod_control import (
     BURST,
-    build_pod_deletion,
     build_pod_deletion_with_event,
     build_pod_from_template,
     sort_newest_first,
@@ -21,11 +26,8 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause
 from kube32_sim.apis.batch.indexes import IndexSet
 from kube32_sim.apis.core.pod.state import is_active, is_finished, is_ready, is_terminating
-from kube32_sim.client import PODS
-from kube32_sim.client.runtime.controller import Action, Patch
+from kube32_sim.client.runtime.controller import Action
 
-COMPONENT = "job-controller"
-TRACKING_FINALIZER = "batch.kubernetes.io/job-tracking"
 INDEX_ANNOTATION = "batch.kubernetes.io/job-completion-index"
 MAX_NAME_PREFIX = 58  # The API server truncates a longer generateName, which would drop the index.
 INDEX_ENV_VAR = "JOB_COMPLETION_INDEX"
@@ -80,28 +82,6 @@ def replaces_only_failed_pods(job: JsonObject) -> bool:
 def _is_abandoned(pod: JsonObject) -> bool:
     """Return whether no kubelet will finish the pod, because it is unbound or force-deleted."""
     return not pod["spec"].get("nodeName") or pod["metadata"].get("deletionGracePeriodSeconds") == 0
-
-
-def has_tracking_finalizer(pod: JsonObject) -> bool:
-    return TRACKING_FINALIZER in pod["metadata"].get("finalizers", [])
-
-
-def build_remove_finalizer_patch(pod: JsonObject) -> Patch:
-    """Build a patch that removes the pod's tracking finalizer, with a resourceVersion precondition."""
-    metadata = pod["metadata"]
-    remaining = [finalizer for finalizer in metadata["finalizers"] if finalizer != TRACKING_FINALIZER]
-    patch = {"metadata": {"resourceVersion": metadata["resourceVersion"], "finalizers": remaining or None}}
-    return Patch(PODS, metadata["namespace"], metadata["name"], patch)
-
-
-def plan_orphan_cleanup(pods: Iterable[JsonObject], cause: Cause | None = None) -> Iterator[Action]:
-    """Yield the actions that delete up to `BURST` pods of a deleted Job and remove their tracking finalizers."""
-    remaining = (pod for pod in pods if has_tracking_finalizer(pod) or not is_terminating(pod))
-    for pod in islice(remaining, BURST):
-        if has_tracking_finalizer(pod):
-            yield build_remove_finalizer_patch(pod)
-        if not is_terminating(pod):
-            yield build_pod_deletion(pod, cause)
 
 
 def plan_uncounted_deletions(

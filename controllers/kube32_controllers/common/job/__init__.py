@@ -1,1 +1,0 @@
-"""The Job controller: pod creation, backoff, failure policies and completion."""
