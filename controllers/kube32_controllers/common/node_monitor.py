@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from abc import abstractmethod
 from collections.abc import Callable, Iterable, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from functools import partial
 from math import inf
 from typing import NamedTuple, Protocol
@@ -239,8 +239,8 @@ class NodeMonitorBase(Controller):
         """Return the Unix time at which a node's timeout passes, or has passed, unless it sends another heartbeat."""
         uid = node["metadata"].get("uid", "")
         health = self._nodes.get(get_name(node))
-        # Use a copy, because only a reconciliation may start a new grace period.
-        health = NodeHealth(uid, self._started) if health is None or health.uid != uid else replace(health)
+        if health is None or health.uid != uid:
+            health = NodeHealth(uid, self._started)
         return self._compute_expiry(health, node, self._now())
 
     def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
@@ -327,6 +327,8 @@ class NodeMonitorBase(Controller):
         if health is None or health.uid != uid:
             health = NodeHealth(uid, grace_start=self._started)
             self._nodes[key] = health
+        if not is_marked_unknown(node):
+            self._record_interruption(health, key, now)
         down = self._is_down(node)
         expires = self._compute_expiry(health, node, now)
         external = self._timeouts.external
@@ -361,10 +363,8 @@ class NodeMonitorBase(Controller):
     def _compute_expiry(self, health: NodeHealth, node: JsonObject, now: float) -> float:
         """Return the Unix time at which the node's lease expires on the cluster's clock."""
         name = node["metadata"]["name"]
-        unknown = is_marked_unknown(node)
-        last_heartbeat = self._get_last_heartbeat(health, node, unknown, now)
-        expires = last_heartbeat + self.get_timeout(node)
-        if now >= expires and not unknown:
+        expires = self._get_last_heartbeat(health, node, now) + self.get_timeout(node)
+        if now >= expires and not is_marked_unknown(node):
             due = self._get_next_renewal_time(name)
             if due is not None and due < expires:
                 return now + self._timeouts.interval  # This process stalled and delayed the renewal.
@@ -391,28 +391,38 @@ class NodeMonitorBase(Controller):
     def _reconcile_node(self, observed: NodeObservation, now: float) -> ReconcileResult:
         """Return the actions for a node and its pods, and the time of its next check."""
 
-    def _get_last_heartbeat(self, health: NodeHealth, node: JsonObject, unknown: bool, now: float) -> float:
+    def _get_last_heartbeat(self, health: NodeHealth, node: JsonObject, now: float) -> float:
         """Return the Unix time from which the node's lease duration is counted, usually its last Lease renewal.
 
         After the controller starts or stalls, the store recovers, or the clock is set back, a node gets a full lease
-        duration because renewals may have been missed. A stall does not extend the lease of an in-process node that has
-        failed. A node that is already Unknown recovers only through a fresh renewal.
+        duration because renewals may have been missed. A node that is already Unknown recovers only through a fresh
+        renewal.
         """
         name = node["metadata"]["name"]
         created = parse_optional_time(node["metadata"].get("creationTimestamp"))
         times = [] if created is None or created > now else [created]
         renewal = self._renewals.get(name)
-        if not unknown:
-            if renewal is not None and renewal.at > now:  # The clock was set back.
-                renewal = renewal._replace(at=now)
-                self._renewals[name] = renewal
-            times.append(self._timeouts.get_last_outage_time())
-            stalled = now > health.deadline + STALL_THRESHOLD + 2 * self._timeouts.interval
-            if health.grace_start > now or (stalled and self._get_next_renewal_time(name) != inf):
-                health.grace_start = now
-            times.append(health.grace_start)
-        if renewal is not None and renewal.time and renewal.at <= now and (renewal.fresh or not unknown):
+        if not is_marked_unknown(node):
+            times += [self._timeouts.get_last_outage_time(), self._compute_grace_start(health, name, now)]
+            if renewal is not None and renewal.time:
+                times.append(min(renewal.at, now))
+        elif renewal is not None and renewal.time and renewal.fresh and renewal.at <= now:
             times.append(renewal.at)
         if self._timeouts.external is not None:
             times.append(self._timeouts.external.get_credited_time(name))
         return max(times, default=-inf)
+
+    def _compute_grace_start(self, health: NodeHealth, name: str, now: float) -> float:
+        """Return the start of a node's grace period, which is `now` after a stall or if the clock was set back.
+
+        A stall does not extend the lease of an in-process node that has failed.
+        """
+        stalled = now > health.deadline + STALL_THRESHOLD + 2 * self._timeouts.interval
+        return now if stalled and self._get_next_renewal_time(name) != inf else min(health.grace_start, now)
+
+    def _record_interruption(self, health: NodeHealth, name: str, now: float) -> None:
+        """Remember a stall or a clock that was set back, so that later checks still count from now."""
+        health.grace_start = self._compute_grace_start(health, name, now)
+        renewal = self._renewals.get(name)
+        if renewal is not None and renewal.at > now:
+            self._renewals[name] = renewal._replace(at=now)

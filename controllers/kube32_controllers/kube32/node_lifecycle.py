@@ -33,10 +33,8 @@ from kube32_sim.client.runtime.controller import (
 
 
 def find_unreachable_taint(node: JsonObject, effect: str) -> JsonObject | None:
-    for taint in (node.get("spec") or {}).get("taints") or ():
-        if taint.get("key") == UNREACHABLE and taint.get("effect") == effect:
-            return taint  # type: ignore[no-any-return]
-    return None
+    taints: list[JsonObject] = (node.get("spec") or {}).get("taints") or []
+    return next((taint for taint in taints if taint.get("key") == UNREACHABLE and taint.get("effect") == effect), None)
 
 
 def has_unreachable_taint(node: JsonObject) -> bool:
@@ -67,7 +65,7 @@ def _plan_recovery(node: JsonObject) -> tuple[Action, ...]:
     return *_build_taint_patch(node, {}, cause), build_status_event(node, "NodeReady")
 
 
-def _build_desired_taints(node: JsonObject, execute: bool, now: float) -> dict[str, JsonObject]:
+def _build_desired_taints(node: JsonObject, *, execute: bool, now: float) -> dict[str, JsonObject]:
     """Return the taints that an unreachable node should have, by effect.
 
     NoExecute is included if `execute` is true or the node already has that taint with a timeAdded. A timeAdded in the

@@ -147,8 +147,8 @@ class NodeMonitor(NodeMonitorBase):
             return _scale_period(STARTUP_GRACE_PERIOD, self._timeouts)
         return self._timeouts.not_ready
 
-    def _get_last_heartbeat(self, health: NodeHealth, node: JsonObject, unknown: bool, now: float) -> float:
-        renewed_at = super()._get_last_heartbeat(health, node, unknown, now)
+    def _get_last_heartbeat(self, health: NodeHealth, node: JsonObject, now: float) -> float:
+        renewed_at = super()._get_last_heartbeat(health, node, now)
         reported_at = self._reported_at.get(get_name(node), -inf)
         return max(renewed_at, reported_at) if reported_at <= now else renewed_at
 
