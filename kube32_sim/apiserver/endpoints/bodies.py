@@ -5,6 +5,7 @@ Decoded resource objects omit apiVersion and kind, which their resource type sup
 
 from __future__ import annotations
 
+from collections.abc import Container
 from dataclasses import dataclass, field
 from functools import cache
 from typing import Any
@@ -47,13 +48,14 @@ def get_subresource_body_type(resource_type: ResourceType, sub: Subresource, dat
 
 
 def decode_body(
-    data: bytes, media: str, resource_type: ResourceType, field_validation: str
+    data: bytes, media: str, resource_type: ResourceType, field_validation: str, *, ignored_fields: Container[str] = ()
 ) -> tuple[JsonObject, list[str]]:
     """Decode the body of a create or update, and return the object and any warnings.
 
     Args:
         media: `json`, `yaml` or `protobuf`.
         field_validation: How to treat unknown and duplicate fields: Strict, Warn or Ignore.
+        ignored_fields: The paths of unknown fields that are dropped without a warning or an error.
 
     Raises:
         ApiError: The body is malformed, has the wrong type, or fails strict validation.
@@ -71,7 +73,7 @@ def decode_body(
     obj, unknown = _decode(body, resource_type)
     if field_validation == strictness.IGNORE:
         return obj, body.warnings
-    strict_errors = _collect_strict_errors(body, unknown)
+    strict_errors = _collect_strict_errors(body, [path for path in unknown if path not in ignored_fields])
     if strict_errors and field_validation == strictness.STRICT:
         raise build_undecodable_body_error(
             resource_type.kind, resource_type.version, resource_type.kind, strictness.format_strict_error(strict_errors)

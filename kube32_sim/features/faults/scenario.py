@@ -492,10 +492,8 @@ def decode_scenario(data: bytes) -> JsonObject:
 
     resource_type = bodies.build_body_type(GROUP, VERSION, "FaultScenario")
     media = "json" if data.lstrip().startswith(b"{") else "yaml"
-    obj, problems = bodies.decode_body(data, media, resource_type, "Warn")
-    if problems == ['unknown field "nodeFaults"']:  # `faults show` adds this field, which is ignored like the status.
-        return obj
-    return bodies.decode_body(data, media, resource_type, STRICT)[0]
+    # The output of `faults show` can be applied again. Its `nodeFaults` are ignored, like its status.
+    return bodies.decode_body(data, media, resource_type, STRICT, ignored_fields=("nodeFaults",))[0]
 
 
 def format_error(error: ApiError) -> str:
