@@ -12,6 +12,7 @@ from math import ceil
 from typing import Any, NamedTuple
 
 from kube32_sim.apimachinery.errors import FieldError, forbidden_field
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.integers import MAX_UINT64
 from kube32_sim.apis.cel.tree import CheckedType
 from kube32_sim.apis.cel.types import escape_property_name
@@ -56,8 +57,6 @@ ONE = Range(1, 1)
 UNKNOWN = Range(0, MAX_UINT64)
 EMPTY_RANGE = Range(MAX_UINT64, 0)  # the identity element of `Range.union`
 
-
-JsonObject = Mapping[str, Any]
 
 MAX_REQUEST_SIZE = 3 * 1024 * 1024  # bytes, as assumed by upstream's cost estimates
 _MAX_STRING = MAX_REQUEST_SIZE - 2
