@@ -101,7 +101,7 @@ def test_rollout_history_is_empty_and_undo_fails(kubectl):
 
 
 def test_rollout_undo_returns_to_the_previous_replica_set(upstream_kubectl):
-    """Field case 02."""
+    """`kubectl rollout undo` reads the history from ReplicaSets, which Deployments once lacked here."""
     kubectl = upstream_kubectl
 
     def replicas_by_image():

@@ -278,7 +278,7 @@ def scratch(**empty_dir: str) -> list[JsonObject]:
 
 
 async def test_pod_is_evicted_at_the_next_check_after_exceeding_a_size_limit(pods: PodCluster) -> None:
-    """Field case 33."""
+    """A real kubelet evicts a pod that exceeds its storage limit, which the simulated one once never did."""
     text = "dd if=/dev/zero of=/scratch/out bs=1M count=3; sleep 30"
     await pods.create(script(text, **SCRATCH), volumes=scratch(sizeLimit="1Mi"), restartPolicy="Never", wait=9)
     assert pods.list_statuses()[-1] == "Running Running Ready"

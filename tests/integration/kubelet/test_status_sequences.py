@@ -22,7 +22,7 @@ def with_post_start(name: str, *command: str) -> dict[str, Any]:
 
 
 async def test_new_pod_is_in_container_creating_and_has_no_log(pods: PodCluster) -> None:
-    """Field case 32."""
+    """Code that reads a pod's log right after its creation fails on a real node, and must fail here too."""
     await pods.create(container(image="busybox", command=["sh", "-c", "echo hello; sleep 600"]), restartPolicy="Never")
     await pods.advance(0.49)
     assert pods.list_statuses() == [CREATING]
@@ -115,7 +115,7 @@ async def test_sidecar_stops_after_the_exit_of_the_main_container_is_reported(po
 
 
 async def test_exit_is_reported_before_the_restart(pods: PodCluster) -> None:
-    """Field case 31."""
+    """A watcher of a real pod sees the container as terminated before it sees the restart."""
     await pods.set_behavior(runs=[{"duration": "3s", "reason": "OOMKilled"}, {"duration": "forever"}])
     await pods.create(wait=8)
     assert pods.list_statuses()[1:] == ["Running Running Ready", "Running OOMKilled:137", "Running Running(1) Ready"]
@@ -170,7 +170,7 @@ async def test_container_that_fails_its_liveness_probe_is_replaced_in_one_status
 
 
 async def test_post_start_hook_keeps_the_pod_pending_and_holds_back_later_containers(pods: PodCluster) -> None:
-    """Field case 42."""
+    """A real kubelet reports a container as running only once its postStart hook has returned."""
     await pods.create(with_post_start("main", "sleep", "60"), container("second"), wait=60)
     assert pods.list_statuses() == [f"{CREATING} ContainerCreating"]
     assert (await pods.count_events())["Started: Container started"] == 1

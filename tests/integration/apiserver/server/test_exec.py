@@ -214,7 +214,7 @@ SLOW_COMMAND = ("sh", "-c", "echo first; sleep $0; echo second; echo ok > /tmp/d
 
 
 async def test_fault_cuts_the_session_but_not_its_command(cluster, http) -> None:
-    """Field case 68."""
+    """A client that reconnects after a broken exec session can be tested only if a fault can cut one."""
     await ClusterOperations(cluster).api_fault("*", "pods/exec", f"close:{NEVER}s")
     async with http.ws_connect(build_path(*SLOW_COMMAND, "5"), protocols=[V4]) as socket:
         assert [await socket.receive_bytes() for _ in range(2)] == [b"\x01", b"\x01first\n"]

@@ -60,7 +60,7 @@ def test_api_fault_does_not_rearm_earlier_rules(kube32: Kube32, http: httpx.Clie
 
 
 def test_create_conflicts_over_the_quota_and_stores_nothing(kube32: Kube32, http: httpx.Client) -> None:
-    """Field case 60."""
+    """In Kubernetes, a create fails with a conflict if concurrent requests update the same ResourceQuota."""
     http.post("/resourcequotas", json={"metadata": {"name": "team"}, "spec": {"hard": {"pods": "1000"}}})
     kube32.api_fault("create", "pods", 409)
     pod = named_pod("task")
@@ -93,7 +93,7 @@ def test_invalid_api_fault_changes_nothing(kube32: Kube32) -> None:
 
 @pytest.mark.usefixtures("running_pod")
 def test_rule_ends_followed_log_while_container_runs(kube32: Kube32, http: httpx.Client) -> None:
-    """Field case 34."""
+    """In Kubernetes, a followed log can end while its container runs, so a client must not take that for an exit."""
     kube32.apply(scenario(rule("cut", {"watch": {"after": "50ms"}}, {"resources": ["pods/log"]}, times=1)))
     log = http.get("/pods/long/log").text  # A log that is not followed does not use up the rule.
     assert http.get("/pods/long/log?follow=true").text == log != ""
