@@ -1,11 +1,9 @@
-"""Firmware is uploaded in ranges and rolled out node by node."""
-
-from hashlib import sha256
+"""Firmware is rolled out node by node."""
 
 import pytest
 
 from kube32_sim import Cluster
-from kube32_sim.client import BLOBS, EVENTS, FIRMWARE_ROLLOUTS, NODES, PODS
+from kube32_sim.client import EVENTS, FIRMWARE_ROLLOUTS, NODES, PODS
 from tests.integration.controllers.kube32_api.helpers import (
     CONTROL_PLANE,
     GROUP,
@@ -15,22 +13,9 @@ from tests.integration.controllers.kube32_api.helpers import (
     first_row,
     wasm_pod,
 )
-from tests.support.apiserver import list_names
+from tests.support.firmware_images import DIGEST, IMAGE, upload
 from tests.support.node_health import set_node_fault
 from tests.support.wire import connected
-
-IMAGE = bytes(range(251)) * 400 + b"kube32-version:v2.0\0"
-DIGEST = sha256(IMAGE).hexdigest()
-FIRMWARE = f"{GROUP}/firmware"
-
-
-async def upload(api, data=IMAGE, offset=0, size=None, digest=DIGEST, **headers):
-    path = f"{FIRMWARE}/image?offset={offset}&size={size or len(IMAGE)}&sha256={digest}"
-    return await api("PUT", path, data, Content_Type="application/octet-stream", **headers)
-
-
-async def staged(api):
-    return (await api("GET", FIRMWARE)).json()["status"]
 
 
 async def roll_out(cluster, name="firmware", **spec):
@@ -47,52 +32,6 @@ async def firmware_of(cluster, name):
     node = await cluster.client.get(NODES, "", name)
     (step,) = (item["reason"] for item in node["status"]["conditions"] if item["type"] == "FirmwareUpdate")
     return step, *(node["metadata"]["annotations"][f"kube32.io/firmware-{key}"] for key in ("slot", "state"))
-
-
-@also_strict
-async def test_image_is_uploaded_and_downloaded_in_ranges(cluster, api):
-    download = f"{FIRMWARE}/image?sha256={DIGEST}&offset="
-    assert (await staged(api))["phase"] == "Empty"
-    status = (await upload(api, IMAGE[:40_000])).json()["status"]
-    assert (status["phase"], status["received"]) == ("Receiving", 40_000)
-    conflict = (await upload(api, b"x", 5)).json()
-    assert (conflict["code"], conflict["message"]) == (409, "unexpected offset; resume the upload at offset 40000")
-    assert (await api("GET", f"{download}0")).status == 409
-    status = (await upload(api, IMAGE[40_000:], 40_000)).json()["status"]
-    assert (status["phase"], status["version"], status["slot"]) == ("Staged", "v2.0", "ota_1")
-    assert (await api("GET", f"{download}0")).body == IMAGE
-    assert (await api("GET", f"{download}33000&length=40000")).body == IMAGE[33_000:73_000]
-    assert (await api("GET", f"{download}{len(IMAGE)}")).status == 416
-    assert (await api("DELETE", FIRMWARE)).json()["status"]["phase"] == "Empty"
-    assert await list_names(cluster, BLOBS) == []
-
-
-@also_strict
-async def test_image_as_large_as_firmware_slot_is_accepted(api):
-    part = bytes(0x1A0000)
-    for offset in (0, len(part)):
-        await upload(api, part, offset, 0x340000, sha256(part * 2).hexdigest())
-    assert (await staged(api))["phase"] == "Staged"
-    assert (await api("POST", "/api/v1/namespaces/default/pods", wasm_pod())).status == 201
-
-
-async def test_invalid_upload_stores_no_data(cluster, api):
-    for fields, code in (({"offset": -1}, 400), ({"digest": "x"}, 400), ({"size": 5}, 400), ({"size": 0x340001}, 413)):
-        status = (await upload(api, **fields)).json()
-        assert (status["code"], await list_names(cluster, BLOBS)) == (code, [])
-    assert (await upload(api, digest="0" * 64)).status == 422
-    assert ((await staged(api))["phase"], await list_names(cluster, BLOBS)) == ("Failed", ["firmware"])
-
-
-async def test_firmware_and_images_require_authorization(tmp_path):
-    tokens = tmp_path / "tokens.csv"
-    tokens.write_text("root,root,1,system:masters\nguest,guest,2\n")
-    options = {"token_file": tokens, "authorization_mode": "RBAC"}
-    async with Cluster(clock="virtual", nodes=0, **options) as cluster, connected(cluster.port) as api:
-        for token, codes in (("unknown", [401, 401]), ("guest", [403, 403]), ("root", [200, 404])):
-            header = {"Authorization": f"Bearer {token}"}
-            responses = await upload(api, b"x", **header), await api("GET", f"{GROUP}/images/{DIGEST}", **header)
-            assert [response.status for response in responses] == codes
 
 
 async def test_rollout_requires_a_valid_and_staged_digest(cluster, api):
