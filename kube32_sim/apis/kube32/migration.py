@@ -8,6 +8,7 @@ from collections.abc import Iterator
 from kube32_sim.apimachinery.leniency import BOARD_DOMAINS
 from kube32_sim.apimachinery.meta import get_annotations
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.kube32.i2c_devices import I2C_DEVICE
 from kube32_sim.apis.kube32.modules import ENTRY_POINTS
 from kube32_sim.apis.kube32.wasm import WasmError, read_interface
 
@@ -34,8 +35,8 @@ def find_blockers(pod: JsonObject, blob: JsonObject | None) -> list[str]:
     blockers = [
         f"grant {name}" for container in pod["spec"]["containers"] for name in _iter_hardware_dependencies(container)
     ]
-    if annotations.get("kube32.io/i2c-device"):
-        blockers.append("grant kube32.io/i2c-device")
+    if annotations.get(I2C_DEVICE):
+        blockers.append(f"grant {I2C_DEVICE}")
     for volume in pod["spec"].get("volumes", ()):
         if source := volume.get("persistentVolumeClaim") or volume.get("kube32.io/sd"):
             blockers.append(f"volume claim {source.get('claimName') or source.get('claim')} on node storage")

@@ -12,6 +12,7 @@ from typing import Literal, NamedTuple
 PSRAM = "esp32.io/psram"
 GPIO = "esp32.io/gpio"
 ADC = "esp32.io/adc"
+I2C = "esp32.io/i2c"
 
 
 class Peripheral(NamedTuple):

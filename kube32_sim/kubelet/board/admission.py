@@ -5,15 +5,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections import Counter
+from collections.abc import Iterable, Mapping, Sequence
 
 from kube32_sim.apimachinery.meta import get_annotations, get_nested
 from kube32_sim.apimachinery.quantity import parse_amount
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.requests import Amounts
+from kube32_sim.apis.kube32.i2c_devices import I2C_DEVICE
 from kube32_sim.apis.kube32.memory import RUNTIME_OVERHEAD, read_linear_memory, read_overhead
 from kube32_sim.apis.kube32.peripherals import PIN_RESOURCES, PSRAM
-from kube32_sim.kubelet.board.firewall import FirewallError, HardwareClaims, UnitAllocator, read_claims
+from kube32_sim.kubelet.board.firewall import BusInUseError, FirewallError, HardwareClaims, UnitAllocator, read_claims
 from kube32_sim.kubelet.board.lifecycle import (
     check_image_pull,
     fail_to_start,
@@ -28,7 +30,14 @@ from kube32_sim.kubelet.pods.transitions import reject_pod
 from kube32_sim.kubelet.pods.worker import PodWorker
 from kube32_sim.kubelet.state.grant import ResourceGrant
 from kube32_sim.kubelet.state.pod import AdvanceResult, create_pod_state
-from kube32_sim.kubelet.state.rejection import CAPABILITY_FAILURE, FIREWALL_PREFIX, INSUFFICIENT_MEMORY, Rejection
+from kube32_sim.kubelet.state.rejection import (
+    BUS_IN_USE,
+    CAPABILITY_FAILURE,
+    FIREWALL_PREFIX,
+    INSUFFICIENT_MEMORY,
+    RETRY_SECONDS,
+    Rejection,
+)
 
 
 def admit(worker: PodWorker, problems: StartProblems, context: NodeContext, now: float) -> AdvanceResult:
@@ -79,9 +88,20 @@ class BoardLedger(ResourceLedger):
     def __init__(self, node_type: NodeType, overhead: int = 0) -> None:
         super().__init__(node_type)
         self._overhead = overhead
+        self._sharers: list[ResourceGrant] = []  # the grants that share an I2C bus
+
+    def add(self, grant: ResourceGrant) -> None:
+        super().add(grant)
+        if grant.shared_units:
+            self._sharers.append(grant)
+
+    def remove(self, grant: ResourceGrant) -> None:
+        super().remove(grant)
+        if grant.shared_units:
+            self._sharers.remove(grant)
 
     @staticmethod
-    def get_restore_sort_key(pod: JsonObject) -> tuple[bool, str]:
+    def get_restore_sort_key(pod: JsonObject) -> tuple[int, str]:
         return get_grant_restore_sort_key(pod)
 
     def restore(self, pod: JsonObject) -> ResourceGrant:
@@ -103,6 +123,8 @@ class BoardLedger(ResourceLedger):
             if claims.problem:
                 raise FirewallError(claims.problem)
             grant = self._allocate(pod, memory, claims, running=False)
+        except BusInUseError as error:
+            return Rejection(BUS_IN_USE, f"{error}; retrying every {RETRY_SECONDS[BUS_IN_USE]:g} s")
         except FirewallError as error:
             return Rejection(CAPABILITY_FAILURE, f"{FIREWALL_PREFIX}{error}")
         if claims.needs_card and not self._total.get(SD):
@@ -111,13 +133,20 @@ class BoardLedger(ResourceLedger):
 
     def compute_allocatable(self, grants: Iterable[ResourceGrant]) -> Amounts:
         free = dict(self._total)
-        for grant in grants:
-            for name, amount in grant.amounts.items():
+        for amounts in self.list_usage(list(grants)):
+            for name, amount in amounts.items():
                 if name in free:
                     free[name] = max(0, free[name] - amount)
         for name in () if self._node_type.firmware.has_constant_memory else free.keys() & ("memory", PSRAM):
             free[name] -= free[name] % KIB
         return free
+
+    def list_usage(self, grants: Sequence[ResourceGrant]) -> list[Mapping[str, int]]:
+        """Return the amounts of each grant, followed by those of the buses and pins that the grants share."""
+        chip = self._node_type.chip
+        shared = {unit for grant in grants for unit in grant.shared_units}
+        counts = Counter(resource for resource, number in shared if chip and number in chip.units[resource])
+        return [*(grant.amounts for grant in grants), counts]
 
     def _compute_free_amount(self, name: str) -> int:
         return self._total.get(name, 0) - self._used.get(name, 0)
@@ -133,7 +162,7 @@ class BoardLedger(ResourceLedger):
         return {"memory": memory + overhead, PSRAM: psram}
 
     def _allocate(self, pod: JsonObject, memory: Amounts, claims: HardwareClaims, *, running: bool) -> ResourceGrant:
-        if not claims.named and not claims.counts:
+        if not claims.named and not claims.counts and I2C_DEVICE not in get_annotations(pod):
             return ResourceGrant(memory)
         chip = self._node_type.chip
         metadata = pod["metadata"]
@@ -144,20 +173,28 @@ class BoardLedger(ResourceLedger):
                         f"Insufficient {name}: requested {count}, available {self._compute_free_amount(name)}"
                     )
             return ResourceGrant({**memory, **claims.count_by_resource()})
-        allocator = UnitAllocator(self._node_type.name, chip, self._owners, running=running)
+        allocator = UnitAllocator(self._node_type.name, chip, self._owners, self._sharers, running=running)
         counts = allocator.allocate(claims, get_annotations(pod))
         owner = f"{metadata.get('namespace', 'default')}/{metadata.get('name', '')}"
-        return ResourceGrant({**memory, **counts}, tuple(allocator.units), owner)
+        return ResourceGrant(
+            {**memory, **counts},
+            tuple(allocator.units),
+            owner,
+            i2c_device=allocator.i2c_device,
+            shared_units=tuple(allocator.shared_units),
+        )
 
 
-def get_grant_restore_sort_key(pod: JsonObject) -> tuple[bool, str]:
+def get_grant_restore_sort_key(pod: JsonObject) -> tuple[int, str]:
     """Return a sort key that orders running pods for restoring their resource grants, oldest first.
 
     Pods that request GPIOs or ADC channels by count come last, so that they cannot take a pin or channel that another
-    pod requests by name.
+    pod requests by name. Pods that share an I2C bus come first, so that a request by count cannot take that bus.
     """
     counted = read_claims(pod["spec"]).counts
-    return any(name in counted for name in PIN_RESOURCES), (pod.get("status") or {}).get("startTime") or ""
+    is_last = any(name in counted for name in PIN_RESOURCES)
+    rank = 2 if is_last else 0 if I2C_DEVICE in get_annotations(pod) else 1
+    return rank, (pod.get("status") or {}).get("startTime") or ""
 
 
 def compute_board_usage(
@@ -165,17 +202,16 @@ def compute_board_usage(
 ) -> Amounts:
     """Return the total resources that the given running pods use on a board.
 
-    The GPIO pins that the pods' buses occupy are counted only if `node_type` is given and defines a chip. With
-    `strict` and a `node_type`, the memory includes that of the Wasm runtime.
+    Shared I2C buses, and the GPIO pins that any bus occupies, are counted only if `node_type` is given and defines a
+    chip. With `strict` and a `node_type`, the memory includes that of the Wasm runtime.
     """
-    ledger = BoardLedger(node_type, RUNTIME_OVERHEAD if strict else 0) if node_type is not None else None
-    used = Amounts()
+    used = Counter[str]()
+    if node_type is not None:
+        ledger = BoardLedger(node_type, RUNTIME_OVERHEAD if strict else 0)
+        for amounts in ledger.list_usage([ledger.restore(pod) for pod in pods]):
+            used.update(amounts)
+        return dict(used)
     for pod in pods:
-        if ledger is not None:
-            amounts = ledger.restore(pod).amounts
-        else:
-            memory, psram = read_linear_memory(pod["spec"].get("containers") or ())
-            amounts = {"memory": memory, PSRAM: psram, **read_claims(pod["spec"]).count_by_resource()}
-        for name, amount in amounts.items():
-            used[name] = used.get(name, 0) + amount
-    return used
+        memory, psram = read_linear_memory(pod["spec"].get("containers") or ())
+        used.update({"memory": memory, PSRAM: psram, **read_claims(pod["spec"]).count_by_resource()})
+    return dict(used)

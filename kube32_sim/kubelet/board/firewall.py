@@ -1,5 +1,6 @@
 """Model kube32's capability firewall, which gives pods exclusive use of pins, ADC channels and buses.
 
+The exception is an I2C bus, which any number of pods can share if each requests a different device on it.
 `hardware.kube32.io/*` permissions are always granted, except for the SD card. Unknown resources are ignored.
 """
 
@@ -7,16 +8,18 @@ from __future__ import annotations
 
 import re
 from collections import Counter
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from kube32_sim.apimachinery.leniency import SD_SOURCE
 from kube32_sim.apimachinery.quantity import parse_amount
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.kube32.peripherals import GPIO, PERIPHERALS, PIN_RESOURCES, ROUTED_PERIPHERALS, UNIT_PREFIXES
+from kube32_sim.apimachinery.util.terminal import format_names
+from kube32_sim.apis.kube32.i2c_devices import I2C_DEVICE, I2C_DEVICE_SYNTAX, I2cDevice, parse_i2c_device
+from kube32_sim.apis.kube32.peripherals import GPIO, I2C, PERIPHERALS, PIN_RESOURCES, ROUTED_PERIPHERALS, UNIT_PREFIXES
 from kube32_sim.apis.kube32.pin_annotations import describe_syntax, parse_number, parse_pins
 from kube32_sim.kubelet.node_types import SD, Chip
-from kube32_sim.kubelet.state.grant import Unit
+from kube32_sim.kubelet.state.grant import ResourceGrant, Unit
 
 _INPUT_PREFIX = "esp32.io/gpio-input-"
 _NAMED_PREFIXES = {_INPUT_PREFIX: GPIO, **UNIT_PREFIXES}
@@ -24,6 +27,10 @@ _NAMED_PREFIXES = {_INPUT_PREFIX: GPIO, **UNIT_PREFIXES}
 
 class FirewallError(Exception):
     """The capability firewall cannot grant a pod's hardware claims."""
+
+
+class BusInUseError(FirewallError):
+    """A claim conflicts with the sharing of an I2C bus, so the pod waits instead of failing."""
 
 
 @dataclass(slots=True)
@@ -111,23 +118,36 @@ class UnitAllocator:
     Args:
         board: Name of the board type, for messages.
         chip: The board's peripherals.
-        owners: The pod that holds each claimed pin, channel or bus.
+        owners: The pod that holds each claimed pin, channel or bus exclusively.
+        sharers: The grants of the pods that share an I2C bus.
         running: The pod is already running, so skip claims that cannot be granted instead of raising.
     """
 
-    def __init__(self, board: str, chip: Chip, owners: Mapping[Unit, str], *, running: bool) -> None:
+    def __init__(
+        self, board: str, chip: Chip, owners: Mapping[Unit, str], sharers: Sequence[ResourceGrant], *, running: bool
+    ) -> None:
         self._board = board
         self._chip = chip
-        self._owners = owners
+        self._exclusive_owners = owners
+        self._sharers = sharers
+        shared = {
+            unit: f"I2C{grant.i2c_device.bus} (shared by device grants)"
+            for grant in sharers
+            if grant.i2c_device
+            for unit in grant.shared_units
+        }
+        self._owners = {**shared, **owners}
         self._running = running
         self._offered = chip.units
         self.units: list[Unit] = []
+        self.i2c_device: I2cDevice | None = None
+        self.shared_units: list[Unit] = []
 
     def allocate(self, claims: HardwareClaims, annotations: Mapping[str, str]) -> Counter[str]:
-        """Allocate the claimed pins, channels and buses, and record them in `self.units`.
+        """Allocate the claimed pins, channels and buses, and record them in this object's attributes.
 
         Returns:
-            The amount of each resource to subtract from the node's allocatable resources.
+            The amount of each resource that the pod holds exclusively.
 
         Raises:
             FirewallError: A claim cannot be granted, and the pod is not already running.
@@ -140,6 +160,8 @@ class UnitAllocator:
         for resource, number in tuple(self.units):
             if peripheral := ROUTED_PERIPHERALS.get(resource):
                 self._claim_pins(peripheral.format_annotation(number), chip.default_pins[resource][number], annotations)
+        if annotations.get(I2C_DEVICE):
+            self._claim_i2c_device(annotations[I2C_DEVICE])
         # Pins that are requested by count come last, so that they cannot take the pins of the pod's own buses.
         for resource in PIN_RESOURCES:
             self._claim_lowest(resource, claims.counts.get(resource, 0))
@@ -152,6 +174,11 @@ class UnitAllocator:
             self._reject_unless_running(f"Security Violation: {label} is reserved or absent on the {self._board} board")
         elif unit in self.units:
             self._reject_unless_running(f"the pod claims {label} twice")
+        elif resource == I2C and not self._running and (holders := self._list_sharers(unit)):
+            raise BusInUseError(
+                f"I2C bus {number} is shared by {len(holders)} device grant(s) ({I2C_DEVICE}): the pod claims it whole "
+                f"({I2C}-bus-{number}) once they are released by {format_names(holders)}"
+            )
         elif unit in self._owners:
             self._reject_unless_running(f"Hardware Collision: {label} already claimed by {self._owners[unit]}")
             # The call above has rejected any pod that is not running yet. Give a running pod a free unit instead of the
@@ -160,11 +187,52 @@ class UnitAllocator:
         else:
             self.units.append(unit)
 
+    def _list_sharers(self, unit: Unit) -> list[str]:
+        return sorted(grant.owner for grant in self._sharers if unit in grant.shared_units)
+
+    def _claim_i2c_device(self, text: str) -> None:
+        """Claim a share of a bus and of its default pins, for the device that the annotation's value names."""
+        try:
+            device = parse_i2c_device(text)
+        except ValueError as error:
+            self._reject_unless_running(f'Invalid {I2C_DEVICE} "{text}": {error} (want "{I2C_DEVICE_SYNTAX}")')
+            return
+        pins = self._chip.default_pins[I2C].get(device.bus) or ()
+        if not self._running:
+            self._check_i2c_device(device, pins)
+        self.i2c_device = device
+        self.shared_units = [(I2C, device.bus), *((GPIO, pin) for pin in pins)]
+
+    def _check_i2c_device(self, device: I2cDevice, pins: Collection[int]) -> None:
+        """Raise FirewallError if the pod can never have the device, and BusInUseError if other pods are in its way."""
+        bus = device.bus
+        whole = f"{I2C}-bus-{bus}"
+        if bus not in self._offered[I2C]:
+            raise FirewallError(f"I2C bus {bus} is not offered by the {self._board} board")
+        if (I2C, bus) in self.units:
+            raise FirewallError(
+                f"The pod claims I2C bus {bus} whole ({whole}) and a device on it ({I2C_DEVICE}): "
+                "claim one or the other"
+            )
+        if holder := self._exclusive_owners.get((I2C, bus)):
+            raise BusInUseError(
+                f"I2C bus {bus} is claimed whole by {holder} ({whole}): the device grant waits until it is released"
+            )
+        if holder := next((grant.owner for grant in self._sharers if grant.i2c_device == device), None):
+            raise BusInUseError(f"I2C{bus} device {device} is granted to {holder}")
+        if not pins:
+            raise FirewallError(f"I2C{bus} has no default pins on the {self._board} board, and a shared bus needs them")
+        for pin in pins:
+            if (GPIO, pin) in self.units:
+                raise FirewallError(f"the pod claims GPIO {pin} and a device on I2C bus {bus}, which uses that pin")
+            if holder := self._exclusive_owners.get((GPIO, pin)):
+                raise BusInUseError(f"Hardware Collision: GPIO {pin} (I2C{bus}) already claimed by {holder}")
+
     def _claim_lowest(self, resource: str, count: int) -> None:
         if count <= 0:
             return
         units = ((resource, number) for number in sorted(self._offered[resource]))
-        free = [unit for unit in units if unit not in self._owners and unit not in self.units]
+        free = [unit for unit in units if unit not in self._owners and unit not in (*self.units, *self.shared_units)]
         if len(free) < count:
             self._reject_unless_running(f"Insufficient {resource}: requested {count}, available {len(free)}")
         self.units += free[:count]

@@ -44,9 +44,9 @@ class ResourceLedger:
         return ResourceGrant(compute_effective_pod_requests(pod["spec"], _get_container_requests, {}))
 
     @staticmethod
-    def get_restore_sort_key(pod: JsonObject) -> tuple[bool, str]:
+    def get_restore_sort_key(pod: JsonObject) -> tuple[int, str]:
         """Return a sort key for the order in which running pods are given to `restore`: oldest first."""
-        return False, (pod.get("status") or {}).get("startTime") or ""
+        return 0, (pod.get("status") or {}).get("startTime") or ""
 
     def check(self, pod: JsonObject, node: JsonObject | None = None) -> ResourceGrant | Rejection:
         """Return the resources to grant to a new pod, or a rejection if it does not fit. Nothing is reserved.

@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING, NamedTuple
 
 if TYPE_CHECKING:
+    from kube32_sim.apis.kube32.i2c_devices import I2cDevice
     from kube32_sim.scheduler.kubernetes.model import HostPort
 
 Unit = tuple[str, int]
@@ -15,11 +16,14 @@ Unit = tuple[str, int]
 class ResourceGrant(NamedTuple):
     """The resources granted to an admitted pod.
 
-    `units` are the pins, channels and buses that the pod holds exclusively. If there are any, `owner` is the pod's
-    `namespace/name`.
+    `units` are the pins, channels and buses that the pod holds exclusively. `shared_units` are the bus and pins
+    that it shares with other pods to reach its `i2c_device`, and are not part of `amounts`. If there are units of
+    either kind, `owner` is the pod's `namespace/name`.
     """
 
     amounts: Mapping[str, int]
     units: tuple[Unit, ...] = ()
     owner: str = ""
     host_ports: tuple[HostPort, ...] = ()
+    i2c_device: I2cDevice | None = None
+    shared_units: tuple[Unit, ...] = ()

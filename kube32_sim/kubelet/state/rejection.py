@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
+BUS_IN_USE = "BusInUse"
 CAPABILITY_FAILURE = "CapabilityAdmissionFailed"
 FIREWALL_PREFIX = "Capability Admission Rejected: "
 CONFIG_ERROR = "CreateContainerConfigError"
@@ -27,6 +28,7 @@ RETRY_SECONDS = {
     FAILED_DEVICES: 2.0,
     FAILED_SANDBOX: 10.0,
     INSUFFICIENT_MEMORY: 5.0,
+    BUS_IN_USE: 5.0,
     CONFIG_ERROR: 10.0,
 }
 """Retry delays for the rejection reasons that leave a pod waiting. Any other reason fails the pod."""
@@ -48,6 +50,6 @@ class Rejection:
 
     @property
     def summary(self) -> str:
-        """The rejection reason, followed by the detailed cause in parentheses for a capability failure."""
+        """The rejection reason, followed by the detailed cause in parentheses if it concerns hardware."""
         cause = self.message.removeprefix(FIREWALL_PREFIX)
-        return f"{self.reason} ({cause})" if self.reason == CAPABILITY_FAILURE else self.reason
+        return f"{self.reason} ({cause})" if self.reason in (CAPABILITY_FAILURE, BUS_IN_USE) else self.reason

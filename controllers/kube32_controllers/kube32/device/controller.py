@@ -8,7 +8,7 @@ from math import inf
 
 from kube32_controllers.common.util.pod_control import is_namespace_terminating
 from kube32_controllers.common.util.status import build_status_patch
-from kube32_controllers.kube32.device.discovery import DISCOVERED_LABEL, iter_detected_chips
+from kube32_controllers.kube32.device.discovery import COMPONENT, is_discovered, iter_detected_chips
 from kube32_controllers.kube32.device.objects import HASH_ANNOTATION, build_pod, build_service
 from kube32_controllers.kube32.ownership import get_controller_or_first_owner
 from kube32_sim.apimachinery.meta import (
@@ -39,7 +39,6 @@ from kube32_sim.client.runtime.controller import (
     build_object_reference,
 )
 
-COMPONENT = "device-controller"
 INITIAL_BACKOFF = 60.0  # seconds until a failed driver pod is replaced
 MAX_BACKOFF = 600.0
 
@@ -158,10 +157,6 @@ def _get_owner_uid(obj: JsonObject, name: str) -> str:
     return str(owner["uid"])
 
 
-def _is_discovered(device: JsonObject) -> bool:
-    return bool(device["metadata"].get("labels", {}).get(DISCOVERED_LABEL) == "true")
-
-
 def _can_use_node(device: JsonObject, node: JsonObject) -> bool:
     if "nodeName" in device["spec"]:
         return bool(device["spec"]["nodeName"] == get_name(node))
@@ -192,7 +187,7 @@ def _reconcile_driver(
     if spec["activation"] == "OnDemand" and not state.subscribed:
         last_used = parse_optional_time(device["status"].get("lastUsedAt")) or -inf  # An unused Device starts idle.
         idle_at = last_used + spec["idleSeconds"]
-    if _is_discovered(device) and not chip:
+    if is_discovered(device) and not chip:
         phase = "Absent"
         message = "the node no longer detects the chip"
     elif node is None:
@@ -255,7 +250,7 @@ def _build_phase_events(device: JsonObject, result: _DriverResult) -> list[Emit]
     before = device["status"].get("phase")
     reason = ""
     if before is None:
-        reason = "Discovered" if _is_discovered(device) else ""
+        reason = "Discovered" if is_discovered(device) else ""
     elif before == result.phase:
         return []
     elif before == "Absent":

@@ -3,20 +3,23 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 from hashlib import sha256
 from typing import NamedTuple
 
 import orjson
 
-from kube32_sim.apimachinery.meta import get_annotations, get_name
+from kube32_sim.apimachinery.meta import get_annotations, get_labels, get_name
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
+from kube32_sim.apis.core.pod.state import is_terminating
 from kube32_sim.apis.kube32 import I2C_DEVICES, I2C_LABEL_PREFIX
 from kube32_sim.apis.kube32.strategy import DRIVERS, validate_device_spec
 from kube32_sim.client import DEVICES, NODES, Resource
-from kube32_sim.client.runtime.controller import Controller, Create, Lister, ReconcileResult
+from kube32_sim.client.runtime.controller import Action, Controller, Create, Delete, Lister, ReconcileResult
 
+COMPONENT = "device-controller"
 DISCOVERED_LABEL = "kube32.io/discovered"
 DRIVER_LABEL = "kube32.io/driver"
 _LABEL_VALUE = re.compile(r"bus-([01])(?:\.mux-(7[0-7])\.([0-7]))?")
@@ -72,14 +75,30 @@ def _build_device(node: str, chip: DetectedChip) -> JsonObject:
     }
 
 
+def is_discovered(device: JsonObject) -> bool:
+    return get_labels(device).get(DISCOVERED_LABEL) == "true"
+
+
 def _get_node_name(device: JsonObject) -> str:
     return str(device["spec"].get("nodeName") or device["status"].get("nodeName", ""))
+
+
+def _plan_replacements(devices: Sequence[JsonObject]) -> Iterator[Action]:
+    """Yield the deletion of each discovered Device of a node for whose chip a user has written another."""
+    written = [device for device in devices if not is_discovered(device) and "i2c" in device["spec"]]
+    for device in filter(is_discovered, devices):
+        metadata = device["metadata"]
+        other = next((other for other in written if other["spec"]["i2c"] == device["spec"].get("i2c")), None)
+        if other is not None and not is_terminating(device):
+            message = f"Device {get_name(other)} was written for the same chip"
+            cause = Cause(COMPONENT, "Replaced", message, build_object_ref("Device", other))
+            yield Delete(DEVICES, metadata["namespace"], metadata["name"], metadata["uid"], cause=cause)
 
 
 class DeviceDiscoveryController(Controller):
     """Creates a Device in the default namespace for each detected chip that has no Device yet.
 
-    The reconcile keys are node names.
+    A Device that a user writes for the same chip replaces the discovered one. The reconcile keys are node names.
     """
 
     watches = (NODES, DEVICES)
@@ -89,10 +108,10 @@ class DeviceDiscoveryController(Controller):
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
         node = lister.get(NODES, "", key)
-        chips = list(iter_detected_chips(node)) if node is not None else []
-        if not chips:
-            return ReconcileResult()
-        claimed = [device["spec"].get("i2c") for device in lister.list(DEVICES) if _get_node_name(device) == key]
+        chips = iter_detected_chips(node) if node is not None else ()
+        existing = [device for device in lister.list(DEVICES) if _get_node_name(device) == key]
+        claimed = [device["spec"].get("i2c") for device in existing]
         devices = (_build_device(key, chip) for chip in chips if chip.i2c not in claimed)
         missing = (device for device in devices if lister.get(DEVICES, "default", get_name(device)) is None)
-        return ReconcileResult(tuple(Create(DEVICES, "default", device) for device in missing))
+        creations = (Create(DEVICES, "default", device) for device in missing)
+        return ReconcileResult((*_plan_replacements(existing), *creations))

@@ -11,6 +11,7 @@ from kube32_controllers.kube32.device.discovery import DRIVER_LABEL
 from kube32_sim.apimachinery.meta import get_name, get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.kube32 import API_VERSION
+from kube32_sim.apis.kube32.i2c_devices import I2C_DEVICE
 from kube32_sim.apis.kube32.strategy import DRIVERS
 
 DEVICE_LABEL = "kube32.io/device"
@@ -42,7 +43,7 @@ def build_pod(device: JsonObject, node: JsonObject) -> JsonObject:
     annotations = {"kube32.io/tick-interval": f"{interval}ms"}
     if i2c := spec.get("i2c"):
         mux = f",mux={i2c['mux']['address']}:{i2c['mux']['channel']}" if "mux" in i2c else ""
-        annotations["kube32.io/i2c-device"] = f"bus={i2c['bus']},addr={i2c['address']}{mux}"
+        annotations[I2C_DEVICE] = f"bus={i2c['bus']},addr={i2c['address']}{mux}"
     resources = {"memory": driver.memory, "hardware.kube32.io/ipc": "1"}
     if driver.resource:
         resources[driver.resource.format_map(spec.get("pins", {}))] = "1"

@@ -39,7 +39,7 @@ from kube32_sim.features.preview.scheduling.profiles import DEFAULT_PROFILE, sel
 from kube32_sim.features.preview.source.kinds import SCHEDULING_KINDS
 from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.features.preview.warnings import Kind, Warnings
-from kube32_sim.kubelet.state.rejection import CONFIG_ERROR, INSUFFICIENT_MEMORY
+from kube32_sim.kubelet.state.rejection import BUS_IN_USE, CONFIG_ERROR, INSUFFICIENT_MEMORY
 from kube32_sim.scheduler.algorithms import create_algorithm
 from kube32_sim.scheduler.cache import PodInfo, get_pod_key
 from kube32_sim.scheduler.kestrel.algorithm import KestrelAlgorithm
@@ -469,4 +469,4 @@ class ClusterCopy:
 def _waits_for_a_change(pod: JsonObject) -> bool:
     """Return whether time alone cannot start a pod. Its kubelet retries within `QUIET_PERIOD` of a change."""
     reasons = {get_nested(item, "state.waiting.reason") for item in list_container_statuses(pod["status"])}
-    return INSUFFICIENT_MEMORY in reasons or reasons == {CONFIG_ERROR}
+    return INSUFFICIENT_MEMORY in reasons or BUS_IN_USE in reasons or reasons == {CONFIG_ERROR}

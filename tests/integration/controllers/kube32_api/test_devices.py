@@ -153,13 +153,33 @@ async def test_device_is_created_for_detected_chip_and_later_marked_absent(clust
     row = await first_row(api, "devices")
     assert (row["Address"], row["Chip"], row["Node"]) == ("i2c0/0x70:2/0x77", chip, WORKER)
     await cluster.client.create(DEVICES, "default", device(nodeName=WORKER, i2c={"mux": {"channel": 2}}))
-    await cluster.client.delete(DEVICES, "default", name)
     await cluster.advance(1)
     assert await list_names(cluster, DEVICES) == ["d"]
     by_selector = {"nodeName": None, "nodeSelector": {"kubernetes.io/hostname": WORKER}}
     await cluster.client.patch(DEVICES, "default", "d", {"spec": by_selector})
     await cluster.advance(1)
     assert await list_names(cluster, DEVICES) == ["d"]
+
+
+async def test_written_device_replaces_only_the_discovered_one_at_its_place(cluster):
+    labels = {"i2c.kube32.io/0x77": "bus-0", "i2c.kube32.io/0x26": "bus-0"}
+    await cluster.client.patch(NODES, "", WORKER, {"metadata": {"labels": labels}})
+    await cluster.advance(1)
+    await cluster.client.patch(DEVICES, "default", f"bme688-{WORKER}-b0-77", {"spec": {"activation": "Always"}})
+    await cluster.advance(5)
+    await cluster.client.create(DEVICES, "default", device(nodeName=WORKER, activation="Always"))
+    assert (await status_after(cluster, 15))["phase"] == "Running"
+    assert await list_names(cluster, DEVICES) == ["d", f"miniscale-{WORKER}-b0-26"]
+    assert await list_names(cluster, PODS) == ["d-driver"]
+
+
+async def test_second_device_for_one_chip_waits_and_names_the_first_driver(cluster):
+    await cluster.client.create(DEVICES, "default", device(activation="Always"))
+    await cluster.advance(5)
+    await cluster.client.create(DEVICES, "default", device(activation="Always") | {"metadata": {"name": "second"}})
+    status = await status_after(cluster, 5, "second")
+    assert status["phase"] == "Pending"
+    assert status["message"] == "BusInUse: I2C0 device i2c0/0x77 is granted to default/d-driver; retrying every 5 s"
 
 
 async def test_foreign_pod_with_the_drivers_name_is_reported_and_kept(cluster):

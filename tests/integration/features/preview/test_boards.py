@@ -115,6 +115,34 @@ async def test_simulation_and_search_report_the_same_kubelet_rejection(amounts: 
     assert reason in simulated
 
 
+def with_grant(pod: JsonObject, address: str) -> JsonObject:
+    return objects.with_metadata(pod, annotations={"kube32.io/i2c-device": f"bus=0,addr={address}"})
+
+
+@pytest.mark.parametrize(
+    ("new", "reason"),
+    [
+        (unstored_pod("new", i2c_bus_0="1"), "BusInUse"),
+        (with_grant(unstored_pod("new"), "0x77"), "BusInUse"),
+        (unstored_pod("new", gpio_8="1"), "CapabilityAdmissionFailed"),
+        (with_grant(unstored_pod("new"), "0x26"), ""),
+    ],
+)
+async def test_simulation_and_search_agree_on_a_shared_bus(new: JsonObject, reason: str) -> None:
+    state = ClusterState([board("b0")], [with_grant(pod_claiming("driver", "b0"), "0x77")])
+    searched = create_dry_run(state, "kube32", []).find_kubelet_rejection(new, "b0")
+    ((_, simulated),) = await simulate_pods(state, new)
+    for rejection in (searched, simulated):
+        assert bool(rejection) == bool(reason)
+        assert reason in rejection
+
+
+def test_releasing_the_pods_of_a_shared_bus_returns_it_once() -> None:
+    drivers = [with_grant(pod_claiming(address, "b0"), address) for address in ("0x77", "0x26")]
+    released = allocatable(release_pods(ClusterState([board("b0", gpio="32", i2c="1")], []), drivers))
+    assert (released["esp32.io/i2c"], released["esp32.io/gpio"]) == ("2", "34")
+
+
 def test_pod_of_a_search_holds_its_pin_until_it_is_rolled_back() -> None:
     scheduler = create_dry_run(ClusterState([board("b0")], []), "kube32", [])
     with scheduler.cache.transaction():

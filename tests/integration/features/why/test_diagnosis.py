@@ -11,7 +11,7 @@ from kube32_sim.client import DEPLOYMENTS, JOBS, PODS, Resource
 from kube32_sim.cluster.cluster import Cluster
 from tests.support.commands import RunCommand
 from tests.support.explanations import explain
-from tests.support.objects import claim_manifest, container, deployment, job, pod
+from tests.support.objects import claim_manifest, container, deployment, job, pod, with_kind
 
 BEHAVIORS = Resource("sim.kube32.io", "v1alpha1", "containerbehaviors")
 CRASH = ["sh", "-c", "for n in 1 2 3 4 5 6; do echo line $n; done; exit 3"]
@@ -217,3 +217,15 @@ def test_history_lists_the_node_fault_that_ended_or_rejected_a_pod(cluster: Clus
     cluster.advance(5)
     for name in ("p", "rejected"):
         assert [text.rpartition(" -> ")[2] for text in list_faults(cluster, name)] == ["disk-pressure"]
+
+
+def test_pod_that_waits_for_a_bus_names_the_driver_that_holds_it() -> None:
+    with Cluster(clock="virtual", nodes=1) as cluster:
+        spec = {"driver": "bme688", "nodeName": "esp32-node-01", "activation": "Always"}
+        cluster.create({"apiVersion": "kube32.io/v1", "kind": "Device", "metadata": {"name": "air"}, "spec": spec})
+        cluster.advance(5)
+        cluster.create(with_kind("Pod", pod("p", requests={"esp32.io/i2c-bus-0": "1"})))
+        cluster.advance(5)
+        (problem,) = explain(cluster, "Pod", "p")["problems"]
+    assert "BusInUse" in problem
+    assert "default/air-driver" in problem
