@@ -18,6 +18,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
 from kube32_sim.apimachinery.util.clock import format_rfc3339, parse_optional_time, parse_time
 from kube32_sim.apis.core.node_state import LEASE_NAMESPACE
+from kube32_sim.apis.sim.annotations import get_node_fault
 from kube32_sim.client import LEASES, NODES, PODS, Resource
 from kube32_sim.client.runtime.controller import (
     Action,
@@ -95,7 +96,7 @@ class LeaseRenewal(NamedTuple):
         time: The Lease's renewTime.
         duration: The Lease's duration in seconds, or None if it is unset.
         at: The Unix time at which the renewal was observed.
-        fresh: Whether the renewal was observed after the controller's first reconciliation.
+        fresh: Whether the node renewed the Lease after the controller's first reconciliation.
     """
 
     time: str
@@ -252,10 +253,13 @@ class NodeMonitorBase(Controller):
             return (obj["spec"]["nodeName"],) if health is not None and health.watched else ()
         if obj["metadata"].get("namespace") != LEASE_NAMESPACE:
             return ()
-        self._observe_lease(name, lister.get(LEASES, LEASE_NAMESPACE, name))
+        node = lister.get(NODES, "", name)
+        # A silenced node cannot have renewed its Lease. The Lease changes, for example, when a snapshot is loaded.
+        is_silenced = node is not None and get_node_fault(node).silences_node
+        self._observe_lease(name, lister.get(LEASES, LEASE_NAMESPACE, name), may_be_fresh=not is_silenced)
         return (name,) if self._needs_reconcile(name) else ()
 
-    def _observe_lease(self, name: str, lease: JsonObject | None) -> None:
+    def _observe_lease(self, name: str, lease: JsonObject | None, *, may_be_fresh: bool = True) -> None:
         """Record the duration of a node's Lease and, if its renewTime has changed, a new renewal.
 
         The previous renewal is retained if the Lease was deleted or has no renewTime.
@@ -270,7 +274,9 @@ class NodeMonitorBase(Controller):
             self._renewals[name] = old._replace(duration=duration)
         else:
             at = self._get_renewal_time(parse_optional_time(time))
-            self._renewals[name] = LeaseRenewal(time=time, duration=duration, at=at, fresh=self._has_reconciled)
+            self._renewals[name] = LeaseRenewal(
+                time=time, duration=duration, at=at, fresh=may_be_fresh and self._has_reconciled
+            )
 
     def _get_renewal_time(self, reported: float | None) -> float:
         """Return the Unix time to record for a Lease renewal.

@@ -20,7 +20,7 @@ from kube32_controllers.upstream.node_lifecycle import NodeTaintController, Tain
 from kube32_sim.apimachinery.group_resources import JOBS, NODES
 from kube32_sim.apimachinery.meta import get_name
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import MAX_TIME, format_rfc3339, format_rfc3339_micro
+from kube32_sim.apimachinery.util.clock import MAX_TIME, format_rfc3339, format_rfc3339_micro, parse_time
 from kube32_sim.apimachinery.util.durations import format_duration
 from kube32_sim.apimachinery.util.terminal import format_noun_and_names
 from kube32_sim.apis.core.node_state import is_node_ready
@@ -181,9 +181,19 @@ class Forecast:
             line = f"{format_noun_and_names('pod', names)} will be evicted from node {name} {self._format_time(time)}"
             if self._is_renewing(node) and is_marked_unknown(node):
                 line += " unless the node recovers"
-            elif self._monitor is not None and self._is_failing(node, expiry) and 0 < expiry < time:
-                line += f", {round(time - expiry + self._monitor.get_timeout(node))}s after the node's last heartbeat"
+            elif self._is_failing(node, expiry) and expiry < time and (heartbeat := self._find_heartbeat(node, expiry)):
+                line += f", {round(time - heartbeat)}s after the node's last heartbeat"
             yield time, line
+
+    def _find_heartbeat(self, node: JsonObject, expiry: float) -> float | None:
+        """Return the Unix time of the last heartbeat of a node whose timeout passes at `expiry`, if that is known."""
+        if self._monitor is None:
+            return None
+        timeout_start = expiry - self._monitor.get_timeout(node)
+        if timeout_start > parse_time(node["metadata"]["creationTimestamp"]):
+            return timeout_start
+        # The timeout of a node that failed before a restart or a snapshot load counts from the node's creation.
+        return self._monitor.get_last_renewal_time(node)
 
     def _is_failing(self, node: JsonObject, expiry: float) -> bool:
         """Return whether a node's kubelet can no longer renew its Lease in time."""

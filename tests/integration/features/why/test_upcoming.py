@@ -14,6 +14,7 @@ from kube32_sim.testing import Kube32
 from kube32_sim.testing.report import describe_cluster
 from tests.support.explanations import explain
 from tests.support.objects import job, named_pod, node, pod, pod_template, with_kind
+from tests.support.snapshots import load_objects, save_all
 
 
 @pytest.fixture(params=["kube32", "kubernetes"])
@@ -159,3 +160,18 @@ def test_end_of_a_short_fault_is_forecast_instead_of_an_eviction(cluster: Kube32
     assert explain(cluster, "Node", name)["upcoming"] == [line]
     cluster.advance(60)
     assert "the injected fault partitioned:2m ended" in str(explain(cluster, "Node", name)["causes"])
+
+
+@pytest.mark.parametrize("nodes", [0, 2])
+def test_snapshot_keeps_the_eviction_time_and_last_heartbeat_of_a_failed_node(cluster: Cluster, nodes: int) -> None:
+    name = start_pod(cluster)
+    cluster.advance("1h")
+    cluster.fault(name, "stopped")
+    cluster.advance("2m")
+    (before,) = explain(cluster, "Pod", "p")["upcoming"]
+    header, *objects = cluster.run(save_all(cluster.cluster))
+    with Cluster(profile=cluster.options.profile, clock="virtual", nodes=nodes) as copy:
+        copy.advance(1)
+        copy.run(load_objects(copy.cluster, objects, header["spec"]))
+        copy.settle()
+        assert explain(copy, "Pod", "p")["upcoming"] == [before]
