@@ -58,7 +58,8 @@ def run_tests(options: list[str]) -> NoReturn:
     install_programs = [PYTHON, "-m", "tests.support.programs"]
     if "--all" in options:
         install_programs.append("--all")
-        os.environ["KUBE32_SIM_REQUIRE_PROGRAMS"] = "1"  # The full suite skips nothing; see tests/support/programs.py.
+        # A test whose program cannot be installed then fails instead of being skipped; see tests/support/programs.py.
+        os.environ["KUBE32_SIM_REQUIRE_PROGRAMS"] = "1"
         # The last -m wins, so this overrides the one in pyproject.toml but not the user's.
         options = ["-m", "", *(option for option in options if option != "--all")]
     if subprocess.call(install_programs) != 0:

@@ -20,4 +20,5 @@ compile_project --extra docs --constraint requirements/dev.txt --output-file req
 uv pip compile pyproject.toml requirements/wine.in --python-version 3.12 --python-platform x86_64-pc-windows-msvc \
     --generate-hashes --exclude-newer "14 days" --no-annotate --custom-compile-command requirements/update.sh --quiet \
     --output-file requirements/wine.txt "$@"
+compile --group fuzz --constraint requirements/constraints.txt --output-file requirements/fuzz.txt "$@"
 compile --group release --output-file requirements/release.txt "$@"

@@ -153,6 +153,7 @@ def read_requirements() -> dict[str, list[str]]:
         "runtime": common + extras["etcd"],
         "dev": common + [text for text in extras["dev"] if not text.startswith("kube32-sim[")],
         "docs": common + extras["docs"],
+        "fuzz": groups["fuzz"],
         "release": groups["release"],
         "wine": [text for text in PYPROJECT["project"]["dependencies"] if not text.startswith("uvloop")],
     }
