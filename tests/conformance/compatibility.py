@@ -15,7 +15,7 @@ from kube32_sim.apis.metrics import NODE_METRICS, POD_METRICS
 from kube32_sim.apis.unreconciled_kinds import UNRECONCILED_KINDS, get_creation_warnings
 from kube32_sim.cluster.profile import resolve_profile
 from kube32_sim.options import ServeOptions
-from kube32_sim.version import KUBERNETES_RELEASE
+from kube32_sim.version import KUBE32_VERSION, KUBERNETES_MINOR, KUBERNETES_RELEASE
 from tests.conformance.evaluation import KNOWN_GAPS, Score, scores
 from tests.conformance.kubectl_player import RELEASE
 from tests.conformance.reconciled_kinds import DATA, RECONCILED, STORED_ONLY, VIRTUAL, Key
@@ -25,6 +25,25 @@ from tests.support.documents import markdown_table
 from tests.support.servers import CLONE
 
 PACKAGED_CLIENTS = ("kubernetes", "kubernetes-asyncio", "kr8s", "lightkube", "kopf", "@kubernetes/client-node")
+
+
+def get_release(version: str) -> str:
+    """Return the major and minor part of a version, such as `1.34` for `v1.34.3`."""
+    return ".".join(version.removeprefix("v").split(".")[:2])
+
+
+def version_table() -> str:
+    rows = {
+        KUBERNETES_RELEASE: "The API that the simulator serves, and the source of the scored conformance cases",
+        get_release(KUBE32_VERSION): "What kube32 claims to be. Boards report it, and so does a `--strict` server.",
+        get_release(programs.KUBE_APISERVER.version): (
+            "The real control plane that our tests and benchmarks run, because conda-forge has no newer one. "
+            "The scheduler and controllers of the `kubernetes` profile are compared with it."
+        ),
+        ", ".join(f"1.{minor}" for minor in programs.KUBECTL): "The tested releases of kubectl. `exec` needs 1.31.",
+        f"1.{KUBERNETES_MINOR + 1}": "Not served. It is the example in CONTRIBUTING.md of moving to a new release.",
+    }
+    return "| Version | What it is |\n| --- | --- |\n" + "".join(f"| {key} | {text} |\n" for key, text in rows.items())
 
 
 def describe_score() -> str:
@@ -113,6 +132,9 @@ def render_compatibility() -> str:
 This page shows which clients, resources and requests work with the simulator. It is generated from the code and the
 test suite. For behavior that differs, see [Differences from Kubernetes](differences.md).
 
+## Kubernetes versions
+
+{version_table()}
 ## Comparison with a real API server
 
 We recorded how a real Kubernetes {KUBERNETES_RELEASE} API server, without controllers, answers a set of HTTP
