@@ -1,8 +1,8 @@
 """The control loops.
 
-- `kube32`: node lifecycle, Deployment, DaemonSet and Job as kube32 runs them, and the `kube32.io` controllers.
-- `upstream`: the controllers of the `kubernetes` profile.
-- `common`: the scheduler, and the other controllers and helpers that both profiles use.
+- `kube32`: the scheduler, node lifecycle, workloads and Endpoints as kube32 runs them, and the `kube32.io` controllers.
+- `upstream`: the scheduler and controllers of the `kubernetes` profile.
+- `common`: the controllers and helpers that both profiles use.
 
 `kube32_sim.cluster.controller_table` lists them all.
 

@@ -1,4 +1,5 @@
 """The controllers of the `kube32` profile.
 
-kube32's scheduling loop is `kube32_controllers.common.scheduler`, with the rules in `kube32_sim.scheduler.kube32`.
+- `scheduler`, `node_lifecycle` with `eviction`, `deployment`, `daemonset`, `job` and `endpoints` are kube32's core.
+- `checkpoint`, `device`, `firmware_rollout` and `ingress` serve its later additions.
 """

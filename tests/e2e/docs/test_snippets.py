@@ -24,7 +24,15 @@ from tests.support.http import Http
 from tests.support.programs import DEFAULT_KUBECTL
 from tests.support.servers import CLONE
 
-DOCUMENTS = sorted([*CLONE.glob("*.md"), *CLONE.glob("docs/**/*.md"), *CLONE.glob("benchmarks/*.md")])
+DOCUMENTS = sorted(
+    [
+        *CLONE.glob("*.md"),
+        *CLONE.glob("docs/**/*.md"),
+        *CLONE.glob("benchmarks/*.md"),
+        CLONE / "controllers/README.md",
+        CLONE / "manifests/README.md",
+    ]
+)
 GENERATED_PAGES = {"commands", "python-api"}
 PAGES_WHOSE_PYTHON_RUNS = {"README", "kestrel", "library", "pytest", "testing"}
 OTHER_SHELL_LINES = (
