@@ -17,7 +17,7 @@ from kube32_sim.apimachinery.util.hosts import (
     parse_address,
 )
 from kube32_sim.cli.arguments import PROGRAM_ENV_VAR
-from kube32_sim.options import BASELINE, DEFAULT_PROFILE, LINUX, ServeOptions
+from kube32_sim.options import DEFAULT_PROFILE, LINUX, ServeOptions
 
 MAX_ADDRESSES = 3
 
@@ -43,12 +43,7 @@ def format_banner(options: ServeOptions, node_types: list[str], url: str, port: 
     ]
     if is_wildcard_address(options.host):
         lines.append(_format_remote_access_hint(options, scheme, port))
-    lines.append(_format_profile(options, node_types))
-    if options.firmware:
-        advice = (
-            " (for boards that run the release 0.1.0, use --firmware 0.1)" if options.firmware == BASELINE.name else ""
-        )
-        lines.append(f"Firmware: {options.firmware}{advice}")
+    lines.append(_format_profile(options, node_types) + (f"; firmware {options.firmware}" if options.firmware else ""))
     lease = options.heartbeat.lease_seconds
     timeout = options.not_ready_timeout
     if options.profile != "kubernetes" and node_types and timeout is not None and math.ceil(timeout) != lease:

@@ -123,7 +123,10 @@ class NodeType:
 
     def with_firmware(self, firmware: Firmware) -> NodeType:
         """Return this node type as it is when it runs a firmware."""
-        return self if firmware is self.firmware else replace(self, firmware=firmware)
+        if firmware is self.firmware:
+            return self
+        pool = firmware.pod_memory.get(self.name)
+        return replace(self, firmware=firmware, reserved=self.reserved if pool is None else self.memory - pool)
 
 
 class BoardType(NodeType):
@@ -142,7 +145,6 @@ class BoardType(NodeType):
 
     def compute_allocatable(self) -> dict[str, int]:
         amounts = super().compute_allocatable()
-        amounts["memory"] = self.firmware.pod_memory.get(self.name, amounts["memory"])
         if self.chip.shared_pool:
             amounts[PSRAM] = amounts["memory"]
         return amounts

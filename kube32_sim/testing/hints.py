@@ -17,7 +17,7 @@ _REMEDY = re.compile(
     rf"{_QUOTATION}|\b(?:use|start the (?:simulator|server) with) (?P<flag>{_FLAG})(?: (?P<value>[^\s;,]+))?",
     re.MULTILINE,
 )
-_MENTION = re.compile(rf"{_QUOTATION}|(?<![\w/-])(?P<flag>{_FLAG})(?: (?P<value>\w+))?", re.MULTILINE)
+_MENTION = re.compile(rf"{_QUOTATION}|(?<![\w/-])(?P<flag>{_FLAG})(?: (?P<value>\w+(?:\.\d+)?))?", re.MULTILINE)
 _MARKER = re.compile(rf"@pytest\.mark\.{FIXTURE}\((\w+)=True\)")
 _BOARD_FLAGS = "with --nodes or --board-file"
 

@@ -176,13 +176,13 @@ class _SnapshotParser:
                 raise CommandError(f"snapshots of different profiles cannot be combined: {', '.join(profiles)}")
             if profiles:
                 header["profile"] = profiles[0]
-            firmwares = sorted(
-                {str(spec.get("firmware", BASELINE.name)) for spec in self._headers if _get_profile(spec)}
-            )
+            firmwares = {str(spec.get("firmware", BASELINE.name)) for spec in self._headers if _get_profile(spec)}
             if len(firmwares) > 1:
-                raise CommandError(f"snapshots of different firmwares cannot be combined: {', '.join(firmwares)}")
-            if firmwares:
-                header["firmware"] = firmwares[0]
+                raise CommandError(
+                    f"snapshots of different firmwares cannot be combined: {', '.join(sorted(firmwares))}"
+                )
+            if firmwares - {BASELINE.name}:
+                header["firmware"] = firmwares.pop()
         lines = [line for line, _ in entries]
         sources = [source for _, source in entries]
         return SnapshotContents(

@@ -63,6 +63,23 @@ def test_usage_error_suggests_correction(
     assert usage_error(run_cli, typed) == problem
 
 
+@pytest.mark.parametrize(
+    ("typed", "start"),
+    [
+        ("--ingress-port 8080 --pod-port 17000", "--ingress-port is an option of kube32's own simulator."),
+        ("--port=7000", "--port is an option of kube32's own simulator."),
+        ("serve --port 0 --pod-port 17000", "--pod-port is an option of kube32's own simulator."),
+        ("", "the following arguments are required: COMMAND."),
+    ],
+)
+def test_arguments_for_kube32s_own_simulator_explain_the_two_programs(
+    typed: str, start: str, run_cli: RunCommand
+) -> None:
+    problem = usage_error(run_cli, typed)
+    assert problem.startswith(f"{start} Two programs are named kube32-sim")
+    assert "`kube32-sim serve`" in problem
+
+
 @pytest.mark.parametrize(("typed", "suggestion"), [("server", "serve"), ("tests", "test"), ("start", "serve")])
 def test_suggestions_include_run_py_commands(
     typed: str, suggestion: str, monkeypatch: pytest.MonkeyPatch, run_cli: RunCommand

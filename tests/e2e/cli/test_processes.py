@@ -33,6 +33,7 @@ def test_serve_exits_cleanly_on_signal(tmp_path: Path, signum: signal.Signals) -
     assert first.startswith("kube32-sim is serving on http://127.0.0.1:")
     kubectl_hint, ui_hint, profile = rest.splitlines()
     assert profile.startswith("Profile: kube32")
+    assert profile.endswith("; firmware baseline")
     assert kubectl_hint == f"kubectl: export KUBECONFIG={kubeconfig} && kubectl get nodes"
     assert re.fullmatch(r"Web UI:  http://127\.0\.0\.1:\d+/ui/  in a browser", ui_hint)
     (line,) = log.read_text().splitlines()
@@ -50,6 +51,14 @@ def test_serve_warns_when_replacing_kubeconfig_of_another_server(tmp_path: Path)
         f"WARNING kube32_sim.client.kubeconfig: overwriting {tmp_path / 'shared'}, which pointed to {first.url};"
         in line
     )
+
+
+@pytest.mark.slow
+def test_serve_says_that_it_ignores_kube32s_token(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("KUBE32_API_TOKEN", "hunter2")
+    with running_server(tmp_path, "--nodes", "0") as server:
+        (line,) = server.log.read_text().splitlines()
+    assert line.endswith("KUBE32_API_TOKEN is set, but only kube32 uses it; to require a token here, use --token-file")
 
 
 @contextmanager

@@ -12,11 +12,13 @@ from hypothesis import strategies as st
 from kube32_sim.apimachinery.quantity import parse_amount
 from kube32_sim.apimachinery.serializer.yamltext import YamlError, loads
 from kube32_sim.apis.core.pod.requests import compute_effective_pod_requests, get_container_requests_or_limits
+from kube32_sim.options import get_firmware
 from kube32_sim.scheduler.cache import SchedulerCache
 from kube32_sim.scheduler.kube32.algorithm import Kube32Algorithm
 from kube32_sim.scheduler.kube32.model import KUBE32, compute_pod_request
 from kube32_sim.scheduler.kubernetes.requests import compute_pod_requests
 from tests.e2e.ui.module_proxy import Modules
+from tests.support import objects
 
 pytestmark = pytest.mark.slow
 
@@ -106,9 +108,11 @@ def build_object(step: dict[str, Any], revision: int) -> dict[str, Any]:
 
 
 @HYPOTHESIS_SETTINGS
-@given(steps=st.lists(pods | nodes, max_size=14))
-def test_free_resources_match_scheduler_cache(modules: Modules, steps: list[dict[str, Any]]) -> None:
-    cache, events = SchedulerCache(Kube32Algorithm().model), []
+@given(steps=st.lists(pods | nodes, max_size=14), firmware=st.sampled_from([None, "0.1"]))
+def test_free_resources_match_scheduler_cache(
+    modules: Modules, steps: list[dict[str, Any]], firmware: str | None
+) -> None:
+    cache, events = SchedulerCache(Kube32Algorithm(get_firmware(firmware)).model), []
     bound: dict[str, str] = {}
     for revision, step in enumerate(map(dict, steps), 1):
         if step["what"] == "pod":
@@ -124,8 +128,18 @@ def test_free_resources_match_scheduler_cache(modules: Modules, steps: list[dict
         name: [node.free[RESOURCE_INDEXES[0]], node.free[RESOURCE_INDEXES[2]]]
         for name, node in cache.table.nodes.items()
     }
-    actual = modules("", "replayEvents", events)
+    actual = modules("", "replayEvents", [*events, ["setFirmware", firmware]])
     assert {name: [free[0], free[2]] for name, free in actual.items()} == expected
+
+
+@pytest.mark.parametrize(("firmware", "free"), [(None, 64 * 1024), ("0.1", 16 * 1024)])
+def test_size_of_a_pod_without_a_request_follows_the_firmware(
+    modules: Modules, firmware: str | None, free: int
+) -> None:
+    node = objects.node("a", allocatable={"memory": "80Ki"})
+    pod = objects.stored_pod("p", spec={"nodeName": "a"})
+    events = [["nodeEvent", "ADDED", node], ["podEvent", "ADDED", pod], ["setFirmware", firmware]]
+    assert modules("", "replayEvents", events)["a"][0] == free
 
 
 values = st.recursive(

@@ -87,3 +87,7 @@ def test_banner_uses_generic_hint_if_remote_hostname_is_unknown(monkeypatch: pyt
     monkeypatch.setattr(banner, "list_local_addresses", list)
     line = banner_lines(host="0.0.0.0", token_file=Path("t"))[3]
     assert line == "Remote:  an address of this machine, port 1"
+
+
+def test_banner_names_the_firmware() -> None:
+    assert banner_lines(firmware="0.1")[3].endswith("1 cardputer; firmware 0.1")

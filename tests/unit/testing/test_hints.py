@@ -48,6 +48,7 @@ def test_flags_of_other_programs_are_kept(text: str) -> None:
     [
         ('invalid value "--port" for --nodes: must be', 'invalid value "--port" for nodes: must be'),
         ("--clock-speed requires --clock ticking, not real", 'clock_speed requires clock="ticking", not real'),
+        ("omit --firmware 0.1.", 'omit firmware="0.1".'),
         ("add --tls-self-signed", "add tls_self_signed=True"),
         ('invalid value "1" for --strict: no', 'invalid value "1" for strict: no'),
         ("raise --request-timeout", "raise limits.request_timeout"),

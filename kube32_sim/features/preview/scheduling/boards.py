@@ -18,6 +18,7 @@ from kube32_sim.apis.core.node_state import (
 from kube32_sim.apis.core.pod.state import is_finished, is_pending_or_waiting
 from kube32_sim.apis.kube32.peripherals import PSRAM
 from kube32_sim.features.preview.source.state import ClusterState
+from kube32_sim.options.firmware import RELEASE_0_1
 from kube32_sim.scheduler.kube32.model import KUBE32, read_node
 
 if TYPE_CHECKING:
@@ -96,8 +97,12 @@ def find_node_type(node: JsonObject) -> NodeType | None:
     status = node.get("status") or {}
     if node_type is None or (chip := node_type.chip) is None or get_simulated_node_type(node):
         return node_type
-    capacity = status.get("capacity") or status.get("allocatable") or {}
-    memory, psram, card = (parse_amount(capacity.get(name)) for name in ("memory", PSRAM, SD))
-    if memory != node_type.memory:
+    sizes = status.get("capacity") or status.get("allocatable") or {}
+    if is_released := bool(list_constant_resources(node)):
+        # Its allocatable memory is exactly what its pods can have, so the firmware must not resize it again.
+        sizes = sizes | (status.get("allocatable") or {})
+        node_type = replace(node_type, firmware=RELEASE_0_1)
+    memory, psram, card = (parse_amount(sizes.get(name)) for name in ("memory", PSRAM, SD))
+    if is_released or memory != node_type.memory:
         node_type = replace(node_type, memory=memory, reserved=0, control_plane_reserved=0)
     return replace(node_type, chip=replace(chip, psram=psram, sd=card, shared_pool=memory == psram))

@@ -67,3 +67,9 @@ async def test_full_storage_accepts_only_replacements(virtual_cluster, monkeypat
     monkeypatch.setattr(node_storage, limit, 1)
     for name, status in (("a", 201), ("a", 200), ("b", 507)):
         assert (await send_as_board(virtual_cluster.port, "PUT", f"{STORAGE}/{name}", b"x")).status == status
+
+
+async def test_board_without_a_card_stores_384_kib(virtual_cluster):
+    storage = "/api/v1/nodes/esp32-node-01/proxy/storage"
+    assert (await send_as_board(virtual_cluster.port, "PUT", f"{storage}/a", bytes(393_216))).status == 201
+    assert (await send_as_board(virtual_cluster.port, "PUT", f"{storage}/b", b"x")).status == 507

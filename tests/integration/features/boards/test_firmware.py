@@ -261,3 +261,22 @@ async def test_unsimulated_annotations_get_a_warning_when_they_are_set(cluster, 
     assert "is not simulated" in response.header("Warning")
     response = await api("PATCH", f"{POD_PATH}/p", {"metadata": {"labels": {"a": "b"}}}, Content_Type=MERGE)
     assert response.header("Warning") == ""
+
+
+async def test_usage_includes_the_default_request_and_the_overhead(cluster, api):
+    await cluster.client.create(
+        PODS, "default", wasm_pod(container={"resources": {}}, spec={"nodeName": CONTROL_PLANE})
+    )
+    await cluster.advance(1)
+    metrics = (await api("GET", f"/apis/metrics.k8s.io/v1beta1/nodes/{CONTROL_PLANE}")).json()
+    assert metrics["usage"]["memory"] == "84Ki"
+
+
+async def test_a_joined_board_with_constant_memory_gets_no_warning(cluster, api):
+    node = joined_node(memory="300Ki")
+    await api("POST", NODE_PATH, node)
+    await create_pods(cluster, 1, nodeName="joined")
+    await cluster.client.patch(PODS, "default", "p000", {"status": {"phase": "Running"}}, subresource="status")
+    response = await api("PATCH", f"{NODE_PATH}/joined", {"status": node["status"]})
+    assert response.status == 200
+    assert response.header("Warning") == ""

@@ -110,8 +110,8 @@ def test_time_is_inferred_for_file_without_header() -> None:
 
 
 def test_combined_snapshots_keep_only_the_latest_time_and_a_common_profile(tmp_path: Path) -> None:
-    def write(year: str, profile: str) -> str:
-        spec = {"time": f"{year}-01-01T00:00:00Z", "profile": profile, "complete": True}
+    def write(year: str, profile: str, **fields: str) -> str:
+        spec = {"time": f"{year}-01-01T00:00:00Z", "profile": profile, "complete": True, **fields}
         (tmp_path / year).write_bytes(lines({"apiVersion": "sim.kube32.io/v1alpha1", "kind": "Snapshot", "spec": spec}))
         return str(tmp_path / year)
 
@@ -121,6 +121,10 @@ def test_combined_snapshots_keep_only_the_latest_time_and_a_common_profile(tmp_p
     assert not read_snapshot([boards[0], KIND]).is_complete
     with pytest.raises(CommandError, match="different profiles cannot be combined"):
         read_snapshot([*boards, write("2028", "kubernetes")])
+    released = write("2029", "kube32", firmware="0.1")
+    assert read_snapshot([released, KIND]).header["firmware"] == "0.1"
+    with pytest.raises(CommandError, match="different firmwares cannot be combined"):
+        read_snapshot([*boards, released])
 
 
 def write_snapshot(file: Path, *objects: object) -> bytes:
