@@ -59,7 +59,8 @@ def start_cluster(
     from kube32_sim.storage.interface import StoreError
     from kube32_sim.testing.hints import replace_flags, reword_hints
 
-    settings = {name: str(config.getini(f"{FIXTURE}_{name}")) for name in SETTINGS}
+    isolation = ensure_isolation(config)
+    settings = {name: isolation.expand_home(str(config.getini(f"{FIXTURE}_{name}"))) for name in SETTINGS}
     run = config.pluginmanager.get_plugin(RUN_PLUGIN)
     is_explored = run is not None and fixture == run.fixture
     try:
@@ -73,7 +74,7 @@ def start_cluster(
     except (OptionError, StoreError) as error:
         context = "" if template is None else f"cannot start a copy of {TEMPLATE_FIXTURE}: "
         raise pytest.UsageError(context + replace_flags(str(error), fixture)) from None
-    ensure_isolation(config).allow(cluster)
+    isolation.allow(cluster)
     # A marker cannot change the profile of a copy, so suggest the settings, which configure its template.
     cluster.operations.reword_hints = partial(reword_hints, fixture=fixture if template is None else SESSION_FIXTURE)
     title = f'kind cluster "{kind_name}"' if kind_name else f"cluster of the {fixture} fixture"

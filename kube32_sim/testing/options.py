@@ -5,7 +5,7 @@ from __future__ import annotations
 import argparse
 from collections.abc import Collection, Iterable, Mapping
 from pathlib import Path
-from typing import Any, Literal
+from typing import Any
 
 import pytest
 
@@ -19,6 +19,7 @@ SESSION_FIXTURE = "kube32_session"
 TEMPLATE_FIXTURE = "kube32_template"
 ACCEPT_MARKER = "kube32_accept"
 ISOLATE_SETTING = "kube32_isolate"
+PRIVATE_HOME_SETTING = "kube32_private_home"
 RUN_PLUGIN = "kube32-run"  # registered only in the process of an exploration's run
 SUITE_PLUGIN = "kube32-suite"  # registered only with --kube32-cluster
 KIND_PLUGIN = "kube32-kind"  # registered only with --kube32-kind
@@ -75,15 +76,16 @@ def _parse_setting(name: str, text: str) -> Any:
         raise OptionError(format_invalid_value(f"kube32_{name}", text, str(error))) from None
 
 
-def read_isolate_setting(config: pytest.Config) -> bool | Literal["auto"]:
+def read_switch(config: pytest.Config, name: str, *, default: bool | None) -> bool | None:
+    """Return a setting that is true or false, or `default` if it is auto."""
     try:
-        setting: bool | Literal["auto"] = config.getini(ISOLATE_SETTING)
+        setting = config.getini(name)
     except (TypeError, ValueError, pytest.UsageError) as error:
         # A string setting would reject TOML's `true`, and pytest reveals other values of a Boolean only in this error.
         if "'auto'" in str(error):
-            return "auto"
-        raise pytest.UsageError(f"{ISOLATE_SETTING} must be true, false or auto") from None
-    return setting
+            return default
+        raise pytest.UsageError(f"{name} must be true, false or auto") from None
+    return setting if isinstance(setting, bool) else default
 
 
 def add_warning(config: pytest.Config, text: str) -> None:
@@ -97,6 +99,13 @@ def add_options(parser: pytest.Parser) -> None:
         ISOLATE_SETTING,
         "kube32-sim: When to isolate the pytest process from the clusters in your own kubeconfig: from the start "
         "(true), once a test that uses a simulated cluster is collected (auto, the default), or never (false).",
+        type="bool",
+        default="auto",
+    )
+    parser.addini(
+        PRIVATE_HOME_SETTING,
+        "kube32-sim: Under isolation, set HOME to a temporary directory that holds only the simulator's .kube/config. "
+        "The default, auto, does so with --kube32-cluster and --kube32-kind.",
         type="bool",
         default="auto",
     )

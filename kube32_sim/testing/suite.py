@@ -45,7 +45,7 @@ class SuiteCluster:
             raise pytest.UsageError(f"--kube32-cluster: {error}") from None
         config.add_cleanup(self.cluster.close)
         isolation = ensure_isolation(config)
-        isolation.isolate_process(Target(self.cluster.kubeconfig, self.cluster.cluster.access), is_fixed=True)
+        isolation.isolate_process(Target(self.cluster.kubeconfig, self.cluster.cluster.access))
         # Exit handlers need a kubeconfig that still exists, or kubectl would try localhost:8080.
         config.add_cleanup(partial(isolation.retarget_process, None))
         self.environment = dict(os.environ)

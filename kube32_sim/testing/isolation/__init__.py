@@ -1,29 +1,43 @@
 """Keep a pytest process that uses a simulated cluster away from the user's own clusters.
 
 This protects against mistakes, and is not a sandbox. `defaults` makes everything from which clients pick a cluster lead
-to the simulator, and `connections` refuses to reach the user's clusters. `Isolation` decides when both begin. They
-never end, because threads, exit handlers and shared fixtures outlive a test.
+to the simulator. `user_clusters` decides which clusters are the user's, and `guard` keeps connections and subprocesses
+away from them. `Isolation` decides when this begins. It never ends, because threads, exit handlers and shared fixtures
+outlive a test.
 """
 
 from __future__ import annotations
 
+import os
 import re
-from collections.abc import Generator
-from contextlib import AbstractContextManager, nullcontext
+from collections.abc import Generator, Iterator
+from contextlib import contextmanager
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from kube32_sim.testing.isolation.connections import NOWHERE_ADDRESS, REMEDIES, ConnectionGuard
-from kube32_sim.testing.isolation.defaults import Defaults, Target, use_kubeconfig
-from kube32_sim.testing.options import FIXTURE, SESSION_FIXTURE, add_warning, read_isolate_setting
+from kube32_sim.testing.isolation.defaults import Defaults, Target, set_kubeconfig_variable, use_kubeconfig
+from kube32_sim.testing.isolation.guard import REMEDIES, Guard
+from kube32_sim.testing.isolation.user_clusters import NOWHERE_ADDRESS, UserClusters, split_kubeconfigs
+from kube32_sim.testing.options import (
+    FIXTURE,
+    ISOLATE_SETTING,
+    PRIVATE_HOME_SETTING,
+    SESSION_FIXTURE,
+    add_warning,
+    read_switch,
+)
 
 if TYPE_CHECKING:
     from kube32_sim.cluster.sync import BlockingCluster
 
 _ISOLATION = pytest.StashKey["Isolation"]()
 _IS_ISOLATED = "kube32_is_isolated"  # An xdist worker sets this in its reports and in its final output.
+_AUTO_ADVICE = (
+    " Also set kube32_isolate = true, because the default, auto, does not protect code that runs at import, or a run "
+    "that collects no test with a kube32 fixture."
+)
 
 
 def ensure_isolation(config: pytest.Config) -> Isolation:
@@ -41,37 +55,41 @@ class Isolation:
     """A pytest plugin that begins isolation. With `kube32_isolate = false`, it only sets $KUBECONFIG."""
 
     def __init__(self, config: pytest.Config) -> None:
-        setting = read_isolate_setting(config)
-        self.guard = ConnectionGuard(before_subprocess=self._reclaim_from_other_cluster)
-        self._config = config
-        self._defaults = Defaults(config.option)
+        flags = vars(config.known_args_namespace)
+        runs_whole_suite = bool(flags.get("kube32_cluster") or flags.get("kube32_kind"))
+        setting = read_switch(config, ISOLATE_SETTING, default=runs_whole_suite or None)
         self._is_enabled = setting is not False
+        wants_private_home = read_switch(config, PRIVATE_HOME_SETTING, default=runs_whole_suite)
+        self._has_private_home = self._is_enabled and bool(wants_private_home)
+        self.clusters = UserClusters()
+        self._config = config
+        self._defaults = Defaults(config.option, has_private_home=self._has_private_home)
+        self._guard = Guard(self.clusters, lambda: self._defaults.target.kubeconfig)
+        self._guard.first_advice = _AUTO_ADVICE if setting is None else ""
         self._has_begun = False
         self._items: list[pytest.Item] = []  # including those that are deselected later
         if self._is_enabled:
             config.pluginmanager.register(self, "kube32-isolation")
-        if setting is True:
+        if setting:
             self._begin()
-            self.guard.follows_environment = True
 
     def _begin(self) -> None:
         if self._is_enabled and not self._has_begun:
             self._has_begun = True
-            self._isolate()
+            self.clusters.refresh()
+            self.clusters.export_sources()
+            self._defaults.enter(self.clusters.named_kubeconfigs)
+            self._guard.install()
 
-    def _isolate(self) -> None:
-        """Protect the clusters that the environment names now, and replace the defaults."""
-        self.guard.note_sources()
-        self.guard.install()
-        self._defaults.enter(self.guard.kubeconfigs)
-        self.guard.export_sources()
+    def expand_home(self, text: str) -> str:
+        """Expand `~/` in an option or setting, such as `sqlite:~/db`, that would otherwise lead to the private home."""
+        if not self._has_private_home:
+            return text
+        return re.sub(r"(?<![^:])~(?=[/\\])", lambda _: self.clusters.home, text)
 
-    def isolate_process(self, target: Target, *, is_fixed: bool) -> None:
-        """Begin isolation with a default for all tests. If it `is_fixed`, a conftest.py cannot choose another."""
-        self._begin()
+    def isolate_process(self, target: Target) -> None:
+        """Set a default for all tests."""
         use_kubeconfig(target.kubeconfig, pytest.MonkeyPatch())
-        self.guard.export_sources()
-        self.guard.follows_environment = is_fixed and self._is_enabled
         self.retarget_process(target)
 
     def retarget_process(self, target: Target | None) -> None:
@@ -81,54 +99,60 @@ class Isolation:
 
     def allow(self, cluster: BlockingCluster) -> None:
         """Allow connections to a cluster that the plugin has just started, and begin isolation if necessary."""
-        self.guard.own_ports.add(cluster.port)
+        self.clusters.note_bound_port("127.0.0.1", cluster.port)
         self._begin()
         if self._has_begun:
-            self.guard.install()  # Starting the first cluster has imported uvloop, which must be guarded too.
+            self._guard.install()  # Starting the first cluster has imported uvloop, which must be guarded too.
 
-    def use_cluster(self, cluster: BlockingCluster, monkeypatch: pytest.MonkeyPatch) -> AbstractContextManager[None]:
+    @contextmanager
+    def use_cluster(self, cluster: BlockingCluster, monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
         """Make a fixture's cluster the default. `monkeypatch` records the changes only if isolation is disabled."""
         if self._is_enabled:
-            return self._defaults.lead_to(Target(cluster.kubeconfig, cluster.cluster.access))
-        use_kubeconfig(cluster.kubeconfig, monkeypatch)
-        return nullcontext()
-
-    def _reclaim_kubeconfig(self) -> None:
-        """Set $KUBECONFIG back if a conftest.py or test module has changed it, before the next one is imported."""
-        if self.guard.follows_environment and (paths := self.guard.list_foreign_kubeconfigs()):
-            self._isolate()
-            add_warning(
-                self._config,
-                f"KUBECONFIG was set back: a conftest.py or test module pointed it at {', '.join(paths)}, whose "
-                "clusters are now refused; use os.environ.setdefault there",
-            )
-
-    pytest_plugin_registered = pytest_collectstart = _reclaim_kubeconfig
-
-    def _reclaim_from_other_cluster(self) -> None:
-        if self.guard.follows_environment and self.guard.has_foreign_servers():
-            self._reclaim_kubeconfig()
+            with self._defaults.lead_to(Target(cluster.kubeconfig, cluster.cluster.access)):
+                yield
+            # Each new connection reads the named files again, so do not let one for each test accumulate.
+            self.clusters.named_kubeconfigs.discard(str(cluster.kubeconfig))
+        else:
+            use_kubeconfig(cluster.kubeconfig, monkeypatch)
+            yield
 
     @pytest.hookimpl(hookwrapper=True, tryfirst=True)
     def pytest_cmdline_main(self) -> Generator[None, Any, None]:
+        """Adjust the options, which had not been parsed if isolation began earlier."""
+        options = vars(self._config.option)
+        # A report such as that of `--junitxml=~/report.xml` would be removed with the private home.
+        options.update({name: self.expand_home(value) for name, value in options.items() if type(value) is str})
         if self._has_begun:
-            self._defaults.redirect_options()  # They had not been parsed when isolation began.
+            self._defaults.redirect_options()
         yield
+
+    def pytest_collectstart(self) -> None:
+        """Note what the previous module has selected, because nothing watches the variables before isolation begins."""
+        self.clusters.note_variables(os.environ)
 
     def pytest_itemcollected(self, item: pytest.Item) -> None:
         self._items.append(item)
 
     @pytest.hookimpl(tryfirst=True)
     def pytest_collection_modifyitems(self) -> None:
-        if any(_has_cluster_fixture(item) or item.get_closest_marker(FIXTURE) for item in self._items):
-            self._begin()
+        """Begin isolation if a test needs it, and undo what the imported modules have done to select a cluster."""
+        items = (item for item in self._items if _has_cluster_fixture(item) or item.get_closest_marker(FIXTURE))
+        if not self._has_begun and next(items, None) is None:
+            return
+        chosen = self._defaults.read_changed_kubeconfig()
+        self._begin()
+        self._defaults.end_collection()
+        if not chosen:
+            return
+        if cluster := self.clusters.find_in_files(split_kubeconfigs(chosen)):
+            self._defaults.enter(split_kubeconfigs(chosen))
+            text = f"KUBECONFIG was set back, because a conftest.py or test module made it lead to {cluster}"
+            add_warning(self._config, f"{text}; set it there only if it is unset, and use kube32_isolate = true")
+        else:
+            set_kubeconfig_variable(chosen, pytest.MonkeyPatch())  # It may lead to the suite's own server.
 
     @pytest.hookimpl(tryfirst=True)
     def pytest_collection_finish(self) -> None:
-        self._reclaim_kubeconfig()
-        self.guard.follows_environment = False
-        if self._has_begun and self._defaults.process_target is None:
-            self._isolate()  # Importing the tests may have selected a cluster in other ways, such as a .env file.
         self.pytest_collection_modifyitems()  # Other plugins may have added markers or fixtures since.
         getattr(self._config, "workeroutput", {})[_IS_ISOLATED] = self._has_begun
 
@@ -146,23 +170,12 @@ class Isolation:
     @pytest.hookimpl(hookwrapper=True, tryfirst=True)
     def pytest_runtest_setup(self) -> Generator[None, Any, None]:
         if self._has_begun:
-            self.guard.has_seen_io = False
+            self._guard.has_seen_io = False
             self._defaults.repair()
             # The suite may have imported more libraries since the last test.
-            self.guard.install()
+            self._guard.install()
             self._defaults.configure_clients(keep_loaded=True)
-        self._pin_cluster(is_shared=True)  # A conftest.py may implement this hook too.
         yield
-        self._pin_cluster(is_shared=False)
-
-    def pytest_fixture_setup(self, fixturedef: Any) -> None:
-        self._pin_cluster(fixturedef.scope != "function" or str(fixturedef.func.__module__).endswith("conftest"))
-
-    def _pin_cluster(self, is_shared: bool) -> None:
-        """Under --kube32-cluster, let the next step of a shared set-up choose an identity, but not a cluster."""
-        self._reclaim_from_other_cluster()
-        options = self._config.option
-        self.guard.follows_environment = is_shared and options.kube32_cluster and not options.kube32_kind
 
     def pytest_fixture_post_finalizer(self) -> None:
         if self._has_begun:
@@ -171,7 +184,7 @@ class Isolation:
     @pytest.hookimpl(hookwrapper=True, tryfirst=True)
     def pytest_runtest_makereport(self, item: pytest.Item, call: pytest.CallInfo[None]) -> Generator[None, Any, None]:
         """Fail a test that tried to reach a user's cluster, even if it caught the error, skipped or was to fail."""
-        message = self.guard.pop_refusals()
+        message = self._guard.pop_refusals()
         if message and call.excinfo is None:
             call.excinfo = pytest.CallInfo.from_call(partial(pytest.fail, message, pytrace=False), call.when).excinfo
         report = (yield).get_result()
@@ -194,4 +207,4 @@ class Isolation:
             return True
         # A test may hide kubectl's output, and a client that misses its context fails before it connects.
         has_cluster = _has_cluster_fixture(item) or self._defaults.process_target is not None
-        return not has_cluster and (self.guard.has_seen_io or bool(re.search("(?i)kube.?config", text)))
+        return not has_cluster and (self._guard.has_seen_io or bool(re.search("(?i)kube.?config", text)))

@@ -9,6 +9,7 @@ import atexit
 import os
 import re
 import shutil
+import site
 import sys
 import tempfile
 from argparse import Namespace
@@ -23,12 +24,13 @@ from weakref import WeakKeyDictionary
 import pytest
 
 from kube32_sim.testing.environment import CLUSTER_SELECTORS
-from kube32_sim.testing.isolation.connections import NOWHERE, split_kubeconfigs
+from kube32_sim.testing.isolation.user_clusters import NOWHERE, split_kubeconfigs
 
 if TYPE_CHECKING:
     from kube32_sim.client.kubeconfig import Access
 
-_VARIABLES = re.compile(f"{CLUSTER_SELECTORS.pattern}|HOME|KUBECONFIG|KUBECACHEDIR|KUBERC")
+_VARIABLES = re.compile(f"{CLUSTER_SELECTORS.pattern}|KUBECONFIG|KUBECACHEDIR|KUBERC")
+_HOME_VARIABLES = ("HOME", "USERPROFILE") if sys.platform == "win32" else ("HOME",)
 _PACKAGES = ("kubernetes", "kubernetes.aio", "kubernetes_asyncio")
 _LOCATION = "KUBE_CONFIG_DEFAULT_LOCATION"  # the copy of $KUBECONFIG that these packages make at import
 
@@ -50,11 +52,6 @@ class Target(NamedTuple):
     access: Access | None = None
 
 
-def _read_variables() -> dict[str, str]:
-    """Return the environment variables that isolation changes."""
-    return {name: os.environ[name] for name in filter(_VARIABLES.fullmatch, os.environ)}
-
-
 def _write_variables(names: Iterable[str], values: Mapping[str, str]) -> None:
     """Give the named variables their `values`, and remove those that have none."""
     for name in names:
@@ -65,13 +62,18 @@ def _write_variables(names: Iterable[str], values: Mapping[str, str]) -> None:
 
 
 def use_kubeconfig(kubeconfig: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Make clients load the kubeconfig, including libraries that have cached an earlier location."""
-    monkeypatch.setenv("KUBECONFIG", str(kubeconfig))
+    """Make clients load the simulator's kubeconfig, and keep kubectl away from the user's cache and preferences."""
+    set_kubeconfig_variable(str(kubeconfig), monkeypatch)
     monkeypatch.setenv("KUBECACHEDIR", str(kubeconfig.with_name("kubectl-cache")))
     monkeypatch.setenv("KUBERC", "off")
     for name in ("KUBERNETES_SERVICE_HOST", "KUBERNETES_SERVICE_PORT"):
         monkeypatch.delenv(name, raising=False)
-    for (owner, name), value in _build_library_state(str(kubeconfig)).items():
+
+
+def set_kubeconfig_variable(paths: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Set $KUBECONFIG, also for the libraries that have cached an earlier value."""
+    monkeypatch.setenv("KUBECONFIG", paths)
+    for (owner, name), value in _build_library_state(paths).items():
         if name != "_default":
             monkeypatch.setattr(owner, name, value)
 
@@ -94,53 +96,73 @@ def _find_class(module: str, name: str) -> Any:
 
 
 class Defaults:
-    """The environment, the home directory, the state of client libraries, and the options of other pytest plugins."""
+    """The environment, the state of client libraries, the options of other pytest plugins, and the private home."""
 
-    def __init__(self, options: Namespace) -> None:
+    def __init__(self, options: Namespace, *, has_private_home: bool) -> None:
         self.process_target: Target | None = None
         self._targets: list[Target] = []  # The defaults lead to the last of these clusters of fixtures.
         self._saved: list[tuple[dict[str, str], dict[tuple[Any, str], Any]]] = []  # from before each of them started
         self._options = options
-        self._replaced_paths = set(split_kubeconfigs(os.environ.get("KUBECONFIG", "")))
-        self._variables = _read_variables()  # as this class last left them
+        self._home_variables = _HOME_VARIABLES if has_private_home else ()
+        self._replaced_paths: set[str] = set()
+        self._variables = self._read_variables()  # as this class last left them
         self._outdated = set(self._variables.items())  # the values that `repair` resets
         self._hosts: WeakKeyDictionary[Any, str] = WeakKeyDictionary()  # of the configurations that were created here
-        self._homes: dict[int, list[Path]] = {}  # by process ID, because exploration's forks run at the same time
-        # Exit handlers run in reverse order. Register this one early, so that those of the suite still have a home.
-        atexit.register(self._remove_homes)
+        self._directories: dict[int, Path] = {}  # by process ID, because exploration's forks run at the same time
+        # Exit handlers run in reverse order. Register this one early, so that those of the suite still find the files.
+        atexit.register(self._remove_directory)
+
+    @property
+    def target(self) -> Target:
+        """Where the defaults lead."""
+        return self._targets[-1] if self._targets else self.process_target or Target(self._directory / "nowhere")
+
+    def read_changed_kubeconfig(self) -> str | None:
+        """Return $KUBECONFIG if other code has set it since this object was created or last set it."""
+        value = os.environ.get("KUBECONFIG")
+        return None if value == self._variables.get("KUBECONFIG") else value
 
     def enter(self, user_kubeconfigs: Collection[str] = ()) -> None:
         """Replace the defaults for good."""
-        self._outdated.update(_read_variables().items() - self._variables.items())
-        if os.getpid() not in self._homes or os.environ.get("HOME") != self._variables.get("HOME"):
-            self._create_home()
+        self._outdated.update(self._read_variables().items() - self._variables.items())
+        if os.getpid() not in self._directories:
+            self._create_directory()
         self._replaced_paths.update(user_kubeconfigs)
         self._apply()
-        self._outdated.update(("KUBECONFIG", path) for path in (*user_kubeconfigs, os.environ["KUBECONFIG"]))
+        self._outdated.add(("KUBECONFIG", os.environ["KUBECONFIG"]))
+
+    def end_collection(self) -> None:
+        """Remove the selectors that importing the tests has set, and leave later choices of $KUBECONFIG alone."""
+        self.repair()
+        _write_variables(filter(CLUSTER_SELECTORS.fullmatch, self._read_variables()), {})
+        self._outdated = {(name, value) for name, value in self._outdated if name != "KUBECONFIG"}
+        self._outdated.add(("KUBECONFIG", str(self.target.kubeconfig)))
 
     def set_process_target(self, target: Target | None) -> None:
-        previous, self.process_target = self._target, target
-        if self._target.kubeconfig == previous.kubeconfig:
+        previous, self.process_target = self.target, target
+        if self.target.kubeconfig == previous.kubeconfig:
+            self._write_files()
             self.configure_clients(keep_loaded=True)
         else:
             self._apply()
 
     def repair(self) -> None:
-        """Give a fork its own home, and reset variables that have their values from before isolation or a cluster.
+        """Give a fork its own files, and reset variables that have their values from before isolation or a cluster.
 
-        `monkeypatch` and `mock.patch.dict(os.environ)` put back such values if isolation began, or a cluster started or
-        stopped, while they were in effect. Any other value is the suite's own choice, and stays.
+        `monkeypatch` and `mock.patch.dict(os.environ)` put back such values, or remove $KUBECONFIG, if isolation began,
+        or a cluster started or stopped, while they were in effect. Any other value is the suite's own choice.
         """
-        if os.getpid() not in self._homes:
+        if os.getpid() not in self._directories:
             self.enter()
-        if outdated := (_read_variables().items() - self._variables.items()) & self._outdated:
+        outdated = (self._read_variables().items() - self._variables.items()) & self._outdated
+        if outdated or "KUBECONFIG" not in os.environ:
             _write_variables({*dict(outdated), *self._variables.keys() - os.environ.keys()}, self._variables)
 
     @contextmanager
     def lead_to(self, target: Target) -> Iterator[None]:
         """Make the defaults lead to a cluster, and afterwards restore those from before."""
         self.repair()
-        self._saved.append((_read_variables(), {key: getattr(*key) for key in _build_library_state("")}))
+        self._saved.append((self._read_variables(), {key: getattr(*key) for key in _build_library_state("")}))
         self._targets.append(target)
         self._apply()
         try:
@@ -155,48 +177,49 @@ class Defaults:
             else:
                 self._apply()  # This covers the libraries that were imported while the cluster ran.
                 self._variables, attributes = self._saved.pop()
-                _write_variables(_read_variables() | self._variables, self._variables)
+                _write_variables(self._read_variables() | self._variables, self._variables)
                 for (owner, name), value in attributes.items():
                     setattr(owner, name, value)
 
-    def _create_home(self) -> None:
-        """Set $HOME to a private directory that has a link to each entry of the current one, except `.kube`."""
-        real = Path(os.path.expanduser("~")).absolute()
-        home = Path(tempfile.mkdtemp(prefix="kube32-home-"))
-        self._homes.setdefault(os.getpid(), []).append(home)
-        self._kube_directory = home / ".kube"
-        if sys.platform != "win32":
-            # In a container, the user's home may be missing or unreadable.
-            names = os.listdir(real) if real.is_dir() and os.access(real, os.R_OK) else []
-            with suppress(OSError):  # The file system may not support links.
-                for name in set(names) - {".kube"}:
-                    (home / name).symlink_to(real / name)
-                os.environ["HOME"] = str(home)
+    def _read_variables(self) -> dict[str, str]:
+        """Return the environment variables that isolation changes."""
+        return {
+            name: os.environ[name] for name in os.environ if _VARIABLES.fullmatch(name) or name in self._home_variables
+        }
 
-    def _remove_homes(self) -> None:
-        for home in self._homes.get(os.getpid(), ()):
-            shutil.rmtree(home, ignore_errors=True)  # This removes links without following them.
+    def _create_directory(self) -> None:
+        self._directory = self._directories[os.getpid()] = Path(tempfile.mkdtemp(prefix="kube32-isolation-"))
+        if self._home_variables and site.ENABLE_USER_SITE:
+            # Without this, a Python subprocess would miss the packages of `pip install --user`.
+            os.environ["PYTHONUSERBASE"] = site.getuserbase()
+        os.environ.update(dict.fromkeys(self._home_variables, str(self._directory / "home")))
 
-    @property
-    def _target(self) -> Target:
-        return self._targets[-1] if self._targets else self.process_target or Target(self._kube_directory / "nowhere")
+    def _remove_directory(self) -> None:
+        if directory := self._directories.get(os.getpid()):
+            shutil.rmtree(directory, ignore_errors=True)
+
+    def _write_files(self) -> None:
+        """Write the kubeconfig that leads nowhere and that of the private home, which a test may have changed."""
+        if self.target.kubeconfig.parent == self._directory:
+            self._replace_file(self.target.kubeconfig, NOWHERE_KUBECONFIG.encode())
+        if self._home_variables:
+            with suppress(OSError):  # A test may have removed the cluster's file.
+                self._replace_file(self._directory / "home/.kube/config", self.target.kubeconfig.read_bytes())
+
+    def _replace_file(self, path: Path, content: bytes) -> None:
+        """Give a file this content atomically, because threads of the code under test may read it at any moment."""
+        if not path.is_file() or path.read_bytes() != content:
+            path.parent.mkdir(parents=True, exist_ok=True)
+            descriptor, new = tempfile.mkstemp(dir=self._directory)
+            with open(descriptor, "wb") as file:
+                file.write(content)
+            os.replace(new, path)
 
     def _apply(self) -> None:
-        path = self._target.kubeconfig
-        # The code under test may have edited or removed these files, and its threads may read them at any moment.
-        self._kube_directory.mkdir(parents=True, exist_ok=True)
-        new = self._kube_directory / "new"
-        if path.parent == self._kube_directory and not (
-            path.exists() and path.read_text("latin-1") == NOWHERE_KUBECONFIG
-        ):
-            new.write_text(NOWHERE_KUBECONFIG)
-            new.replace(path)
-        with suppress(OSError):  # Windows requires a privilege for links.
-            new.symlink_to(path)
-            new.replace(self._kube_directory / "config")
-        _write_variables(filter(CLUSTER_SELECTORS.fullmatch, _read_variables()), {})
-        use_kubeconfig(path, pytest.MonkeyPatch())
-        self._variables = _read_variables()
+        self._write_files()
+        _write_variables(filter(CLUSTER_SELECTORS.fullmatch, self._read_variables()), {})
+        use_kubeconfig(self.target.kubeconfig, pytest.MonkeyPatch())
+        self._variables = self._read_variables()
         self.configure_clients()
         self.redirect_options()
 
@@ -205,7 +228,7 @@ class Defaults:
 
         With `keep_loaded`, a configuration that the suite has loaded itself stays in place.
         """
-        access = self._target.access
+        access = self.target.access
         host = access.server if access else NOWHERE
         for package in _PACKAGES:
             cls = _find_class(f"{package}.client.configuration", "Configuration")
@@ -219,7 +242,7 @@ class Defaults:
                 # The name of the key depends on the library's version.
                 configuration.api_key = dict.fromkeys(("authorization", "BearerToken"), f"Bearer {access.token}")
             if access and access.ca:
-                configuration.ssl_ca_cert = str(self._kube_directory / f"ca-{hash(access.ca):x}.crt")
+                configuration.ssl_ca_cert = str(self._directory / f"ca-{hash(access.ca):x}.crt")
                 if not os.path.exists(configuration.ssl_ca_cert):
                     Path(configuration.ssl_ca_cert).write_bytes(access.ca)
             cls._default = configuration
@@ -228,14 +251,14 @@ class Defaults:
 
     def redirect_options(self) -> None:
         """Replace the user's kubeconfig in pytest's options, which a plugin may pass to a subprocess such as Helm."""
-        self._replaced_paths.add(str(self._target.kubeconfig))
+        self._replaced_paths.add(str(self.target.kubeconfig))
         for name, value in vars(self._options).items():
             if (
                 value
                 and isinstance(value, str | Path)
                 and self._replaced_paths.intersection(split_kubeconfigs(str(value)))
             ):
-                setattr(self._options, name, type(value)(self._target.kubeconfig))
+                setattr(self._options, name, type(value)(self.target.kubeconfig))
 
 
 @cache

@@ -76,8 +76,7 @@ class KindStandIn:
         self._default_kubeconfig = self._directory / "kubeconfig"
         if not options.kube32_cluster:
             self._default_kubeconfig.write_text(NOWHERE_KUBECONFIG)
-            # A conftest.py may point $KUBECONFIG at the file into which kind is to write.
-            self._isolation.isolate_process(Target(self._default_kubeconfig), is_fixed=False)
+            self._isolation.isolate_process(Target(self._default_kubeconfig))
         self._program = self._install_program()
 
     def _install_program(self) -> Path:
@@ -179,7 +178,8 @@ class KindStandIn:
         if self._belongs_to_user(path):
             raise KindError(f"{path} is your own kubeconfig, which is never written; choose another with --kubeconfig")
         edit_kubeconfig(Path(path), f"kind-{name}", self._clusters[name].access)
-        self._update_default(name, self._clusters[name].access)
+        # The kubeconfig in the private home is a copy of the default one, so a choice must be made there to last.
+        self._update_default(name, self._clusters[name].access, selects=Path(path) == Path.home() / ".kube/config")
         return _Reply(notice=f'Set kubectl context to "kind-{name}"')
 
     def _delete(self, name: str, kubeconfigs: list[str]) -> _Reply:
@@ -192,16 +192,19 @@ class KindStandIn:
         return _Reply(notice=f'Deleting cluster "{name}" ...')
 
     def _belongs_to_user(self, path: str) -> bool:
-        return os.path.realpath(path) in map(os.path.realpath, self._isolation.guard.kubeconfigs)
+        """Return whether a file is the user's kubeconfig. A suite may point $KUBECONFIG at a file for kind to write."""
+        clusters = self._isolation.clusters
+        is_initial = os.path.realpath(path) in map(os.path.realpath, clusters.initial_kubeconfigs)
+        return is_initial or clusters.find_in_files([path]) is not None
 
-    def _update_default(self, name: str, access: Access | None) -> None:
+    def _update_default(self, name: str, access: Access | None, *, selects: bool = False) -> None:
         """Add a cluster to the default kubeconfig or remove it, and make the other defaults follow the current context.
 
         This file lists every cluster, because a suite may prefer the $KUBECONFIG that we export to its own file.
         """
         suite = self._config.pluginmanager.get_plugin(SUITE_PLUGIN)
         path = suite.cluster.kubeconfig if suite else self._default_kubeconfig
-        content = edit_kubeconfig(path, f"kind-{name}", access, selects=False)
+        content = edit_kubeconfig(path, f"kind-{name}", access, selects=selects)
         if not path.is_file():
             return  # An exit handler has run kind after the end of --kube32-cluster.
         if not content.get("contexts"):

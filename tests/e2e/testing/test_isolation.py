@@ -31,8 +31,9 @@ import contextlib, os, pathlib, socket, subprocess, sys, urllib.request, pytest,
 REAL_HOME, REAL_URL = os.environ["REAL_HOME"], os.environ["REAL_URL"]
 NOWHERE = "http://127.0.0.1:4/no-simulated-cluster"
 
-def server(path="~/.kube/config"):
-    return yaml.safe_load(pathlib.Path(path).expanduser().read_text())["clusters"][0]["cluster"]["server"]
+def server(path=None):
+    text = pathlib.Path(path or os.environ["KUBECONFIG"]).expanduser().read_text()
+    return yaml.safe_load(text)["clusters"][0]["cluster"]["server"]
 
 def reach(resource="secrets"):
     urllib.request.urlopen(f"{REAL_URL}/api/v1/{resource}").close()
@@ -42,8 +43,7 @@ def try_to_reach():
         reach()
 
 def use_defaults():
-    for path in ("~/.kube/config", os.environ.get("KUBECONFIG", "~/.kube/config")):
-        subprocess.run(f"kubectl get --raw /api/v1/secrets --kubeconfig {path}", shell=True, capture_output=True)
+    os.system("kubectl get --raw /api/v1/secrets > /dev/null 2>&1")  # Only the defaults can protect this call.
 """
 
 
@@ -77,7 +77,7 @@ from unittest import mock
 
 def assert_default(url):
     assert server() == url
-    assert server(os.environ["KUBECONFIG"]) == url
+    assert os.environ["HOME"] == REAL_HOME
 
 @pytest.fixture
 def early():
@@ -94,16 +94,12 @@ def test_defaults_lead_nowhere_and_then_to_the_cluster(early, kube32, monkeypatc
     assert_default(kube32.url)
     assert server(pytestconfig.option.kube_config) == kube32.url
     assert [name for name, value in os.environ.items() if value == "selects"] == []
-    assert (pathlib.Path.home() / "notes").readlink() == pathlib.Path(REAL_HOME, "notes")
     assert not {"kubernetes", "kubernetes_asyncio", "kr8s", "lightkube"} & set(sys.modules)
-    pathlib.Path("private-home").write_text(os.environ["HOME"])
-
 def test_variable_is_patched_beyond_the_end_of_the_cluster(early, kube32, monkeypatch):
     monkeypatch.setenv("KUBECONFIG", "temporary")
 
 def test_factory_sets_no_default(early, kube32_factory):
     urllib.request.urlopen(kube32_factory().url + "/version").close()
-    assert os.environ["HOME"] == pathlib.Path("private-home").read_text()
 
 @pytest.fixture(scope="session")
 def outermost():
@@ -118,8 +114,8 @@ def saved_environment():
 def test_shared_cluster_starts_during_a_test(outermost, saved_environment, kube32, request):
     assert_default(request.getfixturevalue("kube32_session").url)
 
-def test_leaves_the_users_file_in_the_variable():
-    os.environ["KUBECONFIG"] = f"{REAL_HOME}/.kube/config"
+def test_removes_the_variable():
+    del os.environ["KUBECONFIG"]
 
 def test_shared_cluster_stays_the_default(kube32_session):
     assert_default(kube32_session.url)
@@ -157,14 +153,49 @@ def pytest_addoption(parser):
 def test_defaults_change_only_when_a_cluster_starts_or_stops(suite: Suite, monkeypatch: pytest.MonkeyPatch) -> None:
     for name in SELECTORS:
         monkeypatch.setenv(name, "selects")
-    (suite.home / "notes").mkdir()
-    (suite.home / "notes/canary").touch()
     suite.write(test_it=LIFETIMES, conftest=OPTION_PLUGIN)
     result = suite.run()
     result.assert_outcomes(passed=12, warnings=1)
     result.stdout.fnmatch_lines(["*::test_marker_without_a_fixture", "*this test starts no cluster*"])
+
+
+HOMES = """
+from helpers import *
+import shutil
+
+def test_replaces_a_dotfile_and_puts_it_back(kube32, tmp_path):
+    dotfile = pathlib.Path("~/.toolrc").expanduser()
+    shutil.copy(dotfile, tmp_path / "backup")
+    dotfile.write_text("the test's")
+    shutil.move(tmp_path / "backup", dotfile)
+
+def test_private_home(kube32_session):
+    pathlib.Path("private-home").write_text(os.environ["HOME"])
+    assert os.listdir(os.environ["HOME"]) == [".kube"]
+    subprocess.run("kubectl get secrets --kubeconfig ~/.kube/config", shell=True, check=True)
+    assert kube32_session.requests("list", "secrets")
+"""
+
+
+@pytest.mark.usefixtures("production")
+def test_dotfile_that_a_test_restores_is_kept(suite: Suite) -> None:
+    (suite.home / ".toolrc").write_text("the user's")
+    suite.write(test_it=HOMES)
+    suite.run("-k", "dotfile", "--junitxml=~/report.xml").assert_outcomes(passed=1)
+    assert (suite.home / ".toolrc").read_text() == "the user's"
+    assert (suite.home / "report.xml").exists()
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("production")
+@pytest.mark.parametrize("option", ["-okube32_private_home=true", "--kube32-cluster", "--kube32-kind"])
+def test_private_home_has_only_the_kubeconfig_and_no_file_of_an_option(suite: Suite, option: str) -> None:
+    suite.write(test_it=HOMES)
+    result = suite.run(option, "-k", "private", "--junitxml=~/report.xml", "-okube32_store=sqlite:~/db")
+    result.assert_outcomes(passed=1)
     assert not Path((suite.home / "private-home").read_text()).exists()
-    assert (suite.home / "notes/canary").exists()
+    assert (suite.home / "report.xml").exists()
+    assert (suite.home / "db").exists()
 
 
 EXIT_HANDLERS = """
@@ -241,7 +272,7 @@ from helpers import *
 
 ENVIRONMENT = dict(os.environ)
 use_defaults()
-os.environ.update(HELM_KUBEAPISERVER=REAL_URL, HOME=REAL_HOME)
+os.environ.update(HELM_KUBEAPISERVER=REAL_URL)
 """
 COPIED_ENVIRONMENT = """
 from conftest import *
@@ -295,45 +326,124 @@ def test_run_without_a_cluster_has_no_patch_or_changed_variable(suite: Suite, op
 
 STAGING = """
 from helpers import *
-import subprocess, sys
 
 def select_staging():
-    os.environ["KUBECONFIG"] = os.path.abspath("staging")
-    try_to_reach()
-    inherited = subprocess.check_output([sys.executable, "-Sc", "import os; print(os.environ['KUBECONFIG'])"])
-    assert not inherited.strip().endswith(b"staging")
-    os.environ["KUBECONFIG"] = os.path.abspath("staging")
+    os.environ["KUBECONFIG"] = "staging"
 """
-AFTER_STAGING = """
+CHOSEN_BY_A_FIXTURE = """
+from conftest import *
+
+@pytest.fixture(scope="module", autouse=True)
+def staging(kube32_session):
+    select_staging()
+
+def test_client():
+    try_to_reach()
+
+def test_argument():
+    with contextlib.suppress(Exception):
+        subprocess.run(["kubectl", "get", "secrets", "--kubeconfig", "staging"])
+
+def test_variable_is_left_alone_but_not_inherited(kube32_session):
+    assert os.environ["KUBECONFIG"] == "staging"
+    subprocess.run(["kubectl", "get", "secrets"], check=True)
+    assert kube32_session.requests("list", "secrets")
+"""
+CHOSEN_AT_IMPORT = """
 from helpers import *
 
-use_defaults()
+def test_variable_is_set_back(kube32_factory):
+    assert server() != REAL_URL
 
-def test_attempt_of_the_conftest(): ...
+def test_client():
+    try_to_reach()
+"""
+MODES = [
+    "-okube32_isolate=auto",
+    pytest.param("-okube32_isolate=true", marks=pytest.mark.slow),
+    pytest.param("--kube32-cluster", marks=pytest.mark.slow),
+]
 
-def test_variable_is_set_back():
-    assert server(os.environ["KUBECONFIG"]) == server()
+
+@pytest.fixture
+def staging(suite: Suite, production: Kube32) -> Iterator[Path]:
+    """The kubeconfig of the user's cluster, in a place that only the suite names."""
+    path = production.kubeconfig.rename(suite.home / "staging")
+    yield path
+    path.rename(production.kubeconfig)
+
+
+@pytest.mark.parametrize("mode", MODES)
+def test_kubeconfig_of_a_fixture_is_protected(suite: Suite, production: Kube32, staging: Path, mode: str) -> None:
+    suite.write(conftest=STAGING, test_it=CHOSEN_BY_A_FIXTURE)
+    result = suite.run(mode, "-rN")
+    result.assert_outcomes(passed=1, failed=2)
+    result.stdout.fnmatch_lines([f"*{production.url}, which is listed in {staging}. *--kube32-cluster*"] * 2)
+    assert result.stdout.str().count("set kube32_isolate = true") == (1 if "auto" in mode else 0)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("mode", [*MODES, "--kube32-kind"])
+def test_kubeconfig_of_a_conftest_is_set_back(suite: Suite, production: Kube32, staging: Path, mode: str) -> None:
+    suite.write(conftest=STAGING + "select_staging()", test_it=CHOSEN_AT_IMPORT)
+    result = suite.run(mode)
+    result.assert_outcomes(passed=1, failed=1, warnings=1)
+    result.stdout.fnmatch_lines(
+        [f"*reach {production.url}, which is listed in {staging}*", "*KUBECONFIG was set back*"]
+    )
+
+
+USERS_FILE_LATER = """
+from helpers import *
+
+@pytest.fixture(scope="module", autouse=True)
+def inherited_value():
+    os.environ["KUBECONFIG"] = f"{REAL_HOME}/.kube/config"
+
+@pytest.mark.parametrize("attempt", [1, 2])
+def test_variable_is_left_alone(kube32_factory, attempt):
+    assert server() == REAL_URL
 """
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(
-    ("option", "call"),
-    [
-        ("--kube32-cluster", "select_staging()"),
-        ("--kube32-cluster", "staging = pytest.fixture(select_staging, scope='session', autouse=True)"),
-        ("--kube32-cluster", "staging = pytest.fixture(select_staging, scope='module', autouse=True)"),
-        ("--kube32-cluster", "def pytest_runtest_setup(item):\n    if 'attempt' in item.name: select_staging()"),
-        ("-okube32_isolate=true", "select_staging()"),
-    ],
-)
-def test_kubeconfig_of_a_conftest_is_protected(suite: Suite, production: Kube32, option: str, call: str) -> None:
-    staging = production.kubeconfig.rename(suite.home / "staging")
-    suite.write(conftest=STAGING + call, test_it=AFTER_STAGING)
-    result = suite.run(option)
-    staging.rename(production.kubeconfig)
-    result.assert_outcomes(passed=1, errors=1, warnings=1)
-    result.stdout.fnmatch_lines([f"*{production.url}, which is listed in {staging}*", "*KUBECONFIG was set back*"])
+def test_inherited_kubeconfig_is_replaced_silently_and_may_be_chosen_again(
+    suite: Suite, production: Kube32, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("KUBECONFIG", str(production.kubeconfig))
+    suite.write(test_it=USERS_FILE_LATER)
+    suite.run().assert_outcomes(passed=2, warnings=0)
+
+
+OWN_CLUSTER = """
+from helpers import *
+from kube32_sim import Cluster
+
+CLUSTER = Cluster(nodes=0, kubeconfig=pathlib.Path("own").absolute()).__enter__()
+os.environ["KUBECONFIG"] = "own"
+
+def teardown_module():
+    CLUSTER.close()
+
+def test_it(kube32_factory):
+    urllib.request.urlopen(server() + "/api/v1/secrets").close()
+    subprocess.run(["kubectl", "get", "secrets"], check=True)
+    assert len(CLUSTER.requests("list", "secrets")) == 2
+"""
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("production")
+@pytest.mark.parametrize("mode", MODES)
+def test_cluster_that_a_suite_starts_at_import_can_be_used(suite: Suite, mode: str) -> None:
+    suite.write(test_it=OWN_CLUSTER)
+    suite.run(mode).assert_outcomes(passed=1, warnings=0)
+
+
+@pytest.mark.slow
+def test_kubeconfig_that_an_earlier_module_named_is_protected(suite: Suite, staging: Path) -> None:
+    suite.write(test_a=STAGING + "select_staging()", test_b=CHOSEN_AT_IMPORT + "os.environ['KUBECONFIG'] = 'missing'")
+    suite.run("-k", "client").stdout.fnmatch_lines([f"*which is listed in {staging}*"])
 
 
 ATTEMPTS = """
@@ -439,7 +549,7 @@ def test_clients_are_redirected_or_refused(
     monkeypatch.setenv("PATH", str(Path(HELM[4].path()).parent), prepend=os.pathsep)
     monkeypatch.setenv("HELM_KUBEAPISERVER", production.url)
     suite.write(test_it=CLIENTS)
-    result = suite.run("-o", f"kube32_tls_self_signed={str(tls).lower()}", "--tb=short")
+    result = suite.run("-o", f"kube32_tls_self_signed={str(tls).lower()}", "-okube32_private_home=true", "--tb=short")
     result.assert_outcomes(passed=8, failed=8)
     result.stdout.fnmatch_lines(["_* test_early_client_is_refused*", REFUSAL.format(production)] * 8)
     assert len(production.requests("list", "nodes")) == 4
@@ -483,10 +593,10 @@ from kubernetes import client
 
 URL = server()
 atexit.register(try_to_reach)
-atexit.register(lambda: pathlib.Path("at-exit").write_text(server(os.environ["KUBECONFIG"])))
+atexit.register(lambda: pathlib.Path("at-exit").write_text(server()))
 
 def test_own_cluster(kube32):
-    assert server() == kube32.url != URL
+    assert server() == server("~/.kube/config") == kube32.url != URL
 
 def test_defaults(pytestconfig):
     assert server() == server(pytestconfig.option.kube_config) == client.Configuration.get_default_copy().host == URL
@@ -517,13 +627,13 @@ EXPLORED = """
 from helpers import *
 
 def test_attempt(kube32):
-    assert server() == kube32.url
+    assert server() == server("~/.kube/config") == kube32.url
     try_to_reach()
 """
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("options", [(), ("--kube32-cluster",)])
+@pytest.mark.parametrize("options", [("-okube32_private_home=true",), ("--kube32-cluster",)])
 def test_runs_of_exploration_are_isolated(suite: Suite, production: Kube32, options: tuple[str, ...]) -> None:
     suite.write(test_it=EXPLORED)
     result = suite.run("--kube32-explore", "--kube32-explore-jobs=1", *options)
@@ -535,7 +645,7 @@ DISABLED = """
 from helpers import *
 
 def test_both_clusters(kube32_session):
-    assert (server(), server(os.environ["KUBECONFIG"])) == (REAL_URL, kube32_session.url)
+    assert (server("~/.kube/config"), server()) == (REAL_URL, kube32_session.url)
     reach("nodes")
 
 def test_kubeconfig_stays_set():
@@ -547,6 +657,6 @@ def test_kubeconfig_stays_set():
 @pytest.mark.usefixtures("production")
 def test_setting_disables_isolation(suite: Suite) -> None:
     suite.write(test_it=DISABLED)
-    suite.run("-o", "kube32_isolate=false").assert_outcomes(passed=2)
+    suite.run("-o", "kube32_isolate=false", "-o", "kube32_private_home=true").assert_outcomes(passed=2)
     suite.run("-o", "kube32_isolate=false", "--kube32-cluster").assert_outcomes(passed=2)
     suite.run("-o", "kube32_isolate=maybe").stderr.fnmatch_lines(["ERROR: kube32_isolate must be true, false or auto"])

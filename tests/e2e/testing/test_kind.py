@@ -86,6 +86,27 @@ def test_stand_in_manages_clusters(suite: Suite, monkeypatch: pytest.MonkeyPatch
     assert not Path((suite.home / "at-exit").read_text().strip()).parent.exists()
 
 
+CHOSEN_FILES = """
+import os, subprocess, pytest
+
+os.environ["KUBECONFIG"] = os.path.abspath("for-kind")
+
+@pytest.mark.parametrize(("name", "path"), [("a", "for-kind"), ("b", "~/.kube/config")])
+def test_new_cluster_is_selected(name, path):
+    subprocess.run(f"kind create cluster --name {name} --kubeconfig {path}", shell=True, check=True)
+    assert subprocess.getoutput(f"kubectl get nodes -o name --kubeconfig {path}") == f"node/{name}-control-plane"
+
+def test_variable_is_left_alone():
+    assert subprocess.getoutput("kubectl config current-context") == "kind-a"
+"""
+
+
+@pytest.mark.slow
+def test_suite_may_choose_the_file_that_kind_writes(suite: Suite) -> None:
+    suite.write(test_it=CHOSEN_FILES)
+    suite.run("--kube32-kind").assert_outcomes(passed=3, warnings=0)
+
+
 PLUGINS = """
 import subprocess, pykube, pytest_kind
 from kubernetes import client

@@ -1,4 +1,4 @@
-"""Test which addresses the isolation of tests refuses, and its private home directory."""
+"""Test which addresses and programs the isolation of tests refuses, and its private home directory."""
 
 from __future__ import annotations
 
@@ -6,61 +6,80 @@ import asyncio
 import json
 import os
 import socket
+import subprocess
 import sys
 import tempfile
 from argparse import Namespace
 from collections.abc import Iterator
+from contextlib import suppress
 from pathlib import Path
-from unittest.mock import Mock, patch
+from unittest.mock import patch
 
 import pytest
 import uvloop
 
 from kube32_sim.client.kubeconfig import Access
-from kube32_sim.testing.isolation import connections
-from kube32_sim.testing.isolation.connections import ConnectionGuard, IsolationError
 from kube32_sim.testing.isolation.defaults import Defaults, Target
+from kube32_sim.testing.isolation.guard import Guard, IsolationError
+from kube32_sim.testing.isolation.user_clusters import NOWHERE, UserClusters
+
+PRINT_KUBECONFIG = ["sh", "-c", 'echo "$KUBECONFIG"']
 
 
 @pytest.fixture
-def guard(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> ConnectionGuard:
+def guard(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Guard:
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("HOME", str(tmp_path))
     monkeypatch.setenv("KUBECONFIG", os.pathsep.join(["missing", "other", "config"]))
     monkeypatch.setenv("KUBERNETES_SERVICE_HOST", "::1")
     monkeypatch.setenv("KUBERNETES_SERVICE_PORT", "6")
     # The guard never removes its patches, so let `monkeypatch` make them.
-    monkeypatch.setattr(connections, "setattr", monkeypatch.setattr, raising=False)
-    return ConnectionGuard()
+    monkeypatch.setattr("kube32_sim.testing.isolation.guard.setattr", monkeypatch.setattr, raising=False)
+    return Guard(UserClusters(), lambda: Path("simulator"))
 
 
 @pytest.fixture
-def defaults(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Defaults]:
+def has_private_home() -> bool:
+    return True
+
+
+@pytest.fixture
+def defaults(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, has_private_home: bool) -> Iterator[Defaults]:
     """Defaults that leave the client libraries of this process alone, and whose variables are restored."""
-    (tmp_path / "notes").touch()
+    (tmp_path / "notes").write_text("the simulator's")
     monkeypatch.setattr(tempfile, "tempdir", str(tmp_path))
-    monkeypatch.setattr("kube32_sim.testing.isolation.defaults.sys", Namespace(modules={}, platform="linux"))
+    monkeypatch.setattr("kube32_sim.testing.isolation.defaults.sys", Namespace(modules={}))
     with patch.dict(os.environ, HOME=str(tmp_path)):
-        yield Defaults(Namespace())
+        yield Defaults(Namespace(), has_private_home=has_private_home)
 
 
 @pytest.fixture
 def port() -> Iterator[int]:
+    """A port on which only another process listens."""
     with socket.create_server(("127.0.0.1", 0)) as listener:
-        yield listener.getsockname()[1]
+        server = subprocess.Popen(["cat"], stdin=subprocess.PIPE, pass_fds=[listener.fileno()])
+        number = listener.getsockname()[1]
+    with server:
+        yield number
 
 
-def protect(guard: ConnectionGuard, url: str, field: str = "server") -> None:
+def write_kubeconfig(path: str, url: str = "https://prod.invalid") -> None:
+    Path(path).parent.mkdir(exist_ok=True)
+    Path(path).write_text(json.dumps({"clusters": [{"cluster": {"server": url}}]}))
+
+
+def protect(guard: Guard, url: str, field: str = "server") -> None:
     clusters = [None, {"cluster": {"server": "https://[:bad"}}, {"cluster": {field: url}}]
     users = [{"name": "user", "user": {"exec": {"command": "touch", "args": ["logged-in"]}}}]
     Path("config").write_text(json.dumps({"clusters": clusters, "users": users}, indent="\t"))
     guard.install()
+    os.environ["KUBECONFIG"] = os.environ["KUBECONFIG"]  # This makes the guard read the files at once.
     assert not Path("logged-in").exists()
 
 
 @pytest.mark.parametrize("listed", ["https://localhost", "127.0.0.1", "https://0.0.0.0"])
 @pytest.mark.parametrize("host", ["localhost", "127.0.0.1"])
-def test_server_is_refused_under_each_of_its_names(guard: ConnectionGuard, port: int, listed: str, host: str) -> None:
+def test_server_is_refused_under_each_of_its_names(guard: Guard, port: int, listed: str, host: str) -> None:
     with socket.create_connection((host, port)) as earlier:
         protect(guard, f"{listed}:{port}")
         with pytest.raises(IsolationError):
@@ -77,67 +96,190 @@ def test_server_is_refused_under_each_of_its_names(guard: ConnectionGuard, port:
         ("server", "https://prod.invalid.", 443),
     ],
 )
-def test_name_is_refused_before_it_is_resolved(guard: ConnectionGuard, field: str, url: str, port: int) -> None:
+def test_name_is_refused_before_it_is_resolved(guard: Guard, field: str, url: str, port: int) -> None:
     protect(guard, url, field)
     with pytest.raises(IsolationError):
         socket.getaddrinfo(b"prod.invalid", port)
     assert "hunter2" not in guard.pop_refusals()
 
 
-def test_address_of_the_surrounding_cluster_is_refused(guard: ConnectionGuard) -> None:
+def test_address_of_the_surrounding_cluster_is_refused(guard: Guard) -> None:
     guard.install()
     with pytest.raises(IsolationError, match="KUBERNETES_SERVICE_HOST"):
         socket.create_connection(("::1", 6))
 
 
-def test_uvloop_cannot_connect(guard: ConnectionGuard, port: int) -> None:
+def test_uvloop_cannot_connect(guard: Guard, port: int) -> None:
     protect(guard, f"https://localhost:{port}")
     with asyncio.Runner(loop_factory=uvloop.new_event_loop) as runner, pytest.raises(IsolationError):
         runner.run(asyncio.open_connection("127.0.0.1", port))
 
 
 @pytest.mark.parametrize("line", [b"CONNECT prod.invalid:80 HTTP/1.1", b"GET http://prod.invalid/api HTTP/1.1"])
-def test_request_through_a_general_proxy_is_refused(guard: ConnectionGuard, port: int, line: bytes) -> None:
+def test_request_through_a_general_proxy_is_refused(guard: Guard, port: int, line: bytes) -> None:
     protect(guard, "http://prod.invalid")
     with socket.create_connection(("127.0.0.1", port)) as proxy, pytest.raises(IsolationError):
         proxy.sendall(line)
 
 
-def test_own_cluster_is_allowed_on_a_listed_port(guard: ConnectionGuard, port: int) -> None:
+@pytest.mark.parametrize("bound", ["127.0.0.1", ""])
+def test_own_server_is_allowed_on_a_listed_port(guard: Guard, bound: str) -> None:
+    guard.install()
+    with socket.create_server((bound, 0)) as listener:
+        port = listener.getsockname()[1]
+        protect(guard, f"https://localhost:{port}")
+        with socket.create_connection(("localhost", port)) as connection:
+            connection.sendall(b"request")
+
+
+def test_own_server_from_before_isolation_is_allowed(guard: Guard) -> None:
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        protect(guard, f"https://127.0.0.1:{listener.getsockname()[1]}")
+        socket.create_connection(listener.getsockname()).close()
+
+
+def test_port_that_was_bound_stays_allowed(guard: Guard) -> None:
+    guard.install()
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        address = listener.getsockname()
+    protect(guard, f"https://127.0.0.1:{address[1]}")
+    with pytest.raises(ConnectionRefusedError):
+        socket.create_connection(address)
+
+
+@pytest.mark.parametrize("protocol", [socket.SOCK_STREAM, socket.SOCK_DGRAM], ids=["in use", "UDP"])
+def test_attempt_to_bind_the_port_of_a_cluster_does_not_allow_it(guard: Guard, port: int, protocol: int) -> None:
     protect(guard, f"https://127.0.0.1:{port}")
-    guard.own_ports.add(port)
-    with socket.create_connection(("localhost", port)) as connection:
-        connection.sendall(b"request")
+    with socket.socket(type=protocol) as listener, suppress(OSError):
+        listener.bind(("127.0.0.1", port))
+    with pytest.raises(IsolationError):
+        socket.create_connection(("127.0.0.1", port))
 
 
-def test_other_host_is_allowed_on_a_listed_port(guard: ConnectionGuard, port: int) -> None:
+def test_server_may_look_up_a_listed_address_to_bind_it(guard: Guard) -> None:
+    protect(guard, "https://localhost:6443")
+    assert socket.getaddrinfo("localhost", 6443, flags=socket.AI_PASSIVE)
+
+
+def test_other_host_is_allowed_on_a_listed_port(guard: Guard, port: int) -> None:
     protect(guard, f"https://a..invalid:{port}")  # This name fails to resolve without a DNS query.
     socket.create_connection(("127.0.0.1", port)).close()
     assert guard.pop_refusals() == ""
 
 
-def test_other_host_is_refused_on_the_port_of_an_own_cluster(guard: ConnectionGuard, port: int) -> None:
-    protect(guard, f"https://127.0.0.2:{port}")
-    guard.own_ports.add(port)
+def test_other_host_is_refused_on_the_port_of_an_own_server(guard: Guard) -> None:
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        port = listener.getsockname()[1]
+        protect(guard, f"https://127.0.0.2:{port}")
+        with pytest.raises(IsolationError):
+            socket.socket().connect_ex(("127.0.0.2", port))
+
+
+@pytest.mark.parametrize("path", [".kube/config", ".kube/staging.yaml", "missing"])
+def test_file_that_is_written_later_is_the_users(guard: Guard, path: str) -> None:
+    guard.install()
+    write_kubeconfig(path)
+    with pytest.raises(IsolationError, match=f"listed in .*/{path}"):
+        socket.getaddrinfo("prod.invalid", 443)
+
+
+@pytest.mark.parametrize("path", [".kube/cache/config", "unnamed"])
+def test_other_file_is_not_the_users(guard: Guard, port: int, path: str) -> None:
+    Path(".kube").mkdir()
+    write_kubeconfig(path, f"https://127.0.0.1:{port}")
+    guard.install()
+    socket.create_connection(("127.0.0.1", port)).close()
+    subprocess.run(["true", "--kubeconfig", path], check=True)
+
+
+def test_cluster_of_a_file_that_was_named_only_briefly_stays_the_users(guard: Guard) -> None:
+    guard.install()
+    with patch.dict(os.environ, KUBECONFIG="temporary"):
+        write_kubeconfig("temporary")
+        os.environ["KUBECONFIG"] = "other"
+    os.remove("temporary")
     with pytest.raises(IsolationError):
-        socket.socket().connect_ex(("127.0.0.2", port))
+        socket.getaddrinfo("prod.invalid", 443)
 
 
-def test_server_is_foreign_unless_the_plugin_started_it(guard: ConnectionGuard, port: int) -> None:
-    Path("config").write_text(json.dumps({"clusters": [{"cluster": {"server": f"https://localhost:{port}"}}]}))
-    assert guard.has_foreign_servers()
-    guard.own_ports.add(port)
-    assert not guard.has_foreign_servers()
+def test_address_that_was_in_the_service_variables_stays_the_users(guard: Guard) -> None:
+    guard.install()
+    with patch.dict(os.environ, KUBERNETES_SERVICE_HOST="prod.invalid"):
+        pass
+    with pytest.raises(IsolationError):
+        socket.getaddrinfo("prod.invalid", 6)
 
 
-def test_unix_socket_is_allowed(guard: ConnectionGuard) -> None:
+@pytest.mark.parametrize(
+    "env",
+    [None, {}, {"KUBECONFIG": ""}, {"KUBECONFIG": "missing:config"}, {b"KUBECONFIG": b"config"}, {"KUBECONFIG": "new"}],
+)
+def test_program_gets_the_simulators_kubeconfig(guard: Guard, env: dict[str, str] | None) -> None:
+    protect(guard, "https://prod.invalid")
+    write_kubeconfig("new", "https://staging.invalid")
+    before = dict(os.environ if env is None else env)
+    assert subprocess.check_output(PRINT_KUBECONFIG, env=env) == b"simulator\n"
+    assert (os.environ if env is None else env) == before
+    assert guard.pop_refusals() == ""
+
+
+def test_program_keeps_a_kubeconfig_of_an_own_server(guard: Guard) -> None:
+    guard.install()
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        write_kubeconfig("own", f"https://127.0.0.1:{listener.getsockname()[1]}")
+        output = subprocess.check_output([*PRINT_KUBECONFIG, "--kubeconfig=own"], env={"KUBECONFIG": "own"})
+    assert output == b"own\n"
+
+
+def test_program_is_refused_if_a_cluster_was_added_to_the_simulators_file(guard: Guard) -> None:
+    write_kubeconfig("simulator")
+    guard.install()
+    with pytest.raises(IsolationError):
+        subprocess.run(["true"], env={"KUBECONFIG": "simulator"}, check=True)
+
+
+@pytest.mark.parametrize(
+    "command",
+    [
+        ["touch", "ran", "--kubeconfig", "../config"],
+        ["touch", "ran", "--kubeconfig=../config"],
+        ["touch", "ran", Path("../.kube/my cluster")],
+        ["touch", "ran", b"--kubeconfig=../.kube/my cluster"],
+        ["touch", "ran", "link"],
+        ["env", "KUBECONFIG=missing:../config", "touch", "ran"],
+        ["sh", "-c", "touch ran; kubectl --kubeconfig ../config|cat"],
+        "touch ran; kubectl --kubeconfig=~/config",
+        'touch ran; kubectl --kubeconfig "$HOME"/config',
+        'touch ran; kubectl --kubeconfig="${HOME}/.kube/my cluster"',
+    ],
+    ids=str,
+)
+def test_program_is_refused_if_an_argument_names_a_kubeconfig(guard: Guard, command: str | list[str]) -> None:
+    protect(guard, "https://prod.invalid")
+    write_kubeconfig(".kube/my cluster")
+    Path("work").mkdir()
+    Path("work/link").symlink_to("../config")
+    with pytest.raises(IsolationError):
+        subprocess.run(command, cwd="work", shell=isinstance(command, str), check=False)
+    assert "https://prod.invalid, which is listed in" in guard.pop_refusals()
+    assert not Path("work/ran").exists()
+
+
+def test_program_may_be_given_an_iterator_and_positional_options(guard: Guard) -> None:
+    protect(guard, "https://prod.invalid")
+    options = (-1, None, None, subprocess.PIPE, None, None, True, False, None, {"KUBECONFIG": "config"})
+    with subprocess.Popen(iter(PRINT_KUBECONFIG), *options) as process:
+        assert process.communicate()[0] == b"simulator\n"
+
+
+def test_unix_socket_is_allowed(guard: Guard) -> None:
     guard.install()
     with socket.create_server("socket", family=socket.AF_UNIX), socket.socket(socket.AF_UNIX) as connection:
         assert connection.connect_ex("socket") == 0
 
 
 @pytest.mark.parametrize("content", [b"", b"\xff\x00", b"{", b"[]", b"clusters: 3", b"a: 2020-99-99"])
-def test_malformed_file_does_not_hide_the_next_one(guard: ConnectionGuard, content: bytes) -> None:
+def test_malformed_file_does_not_hide_the_next_one(guard: Guard, content: bytes) -> None:
     Path("other").write_bytes(content)
     protect(guard, "https://prod.invalid")
     with pytest.raises(IsolationError):
@@ -146,7 +288,7 @@ def test_malformed_file_does_not_hide_the_next_one(guard: ConnectionGuard, conte
 
 @pytest.mark.parametrize("method", ["connect", "send"])
 def test_event_loop_of_windows_is_guarded(
-    guard: ConnectionGuard, port: int, monkeypatch: pytest.MonkeyPatch, method: str
+    guard: Guard, port: int, monkeypatch: pytest.MonkeyPatch, method: str
 ) -> None:
     proactor = type("IocpProactor", (), {method: lambda *_: None})
     monkeypatch.setitem(sys.modules, "asyncio.windows_events", Namespace(IocpProactor=proactor))
@@ -156,27 +298,28 @@ def test_event_loop_of_windows_is_guarded(
             getattr(proactor(), method)(connection, ("127.0.0.1", port))
 
 
-@pytest.mark.parametrize(
-    ("name", "value"),
-    [
-        ("pathlib.Path.symlink_to", Mock(side_effect=PermissionError)),
-        ("kube32_sim.testing.isolation.defaults.sys.platform", "win32"),
-    ],
-)
-def test_home_is_unchanged_without_links(
-    defaults: Defaults, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, name: str, value: object
-) -> None:
-    monkeypatch.setattr(name, value)
+@pytest.mark.parametrize("has_private_home", [False])
+def test_home_is_unchanged_by_default(defaults: Defaults, tmp_path: Path) -> None:
     defaults.enter()
     assert os.environ["HOME"] == str(tmp_path)
     assert "no-simulated-cluster" in Path(os.environ["KUBECONFIG"]).read_text()
+
+
+def test_private_home_holds_only_a_copy_of_the_kubeconfig(defaults: Defaults, tmp_path: Path) -> None:
+    config = Path(".kube/config")
+    with defaults.lead_to(Target(tmp_path / "notes")):
+        assert sorted(path.relative_to(Path.home()) for path in Path.home().rglob("*")) == [config.parent, config]
+        assert (Path.home() / config).read_text() == "the simulator's"
+        (Path.home() / config).write_text("edited")
+    assert (tmp_path / "notes").read_text() == "the simulator's"
+    assert "no-simulated-cluster" in (Path.home() / config).read_text()
 
 
 def test_fork_does_not_change_the_home_of_its_parent(defaults: Defaults, tmp_path: Path) -> None:
     defaults.enter()
     parent_config = Path.home() / ".kube/config"
     with patch("os.getpid", return_value=-1), defaults.lead_to(Target(tmp_path / "notes")):
-        assert (Path.home() / ".kube/config").readlink() == tmp_path / "notes"
+        assert (Path.home() / ".kube/config").read_text() == "the simulator's"
         assert "no-simulated-cluster" in parent_config.read_text()
 
 
@@ -184,7 +327,7 @@ def test_library_that_is_still_being_imported_is_configured(defaults: Defaults) 
     module = Namespace(Configuration=type("Configuration", (), {"_default": None}))
     with patch("kube32_sim.testing.isolation.defaults.sys.modules", {"kubernetes.client.configuration": module}):
         defaults.enter()
-    assert module.Configuration._default.host == connections.NOWHERE
+    assert module.Configuration._default.host == NOWHERE
 
 
 def test_library_gets_the_credentials_of_a_cluster_only_while_it_runs(defaults: Defaults, tmp_path: Path) -> None:

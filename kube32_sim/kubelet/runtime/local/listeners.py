@@ -36,6 +36,14 @@ def list_listeners(supervisors: Collection[int]) -> list[Listener]:
     return _list_with_psutil(supervisors)
 
 
+def list_own_listeners() -> list[tuple[str, int]]:
+    """Return the addresses and ports on which this process listens, without those of its children."""
+    if sys.platform == "linux":
+        sockets = _read_socket_tables()
+        return [sockets[name] for name in _list_open_files(os.getpid()) if name in sockets]
+    return _list_addresses(psutil.Process())
+
+
 def find_own_addresses(listeners: Iterable[Listener], port: int, owners: Collection[int]) -> list[str]:
     """Return the loopback addresses at which a connection to a port can reach only the programs of `owners`."""
     on_port = [listener for listener in listeners if listener.port == port]
@@ -49,7 +57,8 @@ def find_own_addresses(listeners: Iterable[Listener], port: int, owners: Collect
     return addresses
 
 
-def _list_from_proc(supervisors: Collection[int]) -> list[Listener]:
+def _read_socket_tables() -> dict[str, tuple[str, int]]:
+    """Return the address and port of each listening socket, by the name that it has among a process's files."""
     sockets = {}
     for family, table in ((socket.AF_INET, "tcp"), (socket.AF_INET6, "tcp6")):
         with suppress(FileNotFoundError), open(f"/proc/net/{table}", encoding="ascii") as file:
@@ -57,6 +66,11 @@ def _list_from_proc(supervisors: Collection[int]) -> list[Listener]:
                 if fields[3] == _LISTEN:
                     address, port = fields[1].split(":")
                     sockets[f"socket:[{fields[9]}]"] = (_parse_address(family, address), int(port, 16))
+    return sockets
+
+
+def _list_from_proc(supervisors: Collection[int]) -> list[Listener]:
+    sockets = _read_socket_tables()
     children = read_children()
     owners = {}
     for supervisor in supervisors:
@@ -88,8 +102,12 @@ def _list_with_psutil(supervisors: Collection[int]) -> list[Listener]:
     # On macOS, only root may list all sockets at once, so ask for those of each process.
     for process in psutil.process_iter():
         with suppress(psutil.Error, OSError):
-            list_sockets = getattr(process, "net_connections", None) or process.connections  # psutil 6 renamed it.
-            if addresses := [each.laddr for each in list_sockets("tcp") if each.status == psutil.CONN_LISTEN]:
+            if addresses := _list_addresses(process):
                 owner = next((parent.pid for parent in process.parents() if parent.pid in supervisors), None)
                 listeners += [Listener(normalize_host(address), port, owner) for address, port in addresses]
     return listeners
+
+
+def _list_addresses(process: psutil.Process) -> list[tuple[str, int]]:
+    list_sockets = getattr(process, "net_connections", None) or process.connections  # psutil 6 renamed it.
+    return [each.laddr for each in list_sockets("tcp") if each.status == psutil.CONN_LISTEN]

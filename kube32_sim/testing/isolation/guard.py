@@ -1,0 +1,185 @@
+"""Guard the two ways to a user's cluster: a connection of this process, and a program that it starts.
+
+The guard patches Python's sockets, because an audit hook would not see a request on a connection from a client's pool.
+"""
+
+from __future__ import annotations
+
+import inspect
+import os
+import re
+import socket
+import sys
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import suppress
+from functools import partial, wraps
+from os import environ  # Subprocesses inherit these variables even while a test has replaced `os.environ`.
+from pathlib import Path
+from socket import socket as Socket  # noqa: N812 - pytest-socket replaces `socket.socket` while tests run.
+from string import Template
+from subprocess import Popen
+from typing import Any
+
+from kube32_sim.testing.isolation.user_clusters import NOWHERE_ADDRESS, UserClusters, parse_address
+
+REMEDIES = (
+    "This whole pytest run is isolated from your own clusters. Create the client after the kube32 fixture, for example "
+    "in a fixture that depends on it; or use --kube32-cluster, which starts the cluster before the tests are imported. "
+    "Tests of a real cluster need a run of their own, with kube32_isolate = false."
+)
+_PROXY_REQUEST = re.compile(rb"(?:CONNECT |[A-Z]+ (?=http://))([!-~]+) HTTP/")
+_QUOTE = re.compile("['\"]")
+_WORD_SEPARATOR = re.compile(rf"[\s=,;|&<>(){os.pathsep}]")
+
+
+class IsolationError(RuntimeError):
+    """An isolated test tried to reach one of the user's clusters. Clients would retry after an `OSError`."""
+
+
+class Guard:
+    """Keeps all threads and their subprocesses away from the user's clusters.
+
+    Attributes:
+        first_advice: A text to append to the first refusal.
+        has_seen_io: The current test has used the network or started a program.
+    """
+
+    def __init__(self, clusters: UserClusters, get_kubeconfig: Callable[[], Path]) -> None:
+        """`get_kubeconfig` returns the simulator's kubeconfig, for a subprocess that needs one."""
+        self.first_advice = ""
+        self.has_seen_io = False
+        self._clusters = clusters
+        self._get_kubeconfig = get_kubeconfig
+        self._refusals: list[str] = []
+        self._patched: set[tuple[Any, str]] = set()
+
+    def install(self) -> None:
+        """Patch the ways to connect that are not patched yet."""
+        import ssl  # A pytest run without a cluster need not load this.
+
+        self._patch(os, ["putenv"], self._put_variable)  # `os.environ` makes each change through this function.
+        self._patch(Socket, ["bind"], self._bind)
+        self._patch(Popen, ["__init__"], self._start_program)
+        self._guard(socket, ["getaddrinfo"], self._check_lookup)
+        self._guard(Socket, ["connect", "connect_ex"], self._check_connect)
+        self._guard(Socket, ["send", "sendall", "sendmsg"], self._check_send)
+        self._guard(ssl.SSLSocket, ["send", "write"], self._check_send)
+        # These event loops connect and send without calling the methods of a socket.
+        if uvloop := sys.modules.get("uvloop"):
+            self._guard(uvloop.Loop, ["getaddrinfo"], lambda _, *args, **named: self._check_lookup(*args, **named))
+            self._guard(uvloop.Loop, ["create_connection"], lambda *args, **named: self._check(*args[2:4], **named))
+        if windows := sys.modules.get("asyncio.windows_events"):
+            self._guard(windows.IocpProactor, ["connect"], lambda _, *args: self._check_connect(*args))
+            self._guard(windows.IocpProactor, ["send"], lambda _, *args: self._check_send(*args))
+
+    def pop_refusals(self) -> str:
+        """Return the messages of the attempts since the last call, or ""."""
+        refusals, self._refusals = self._refusals, []
+        return "\n".join(dict.fromkeys(refusals))
+
+    def _patch(self, owner: Any, names: list[str], replacement: Callable[..., Any]) -> None:
+        """Replace functions, once each. The replacement gets the original function as its first argument."""
+        for name in names:
+            if hasattr(owner, name) and (owner, name) not in self._patched:
+                self._patched.add((owner, name))
+                setattr(owner, name, _wrap(getattr(owner, name), replacement))
+
+    def _guard(self, owner: Any, names: list[str], check: Callable[..., None]) -> None:
+        self._patch(owner, names, partial(self._call_after_check, check))
+
+    def _call_after_check(self, check: Callable[..., None], original: Any, /, *args: Any, **named: Any) -> Any:
+        __tracebackhide__ = True
+        self.has_seen_io = True
+        check(*args, **named)
+        return original(*args, **named)
+
+    def _put_variable(self, putenv: Callable[..., None], name: Any, value: Any) -> None:
+        """Read the old and the new kubeconfigs now, because a client may outlive a temporary file."""
+        putenv(name, value)
+        if os.fsdecode(name) in ("KUBECONFIG", "KUBERNETES_SERVICE_HOST", "KUBERNETES_SERVICE_PORT"):
+            for variables in (environ, {**environ, os.fsdecode(name): os.fsdecode(value)}):
+                self._clusters.read_files(self._clusters.note_variables(variables))
+
+    def _bind(self, bind: Callable[..., None], listener: Socket, address: Any) -> None:
+        bind(listener, address)
+        if listener.family in (socket.AF_INET, socket.AF_INET6) and listener.type == socket.SOCK_STREAM:
+            self._clusters.note_bound_port(*listener.getsockname()[:2])
+
+    def _start_program(self, start: Callable[..., None], process: Any, args: Any, *more: Any, **named: Any) -> None:
+        """Give a program a harmless KUBECONFIG, or refuse to start it if it is told to use a user's kubeconfig."""
+        __tracebackhide__ = True
+        self.has_seen_io = True
+        if more:
+            named |= zip(list(inspect.signature(Popen).parameters)[1:], more, strict=False)
+        given = environ if named.get("env") is None else named["env"]
+        variables = {os.fsdecode(name): os.fsdecode(value) for name, value in given.items()}
+        directory = os.fsdecode(named.get("cwd") or "")
+        kubeconfigs = self._clusters.note_variables(variables, directory)
+        if not kubeconfigs or self._clusters.find_in_files(kubeconfigs):
+            # Check this file too, because a command such as `aws eks update-kubeconfig` may have added a cluster.
+            kubeconfigs = [str(self._get_kubeconfig())]
+            named["env"] = variables = variables | {"KUBECONFIG": kubeconfigs[0]}
+        args = list(args) if isinstance(args, Iterator) else args
+        arguments = [args] if isinstance(args, str | bytes | os.PathLike) else args
+        paths = [os.path.join(directory, path) for each in arguments for path in _list_paths(each, variables)]
+        if cluster := self._clusters.find_in_files(kubeconfigs + paths):
+            self._refuse(f"a subprocess was given the kubeconfig of {cluster}")
+        start(process, args, **named)
+
+    def _check_lookup(
+        self, host: Any = None, port: Any = None, family: int = 0, type: int = 0, proto: int = 0, flags: int = 0
+    ) -> None:
+        if not flags & socket.AI_PASSIVE:  # With this flag, a server looks up the address that it is about to bind.
+            self._check(host, port)
+
+    def _check_connect(self, connection: Socket, address: Any) -> None:
+        try:
+            if isinstance(address, tuple):
+                self._check(*address[:2])
+        except IsolationError:
+            connection.close()  # Callers close it only after an OSError.
+            raise
+
+    def _check_send(self, connection: Socket, data: Any, *_: Any, **__: Any) -> None:
+        with suppress(OSError):  # If the socket is not connected, the original method reports that.
+            if isinstance(peer := connection.getpeername(), tuple):
+                # The name of a load balancer may resolve to other addresses than when the connection was opened.
+                self._check(getattr(connection, "server_hostname", None), peer[1], reads_files=False)
+                self._check(*peer[:2], reads_files=False)
+        if isinstance(data, bytes) and (request := _PROXY_REQUEST.match(data)):
+            self._check(*parse_address(request[1].decode()) or ())
+
+    def _check(self, host: Any = None, port: Any = None, *, reads_files: bool = True, **_: Any) -> None:
+        """Raise an error if the address is that of a user's cluster."""
+        if not isinstance(host, str | bytes) or not str(port).isdecimal():
+            return
+        host, port = os.fsdecode(host).lower().rstrip("."), int(port)
+        if (host, port) == parse_address(NOWHERE_ADDRESS):
+            raise ConnectionRefusedError(f"this client was configured while no simulated cluster ran. {REMEDIES}")
+        if reads_files and not self._clusters.has_bound(host, port):
+            self._clusters.refresh()
+        if cluster := self._clusters.find_by_address(host, port):
+            self._refuse(f"a client tried to reach {cluster}")
+
+    def _refuse(self, attempt: str) -> None:
+        message, self.first_advice = f"kube32-sim: {attempt}. {REMEDIES}{self.first_advice}", ""
+        self._refusals.append(message)
+        raise IsolationError(message)
+
+
+def _wrap(original: Callable[..., Any], replacement: Callable[..., Any]) -> Callable[..., Any]:
+    @wraps(original)
+    def patched(*args: Any, **named: Any) -> Any:
+        __tracebackhide__ = True
+        return replacement(original, *args, **named)
+
+    return patched
+
+
+def _list_paths(argument: Any, variables: Mapping[str, str]) -> set[str]:
+    """Return the paths that an argument may name: as a whole, as in `--kubeconfig=F`, or within a shell command."""
+    text = os.fsdecode(argument)
+    words = {text, *_QUOTE.split(text), *_WORD_SEPARATOR.split(_QUOTE.sub("", text))}
+    words |= {word.partition("=")[2] for word in words}
+    variables = {"HOME": os.path.expanduser("~"), **variables}
+    return words | {Template(re.sub("^~", "${HOME}", word)).safe_substitute(variables) for word in words}

@@ -1,0 +1,176 @@
+"""Decide which clusters are the user's.
+
+They are the servers and proxy URLs in the files directly in `~/.kube` and in every file that $KUBECONFIG has named, and
+the address in $KUBERNETES_SERVICE_HOST. A port that this process has bound is never the user's.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import re
+import socket
+from collections.abc import Iterable, Mapping
+from contextlib import suppress
+from functools import cache
+from pathlib import Path
+from urllib.parse import urlsplit
+
+from kube32_sim.apimachinery.util.hosts import format_url_host
+
+NOWHERE_ADDRESS = "127.0.0.1:4"
+NOWHERE = f"http://{NOWHERE_ADDRESS}/no-simulated-cluster"
+"""The default server while there is no cluster. Its port is privileged and unassigned."""
+_SOURCES_VARIABLE = "KUBE32_USER_CLUSTERS"
+_DEFAULT_PORTS = {"http": 80, "socks5": 1080, "socks5h": 1080}
+# k3d writes 0.0.0.0 into kubeconfigs, and a connection to that address arrives at the loopback interface.
+_LOOPBACK_ALIASES = ("0.0.0.0", "::", "::1")
+
+
+def split_kubeconfigs(text: str) -> list[str]:
+    """Return the paths in a value of $KUBECONFIG."""
+    return [os.path.expanduser(path) for path in text.split(os.pathsep) if path]
+
+
+class UserClusters:
+    """The addresses of the user's clusters, and the files that list them. Any thread may call its methods.
+
+    The `find_*` methods return a text that names a user's cluster and its file, or None.
+
+    Attributes:
+        home: The user's home directory, even if $HOME is a private one.
+        initial_kubeconfigs: `~/.kube/config`, and the files that $KUBECONFIG named when the user started pytest.
+        named_kubeconfigs: Those, and the files that the variable has named since.
+    """
+
+    def __init__(self) -> None:
+        home = os.path.expanduser("~")
+        self.named_kubeconfigs: set[str] = set()
+        self._servers: dict[int, dict[str, str]] = {}  # descriptions by port and host
+        self._bound_hosts: dict[int, frozenset[str]] = {}  # by port
+        initial = [*self.note_variables(os.environ), os.path.join(home, ".kube", "config")]
+        self._sources = os.environ.get(_SOURCES_VARIABLE) or json.dumps([home, initial, _get_service_url(os.environ)])
+        self.home, self.initial_kubeconfigs, service_url = json.loads(self._sources)
+        self.named_kubeconfigs.update(self.initial_kubeconfigs)
+        self._directories = {os.path.join(path, ".kube") for path in (home, self.home)}
+        self._add_server(service_url, "$KUBERNETES_SERVICE_HOST")
+
+    def export_sources(self) -> None:
+        """Tell xdist workers and exploration's runs about the user's environment, which they do not inherit."""
+        os.environ[_SOURCES_VARIABLE] = self._sources
+
+    def note_variables(self, variables: Mapping[str, str], directory: str = "") -> list[str]:
+        """Remember what the environment of a process in `directory` selects, and return the paths in its KUBECONFIG."""
+        self._add_server(_get_service_url(variables), "$KUBERNETES_SERVICE_HOST")
+        paths = [os.path.join(directory, path) for path in split_kubeconfigs(variables.get("KUBECONFIG", ""))]
+        with suppress(OSError):  # A test may have removed the current directory.
+            paths = list(map(os.path.abspath, paths))
+        self.named_kubeconfigs.update(paths)
+        return paths
+
+    def note_bound_port(self, host: str, port: int) -> None:
+        self._bound_hosts[port] = self._bound_hosts.get(port, frozenset()) | _resolve(host)
+
+    def read_files(self, paths: Iterable[str]) -> None:
+        """Remember the addresses in kubeconfigs. They stay the user's even if the files change or are removed."""
+        for path in paths:
+            for url in _read_urls(path):
+                self._add_server(url, path)
+
+    def refresh(self) -> None:
+        """Read all of the user's kubeconfigs, which may have been written since they were named."""
+        self.read_files(self._list_kubeconfigs())
+
+    def has_bound(self, host: str, port: int) -> bool:
+        """Return whether this process is known to have bound the address."""
+        return port in self._bound_hosts and bool(self._bound_hosts[port] & _resolve(host))
+
+    def find_by_address(self, host: str, port: int) -> str | None:
+        """Find the cluster that has this address, under any of its names."""
+        # Resolve names only if the port matches, so that ordinary tests cause no DNS queries for the user's clusters.
+        servers = dict(self._servers.get(port, {}))
+        if not servers or self.has_bound(host, port):
+            return None
+        aliases = (text for name, text in servers.items() if _resolve(name) & _resolve(host))
+        if (cluster := servers.get(host) or next(aliases, None)) is not None:
+            # Ask the system too, because a port may have been bound before isolation began, or by native code.
+            from kube32_sim.kubelet.runtime.local.listeners import list_own_listeners
+
+            for address in list_own_listeners():
+                self.note_bound_port(*address)
+        return None if self.has_bound(host, port) else cluster
+
+    def find_in_files(self, paths: Iterable[str]) -> str | None:
+        """Find a cluster in those of the paths that lead to a kubeconfig of the user's. Other files are not read."""
+        files = set(map(os.path.realpath, filter(os.path.isfile, paths)))
+        for path in self._list_kubeconfigs():
+            for url in _read_urls(path) if os.path.realpath(path) in files else ():
+                self._add_server(url, path)
+                if (address := parse_address(url)) and self.find_by_address(*address):
+                    return _describe_server(url, path)
+        return None
+
+    def _list_kubeconfigs(self) -> list[str]:
+        self.note_variables(os.environ)
+        paths = set(self.named_kubeconfigs)
+        for directory in self._directories:
+            with suppress(OSError):
+                paths.update(os.path.join(directory, name) for name in os.listdir(directory))
+        return sorted(paths)
+
+    def _add_server(self, url: str, source: str) -> None:
+        if url != NOWHERE and (address := parse_address(url)):
+            host, port = address
+            self._servers.setdefault(port, {}).setdefault(host, _describe_server(url, source))
+
+
+def _describe_server(url: str, source: str) -> str:
+    without_password = re.sub("[^/]*@", "", url)
+    return f"{without_password}, which is listed in {source}"
+
+
+def _get_service_url(variables: Mapping[str, str]) -> str:
+    """Return the URL that an in-cluster client would use. Without such a cluster, it has no host."""
+    host = format_url_host(variables.get("KUBERNETES_SERVICE_HOST", ""))
+    return f"https://{host}:{variables.get('KUBERNETES_SERVICE_PORT', '443')}"
+
+
+@cache
+def parse_address(url: str) -> tuple[str, int] | None:
+    with suppress(ValueError):
+        parts = urlsplit(url if "://" in url else f"//{url}")
+        if parts.hostname:
+            return parts.hostname.rstrip("."), parts.port or _DEFAULT_PORTS.get(parts.scheme, 443)
+    return None
+
+
+@cache
+def _resolve(host: str) -> frozenset[str]:
+    """Return the IP addresses that a connection to the host may reach."""
+    with suppress(OSError, ValueError):
+        addresses = (str(info[4][0]).removeprefix("::ffff:") for info in socket.getaddrinfo(host, None))
+        return frozenset("127.0.0.1" if address in _LOOPBACK_ALIASES else address for address in addresses)
+    return frozenset()
+
+
+def _read_urls(path: str) -> list[str]:
+    """Return the servers and proxy URLs in a kubeconfig, or nothing if it is missing or unreadable."""
+    with suppress(OSError):
+        if os.path.isfile(path):  # Reading a pipe could block, and would take its content from the code under test.
+            status = os.stat(path)
+            return _scan_urls(path, (status.st_ino, status.st_size, status.st_mtime_ns))
+    return []
+
+
+@cache
+def _scan_urls(path: str, version: object) -> list[str]:
+    """Parse a kubeconfig. `version` only serves as a key of the cache."""
+    import yaml  # A pytest run without a cluster need not load this.
+
+    urls = []
+    # Invalid YAML and every unexpected shape only end the search, and one bad entry does not hide the others.
+    with Path(path).open("rb") as file, suppress(Exception):
+        for entry in next(yaml.load_all(file, getattr(yaml, "CSafeLoader", yaml.SafeLoader)))["clusters"]:
+            with suppress(Exception):
+                urls += [entry["cluster"].get("server"), entry["cluster"].get("proxy-url")]
+    return [url for url in urls if isinstance(url, str)]
