@@ -9,6 +9,7 @@ May import every package except `cli`.
 
 from __future__ import annotations
 
+import sys
 from typing import TYPE_CHECKING, Any, Protocol, Unpack
 
 if TYPE_CHECKING:
@@ -17,6 +18,11 @@ if TYPE_CHECKING:
     from kube32_sim.options import OptionKeywords
 
 __all__ = ["ApiWarning", "ClientRequest", "ExecRequest", "ExecResult", "Kube32", "Kube32Factory", "matching"]
+
+# Pytest rewrites the assertions in every module of a distribution that has a plugin, which for the simulator takes
+# seconds in each new environment. It has no public way to opt out. If its private attribute goes, only speed is lost.
+for _finder in sys.meta_path:
+    getattr(_finder, "_must_rewrite", set()).difference_update(("kube32_sim", "kube32_controllers"))
 
 
 class ApiWarning(UserWarning):

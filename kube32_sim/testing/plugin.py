@@ -99,6 +99,8 @@ def pytest_configure(config: pytest.Config) -> None:
                 f"{flag} must set KUBECONFIG before any conftest.py is imported, but the plugin was loaded later; "
                 f"add -p {__name__}"
             )
+    if config.option.kube32_explore_budget is not None and not config.option.kube32_explore:
+        raise pytest.UsageError("--kube32-explore-budget has no effect without --kube32-explore; add that option")
     explores = config.option.kube32_explore or config.option.kube32_fault is not None
     if explores and not config.pluginmanager.has_plugin(RUN_PLUGIN):
         # Import this only on request, because it loads the whole simulator, which would slow down every pytest run.

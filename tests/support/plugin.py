@@ -39,6 +39,7 @@ class Suite:
         self.home = pytester.path
         self._pytester = pytester
         folders = (CLONE, CLONE / "controllers", install_entry_points(entry))
+        self.distribution = next(entry.glob("*.dist-info"))
         for name in _OWN_PLUGINS:
             shutil.copy(Path(__file__).with_name(f"{name}.py"), entry)
         monkeypatch.setenv("PYTEST_PLUGINS", ",".join(_OWN_PLUGINS))  # With -p, reports would mention them.

@@ -264,6 +264,34 @@ def test_unused_plugin_does_not_import_the_simulator(suite: Suite) -> None:
     suite.run().assert_outcomes(passed=1)
 
 
+NOT_REWRITTEN = """
+import sys
+from kube32_sim import Cluster
+
+def test_only_the_test_is_rewritten():
+    rewritten = [name for name, module in list(sys.modules.items()) if "@pytest_ar" in getattr(module, "__dict__", ())]
+    assert __name__ in rewritten
+    assert "kube32_sim.cluster.cluster" not in rewritten
+    assert "kube32_controllers.common.node_monitor" not in rewritten
+"""
+
+
+@pytest.mark.slow
+def test_pytest_does_not_rewrite_the_simulator(suite: Suite) -> None:
+    # Pytest finds the packages to rewrite in the list of files that an installed wheel has.
+    record = "kube32_sim/__init__.py,,\nkube32_controllers/__init__.py,,\n"
+    (suite.distribution / "RECORD").write_text(record)
+    suite.write(test_it=NOT_REWRITTEN)
+    suite.run().assert_outcomes(passed=1)
+
+
+@pytest.mark.slow
+def test_budget_without_exploration_is_a_usage_error(suite: Suite) -> None:
+    result = suite.run("--kube32-explore-budget=10m")
+    assert result.ret == pytest.ExitCode.USAGE_ERROR
+    result.stderr.fnmatch_lines(["ERROR: --kube32-explore-budget has no effect without --kube32-explore*"])
+
+
 @pytest.mark.slow
 def test_plugin_can_be_disabled(suite: Suite) -> None:
     suite.write(test_left_out="def test_it(kube32): ...")
