@@ -1,6 +1,8 @@
 """Implement `Client` over HTTP, for kubelets and commands that run in a separate process.
 
 The connection pool is unlimited, because every watch holds a connection.
+
+Users often have a production cluster in their kubeconfig, so the client writes only to a simulator or to kube32.
 """
 
 from __future__ import annotations
@@ -9,16 +11,19 @@ import asyncio
 import base64
 import io
 import logging
+import re
 import ssl
-from collections.abc import AsyncIterator, Callable, Mapping
+from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
 from contextlib import asynccontextmanager
 from dataclasses import replace
 from functools import partial
 from typing import Any, Self
 from urllib.parse import quote
+from weakref import WeakSet
 
 import aiohttp
 import orjson
+from aiohttp.connector import Connection
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.serializer.negotiation import JSON
@@ -38,19 +43,49 @@ log = logging.getLogger(__name__)
 LARGE_BODY_BYTES = 1 << 20
 _SIM_API_PREFIX = f"/apis/{GROUP}/{SIM_API_VERSION}/"
 STREAM_TIMEOUT = aiohttp.ClientTimeout(total=None, connect=10)
+_OWN_VERSION = re.compile(r"[-+]kube32\b")  # as in `v1.36.0+kube32-sim` and `v1.33.0-kube32`
+
+
+class ForeignServerError(UnreachableError):
+    """A write was not sent, because the server is neither a simulator nor kube32."""
+
+
+class _CheckingConnector(aiohttp.TCPConnector):
+    """Connector that awaits `check_server` before the first write on each connection.
+
+    One check at the start would not do, because another server can take over the address at any time. It cannot take
+    over an open connection.
+    """
+
+    def __init__(self, check_server: Callable[[], Awaitable[None]], tls: ssl.SSLContext | bool) -> None:
+        super().__init__(limit=0, ssl=tls)
+        self._check_server = check_server
+        self._checked: WeakSet[object] = WeakSet()
+
+    async def connect(self, req: aiohttp.ClientRequest, traces: Any, timeout: Any) -> Connection:
+        connection = await super().connect(req, traces, timeout)
+        if req.method != "GET" and connection.protocol not in self._checked:
+            connection.release()  # Let the check use it, because a board accepts only a few connections.
+            await self._check_server()
+            connection = await super().connect(req, traces, timeout)
+            self._checked.add(connection.protocol)
+        return connection
 
 
 class HttpClient:
     """An API client over HTTP.
 
     Create it inside a running event loop, and use it as an async context manager or call `close`. Requests raise
-    ApiError for an error response, and UnreachableError if there is no valid response.
+    ApiError for an error response, and UnreachableError if there is no valid response. Writes also raise
+    ForeignServerError.
 
     Args:
         timeout: Seconds to wait for each response, or None for no limit.
         log_reachability: Log when the server becomes unreachable and when it recovers.
         program: The name in the User-Agent header, which becomes the field manager.
         warn: Receives the text of each Warning header.
+        allow_real_cluster: Write to any server.
+        on_foreign_server: Receives each ForeignServerError before it is raised, for an owner whose tasks would retry.
     """
 
     def __init__(
@@ -61,8 +96,12 @@ class HttpClient:
         log_reachability: bool = False,
         program: str = "kube32-sim",
         warn: Callable[[str], None] = lambda text: None,
+        allow_real_cluster: bool = False,
+        on_foreign_server: Callable[[ForeignServerError], None] = lambda error: None,
     ) -> None:
         self._warn = warn
+        self._allow_real_cluster = allow_real_cluster
+        self._on_foreign_server = on_foreign_server
         self._base = access.server.rstrip("/")
         self._access = access
         self._plugin_tls: dict[bytes, ssl.SSLContext] = {}
@@ -81,7 +120,7 @@ class HttpClient:
         self._session = aiohttp.ClientSession(
             headers=headers,
             timeout=aiohttp.ClientTimeout(total=timeout, connect=10),
-            connector=aiohttp.TCPConnector(limit=0, ssl=tls),
+            connector=_CheckingConnector(self._check_server, tls),
             auto_decompress=True,
         )
 
@@ -262,6 +301,25 @@ class HttpClient:
             raise UnreachableError(f"{method} {self._base}{path}: {_describe_error(error)}") from error
         self._set_reachable(True)
         return response
+
+    async def _check_server(self) -> None:
+        """Raise ForeignServerError unless the server may be written to, or another error if it does not say."""
+        if self._allow_real_cluster:
+            return
+        try:
+            version = (await self.request("GET", "/version")).get("gitVersion")
+        except ApiError as error:
+            if error.code != 404:
+                raise
+            version = None
+        if not _OWN_VERSION.search(str(version)):
+            evidence = f"its version is {version!r:.60}" if version else "it reports no version"
+            refusal = ForeignServerError(
+                f"refusing to write to {self._base}, which is neither kube32-sim nor kube32 ({evidence}); "
+                "select a simulator with --kubeconfig or --server"
+            )
+            self._on_foreign_server(refusal)
+            raise refusal
 
     def _select_tls(self, credential: Credential | None) -> ssl.SSLContext | bool:
         """Return the TLS context for a plugin's client certificate, or True to use the session's default.

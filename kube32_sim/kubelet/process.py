@@ -7,15 +7,16 @@ import logging
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager, suppress
 from dataclasses import replace
+from functools import partial
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import Clock, RealClock, VirtualClock, yield_to_loop
+from kube32_sim.apimachinery.util.clock import Clock, RealClock, VirtualClock, cancel_and_wait, yield_to_loop
 from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.apimachinery.util.throttle import WriteThrottle
 from kube32_sim.client import CLOCKS, CONTAINER_BEHAVIORS, Client, UnreachableError
 from kube32_sim.client.failover import FailoverClient
-from kube32_sim.client.http import HttpClient
+from kube32_sim.client.http import ForeignServerError, HttpClient
 from kube32_sim.client.kubeconfig import Access
 from kube32_sim.kubelet.kubelet import Kubelet
 from kube32_sim.kubelet.node_types import NodeType, get_builtin_node_types
@@ -23,7 +24,7 @@ from kube32_sim.kubelet.retry import list_and_watch
 from kube32_sim.kubelet.runtime.behaviors import BehaviorSet
 from kube32_sim.kubelet.runtime.manager import ContainerRuntime
 from kube32_sim.kubelet.takeover.imported_nodes import get_annotated_node_type
-from kube32_sim.options import DEFAULT_KUBELET_RULES, RENEWALS_PER_LEASE, HeartbeatConfig, KubeletRules
+from kube32_sim.options import DEFAULT_KUBELET_RULES, RENEWALS_PER_LEASE, CommandError, HeartbeatConfig, KubeletRules
 from kube32_sim.storage.logs import LogStore
 
 START_INTERVAL = 0.003  # seconds between kubelet starts, to spread out registrations
@@ -167,11 +168,21 @@ async def run_kubelets(
     heartbeat_config: HeartbeatConfig,
     node_types: Mapping[str, NodeType] | None = None,
     rules: KubeletRules = DEFAULT_KUBELET_RULES,
+    *,
+    allow_real_cluster: bool = False,
 ) -> None:
-    """Run kubelets over HTTP until cancelled, retrying and failing over among the replicas in `servers`."""
+    """Run kubelets over HTTP until cancelled, retrying and failing over among the replicas in `servers`.
+
+    Raises:
+        CommandError: A server is neither a simulator nor kube32, and `allow_real_cluster` is not set.
+    """
     clock = RealClock()
     runtime = ContainerRuntime(clock, LogStore())
-    async with _connect(servers, clock, heartbeat_config) as client:
+    refusals: asyncio.Queue[ForeignServerError] = asyncio.Queue()
+    create_client = partial(
+        HttpClient, program=PROGRAM, allow_real_cluster=allow_real_cluster, on_foreign_server=refusals.put_nowait
+    )
+    async with _connect(create_client, servers, clock, heartbeat_config) as client:
         kubelets = KubeletGroup(
             lambda _: client,
             clock,
@@ -187,16 +198,20 @@ async def run_kubelets(
         await _warn_if_virtual_clock(client)
         await _read_behaviors(client, runtime.behaviors)
         watch = clock.spawn(_watch_behaviors(client, clock, runtime.behaviors), "ContainerBehaviors")
+        registration = clock.spawn(_register(kubelets, names), "registration")
         try:
-            await kubelets.start_staggered()
-            await kubelets.wait_for_registration_attempts()
-            await kubelets.wait_until_registered()
-            log.info("registered: %s", _format_name_range(names))
-            await asyncio.get_running_loop().create_future()
+            refusal = await refusals.get()
+            raise CommandError(f"{refusal}, or pass --allow-real-cluster to add simulated nodes to this cluster")
         finally:
-            watch.cancel()
-            await asyncio.gather(watch, return_exceptions=True)
+            await cancel_and_wait(registration, watch)
             await kubelets.stop()
+
+
+async def _register(kubelets: KubeletGroup, names: Sequence[str]) -> None:
+    await kubelets.start_staggered()
+    await kubelets.wait_for_registration_attempts()
+    await kubelets.wait_until_registered()
+    log.info("registered: %s", _format_name_range(names))
 
 
 async def _read_behaviors(client: Client, behaviors: BehaviorSet) -> None:
@@ -229,16 +244,16 @@ def _log_unregistered(kubelets: Sequence[Kubelet]) -> None:
 
 
 def _connect(
-    servers: Sequence[Access], clock: Clock, heartbeat_config: HeartbeatConfig
+    create_client: Callable[..., HttpClient], servers: Sequence[Access], clock: Clock, heartbeat_config: HeartbeatConfig
 ) -> AbstractAsyncContextManager[Client]:
     """Return an HTTP client for one API server, or a failover client for several replicas.
 
     With several replicas, a request times out early enough to renew the Lease on another replica.
     """
     if len(servers) == 1:
-        return HttpClient(servers[0], log_reachability=True, program=PROGRAM)
+        return create_client(servers[0], log_reachability=True)
     timeout = heartbeat_config.lease_seconds / RENEWALS_PER_LEASE
-    return FailoverClient([HttpClient(access, timeout=timeout, program=PROGRAM) for access in servers], clock)
+    return FailoverClient([create_client(access, timeout=timeout) for access in servers], clock)
 
 
 async def _warn_if_virtual_clock(client: Client) -> None:

@@ -40,6 +40,12 @@ def add_parser(commands: Commands) -> None:
     )
     firmware = SERVE_OPTIONS["firmware"]._replace(default_text="baseline; should match the server's --firmware")
     add_flag(parser, "firmware", firmware)
+    parser.add_argument(
+        "--allow-real-cluster",
+        action="store_true",
+        help="Join a server that is neither kube32-sim nor kube32. The nodes overwrite any Node of the same name, and "
+        "report pods as running or completed without running them.",
+    )
     board = SERVE_OPTIONS["board"]._replace(default_text="generic, or linux with --profile kubernetes")
     add_flag(parser, "board", board)
     add_serve_flags(parser, "board_file")

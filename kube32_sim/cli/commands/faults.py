@@ -70,7 +70,7 @@ def _build_node_fault_call(parsed: argparse.Namespace) -> ClientCall:
         raise OptionError("NODE and --selector cannot be combined; use one of them")
 
     async def call(client: Client) -> str:
-        await client.list(FAULT_SCENARIOS)  # fails on a real cluster, whose nodes would ignore the annotation
+        await client.list(FAULT_SCENARIOS)  # fails on kube32, whose nodes would ignore the annotation
         if parsed.selector:
             return await _set_node_faults(client, await select_nodes(client, parsed.selector), fault)
         existing = {node["metadata"]["name"] for node in (await client.list(NODES)).items}
@@ -113,7 +113,7 @@ def _build_pod_fault_call(parsed: argparse.Namespace) -> ClientCall:
     namespace = parsed.namespace or _find_access(parsed).namespace or "default"
 
     async def call(client: Client) -> str:
-        await client.list(FAULT_SCENARIOS)  # fails on a real cluster, whose kubelets would ignore the annotation
+        await client.list(FAULT_SCENARIOS)  # fails on kube32, whose kubelets would ignore the annotation
         container = await inject_pod_fault(client, namespace, name, fault, parsed.container)
         return f"pod/{name} {fault}" + (f" in container {container}\n" if container else "\n")
 

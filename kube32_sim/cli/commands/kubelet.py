@@ -54,6 +54,8 @@ def _build_kubelet_runner(parsed: argparse.Namespace) -> Work:
         # This takes about 300 ms, so it waits until signals are handled.
         from kube32_sim.kubelet.process import run_kubelets
 
-        await run_kubelets(servers, names, board, heartbeat, node_types, rules)
+        await run_kubelets(
+            servers, names, board, heartbeat, node_types, rules, allow_real_cluster=parsed.allow_real_cluster
+        )
 
     return run_all_kubelets

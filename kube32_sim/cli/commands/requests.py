@@ -9,7 +9,7 @@ from typing import Any, TypeVar
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.util.terminal import print_stderr
 from kube32_sim.client import Client, UnreachableError
-from kube32_sim.client.http import HttpClient
+from kube32_sim.client.http import ForeignServerError, HttpClient
 from kube32_sim.client.kubeconfig import Access
 from kube32_sim.options import CommandError
 
@@ -40,6 +40,8 @@ def call_server(
 
     try:
         return asyncio.run(run())
+    except ForeignServerError as error:
+        raise CommandError(str(error)) from error
     except UnreachableError as error:
         raise CommandError(f"cannot reach the simulator: {error}") from error
     except ApiError as error:

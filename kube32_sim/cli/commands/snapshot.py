@@ -12,7 +12,7 @@ from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.apimachinery.util.terminal import escape_unprintable, pluralize, print_stderr
 from kube32_sim.cli.progress import show_percent_bar, show_progress_bar
 from kube32_sim.client import SECRETS, Resource, UnreachableError
-from kube32_sim.client.http import HttpClient
+from kube32_sim.client.http import ForeignServerError, HttpClient
 from kube32_sim.client.kubeconfig import Access, find_access
 from kube32_sim.features.snapshot import files
 from kube32_sim.features.snapshot.load import LoadOptions, LoadResult, load
@@ -34,6 +34,8 @@ def run(parsed: argparse.Namespace) -> int:
             loaded = asyncio.run(_load(access, objects, options))
             _report_loaded(loaded, options)
             _require_loaded_objects(loaded, objects, options)
+    except ForeignServerError as error:
+        raise CommandError(str(error)) from error
     except UnreachableError as error:
         raise CommandError(f"cannot reach the server: {error}") from error
     except ApiError as error:

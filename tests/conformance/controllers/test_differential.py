@@ -55,7 +55,10 @@ async def real_cluster(directory: Path) -> AsyncIterator[WatchCache]:
     metrics = definition("pods", "PodMetrics", version("v1beta1", schema=ANY_OBJECT_SCHEMA), group="metrics.k8s.io")
     metrics["metadata"]["annotations"] = {"api-approved.kubernetes.io": "unapproved"}
     with running_control_plane(directory, enabled_admission=NEED_CONTROLLERS) as plane:
-        async with HttpClient(read_access([plane.kubeconfig])) as client, asyncio.TaskGroup() as tasks:
+        async with (
+            HttpClient(read_access([plane.kubeconfig]), allow_real_cluster=True) as client,
+            asyncio.TaskGroup() as tasks,
+        ):
             await client.create(CRDS, "", metrics)
             authority = generate_ca(NOW.timestamp())
             (directory / "signer.crt").write_bytes(authority.certificate)

@@ -61,5 +61,5 @@ async def test_events_have_the_same_fields_as_real_ones(tmp_path: Path) -> None:
         plane.running_controller_manager("--controllers=serviceaccount,replicaset"),
         plane.running_scheduler(),
     ):
-        async with HttpClient(read_access([plane.kubeconfig])) as client:
+        async with HttpClient(read_access([plane.kubeconfig]), allow_real_cluster=True) as client:
             assert simulated == await provoke_events(client)

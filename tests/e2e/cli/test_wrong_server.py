@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
@@ -11,13 +12,8 @@ import pytest
 
 from tests.support.commands import RunCommand
 
-COMMANDS = [
-    "why pod/x",
-    "clock show",
-    "clock advance 1s",
-    "faults show",
-    "faults board n stopped",
-]
+READING_COMMANDS = ["clock show", "faults show", "faults board n stopped"]
+COMMANDS = [*READING_COMMANDS, "why pod/x", "clock advance 1s"]
 
 
 class _FixedResponseHandler(BaseHTTPRequestHandler):
@@ -25,6 +21,7 @@ class _FixedResponseHandler(BaseHTTPRequestHandler):
 
     def _respond(self) -> None:
         self.rfile.read(int(self.headers.get("Content-Length") or 0))
+        self.server.methods.add(self.command)  # type: ignore[attr-defined]
         code, content = self.server.response  # type: ignore[attr-defined]
         self.send_response(code)
         self.send_header("Content-Length", str(len(content)))
@@ -40,6 +37,7 @@ class _FixedResponseHandler(BaseHTTPRequestHandler):
 @pytest.fixture
 def server() -> Iterator[ThreadingHTTPServer]:
     http_server = ThreadingHTTPServer(("127.0.0.1", 0), _FixedResponseHandler)
+    http_server.methods = set()  # type: ignore[attr-defined]
     thread = Thread(target=http_server.serve_forever, kwargs={"poll_interval": 0.01})
     thread.start()
     yield http_server
@@ -63,10 +61,11 @@ def test_command_reports_cluster_without_sim_api(
 ) -> None:
     """An API server returns this response for a group that it does not serve."""
     server.response = 404, b"404 page not found\n"  # type: ignore[attr-defined]
-    assert "it is not kube32-sim, or " in run_failing_command(command, server, tmp_path / "x", run_cli)
+    line = run_failing_command(command, server, tmp_path / "x", run_cli)
+    assert re.search("it is not kube32-sim, or |which is neither kube32-sim nor kube32", line)
 
 
-@pytest.mark.parametrize("command", [*COMMANDS, "snapshot save FILE", "preview --explain x"])
+@pytest.mark.parametrize("command", [*READING_COMMANDS, "snapshot save FILE", "preview --explain x"])
 def test_command_reports_non_kubernetes_json_response(
     command: str, server: ThreadingHTTPServer, tmp_path: Path, run_cli: RunCommand
 ) -> None:
@@ -74,3 +73,18 @@ def test_command_reports_non_kubernetes_json_response(
     line = run_failing_command(command, server, tmp_path / "x", run_cli)
     assert line.startswith("kube32-sim: cannot reach the ")
     assert "the response " in line
+
+
+@pytest.mark.parametrize(
+    "command", ["why pod/x", "clock advance 1s", "faults clear", "snapshot load FILE", "snapshot load --dry-run FILE"]
+)
+def test_command_sends_no_write_to_a_real_cluster(
+    command: str, server: ThreadingHTTPServer, tmp_path: Path, run_cli: RunCommand
+) -> None:
+    server.response = 200, b'{"gitVersion": "v1.34.3"}'  # type: ignore[attr-defined]
+    (file := tmp_path / "objects.json").write_text('{"apiVersion":"v1","kind":"ConfigMap","metadata":{"name":"a"}}')
+    arguments = [str(file) if word == "FILE" else word for word in command.split()]
+    result = run_cli(*arguments, "--server", f"http://127.0.0.1:{server.server_port}")
+    assert result.exit_code == 1
+    assert "neither kube32-sim nor kube32 (its version is 'v1.34.3')" in result.stderr
+    assert server.methods == {"GET"}  # type: ignore[attr-defined]

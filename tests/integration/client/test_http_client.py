@@ -33,7 +33,7 @@ async def serve() -> AsyncIterator[Serve]:
         application.router.add_route("*", "/{path:.*}", handler)
         server = TestServer(application)
         await server.start_server()
-        client = HttpClient(Access(str(server.make_url("/")), token="secret"))
+        client = HttpClient(Access(str(server.make_url("/")), token="secret"), allow_real_cluster=True)
         opened.extend((server, client))
         return client
 
