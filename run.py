@@ -28,6 +28,8 @@ from typing import NoReturn
 
 CLONE = os.path.dirname(os.path.abspath(__file__))
 VENV = os.path.join(CLONE, ".venv")
+VENV_MARKERS = {"lock", "pyvenv.cfg"}
+"""Together, these files identify our environment. They stay during a rebuild, which may be interrupted."""
 WINDOWS = os.name == "nt"
 PYTHON = os.path.join(VENV, "Scripts", "python.exe") if WINDOWS else os.path.join(VENV, "bin", "python")
 
@@ -143,6 +145,7 @@ def hold_install_lock() -> Iterator[None]:
     """Hold an exclusive lock on .venv."""
     try:
         os.makedirs(VENV, exist_ok=True)
+        check_venv_is_ours()
         lock = os.open(os.path.join(VENV, "lock"), os.O_RDWR | os.O_CREAT, 0o644)
     except OSError as error:
         sys.exit(f"run.py: cannot write to {VENV}: {error.strerror}")
@@ -151,6 +154,13 @@ def hold_install_lock() -> Iterator[None]:
         yield
     finally:
         os.close(lock)
+
+
+def check_venv_is_ours() -> None:
+    """Exit unless .venv, which may be a link, is empty or was made by this script. Installing deletes what it holds."""
+    names = set(os.listdir(VENV))
+    if names - {"lock"} and not names >= VENV_MARKERS:
+        sys.exit(f"run.py: {VENV} is not an environment that run.py made, and will not be overwritten; move it away")
 
 
 def acquire_lock(lock: int) -> None:
@@ -185,8 +195,9 @@ def create_venv() -> list[str]:
     for entry in os.scandir(VENV):
         if entry.is_dir(follow_symlinks=False):
             shutil.rmtree(entry.path)
-        elif entry.name != "lock":
+        elif entry.name not in VENV_MARKERS:
             os.remove(entry.path)
+    Path(VENV, "pyvenv.cfg").touch()
     make = [sys.executable, "-m", "venv"]
     with_pip = can_import("ensurepip") and subprocess.call([*make, VENV], stdout=subprocess.DEVNULL) == 0
     if not with_pip and subprocess.call([*make, "--without-pip", VENV]) != 0:

@@ -10,21 +10,26 @@ import base64
 import binascii
 import logging
 import os
-from collections.abc import Mapping, Sequence
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
 from pathlib import Path
-from typing import Any
+from typing import Any, BinaryIO
 from urllib.parse import unquote
 
 from kube32_sim.apimachinery.serializer import yamltext
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.atomic_files import open_atomically
+from kube32_sim.apimachinery.util.atomic_files import ContentCheck, ForeignFileError, check_replaceable, open_atomically
 from kube32_sim.apimachinery.util.special_files import describe_special_file
 from kube32_sim.client.exec_credentials import ExecPlugin
 from kube32_sim.options import KUBECONFIG, CommandError, OptionError
 
 CONTEXT_NAME = "kube32-sim"
 KUBECTL_CONFIG = Path("~/.kube/config")
+_SECTIONS = ("clusters", "users", "contexts", "extensions")
+_FIELDS = frozenset(("apiVersion", "kind", "current-context", "preferences", *_SECTIONS))
+_SECOND_DOCUMENT = re.compile(rb"(?:#.*\n|\s)*+(?s:.+)\n---\s+\S")
 
 log = logging.getLogger(__name__)
 
@@ -97,48 +102,73 @@ def write_kubeconfig(path: Path, access: Access) -> Path:
     """Write a simulator's kubeconfig with mode 0600 and return its absolute path.
 
     Raises:
-        KubeconfigError: The existing file defines other clusters, is not a regular file, or cannot be written.
+        KubeconfigError: The existing file is neither empty nor a simulator's kubeconfig, or cannot be written.
     """
     path = to_absolute_path(path)
-    if kind := describe_special_file(path):
-        raise KubeconfigError(f"the kubeconfig {path} is {kind}; specify a regular file with --kubeconfig")
-    old_server = read_server_url(path)
-    if old_server not in ("", access.server):
+    check_kubeconfig_path(path)
+    clusters = _index_entries(load_kubeconfig(path), "clusters", "cluster", path) if path.exists() else {}
+    old_server = clusters.get(CONTEXT_NAME, {}).get("server")
+    if old_server and old_server != access.server:
         log.warning("overwriting %s, which pointed to %s; it now points to %s", path, old_server, access.server)
-    save_kubeconfig(path, build_kubeconfig(access))
+    save_kubeconfig(path, build_kubeconfig(access), check_content=_check_own_kubeconfig)
     return path
 
 
-def save_kubeconfig(path: Path, document: JsonObject) -> None:
-    """Replace a file atomically, with mode 0600. Raise KubeconfigError if it cannot be written."""
-    text = yamltext.dumps(document)
+def check_kubeconfig_path(path: Path) -> None:
+    """Raise KubeconfigError if `write_kubeconfig` would refuse to replace a file."""
+    path = to_absolute_path(path)
+    if kind := describe_special_file(path):
+        raise KubeconfigError(f"the kubeconfig {path} is {kind}; specify a regular file with --kubeconfig")
+    with _convert_write_errors(path):
+        check_replaceable(path, _check_own_kubeconfig)
+
+
+def _parse_whole_kubeconfig(stream: BinaryIO) -> JsonObject | None:
+    """Parse a file, or return None if it holds anything but one kubeconfig. `cat` may have joined several."""
+    data = stream.read()
     try:
+        document, duplicate_keys = yamltext.loads(data)
+    except yamltext.YamlError:
+        return None
+    if duplicate_keys or _SECOND_DOCUMENT.match(data) or not isinstance(document, dict):
+        return None
+    has_lists = all(isinstance(document.get(section) or [], list) for section in _SECTIONS)
+    return document if has_lists and document.keys() <= _FIELDS and document.get("kind", "Config") == "Config" else None
+
+
+def _check_any_kubeconfig(stream: BinaryIO) -> str | None:
+    return "is not a kubeconfig" if _parse_whole_kubeconfig(stream) is None else None
+
+
+def _check_own_kubeconfig(stream: BinaryIO) -> str | None:
+    """Accept only a kubeconfig that a simulator has written, and to which the user has added no entries."""
+    document = _parse_whole_kubeconfig(stream) or {}
+    for section in _SECTIONS:
+        names = [str(entry.get("name")) if isinstance(entry, dict) else "?" for entry in document.get(section) or ()]
+        if others := [name for name in names if name != CONTEXT_NAME]:
+            return f"contains other {section} ({', '.join(others)})"
+    return None if document.get("clusters") else "is not a simulator's kubeconfig"
+
+
+def save_kubeconfig(path: Path, document: JsonObject, *, check_content: ContentCheck = _check_any_kubeconfig) -> None:
+    """Replace a kubeconfig atomically, with mode 0600. Raise KubeconfigError if it is another file or is unwritable."""
+    text = yamltext.dumps(document)
+    with _convert_write_errors(path):
         path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-        with open_atomically(path) as file:
+        with open_atomically(path, check_content) as file:
             file.write(text.encode())
+
+
+@contextmanager
+def _convert_write_errors(path: Path) -> Iterator[None]:
+    try:
+        yield
+    except ForeignFileError as error:
+        raise KubeconfigError(f"{error}; choose another file with --kubeconfig") from None
     except OSError as error:
         raise KubeconfigError(
             f"cannot write the kubeconfig {path}: {error.strerror}; choose another with --kubeconfig"
         ) from None
-
-
-def read_server_url(path: Path) -> str:
-    """Return the simulator's URL from a kubeconfig, or "" if the file or its cluster entry is missing.
-
-    Raises:
-        KubeconfigError: The file is invalid or defines other clusters.
-    """
-    path = path.expanduser()
-    if not path.exists():
-        return ""
-    clusters = _index_entries(load_kubeconfig(path), "clusters", "cluster", path)
-    foreign = [name for name in clusters if name != CONTEXT_NAME]
-    if foreign:
-        raise KubeconfigError(
-            f"the kubeconfig {path} contains other clusters ({', '.join(foreign)}) and will not be overwritten; "
-            "choose another file with --kubeconfig"
-        )
-    return str(clusters.get(CONTEXT_NAME, {}).get("server") or "")
 
 
 def find_access(

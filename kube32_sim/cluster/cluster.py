@@ -28,7 +28,7 @@ from kube32_sim.apiserver.registry.custom_types import API_SERVER_MANAGER
 from kube32_sim.apiserver.registry.policies import sync_policy_statuses
 from kube32_sim.apiserver.server.app import ApiServer
 from kube32_sim.apiserver.server.exposure import check_exposure
-from kube32_sim.client.kubeconfig import Access, write_kubeconfig
+from kube32_sim.client.kubeconfig import Access, check_kubeconfig_path, write_kubeconfig
 from kube32_sim.client.references import DEFAULT_NAMESPACE
 from kube32_sim.client.runtime.recorder import EventRecorder
 from kube32_sim.cluster.behavior_file import apply_behaviors, read_behavior_file
@@ -113,6 +113,8 @@ class Cluster:
         # Read the files first, so that an invalid one leaves the store unchanged.
         behaviors = read_behavior_file(self.options.container_behaviors)
         local_rules = _read_local_rules(self.options.local_programs)
+        if self.options.kubeconfig is not None:
+            check_kubeconfig_path(self.options.kubeconfig)
         template = self._template
         if template is None:
             deps = await build_dependencies(self.options)

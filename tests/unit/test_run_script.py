@@ -40,6 +40,7 @@ def installed(clone: Path, monkeypatch: pytest.MonkeyPatch) -> list[str]:
 
     def create_venv() -> list[str]:
         steps.append("new")
+        Path(run.VENV, "pyvenv.cfg").touch()
         for group in ("runtime", "dev"):
             run.get_stamp_path(group).unlink(missing_ok=True)
         return ["pip"]
@@ -253,6 +254,21 @@ def test_version_key_prefers_newest_stable_pip() -> None:
     names = ["pip-9.0.3-py2.py3-none-any.whl", "pip-9.0.1.tar.gz", "pip-25.1-py3-none-any.whl"]
     names += ["pip-26.0b1-py3-none-any.whl", "pip-25.0.1-py3-none-any.whl"]
     assert max(names, key=run.parse_wheel_version) == "pip-25.1-py3-none-any.whl"
+
+
+@pytest.mark.parametrize("is_linked", [False, True])
+@pytest.mark.parametrize("names", [["notes.txt"], ["bin", "pyvenv.cfg"], ["data", "lock"]])
+def test_venv_that_the_script_did_not_make_is_left_alone(
+    clone: Path, installed: list[str], names: list[str], is_linked: bool
+) -> None:
+    (directory := clone / ("shared" if is_linked else ".venv")).mkdir()
+    if is_linked:
+        (clone / ".venv").symlink_to(directory)
+    for name in names:
+        (directory / name).write_text("mine")
+    with pytest.raises(SystemExit, match=r"\.venv is not an environment that run\.py made"):
+        run.ensure_dependencies("runtime")
+    assert {path.name: path.read_text() for path in directory.iterdir()} == dict.fromkeys(names, "mine")
 
 
 def test_unwritable_venv_directory_is_reported(clone: Path) -> None:

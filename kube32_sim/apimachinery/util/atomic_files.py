@@ -1,21 +1,52 @@
-"""Replace a file so that readers never see a part of it."""
+"""Replace a file only if it is ours, and so that readers never see a part of it."""
 
 from __future__ import annotations
 
 import os
 import tempfile
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 from typing import BinaryIO
 
+from kube32_sim.apimachinery.util.special_files import describe_special_file
+
+ContentCheck = Callable[[BinaryIO], str | None]
+"""Returns None for a file of the kind that the caller writes, and otherwise a phrase such as "is not a snapshot"."""
+
+
+class ForeignFileError(Exception):
+    """A file is not ours to replace. The message names it, and the caller adds the remedy."""
+
+
+def check_replaceable(path: Path, check_content: ContentCheck) -> None:
+    """Raise ForeignFileError unless a file, or the target of that symlink, is missing, empty or of the caller's kind.
+
+    Call this before replacing or deleting any path that the user has chosen.
+    """
+    problem = None
+    if kind := describe_special_file(path):
+        problem = f"is {kind}"
+    elif path.exists() and path.stat().st_size:
+        with path.open("rb") as stream:
+            problem = check_content(stream)
+    if problem:
+        raise ForeignFileError(f"{path} {problem} and will not be overwritten")
+
 
 @contextmanager
-def open_atomically(path: Path, *, sync: bool = False) -> Iterator[BinaryIO]:
+def open_atomically(
+    path: Path, check_content: ContentCheck, *, is_executable: bool = False, sync: bool = False
+) -> Iterator[BinaryIO]:
     """Open a temporary file that replaces `path`, or the target of that symlink, if the block succeeds.
 
-    The file has mode 0600, which protects credentials and Secrets. With `sync`, it reaches the disk first.
+    Unless it `is_executable`, the file has mode 0600, which protects credentials and Secrets. With `sync`, it reaches
+    the disk first.
+
+    Raises:
+        ForeignFileError: The existing file is not ours. See `check_replaceable`.
     """
+    check_replaceable(path, check_content)
     path = Path(os.path.realpath(path))
     handle, temporary = tempfile.mkstemp(dir=path.parent, prefix=f".{path.name}.")
     try:
@@ -24,6 +55,8 @@ def open_atomically(path: Path, *, sync: bool = False) -> Iterator[BinaryIO]:
             if sync:
                 stream.flush()
                 os.fsync(stream.fileno())
+        if is_executable:
+            os.chmod(temporary, 0o755)
         os.replace(temporary, path)
     except BaseException:
         os.unlink(temporary)

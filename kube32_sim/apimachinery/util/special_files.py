@@ -55,6 +55,8 @@ def _is_fd_path(path: Path) -> bool:
 
 def open_for_writing(path: Path) -> BinaryIO:
     """Open an existing file for appending. Raise OSError on failure, including for a pipe without a reader."""
+    if path.is_block_device():  # Appending to a disk writes at its start.
+        raise OSError(errno.EEXIST, "this is a disk, which will not be overwritten", str(path))
     if sys.platform == "win32":
         return path.open("ab")
     try:

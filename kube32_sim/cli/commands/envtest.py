@@ -10,7 +10,9 @@ import shutil
 import sys
 from collections.abc import Mapping
 from pathlib import Path
+from typing import BinaryIO
 
+from kube32_sim.apimachinery.util.atomic_files import ForeignFileError, check_replaceable, open_atomically
 from kube32_sim.cluster.profile import resolve_profile
 from kube32_sim.options import CommandError, ServeOptions
 from kube32_sim.options.platforms import require_posix
@@ -32,12 +34,18 @@ def run(parsed: argparse.Namespace) -> int:
         "kubectl": _build_kubectl_command(),
     }
     directory = (parsed.bin_dir or _choose_directory(commands)).absolute()
-    for name in commands:
-        if os.path.lexists(directory / name) and not _is_our_script(directory / name):
-            raise CommandError(f"{directory / name} is another program; choose an empty directory with --bin-dir")
+    try:
+        for name in commands:
+            if (directory / name).is_symlink():  # Its target may be where the real program belongs.
+                raise ForeignFileError(f"{directory / name} is a link and will not be overwritten")
+            check_replaceable(directory / name, _check_script)
+    except ForeignFileError as error:
+        raise CommandError(f"{error}; choose an empty directory with --bin-dir") from None
     directory.mkdir(parents=True, exist_ok=True)
     for name, command in commands.items():
-        _write_script(directory / name, f"{HEADER}{command}\n")
+        # Another test run may be starting the script, so it must never be incomplete.
+        with open_atomically(directory / name, _check_script, is_executable=True) as file:
+            file.write(os.fsencode(f"{HEADER}{command}\n"))
     print(directory)
     return 0
 
@@ -80,14 +88,10 @@ def _choose_directory(commands: Mapping[str, str]) -> Path:
 def _is_our_script(path: Path) -> bool:
     try:
         with path.open("rb") as file:
-            return file.read(len(HEADER)) == HEADER.encode()
+            return _check_script(file) is None
     except OSError:
         return False
 
 
-def _write_script(path: Path, text: str) -> None:
-    """Replace the file atomically, because another test run may be starting it."""
-    temporary = path.with_name(f".{path.name}.{os.getpid()}")
-    temporary.write_bytes(os.fsencode(text))
-    temporary.chmod(0o755)
-    temporary.replace(path)
+def _check_script(stream: BinaryIO) -> str | None:
+    return None if stream.read(len(HEADER)) == HEADER.encode() else "is another program"

@@ -7,7 +7,7 @@ import re
 import sys
 import zlib
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from functools import partial
 from io import BytesIO
 from pathlib import Path
@@ -16,7 +16,7 @@ from typing import IO, BinaryIO, Protocol
 import orjson
 
 from kube32_sim.apimachinery.serializer import yamltext
-from kube32_sim.apimachinery.util.atomic_files import open_atomically
+from kube32_sim.apimachinery.util.atomic_files import ForeignFileError, open_atomically
 from kube32_sim.apimachinery.util.special_files import describe_special_file, open_for_writing
 from kube32_sim.options import CommandError
 from kube32_sim.options.stdin import read_stdin
@@ -25,6 +25,9 @@ STDIO = "-"
 YAML_DOCUMENT_END = b"..."  # Every document ends with this line, so that one that was cut off can be recognized.
 _GZIP_MAGIC = b"\x1f\x8b"
 _SQLITE_MAGIC = b"SQLite format 3\0"
+# Every snapshot starts with its header, as JSON or as YAML.
+_HEADER = re.compile(rb'[-{"\s]*apiVersion[":\s]+sim\.kube32\.io/\w+[",\s]+kind[":\s]+Snapshot\b')
+_HEADER_BYTES = 200
 _YAML_SUFFIXES = (".yaml", ".yml")
 _COMPRESS_LEVEL = 1  # higher levels are slower and save little space
 # A file may decompress to the base size plus this many times its own size, up to the maximum. Snapshots compress by a
@@ -63,7 +66,8 @@ def _encode_yaml(obj: object) -> bytes:
 def open_writer(file: str) -> Iterator[ObjectWriter]:
     """Open a snapshot file for writing. Raises CommandError on I/O errors.
 
-    A regular file is replaced atomically when the block succeeds. Pipes and devices are written to directly.
+    A regular file is replaced atomically when the block succeeds, and only if it is empty or a snapshot. Pipes and
+    devices are written to directly.
     """
     base_name = file.removesuffix(".gz")
     as_yaml = base_name.endswith(_YAML_SUFFIXES)
@@ -73,17 +77,33 @@ def open_writer(file: str) -> Iterator[ObjectWriter]:
         yield ObjectWriter(sys.stdout.buffer, as_yaml=False)
         sys.stdout.buffer.flush()
         return
-    open_file = open_for_writing if is_stream(file) else partial(open_atomically, sync=True)
+    open_file = (
+        open_for_writing if is_stream(file) else partial(open_atomically, check_content=_check_snapshot, sync=True)
+    )
     try:
         _refuse_database(_resolve_path(file))
         with open_file(_resolve_path(file)) as stream, _compress_if_needed(stream, compress=base_name != file) as sink:
             yield ObjectWriter(sink, as_yaml=as_yaml)
+    except ForeignFileError as error:
+        raise CommandError(f"{error}; save to another file, or delete this one first") from None
     except OSError as error:
         raise CommandError(f"{file}: {error.strerror or error}") from None
 
 
+def _check_snapshot(stream: BinaryIO) -> str | None:
+    start = stream.read(_HEADER_BYTES)
+    if start.startswith(_GZIP_MAGIC):
+        stream.seek(0)
+        with suppress(OSError, EOFError, zlib.error), gzip.GzipFile(fileobj=stream) as decompressed:
+            start = decompressed.read1(_HEADER_BYTES)
+    return None if _HEADER.match(start) else "is not a snapshot"
+
+
 def _refuse_database(path: Path) -> None:
-    """Raise CommandError if the file is a SQLite database, or one that SQLite keeps next to a database."""
+    """Raise CommandError if the file is a SQLite database, or one that SQLite keeps next to a database.
+
+    The files next to a database may be in use while they are empty or missing.
+    """
     database = Path(re.sub(r"-(wal|shm|journal)$", "", str(path)))
     for candidate, relation in ((path, "is"), (database, "is part of")):
         if not candidate.is_file():

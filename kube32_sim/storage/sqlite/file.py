@@ -14,10 +14,12 @@ import sys
 from collections.abc import Collection, Iterable, Iterator
 from contextlib import suppress
 from pathlib import Path
+from typing import BinaryIO
 
 import orjson
 
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.atomic_files import ForeignFileError, check_replaceable
 from kube32_sim.storage.interface import StoreError
 from kube32_sim.storage.sqlite.rows import CorruptRecordError, Row, compute_checksum
 
@@ -30,6 +32,9 @@ APPLICATION_ID = 0x6B333273  # "k32s"
 FORMAT_VERSION = 1  # stored as user_version
 _MAGIC = b"SQLite format 3\0"
 _HEADER_BYTES = 100
+_WAL_MAGICS = (b"\x37\x7f\x06\x82", b"\x37\x7f\x06\x83")
+_JOURNAL_MAGICS = (b"\xd9\xd5\x05\xf9\x20\xa1\x63\xd7", bytes(8))  # It is zero until the journal has been synced.
+_PAGE_SIZES = (4096, 8192)  # SQLite's default, and ours
 
 
 FileId = tuple[int, int]  # (device, inode)
@@ -43,7 +48,14 @@ def check_or_create(path: Path, open_files: Collection[FileId]) -> FileId:
     """
     if not path.parent.is_dir():
         raise StoreError(f"--store: directory {path.parent} does not exist; create it, or use another file")
-    wal = path.with_name(f"{path.name}-wal")
+    # SQLite deletes or overwrites whatever it finds under these names, next to the target of a link.
+    wal = Path(f"{os.path.realpath(path)}-wal")
+    journal = Path(f"{os.path.realpath(path)}-journal")
+    try:
+        check_replaceable(wal, _check_wal)
+        check_replaceable(journal, _check_journal if path.exists() else lambda _: "belongs to no store")
+    except ForeignFileError as error:
+        raise StoreError(f"--store: {error}, but the store needs that name; move it, or use another file") from None
     if _is_nonempty(wal) and not _is_nonempty(path):
         raise StoreError(
             f"--store: {path} is missing or empty, but {wal} contains acknowledged writes (nothing was "
@@ -59,8 +71,18 @@ def check_or_create(path: Path, open_files: Collection[FileId]) -> FileId:
     if identity in open_files:
         raise StoreError(f"--store: {path} is already in use by this process; use another file")
     if not created:
-        _check_header(path, _read_header(path))
+        _check_header(path, _read_header(path), has_journal=journal.exists())
     return identity
+
+
+def _check_wal(stream: BinaryIO) -> str | None:
+    return None if stream.read(4) in _WAL_MAGICS else "is not a write-ahead log"
+
+
+def _check_journal(stream: BinaryIO) -> str | None:
+    header = stream.read(28)
+    is_ours = header[:8] in _JOURNAL_MAGICS and int.from_bytes(header[24:28], "big") in _PAGE_SIZES
+    return None if is_ours else "is not the journal of a kube32-sim store"
 
 
 def _is_nonempty(path: Path) -> bool:
@@ -87,11 +109,13 @@ def _read_header(path: Path) -> bytes:
         return file.read(_HEADER_BYTES)
 
 
-def _check_header(path: Path, header: bytes) -> None:
-    if not header or path.with_name(f"{path.name}-journal").exists():
-        return  # initialization was interrupted, and SQLite will roll it back
+def _check_header(path: Path, header: bytes, *, has_journal: bool) -> None:
+    if not header:
+        return
     if not header.startswith(_MAGIC) or len(header) < _HEADER_BYTES:
         raise StoreError(f"--store: {path} is not a kube32-sim store, or its header is corrupt; use another file")
+    if has_journal and header[40:44] == bytes(4):
+        return  # There has never been a table, so initialization was interrupted, and SQLite will roll it back.
     _check_format(path, int.from_bytes(header[68:72], "big"), int.from_bytes(header[60:64], "big"))
 
 

@@ -19,6 +19,8 @@ from kube32_sim.client.kubeconfig import (
 )
 from kube32_sim.options import OptionError
 
+OWN_CLUSTER = "clusters: [{name: kube32-sim, cluster: {server: 'http://127.0.0.1:1'}}]\n"
+
 
 @pytest.mark.parametrize(
     "access",
@@ -79,6 +81,14 @@ def test_path_is_normalized_without_resolving_final_symlink(tmp_path: Path) -> N
     assert to_absolute_path(tmp_path / "a" / ".." / "link") == tmp_path / "link"
 
 
+def test_own_kubeconfig_is_replaced_after_the_user_has_chosen_a_namespace(tmp_path: Path) -> None:
+    (tmp_path / "config").write_text(
+        f"# mine\n---\n{OWN_CLUSTER}contexts: [{{name: kube32-sim, context: {{namespace: a}}}}]"
+    )
+    write_kubeconfig(tmp_path / "config", Access("http://127.0.0.1:2"))
+    assert read_access([tmp_path / "config"]).server == "http://127.0.0.1:2"
+
+
 def test_an_empty_file_is_overwritten(tmp_path: Path) -> None:
     (tmp_path / "config").touch()
     write_kubeconfig(tmp_path / "config", Access("http://127.0.0.1:2"))
@@ -86,7 +96,21 @@ def test_an_empty_file_is_overwritten(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(
-    "text", ["clusters: [{name: production, cluster: {server: 'https://prod'}}]", "- a list", "just: [broken"]
+    "text",
+    [
+        "clusters: [{name: production, cluster: {server: 'https://prod'}}]",
+        "- a list",
+        "just: [broken",
+        "# only a comment",
+        '{"name": "app", "version": "1.0.0"}',
+        "apiVersion: v1\nkind: ConfigMap",
+        "kind: Config\nusers: [{name: ann, user: {token: abc}}]",
+        f"{OWN_CLUSTER}users: [{{name: ann, user: {{token: abc}}}}]",
+        f"{OWN_CLUSTER}contexts: [{{name: dev, context: {{cluster: kube32-sim}}}}]",
+        f"{OWN_CLUSTER}notes: mine",
+        f"{OWN_CLUSTER}---\nkind: ConfigMap",
+        f"clusters: [{{name: production}}]\n{OWN_CLUSTER}",
+    ],
 )
 def test_write_does_not_replace_foreign_file(tmp_path: Path, text: str) -> None:
     path = tmp_path / "config"

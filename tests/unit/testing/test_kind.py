@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from kube32_sim.client.kubeconfig import Access
+from kube32_sim.client.kubeconfig import Access, KubeconfigError
 from kube32_sim.testing.kind.command import KindError, parse_request
 from kube32_sim.testing.kind.config import NodePlan, plan_cluster
 from kube32_sim.testing.kind.kubeconfigs import edit_kubeconfig
@@ -61,3 +61,11 @@ def test_special_file_is_not_replaced_by_a_kubeconfig(tmp_path: Path) -> None:
     os.mkfifo(tmp_path / "pipe")
     edit_kubeconfig(tmp_path / "pipe", "kind-kind", Access("https://localhost"))
     assert (tmp_path / "pipe").is_fifo()
+
+
+@pytest.mark.parametrize("text", ['{"name": "app"}', "apiVersion: v1\nkind: Namespace\n", "# notes\n"])
+def test_other_file_is_not_turned_into_a_kubeconfig(tmp_path: Path, text: str) -> None:
+    (tmp_path / "file").write_text(text)
+    with pytest.raises(KubeconfigError, match="is not a kubeconfig"):
+        edit_kubeconfig(tmp_path / "file", "kind-kind", Access("https://localhost"))
+    assert (tmp_path / "file").read_text() == text

@@ -15,6 +15,7 @@ from kube32_sim.kubelet.runtime.local.helper.cleanup import clean_up
 from kube32_sim.kubelet.runtime.local.helper.main import build_command
 
 DIRECTORY_PREFIX = "kube32-sim-programs-"
+MARKER = ".kube32-sim"  # This file shows that a directory is ours, and that its server has locked it.
 # The janitor is a detached shell whose command line names nothing, so it survives both the killing of the server's
 # process tree and `pkill python`. Its `read` fails if the server has ended without sending a line.
 _SCRIPT = 'exec 3<&0; { read -r line <&3 || eval "exec $CLEAN_UP"; } &'
@@ -25,12 +26,13 @@ class Janitor:
     """A process that cleans up after the server's death. If it dies too, the user's next janitor does its work."""
 
     def __init__(self, directory: Path) -> None:
-        """Watch over a directory, which must still be empty."""
+        """Watch over a new directory."""
         self._lock = os.open(directory, os.O_RDONLY)
         # The lock tells other servers that the directory is in use. If the file system has no locks, their attempts to
         # take it fail too, so they still leave the directory alone.
         with suppress(OSError):
             fcntl.flock(self._lock, fcntl.LOCK_EX)
+        (directory / MARKER).touch()
         self._channel, other_end = socket.socketpair()
         _channels.add(self._channel)
         variables = {name: os.environ[name] for name in ("PATH", "LD_LIBRARY_PATH") if name in os.environ}
@@ -60,8 +62,7 @@ def _clean_up_abandoned_directories() -> None:
         with suppress(OSError):
             descriptor = os.open(directory, os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW)
             try:
-                # An empty directory may be so new that its server has not locked it yet.
-                if os.fstat(descriptor).st_uid == os.geteuid() and os.listdir(descriptor):
+                if os.fstat(descriptor).st_uid == os.geteuid() and MARKER in os.listdir(descriptor):
                     fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
                     clean_up(str(directory))
             finally:

@@ -27,7 +27,7 @@ from kube32_sim.apiserver.server import tls_acceptor
 from kube32_sim.apiserver.server.tls_acceptor import PLAIN_HTTP_RESPONSE
 from kube32_sim.client import NODES, UnreachableError
 from kube32_sim.client.http import HttpClient
-from kube32_sim.client.kubeconfig import Access, read_access
+from kube32_sim.client.kubeconfig import Access, KubeconfigError, read_access
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import OptionError, ServeOptions
 from tests.support.certificates import certificates_for
@@ -160,6 +160,13 @@ async def test_cluster_writes_private_kubeconfig_to_requested_path(tmp_path: Pat
     async with self_signed_cluster(kubeconfig=path):
         assert stat.S_IMODE(path.stat().st_mode) == 0o600
         await assert_can_connect(read_access([path]))
+
+
+async def test_refused_kubeconfig_leaves_the_store_untouched(tmp_path: Path) -> None:
+    (path := tmp_path / "package.json").write_text('{"name": "app"}')
+    with pytest.raises(KubeconfigError, match="is not a simulator's kubeconfig"):
+        await self_signed_cluster(kubeconfig=path, store=f"sqlite:{tmp_path / 'store'}").start()
+    assert not (tmp_path / "store").exists()
 
 
 LOOPS = [None, uvloop.new_event_loop]

@@ -192,6 +192,17 @@ async def test_round_trip_works_in_every_file_format(tmp_path: Path) -> None:
         assert resaved == by_identity(orjson.loads(orjson.dumps(saved))), name
 
 
+async def test_snapshot_replaces_an_empty_file_or_a_snapshot_in_any_format(cluster: Cluster, tmp_path: Path) -> None:
+    header, *_ = await save_all(cluster)
+    for name in ("state.yaml", "state.jsonl.gz", "state.yaml.gz", "state.json"):
+        (file := tmp_path / name).touch()
+        for _ in range(2):
+            before = file.stat().st_ino
+            with open_writer(str(file)) as writer:
+                writer.write(header)
+            assert file.stat().st_ino != before
+
+
 async def test_yaml_file_keeps_strings_that_look_like_other_types(cluster: Cluster, tmp_path: Path) -> None:
     saved = config_map_manifest("a", x="089", y="n", commit="12e3456", script="a\n---\nb\n\n", text="a\nb\u2028")
     file = str(tmp_path / "state.yaml")

@@ -361,10 +361,14 @@ def test_only_the_files_of_dead_servers_are_removed_at_the_next_start(cluster: K
     [home] = start(cluster, build_local_pod("echo $HOME; exec sleep 600"))
     abandoned = temporary / "kube32-sim-programs-abandoned"
     (abandoned / "volume").mkdir(parents=True)
+    (abandoned / ".kube32-sim").touch()
+    (users_own := temporary / "kube32-sim-programs-mine/src").mkdir(parents=True)
     with Cluster(**OPTIONS) as other:
         other.run_locally(image=IMAGE)
         run(other, build_local_pod("true"))
     assert (abandoned.exists(), Path(home).exists()) == (False, True)
+    users_own.rmdir()  # This fails if the directory is gone.
+    users_own.parent.rmdir()
 
 
 @pytest.mark.parametrize("depth", [1200, 3000])

@@ -199,6 +199,7 @@ def test_yaml_snapshot_may_have_an_object_that_is_too_large_for_a_request(
 def test_file_is_written_atomically(tmp_path: Path) -> None:
     file = tmp_path / "state.jsonl"
     with open_writer(str(file)) as writer:
+        writer.write(HEADER)
         writer.write(A)
     assert stat.S_IMODE(file.stat().st_mode) == 0o600
     with pytest.raises(TypeError), open_writer(str(file)) as writer:
@@ -207,6 +208,26 @@ def test_file_is_written_atomically(tmp_path: Path) -> None:
     assert [path.name for path in tmp_path.iterdir()] == ["state.jsonl"]
     with pytest.raises(CommandError, match="No such file or directory"), open_writer(str(tmp_path / "no" / "where")):
         pass
+
+
+@pytest.mark.parametrize(
+    "content",
+    [
+        b"apiVersion: v1\nkind: Config\n",
+        orjson.dumps(A),
+        b"apiVersion: snapshot.storage.k8s.io/v1\nkind: Snapshot\n",
+        b"apiVersion: sim.kube32.io/v1alpha1\nkind: FaultScenario\n",
+        gzip.compress(b"an archive", mtime=0),
+        b"\x1f\x8b damaged",
+    ],
+)
+def test_snapshot_does_not_replace_another_file(tmp_path: Path, content: bytes) -> None:
+    (file := tmp_path / "file").write_bytes(content)
+    (link := tmp_path / "link").symlink_to(file)
+    for path in (file, link):
+        with pytest.raises(CommandError, match=f"{path} is not a snapshot"), open_writer(str(path)):
+            pass
+    assert file.read_bytes() == content
 
 
 def test_decompression_bomb_is_rejected(tmp_path: Path) -> None:

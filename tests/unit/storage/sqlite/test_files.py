@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import random
+import shutil
 import sqlite3
 import subprocess
 import sys
@@ -95,6 +96,50 @@ def test_database_of_another_program_is_rejected(tmp_path: Path) -> None:
         path = tmp_path / f"other-{application_id}"
         execute(path, f"PRAGMA application_id = {application_id}", "CREATE TABLE bookmarks (url TEXT)")
         assert "another program's database" in open_error(path)
+
+
+@pytest.mark.parametrize("suffix", ["-journal", "-wal"])
+@pytest.mark.parametrize("store", ["missing", "existing", "linked"])
+async def test_unrelated_file_under_a_name_that_sqlite_uses_is_kept(tmp_path: Path, suffix: str, store: str) -> None:
+    path = tmp_path / "store"
+    if store != "missing":
+        await open_store(path).close()
+    if store == "linked":
+        (path := tmp_path / "link").symlink_to(tmp_path / "store")
+    (diary := tmp_path / f"store{suffix}").write_text("dear diary\n" * 100)
+    with pytest.raises(StoreError, match=f"{diary} .* will not be overwritten"):
+        open_store(path)
+    assert diary.read_text() == "dear diary\n" * 100
+    assert path.exists() == (store != "missing")
+
+
+async def test_unrelated_file_named_like_shared_memory_is_kept(tmp_path: Path) -> None:
+    (tmp_path / "store-shm").write_text("notes")
+    for _ in range(2):
+        await open_store(tmp_path / "store").close()
+    assert (tmp_path / "store-shm").read_text() == "notes"
+
+
+def copy_during_transaction(source: Path, target: Path) -> None:
+    """Copy a database and its rollback journal, as a crash would leave them."""
+    with closing(sqlite3.connect(source, isolation_level=None)) as database:
+        database.executescript("BEGIN; CREATE TABLE unfinished (a)")
+        for suffix in ("", "-journal"):
+            shutil.copy(f"{source}{suffix}", f"{target}{suffix}")
+
+
+def test_crashed_database_of_another_program_is_not_recovered(tmp_path: Path) -> None:
+    execute(tmp_path / "source", "CREATE TABLE bookmarks (url TEXT)")
+    copy_during_transaction(tmp_path / "source", tmp_path / "other")
+    assert "another program's database" in open_error(tmp_path / "other")
+    assert (tmp_path / "other-journal").exists()
+
+
+@pytest.mark.parametrize("statements", [(), ("PRAGMA user_version = 0",)], ids=["no pages", "one page"])
+async def test_interrupted_initialization_is_repeated(tmp_path: Path, statements: tuple[str, ...]) -> None:
+    execute(tmp_path / "source", *statements)
+    copy_during_transaction(tmp_path / "source", tmp_path / "store")
+    await populate_store(tmp_path / "store", steps=1)
 
 
 async def test_newer_format_is_rejected(tmp_path: Path) -> None:
