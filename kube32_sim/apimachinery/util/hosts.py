@@ -19,7 +19,7 @@ DEFAULT_HOSTNAMES = (
     "kubernetes.default.svc",
     "kubernetes.default.svc.cluster.local",
 )
-"""Hostnames that every server accepts: localhost and the names of the `kubernetes` Service."""
+"""Hostnames in every self-signed certificate: localhost and the names of the `kubernetes` Service."""
 
 # On Windows, `os.strerror` returns "Unknown error" for the numbers of socket errors.
 _SOCKET_ERRORS = {

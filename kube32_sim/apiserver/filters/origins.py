@@ -28,13 +28,15 @@ class OriginFilter:
     """Filter that rejects cross-site browser requests and unexpected Host headers.
 
     `host` is the server's listen address. `allowed` lists additional names to accept in the Host and Origin headers.
-    `any_host` disables the Host check.
+    `any_host` disables the Host check. `service_names` also accepts the names of the `kubernetes` Service.
     """
 
-    def __init__(self, host: str, allowed: Collection[str] = (), *, any_host: bool = False) -> None:
+    def __init__(
+        self, host: str, allowed: Collection[str] = (), *, any_host: bool = False, service_names: bool = False
+    ) -> None:
         self._any_host = any_host
         self._allowed = frozenset(map(normalize_host, allowed))
-        self._names = self._allowed | {normalize_host(host), *DEFAULT_HOSTNAMES}
+        self._names = self._allowed | {normalize_host(host), "localhost", *(DEFAULT_HOSTNAMES if service_names else ())}
         self._any_address = not is_loopback(host)
         self._accepted_hosts: set[str | None] = {None}  # only HTTP/1.0 omits Host, and browsers do not use it
 
@@ -90,7 +92,11 @@ class OriginFilter:
 def build_origin_filter(options: ServeOptions) -> OriginFilter:
     """Build the origin filter from the server's options."""
     any_host = options.requires_authentication and not is_loopback(options.host)
-    return OriginFilter(options.host, options.allowed_hosts, any_host=any_host)
+    # Whoever answers DNS on the local network can serve a page from a name such as `kubernetes`, and that page's GET
+    # looks like any other client's. In-cluster clients need TLS, and so never use a server without authentication.
+    return OriginFilter(
+        options.host, options.allowed_hosts, any_host=any_host, service_names=options.requires_authentication
+    )
 
 
 def _parse_authority(target: str) -> str:

@@ -30,8 +30,7 @@ async def aliased_cluster() -> AsyncIterator[Cluster]:
     "host",
     [
         "localhost", "LOCALHOST:1", "localhost.:6443", "127.0.0.1", "127.0.0.1:6443", "127.8.8.8:1", "[::1]:1", "[::1]",
-        "[::ffff:127.0.0.1]:80", "kubernetes", "kubernetes.default", "kubernetes.default.svc:443",
-        "kubernetes.default.svc.cluster.local", "sim.example.com", "sim.example.com:8080", "[fd00::1]:6443",
+        "[::ffff:127.0.0.1]:80", "sim.example.com", "sim.example.com:8080", "[fd00::1]:6443",
     ],
 )  # fmt: skip
 async def test_local_and_allowed_hosts_are_accepted(aliased_cluster: Cluster, host: str) -> None:
@@ -233,6 +232,15 @@ def accepts(origins: OriginFilter, host: str) -> bool:
     except Exception:
         return False
     return True
+
+
+@pytest.mark.parametrize(
+    "host", ["kubernetes", "kubernetes.default", "kubernetes.default.svc:443", "kubernetes.default.svc.cluster.local"]
+)
+def test_names_of_the_kubernetes_service_are_accepted_only_with_authentication(host: str) -> None:
+    assert not accepts(build_origin_filter(ServeOptions()), host)
+    assert not accepts(build_origin_filter(ServeOptions(host="0.0.0.0", allow_anonymous=True)), host)
+    assert accepts(build_origin_filter(ServeOptions(tls_self_signed=True)), host)
 
 
 def test_anonymous_wildcard_server_accepts_ips_but_not_unknown_names() -> None:
