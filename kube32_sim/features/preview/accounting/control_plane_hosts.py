@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Collection
 
-from kube32_sim.apimachinery.group_resources import PODS
+from kube32_sim.apimachinery.group_resources import NODES, PODS
+from kube32_sim.apis.core.node_state import CONTROL_PLANE_LABEL
 from kube32_sim.apis.core.pod.state import is_ready
 from kube32_sim.features.preview.cluster_copy.admission import get_component
 from kube32_sim.features.preview.cluster_copy.pod_roles import is_mirror_pod
@@ -16,7 +17,7 @@ _COMPONENTS = (_ETCD, "kube-apiserver", "kube-controller-manager", "kube-schedul
 
 
 class ControlPlaneHosts:
-    """The nodes of the control plane's static pods. A managed cluster has none."""
+    """The nodes of the control plane's static pods, and the nodes that have its role. A managed cluster has neither."""
 
     def __init__(self, cluster: ClusterCopy) -> None:
         self._nodes: dict[str, set[str]] = defaultdict(set)
@@ -28,8 +29,10 @@ class ControlPlaneHosts:
                 self._nodes[component].add(node)
                 if is_ready(pod) and node not in cluster.loaded.down_nodes:
                     self._healthy_nodes[component].add(node)
+        nodes = () if cluster.state.server_profile else cluster.store.list(NODES)
+        self._labeled_nodes = {node.name for node in nodes if CONTROL_PLANE_LABEL in node.labels}
 
-    def _list_stopped_components(self, failed_nodes: Collection[str] = ()) -> list[str]:
+    def list_stopped_components(self, failed_nodes: Collection[str] = ()) -> list[str]:
         """Return the components that do not work without these nodes. etcd needs a majority, and the others one pod."""
         stopped = []
         for component, nodes in sorted(self._nodes.items()):
@@ -40,5 +43,9 @@ class ControlPlaneHosts:
 
     def list_lost_components(self, failed_nodes: Collection[str]) -> list[str]:
         """Return the components that work now, and stop if these nodes fail."""
-        already_stopped = self._list_stopped_components()
-        return [name for name in self._list_stopped_components(failed_nodes) if name not in already_stopped]
+        already_stopped = self.list_stopped_components()
+        return [name for name in self.list_stopped_components(failed_nodes) if name not in already_stopped]
+
+    def loses_all_nodes(self, failed_nodes: Collection[str]) -> bool:
+        """Return whether every node with the role fails. This is the only sign if no pod shows the components."""
+        return bool(self._labeled_nodes) and self._labeled_nodes.issubset(failed_nodes)

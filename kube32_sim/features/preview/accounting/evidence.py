@@ -1,22 +1,45 @@
-"""Find the pods that already fail in the real cluster, for a cause that the copy does not have."""
+"""Find signs in the real cluster's objects that a new pod would fail, for a cause that the copy does not have.
+
+The copy's nodes, registries and provisioners always work. Where the real ones do not, the status of other pods,
+claims and workloads usually shows it.
+"""
 
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from functools import cached_property
 
-from kube32_sim.apimachinery.group_resources import PODS
-from kube32_sim.apimachinery.meta import get_nested
+from kube32_sim.apimachinery.group_resources import CLAIMS, PODS
+from kube32_sim.apimachinery.meta import get_annotations, get_conditions, get_nested
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.clock import format_rfc3339
 from kube32_sim.apis.core.pod.state import list_container_statuses
+from kube32_sim.features.preview.accounting.control_plane_hosts import ControlPlaneHosts
+from kube32_sim.features.preview.accounting.node_health import NodeProblem, find_node_problems
 from kube32_sim.features.preview.cluster_copy.change_log import Workload, find_workload
+from kube32_sim.features.preview.cluster_copy.gaps import STUCK_AFTER
+from kube32_sim.features.preview.cluster_copy.loading import find_start_time
 from kube32_sim.features.preview.cluster_copy.pod_roles import (
     describe_startup_problem,
+    is_mirror_pod,
+    list_containers,
     list_images,
 )
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
+from kube32_sim.features.preview.source.references import iter_references
+from kube32_sim.features.preview.source.state import get_object_key
+from kube32_sim.features.preview.warnings import Kind
 from kube32_sim.scheduler.cache import get_pod_key
+
+_PULL_ERRORS = ("ErrImagePull", "ImagePullBackOff")
+# A kubelet rejects pods for these reasons because of its CPUs and devices, which the scheduler does not know about.
+_HARDWARE_REJECTIONS = ("SMTAlignmentError", "TopologyAffinityError", "UnexpectedAdmissionError")
+# The volume controller adds this annotation when a claim starts to wait for its provisioner.
+_PROVISIONER_ANNOTATION = "volume.kubernetes.io/storage-provisioner"
+
+Doubt = tuple[Kind, *tuple[str, ...]]
+"""The kind and the details of a warning about a workload."""
 
 
 class FailureEvidence:
@@ -42,6 +65,36 @@ class FailureEvidence:
             if is_node_up and list_images(other) == list_images(pod):
                 yield get_pod_key(other)
 
+    def check_workload(self, workload: Workload, pod: JsonObject) -> Iterator[Doubt]:
+        for component in self._stopped_components:
+            yield "ControlPlaneUnready", component
+        for image in list_images(pod):
+            if other := self._pods_by_unpullable_image.get(image):
+                yield "ImagePullFailing", get_pod_key(other), image
+        if message := self._creation_errors.get(workload):
+            yield "CreationRefused", message
+        if other := self._rejected_pods.get(workload):
+            yield "KubeletRejected", get_pod_key(other), other["status"]["reason"]
+        yield from self._check_claims(pod)
+
+    def check_nodes(self, pod: JsonObject, nodes: Collection[str], drivers: Collection[str]) -> Iterator[Doubt]:
+        """Check the `nodes` on which a pod may land, given the CSI `drivers` of its volumes."""
+        for node, problems in self._node_problems.items():
+            if node in nodes and (problem := next((item for item in problems if item.affects(pod, drivers)), None)):
+                yield "NodeUnhealthy", node, problem.text
+
+    def _check_claims(self, pod: JsonObject) -> Iterator[Doubt]:
+        namespace = pod["metadata"]["namespace"]
+        names = (item.name for item in iter_references(pod["spec"]) if item.kind == "PersistentVolumeClaim")
+        for claim in filter(None, (self._store.get(CLAIMS, f"{namespace}/{name}") for name in names)):
+            if get_nested(self._claims.get((namespace, claim.name)), "spec.volumeName"):
+                continue
+            spec = claim.get_object()["spec"]
+            if stuck := self._stuck_claims_by_class.get(spec.get("storageClassName", "")):
+                yield "ProvisionerStuck", stuck
+            if source := spec.get("dataSourceRef") or spec.get("dataSource"):
+                yield "DataSourceAssumed", source.get("kind"), source.get("name")
+
     @cached_property
     def _failing_pods(self) -> list[JsonObject]:
         return list(filter(_is_failing, (stored.get_object() for stored in self._frozen_pods)))
@@ -54,21 +107,61 @@ class FailureEvidence:
         return pods
 
     @cached_property
-    def pods_without_sandbox(self) -> dict[str, str]:
-        """The key of a pod that has long been waiting for its sandbox, for each node that has one."""
-        return {pod["spec"]["nodeName"]: get_pod_key(pod) for pod in self._failing_pods if _lacks_sandbox(pod)}
+    def _node_problems(self) -> dict[str, list[NodeProblem]]:
+        return find_node_problems(self._cluster, self._failing_pods)
+
+    @cached_property
+    def _stopped_components(self) -> list[str]:
+        # Finding the components decodes all pods in kube-system, so do it only if a static pod fails.
+        if not any(map(is_mirror_pod, self._failing_pods)):
+            return []
+        return ControlPlaneHosts(self._cluster).list_stopped_components()
+
+    @cached_property
+    def _pods_by_unpullable_image(self) -> dict[str, JsonObject]:
+        pods: dict[str, JsonObject] = {}
+        for pod in self._failing_pods:
+            statuses = list_container_statuses(pod["status"])
+            names = {item.get("name") for item in statuses if get_nested(item, "state.waiting.reason") in _PULL_ERRORS}
+            pods |= {item.get("image", ""): pod for item in list_containers(pod["spec"]) if item.get("name") in names}
+        return pods
+
+    @cached_property
+    def _creation_errors(self) -> dict[Workload, str]:
+        """The error of each workload whose real controller cannot create pods, unless the copy checks its cause."""
+        errors = {}
+        for kind in ("Deployment", "ReplicationController"):
+            for workload in self._cluster.state.objects.get(kind, ()):
+                for condition in get_conditions(workload):
+                    if (condition.get("reason"), condition.get("status")) == ("FailedCreate", "True"):
+                        namespace, name = get_object_key(workload)
+                        errors[namespace, f"{kind}/{name}"] = condition.get("message", "")
+        checks_quotas = self._cluster.state.has_listed("ResourceQuota")
+        return {workload: text for workload, text in errors.items() if not (checks_quotas and " quota: " in text)}
+
+    @cached_property
+    def _rejected_pods(self) -> dict[Workload, JsonObject]:
+        pods = (pod for pod in self._cluster.loaded.failed_pods if pod["status"].get("reason") in _HARDWARE_REJECTIONS)
+        return {find_workload(self._store, pod): pod for pod in pods}
+
+    @cached_property
+    def _claims(self) -> dict[tuple[str, str], JsonObject]:
+        return self._cluster.state.index_objects("PersistentVolumeClaim")
+
+    @cached_property
+    def _stuck_claims_by_class(self) -> dict[str, str]:
+        """The key of a claim that has long been waiting for its provisioner, for each StorageClass that has one."""
+        overdue = format_rfc3339(find_start_time(self._cluster.state) - STUCK_AFTER)
+        return {
+            get_nested(claim, "spec.storageClassName"): "/".join(key)
+            for key, claim in self._claims.items()
+            if _PROVISIONER_ANNOTATION in get_annotations(claim)
+            and not get_nested(claim, "spec.volumeName")
+            and (claim["metadata"].get("creationTimestamp") or "") < overdue
+        }
 
 
 def _is_failing(pod: JsonObject) -> bool:
     """Return whether a pod has a problem that does not come from a lack of room."""
     has_started = pod["status"].get("phase") == "Running" or pod["status"].get("containerStatuses")
     return bool(has_started and describe_startup_problem(pod))
-
-
-def _lacks_sandbox(pod: JsonObject) -> bool:
-    """Return whether a stuck pod waits for its sandbox, for example because its node has run out of IP addresses."""
-    reasons = {get_nested(item, "state.waiting.reason") for item in list_container_statuses(pod["status"])}
-    # A pod whose volumes cannot be mounted has the same status, and that says nothing about its node.
-    volumes = [item for item in pod["spec"].get("volumes") or () if not item["name"].startswith("kube-api-access-")]
-    may_wait_for_volume = any("emptyDir" not in volume for volume in volumes)
-    return reasons == {"ContainerCreating"} and not pod["status"].get("podIP") and not may_wait_for_volume

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import re
 import sys
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
+from itertools import chain, zip_longest
 from typing import Literal
 
 from kube32_sim.apimachinery.util.terminal import format_names
@@ -15,6 +17,7 @@ Verdict = Literal["yes", "no", "number"]
 
 MAX_NAMES = 3  # names listed in a message before "and N more"
 MAX_WARNING_LINES = 4  # not counting the reasons, the server's warnings and the closing line
+_MAX_POOLED_NAMES = 20  # enough to name every kind of a large chart
 _MAX_REASONS = 5  # of each kind
 _RELEVANT: dict[Verdict, set[Severity]] = {
     "yes": {Severity.REASON, Severity.HARM, Severity.UNCERTAIN, Severity.OPTIMISTIC, Severity.DELAY},
@@ -44,7 +47,7 @@ def summarize_warnings(warnings: Iterable[PreviewWarning], verdict: Verdict) -> 
         if severity is Severity.REASON and verdict == "no":
             lines += (f"Reason: {text}" for text in _summarize_kind(group, _MAX_REASONS))
         elif severity is Severity.SERVER:
-            lines += (f"Warning: {text}" for text in _format_kind(group, wide=False))
+            lines += (f"Warning: {text}" for text in _pool_server_warnings(group))
         elif severity in _RELEVANT[verdict] and len(shown) < MAX_WARNING_LINES:
             shown.append(group)
         else:
@@ -64,6 +67,29 @@ def summarize_warnings(warnings: Iterable[PreviewWarning], verdict: Verdict) -> 
         topics += (group[0].kind.value.topic for group in rest[MAX_NAMES:])
         lines.append(f"Note: -o wide also shows warnings about {', '.join(topics[:-1])} and {topics[-1]}")
     return lines
+
+
+def _pool_server_warnings(warnings: Sequence[PreviewWarning]) -> list[str]:
+    """Return the texts of the server's warnings. Those that differ only in names share a text, which lists the names.
+
+    A server sends only text, so a name is a word with a capital, digit, dot or slash, or one that names the resource.
+    """
+    groups: dict[tuple[str, ...], dict[tuple[str, ...], list[str]]] = defaultdict(lambda: defaultdict(list))
+    for warning in warnings:
+        resource = warning.objects[0].partition("/")[0].lower().removesuffix("y")
+        words = tuple(re.split(r"([,:;]? )", warning.get_field("text")))
+        shape = tuple("" if word.startswith(resource) or re.search(r"[A-Z\d./]", word) else word for word in words)
+        groups[shape][words] += warning.objects
+    texts = []
+    for objects_by_text in groups.values():
+        pooled = (
+            format_names(dict.fromkeys(column), _MAX_POOLED_NAMES) for column in zip(*objects_by_text, strict=True)
+        )
+        # Name the first object of each text before the others, because the list may be cut short.
+        names = dict.fromkeys(filter(None, chain.from_iterable(zip_longest(*objects_by_text.values()))))
+        limit = min(max(MAX_NAMES, len(objects_by_text)), _MAX_POOLED_NAMES)
+        texts.append(Kind.SERVER.value.text.format(objects=format_names(names, limit), text="".join(pooled)))
+    return texts
 
 
 def _group_by_kind(warnings: Iterable[PreviewWarning]) -> list[list[PreviewWarning]]:
