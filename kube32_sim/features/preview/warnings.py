@@ -1,7 +1,7 @@
 """Define each kind of warning that a preview gives.
 
-A warning explains a no, reports what the simulation saw, names input that is missing or ignored, or describes an
-incident that users have reported. A preview does not guess at other risks.
+A warning explains a no, names input that is missing or ignored, or reports something that the cluster's objects or the
+simulation show. A preview does not guess at other risks.
 
 A check records what it finds, without regard to how much else is printed. `output.warnings` chooses what to show.
 """
@@ -75,6 +75,12 @@ class Kind(Enum):
 
     SERVER = Definition(Severity.SERVER, "the manifests", "{objects}: {text}")
 
+    CONTROL_PLANE_ASSUMED = Definition(
+        Severity.HARM,
+        "the only control plane",
+        "losing {objects} leaves no control-plane node, so nothing would move the pods; the preview assumes that "
+        "the control plane keeps running",
+    )
     SERVICE_DOWN = Definition(Severity.HARM, "Services that go down", "no ready pod would remain for {objects}")
     SERVICE_PORT_DOWN = Definition(
         Severity.HARM,
@@ -86,7 +92,17 @@ class Kind(Enum):
         Severity.HARM, "other pods that would not run", "these pods would also not run: {objects}"
     )
     VICTIM_STRANDED = Definition(Severity.HARM, "preempted pods", "preempted pods would get no new node: {objects}")
+    STATIC_POD_LOST = Definition(
+        Severity.HARM,
+        "lost static pods",
+        "static pods that run on no other node would be lost: {objects}",
+    )
     JOB_FAILED = Definition(Severity.HARM, "failing Jobs", "a Job would fail with {reason} on losing {objects}")
+    HOST_PATH_LOST = Definition(
+        Severity.HARM,
+        "files that stay on a node",
+        "the files under the hostPath {path} do not move to the new node of {objects}",
+    )
     PODS_NOT_REPLACEABLE = Definition(
         Severity.HARM,
         "pods that could not be replaced",
@@ -119,6 +135,17 @@ class Kind(Enum):
         "assuming that a program that is not run supplies {objects}, for {workload}",
         pooled="workload",
     )
+    CONTROL_PLANE_UNREADY = Definition(
+        Severity.OPTIMISTIC,
+        "a failing control plane",
+        "{component} has too few ready pods, so the control plane may not create or schedule {objects}",
+        pooled="component",
+    )
+    CREATION_REFUSED = Definition(
+        Severity.OPTIMISTIC,
+        "pods that the cluster refuses",
+        "the cluster has refused ({error}) to create pods for {objects}",
+    )
     SCHEDULER_DISAGREES = Definition(
         Severity.OPTIMISTIC,
         "pods that the real scheduler rejects",
@@ -129,6 +156,11 @@ class Kind(Enum):
     )
     MAY_NOT_START = Definition(
         Severity.OPTIMISTIC, "pods that may not start", "{evidence}, so a node may be unable to start {objects}"
+    )
+    DEPENDENCY_DOWN = Definition(
+        Severity.OPTIMISTIC,
+        "dependencies that are down",
+        "the new pods may not work, because no pod is ready for {objects}",
     )
     REPLACEMENT_MAY_FAIL = Definition(
         Severity.OPTIMISTIC, "replacements that may fail", "a replacement may fail: {objects}: {problem}"
@@ -152,6 +184,17 @@ class Kind(Enum):
         Severity.OPTIMISTIC,
         "pod limits",
         "node{s} {objects} would exceed {its} pod limit of {limit}, which the {profile} profile does not enforce",
+    )
+    ADDRESSES_USED_UP = Definition(
+        Severity.OPTIMISTIC,
+        "pod addresses",
+        "new pods may get no IP address, because the pod CIDR would be used up on {objects}",
+    )
+    TIE_WITH_DOWN_NODE = Definition(
+        Severity.OPTIMISTIC,
+        "ties with nodes that are not Ready",
+        "the scheduler may equally choose a node that is not Ready ({node}) for {objects}",
+        pooled="node",
     )
     VOLUME_NEEDS_SAME_NODE = Definition(
         Severity.OPTIMISTIC,
@@ -188,6 +231,16 @@ class Kind(Enum):
         "pods that are still starting",
         "assuming that pods that have not started yet become ready: {objects}",
     )
+    POD_FLAPPING = Definition(
+        Severity.OPTIMISTIC,
+        "pods that keep restarting",
+        "assuming that pods that keep restarting stay ready: {objects}",
+    )
+    SERVICE_ON_MISSING_NODE = Definition(
+        Severity.OPTIMISTIC,
+        "Services on missing nodes",
+        "assuming that pods whose node was not found still serve {objects}",
+    )
     NO_ROOM = Definition(
         Severity.OPTIMISTIC, "pods that need room later", "no room would be left for {pods}: {objects}"
     )
@@ -216,6 +269,11 @@ class Kind(Enum):
         Severity.UNCERTAIN,
         "when to add the nodes",
         "add the nodes {when} applying the manifests; otherwise {outcome} {objects}",
+    )
+    OTHER_REPLICAS = Definition(
+        Severity.UNCERTAIN,
+        "other pending replicas",
+        "the changes were tried only for this pod; other pods of {objects} may still not fit",
     )
     INVALID_OBJECT = Definition(Severity.UNCERTAIN, "ignored objects", "{problem}; {consequence}")
     INVALID_FIELD = Definition(Severity.UNCERTAIN, "invalid or ignored fields", "{objects}: {problem}")
@@ -274,6 +332,11 @@ class Kind(Enum):
         "pods that return to their node",
         "replacements would return to the same nodes for {objects}",
     )
+    REPLACEMENT_ORDER = Definition(
+        Severity.UNCERTAIN,
+        "the order of replacements",
+        "replacements may be created in any order, which decides whether there is room for the pods of {objects}",
+    )
     NO_PODS = Definition(Severity.UNCERTAIN, "workloads without pods", "{objects}: creates no pods: {reason}")
 
     SEARCH_STOPPED = Definition(Severity.PESSIMISTIC, "an unfinished search", "the search stopped at {count} nodes")
@@ -317,6 +380,17 @@ class Kind(Enum):
         "delays because of a quota",
         "{objects} exceeds a quota until other pods are gone, so its new pods may stall for many minutes; raise the "
         "quota",
+    )
+    FINISHED_PODS_REMAIN = Definition(
+        Severity.DELAY,
+        "finished pods that delay a rollout",
+        "finished pods that remain ({pod}) can delay by many minutes the new pods of {objects}",
+        pooled="pod",
+    )
+    LONG_GRACE_PERIOD = Definition(
+        Severity.DELAY,
+        "pods that stop slowly",
+        "the change may have to wait for Terminating pods with a long grace period: {objects}",
     )
     ENDPOINTS_INTERRUPTED = Definition(
         Severity.DELAY,

@@ -26,7 +26,8 @@ def find_small_cidrs(state: ClusterState) -> dict[str, int]:
         primary = get_nested(node, "spec.podCIDR")
         for cidr in (get_nested(node, "spec.podCIDRs") or [primary]) if primary else ():
             with suppress(ValueError):  # An IPv6 range is taken to be large enough.
-                network = networks[get_name(node)] = IPv4Network(cidr, strict=False)
+                network = IPv4Network(cidr, strict=False)
+                networks[get_name(node)] = network
                 limit = parse(get_nested(node, "status.allocatable.pods") or "0").nanos // 10**9
                 if (size := network.num_addresses - _RESERVED_ADDRESSES) < limit:
                     sizes[primary] = size

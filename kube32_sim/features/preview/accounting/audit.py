@@ -7,7 +7,7 @@ from collections.abc import Collection
 from kube32_sim.apimachinery.meta import get_controller_of
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.features.preview.accounting.census import Census, Fate
-from kube32_sim.features.preview.accounting.new_pods import NewPodChecks
+from kube32_sim.features.preview.accounting.new_pods import NewPodChecks, list_persistent_volumes
 from kube32_sim.features.preview.accounting.omissions import (
     COUNTS_AS_READY,
     NEEDS_ROOM,
@@ -15,9 +15,11 @@ from kube32_sim.features.preview.accounting.omissions import (
 )
 from kube32_sim.features.preview.accounting.room import count_shortages, list_future_pods
 from kube32_sim.features.preview.accounting.services import (
+    report_missing_nodes,
     report_outages,
     report_selectors_and_ports,
 )
+from kube32_sim.features.preview.cluster_copy.backends import CSI_CONTROLLER, DNS, PROVISIONER
 from kube32_sim.features.preview.cluster_copy.change_log import find_workload
 from kube32_sim.features.preview.cluster_copy.pod_roles import list_budgets
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
@@ -95,10 +97,17 @@ class Audit:
     def _report_backends(self, census: Census) -> None:
         cluster = self._cluster
         report_outages(cluster)
-        if self._is_partial:
-            return
-        report_selectors_and_ports(cluster, census)
+        report_missing_nodes(cluster, census)
+        if not self._is_partial:
+            report_selectors_and_ports(cluster, census)
+        new_pods = census.list_pods(Fate.PLACED)
         for backend in cluster.backends if cluster.state.has_listed("Pod") else ():
-            is_known = backend.name in self._earlier_backends or backend.name in cluster.experiment.outages
-            if not is_known and not cluster.backends.is_available(backend):
+            if backend.name in cluster.experiment.outages or cluster.backends.is_available(backend):
+                continue
+            # This backend was already down. If it serves a webhook or an API, the request that needs it reports that.
+            needs_volumes = any(list_persistent_volumes(cluster.store, pod) for pod in new_pods)
+            provides_volumes = CSI_CONTROLLER in backend.roles or PROVISIONER in backend.roles
+            if (DNS in backend.roles and new_pods) or (provides_volumes and needs_volumes):
+                cluster.warnings.add(Kind.DEPENDENCY_DOWN, str(backend))
+            elif not (self._is_partial or backend.name in self._earlier_backends):
                 cluster.warnings.add(Kind.ROUTE_WITHOUT_PODS, str(backend))

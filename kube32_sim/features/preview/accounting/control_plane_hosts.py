@@ -29,8 +29,8 @@ class ControlPlaneHosts:
                 self._nodes[component].add(node)
                 if is_ready(pod) and node not in cluster.loaded.down_nodes:
                     self._healthy_nodes[component].add(node)
-        nodes = () if cluster.state.server_profile else cluster.store.list(NODES)
-        self._labeled_nodes = {node.name for node in nodes if CONTROL_PLANE_LABEL in node.labels}
+        labeled = {node.name for node in cluster.store.list(NODES) if CONTROL_PLANE_LABEL in node.labels}
+        self._labeled_nodes = labeled - cluster.loaded.down_nodes or labeled
 
     def list_stopped_components(self, failed_nodes: Collection[str] = ()) -> list[str]:
         """Return the components that do not work without these nodes. etcd needs a majority, and the others one pod."""
@@ -47,5 +47,5 @@ class ControlPlaneHosts:
         return [name for name in self.list_stopped_components(failed_nodes) if name not in already_stopped]
 
     def loses_all_nodes(self, failed_nodes: Collection[str]) -> bool:
-        """Return whether every node with the role fails. This is the only sign if no pod shows the components."""
+        """Return whether every working node with the role fails. On boards and in k3s, no pod shows the components."""
         return bool(self._labeled_nodes) and self._labeled_nodes.issubset(failed_nodes)

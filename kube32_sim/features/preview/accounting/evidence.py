@@ -29,7 +29,7 @@ from kube32_sim.features.preview.cluster_copy.pod_roles import (
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
 from kube32_sim.features.preview.source.references import iter_references
 from kube32_sim.features.preview.source.state import get_object_key
-from kube32_sim.features.preview.warnings import Kind
+from kube32_sim.features.preview.warnings import Kind, Warnings
 from kube32_sim.scheduler.cache import get_pod_key
 
 _PULL_ERRORS = ("ErrImagePull", "ImagePullBackOff")
@@ -37,9 +37,6 @@ _PULL_ERRORS = ("ErrImagePull", "ImagePullBackOff")
 _HARDWARE_REJECTIONS = ("SMTAlignmentError", "TopologyAffinityError", "UnexpectedAdmissionError")
 # The volume controller adds this annotation when a claim starts to wait for its provisioner.
 _PROVISIONER_ANNOTATION = "volume.kubernetes.io/storage-provisioner"
-
-Doubt = tuple[Kind, *tuple[str, ...]]
-"""The kind and the details of a warning about a workload."""
 
 
 class FailureEvidence:
@@ -65,25 +62,28 @@ class FailureEvidence:
             if is_node_up and list_images(other) == list_images(pod):
                 yield get_pod_key(other)
 
-    def check_workload(self, workload: Workload, pod: JsonObject) -> Iterator[Doubt]:
+    def check_workload(self, workload: Workload, pod: JsonObject, warnings: Warnings) -> None:
+        """Warn about what would keep a new pod of a workload from being created, or from starting on any node."""
+        name = workload[1]
         for component in self._stopped_components:
-            yield "ControlPlaneUnready", component
+            warnings.add(Kind.CONTROL_PLANE_UNREADY, name, component=component)
+        if message := self._creation_errors.get(workload):
+            warnings.add(Kind.CREATION_REFUSED, name, error=message)
         for image in list_images(pod):
             if other := self._pods_by_unpullable_image.get(image):
-                yield "ImagePullFailing", get_pod_key(other), image
-        if message := self._creation_errors.get(workload):
-            yield "CreationRefused", message
+                warnings.add(Kind.MAY_NOT_START, name, evidence=f"{get_pod_key(other)} cannot pull the image {image}")
         if other := self._rejected_pods.get(workload):
-            yield "KubeletRejected", get_pod_key(other), other["status"]["reason"]
-        yield from self._check_claims(pod)
+            evidence = f"a kubelet rejected {get_pod_key(other)} with {other['status']['reason']}"
+            warnings.add(Kind.MAY_NOT_START, name, evidence=evidence)
+        self._check_claims(name, pod, warnings)
 
-    def check_nodes(self, pod: JsonObject, nodes: Collection[str], drivers: Collection[str]) -> Iterator[Doubt]:
-        """Check the `nodes` on which a pod may land, given the CSI `drivers` of its volumes."""
+    def iter_node_problems(self, pod: JsonObject, nodes: Collection[str], drivers: Collection[str]) -> Iterator[str]:
+        """Yield a problem of each of the `nodes` that affects a pod, given the CSI `drivers` of its volumes."""
         for node, problems in self._node_problems.items():
             if node in nodes and (problem := next((item for item in problems if item.affects(pod, drivers)), None)):
-                yield "NodeUnhealthy", node, problem.text
+                yield problem.text
 
-    def _check_claims(self, pod: JsonObject) -> Iterator[Doubt]:
+    def _check_claims(self, workload: str, pod: JsonObject, warnings: Warnings) -> None:
         namespace = pod["metadata"]["namespace"]
         names = (item.name for item in iter_references(pod["spec"]) if item.kind == "PersistentVolumeClaim")
         for claim in filter(None, (self._store.get(CLAIMS, f"{namespace}/{name}") for name in names)):
@@ -91,9 +91,11 @@ class FailureEvidence:
                 continue
             spec = claim.get_object()["spec"]
             if stuck := self._stuck_claims_by_class.get(spec.get("storageClassName", "")):
-                yield "ProvisionerStuck", stuck
+                evidence = f"the claim {stuck} of the same class still waits for its provisioner"
+                warnings.add(Kind.MAY_NOT_START, workload, evidence=evidence)
             if source := spec.get("dataSourceRef") or spec.get("dataSource"):
-                yield "DataSourceAssumed", source.get("kind"), source.get("name")
+                assumption = f"{source.get('kind')} {source.get('name')} exists and can fill a new volume"
+                warnings.add(Kind.START_ASSUMED, workload, assumption=assumption)
 
     @cached_property
     def _failing_pods(self) -> list[JsonObject]:

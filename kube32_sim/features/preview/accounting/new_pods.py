@@ -21,7 +21,9 @@ from kube32_sim.apimachinery.group_resources import (
 )
 from kube32_sim.apimachinery.meta import get_annotations, get_controller_of, get_name, get_nested
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.core.pod.state import is_finished
 from kube32_sim.apiserver.admission.plugins.placement import NODE_SELECTOR
+from kube32_sim.features.preview.accounting.addresses import find_small_cidrs, iter_full_nodes
 from kube32_sim.features.preview.accounting.census import Census, Fate
 from kube32_sim.features.preview.accounting.evidence import FailureEvidence
 from kube32_sim.features.preview.cluster_copy.admission import (
@@ -33,6 +35,7 @@ from kube32_sim.features.preview.cluster_copy.admission import (
 from kube32_sim.features.preview.cluster_copy.change_log import (
     Workload,
     find_workload,
+    list_workload_pods,
     without_node,
 )
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
@@ -41,6 +44,9 @@ from kube32_sim.features.preview.source.state import get_object_key
 from kube32_sim.features.preview.warnings import Kind, Warnings
 from kube32_sim.kubelet.pods.missing_objects import SUPPLIED_SUFFIX
 from kube32_sim.storage.interface import Store
+
+# Every node has its own version of these paths, so a pod that mounts one does not expect the files of another node.
+_SYSTEM_PATHS = ("/dev/", "/etc/", "/lib/", "/proc/", "/run/", "/sys/", "/usr/", "/var/log/", "/var/run/")
 
 
 class NewPodChecks:
@@ -65,17 +71,25 @@ class NewPodChecks:
             if not record.is_deleted:
                 tied_nodes[record.workload].update(log.decisions[uid].tied if uid in log.decisions else ())
                 samples[record.workload][record.latest.get_field_value("spec.nodeName")] = record.latest.get_object()
+        needing_addresses: set[str] = set()
         for workload, pods_by_node in samples.items():
             pod = next(iter(pods_by_node.values()))
             name = workload[1]
             self._check_namespace_rules(pod, name, warnings)
             self._check_ignored_settings(workload, warnings)
             self._check_leader_election(workload, pod, predecessors[workload], warnings)
-            for evidence in self._iter_obstacles(pod, {*pods_by_node, *tied_nodes[workload]}):
+            self._check_recreation(workload, pod, predecessors[workload], warnings)
+            self.evidence.check_workload(workload, pod, warnings)
+            nodes = {*pods_by_node, *tied_nodes[workload]}
+            if not pod["spec"].get("hostNetwork"):
+                needing_addresses |= nodes
+            for node in sorted((nodes - pods_by_node.keys()) & self._cluster.loaded.down_nodes):
+                warnings.add(Kind.TIE_WITH_DOWN_NODE, name, node=node)
+            for evidence in self._iter_obstacles(pod, nodes):
                 warnings.add(Kind.MAY_NOT_START, name, evidence=evidence)
             for node, pod in pods_by_node.items():
                 if node:
-                    self._check_volumes(pod, workload, warnings, is_update=bool(predecessors[workload]))
+                    self._check_volumes(pod, workload, predecessors[workload], warnings)
                 for text in log.start_assumptions.get(pod["metadata"]["uid"], ()):
                     # A missing Secret may be a typo, so its name must not hide behind another assumption.
                     if text.endswith(SUPPLIED_SUFFIX):
@@ -83,6 +97,14 @@ class NewPodChecks:
                     else:
                         warnings.add(Kind.START_ASSUMED, name, assumption=text)
             warnings.add(Kind.PEER_FAILING, self.evidence.iter_failing_peers(workload, pod, predecessors[workload]))
+        if needing_addresses and self.small_cidrs:
+            warnings.add(
+                Kind.ADDRESSES_USED_UP, iter_full_nodes(self._store, sorted(needing_addresses), self.small_cidrs)
+            )
+
+    @cached_property
+    def small_cidrs(self) -> dict[str, int]:
+        return find_small_cidrs(self._cluster.state)
 
     def _check_ignored_settings(self, workload: Workload, warnings: Warnings) -> None:
         warn = partial(warnings.add, Kind.SETTING_IGNORED, workload[1])
@@ -95,6 +117,25 @@ class NewPodChecks:
             target = f"{get_nested(autoscaler, 'spec.targetRef.kind')}/{get_nested(autoscaler, 'spec.targetRef.name')}"
             if (namespace, target) == workload and get_nested(autoscaler, "spec.updatePolicy.updateMode") != "Off":
                 warn(setting=f"VerticalPodAutoscaler {namespace}/{name}", effect="change the requests")
+
+    def _check_recreation(
+        self, workload: Workload, pod: JsonObject, predecessors: list[JsonObject], warnings: Warnings
+    ) -> None:
+        """Warn if a `Recreate` rollout may pause after it has stopped the old pods.
+
+        The deletion of a pod wakes the real controller only if no pod remains, and a finished pod counts as one.
+        """
+        is_rollout = any(get_controller_of(old) != get_controller_of(pod) for old in predecessors)
+        if self._cluster.state.server_profile or not is_rollout:
+            return
+        deployment = self._find_deployment(workload)
+        if deployment is None or get_nested(deployment, "spec.strategy.type") != "Recreate":
+            return
+        replica_sets = self._store.list_by_owner(deployment["metadata"]["uid"])
+        pods = (stored for replica_set in replica_sets for stored in list_workload_pods(self._store, replica_set))
+        for stored in pods:
+            if is_finished(stored.get_object()):
+                warnings.add(Kind.FINISHED_PODS_REMAIN, workload[1], pod=stored.key)
 
     def _check_leader_election(
         self, workload: Workload, pod: JsonObject, predecessors: list[JsonObject], warnings: Warnings
@@ -145,10 +186,11 @@ class NewPodChecks:
         return state.scheduler_config is None and "config" in read_component_flags(state.pods, "kube-scheduler")
 
     def _iter_obstacles(self, pod: JsonObject, nodes: Collection[str]) -> Iterator[str]:
-        """Yield the signs that a pod would not get its sandbox or its images on one of the `nodes`."""
-        for node, stuck in self.evidence.pods_without_sandbox.items():
-            if node in nodes and not pod["spec"].get("hostNetwork"):
-                yield f"{stuck} is stuck in ContainerCreating on {node}"
+        """Yield the signs that a pod would not get its sandbox, volumes or images on one of the `nodes`."""
+        persistent = (volume["spec"] for volume in list_persistent_volumes(self._store, pod))
+        sources = (*(pod["spec"].get("volumes") or ()), *persistent)
+        drivers = [driver for source in sources if (driver := get_nested(source, "csi.driver"))]
+        yield from self.evidence.iter_node_problems(pod, nodes, drivers)
         namespace = pod["metadata"]["namespace"]
         state = self._cluster.state
         if state.server_profile or not state.has_listed("Secret", namespace):  # A simulator pulls no images.
@@ -157,16 +199,23 @@ class NewPodChecks:
             if (name := reference.get("name")) and self._store.get(SECRETS, f"{namespace}/{name}") is None:
                 yield f"the image pull secret {namespace}/{name} does not exist"
 
-    def _check_volumes(self, pod: JsonObject, workload: Workload, warnings: Warnings, *, is_update: bool) -> None:
+    def _check_volumes(
+        self, pod: JsonObject, workload: Workload, predecessors: list[JsonObject], warnings: Warnings
+    ) -> None:
         spec = pod["spec"]
         if not spec.get("volumes"):
             return
         persistent = list_persistent_volumes(self._store, pod)
+        old_nodes = {other["spec"].get("nodeName") for other in predecessors} - {None}
+        has_moved = bool(old_nodes) and spec["nodeName"] not in old_nodes
         for source in (*spec["volumes"], *(volume["spec"] for volume in persistent)):
+            path = get_nested(source, "hostPath.path")
+            if path and has_moved and "nodeAffinity" not in source and not f"{path}/".startswith(_SYSTEM_PATHS):
+                warnings.add(Kind.HOST_PATH_LOST, workload[1], path=path)
             if (driver := get_nested(source, "csi.driver")) and self._lacks_driver(spec["nodeName"], driver):
                 warnings.add(Kind.MAY_NOT_START, workload[1], evidence=f"the CSI driver {driver} is not registered")
         is_attached = any(is_attached_to_one_node(self._store, volume) for volume in persistent)
-        if is_attached and self._needs_same_node(workload, is_update) and self._has_other_node(pod):
+        if is_attached and self._needs_same_node(workload, bool(predecessors)) and self._has_other_node(pod):
             warnings.add(Kind.VOLUME_NEEDS_SAME_NODE, workload[1])
 
     def _lacks_driver(self, node: str, driver: str) -> bool:

@@ -24,7 +24,7 @@ class NodeProblem(NamedTuple):
     """A sign of trouble on a node.
 
     Attributes:
-        text: A clause such as `it is being deleted`.
+        text: A clause such as `node a is being deleted`.
         spares_host_network: Pods in the host's network are not affected.
         driver: If set, only pods with a volume of this CSI driver are affected.
     """
@@ -47,10 +47,10 @@ def find_node_problems(cluster: ClusterCopy, failing_pods: Iterable[JsonObject])
     # condition when it was loaded.
     for node in filter(None, (cluster.store.get(NODES, name) for name in cluster.loaded.active[NODES])):
         if node.deleting:
-            problems[node.name].append(NodeProblem("it is being deleted"))
+            problems[node.name].append(NodeProblem(f"node {node.name} is being deleted"))
         for condition in get_conditions(node.get_object()):
             if condition.get("type") in _PROBLEM_CONDITIONS and condition.get("status") == "True":
-                problems[node.name].append(NodeProblem(f"it has the condition {condition['type']}"))
+                problems[node.name].append(NodeProblem(f"node {node.name} has the condition {condition['type']}"))
     for pod in failing_pods:
         problems[pod["spec"]["nodeName"]] += _iter_problems_shown_by(pod)
     return dict(problems)
@@ -58,16 +58,17 @@ def find_node_problems(cluster: ClusterCopy, failing_pods: Iterable[JsonObject])
 
 def _iter_problems_shown_by(pod: JsonObject) -> Iterator[NodeProblem]:
     key = get_pod_key(pod)
+    node = pod["spec"]["nodeName"]
     if is_tied_to_node(pod):
         paths = [get_nested(volume, "hostPath.path") or "" for volume in pod["spec"].get("volumes") or ()]
         if get_component(pod) in _NETWORK_AGENTS or any("/cni/" in f"{path}/" for path in paths):
-            yield NodeProblem(f"its network agent {key} is not ready", spares_host_network=True)
+            yield NodeProblem(f"the network agent {key} is not ready on {node}", spares_host_network=True)
         for path in paths:
             # By convention, a CSI node plugin has its socket in `/var/lib/kubelet/plugins/DRIVER`.
             if driver := path.partition("/plugins/")[2].partition("/")[0]:
-                yield NodeProblem(f"its CSI plugin {key} is not ready", driver=driver)
+                yield NodeProblem(f"the CSI plugin {key} is not ready on {node}", driver=driver)
     if _lacks_sandbox(pod):
-        yield NodeProblem(f"{key} is stuck in ContainerCreating there", spares_host_network=True)
+        yield NodeProblem(f"{key} is stuck in ContainerCreating on {node}", spares_host_network=True)
 
 
 def _lacks_sandbox(pod: JsonObject) -> bool:

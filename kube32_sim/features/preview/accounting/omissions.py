@@ -27,9 +27,14 @@ class Omission(Enum):
     GATED = Kind.NO_ROOM, "pods that wait for a scheduling gate"
     OTHER_SCHEDULER = Kind.NO_ROOM, "pods that wait for another scheduler"
     UNBOUND_CLAIM = Kind.NO_ROOM, "pods that wait for a volume"
+    WAITING_REPLICA = Kind.NO_ROOM, "the replicas that still wait for their turn in a StatefulSet"
+    CRON_JOB = Kind.NO_ROOM, "the next run of a CronJob"
+    SUSPENDED_JOB = Kind.NO_ROOM, "the pods of a suspended Job"
+    STOPPING = Kind.LONG_GRACE_PERIOD, ""
     OVERDUE = Kind.POD_KEEPS_ROOM, "pods that are stuck in Terminating"
     TASK = Kind.POD_KEEPS_ROOM, "running tasks"
     STARTING = Kind.POD_STARTING, ""
+    FLAPPING = Kind.POD_FLAPPING, ""
     TOLERATION_EXPIRES = Kind.TOLERATION_EXPIRES, ""
 
     def __init__(self, kind: Kind, pods: str) -> None:
@@ -40,7 +45,7 @@ class Omission(Enum):
 # These pods may ask for a node later, which matters if the change takes that room.
 NEEDS_ROOM = {omission for omission in Omission if omission.kind in (Kind.NO_ROOM, Kind.PODS_WITHOUT_NODE)}
 # These pods may not be as ready as the copy shows, which matters to the rollout and the budget of their workload.
-COUNTS_AS_READY = {Omission.STARTING, Omission.NODE_DOWN, Omission.NODE_MISSING}
+COUNTS_AS_READY = {Omission.STARTING, Omission.FLAPPING, Omission.NODE_DOWN, Omission.NODE_MISSING}
 
 _PRESSURE_TAINTS = ("node.kubernetes.io/memory-pressure", "node.kubernetes.io/disk-pressure")
 
@@ -68,6 +73,8 @@ def find_omission(cluster: ClusterCopy, stored: StoredObject) -> Omission | None
         return omission
     if stored.uid in loaded.starting_pods:
         return Omission.STARTING
+    if stored.uid in loaded.flapping_pods:
+        return Omission.FLAPPING
     if stored.uid in loaded.running_tasks:
         return Omission.TASK
     is_cordoned = node in loaded.cordoned_nodes and bool(stored.owners)

@@ -1,28 +1,41 @@
-"""Check whether there is room for existing pods that a real cluster may schedule later, unlike the copy."""
+"""Check whether there is room for the pods that a real cluster may schedule later, unlike the copy."""
 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
+from contextlib import suppress
+from copy import deepcopy
+from itertools import chain, islice, repeat
 from typing import NamedTuple
 
+from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.group_resources import CRON_JOBS, JOBS, PODS, STATEFUL_SETS
+from kube32_sim.apimachinery.meta import get_nested
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apiserver.admission.request import CREATE
+from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.features.preview.accounting.omissions import NEEDS_ROOM, Omission, list_unbound_volumes
+from kube32_sim.features.preview.cluster_copy.change_log import list_workload_pods
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
+from kube32_sim.features.preview.cluster_copy.stand_ins import build_twin
+from kube32_sim.features.preview.source.decoding import POD
+from kube32_sim.scheduler.cache import get_pod_key
 from kube32_sim.scheduler.interface import SchedulingAlgorithm
 from kube32_sim.storage.objects import StoredObject
 
-# At most this many pods are checked for room. Each costs a scheduling cycle, and `--survive` repeats the check for
-# every node.
+# At most this many existing pods are checked for room, and as many that do not exist yet, such as those of a CronJob's
+# next run. Each costs a scheduling cycle, and `--survive` repeats the check for every node.
 MAX_FUTURE_PODS = 100
 
 
 class FuturePod(NamedTuple):
-    """An existing pod as the scheduler may see it later."""
+    """A pod as the scheduler may see it later. `key` is its own or, if it does not exist yet, its workload's."""
 
     omission: Omission
     key: str
     pod: JsonObject
+    exists: bool = False
 
 
 class Shortage(NamedTuple):
@@ -34,13 +47,15 @@ class Shortage(NamedTuple):
 
 
 def list_future_pods(cluster: ClusterCopy, omitted: Iterable[tuple[StoredObject, Omission]]) -> list[FuturePod]:
-    """Return those of the `omitted` pods that may need a node later. See `MAX_FUTURE_PODS`."""
+    """Return the pods that will need a node later, starting with the `omitted` pods. See `MAX_FUTURE_PODS`."""
     # The order decides which pod lacks room, so it must be the same before and after the change.
     waiting = sorted((item for item in omitted if item[1] in NEEDS_ROOM), key=lambda item: item[0].key)
-    return [
-        FuturePod(omission, stored.key, _make_schedulable(cluster, stored.get_object()))
+    existing = [
+        FuturePod(omission, stored.key, _make_schedulable(cluster, stored.get_object()), exists=True)
         for stored, omission in waiting[:MAX_FUTURE_PODS]
     ]
+    planned = chain(_iter_stopping_pods(cluster), _iter_waiting_replicas(cluster), _iter_job_pods(cluster))
+    return [*existing, *islice(planned if cluster.is_upstream else (), MAX_FUTURE_PODS)]
 
 
 def count_shortages(pods: Iterable[FuturePod], algorithm: SchedulingAlgorithm) -> Counter[Shortage]:
@@ -50,7 +65,7 @@ def count_shortages(pods: Iterable[FuturePod], algorithm: SchedulingAlgorithm) -
     with cache.transaction():
         for future in pods:
             # A pod must not block its own replacement, through anti-affinity or a ReadWriteOncePod volume.
-            if original := cache.get_assigned_pod(future.key):
+            if future.exists and (original := cache.get_assigned_pod(future.key)):
                 cache.forget(original)
             spec = cache.model.read_pod(future.pod, None).spec
             if best := algorithm.select_node(spec):
@@ -74,3 +89,59 @@ def _make_schedulable(cluster: ClusterCopy, pod: JsonObject) -> JsonObject:
     if unbound := list_unbound_volumes(cluster, pod):
         spec["volumes"] = [volume for volume in spec["volumes"] if volume not in unbound]
     return {**pod, "spec": spec}
+
+
+def _build_pod(cluster: ClusterCopy, key: str, template: JsonObject) -> JsonObject:
+    namespace, _, name = key.partition("/")
+    metadata = {**(template.get("metadata") or {}), "namespace": namespace, "name": name}
+    pod = deepcopy({"metadata": metadata, "spec": template["spec"]})
+    # Apply the defaults of a Pod, which a template does not get. They set a container's missing requests to its limits,
+    # and the scheduler needs those requests.
+    POD.strategy.set_defaults(pod)
+    # The built-in admission plugins add default requests, overhead, a priority and a node selector. If one rejects the
+    # pod, the cause may be an object that was not exported, so still check the pod's room.
+    registry = cluster.registry
+    request = WriteRequest(registry.table.get_by_group_resource(PODS), namespace, name, dry_run=True)
+    plugins = registry.planner.get_plan(request.resource_type, CREATE).plugins
+    with suppress(ApiError):
+        plugins.mutate(pod, None, registry.build_write_context(request))
+    return _make_schedulable(cluster, pod)
+
+
+def _iter_stopping_pods(cluster: ClusterCopy) -> Iterator[FuturePod]:
+    """Yield the pods that have stopped in the copy but may keep running for long, each restricted to its own node."""
+    for pod in cluster.loaded.stopping_pods:
+        node = pod["spec"]["nodeName"]
+        if node in cluster.scope.failed_nodes or cluster.store.get_by_uid(pod["metadata"]["uid"]):
+            continue
+        twin = _make_schedulable(cluster, build_twin(pod))
+        terms = [{"matchFields": [{"key": "metadata.name", "operator": "In", "values": [node]}]}]
+        required = {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": terms}}
+        twin["spec"]["affinity"] = {"nodeAffinity": required}
+        yield FuturePod(Omission.STOPPING, get_pod_key(pod), twin)
+
+
+def _iter_waiting_replicas(cluster: ClusterCopy) -> Iterator[FuturePod]:
+    """Yield the pods that a StatefulSet creates only once an earlier replica, which is failing now, becomes ready."""
+    store = cluster.store
+    for stored in cluster.scope.list_active(STATEFUL_SETS):
+        pods = list_workload_pods(store, stored)
+        if any(pod.key in cluster.loaded.unusual_pods and pod.uid in cluster.loaded.frozen_pods for pod in pods):
+            spec = stored.get_object()["spec"]
+            for _ in range(spec.get("replicas", 1) - len(pods)):
+                yield FuturePod(Omission.WAITING_REPLICA, stored.key, _build_pod(cluster, stored.key, spec["template"]))
+
+
+def _iter_job_pods(cluster: ClusterCopy) -> Iterator[FuturePod]:
+    """Yield the pods of each CronJob's next run and of each suspended Job."""
+    for stored in (*cluster.store.list(CRON_JOBS), *cluster.store.list(JOBS)):
+        spec = stored.get_object().get("spec") or {}
+        is_cron_job = stored.group_resource == CRON_JOBS
+        # Skip a suspended CronJob, which has no next run, and a Job that is not suspended, whose pods already exist.
+        if is_cron_job == bool(spec.get("suspend")):
+            continue
+        job_spec = get_nested(spec, "jobTemplate.spec") if is_cron_job else spec
+        if get_nested(job_spec, "template.spec.containers"):
+            omission = Omission.CRON_JOB if is_cron_job else Omission.SUSPENDED_JOB
+            pod = _build_pod(cluster, stored.key, job_spec["template"])
+            yield from repeat(FuturePod(omission, stored.key, pod), job_spec.get("parallelism", 1))

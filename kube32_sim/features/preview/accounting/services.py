@@ -9,6 +9,7 @@ from kube32_sim.apimachinery.meta import get_labels, get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.discovery.endpoints import resolve_target_port
 from kube32_sim.features.preview.accounting.census import Census, Fate
+from kube32_sim.features.preview.accounting.omissions import Omission
 from kube32_sim.features.preview.cluster_copy.backends import Backend
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
 from kube32_sim.features.preview.source.kinds import SCHEDULING_KINDS, WORKLOAD_KINDS
@@ -147,6 +148,19 @@ def _check_named_ports(cluster: ClusterCopy, key: str, backend: Backend, departe
 
 def _has_port(pods: Iterable[JsonObject], port: JsonObject) -> bool:
     return any(resolve_target_port(port, pod) is not None for pod in pods)
+
+
+def report_missing_nodes(cluster: ClusterCopy, census: Census) -> None:
+    """Name the backends that the change may need, and whose ready pods are all on nodes that were not found.
+
+    The copy treats them as available, because an export may list only some of the nodes.
+    """
+    nodes = {
+        pod.get_field_value("spec.nodeName") for pod, why in census.left_out.values() if why is Omission.NODE_MISSING
+    }
+    for backend in filter(None, map(cluster.backends.find, sorted(cluster.backends.list_confined_to(nodes)))):
+        if (backend.roles and census.affected) or _has_new_selector(cluster, backend):
+            cluster.warnings.add(Kind.SERVICE_ON_MISSING_NODE, str(backend))
 
 
 def _matches_nothing(cluster: ClusterCopy, backend: Backend) -> bool:

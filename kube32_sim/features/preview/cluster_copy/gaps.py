@@ -45,6 +45,9 @@ class LoadedState:
         paused_workloads: The controller, namespace and name of each workload whose pods would be deleted, because
             it was not loaded or because a manifest adds a pod to it.
         stuck_pods: UIDs of the pods that were still terminating long after their grace period.
+        stopping_pods: The terminating pods that have much of their grace period left. The copy stops them at once.
+        failed_pods: The pods in the phase Failed.
+        flapping_pods: UIDs of the pods that are ready, but have restarted repeatedly and recently.
         starting_pods: UIDs of the pods that had a node but had not started, and that the copy starts.
         running_tasks: UIDs of the pods that were running and are meant to finish.
         unusual_pods: The node, or "", of each unfinished pod that is not a ready server on a known node, by key.
@@ -64,6 +67,9 @@ class LoadedState:
     unmanaged_pods: set[str] = field(default_factory=set)
     paused_workloads: set[tuple[str, str, str]] = field(default_factory=set)
     stuck_pods: set[str] = field(default_factory=set)
+    stopping_pods: list[JsonObject] = field(default_factory=list)
+    failed_pods: list[JsonObject] = field(default_factory=list)
+    flapping_pods: set[str] = field(default_factory=set)
     starting_pods: set[str] = field(default_factory=set)
     running_tasks: set[str] = field(default_factory=set)
     unusual_pods: dict[str, str] = field(default_factory=dict)
@@ -148,6 +154,7 @@ def _convert_to_min_available(
 def inspect_pods(objects: Objects, now: float, result: LoadedState) -> None:
     """Learn from the pods' status what the kubelets and controllers that are absent from the copy do."""
     overdue = format_rfc3339(now - STUCK_AFTER)
+    soon = format_rfc3339(now + STUCK_AFTER)
     for pod in objects["Pod"].values():
         metadata = pod["metadata"]
         if gates := {gate.get("conditionType") for gate in pod["spec"].get("readinessGates") or ()}:
@@ -156,6 +163,11 @@ def inspect_pods(objects: Objects, now: float, result: LoadedState) -> None:
         if is_task := is_running_task(pod):
             result.running_tasks.add(metadata["uid"])
         is_steady = not is_task and is_ready(pod) and not is_terminating(pod)
+        if is_steady and _has_crashed_again_since(pod, overdue):
+            result.flapping_pods.add(metadata["uid"])
+            is_steady = False
+        if pod["status"]["phase"] == "Failed":
+            result.failed_pods.append(pod)
         if (not is_steady or ("", node) not in objects["Node"]) and (is_terminating(pod) or not is_finished(pod)):
             result.unusual_pods[get_pod_key(pod)] = node
         if not node and get_scheduled_condition(pod).get("reason") == "Unschedulable":
@@ -165,6 +177,16 @@ def inspect_pods(objects: Objects, now: float, result: LoadedState) -> None:
         is_stopping = metadata.get("deletionGracePeriodSeconds") and node not in result.down_nodes
         if is_stopping and metadata.get("deletionTimestamp", overdue) < overdue:
             result.stuck_pods.add(metadata["uid"])
+        elif is_stopping and metadata.get("deletionTimestamp", soon) > soon and node and not is_finished(pod):
+            result.stopping_pods.append(pod)
+
+
+def _has_crashed_again_since(pod: JsonObject, timestamp: str) -> bool:
+    for container in pod["status"].get("containerStatuses") or ():
+        has_restarted_often = container.get("restartCount", 0) >= MAX_RESTARTS
+        if has_restarted_often and (get_nested(container, "lastState.terminated.finishedAt") or "") > timestamp:
+            return True
+    return False
 
 
 def pause_named_controllers(objects: Objects, manifests: Sequence[Manifest], result: LoadedState) -> None:

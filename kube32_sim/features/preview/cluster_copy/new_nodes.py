@@ -118,9 +118,11 @@ def _reset_node(node: JsonObject) -> JsonObject:
     status = node.get("status") or {}
     annotations = {key: value for key, value in get_annotations(node).items() if key in _HARDWARE_ANNOTATIONS}
     taints = [taint for taint in spec.get("taints") or () if not taint["key"].startswith(_TRANSIENT_TAINTS)]
+    # A real node would get another range of the same size, and only the size matters to a preview.
+    cidrs = {field: spec[field] for field in ("podCIDR", "podCIDRs") if field in spec}
     return {
         "metadata": {"name": get_name(node), "labels": get_labels(node), "annotations": annotations},
-        "spec": {"taints": taints, "providerID": spec.get("providerID", "")},
+        "spec": {"taints": taints, "providerID": spec.get("providerID", ""), **cidrs},
         "status": {
             **{field: status[field] for field in ("capacity", "allocatable", "nodeInfo") if field in status},
             "conditions": [{"type": "Ready", "status": "True"}],

@@ -6,7 +6,7 @@ remains in the cluster throughout. DaemonSet pods and static pods are lost with 
 
 from __future__ import annotations
 
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import dataclass
 
@@ -17,7 +17,7 @@ from kube32_sim.apis.core.pod.state import is_active, is_ready
 from kube32_sim.apis.core.taints import compute_tolerated_seconds
 from kube32_sim.features.preview.accounting.control_plane_hosts import ControlPlaneHosts
 from kube32_sim.features.preview.accounting.new_pods import is_attached_to_one_node, list_persistent_volumes
-from kube32_sim.features.preview.cluster_copy.pod_roles import is_tied_to_node, list_budgets
+from kube32_sim.features.preview.cluster_copy.pod_roles import is_mirror_pod, is_tied_to_node, list_budgets
 from kube32_sim.features.preview.cluster_copy.running import RETRY_PERIOD, ClusterCopy
 from kube32_sim.features.preview.questions.displacement import DisplacementCheck
 from kube32_sim.features.preview.results import PreviewError
@@ -105,6 +105,7 @@ async def analyze_failures(
     cluster.start_experiment()
     check = DisplacementCheck(cluster)
     control_plane = ControlPlaneHosts(cluster)
+    static_pods = _group_static_pods(cluster.state)
     failures: list[DomainFailure] = []
     for domain, nodes in domains.items():
         pods = list_movable_pods(cluster, nodes)
@@ -119,12 +120,26 @@ async def analyze_failures(
                 await _wait_for_recovery(cluster, nodes, pods)
                 stranded = await check.find_stranded_pods(pods, nodes)
         _note_broken_budgets(cluster, pods, domain)
+        if not lost_components:
+            lost = (group[0] for group in static_pods if all(pod["spec"]["nodeName"] in nodes for pod in group))
+            cluster.warnings.add(Kind.STATIC_POD_LOST, map(get_pod_key, lost))
+            if control_plane.loses_all_nodes(nodes):
+                cluster.warnings.add(Kind.CONTROL_PLANE_ASSUMED, domain)
         for pod in pods if cluster.is_upstream else ():
             if get_controller_of(pod) is None and get_pod_key(pod) in stranded:
                 cluster.warnings.add(Kind.POD_NOT_RECREATED, get_pod_key(pod))
         failures.append(DomainFailure(domain, nodes, len(pods), tuple(stranded)))
         progress(len(nodes))
     return FailureAnalysis(domain_type, tuple(failures), find_worst_failure(failures))
+
+
+def _group_static_pods(state: ClusterState) -> list[list[JsonObject]]:
+    """Return the mirror pods, grouped by the name in their file. A kubelet appends its node's name to that name."""
+    groups = defaultdict(list)
+    for pod in filter(is_mirror_pod, state.pods):
+        if node := get_nested(pod, "spec.nodeName"):
+            groups[get_pod_key(pod).removesuffix(f"-{node}")].append(pod)
+    return list(groups.values())
 
 
 def _note_broken_budgets(cluster: ClusterCopy, pods: Iterable[JsonObject], domain: str) -> None:

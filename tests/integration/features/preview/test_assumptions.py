@@ -9,6 +9,7 @@ import pytest
 from tests.integration.features.preview.exports import (
     LAST_WEEK,
     bound_claim,
+    build_object,
     control_plane,
     failing,
     mounting,
@@ -17,6 +18,7 @@ from tests.integration.features.preview.exports import (
     restarted,
     running,
     shell,
+    updated,
     workload,
 )
 from tests.integration.features.preview.helpers import (
@@ -60,7 +62,25 @@ def test_every_warning_that_the_reference_quotes_is_tested():
 
 DOWN_NODE = unready_machine("c")
 TOLERANT = {"tolerations": [{"effect": "NoExecute", "operator": "Exists", "tolerationSeconds": 300}]}
+JOB_SPEC = {"template": objects.pod_template("task", restartPolicy="Never", **LARGE)}
 FUTURE_PODS = {
+    "the next run of a CronJob: default/later": [
+        build_object("batch/v1", "CronJob", "later", schedule="@daily", jobTemplate={"spec": JOB_SPEC})
+    ],
+    "the pods of a suspended Job: default/later": [build_object("batch/v1", "Job", "later", suspend=True, **JOB_SPEC)],
+    "wait for their turn in a StatefulSet: default/db": [
+        machine("c"),
+        workload("db", 2, "StatefulSet", **LARGE),
+        failing("db", "c", "StatefulSet", **LARGE)[1],
+    ],
+    "with a long grace period: default/old": [
+        updated(
+            named_pod("old", nodeName="a", **LARGE),
+            "metadata",
+            deletionTimestamp="2026-03-01T13:00:00Z",
+            deletionGracePeriodSeconds=3600,
+        )
+    ],
     "not Ready may soon need room on the others: default/later-0": [
         DOWN_NODE,
         *running("later", "c", **TOLERANT, **LARGE),

@@ -10,10 +10,14 @@ from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from itertools import islice
 
+from kube32_controllers.upstream.statefulset.identity import REVISION_LABEL
+
 from kube32_sim.apimachinery.group_resources import PODS
+from kube32_sim.apimachinery.meta import get_labels, get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.features.preview.accounting.audit import Audit
 from kube32_sim.features.preview.accounting.census import take_census
+from kube32_sim.features.preview.cluster_copy.change_log import find_workload, list_workload_pods
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
 from kube32_sim.features.preview.questions.explain.node_changes import (
     propose_node_additions,
@@ -34,7 +38,9 @@ from kube32_sim.features.preview.results import Placement
 from kube32_sim.features.preview.scheduling.boards import release_pods
 from kube32_sim.features.preview.scheduling.dry_run import DryRunScheduler
 from kube32_sim.features.preview.scheduling.profiles import create_dry_run
+from kube32_sim.features.preview.source.kinds import SCHEDULING_KINDS, WORKLOAD_KINDS
 from kube32_sim.features.preview.source.state import ClusterState
+from kube32_sim.features.preview.warnings import Kind
 from kube32_sim.scheduler.cache import get_pod_key
 
 # An explanation makes at most this many suggestions of each of these kinds: uncordoning a node, making a node Ready and
@@ -102,7 +108,24 @@ async def explain_placement(cluster: ClusterCopy, placement: Placement) -> Expla
     search = _ChangeSearch(cluster, state, scheduler, pod)
     changes = sorted(await search.find_single_changes(), key=lambda change: change.sort_key)
     pair = () if changes else await search.find_pair()
+    if changes or pair:
+        _check_other_replicas(cluster, pod)
     return Explanation(placement, cluster.profile, changes=tuple(changes), change_pair=pair)
+
+
+def _check_other_replicas(cluster: ClusterCopy, pod: JsonObject) -> None:
+    """Warn if other pods of the workload are pending, missing or still to be updated."""
+    namespace, workload = find_workload(cluster.store, pod)
+    kind, _, name = workload.partition("/")
+    owner = cluster.store.get(SCHEDULING_KINDS[kind], f"{namespace}/{name}") if kind in WORKLOAD_KINDS else None
+    if owner is None:
+        return
+    pods = list_workload_pods(cluster.store, owner)
+    revision = {label: get_labels(pod).get(label) for label in ("pod-template-hash", REVISION_LABEL)}
+    updated = (other for other in pods if all(other.labels.get(label) == value for label, value in revision.items()))
+    placed = sum(bool(other.get_field_value("spec.nodeName")) for other in updated)
+    if (get_nested(owner.get_object(), "spec.replicas") or len(pods)) - placed > 1:
+        cluster.warnings.add(Kind.OTHER_REPLICAS, workload)
 
 
 def audit_pending_pod(cluster: ClusterCopy, placement: Placement) -> None:

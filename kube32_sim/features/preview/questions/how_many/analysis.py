@@ -84,6 +84,7 @@ class CapacityAnalysis:
         for manifest, count in zip(self._workloads, requested, strict=True):
             self._templates.append(Template(_get_template_name(manifest), await self._create_sample(manifest), count))
         self._has_other_limits |= any(self._cluster.state.objects.get(kind) for kind in DYNAMIC_ADMISSION_KINDS)
+        self._has_other_limits |= bool(self._audit.new_pod_checks.small_cidrs)
         return list(iter_service_failures(self._cluster, [template.pod.obj for template in self._templates]))
 
     def _warn_about_autoscalers(self, manifests: Sequence[Manifest]) -> None:
