@@ -11,11 +11,12 @@ from copy import deepcopy
 from dataclasses import replace
 
 import orjson
-from aiohttp import web
+from aiohttp import hdrs, web
 
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.authorization import AuthorizationAttributes
 from kube32_sim.apimachinery.errors import ignore_api_error
+from kube32_sim.apimachinery.group_resources import NODES, PODS
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import format_rfc3339_micro
 from kube32_sim.apiserver.authorization import authorize
@@ -23,6 +24,7 @@ from kube32_sim.apiserver.endpoints.request_context import RequestContext, read_
 from kube32_sim.apiserver.endpoints.responses import build_response
 from kube32_sim.apiserver.registry.identity import is_board_lease
 from kube32_sim.apiserver.registry.interfaces import WriteRequest, WriteResult
+from kube32_sim.apiserver.registry.lists import Page
 from kube32_sim.apiserver.registry.log_uploads import upload_log
 from kube32_sim.apiserver.registry.registry import Registry
 
@@ -30,6 +32,29 @@ MAX_UPLOAD_BYTES = 512 * 1024
 _USER_AGENT = "kubelet/v1.33.0"
 _MAX_WARNING_BYTES = 512  # half of the buffer into which a board reads the response head
 _JSON_PATCH_TARGETS = frozenset((("Lease", ""), ("Node", ""), ("Node", "status"), ("Pod", "status")))
+_CHUNK_BYTES = 512  # the size of the buffer through which kube32 writes a list
+
+
+def is_list_chunked(context: RequestContext, page: Page) -> bool:
+    """Return whether `--strict` sends a list in chunks, as kube32 does unless `limit` has cut it short."""
+    is_streamed_kind = context.resource_type.group_resource in (NODES, PODS)
+    return context.strict and is_streamed_kind and not page.continue_token and not context.request.secure
+
+
+class ChunkedResponse(web.StreamResponse):
+    """Sends an encoded response in small chunks and closes the connection. Like kube32, it ignores the HTTP version."""
+
+    def __init__(self, response: web.Response) -> None:
+        super().__init__(headers={**response.headers, hdrs.TRANSFER_ENCODING: "chunked", hdrs.CONNECTION: "close"})
+        assert isinstance(response.body, bytes)
+        self._unsent = response.body
+        self.force_close()
+
+    async def write_eof(self, data: bytes = b"") -> None:
+        body, self._unsent = self._unsent, b""
+        for start in range(0, len(body), _CHUNK_BYTES):
+            await self.write(body[start : start + _CHUNK_BYTES])
+        await super().write_eof(data)
 
 
 def get_patch_content_type(context: RequestContext) -> str:

@@ -15,6 +15,7 @@ from typing import Any, Protocol
 import orjson
 
 from kube32_sim.apimachinery import tables
+from kube32_sim.apimachinery.meta import strip_managed_fields
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import Clock
@@ -31,12 +32,16 @@ def _encode_type_meta_prefix(kind: str, api_version: str) -> bytes:
 
 
 class VersioningCodec:
-    """Converter between stored objects and the API version of a resource type."""
+    """Converter between stored objects and the API version of a resource type.
 
-    def __init__(self, table: ResourceTable) -> None:
+    With `omits_managed_fields`, no result has managedFields, which kube32 lacks.
+    """
+
+    def __init__(self, table: ResourceTable, *, omits_managed_fields: bool = False) -> None:
         self._table = table
+        self.omits_managed_fields = omits_managed_fields
 
-    def is_storage_version(self, resource_type: ResourceType) -> bool:
+    def _is_storage_version(self, resource_type: ResourceType) -> bool:
         """Return whether objects can be served in this resource type's version without conversion."""
         if resource_type.custom is not None:
             return resource_type.custom.matches_storage_schema
@@ -45,27 +50,38 @@ class VersioningCodec:
             or self._table.get_by_group_resource(resource_type.group_resource) is resource_type
         )
 
+    def serves_stored_bytes(self, resource_type: ResourceType) -> bool:
+        """Return whether the stored JSON of a resource type's objects can be served as it is."""
+        return not self.omits_managed_fields and self._is_storage_version(resource_type)
+
+    def _convert(self, resource_type: ResourceType, obj: JsonObject) -> JsonObject:
+        if self.omits_managed_fields:
+            obj = strip_managed_fields(obj)
+        return obj if self._is_storage_version(resource_type) else conversion.from_storage_version(resource_type, obj)
+
+    def _encode_without_type(self, resource_type: ResourceType, stored: StoredObject) -> bytes:
+        if self.serves_stored_bytes(resource_type):
+            return stored.raw
+        return orjson.dumps(self._convert(resource_type, stored.get_object()))
+
+    def encode_metadata(self, stored: StoredObject) -> bytes:
+        if self.omits_managed_fields:
+            return orjson.dumps(strip_managed_fields(stored.get_object())["metadata"])
+        return stored.get_raw_metadata()
+
     def encode_item(self, resource_type: ResourceType, stored: StoredObject) -> bytes:
         """Encode a list item. Items of built-in kinds omit apiVersion and kind."""
         if resource_type.unstructured:
             return self.encode_object(resource_type, stored)
-        if self.is_storage_version(resource_type):
-            return stored.raw
-        return orjson.dumps(conversion.from_storage_version(resource_type, stored.get_object()))
+        return self._encode_without_type(resource_type, stored)
 
     def encode_object(self, resource_type: ResourceType, stored: StoredObject) -> bytes:
-        raw = (
-            stored.raw
-            if self.is_storage_version(resource_type)
-            else orjson.dumps(conversion.from_storage_version(resource_type, stored.get_object()))
-        )
+        raw = self._encode_without_type(resource_type, stored)
         return _encode_type_meta_prefix(resource_type.kind, resource_type.api_version) + raw[1:]
 
     def to_versioned(self, resource_type: ResourceType, obj: JsonObject) -> JsonObject:
         """Convert a stored object to the resource type's version, and add apiVersion and kind."""
-        converted = (
-            obj if self.is_storage_version(resource_type) else conversion.from_storage_version(resource_type, obj)
-        )
+        converted = self._convert(resource_type, obj)
         return {"kind": resource_type.kind, "apiVersion": resource_type.api_version, **converted}
 
 
@@ -105,10 +121,10 @@ def _build_bookmark_object(resource_type: ResourceType, metadata: JsonObject) ->
 class JsonFormat:
     """Response format for complete objects."""
 
-    key = "json"
     items_key = "items"
 
     def __init__(self, codec: VersioningCodec) -> None:
+        self.key = ("json", codec.omits_managed_fields)
         self._codec = codec
 
     def encode_object(self, resource_type: ResourceType, stored: StoredObject) -> bytes:
@@ -127,7 +143,7 @@ class JsonFormat:
             meta = b'{"continue":"",' + meta[1:]  # Go omits an empty `continue` only in typed lists
         type_meta = _encode_type_meta_prefix(resource_type.list_kind, resource_type.api_version)
         head = type_meta + b'"metadata":' + meta + b',"items":['
-        if self._codec.is_storage_version(resource_type) and not resource_type.unstructured:
+        if self._codec.serves_stored_bytes(resource_type) and not resource_type.unstructured:
             items = [stored.raw for stored in page.items]
         else:
             items = [self._codec.encode_item(resource_type, stored) for stored in page.items]
@@ -149,18 +165,20 @@ class MetadataFormat:
 
     items_key = "items"
 
-    def __init__(self, version: str) -> None:
-        self.key = ("metadata", version)
+    def __init__(self, codec: VersioningCodec, version: str) -> None:
+        self.key = ("metadata", version, codec.omits_managed_fields)
+        self._codec = codec
         self._version = version
 
     def encode_object(self, resource_type: ResourceType, stored: StoredObject) -> bytes:
-        return tables.encode_partial_object(stored.get_raw_metadata(), self._version)
+        return tables.encode_partial_object(self._codec.encode_metadata(stored), self._version)
 
     def encode_unstored(self, resource_type: ResourceType, obj: JsonObject) -> bytes:
-        return tables.encode_partial_object(orjson.dumps(obj["metadata"]), self._version)
+        metadata = self._codec.to_versioned(resource_type, obj)["metadata"]
+        return tables.encode_partial_object(orjson.dumps(metadata), self._version)
 
     def encode_list(self, resource_type: ResourceType, page: Page) -> bytes:
-        metadatas = [stored.get_raw_metadata() for stored in page.items]
+        metadatas = [self._codec.encode_metadata(stored) for stored in page.items]
         return tables.encode_partial_list(
             metadatas, str(page.revision), page.continue_token, page.remaining, self._version
         )
@@ -189,7 +207,7 @@ class TableFormat:
         *,
         upper_case: bool = False,
     ) -> None:
-        self.key = ("table", include, version, upper_case)
+        self.key = ("table", include, version, upper_case, codec.omits_managed_fields)
         self._upper_case = upper_case
         self._codec = codec
         self._clock = clock
@@ -212,7 +230,7 @@ class TableFormat:
 
     def _encode_embedded_object(self, resource_type: ResourceType, stored: StoredObject) -> bytes:
         if self._include == "Metadata":
-            return stored.get_raw_metadata()
+            return self._codec.encode_metadata(stored)
         return self._codec.encode_object(resource_type, stored) if self._include == "Object" else b""
 
     def _encode_table(self, resource_type: ResourceType, stored: StoredObject, columns: tables.Columns | None) -> bytes:
@@ -231,9 +249,8 @@ class TableFormat:
 
     def encode_unstored(self, resource_type: ResourceType, obj: JsonObject) -> bytes:
         columns = self._get_columns(resource_type)
-        embedded = orjson.dumps(
-            obj["metadata"] if self._include == "Metadata" else self._codec.to_versioned(resource_type, obj)
-        )
+        versioned = self._codec.to_versioned(resource_type, obj)
+        embedded = orjson.dumps(versioned["metadata"] if self._include == "Metadata" else versioned)
         template = tables.build_row_template(columns, obj)
         revision = obj["metadata"].get("resourceVersion", "")
         return tables.encode_single_row_table(

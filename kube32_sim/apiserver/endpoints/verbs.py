@@ -40,7 +40,7 @@ from kube32_sim.apiserver.endpoints.node_storage import NodeStorageHandler
 from kube32_sim.apiserver.endpoints.patch import Patcher, select_patch_type
 from kube32_sim.apiserver.endpoints.remote_command import RemoteCommandHandler
 from kube32_sim.apiserver.endpoints.request_context import HandlerFunc, RequestContext, read_body
-from kube32_sim.apiserver.endpoints.responses import JSON_HEADERS, EncodedResponse, build_response
+from kube32_sim.apiserver.endpoints.responses import JSON_HEADERS, EncodedResponse, build_response, encode_response
 from kube32_sim.apiserver.endpoints.watch import StreamTracker, WatchOptions, WatchStream
 from kube32_sim.apiserver.registry import connections, subresources
 from kube32_sim.apiserver.registry.deletion import build_success_status
@@ -76,7 +76,7 @@ class ResourceHandler:
         )
         self._broadcaster = broadcaster
         self._codec = VersioningCodec(registry.table)
-        self._json = JsonFormat(self._codec)
+        self._strict_codec = VersioningCodec(registry.table, omits_managed_fields=True)
         self.streams = streams
         self._remote_command_handler = RemoteCommandHandler(registry, broadcaster, streams, commands)
         self._node_storage_handler = NodeStorageHandler(registry)
@@ -154,16 +154,20 @@ class ResourceHandler:
             return False
         return True
 
+    def _select_codec(self, context: RequestContext) -> VersioningCodec:
+        return self._strict_codec if context.strict else self._codec
+
     def _select_format(self, context: RequestContext, *, is_list: bool) -> ResponseFormat:
         accepted = context.accepted
+        codec = self._select_codec(context)
         if accepted.form == "object":
-            return self._json
+            return JsonFormat(codec)
         if accepted.form == "table":
             include = parse_include_policy((context.query.get("includeObject") or ("",))[0])
             upper_case = context.strict and context.resource_type.group != "kube32.io"  # unknown for kube32's own kinds
-            return TableFormat(self._codec, self._registry.clock, include, accepted.version, upper_case=upper_case)
+            return TableFormat(codec, self._registry.clock, include, accepted.version, upper_case=upper_case)
         negotiation.check_transform(accepted, context.resource_type, is_list=is_list)
-        return MetadataFormat(accepted.version)
+        return MetadataFormat(codec, accepted.version)
 
     def _respond(
         self, accepted: NegotiatedFormat, body: bytes, status: int = 200, warnings: Sequence[str] = ()
@@ -229,6 +233,10 @@ class ResourceHandler:
             return await self._list(context)
         if context.resource_type.converter is not None:
             page = await convert_page(context.resource_type, selection, page)
+        if board_requests.is_list_chunked(context, page):
+            response = self._respond(context.accepted, response_format.encode_list(context.resource_type, page))
+            await encode_response(context.request, response)
+            return board_requests.ChunkedResponse(response)
         headers = context.build_stream_headers()
         return await send_list(context.request, headers, context.accepted, response_format, context.resource_type, page)
 
@@ -347,7 +355,7 @@ class ResourceHandler:
             request = board_requests.route_node_status_patch(self._registry, request, patcher.data)
 
         def apply_patch(current: JsonObject) -> JsonObject:
-            versioned = self._codec.to_versioned(context.resource_type, current)
+            versioned = self._select_codec(context).to_versioned(context.resource_type, current)
             obj, patch_warnings = patcher.apply(versioned, opts.field_validation, request.subresource)
             context.warnings.extend(patch_warnings)
             return conversion.to_storage_version(context.resource_type, obj)

@@ -48,6 +48,10 @@ def build_request_factory(clock: Clock, max_body_bytes: int) -> Callable[..., we
         async def write_headers(self, status_line: str, headers: CIMultiDict[str]) -> None:
             headers[hdrs.DATE] = format_http_date(int(clock.now()))
             add_security_headers(headers)
+            if hdrs.TRANSFER_ENCODING in headers:
+                # kube32 sends chunks even to an HTTP/1.0 client, and `--strict` imitates that. aiohttp would refuse.
+                status_line = status_line.replace("HTTP/1.0", "HTTP/1.1", 1)
+                self.enable_chunking()
             await super().write_headers(status_line, headers)
 
     def create_request(
