@@ -11,12 +11,12 @@ import gc
 import json
 import os
 import re
+import socket
 import sys
 import time
 
-import requests
-
 MEMORY = 256 * 1024  # bytes that this node offers to pods
+TIMEOUT = 5  # seconds; a request that hangs must not outlast the Lease
 UNITS = {"": 1, "k": 10**3, "M": 10**6, "G": 10**9, "Ki": 2**10, "Mi": 2**20, "Gi": 2**30}
 LEASES = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases"
 
@@ -28,15 +28,39 @@ def requested_memory(container):
     return int(float(match.group(1) or 0) * UNITS.get(match.group(2), 0)) or 16 * 1024
 
 
+def read_response(stream):
+    """Return the status code and the body of an HTTP response. Raise ValueError if it is cut short.
+
+    kube32 sends a complete list in chunks, even to an HTTP/1.0 client. The module `requests` of MicroPython 1.28 and
+    earlier cannot read those, which is why this script does not use it.
+    """
+    status = int(stream.readline()[9:12])
+    is_chunked = False
+    while line := stream.readline().strip().lower():
+        if line.startswith(b"transfer-encoding:"):
+            is_chunked = b"chunked" in line
+    if not is_chunked:
+        return status, stream.read()  # The body ends when the server closes the connection.
+    body = b""
+    while size := int(stream.readline().strip(), 16):
+        body += stream.read(size)
+        stream.readline()
+    return status, body
+
+
 class Kubelet:
     """The node agent of one board.
 
-    `server` is HOST:PORT or a URL, and `token` is an optional bearer token. `address` is the board's IP address, which
+    `server` is HOST:PORT or an http:// URL, and `token` is an optional bearer token. `address` is the board's IP address, which
     its pods share. On a board, pass `network.WLAN().ifconfig()[0]`.
     """
 
     def __init__(self, server, name, token="", address="192.168.4.2"):
-        self.url = server.rstrip("/") if "://" in server else "http://" + server
+        if server.startswith("https:"):
+            raise ValueError("use an http:// URL, because this script, like kube32's kubelet, does not use TLS")
+        self.server = server.replace("http://", "").rstrip("/")
+        self.host, port = self.server.rsplit(":", 1)
+        self.port = int(port)
         self.name = name
         self.token = token
         self.address = address
@@ -47,17 +71,23 @@ class Kubelet:
     def send(self, method, path, body=None, tolerate=()):
         """Send a request, and return the decoded answer to a GET, or else the status code."""
         gc.collect()  # Collecting early keeps the small heap from fragmenting.
-        headers = {"Content-Type": "application/json", "User-Agent": "kubelet/v1.33.0"}
+        data = json.dumps(body).encode() if body else b""
+        head = f"{method} {path} HTTP/1.1\r\nHost: {self.server}\r\nContent-Length: {len(data)}\r\n"
+        head += "Content-Type: application/json\r\nUser-Agent: kubelet/v1.33.0\r\nConnection: close\r\n"
         if self.token:
-            headers["Authorization"] = "Bearer " + self.token
-        data = body and json.dumps(body).encode()
-        response = requests.request(method, self.url + path, data=data, headers=headers, timeout=10)
+            head += f"Authorization: Bearer {self.token}\r\n"
+        family, kind, _, _, address = socket.getaddrinfo(self.host, self.port, socket.AF_INET, socket.SOCK_STREAM)[0]
+        connection = socket.socket(family, kind)
         try:
-            if response.status_code >= 300 and response.status_code not in tolerate:
-                raise OSError(f"{method} {path}: {response.status_code} {response.text}")
-            return response.json() if method == "GET" else response.status_code
+            connection.settimeout(TIMEOUT)
+            connection.connect(address)
+            connection.write(head.encode() + b"\r\n" + data)
+            status, answer = read_response(connection)
         finally:
-            response.close()  # A board has only a few sockets.
+            connection.close()  # A board has only a few sockets.
+        if status >= 300 and status not in tolerate:
+            raise OSError(f"{method} {path}: {status} {answer.decode()}")
+        return json.loads(answer) if method == "GET" else status
 
     def free_resources(self):
         """Return what the running pods leave free."""

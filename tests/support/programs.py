@@ -83,7 +83,8 @@ KUBE_APISERVER = Program("kube-apiserver", "kubernetes-server", "1.34.3")
 KUBE_SCHEDULER = Program("kube-scheduler", KUBE_APISERVER.package, KUBE_APISERVER.version)
 KUBE_CONTROLLER_MANAGER = Program("kube-controller-manager", KUBE_APISERVER.package, KUBE_APISERVER.version)
 NODE = Program("node", "nodejs", "24.16.0")
-MICROPYTHON = Program("micropython", "micropython", "1.29.0")
+MICROPYTHON = Program("micropython", "micropython", "1.28.0")
+"""The last version whose `requests` cannot read chunks. A newer one would hide that from the example's tests."""
 WINDOWS_PYTHON = Program("python.exe", "python", "3.12.14", platform="win-64")
 """Only .ci/windows uses it, under Wine."""
 

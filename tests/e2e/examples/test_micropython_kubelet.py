@@ -29,7 +29,9 @@ def start_script(tmp_path):
 
     def start(server, code, source=SOURCE):
         # A loaded machine must not make a request time out.
-        (tmp_path / "script.py").write_text(source.replace("timeout=10", f"timeout={WAIT_TIMEOUT}"), encoding="utf-8")
+        (tmp_path / "script.py").write_text(
+            source.replace("TIMEOUT = 5", f"TIMEOUT = {WAIT_TIMEOUT}"), encoding="utf-8"
+        )
         program = f"import script, sys\nkubelet = script.Kubelet({server!r}, 'desk')\n{code}"
         command = [MICROPYTHON.path(), "-X", f"heapsize={HEAP}", "-c", program]
         process = subprocess.Popen(command, cwd=tmp_path, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
@@ -49,7 +51,23 @@ def call(process, method):
 
 def test_script_imports_only_modules_of_the_esp32_port():
     imported = set(re.findall(r"^ *(?:import|from) (\w+)", SOURCE, re.MULTILINE))
-    assert imported == {"gc", "json", "os", "re", "requests", "sys", "time"}
+    assert imported == {"gc", "json", "os", "re", "socket", "sys", "time"}
+
+
+def test_script_reads_the_chunks_that_the_requests_module_of_its_interpreter_cannot(start_script):
+    code = """
+import requests
+try:
+    requests.get(f"http://{kubelet.server}/api/v1/pods")
+except ValueError as error:
+    print(error)
+print([pod["metadata"]["name"] for pod in kubelet.list_pods()])
+"""
+    with Cluster(nodes=0, clock="virtual", strict=True) as kube32:
+        kube32.apply([with_kind("Pod", pod(name, spec={"nodeName": "desk"})) for name in ("a", "b")])
+        error, *_, names = start_script(kube32.url, code).stdout
+    assert "Transfer-Encoding: chunked" in error
+    assert names == "['a', 'b']\n"
 
 
 @pytest.mark.parametrize(("renews", "strict"), [(True, False), (True, True), (False, False)])
