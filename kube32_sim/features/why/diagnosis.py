@@ -122,8 +122,10 @@ class PodDiagnoser:
         if status.get("reason"):  # The states of the containers only follow from this, as after an eviction.
             return [Problem(name, join_details(phase, status["reason"], status.get("message")), status["reason"])]
         problems = [problem for entry in _list_containers(pod) if (problem := self._diagnose_container(pod, *entry))]
-        if problems or is_ready(pod):
+        if problems:
             return problems
+        if is_ready(pod):
+            return _diagnose_missing_status(pod)
         if phase == "Pending" and not status.get("podIP"):
             for event in self._list_events(pod, *_SETUP_FAILURES):
                 message = f"waiting for its {_SETUP_FAILURES[event['reason']]}: {event['reason']}: {event['message']}"
@@ -296,6 +298,26 @@ def _list_containers(pod: JsonObject) -> Iterator[tuple[str, JsonObject, JsonObj
         for spec in pod["spec"].get(spec_field) or ():
             if spec["name"] in statuses:
                 yield noun, spec, statuses[spec["name"]]
+
+
+def _diagnose_missing_status(pod: JsonObject) -> list[Problem]:
+    """Explain why kubectl shows no ready container in a Ready pod. Only the first counts, as a board runs no other."""
+    if reports_first_container_ready(pod):
+        return []
+    message = (
+        f"its kubelet reports the pod as Ready, but not container {pod['spec']['containers'][0]['name']}, so kubectl "
+        "counts it as not ready; status.containerStatuses needs an entry with its name, ready: true and state.running"
+    )
+    return [Problem(get_name(pod), message)]
+
+
+def reports_first_container_ready(pod: JsonObject) -> bool:
+    """Return whether a pod's first container has the status that kubectl counts in the column READY."""
+    name = pod["spec"]["containers"][0]["name"]
+    return any(
+        status.get("name") == name and status.get("ready") and "running" in (status.get("state") or ())
+        for status in get_nested(pod, "status.containerStatuses") or ()
+    )
 
 
 def _find_awaited_probe(spec: JsonObject, status: JsonObject) -> str:

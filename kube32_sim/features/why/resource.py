@@ -30,7 +30,7 @@ from kube32_sim.apiserver.registry.virtual_resources import authorize_read
 from kube32_sim.features.boards.hints import collect_hints, describe_memory_needs
 from kube32_sim.features.why import claims, objects, services, workloads
 from kube32_sim.features.why.causal_chain import EVENT, OBJECT, CausalLink, build_causal_chain, collapse_history
-from kube32_sim.features.why.diagnosis import PodDiagnoser, Problem, get_pinned_node
+from kube32_sim.features.why.diagnosis import PodDiagnoser, Problem, get_pinned_node, reports_first_container_ready
 from kube32_sim.features.why.journal import CREATED, Journal
 from kube32_sim.features.why.journal_index import RESOURCE_BY_KIND, JournalIndex
 from kube32_sim.features.why.upcoming import Forecast
@@ -122,6 +122,15 @@ def merge_chains(inferred: Sequence[CausalLink], recorded: Sequence[CausalLink])
 KIND = "Explanation"
 MAX_NODES = 200  # nodes listed for a pending pod
 MAX_SUGGESTIONS, MAX_COMPARED_NAMES = 3, 2000  # for "did you mean"; fuzzy matching is slow
+
+
+def _may_have_problem_for(kind: str, pod: JsonObject) -> bool:
+    """Return whether a pod's problems belong in the explanation of an object of another kind."""
+    if kind not in ("Node", "Service") or not is_ready(pod):
+        return True
+    # A missing container status is the fault of the node's kubelet, and does not affect a Service. That a pod has
+    # restarted and recovered affects a Service, and says nothing about the node.
+    return reports_first_container_ready(pod) == (kind == "Service")
 
 
 class ExplanationResource:
@@ -224,8 +233,7 @@ class ExplanationResource:
                 )
             elif target.kind == "DaemonSet":
                 status["notes"].append("the state of the rollout requires permission to list nodes")
-            # That a pod has restarted and recovered says nothing about its node.
-            self._add_diagnosis(status, user, [pod for pod in pods if target.kind != "Node" or not is_ready(pod)])
+            self._add_diagnosis(status, user, [pod for pod in pods if _may_have_problem_for(target.kind, pod)])
             status["problems"] += self._describe_claims(user, target.namespace, pods)
             if self._may_list(user, "nodes"):
                 self._add_node_findings(status, pods)

@@ -185,6 +185,14 @@ def test_pod_of_a_script_says_what_its_kubelet_has_to_do_next(fleet: Cluster) ->
     fleet.patch("pod/p", {"status": {"phase": "Running"}}, subresource="status")
     assert "has not reported the pod's Ready condition" in explain(fleet, "Pod", "p")["problems"][0]
 
+    fleet.patch("pod/p", {"status": {"conditions": [{"type": "Ready", "status": "True"}]}}, subresource="status")
+    assert "status.containerStatuses needs an entry" in explain(fleet, "Pod", "p")["problems"][0]
+    assert "status.containerStatuses needs an entry" in str(explain(fleet, "Node", "desk")["problems"])
+
+    container = {"name": fleet.get("pod/p")["spec"]["containers"][0]["name"], "ready": True, "state": {"running": {}}}
+    fleet.patch("pod/p", {"status": {"containerStatuses": [container]}}, subresource="status")
+    assert "problems" not in explain(fleet, "Pod", "p")
+
     fleet.client.delete(PODS, "default", "p")
     assert "waiting for the kubelet of node desk to stop it" in explain(fleet, "Pod", "p")["problems"][0]
 
