@@ -1,4 +1,4 @@
-"""Warn a client that a container's log is on another replica, or was lost when a server stopped.
+"""Warn a client that a container's log is on another replica, was lost when a server stopped, or was never uploaded.
 
 Logs exist only in the memory of the server that ran the kubelet, so they would otherwise just look empty.
 """
@@ -9,10 +9,12 @@ from collections.abc import Callable
 
 from aiohttp import web
 
-from kube32_sim.apimachinery.group_resources import LEASES, PODS
-from kube32_sim.apimachinery.meta import get_annotations, get_nested
+from kube32_sim.apimachinery.group_resources import LEASES, NODES, PODS
+from kube32_sim.apimachinery.meta import get_annotations, get_name, get_nested
 from kube32_sim.apimachinery.options import LogOptions, parse_log_options
 from kube32_sim.apimachinery.paths import Endpoint, RequestTarget
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.core.node_state import has_simulated_kubelet
 from kube32_sim.apis.sim.annotations import LOG
 from kube32_sim.apiserver.endpoints.request_context import HandlerFunc, RequestContext
 from kube32_sim.apiserver.registry import logs
@@ -60,7 +62,23 @@ class MissingLogs:
             holder = (lease and get_nested(lease.get_object(), "spec.holderIdentity")) or ""
             address = holder.partition("_")[0] or "none is elected yet"
             return [f"this replica has only the logs that were uploaded to it; ask the leader ({address}) for others"]
+        if pod is not None and (warning := self._explain_missing_upload(pod.get_object())):
+            return [warning]
         if pod is None or pod.uid not in self._earlier_pods:
             return []
         earlier = self._earlier_pods[pod.uid].get_object()
         return [LOST_WARNING] if logs.had_started(earlier, pod.get_object(), options) else []
+
+    def _explain_missing_upload(self, pod: JsonObject) -> str | None:
+        """Return a warning if a pod's kubelet is a script or a board that has not uploaded the pod's log."""
+        node = self._registry.store.get(NODES, pod["spec"].get("nodeName", ""))
+        accepts_uploads = self._registry.table.get_by_group_resource(PODS).lenient
+        if node is None or node.summarize(has_simulated_kubelet) or not accepts_uploads:
+            return None
+        if self._registry.logs.get(pod, pod["spec"]["containers"][0]["name"]) is not None:
+            return None
+        return (
+            f"the kubelet of node {node.name} has uploaded no log for this pod since the server started; it must POST "
+            f'lines such as {{"epoch":1,"seq":1,"m":"hello"}} to /api/v1/namespaces/{pod["metadata"]["namespace"]}'
+            f"/pods/{get_name(pod)}/log"
+        )

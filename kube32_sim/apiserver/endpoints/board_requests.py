@@ -62,13 +62,21 @@ def get_patch_content_type(context: RequestContext) -> str:
 
     Boards label their merge patches of Nodes, Leases and Pod status as `application/json`. For lenient resource types,
     such requests are treated as merge patches.
+
+    Raises:
+        ApiError: 415 for such a request in a profile that is not lenient.
     """
     content_type = context.request.headers.get("Content-Type", "")
     resource_type = context.resource_type
-    from_board = resource_type.lenient and (resource_type.kind, context.info.subresource) in _JSON_PATCH_TARGETS
-    if from_board and content_type.partition(";")[0].strip() == "application/json":
-        return "application/merge-patch+json"
-    return content_type
+    is_board_target = resource_type.schema and (resource_type.kind, context.info.subresource) in _JSON_PATCH_TARGETS
+    if not is_board_target or content_type.partition(";")[0].strip() != "application/json":
+        return content_type
+    if not resource_type.lenient:
+        raise errors.unsupported_media_type(
+            "415: Unsupported Media Type; only --profile kube32 accepts a board's PATCH with application/json, so "
+            "start the server with that profile, or send Content-Type: application/merge-patch+json"
+        )
+    return "application/merge-patch+json"
 
 
 def route_node_status_patch(registry: Registry, request: WriteRequest, data: bytes) -> WriteRequest:

@@ -8,6 +8,7 @@ import pytest
 from kube32_sim.client import PODS, Resource
 from tests.support.board import METRICS, NODE, POD, REGISTRATION, RESOURCES, log_line, pod_status
 from tests.support.objects import pod
+from tests.support.wire import request_once
 
 LEASES = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases"
 EVENTS = "/api/v1/namespaces/default/events"
@@ -159,3 +160,20 @@ async def test_board_request_requires_its_permission(cluster, send, purpose, ver
     assert (await send(*REQUESTS[purpose][:3], Impersonate_User="u")).status == 403
     await grant("needed", verb, resource)
     assert (await send(*REQUESTS[purpose][:3], Impersonate_User="u")).status < 300
+
+
+@pytest.mark.parametrize("options", [{"profile": "kubernetes"}])
+async def test_rejected_patch_of_a_board_names_the_profile_that_accepts_it(cluster):
+    response = await request_once(cluster.port, "PATCH", NODE, HEARTBEAT)
+    assert response.status == 415
+    assert "--profile kube32" in response.json()["message"]
+
+
+async def test_empty_log_has_a_warning_until_the_board_uploads_a_line(cluster, send):
+    await send("PATCH", f"{POD}/status", pod_status())
+    response = await request_once(cluster.port, "GET", f"{POD}/log")
+    assert response.body == b""
+    assert "node n has uploaded no log" in response.header("Warning")
+
+    await send("POST", f"{POD}/log", log_line(1, "on"))
+    assert (await request_once(cluster.port, "GET", f"{POD}/log")).header("Warning") == ""
