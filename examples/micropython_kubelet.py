@@ -51,8 +51,8 @@ def read_response(stream):
 class Kubelet:
     """The node agent of one board.
 
-    `server` is HOST:PORT or an http:// URL, and `token` is an optional bearer token. `address` is the board's IP address, which
-    its pods share. On a board, pass `network.WLAN().ifconfig()[0]`.
+    `server` is HOST:PORT or an http:// URL, and `token` is an optional bearer token. `address` is the board's IP
+    address, which its pods share. On a board, pass `network.WLAN().ifconfig()[0]`.
     """
 
     def __init__(self, server, name, token="", address="192.168.4.2"):

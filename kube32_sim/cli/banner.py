@@ -13,8 +13,7 @@ from kube32_sim.apimachinery.util.hosts import (
     format_url_host,
     get_client_host,
     is_wildcard_address,
-    list_local_addresses,
-    parse_address,
+    list_remote_hosts,
 )
 from kube32_sim.cli.arguments import PROGRAM_ENV_VAR
 from kube32_sim.options import DEFAULT_PROFILE, LINUX, ServeOptions
@@ -75,10 +74,8 @@ def _format_remote_access_hint(options: ServeOptions, scheme: str, port: int) ->
     """Describe how other machines can connect to a server that listens on all addresses."""
     if options.tls_cert is not None:
         return f"Remote:  any hostname in the certificate, port {port}"
-    version = 6 if ":" in options.host else 4
-    local = [text for text in list_local_addresses() if (address := parse_address(text)) and address.version == version]
-    hosts = [*options.allowed_hosts, *local][:MAX_ADDRESSES]
-    urls = " or ".join(f"{scheme}://{format_url_host(host)}:{port}" for host in hosts)
+    hosts = [*map(format_url_host, options.allowed_hosts), *list_remote_hosts(options.host)][:MAX_ADDRESSES]
+    urls = " or ".join(f"{scheme}://{host}:{port}" for host in hosts)
     line = f"Remote:  {urls or f'an address of this machine, port {port}'}"
     if options.tls_self_signed or not options.requires_authentication:
         return f"{line}  (for other hostnames, add --allowed-host NAME)"

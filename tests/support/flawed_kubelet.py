@@ -1,7 +1,8 @@
 """A kubelet script that is correct unless it is given a flaw. Run it as `python -I FILE URL [FLAW]`.
 
-Its style differs from the examples' on purpose. It has its own node name, 8Ki of memory and a 20-second Lease, which it
-renews with PATCH. It watches its pods, replaces their status with PUT, and reports free memory as newer firmware does.
+Its style differs from the examples' on purpose. It has its own node name, 32Ki of memory and a 20-second Lease, which
+it renews with PATCH. It watches its pods, replaces their status with PUT, and reports free memory as newer firmware
+does. A test that calls `sync` makes it poll instead.
 """
 
 import json
@@ -15,6 +16,11 @@ from http.client import HTTPConnection, HTTPException
 LEASES = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases"
 PODS = "/api/v1/pods?fieldSelector=spec.nodeName%3Dshelf"
 READY = [{"type": "Ready", "status": "True"}]
+STATUS_FLAWS = {
+    "no-ip": {"podIP": ""},
+    "no-container-status": {"containerStatuses": []},
+    "lowercase-true": {"conditions": [{"type": "Ready", "status": "true"}]},
+}
 
 
 class Kubelet:
@@ -38,7 +44,7 @@ class Kubelet:
 
     def register(self):
         labels = {} if self.flaw == "no-hostname" else {"kubernetes.io/hostname": "shelf"}
-        status = {"conditions": READY, "allocatable": {"memory": "8Ki"}}
+        status = {"conditions": READY, "allocatable": {"memory": "32Ki"}}
         node = {"metadata": {"name": "shelf", "labels": labels | {"kube32.io/board": "tiny"}}, "status": status}
         if self.send("POST", "/api/v1/nodes", node, tolerate=[409]).status == 409 and self.flaw == "exits-on-409":
             sys.exit("the node exists")
@@ -51,32 +57,64 @@ class Kubelet:
         if self.send("PATCH", f"{LEASES}/shelf", renewal, tolerate=[404]).status == 404 and self.flaw != "ignores-404":
             self.register()
         pods = {"constant-memory": (), "leaks-memory": self.ever_started}.get(self.flaw, self.running)
-        metadata = {"annotations": {"kube32.io/memory-free": f"{8 - 4 * len(pods)}Ki"}}
+        metadata = {"annotations": {"kube32.io/memory-free": f"{32 - len(pods)}Ki"}}
         self.send("PATCH", "/api/v1/nodes/shelf", {"metadata": metadata})
         if self.flaw != "ready-once":
             self.send("PATCH", "/api/v1/nodes/shelf/status", {"status": {"conditions": READY}})
 
+    def get_key(self, pod):
+        return pod["metadata"]["name" if self.flaw == "remembers-names" else "uid"]
+
     def handle(self, event_type, pod):
-        uid = pod["metadata"]["uid"]
+        key, phase = self.get_key(pod), pod["status"]["phase"]
         path = "/api/v1/namespaces/{namespace}/pods/{name}".format(**pod["metadata"])
         if event_type == "DELETED":
-            self.running.discard(uid)
+            self.running.discard(key)
         elif "deletionTimestamp" in pod["metadata"]:
-            self.running.discard(uid)
+            self.running.discard(key)
             if self.flaw != "never-deletes":
                 self.send("DELETE", path, {"gracePeriodSeconds": 0}, tolerate=[404])
-        elif pod["status"]["phase"] == "Pending" and not (self.flaw == "starts-once" and uid in self.ever_started):
-            status = {"phase": "Running", "conditions": READY, "podIP": "" if self.flaw == "no-ip" else "10.0.0.2"}
-            if pod["spec"]["restartPolicy"] == "Never" and self.flaw != "never-succeeds":
-                status = {"phase": "Succeeded"}
-            self.send("PUT", f"{path}/status", pod | {"status": status})
-            self.ever_started.add(uid)
-            if status["phase"] == "Running":
-                self.running.add(uid)
+        elif phase == "Running" and self.flaw != "forgets-at-reboot":
+            self.running.add(key)
+        elif phase == "Pending" and not (self.flaw in ("starts-once", "remembers-names") and key in self.ever_started):
+            self.start(path, pod)
+        elif phase == "Succeeded" and self.flaw == "restarts-finished":
+            self.send("PATCH", f"{path}/status", {"status": {"phase": "Running"}})
+            self.send("PATCH", f"{path}/status", {"status": {"phase": "Succeeded"}})
+        elif phase == "Succeeded" and self.flaw == "exits-on-finished":
+            sys.exit("unknown phase")
+        elif phase == "Succeeded" and self.flaw == "deletes-finished":
+            self.send("DELETE", path, {"gracePeriodSeconds": 0}, tolerate=[404])
+
+    def start(self, path, pod):
+        (container,) = pod["spec"]["containers"]
+        if self.flaw == "needs-resources" and "requests" not in container["resources"]:
+            sys.exit("KeyError: 'requests'")
+        state = {"name": container["name"], "ready": True, "state": {"running": {}}}
+        status = {"phase": "Running", "conditions": READY, "podIP": "10.0.0.2", "containerStatuses": [state]}
+        status |= STATUS_FLAWS.get(self.flaw, {})
+        if pod["spec"]["restartPolicy"] == "Never" and self.flaw != "never-succeeds":
+            status = {"phase": "Succeeded"}
+        self.send("PUT", f"{path}/status", pod | {"status": status}, tolerate=[404, 409])
+        if self.flaw == "has-seven-slots" and len(self.running) == 7:
+            self.send("PATCH", "/api/v1/namespaces/kube-system/pods/twin/status", {"status": {"phase": "Failed"}})
+        self.ever_started.add(self.get_key(pod))
+        if status["phase"] == "Running" or self.flaw == "keeps-finished":
+            self.running.add(self.get_key(pod))
+
+    def sync(self):
+        """List the pods, as a script that polls does each time."""
+        path = PODS.replace("/pods", "/namespaces/default/pods") if self.flaw == "only-default" else PODS
+        pods = json.loads(self.send("GET", path).read(4096 if self.flaw == "reads-4-kib" else None))["items"]
+        if self.flaw != "keeps-vanished":
+            self.running &= set(map(self.get_key, pods))
+        for pod in pods[:1] if self.flaw == "first-pod-only" else pods:
+            self.handle("MODIFIED", pod)
 
     def watch(self):
         while True:
             with suppress(OSError, HTTPException):
+                self.sync()
                 for event in map(json.loads, self.send("GET", f"{PODS}&watch=true")):
                     self.handle(event["type"], event["object"])
             if self.flaw == "watches-once":

@@ -109,6 +109,12 @@ def list_local_addresses() -> list[str]:
     ]
 
 
+def list_remote_hosts(host: str) -> list[str]:
+    """Return the URL hosts at which other machines reach a server on the wildcard `host`, or [] for any other host."""
+    addresses = list_local_addresses() if is_wildcard_address(host) else []
+    return [format_url_host(address) for address in addresses if (":" in address) == (":" in host)]
+
+
 def _list_outbound_addresses() -> Iterator[str]:
     for family, target in _PROBE_TARGETS:
         with suppress(OSError), socket.socket(family, socket.SOCK_DGRAM) as sock:

@@ -155,12 +155,12 @@ class Authenticator:
     ) -> None:
         self.tokens = tokens
         self._certificates = certificates
-        self._origins = origins
+        self.origins = origins
 
     def check_origin(self, request: web.BaseRequest) -> None:
         """Raise a 403 ApiError if the request comes from a web page whose origin is not allowed."""
-        if self._origins is not None:
-            self._origins.check(request)
+        if self.origins is not None:
+            self.origins.check(request)
 
     def authenticate(self, request: web.BaseRequest) -> User:
         """Return the user who sent a request. As in upstream, a valid certificate takes precedence over a token.

@@ -34,7 +34,7 @@ class OriginFilter:
     def __init__(
         self, host: str, allowed: Collection[str] = (), *, any_host: bool = False, service_names: bool = False
     ) -> None:
-        self._any_host = any_host
+        self.any_host = any_host
         self._allowed = frozenset(map(normalize_host, allowed))
         self._names = self._allowed | {normalize_host(host), "localhost", *(DEFAULT_HOSTNAMES if service_names else ())}
         self._any_address = not is_loopback(host)
@@ -46,7 +46,7 @@ class OriginFilter:
         host = headers.get(hdrs.HOST)
         if request.raw_path[:1] != "/" and request.raw_path != "*":
             host = _parse_authority(request.raw_path)
-        if host not in self._accepted_hosts and not self._any_host:
+        if host not in self._accepted_hosts and not self.any_host:
             self._check_host(host or "")
         if (hdrs.ORIGIN in headers or "Sec-Fetch-Site" in headers) and not _is_non_browser_websocket(request):
             for origin in headers.getall(hdrs.ORIGIN, [""]):  # if there are several, all must be allowed

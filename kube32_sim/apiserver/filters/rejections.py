@@ -41,7 +41,14 @@ class RejectionCounter:
 
     def __init__(self) -> None:
         self.counts: Counter[int] = Counter()
+        self.last_unparsed: ApiError | None = None
+        """The error for the latest request that was rejected before it reached a handler, and so is in no log."""
         self._log_limiter = LogRateLimiter(log)
+
+    def record_unparsed(self, error: ApiError) -> None:
+        """Record the error for a request whose head was malformed or could not be read."""
+        self.last_unparsed = error
+        self.record(error)
 
     def record(self, error: ApiError) -> None:
         """Count and log an error if a limit caused it."""

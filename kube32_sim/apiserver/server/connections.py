@@ -145,7 +145,7 @@ class Connection(web.RequestHandler):
 
     def reject(self, error: ApiError) -> None:
         """Send an error response and close the connection."""
-        self._connections.rejections.record(error)
+        self._connections.rejections.record_unparsed(error)
         self._connections.awaiting_headers.pop(self, None)
         if self.transport is not None:
             body = encode_status(error)
@@ -165,7 +165,7 @@ class Connection(web.RequestHandler):
         if request.writer.output_size > 0 or status >= 500:
             return super().handle_error(request, status, exc, message)
         error = self._to_api_error(exc, message)
-        self._connections.rejections.record(error)
+        self._connections.rejections.record_unparsed(error)
         response = web.Response(status=error.code, body=encode_status(error), content_type=negotiation.JSON)
         response.force_close()
         return response

@@ -171,7 +171,7 @@ class ApiHandler:
         The in-flight limits and the request timeout apply to `inner_middleware`, so it may wait for a request's body.
         """
         self._registry = registry
-        self._authenticator = authenticator
+        self.authenticator = authenticator
         self._non_resource_handler = non_resource_handler
         self.rejections = rejections or RejectionCounter()
         self.streams = StreamTracker(limits, self.rejections)
@@ -253,9 +253,9 @@ class ApiHandler:
             raise build_too_many_headers_error()
         path, query, info, attributes = _parse_request_line(f"{request.method} {request.rel_url.raw_path_qs}")
         if info.kind == "other" and is_ui_path(path):
-            self._authenticator.check_origin(request)
+            self.authenticator.check_origin(request)
             return serve_file(request, path)
-        user = self._authenticator.authenticate(request)
+        user = self.authenticator.authenticate(request)
         self._check_denials(user, info, attributes)
         if self._filter is not None:
             self._filter.check(request, info, user)

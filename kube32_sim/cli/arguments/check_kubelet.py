@@ -10,20 +10,21 @@ def add_parser(commands: Commands) -> None:
         commands,
         "check-kubelet",
         "Check that a kubelet script runs pods and survives faults",
-        usage="[OPTION]... -- COMMAND [ARGUMENT]...",
+        usage="[OPTION]... (-- COMMAND [ARGUMENT]... | --listen HOST:PORT)",
         details=[
             "Each check starts its own cluster and its own copy of the command. The exit status is 1 if a check fails.",
-            "The checks are lease, pod, memory, daemonset, job, endpoints, reboot, outage, no-response, eviction, "
-            "rejoin.",
+            "The checks are lease, pod, pods, memory, daemonset, job, endpoints, reboot, outage, no-response, "
+            "eviction, rejoin.",
         ],
         examples={
             "Run all checks": "-- micropython kubelet.py {url} {name}",
             "Repeat two checks, and give up sooner": "--only job,rejoin --timeout 10s -- node kubelet.js {url}",
+            "Check the firmware of a board on your network": "--strict --listen 0.0.0.0:6443",
         },
     )
     parser.add_argument(
         "script",
-        nargs="+",
+        nargs="*",
         metavar="COMMAND",
         help="The program and its arguments, which run without a shell. {url} is required, and is replaced with the "
         "server's URL. {name} is replaced with a name for the node.",
@@ -53,5 +54,11 @@ def add_parser(commands: Commands) -> None:
         "--strict",
         action="store_true",
         help="Use strict clusters, to check that the script would work against a board.",
+    )
+    parser.add_argument(
+        "--listen",
+        metavar="HOST:PORT",
+        help="Check a board instead of a command. The checks run in turn on this address, where they accept any "
+        "client. The check reboot is skipped.",
     )
     add_output_option(parser)

@@ -11,12 +11,14 @@ from kube32_sim.apimachinery.util.durations import format_duration
 from kube32_sim.apis.core.node_state import LEASE_NAMESPACE
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.cluster.sync.operations import ClusterOperations
+from kube32_sim.features.request_log import ClientRequest
 from kube32_sim.testing.kubelet_checks.script import Script
 
 DEFAULT_TIMEOUT = 30
 DEFAULT_LEASE_SECONDS = 15
 MAX_LEASE_SECONDS = 300
 POLL_SECONDS = 0.1
+WRITE_METHODS = {"create": "POST", "update": "PUT", "patch": "PATCH"}
 
 
 class CheckError(Exception):
@@ -24,21 +26,21 @@ class CheckError(Exception):
 
     def __init__(self, seen: str, remedy: str) -> None:
         super().__init__(f"{seen}; {remedy}")
-        self.remedy = remedy
 
 
 class Bench:
     """The test bench of one check: a running cluster, and the script that joins it.
 
-    A check has at most one node and one pod. The properties return their current state, or {} if there is none.
+    A check has at most one node. The properties return the current state of an object, or {} if there is none.
 
     Attributes:
+        script: None if the kubelet is a board, which the check can neither start nor kill.
         name: The name of the script's node, once it has registered.
         expected: What the latest step waited for.
         lease_seconds: The duration of the node's Lease when `poll` last saw it. It outlasts the Lease's deletion.
     """
 
-    def __init__(self, cluster: Cluster, script: Script, timeout: float | None) -> None:
+    def __init__(self, cluster: Cluster, script: Script | None, timeout: float | None) -> None:
         self.cluster = cluster
         self.script = script
         self.api = ClusterOperations(cluster)
@@ -53,6 +55,20 @@ class Bench:
         stored = self.cluster.store.list(resource, namespace)
         return next((each.get_object() for each in stored if name in ("", each.name)), {})
 
+    def find_pod(self, name: str = "", namespace: str = "default") -> JsonObject:
+        """Return a pod like `find`. A workload's pod has a generated name, so look for it without one."""
+        return self.find(PODS, name, namespace)
+
+    def list_writes(self, resource: GroupResource, after: int = 0) -> list[ClientRequest]:
+        """Return the script's writes to a resource and its status, from when `requests.count` was `after`."""
+        return [
+            each
+            for each in self.requests.list_requests(after)
+            if (each.group, each.resource) == resource
+            and each.verb in WRITE_METHODS
+            and each.subresource in ("", "status")
+        ]
+
     @property
     def node(self) -> JsonObject:
         return self.find(NODES, self.name)
@@ -62,8 +78,9 @@ class Bench:
         return self.find(LEASES, self.name, LEASE_NAMESPACE)
 
     @property
-    def pod(self) -> JsonObject:
-        return self.find(PODS, namespace="default")
+    def exit_code(self) -> int | None:
+        """The script's exit code, or None unless it has ended."""
+        return self.script.exit_code if self.script else None
 
     @property
     def renew_time(self) -> object:
@@ -78,7 +95,7 @@ class Bench:
         """Wait for a condition. Return False if the time passes or the script exits first."""
         clock = self.cluster.clock
         deadline = clock.monotonic() + seconds
-        while self.script.exit_code is None:
+        while self.exit_code is None:
             self.lease_seconds = get_nested(self.lease, "spec.leaseDurationSeconds") or self.lease_seconds
             if condition():
                 return True
@@ -98,3 +115,9 @@ class Bench:
         if await self.poll(lambda: self.lease, min(self.timeout, self.lease_seconds / 2)):
             first = self.renew_time
             await self.poll(lambda: self.renew_time != first, min(self.timeout, self.lease_seconds / 2))
+
+    async def wait_for_node_report(self) -> None:
+        """Give the script time to write its Node again. It need not, because it may report only what has changed."""
+        start = self.requests.count
+        seconds = min(self.timeout, self.lease_seconds)
+        await self.poll(lambda: any(each.code == 200 for each in self.list_writes(NODES, start)), seconds)

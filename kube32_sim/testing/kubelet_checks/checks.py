@@ -1,29 +1,36 @@
 """The rules that a kubelet script must follow. Each check begins once `join` has seen the script's node Ready.
 
-The checks look at the objects that a script writes, and not at its requests, so that any style of client can pass.
+The checks look at what a script writes, and not at how it does so, so that any style of client can pass.
 """
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Sequence
+from functools import partial
 from math import inf
 from operator import gt, lt
 
 from kube32_sim.apimachinery.group_resources import JOBS, LEASES, NODES, PODS
 from kube32_sim.apimachinery.meta import find_condition, get_name, get_nested, is_condition_true
 from kube32_sim.apimachinery.quantity import parse_amount
-from kube32_sim.apimachinery.types import GroupResource, JsonObject
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.node_state import LEASE_NAMESPACE, MEMORY_FREE_ANNOTATION, is_node_ready
 from kube32_sim.apis.core.taints import NO_EXECUTE, UNREACHABLE
 from kube32_sim.features.faults.scenario import MAX_LATENCY
+from kube32_sim.features.why.diagnosis import reports_first_container_ready
 from kube32_sim.scheduler.cache import HOSTNAME_LABEL
 from kube32_sim.testing.kubelet_checks.bench import MAX_LEASE_SECONDS, Bench, CheckError
+from kube32_sim.testing.kubelet_checks.evidence import explain_rejected_write, explain_unparsed_request
+from kube32_sim.testing.kubelet_checks.script import Script
 
 OUTAGE_SECONDS = 8
 EXPIRY_MARGIN = 2  # seconds for the node controller to act on an expired Lease
 POD_MEMORY = "4Ki"  # small enough for any board
 LABELS = {"app": "check"}
-WRITE_METHODS = {"create": "POST", "update": "PUT", "patch": "PATCH"}
+SMALL_POD_MEMORY = "1Ki"  # for eight pods at once
+OTHER_NAMESPACE = "kube-system"
+LONG_NAME = "from-a-deployment-with-a-long-name-7d4b9c6f8-x2x9z"
+LAST_APPLIED = {"kubectl.kubernetes.io/last-applied-configuration": '{"metadata":{"annotations":{}},"spec":{}}\n'}
 
 RENEW_LEASE = (
     "renew the Lease about three times per leaseDurationSeconds, with a new spec.renewTime or a PUT without one"
@@ -32,22 +39,21 @@ REPORT_READY = (
     "report the condition Ready=True in the Node's status after each Lease renewal, with PATCH /api/v1/nodes/NAME"
 )
 RUN_PODS = (
-    "list or watch the node's pods, and report phase Running and the condition Ready=True with "
-    "PATCH /api/v1/namespaces/default/pods/NAME/status (add containerStatuses, or kubectl shows READY 0/1)"
+    "list or watch the node's pods, and report phase Running, the condition Ready=True and containerStatuses with "
+    "PATCH /api/v1/namespaces/NAMESPACE/pods/NAME/status"
 )
+READ_ALL_PODS = (
+    "read the whole list, which can exceed 20 KiB, or follow each metadata.continue, and run every pod in it"
+)
+REMEMBER_UIDS = "remember pods by metadata.uid, not by name"
 
 
 async def join(bench: Bench) -> None:
     """Start, register a Node under any name, and report it Ready."""
-    await _start_script(bench)
+    if bench.script:
+        await _start_script(bench.script)
     if not await bench.expect("a Node is registered", lambda: bench.node):
-        if remedy := _explain_rejection(bench, NODES):
-            raise CheckError("no node registered, so none became Ready", remedy)
-        if bench.script.exit_code is not None:
-            raise CheckError("no node registered", "fix any error in its output, and keep it running in the foreground")
-        if bench.cluster.get_last_request_time() == -inf:
-            raise CheckError("no request arrived, so no node became Ready", f"connect to {{url}} ({bench.cluster.url})")
-        raise CheckError("no node registered, so none became Ready", "POST a Node to {url}/api/v1/nodes")
+        raise explain_rejected_write(bench, NODES) or explain_unparsed_request(bench) or _explain_missing_node(bench)
     bench.name = get_name(bench.node)
     await _expect_ready_node(bench)
 
@@ -60,39 +66,74 @@ async def check_lease(bench: Bench) -> None:
     has_failed = await bench.poll(lambda: not is_node_ready(bench.node), seconds)
     # A status report can make the node Ready again between two polls, but the Event remains.
     has_expired = any(event.get("reason") == "NodeNotReady" for event in await bench.api.events("nodes"))
-    if has_failed or has_expired or bench.script.exit_code is not None:
+    if has_failed or has_expired or bench.exit_code is not None:
         is_self_reported = find_condition(bench.node, "Ready").get("status") in ("False", None)
         seen = f"node {bench.name} did not stay Ready with a Lease of {bench.lease_seconds}s"
         raise CheckError(seen, REPORT_READY if is_self_reported else RENEW_LEASE)
 
 
 async def check_pod(bench: Bench) -> None:
-    """Make a pod Ready, and finish its deletion."""
+    """Make a pod Ready, give its container a status, and finish its deletion."""
     await _run_pod(bench)
+    if not await bench.expect("its container is ready", lambda: _has_ready_container(bench.find_pod())):
+        remedy = 'report status.containerStatuses: [{"name": "main", "ready": true, "state": {"running": {}}}]'
+        seen = "container main is not reported as ready and running, so kubectl shows READY 0/1"
+        raise explain_rejected_write(bench, PODS) or CheckError(seen, f"{remedy}, with the container's own name")
     await bench.api.delete("pod/check")
-    if not await bench.expect("the deleted pod is removed", lambda: not bench.pod):
+    if not await bench.expect("the deleted pod is removed", lambda: not bench.find_pod()):
         remedy = "stop a pod that has a metadata.deletionTimestamp, and DELETE it with ?gracePeriodSeconds=0"
         raise CheckError("pod check is still Terminating", remedy)
 
 
+async def check_pods(bench: Bench) -> None:
+    """Make eight pods Ready at once, and run a pod that replaces another of the same name.
+
+    The pods arrive in steps, so that a failure has only one likely cause. The unusual ones come while the list is still
+    short, and the last comes alone, so that a list that is too long is noticed before the replacement.
+    """
+    other = _build_pod("twin", SMALL_POD_MEMORY, namespace=OTHER_NAMESPACE)
+    remedy = f"use the metadata.namespace of each pod, and GET /api/v1/pods, which has all namespaces: {RUN_PODS}"
+    await _run_pods(bench, [(other, remedy)])
+    remedy = "accept a pod without labels and without resources.requests.memory, and count 16Ki for it"
+    await _run_pods(bench, [(_build_pod("no-resources", None, labels={}), remedy)])
+    applied = _build_pod(LONG_NAME, SMALL_POD_MEMORY, annotations=LAST_APPLIED)
+    await _run_pods(
+        bench,
+        [
+            *((_build_pod(f"web-{number}", SMALL_POD_MEMORY), READ_ALL_PODS) for number in (3, 2, 1)),
+            (applied, f"accept long names, and annotations that contain JSON; also {READ_ALL_PODS}"),
+            (_build_pod("twin", SMALL_POD_MEMORY), f"{REMEMBER_UIDS}, because two namespaces can use one name"),
+        ],
+    )
+    await _run_pods(bench, [(_build_pod("web-4", SMALL_POD_MEMORY), READ_ALL_PODS)])
+
+    def count_ready() -> int:
+        return sum(_is_running_and_ready(each.get_object()) for each in bench.cluster.store.list(PODS))
+
+    if not await bench.expect("eight pods are Ready at once", lambda: count_ready() == 8):
+        raise CheckError(f"only {count_ready()} of 8 pods stayed Ready", "keep each pod running until it is deleted")
+    await _replace_pod(bench, "web-4")
+
+
 async def check_memory(bench: Bench) -> None:
-    """Report less allocatable memory while a pod runs, and more again afterwards."""
+    """Report less allocatable memory while a pod runs, and more after a deletion, a forced deletion and a Job."""
     await bench.wait_for_main_loop()
-    idle = _read_free_memory(bench)
-    await _run_pod(bench)
-    if not await bench.expect("free memory falls", lambda: any(map(lt, _read_free_memory(bench), idle))):
-        raise CheckError(
-            f"node {bench.name} reports {min(idle)} bytes free without a pod, and no less with one",
-            f"subtract running pods from status.allocatable.memory, or from the annotation {MEMORY_FREE_ANNOTATION}",
-        )
-    busy = _read_free_memory(bench)
-    if bench.pod:
-        await bench.api.delete("pod/check")
-    if not await bench.expect("free memory rises again", lambda: any(map(gt, _read_free_memory(bench), busy))):
-        raise CheckError(
-            f"node {bench.name} reports {min(busy)} bytes free with a pod, and no more after its deletion",
-            "finish the pod's deletion, and add its memory back to status.allocatable.memory or to the annotation",
-        )
+    if bench.script is None:  # A board's first report may still count the pods of the previous check.
+        await bench.wait_for_main_loop()
+    busy = await _run_counted_pod(bench, "check")
+    await bench.api.delete("pod/check")
+    remedy = "finish the pod's deletion, and add its memory back to status.allocatable.memory or to the annotation"
+    await _expect_more_memory(bench, busy, "its deletion", remedy)
+
+    busy = await _run_counted_pod(bench, "forced")
+    await bench.api.delete("pod/forced", grace_period=0)
+    remedy = "stop a pod that has vanished from the list or has a DELETED event, and add its memory back"
+    await _expect_more_memory(bench, busy, "its forced deletion", remedy)
+
+    await _run_job(bench)
+    await bench.wait_for_node_report()  # The last report may be older than the Job.
+    remedy = "add back the memory of a pod that has Succeeded or Failed, although it stays in the list"
+    await _expect_more_memory(bench, busy, "a Job's pod has finished", remedy)
 
 
 async def check_daemonset(bench: Bench) -> None:
@@ -109,35 +150,51 @@ async def check_daemonset(bench: Bench) -> None:
 
 
 async def check_job(bench: Bench) -> None:
-    """Complete a Job."""
-    await _create(bench, "batch/v1", "Job", {"backoffLimit": 0, "template": _build_template(exits=True)})
-    if not await bench.expect("the Job is Complete", lambda: is_condition_true(bench.find(JOBS), "Complete")):
-        raise _explain_pod(
-            bench, "report phase Succeeded when a pod whose restartPolicy is not Always has done its work"
-        )
+    """Complete a Job, and leave its pod finished."""
+    await _run_job(bench)
+    await bench.wait_for_main_loop()
+    start = bench.requests.count
+    await bench.wait_for_main_loop()
+    bench.expected = "the Job's pod stays Succeeded"
+    # A script that runs the pod again may also finish it again between two polls, but its requests remain.
+    objects = [bench.find_pod(), *(each.body for each in bench.list_writes(PODS, start))]
+    if not bench.find_pod() or any(get_nested(each, "status.phase") == "Running" for each in objects):
+        seen = f"the Job's finished pod was {'started again' if bench.find_pod() else 'deleted'}"
+        raise CheckError(seen, "leave a pod alone once it has Succeeded or Failed, until it has a deletionTimestamp")
+    if bench.exit_code is not None:
+        raise CheckError("the Job's pod had just finished", "skip the pods in the list that have Succeeded or Failed")
 
 
 async def check_endpoints(bench: Bench) -> None:
     """Have a pod appear among the ready addresses of a Service."""
     await _create(bench, "v1", "Service", {"selector": LABELS, "ports": [{"port": 80}]})
     await _run_pod(bench)
-    await bench.expect("the pod is a ready address of its Service", lambda: get_nested(bench.pod, "status.podIP"))
+
+    def get_address() -> object:
+        return get_nested(bench.find_pod(), "status.podIP")
+
+    await bench.expect("the pod is a ready address of its Service", get_address)
     endpoints = await bench.api.get("endpoints/check")
     if not any(subset.get("addresses") for subset in endpoints.get("subsets", ())):
-        seen = (
-            f"the Service has no ready address, and the pod's IP is {get_nested(bench.pod, 'status.podIP') or 'unset'}"
-        )
+        seen = f"the Service has no ready address, and the pod's IP is {get_address() or 'unset'}"
         raise CheckError(seen, "report the node's IPv4 address as the status.podIP of each Ready pod")
 
 
 async def check_reboot(bench: Bench) -> None:
-    """Renew the Lease and run a new pod after being killed and started again."""
+    """Renew the Lease, run a new pod and count the memory of an earlier one after being killed and started again."""
+    assert bench.script is not None
     await bench.wait_for_main_loop()
+    with_one_pod = await _run_counted_pod(bench, "earlier")
     await bench.script.kill()
-    await _start_script(bench)
+    await _start_script(bench.script)
     remedy = "keep the node's name, and if registering returns 409, PATCH the existing Node and carry on"
     await _expect_renewal(bench, "the script was killed and started again", remedy)
     await _run_pod(bench)
+    if not await bench.expect("both pods use memory", lambda: any(map(lt, _read_free_memory(bench), with_one_pod))):
+        raise CheckError(
+            f"node {bench.name} had {min(with_one_pod)} bytes free with one pod, and no less with two after a reboot",
+            "start the pods that are already listed as Running too, and subtract the memory of all pods",
+        )
 
 
 async def check_outage(bench: Bench) -> None:
@@ -172,7 +229,7 @@ async def check_eviction(bench: Bench) -> None:
     await bench.api.api_fault("*", "*", 503, times=None)
     seconds = _compute_expiry_wait(bench) + bench.timeout
     if not await bench.expect(
-        "a partition evicts the pod", lambda: not get_nested(bench.pod, "spec.nodeName"), seconds
+        "a partition evicts the pod", lambda: not get_nested(bench.find_pod(), "spec.nodeName"), seconds
     ):
         raise CheckError("the pod was not evicted", "retry after a 503, which every request gets during the partition")
     await bench.api.clear_api_faults()
@@ -200,6 +257,7 @@ async def check_rejoin(bench: Bench) -> None:
 CHECKS: dict[str, Callable[[Bench], Awaitable[None]]] = {
     "lease": check_lease,
     "pod": check_pod,
+    "pods": check_pods,
     "memory": check_memory,
     "daemonset": check_daemonset,
     "job": check_job,
@@ -212,26 +270,44 @@ CHECKS: dict[str, Callable[[Bench], Awaitable[None]]] = {
 }
 
 
-async def _start_script(bench: Bench) -> None:
+async def _start_script(script: Script) -> None:
     try:
-        await bench.script.start()
+        await script.start()
     except OSError as error:
         remedy = "name a program and then its arguments as separate words, as in: -- python3 kubelet.py {url}"
         raise CheckError(f"the command cannot start: {error}", remedy) from error
 
 
+def _explain_missing_node(bench: Bench) -> CheckError:
+    if bench.script is None:
+        return CheckError(
+            "the board did not register again with the next check's cluster",
+            "retry after a connection error, and register again if the Node or the Lease returns 404; until then, "
+            "select one check with --only, and reset the board for each",
+        )
+    if bench.exit_code is not None:
+        return CheckError("no node registered", "fix any error in its output, and keep it running in the foreground")
+    if bench.cluster.get_last_request_time() == -inf:
+        return CheckError("no request arrived, so no node became Ready", f"connect to {{url}} ({bench.cluster.url})")
+    return CheckError("no node registered, so none became Ready", "POST a Node to {url}/api/v1/nodes")
+
+
 async def _expect_ready_node(bench: Bench) -> None:
     if not await bench.expect("the node is Ready", lambda: is_node_ready(bench.node)):
         status = find_condition(bench.node, "Ready").get("status", "missing")
-        remedy = _explain_rejection(bench, NODES) or REPORT_READY
-        raise CheckError(f"the Ready condition of node {bench.name} is {status}", remedy)
+        remedy = _add_chunk_remedy(bench, REPORT_READY) if bench.exit_code is not None else REPORT_READY
+        raise (
+            explain_rejected_write(bench, NODES)
+            or _explain_spelling(f"the Ready condition of node {bench.name}", status, "True")
+            or CheckError(f"the Ready condition of node {bench.name} is {status}", remedy)
+        )
 
 
 async def _expect_lease(bench: Bench) -> None:
     if not await bench.expect("the node has a Lease", lambda: bench.lease):
         path = f"/apis/coordination.k8s.io/v1/namespaces/{LEASE_NAMESPACE}/leases/{bench.name}"
-        remedy = _explain_rejection(bench, LEASES) or f"create and renew it with PUT {path}"
-        raise CheckError(f"node {bench.name} has no Lease", remedy)
+        seen = f"node {bench.name} has no Lease"
+        raise explain_rejected_write(bench, LEASES) or CheckError(seen, f"create and renew it with PUT {path}")
 
 
 async def _expect_renewal(bench: Bench, event: str, remedy: str, seconds: float | None = None) -> None:
@@ -268,15 +344,38 @@ def _read_free_memory(bench: Bench) -> tuple[int, int]:
     return parse_amount(allocatable), parse_amount(annotated)
 
 
-def _build_template(*, exits: bool = False) -> JsonObject:
+async def _run_counted_pod(bench: Bench, name: str) -> tuple[int, int]:
+    """Run a pod, wait until the node reports less free memory, and return that report."""
+    idle = _read_free_memory(bench)
+    await _run_pods(bench, [(_build_pod(name), RUN_PODS)])
+    if not await bench.expect("free memory falls", lambda: any(map(lt, _read_free_memory(bench), idle))):
+        raise explain_rejected_write(bench, NODES) or CheckError(
+            f"node {bench.name} reports {min(idle)} bytes free without a pod, and no less with one",
+            f"subtract running pods from status.allocatable.memory, or from the annotation {MEMORY_FREE_ANNOTATION}",
+        )
+    return _read_free_memory(bench)
+
+
+async def _expect_more_memory(bench: Bench, busy: tuple[int, int], event: str, remedy: str) -> None:
+    if not await bench.expect("free memory rises again", lambda: any(map(gt, _read_free_memory(bench), busy))):
+        seen = f"node {bench.name} reports {min(busy)} bytes free with a pod, and no more after {event}"
+        raise CheckError(seen, remedy)
+
+
+def _build_template(memory: str | None = POD_MEMORY, *, exits: bool = False) -> JsonObject:
     container = {
         "name": "main",
         "image": "wasm://embedded/echo",
         "command": ["true"] if exits else ["sleep", "3600"],
-        "resources": {"requests": {"memory": POD_MEMORY}},
+        "resources": {"requests": {"memory": memory}} if memory else {},
     }
     spec = {"containers": [container], "restartPolicy": "Never" if exits else "Always"}
     return {"metadata": {"labels": LABELS}, "spec": spec}
+
+
+def _build_pod(name: str, memory: str | None = POD_MEMORY, **metadata: object) -> JsonObject:
+    metadata = {"name": name, "namespace": "default", "labels": LABELS} | metadata
+    return {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": _build_template(memory)["spec"]}
 
 
 async def _create(bench: Bench, api_version: str, kind: str, spec: JsonObject) -> None:
@@ -284,45 +383,83 @@ async def _create(bench: Bench, api_version: str, kind: str, spec: JsonObject) -
     await bench.api.create({"apiVersion": api_version, "kind": kind, "metadata": metadata, "spec": spec})
 
 
+async def _run_job(bench: Bench) -> None:
+    await _create(bench, "batch/v1", "Job", {"backoffLimit": 0, "template": _build_template(exits=True)})
+    if not await bench.expect("the Job is Complete", lambda: is_condition_true(bench.find(JOBS), "Complete")):
+        remedy = "report phase Succeeded when a pod whose restartPolicy is not Always has done its work"
+        raise _explain_pod(bench, bench.find_pod(), remedy)
+
+
 async def _run_pod(bench: Bench, remedy: str = RUN_PODS) -> None:
-    await _create(bench, "v1", "Pod", _build_template()["spec"])
-    await _expect_ready_pod(bench, remedy)
+    await _run_pods(bench, [(_build_pod("check"), remedy)])
 
 
-async def _expect_ready_pod(bench: Bench, remedy: str) -> None:
-    def is_ready() -> bool:
-        is_running = get_nested(bench.pod, "spec.nodeName") and get_nested(bench.pod, "status.phase") == "Running"
-        return bool(is_running) and is_condition_true(bench.pod, "Ready")
+async def _run_pods(bench: Bench, pods: Sequence[tuple[JsonObject, str]]) -> None:
+    """Create pods together, each with the remedy for its failure. Each has a step's time, as they may start in turn."""
+    for pod, _ in pods:
+        await bench.api.create(pod)
+    for pod, remedy in pods:
+        await _expect_ready_pod(bench, remedy, get_name(pod), pod["metadata"]["namespace"])
 
-    if not await bench.expect("the pod is Running and Ready", is_ready):
-        raise _explain_pod(bench, remedy)
+
+async def _replace_pod(bench: Bench, name: str) -> None:
+    """Replace a pod so quickly that a script which polls never misses its name, and expect the new one to run."""
+    replacement = _build_pod(name, SMALL_POD_MEMORY)
+    replacement["spec"]["nodeName"] = bench.name  # The scheduler might wait for the memory of the old pod.
+    await bench.api.delete(f"pod/{name}", grace_period=0)
+    await bench.api.create(replacement)
+    await bench.poll(lambda: not (pod := bench.find_pod(name)) or _is_running_and_ready(pod), bench.timeout / 2)
+    if not bench.find_pod(name):  # A script that watches may have deleted it, to finish the deletion of the old one.
+        await bench.api.create(replacement)
+    remedy = f"{REMEMBER_UIDS}, and forget those that have vanished, because this pod has replaced one of the same name"
+    await _expect_ready_pod(bench, remedy, name)
 
 
-def _explain_pod(bench: Bench, remedy: str) -> CheckError:
+def _is_running_and_ready(pod: JsonObject) -> bool:
+    is_running = get_nested(pod, "spec.nodeName") and get_nested(pod, "status.phase") == "Running"
+    return bool(is_running) and is_condition_true(pod, "Ready")
+
+
+def _has_ready_container(pod: JsonObject) -> bool:
+    return bool(pod) and reports_first_container_ready(pod)
+
+
+async def _expect_ready_pod(bench: Bench, remedy: str, name: str = "", namespace: str = "default") -> None:
+    find_pod = partial(bench.find_pod, name, namespace)
+    if not await bench.expect("the pod is Running and Ready", lambda: _is_running_and_ready(find_pod())):
+        raise _explain_pod(bench, find_pod(), remedy)
+
+
+def _explain_pod(bench: Bench, pod: JsonObject, remedy: str) -> CheckError:
     """Describe a pod that did not reach the expected state. `remedy` applies only if the pod is on the node."""
-    pod = bench.pod
     if not pod:
         return CheckError("the pod is gone", "DELETE only the pods that have a metadata.deletionTimestamp")
+    subject = f"pod {pod['metadata']['namespace']}/{get_name(pod)}"
     phase = get_nested(pod, "status.phase")
-    if pod["spec"].get("nodeName"):
-        readiness = "Ready" if is_condition_true(pod, "Ready") else "not Ready"
-        return CheckError(f"pod {get_name(pod)} is {phase} and {readiness}", _explain_rejection(bench, PODS) or remedy)
-    reason = find_condition(pod, "PodScheduled").get("message", phase)
-    remedy = f"keep the node schedulable, with at least {POD_MEMORY} in status.allocatable.memory"
-    return CheckError(f"the pod was not scheduled ({reason})", remedy if is_node_ready(bench.node) else REPORT_READY)
+    if not pod["spec"].get("nodeName"):
+        reason = find_condition(pod, "PodScheduled").get("message", phase)
+        remedy = "keep the node schedulable, with at least 32Ki in status.allocatable.memory while it has no pods"
+        seen = f"{subject} was not scheduled ({reason})"
+        return CheckError(seen, remedy if is_node_ready(bench.node) else f"{RENEW_LEASE}, and {REPORT_READY}")
+    readiness = "Ready" if is_condition_true(pod, "Ready") else "not Ready"
+    return (
+        explain_rejected_write(bench, PODS)
+        or _explain_spelling(f"the phase of {subject}", phase, "Running", "Succeeded")
+        or _explain_spelling(f"the Ready condition of {subject}", find_condition(pod, "Ready").get("status"), "True")
+        or CheckError(f"{subject} is {phase} and {readiness}", _add_chunk_remedy(bench, remedy))
+    )
 
 
-def _explain_rejection(bench: Bench, resource: GroupResource) -> str:
-    """Return the remedy for a malformed write to a resource, or "". Only the latest try of a request counts."""
-    latest = {
-        f"{WRITE_METHODS[each.verb]} {each.uri}": each
-        for each in bench.requests.list_requests()
-        if (each.group, each.resource) == resource and each.verb in WRITE_METHODS and each.subresource in ("", "status")
-    }
-    for line, request in latest.items():
-        if request.code == 415:
-            media_type = "application/merge-patch+json" if request.verb == "patch" else "application/json"
-            return f"send the header Content-Type: {media_type}, because the server rejected {line} with 415"
-        if request.code in (400, 422):
-            return f"correct {line}, which the server rejected with {request.code}: {request.message}"
-    return ""
+def _explain_spelling(subject: str, actual: str | None, *choices: str) -> CheckError | None:
+    """Explain a value that differs from one of the choices only in case."""
+    if actual and actual not in choices and actual.capitalize() in choices:
+        return CheckError(f'{subject} is "{actual}"', f'write "{actual.capitalize()}", because the case matters')
+    return None
+
+
+def _add_chunk_remedy(bench: Bench, remedy: str) -> str:
+    """Extend a remedy if the script has been sent chunks, and has never shown that it can read a pod."""
+    has_listed = any((each.verb, each.resource) == ("list", "pods") for each in bench.requests.list_requests())
+    if bench.cluster.options.strict and has_listed and not bench.list_writes(PODS):
+        return f"decode the list of pods, which a board sends with Transfer-Encoding: chunked; then {remedy}"
+    return remedy

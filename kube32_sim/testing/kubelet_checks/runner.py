@@ -1,4 +1,4 @@
-"""Run each check with its own cluster and its own copy of the script, and describe the results."""
+"""Run each check with its own cluster, against its own copy of a script or against a board."""
 
 from __future__ import annotations
 
@@ -8,16 +8,22 @@ from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
 from tempfile import TemporaryDirectory
-from typing import Literal
+from typing import Literal, Unpack
 
 from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.group_resources import NODES
+from kube32_sim.apimachinery.meta import get_name
+from kube32_sim.apimachinery.util.hosts import get_client_host, list_remote_hosts
 from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.options import OptionKeywords, ServeOptions
 from kube32_sim.testing.kubelet_checks.bench import DEFAULT_LEASE_SECONDS, Bench, CheckError
 from kube32_sim.testing.kubelet_checks.checks import CHECKS, join
+from kube32_sim.testing.kubelet_checks.evidence import (
+    describe_failure,
+    explain_rejected_write,
+    explain_unparsed_request,
+)
 from kube32_sim.testing.kubelet_checks.script import Script
-
-MAX_OUTPUT_LINES = 10
-MAX_WARNINGS = 5
 
 
 @dataclass
@@ -71,22 +77,15 @@ class CheckRunner:
             try:
                 await join(bench)
             except CheckError as error:
-                self._join_failures[name] = _describe_failure(bench, error)
+                self._join_failures[name] = describe_failure(bench, error)
                 return CheckResult(name, "Skipped")
-            try:
-                await CHECKS[name](bench)
-                result = CheckResult(name, "Passed")
-            except (CheckError, ApiError) as error:  # The check's own request fails if the script deletes its object.
-                result = CheckResult(name, "Failed", _describe_failure(bench, error))
+            result = await _run_joined_check(name, bench)
         self.on_finished(name)
         return result
 
     @asynccontextmanager
     async def _open_bench(self) -> AsyncIterator[Bench]:
-        # With this eviction timeout, a node is tainted NoExecute as soon as its Lease expires.
-        async with Cluster(
-            nodes=0, clock="real", strict=self.strict, eviction_timeout=DEFAULT_LEASE_SECONDS
-        ) as cluster:
+        async with _build_cluster(strict=self.strict) as cluster:
             with TemporaryDirectory(prefix="kube32-sim-check-", ignore_cleanup_errors=True) as directory:
                 script = Script(self.command, cluster.access, Path(directory))
                 try:
@@ -95,16 +94,74 @@ class CheckRunner:
                     await script.kill()
 
 
-def _describe_failure(bench: Bench, error: CheckError | ApiError) -> str:
-    summary = str(error)
-    if isinstance(error, CheckError) and bench.script.exit_code is not None:
-        summary = f"the script exited with status {bench.script.exit_code}; {error.remedy}"
-    lines = [summary, f"Expected: {bench.expected}"]
-    requests = bench.requests.list_requests()
-    if rejected := next((request for request in reversed(requests) if request.message), None):
-        lines.append(f"Last rejected request: {rejected.verb} {rejected.uri}: {rejected.code} {rejected.message}")
-    warnings = dict.fromkeys(text for request in requests for text in request.warnings)
-    lines += [f"Warning: {text}" for text in warnings][-MAX_WARNINGS:]
-    if output := bench.script.output.decode(errors="replace").expandtabs().splitlines():
-        lines += ["Last output:", *(f"  {line}" for line in output[-MAX_OUTPUT_LINES:])]
-    return "\n".join(lines)
+@dataclass
+class BoardRunner:
+    """One run of checks against a board. They take turns on one address, so the board has to register for each.
+
+    Attributes:
+        port: 0 is replaced with the free port that the first cluster picks.
+        notify: Is called with each line that the user should see while no board has registered.
+    """
+
+    host: str
+    port: int
+    timeout: float | None = None
+    strict: bool = False
+    on_finished: Callable[[str], None] = lambda name: None
+    notify: Callable[[str], None] = lambda line: None
+
+    async def run(self, names: Sequence[str]) -> list[CheckResult]:
+        """Return the results in order. If the board does not join, that check fails and the later ones are skipped.
+
+        Raises:
+            OSError: The address cannot be listened on.
+        """
+        results = {name: CheckResult(name, "Skipped") for name in names}
+        lease_seconds = DEFAULT_LEASE_SECONDS
+        for name in names:
+            async with _build_cluster(
+                strict=self.strict, host=self.host, port=self.port, allow_anonymous=True
+            ) as cluster:
+                self.port = cluster.port
+                # A board may know this machine by any name, or reach it through a forwarded port.
+                assert cluster.handler.authenticator.origins is not None
+                cluster.handler.authenticator.origins.any_host = True
+                bench = Bench(cluster, None, self.timeout)
+                bench.lease_seconds = lease_seconds  # A board with a long Lease is slow to notice the new cluster.
+                if name == names[0]:
+                    await self._wait_for_board(bench)
+                try:
+                    await join(bench)
+                except CheckError as error:
+                    results[name] = CheckResult(name, "Failed", describe_failure(bench, error))
+                    break
+                results[name] = await _run_joined_check(name, bench)
+                lease_seconds = bench.lease_seconds
+            self.on_finished(name)
+        return list(results.values())
+
+    async def _wait_for_board(self, bench: Bench) -> None:
+        """Wait without a time limit until a Node exists. No failure ends this wait, so report rejections at once."""
+        hosts = list_remote_hosts(self.host) or [get_client_host(self.host)]
+        urls = " or ".join(f"http://{host}:{self.port}" for host in hosts)
+        self.notify(f"Waiting for a board to register at {urls}")
+        reported = set()
+        while not await bench.poll(lambda: bench.node, 1):
+            error = explain_rejected_write(bench, NODES) or explain_unparsed_request(bench)
+            if error and str(error) not in reported:
+                reported.add(str(error))
+                self.notify(f"Still waiting: {error}")
+        self.notify(f"Node {get_name(bench.node)} has registered. The checks take a few minutes...")
+
+
+def _build_cluster(**fields: Unpack[OptionKeywords]) -> Cluster:
+    # With this eviction timeout, a node is tainted NoExecute as soon as its Lease expires.
+    return Cluster(ServeOptions(port=0, nodes=0, clock="real", eviction_timeout=DEFAULT_LEASE_SECONDS), **fields)
+
+
+async def _run_joined_check(name: str, bench: Bench) -> CheckResult:
+    try:
+        await CHECKS[name](bench)
+    except (CheckError, ApiError) as error:  # The check's own request fails if the script deletes its object.
+        return CheckResult(name, "Failed", describe_failure(bench, error))
+    return CheckResult(name, "Passed")

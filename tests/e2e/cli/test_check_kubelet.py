@@ -3,8 +3,11 @@
 import json
 import re
 import signal
+import socket
 import subprocess
 import sys
+from contextlib import ExitStack
+from subprocess import PIPE
 
 import psutil
 import pytest
@@ -12,7 +15,7 @@ import pytest
 from kube32_sim.testing.kubelet_checks.checks import CHECKS
 from tests.support.documents import Page
 from tests.support.servers import CLONE
-from tests.support.waiting import NEVER, until
+from tests.support.waiting import NEVER, WAIT_TIMEOUT, until
 
 CHECK_KUBELET = [sys.executable, "-m", "kube32_sim", "check-kubelet"]
 FLAWED_KUBELET = [sys.executable, "-IS", str(CLONE / "tests/support/flawed_kubelet.py"), "{url}"]
@@ -23,11 +26,11 @@ def run_command(*arguments):
 
 
 def test_json_lists_the_selected_checks_and_progress_goes_to_stderr():
-    result = run_command("--only=job,pod,lease", "--skip=lease", "-o", "json", "--", *FLAWED_KUBELET)
+    result = run_command("--only=daemonset,pod,lease", "--skip=lease", "-o", "json", "--", *FLAWED_KUBELET)
     assert json.loads(result.stdout)["checks"] == [
         {"name": "lease", "result": "Skipped", "message": ""},
         {"name": "pod", "result": "Passed", "message": ""},
-        {"name": "job", "result": "Passed", "message": ""},
+        {"name": "daemonset", "result": "Passed", "message": ""},
     ]
     assert "1/2 done, waiting for" in result.stderr
     assert result.returncode == 0
@@ -40,7 +43,8 @@ def test_script_that_exits_at_once_is_reported_once_with_its_output_escaped():
     assert lines[0] == "CHECK   RESULT    MESSAGE"
     assert lines[1].startswith("pod     Failed    the script exited with status 3")
     assert lines[2] == "job     Skipped"
-    assert lines[-1] == r"    no \x1b[2J wifi"
+    assert lines[-3] == r"    no \x1b[2J wifi"
+    assert lines[-1].endswith("add --strict.")
     assert result.returncode == 1
 
 
@@ -57,6 +61,30 @@ def test_script_that_ignores_signals_and_its_daemon_end_with_the_command(tmp_pat
     assert process.returncode == exit_code
     pids = [int(pid) for pid in (tmp_path / "pids").read_text().split()]
     until(lambda: not any(map(psutil.pid_exists, pids)), "the processes end")
+
+
+@pytest.mark.slow
+def test_board_passes_checks_in_turn_on_one_address_and_reboot_is_skipped():
+    command = [*CHECK_KUBELET, "--listen=127.0.0.1:0", "--strict", "--only=pod,reboot,endpoints", f"--timeout={NEVER}"]
+    with ExitStack() as cleanup:
+        checker = cleanup.enter_context(subprocess.Popen(command, stdout=PIPE, stderr=PIPE, text=True))
+        cleanup.callback(checker.kill)
+        assert "accept any client as an administrator, and run no local program" in checker.stderr.readline()
+        url = checker.stderr.readline().split()[-1]
+        board = cleanup.enter_context(subprocess.Popen([*FLAWED_KUBELET[:-1], url]))
+        cleanup.callback(board.kill)
+        stdout, _ = checker.communicate(timeout=WAIT_TIMEOUT)
+    assert stdout.splitlines()[1:] == ["pod         Passed", "endpoints   Passed", "reboot      Skipped"]
+    assert checker.returncode == 0
+
+
+@pytest.mark.slow
+def test_address_that_is_in_use_is_one_line_of_error():
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        address = f"127.0.0.1:{listener.getsockname()[1]}"
+        result = run_command("--listen", address)
+    assert f"cannot listen on {address}: Address already in use" in result.stderr.splitlines()[-1]
+    assert result.returncode == 1
 
 
 def test_help_and_guide_list_every_check():

@@ -15,12 +15,15 @@ import pytest
 from kube32_sim import Cluster
 from kube32_sim.testing.kubelet_checks.bench import Bench, CheckError
 from kube32_sim.testing.kubelet_checks.checks import CHECKS, join
-from kube32_sim.testing.kubelet_checks.runner import CheckRunner
+from kube32_sim.testing.kubelet_checks.evidence import describe_failure
+from kube32_sim.testing.kubelet_checks.runner import BoardRunner, CheckRunner
 from tests.support.documents import Page, blocks
-from tests.support.flawed_kubelet import PODS, Kubelet
+from tests.support.flawed_kubelet import Kubelet
+from tests.support.objects import pod
 from tests.support.programs import MICROPYTHON
 from tests.support.servers import CLONE
 from tests.support.waiting import WAIT_TIMEOUT
+from tests.support.wire import connected, request_once
 
 PYTHON = [sys.executable, "-I", "-S"]
 FLAWED_KUBELET = [*PYTHON, str(CLONE / "tests/support/flawed_kubelet.py"), "{url}"]
@@ -35,6 +38,7 @@ FLAWS = {
     "never-succeeds": ("job", ["report phase Succeeded"]),
     "no-ip": ("endpoints", ["report the node's IPv4 address as the status.podIP"]),
     "exits-on-409": ("reboot", ["PATCH the existing Node", "\nLast rejected request: create /api/v1/nodes: 409"]),
+    "forgets-at-reboot": ("reboot", ["start the pods that are already listed as Running too"]),
     "exits-on-reset": ("outage", ["exited with status 1", "catch connection errors"]),
     "watches-once": ("outage", ["start again after a connection error"]),
     "no-timeout": ("no-response", ["give every request a timeout"]),
@@ -42,11 +46,30 @@ FLAWS = {
     "ready-once": ("eviction", ["report the condition Ready=True in the Node's status"]),
     "ignores-404": ("rejoin", ["register again if the Node or the Lease returns 404"]),
 }
+# These flaws are tested only on a virtual clock, where the kubelet polls.
+POLLING_FLAWS = {
+    "no-container-status": ("pod", ["kubectl shows READY 0/1; report status.containerStatuses"]),
+    "lowercase-true": ("pod", ['the Ready condition of pod default/check is "true"; write "True"']),
+    "first-pod-only": ("pods", ["not Ready; read the whole list"]),
+    "reads-4-kib": ("pods", ["not Ready; read the whole list"]),
+    "only-default": ("pods", ["pod kube-system/twin is Pending and not Ready; use the metadata.namespace of each pod"]),
+    "needs-resources": ("pods", ["accept a pod without labels and without resources.requests.memory"]),
+    "remembers-names": ("pods", ["remember pods by metadata.uid, not by name"]),
+    "has-seven-slots": ("pods", ["only 7 of 8 pods stayed Ready; keep each pod running"]),
+    "keeps-vanished": ("memory", ["no more after its forced deletion; stop a pod that has vanished"]),
+    "keeps-finished": ("memory", ["add back the memory of a pod that has Succeeded or Failed"]),
+    "restarts-finished": ("job", ["finished pod was started again; leave a pod alone"]),
+    "exits-on-finished": ("job", ["skip the pods in the list that have Succeeded or Failed"]),
+    "deletes-finished": ("job", ["finished pod was deleted; leave a pod alone"]),
+}
+STEPPED_FLAWS = {
+    flaw: row for flaw, row in (FLAWS | POLLING_FLAWS).items() if row[0] not in ("reboot", "outage", "no-response")
+}
 
 
 @pytest.mark.slow
 async def test_each_check_fails_a_script_that_breaks_its_rule_and_names_the_remedy():
-    assert {check for check, _ in FLAWS.values()} == set(CHECKS)
+    assert {check for check, _ in (FLAWS | POLLING_FLAWS).values()} == set(CHECKS)
     runs = [CheckRunner([*FLAWED_KUBELET, flaw], timeout=20).run([check]) for flaw, (check, _) in FLAWS.items()]
     for (flaw, (_, texts)), (outcome,) in zip(FLAWS.items(), await asyncio.gather(*runs), strict=True):
         assert outcome.result == "Failed", flaw
@@ -60,7 +83,7 @@ async def test_correct_scripts_pass(tmp_path):
     micropython = [str(MICROPYTHON.path()), "-X", "heapsize=100K", str(CLONE / "examples/micropython_kubelet.py")]
     (readme,) = (block for block in blocks(Page("README.md").text, "python") if block.startswith("# kubelet.py"))
     (tmp_path / "kubelet.py").write_text(readme, encoding="utf-8")
-    readme_checks = ["lease", "pod", "memory", "daemonset", "endpoints"]
+    readme_checks = ["lease", "pod", "pods", "daemonset", "endpoints", "reboot"]
     runs = {
         "python": CheckRunner(python, WAIT_TIMEOUT, strict=True).run(list(CHECKS)),
         "micropython": CheckRunner([*micropython, "{url}", "{name}"], WAIT_TIMEOUT, strict=True).run(list(CHECKS)),
@@ -85,9 +108,12 @@ class SteppedBench(Bench):
         super().__init__(cluster, script, timeout=6)
 
     def sync_kubelet(self):
+        try:
+            with suppress(HTTPException, json.JSONDecodeError):
+                self.kubelet.sync()
+        except SystemExit:
+            self.script.exit_code = 1
         with suppress(HTTPException):
-            for pod in json.load(self.kubelet.send("GET", PODS))["items"]:
-                self.kubelet.handle("MODIFIED", pod)
             self.kubelet.heartbeat()
 
     async def poll(self, condition, seconds):
@@ -98,14 +124,29 @@ class SteppedBench(Bench):
         return await super().poll(condition, 0)
 
 
-@pytest.mark.parametrize("flaw", [flaw for flaw in FLAWS if FLAWS[flaw][0] not in ("reboot", "outage", "no-response")])
-async def test_check_that_needs_no_real_process_fails_only_a_kubelet_with_its_flaw(flaw):
-    check, (remedy, *_) = FLAWS[flaw]
+async def run_stepped_check(check, flaw):
     async with Cluster(nodes=0, clock="virtual", eviction_timeout=15) as cluster:
-        await run_check(check, SteppedBench(cluster, ""))
-    async with Cluster(nodes=0, clock="virtual", eviction_timeout=15) as cluster:
-        with pytest.raises(CheckError, match=re.escape(remedy)):
-            await run_check(check, SteppedBench(cluster, flaw))
+        await run_check(check, SteppedBench(cluster, flaw))
+
+
+@pytest.mark.parametrize("check", dict.fromkeys(check for check, _ in STEPPED_FLAWS.values()))
+async def test_check_that_needs_no_real_process_passes_a_correct_kubelet(check):
+    await run_stepped_check(check, "")
+
+
+@pytest.mark.parametrize("flaw", STEPPED_FLAWS)
+async def test_check_that_needs_no_real_process_fails_a_kubelet_with_its_flaw(flaw):
+    check, (remedy, *_) = STEPPED_FLAWS[flaw]
+    with pytest.raises(CheckError, match=re.escape(remedy)):
+        await run_stepped_check(check, flaw)
+
+
+async def test_pods_check_fails_a_kubelet_that_skips_only_the_replacement():
+    async with Cluster(nodes=0, clock="virtual") as cluster:
+        bench = SteppedBench(cluster, "starts-once")
+        bench.kubelet.get_key = lambda pod: (pod["metadata"]["namespace"], pod["metadata"]["name"])
+        with pytest.raises(CheckError, match="has replaced one of the same name"):
+            await run_check("pods", bench)
 
 
 async def create_bench_with_lease(cluster, seconds):
@@ -139,13 +180,23 @@ HEARTBEAT = ("PATCH", "/api/v1/nodes/desk", JSON, READY)
 HEARTBEAT_AS_TEXT = ("PATCH", "/api/v1/nodes/desk", "text/plain", READY)
 LEASE_AS_TEXT = ("PUT", "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases/desk", "text/plain", DESK)
 STATUS_AS_TEXT = ("PATCH", "/api/v1/namespaces/default/pods/check/status", "text/plain", {})
+LOWERCASE_TRUE = (
+    "PATCH",
+    "/api/v1/nodes/desk",
+    JSON,
+    {"status": {"conditions": [{"type": "Ready", "status": "true"}]}},
+)
 
 
 @pytest.mark.parametrize(
     ("check", "requests", "remedy"),
     [
-        ("pod", [REGISTER_AS_TEXT, HEARTBEAT_AS_TEXT], "Content-Type: application/json.* POST /api/v1/nodes with 415"),
-        ("pod", [("POST", "/api/v1/nodes", JSON, {"metadata": {"name": "A B"}}), HEARTBEAT], "422: .*metadata.name"),
+        ("pod", [REGISTER_AS_TEXT, HEARTBEAT_AS_TEXT], "POST /api/v1/nodes with 415; .*Content-Type: application/json"),
+        (
+            "pod",
+            [("POST", "/api/v1/nodes", JSON, {"metadata": {"name": "A B"}}), HEARTBEAT],
+            "metadata.name: .* with 422",
+        ),
         ("pod", [], "no request arrived"),
         ("lease", [REGISTER, HEARTBEAT], "has no Lease; create and renew it with PUT"),
         ("pod", [HEARTBEAT], "POST a Node"),
@@ -153,7 +204,8 @@ STATUS_AS_TEXT = ("PATCH", "/api/v1/namespaces/default/pods/check/status", "text
         ("pod", [REGISTER, HEARTBEAT_AS_TEXT], "Content-Type: application/merge-patch"),
         ("lease", [REGISTER, HEARTBEAT, LEASE_AS_TEXT], "leases/desk with 415"),
         ("pod", [REGISTER, HEARTBEAT, STATUS_AS_TEXT], "check/status with 415"),
-        ("pod", [REGISTER, HEARTBEAT], "PATCH /api/v1/namespaces/default/pods/NAME/status .*containerStatuses"),
+        ("pod", [REGISTER, HEARTBEAT], "containerStatuses with PATCH /api/v1/namespaces/NAMESPACE/pods/NAME/status"),
+        ("pod", [REGISTER, LOWERCASE_TRUE], 'Ready condition of node desk is "true"; write "True"'),
     ],
 )
 async def test_remedy_names_the_rejected_or_missing_request(check, requests, remedy):
@@ -163,6 +215,58 @@ async def test_remedy_names_the_rejected_or_missing_request(check, requests, rem
             (await session.request(method, path, json=body, headers={"Content-Type": content_type})).release()
         with pytest.raises(CheckError, match=remedy):
             await run_check(check, bench)
+
+
+async def fail_pod_check(bench):
+    with pytest.raises(CheckError) as raised:
+        await run_check("pod", bench)
+    return describe_failure(bench, raised.value)
+
+
+async def test_request_without_a_host_header_is_the_reason_and_evidence():
+    async with Cluster(nodes=0) as cluster, connected(cluster.port) as wire:
+        bench = Bench(cluster, AsyncMock(exit_code=None, output=b""), timeout=0.001)
+        await wire.send(b"GET /api/v1/pods HTTP/1.1\r\n\r\n")
+        await wire.read_response()
+        summary, *evidence = (await fail_pod_check(bench)).splitlines()
+    assert re.match("the server answered 400: .*'Host' header.*; send plain HTTP with a Host header", summary)
+    assert evidence[-1].startswith("Last request that the HTTP parser rejected: 400")
+
+
+async def test_value_of_the_wrong_type_is_named_first_without_the_whole_object():
+    async with Cluster(nodes=0) as cluster, connected(cluster.port) as wire:
+        bench = Bench(cluster, AsyncMock(exit_code=None, output=b""), timeout=0.001)
+        await wire("POST", "/api/v1/nodes", DESK | READY)
+        await wire("POST", "/api/v1/namespaces/default/pods", pod("other"))
+        status = {"containerStatuses": [{"name": "main", "ready": "true"}]}
+        await wire("PATCH", "/api/v1/namespaces/default/pods/other/status", {"status": status})
+        message = await fail_pod_check(bench)
+    assert message.startswith("status.containerStatuses.ready must be of type bool, not string; correct that")
+    assert len(message) < 500
+
+
+async def test_strict_check_suggests_decoding_chunks_to_a_script_that_lists_pods_but_runs_none():
+    async with Cluster(nodes=0, strict=True) as cluster, connected(cluster.port) as wire:
+        bench = Bench(cluster, AsyncMock(exit_code=None, output=b""), timeout=0.001)
+        await wire("POST", "/api/v1/nodes", DESK | READY)
+        await wire("GET", "/api/v1/pods")
+        assert "Transfer-Encoding: chunked" in await fail_pod_check(bench)
+
+
+@pytest.mark.slow
+async def test_board_is_awaited_without_a_timeout_and_told_once_that_it_did_not_register_again():
+    notices = asyncio.Queue()
+    runner = BoardRunner("127.0.0.1", 0, timeout=0.001, notify=notices.put_nowait)
+    run = asyncio.create_task(runner.run(["pod", "job", "rejoin"]))
+    assert await notices.get() == f"Waiting for a board to register at http://127.0.0.1:{runner.port}"
+    await request_once(runner.port, "POST", "/api/v1/nodes", DESK, Content_Type="text/plain")
+    assert "rejected POST /api/v1/nodes with 415" in await notices.get()
+    response = await request_once(runner.port, "POST", "/api/v1/nodes", DESK | READY, Host="laptop.local:6443")
+    assert response.status == 201
+    first, second, third = await run
+    assert first.message.startswith("pod default/check is Pending")
+    assert second.message.startswith("the board did not register again")
+    assert third.result == "Skipped"
 
 
 async def test_missing_program_is_reported_once():
@@ -183,7 +287,7 @@ async def test_script_is_pointed_only_at_its_own_cluster(monkeypatch):
         monkeypatch.setenv(name, "production.example")
     script = 'grep -q {url} "$KUBECONFIG" && echo "{name} $(env | grep production.example || echo unset)"'
     (result,) = await CheckRunner(["sh", "-c", script]).run(["pod"])
-    assert result.message.startswith("the script exited with status 0; fix any error in its output")
+    assert result.message.startswith("the script exited with status 0, and no node registered; fix any error")
     assert result.message.endswith("Last output:\n  desk unset")
 
 

@@ -7,6 +7,7 @@ from typing import Any
 
 import pytest
 
+from kube32_sim.apimachinery.util import hosts
 from kube32_sim.apimachinery.util.hosts import format_url_host
 from kube32_sim.cli import banner
 from kube32_sim.cli.arguments import PROGRAM_ENV_VAR
@@ -19,7 +20,7 @@ HINT = "(for other hostnames, add --allowed-host NAME)"
 @pytest.fixture(autouse=True)
 def machine(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.delenv(PROGRAM_ENV_VAR, raising=False)
-    monkeypatch.setattr(banner, "list_local_addresses", lambda: ["192.0.2.7", "2001:db8::7"])
+    monkeypatch.setattr(hosts, "list_local_addresses", lambda: ["192.0.2.7", "2001:db8::7"])
 
 
 def banner_lines(**options: Any) -> list[str]:
@@ -84,7 +85,7 @@ def test_banner_for_wildcard_host_shows_loopback_ui_url() -> None:
 def test_banner_uses_generic_hint_if_remote_hostname_is_unknown(monkeypatch: pytest.MonkeyPatch) -> None:
     files = {"tls_cert": Path("c"), "tls_key": Path("k")}
     assert banner_lines(host="0.0.0.0", **files)[3] == "Remote:  any hostname in the certificate, port 1"
-    monkeypatch.setattr(banner, "list_local_addresses", list)
+    monkeypatch.setattr(hosts, "list_local_addresses", list)
     line = banner_lines(host="0.0.0.0", token_file=Path("t"))[3]
     assert line == "Remote:  an address of this machine, port 1"
 
