@@ -386,7 +386,7 @@ async def _create(bench: Bench, api_version: str, kind: str, spec: JsonObject) -
 async def _run_job(bench: Bench) -> None:
     await _create(bench, "batch/v1", "Job", {"backoffLimit": 0, "template": _build_template(exits=True)})
     if not await bench.expect("the Job is Complete", lambda: is_condition_true(bench.find(JOBS), "Complete")):
-        remedy = "report phase Succeeded when a pod whose restartPolicy is not Always has done its work"
+        remedy = "to complete a Job, report phase Succeeded when a pod whose restartPolicy is not Always has ended"
         raise _explain_pod(bench, bench.find_pod(), remedy)
 
 
