@@ -40,7 +40,7 @@ async def serve(options: ServeOptions) -> None:
                 log.warning(
                     "KUBE32_API_TOKEN is set, but only kube32 uses it; to require a token here, use --token-file"
                 )
-            node_types = list_simulated_types(cluster.options, cluster.store)
+            node_types = list_simulated_types(cluster.options, cluster.store, cluster.profile.load_node_types())
             # Print all lines in one write, so that closing the pipe after the first line cannot stop the server.
             print("\n".join(format_banner(cluster.options, node_types, cluster.url, cluster.port, path)), flush=True)
         await asyncio.get_running_loop().create_future()

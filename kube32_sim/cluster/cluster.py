@@ -36,12 +36,13 @@ from kube32_sim.cluster.components import Components, build_components
 from kube32_sim.cluster.controller_manager import ControllerManager, create_recorder
 from kube32_sim.cluster.copy_options import derive_copy_options
 from kube32_sim.cluster.dependencies import ClusterDependencies, build_dependencies, copy_dependencies
-from kube32_sim.cluster.leadership import LeaderCandidate, LocalKubelets
+from kube32_sim.cluster.leadership import LeaderCandidate
+from kube32_sim.cluster.local_kubelets import LocalKubelets
 from kube32_sim.cluster.parts import ClusterCallbacks
 from kube32_sim.cluster.profile import resolve_profile
 from kube32_sim.cluster.quiet import DEFAULT_TIMEOUT, wait_until_quiet
 from kube32_sim.cluster.store_factory import to_startup_error
-from kube32_sim.cluster.stored_nodes import record_node_options
+from kube32_sim.cluster.stored_nodes import apply_fleet, read_fleet_record, record_node_options
 from kube32_sim.cluster.wiring import Stoppable
 from kube32_sim.options import OptionError, OptionKeywords, ServeOptions
 from kube32_sim.options.platforms import require_posix
@@ -87,6 +88,7 @@ class Cluster:
         self.candidate: LeaderCandidate | None = None
         self._template: Cluster | None = None
         self._ready = False
+        self._fleet_names: list[str] = []
         self._request_log: RequestLog | None = None
         self._latest_controllers: tuple[ControllerManager, LocalKubelets] | None = None
         self._stop_stack: list[Stoppable] = []
@@ -116,6 +118,7 @@ class Cluster:
         if self.options.kubeconfig is not None:
             check_kubeconfig_path(self.options.kubeconfig)
         template = self._template
+        fleet = self._read_fleet()
         if template is None:
             deps = await build_dependencies(self.options)
         else:
@@ -133,6 +136,7 @@ class Cluster:
             is_ready=lambda: self._ready,
             is_leader=self._is_leader,
             create_forecast=self.create_forecast,
+            list_fleet_names=lambda: self._fleet_names,
         )
         self._expose(deps, build_components(self.options, self.profile, deps, callbacks))
 
@@ -146,8 +150,25 @@ class Cluster:
         if "RBAC" in self.options.authorization_modes:
             await ensure_default_roles(self.registry)
         await apply_behaviors(self.client, behaviors)
+        await self._apply_fleet(fleet)
         await self._start_background_work()
         await self._finish_startup(server)
+
+    def _read_fleet(self) -> dict[str, JsonObject]:
+        """Return the Nodes of `--nodes FILE`. A copy does not read its template's file, because it has the Nodes."""
+        path = self.options.node_file
+        if path is None or (self._template is not None and path == self._template.options.node_file):
+            return {}
+        # Import this only for a file, so that other clusters start faster.
+        from kube32_sim.cluster.fleet_file import read_fleet
+
+        return read_fleet(path, self.profile.load_node_types())
+
+    async def _apply_fleet(self, fleet: dict[str, JsonObject]) -> None:
+        # If the option names a file that was not read, it comes from the store or the template, which has the Nodes.
+        if fleet or self.options.node_file is None:
+            await apply_fleet(self.client, self.store, fleet)
+        self._fleet_names = list(await read_fleet_record(self.store))
 
     def _expose(self, deps: ClusterDependencies, components: Components) -> None:
         """Set the attributes that are available once the cluster has started."""

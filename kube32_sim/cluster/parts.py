@@ -19,12 +19,16 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ClusterCallbacks:
-    """What the components ask of the running cluster. `is_leader` returns None without leader election."""
+    """What the components ask of the running cluster.
+
+    `is_leader` returns None without leader election. `list_fleet_names` returns the names in `--nodes FILE`.
+    """
 
     run_exclusive: ExclusiveRunner
     is_ready: Callable[[], bool]
     is_leader: Callable[[], bool | None]
     create_forecast: Callable[[], Forecast | None]
+    list_fleet_names: Callable[[], list[str]]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

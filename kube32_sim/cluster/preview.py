@@ -7,7 +7,7 @@ from dataclasses import replace
 from functools import partial
 from typing import Any
 
-from kube32_sim.apimachinery.group_resources import CRDS, LEASES
+from kube32_sim.apimachinery.group_resources import CRDS, LEASES, PODS
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.users import build_node_user
 from kube32_sim.apimachinery.util.clock import Clock, VirtualClock, format_rfc3339_micro
@@ -126,7 +126,6 @@ class PreviewControlPlane:
             lambda name: self.client.with_identity(KUBELET, build_node_user(name), shared_results=True),
             registry.clock,
             registry.ids,
-            nodes=(),
             heartbeat_config=self._options.heartbeat,
             rules=self._profile.kubelet._replace(reports_progress=False, firmware=self._spec.firmware),
             runtime=runtime,
@@ -140,7 +139,10 @@ class PreviewControlPlane:
         # Resolve each node's type only once. A board's total memory is computed as the free memory that it reports plus
         # the requests of its running pods, and that sum is wrong while a trial restarts one of those pods.
         if stored.uid not in self._node_types:
-            self._node_types[stored.uid] = resolve_node_type(store, stored.get_object(), strict=self._options.strict)
+            pods = (pod.get_object() for pod in store.list_by_field(PODS, "spec.nodeName", node))
+            self._node_types[stored.uid] = resolve_node_type(
+                stored.get_object(), self._profile.load_node_types(), pods, strict=self._options.strict
+            )
         node_type = self._node_types[stored.uid]
         if node_type is None:
             return

@@ -34,6 +34,7 @@ from kube32_sim.cluster.profile import Profile
 from kube32_sim.cluster.wiring import build_admission_config, register_metrics_api
 from kube32_sim.features.boards.external_faults import NodeFaultHook
 from kube32_sim.features.boards.lease_warning import LeaseWarningHook
+from kube32_sim.features.boards.node_type_hook import NodeTypeHook
 from kube32_sim.features.boards.pod_warnings import PodWarningHook
 from kube32_sim.features.boards.workload_counts import WorkloadCountHook
 from kube32_sim.features.strict import surface
@@ -79,7 +80,7 @@ def build_registry(
     dynamic_admission = _build_dynamic_admission(
         profile, deps, authorizer=authorizer, webhook_client=webhook_client, instead_of_webhooks=instead_of_webhooks
     )
-    is_bare_api_server = not (api.lenient or profile.has_controllers or options.boards)
+    is_bare_api_server = not (api.lenient or profile.has_controllers or options.boards or options.node_file)
     hooks = _build_board_hooks(profile, deps, has_scheduler=has_scheduler)
     config = build_admission_config(options)
 
@@ -156,7 +157,10 @@ def _attach_features(registry: Registry, profile: Profile) -> None:
 
 
 def _build_board_hooks(profile: Profile, deps: ClusterDependencies, *, has_scheduler: bool) -> list[KindHook]:
-    hooks: list[KindHook] = [NodeFaultHook(ignores_pressure=profile.api.lenient and has_scheduler)]
+    hooks: list[KindHook] = [
+        NodeTypeHook(profile.load_node_types),
+        NodeFaultHook(ignores_pressure=profile.api.lenient and has_scheduler),
+    ]
     if profile.api.warn_about_boards and profile.has_controllers:
         blobs = BlobStore(deps.store, deps.clock, deps.ids)
         hooks.append(PodWarningHook(deps.store, blobs, profile.firmware, has_scheduler=has_scheduler))

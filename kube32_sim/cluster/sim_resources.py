@@ -79,6 +79,7 @@ class SimResources:
             max_bytes=self.options.limits.max_object_bytes,
             profile=self.profile.name,
             firmware=self.profile.firmware.name,
+            fleet_nodes=self.callbacks.list_fleet_names(),
             keep_replica_sets=self.profile.replica_sets,
         )
 

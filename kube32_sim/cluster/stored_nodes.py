@@ -1,16 +1,19 @@
 """Record a server's node options in its store, so that a restart without them simulates the same nodes.
 
 The Nodes themselves are not enough, because those of a `kube32-sim kubelet` process look like the server's own.
+The Nodes of `--nodes FILE` describe themselves, so a restart does not need the file.
 """
 
 from __future__ import annotations
 
+import hashlib
 import json
+import logging
 from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any
 
-from kube32_sim.apimachinery.group_resources import NODES
+from kube32_sim.apimachinery.leniency import LAST_APPLIED
 from kube32_sim.apimachinery.meta import get_annotations, get_labels, get_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.node_state import (
@@ -20,26 +23,81 @@ from kube32_sim.apis.core.node_state import (
     get_simulated_node_type,
 )
 from kube32_sim.apis.sim.annotations import RUNS_AS
+from kube32_sim.client import NODES, ApiError, Client
 from kube32_sim.kubelet.node_types import load_node_types
 from kube32_sim.options import BOARDS, LINUX, NODE_PREFIX, OptionError, ServeOptions
 from kube32_sim.storage.interface import Store, StoreError
 
-_KEY_PREFIX = "nodes-"  # A private entry cannot be changed, so each new record gets the next number.
+log = logging.getLogger(__name__)
+
+# The prefixes of the records' keys. A private entry cannot be changed, so each new record gets the next number.
+_OPTIONS = "nodes-"
+_FLEET = "fleet-"
 
 
 async def record_node_options(store: Store, options: ServeOptions) -> None:
     """Record the options that select the nodes, unless they are the same as at the last start."""
     record = {"nodes": options.nodes, "board": options.board, "worker_board": options.worker_board}
-    if options.board_file is not None and any(kind not in BOARDS for _, kind in options.boards):
+    if options.node_file is not None:
+        record["nodes"] = str(options.node_file.expanduser().absolute())
+    if options.board_file is not None and (options.node_file or any(kind not in BOARDS for _, kind in options.boards)):
         record["board_file"] = str(options.board_file.expanduser().absolute())
-    number, latest = _find_latest_record(await store.read_private())
+    await _add_record(store, _OPTIONS, record)
+
+
+async def apply_fleet(client: Client, store: Store, nodes: Mapping[str, JsonObject]) -> None:
+    """Apply what has changed in `--nodes FILE` since the last start, so that a restart undoes no other changes.
+
+    A new or changed entry replaces the Node of its name. The Node of a removed entry stays, but is no longer simulated,
+    as when a count is lowered.
+    """
+    previous = await read_fleet_record(store)
+    digests = {name: _compute_digest(node) for name, node in nodes.items()}
+    try:
+        for name in sorted(previous.keys() - nodes.keys()):
+            if store.get(NODES.group_resource, name) is not None:
+                await client.patch(NODES, "", name, {"metadata": {"annotations": {RUNS_AS: None}}})
+        for name, node in nodes.items():
+            stored = store.get(NODES.group_resource, name)
+            if digests[name] == previous.get(name):
+                if stored is None:
+                    log.warning("node %s was deleted and stays away; to bring it back, use kubectl apply", name)
+            elif stored is None or _compute_digest(stored.get_object()) != digests[name]:
+                if stored is not None:
+                    await client.delete(NODES, "", name)
+                await _create(client, node)
+    except ApiError as error:
+        raise OptionError(f"--nodes: {error.message}") from error
+    await _add_record(store, _FLEET, digests)
+
+
+async def _create(client: Client, node: JsonObject) -> None:
+    try:
+        await client.create(NODES, "", node)
+    except ApiError as error:
+        if error.reason != "AlreadyExists":  # Replicas that start together all create the Nodes.
+            raise
+
+
+def _compute_digest(node: JsonObject) -> str:
+    """Return a digest of the manifest from which a Node was last applied."""
+    return hashlib.sha256(get_annotations(node).get(LAST_APPLIED, "").encode()).hexdigest()[:16]
+
+
+async def read_fleet_record(store: Store) -> dict[str, str]:
+    """Return a digest of each Node that `--nodes FILE` had at the last start, by name."""
+    return _find_latest_record(await store.read_private(), _FLEET)[1]
+
+
+async def _add_record(store: Store, prefix: str, record: dict[str, Any]) -> None:
+    number, latest = _find_latest_record(await store.read_private(), prefix)
     if record != latest:
-        await store.get_or_create_private(f"{_KEY_PREFIX}{number + 1}", json.dumps(record).encode)
+        await store.get_or_create_private(f"{prefix}{number + 1}", json.dumps(record).encode)
 
 
-def _find_latest_record(private: Mapping[str, bytes]) -> tuple[int, dict[str, Any]]:
-    number = sum(name.startswith(_KEY_PREFIX) for name in private)
-    return number, json.loads(private.get(f"{_KEY_PREFIX}{number}", b"{}"))
+def _find_latest_record(private: Mapping[str, bytes], prefix: str) -> tuple[int, dict[str, Any]]:
+    number = sum(name.startswith(prefix) for name in private)
+    return number, json.loads(private.get(f"{prefix}{number}", b"{}"))
 
 
 def restore_node_options(options: ServeOptions, store: Store, private: Mapping[str, bytes]) -> ServeOptions:
@@ -48,7 +106,7 @@ def restore_node_options(options: ServeOptions, store: Store, private: Mapping[s
     Raises:
         StoreError: The store's nodes cannot be simulated.
     """
-    _, record = _find_latest_record(private)
+    _, record = _find_latest_record(private, _OPTIONS)
     nodes = [] if record else _list_registered_nodes(store)
     labels = {label for node in nodes for label in get_labels(node)}
     if "esp32.io/board" in labels and BOARD_LABEL not in labels:
@@ -73,7 +131,7 @@ def restore_node_options(options: ServeOptions, store: Store, private: Mapping[s
 
 def _list_registered_nodes(store: Store) -> list[JsonObject]:
     """Return the Nodes that simulated kubelets have registered, with the control plane first."""
-    nodes = (stored.get_object() for stored in store.list(NODES))
+    nodes = (stored.get_object() for stored in store.list(NODES.group_resource))
     registered = (node for node in nodes if get_simulated_node_type(node) and RUNS_AS not in get_annotations(node))
     return sorted(registered, key=lambda node: CONTROL_PLANE_LABEL not in get_labels(node))
 

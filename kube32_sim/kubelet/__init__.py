@@ -2,7 +2,7 @@
 
 `linux/` and `board/` implement `interface.Platform`, and `platforms.py` selects one for each node. The other packages
 serve both: `node/` writes the Node, `pods/` tracks pods, `restore/` rebuilds state and `runtime/` runs containers.
-`node_types.py` defines the hardware, and `takeover/` finds the stored nodes that need a kubelet.
+`node_types.py` defines the hardware, and `takeover/` finds the type of a Node that already exists.
 
 These modules hold the rules that can stop a pod:
 

@@ -8,8 +8,9 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Coroutine
+from functools import partial
 from math import inf
-from typing import Any
+from typing import Any, Literal, TypeAlias
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import Clock, cancel_and_wait, yield_to_loop
@@ -43,6 +44,15 @@ from kube32_sim.storage.logs import LogStore
 YIELD_EVERY = 8  # pods synced before yielding to the event loop; thousands may be due at once
 
 BOOT_SECONDS = 3.0  # time from reset to first request: ESP-IDF startup, Wi-Fi, DHCP and TLS
+
+StartMode: TypeAlias = Literal["register", "adopt", "boot", "resume"]
+"""How a kubelet joins its cluster.
+
+- `register`: Create the Node, or update it if it exists. Pods that are running on it continue.
+- `adopt`: The same, but never create the Node, which belongs to the user.
+- `boot`: Like `adopt`, on a new machine. Pods that were running under its name start again, if they fit.
+- `resume`: Continue from the existing Node and Lease without writing, if possible.
+"""
 
 
 class Kubelet:
@@ -115,10 +125,10 @@ class Kubelet:
         publisher = PodPublisher(platform, context, self._recorder)
         self._syncer = PodSyncer(platform, context, self._manager, publisher, self._retries, runtime.is_frozen)
 
-    def start(self, *, resume: bool = False) -> None:
-        """Start the kubelet's background tasks. With `resume`, reuse the existing Node and Lease if possible."""
+    def start(self, mode: StartMode = "register") -> None:
+        """Start the kubelet's background tasks."""
         self._recorder.start()
-        self._spawn(self._run(resume=resume), "work")
+        self._spawn(self._run(mode), "work")
 
     async def stop(self) -> None:
         """Stop the kubelet and its containers, leaving its API objects in place."""
@@ -144,13 +154,13 @@ class Kubelet:
     def _spawn(self, coroutine: Coroutine[Any, Any, None], task_name: str) -> None:
         self._tasks.append(self._clock.spawn(coroutine, f"kubelet {self.name}: {task_name}"))
 
-    async def _run(self, *, resume: bool) -> None:
-        await self._join(resume=resume)
+    async def _run(self, mode: StartMode) -> None:
+        await self._join(mode)
         self.registered.set()
         self.registration_attempted.set()
         self._status.start()
         self._spawn(self.lease.run(), "lease")
-        self._spawn(self._node.watch(self._register), "node")
+        self._spawn(self._node.watch(partial(self._register, mode)), "node")
         pods = list_and_watch(
             self._client, self._clock, PODS, self._pod_selector, self._on_pod_list, self._on_pod_event
         )
@@ -161,16 +171,16 @@ class Kubelet:
 
     # Starting.
 
-    async def _join(self, *, resume: bool) -> None:
+    async def _join(self, mode: StartMode) -> None:
         """Register the node or take it over, retrying until that succeeds, and schedule its first heartbeats."""
         last: LastHeartbeats | None = None
 
         async def attempt() -> None:
             nonlocal last
             try:
-                last = await self._resume() if resume else None
+                last = await self._resume() if mode == "resume" else None
                 if last is None:
-                    await self._register()
+                    await self._register(mode)
             except UnreachableError:
                 raise
             except Exception as error:
@@ -185,8 +195,12 @@ class Kubelet:
         self.registration_error = ""
         self._schedule_heartbeats(last)
 
-    async def _register(self) -> None:
-        await self._node.register(await self._restore_pods())
+    async def _register(self, mode: StartMode) -> None:
+        free = await self._restore_pods()
+        if mode == "boot":
+            self._manager.power_on(self._clock.now())
+            free = self._pods.compute_allocatable()
+        await self._node.register(free, may_create=mode in ("register", "resume"))
 
     async def _resume(self) -> LastHeartbeats | None:
         return await self._node.resume(await self._restore_pods())

@@ -6,7 +6,6 @@ import asyncio
 import logging
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager, suppress
-from dataclasses import replace
 from functools import partial
 
 from kube32_sim.apimachinery.errors import ApiError
@@ -18,12 +17,11 @@ from kube32_sim.client import CLOCKS, CONTAINER_BEHAVIORS, Client, UnreachableEr
 from kube32_sim.client.failover import FailoverClient
 from kube32_sim.client.http import ForeignServerError, HttpClient
 from kube32_sim.client.kubeconfig import Access
-from kube32_sim.kubelet.kubelet import Kubelet
+from kube32_sim.kubelet.kubelet import Kubelet, StartMode
 from kube32_sim.kubelet.node_types import NodeType, get_builtin_node_types
 from kube32_sim.kubelet.retry import list_and_watch
 from kube32_sim.kubelet.runtime.behaviors import BehaviorSet
 from kube32_sim.kubelet.runtime.manager import ContainerRuntime
-from kube32_sim.kubelet.takeover.imported_nodes import get_annotated_node_type
 from kube32_sim.options import DEFAULT_KUBELET_RULES, RENEWALS_PER_LEASE, CommandError, HeartbeatConfig, KubeletRules
 from kube32_sim.storage.logs import LogStore
 
@@ -43,7 +41,7 @@ log = logging.getLogger(__name__)
 class KubeletGroup:
     """A group of kubelets that share a clock and a write throttle.
 
-    `nodes` holds (node name, node type name) pairs. `client_factory` returns the API client for a node name.
+    `client_factory` returns the API client for a node name.
     """
 
     def __init__(
@@ -51,14 +49,10 @@ class KubeletGroup:
         client_factory: Callable[[str], Client],
         clock: Clock,
         ids: IdGenerator,
-        nodes: Sequence[tuple[str, str]],
         heartbeat_config: HeartbeatConfig | None = None,
-        node_types: Mapping[str, NodeType] | None = None,
-        control_plane: str = "",
         rules: KubeletRules = DEFAULT_KUBELET_RULES,
         runtime: ContainerRuntime | None = None,
     ) -> None:
-        node_types = node_types or get_builtin_node_types()
         self._client_factory = client_factory
         self._clock = clock
         self._ids = ids
@@ -66,12 +60,7 @@ class KubeletGroup:
         self._rules = rules
         self._runtime = runtime
         self._throttle = WriteThrottle(SYNCS_PER_ITERATION)
-        self._kubelets = {
-            name: self._create_kubelet(
-                name, replace(node_types[kind], control_plane=True) if name == control_plane else node_types[kind]
-            )
-            for name, kind in nodes
-        }
+        self._kubelets: dict[str, Kubelet] = {}
 
     def _create_kubelet(self, name: str, node_type: NodeType) -> Kubelet:
         return Kubelet(
@@ -86,32 +75,32 @@ class KubeletGroup:
             self._runtime,
         )
 
-    async def start(self) -> None:
-        """Start all kubelets and wait for their first registration attempts. Kubelets that fail keep retrying."""
-        await self._start_kubelets(list(self._kubelets.values()))
-
-    @property
-    def names(self) -> frozenset[str]:
-        return frozenset(self._kubelets)
-
     def get(self, name: str) -> Kubelet | None:
         return self._kubelets.get(name)
 
-    async def start_imported(self, nodes: Iterable[JsonObject]) -> int:
-        """Start a kubelet for each node that has a valid runs-as annotation and no kubelet in this group.
+    async def add(self, nodes: Iterable[tuple[str, NodeType, StartMode]]) -> None:
+        """Start kubelets for nodes that have none, and wait for their first registration attempts.
 
-        Wait for their first registration attempts, and return the number of kubelets started.
+        Kubelets that fail keep retrying. The wait times out so that slow admission webhooks cannot block startup.
         """
-        running = self.names
-        imported = [(node["metadata"]["name"], get_annotated_node_type(node)) for node in nodes]
-        new = [
-            self._create_kubelet(name, node_type)
-            for name, node_type in imported
-            if node_type is not None and name not in running
-        ]
-        self._kubelets |= {kubelet.name: kubelet for kubelet in new}
-        await self._start_kubelets(new)
-        return len(new)
+        modes = {self._create_kubelet(name, node_type): mode for name, node_type, mode in nodes}
+        self._kubelets |= {kubelet.name: kubelet for kubelet in modes}
+        for number, (kubelet, mode) in enumerate(modes.items(), 1):
+            kubelet.start(mode)
+            if number % START_BATCH_SIZE == 0:
+                await yield_to_loop()
+        with suppress(TimeoutError):
+            for kubelet in modes:
+                if not kubelet.registration_attempted.is_set():
+                    async with asyncio.timeout(REGISTRATION_TIMEOUT):
+                        await kubelet.registration_attempted.wait()
+        _log_unregistered(list(modes))
+
+    async def remove(self, name: str) -> None:
+        """Stop a node's kubelet and its containers, if it has one in this group."""
+        if name in self._kubelets:
+            await self._kubelets[name].stop()
+            del self._kubelets[name]
 
     async def resume(self, nodes: Iterable[tuple[str, NodeType]]) -> None:
         """Start kubelets that continue from their existing Nodes and Leases, registering again only if necessary.
@@ -120,25 +109,9 @@ class KubeletGroup:
         """
         for number, (name, node_type) in enumerate((node for node in nodes if node[0] not in self._kubelets), 1):
             kubelet = self._kubelets[name] = self._create_kubelet(name, node_type)
-            kubelet.start(resume=True)
+            kubelet.start("resume")
             if number % RESUME_BATCH_SIZE == 0:
                 await yield_to_loop()
-
-    async def _start_kubelets(self, kubelets: Sequence[Kubelet]) -> None:
-        """Start kubelets and wait for their first registration attempts.
-
-        The wait times out so that slow admission webhooks cannot block startup.
-        """
-        for number, kubelet in enumerate(kubelets, 1):
-            kubelet.start()
-            if number % START_BATCH_SIZE == 0:
-                await yield_to_loop()
-        with suppress(TimeoutError):
-            for kubelet in kubelets:
-                if not kubelet.registration_attempted.is_set():
-                    async with asyncio.timeout(REGISTRATION_TIMEOUT):
-                        await kubelet.registration_attempted.wait()
-        _log_unregistered(kubelets)
 
     async def wait_for_registration_attempts(self) -> None:
         """Wait for every kubelet's first registration attempt, and log any rejections."""
@@ -151,9 +124,10 @@ class KubeletGroup:
         for kubelet in list(self._kubelets.values()):
             await kubelet.registered.wait()
 
-    async def start_staggered(self) -> None:
-        """Start the kubelets at short intervals, without waiting for registration."""
-        for kubelet in list(self._kubelets.values()):
+    async def start_staggered(self, names: Iterable[str], node_type: NodeType) -> None:
+        """Start kubelets at short intervals, without waiting for registration."""
+        for name in names:
+            kubelet = self._kubelets[name] = self._create_kubelet(name, node_type)
             kubelet.start()
             await self._clock.sleep(START_INTERVAL)
 
@@ -183,22 +157,14 @@ async def run_kubelets(
         HttpClient, program=PROGRAM, allow_real_cluster=allow_real_cluster, on_foreign_server=refusals.put_nowait
     )
     async with _connect(create_client, servers, clock, heartbeat_config) as client:
-        kubelets = KubeletGroup(
-            lambda _: client,
-            clock,
-            IdGenerator(),
-            [(name, type_name) for name in names],
-            heartbeat_config,
-            node_types,
-            rules=rules,
-            runtime=runtime,
-        )
+        kubelets = KubeletGroup(lambda _: client, clock, IdGenerator(), heartbeat_config, rules, runtime)
         urls = ", ".join(access.server for access in servers)
         log.info("starting %s nodes for the API server at %s: %s", type_name, urls, _format_name_range(names))
         await _warn_if_virtual_clock(client)
         await _read_behaviors(client, runtime.behaviors)
         watch = clock.spawn(_watch_behaviors(client, clock, runtime.behaviors), "ContainerBehaviors")
-        registration = clock.spawn(_register(kubelets, names), "registration")
+        node_type = (node_types or get_builtin_node_types())[type_name]
+        registration = clock.spawn(_register(kubelets, names, node_type), "registration")
         try:
             refusal = await refusals.get()
             raise CommandError(f"{refusal}, or pass --allow-real-cluster to add simulated nodes to this cluster")
@@ -207,8 +173,8 @@ async def run_kubelets(
             await kubelets.stop()
 
 
-async def _register(kubelets: KubeletGroup, names: Sequence[str]) -> None:
-    await kubelets.start_staggered()
+async def _register(kubelets: KubeletGroup, names: Sequence[str], node_type: NodeType) -> None:
+    await kubelets.start_staggered(names, node_type)
     await kubelets.wait_for_registration_attempts()
     await kubelets.wait_until_registered()
     log.info("registered: %s", _format_name_range(names))

@@ -70,9 +70,8 @@ def parse_board_counts(text: str) -> dict[str, int]:
     for word in text.split(","):
         kind, equals, number = (part.strip() for part in word.partition("="))
         if not equals:
-            raise OptionError(
-                format_invalid_value("--nodes", text, "must be a number or a list such as esp32-s3=20,esp32-c3=5")
-            )
+            reason = "must be a number or a list such as esp32-s3=20,esp32-c3=5, or the path of an existing file"
+            raise OptionError(format_invalid_value("--nodes", text, reason))
         if kind in counts:
             raise OptionError(format_invalid_value("--nodes", text, f"{kind} must be listed only once"))
         if not is_number(number):
@@ -81,10 +80,12 @@ def parse_board_counts(text: str) -> dict[str, int]:
     return counts
 
 
-def parse_node_count(nodes: int | str | None) -> int | str:
-    """Convert a numeric string to an integer and None to the default, and return other values unchanged."""
+def parse_node_count(nodes: int | str | Path | None) -> int | str:
+    """Convert a numeric string to an integer, None to the default and a file to 0. Return other values unchanged."""
     if nodes is None:
         return DEFAULT_NODE_COUNT
+    if isinstance(nodes, Path):
+        return 0
     return int(nodes) if isinstance(nodes, str) and is_number(nodes.strip().removeprefix("-")) else nodes
 
 

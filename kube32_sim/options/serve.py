@@ -57,11 +57,11 @@ from kube32_sim.options.values import (
     Choice,
     ConfigDocument,
     ConfigFile,
+    CountsOrFile,
     Duration,
     File,
     Group,
     Integer,
-    IntegerOrText,
     Kube32Duration,
     PositiveNumber,
     Text,
@@ -132,12 +132,9 @@ class ServeOptions(OptionSet):
         section=Section.SERVING,
         common=True,
     ).field()
-    nodes: int | str | None = Option(
-        IntegerOrText(
-            'such as 3 or "linux=2,esp32-s3=1"; define other sizes in a board_file, and label a node with '
-            'kube32.patch("node/linux-0", {"metadata": {"labels": {"gpu": "yes"}}})'
-        ),
-        help="Number of nodes, or counts by type such as esp32-s3=20,esp32-c3=5.",
+    nodes: int | str | Path | None = Option(
+        CountsOrFile('such as 3, "linux=2,esp32-s3=1" or "fleet.yaml", a file of Nodes with names and labels'),
+        help="Number of nodes, counts by type such as esp32-s3=20,esp32-c3=5, or a file of Node manifests.",
         default_text=f"{DEFAULT_NODE_COUNT}, or the previous nodes of an existing --store",
         section=Section.NODES,
         common=True,
@@ -523,8 +520,12 @@ class ServeOptions(OptionSet):
         return self.token_file is not None or self.tls
 
     @property
+    def node_file(self) -> Path | None:
+        return self.nodes if isinstance(self.nodes, Path) else None
+
+    @property
     def boards(self) -> Sequence[tuple[str, str]]:
-        """The (name, node type) of each in-process node.
+        """The (name, node type) of each node that `nodes` counts. This is empty if `nodes` is a file.
 
         A plain count gives names such as `esp32-node-01` or `linux-0`. Counts by type give names such as `esp32-s3-0`.
         """
@@ -561,7 +562,7 @@ class OptionKeywords(TypedDict, total=False):
     allowed_hosts: Sequence[str]
     webhook_routes: Sequence[str]
     kubeconfig: PathLike | None
-    nodes: int | str | None
+    nodes: int | PathLike | None
     board: str | None
     board_file: PathLike | None
     worker_board: str | None
@@ -626,7 +627,7 @@ def _check_nodes(options: ServeOptions) -> None:
     for flag, board in (("--board", options.board), ("--worker-board", options.worker_board)):
         if board is not None and board not in known:
             raise OptionError(format_invalid_value(flag, board, format_choices(known)))
-        if board is not None and counts:
+        if board is not None and (counts or options.node_file):
             raise OptionError(f"{flag} cannot be used when --nodes lists node types ({options.nodes})")
     maximum = MAX_LINUX_NODES if _resolve_node_types(options)[1] == LINUX else MAX_BOARDS
     if isinstance(count, int) and not 0 <= count <= maximum:

@@ -194,19 +194,26 @@ class Integer(ValueType):
             raise ValueError(f"must be at least {self._minimum}")
 
 
-class IntegerOrText(ValueType):
-    """An integer, or a string that the option's user parses. `usage` completes the error for any other value."""
+class CountsOrFile(ValueType):
+    """An integer, a string of counts that the option's user parses, or a path.
 
-    metavar = "N"
+    A string is a path if it looks like one, or if it is no integer and a file has that name. `usage` completes the
+    error for any other value.
+    """
+
+    metavar = "N|FILE"
 
     def __init__(self, usage: str) -> None:
         self._usage = usage
 
-    def convert(self, value: object) -> int | str:
+    def convert(self, value: object) -> int | str | Path:
         if isinstance(value, str):
-            return value
+            is_path = re.search(r"[/\\]|\.[A-Za-z]+$", value) or (not value.isdecimal() and os.path.isfile(value))
+            return Path(value) if is_path else value
+        if isinstance(value, os.PathLike):
+            return Path(value)
         if not isinstance(value, Integral) or isinstance(value, bool):
-            raise ValueError(f"must be an integer or a string, {self._usage}")
+            raise ValueError(f"must be an integer, a string or a path, {self._usage}")
         return int(value)
 
 

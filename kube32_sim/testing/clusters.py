@@ -13,13 +13,12 @@ import pytest
 from kube32_sim.options import OptionError
 from kube32_sim.testing.isolation import ensure_isolation
 from kube32_sim.testing.options import (
-    FIXTURE,
     RUN_PLUGIN,
     SESSION_FIXTURE,
-    SETTINGS,
     TEMPLATE_FIXTURE,
     build_options,
     merge_markers,
+    read_settings,
 )
 
 if TYPE_CHECKING:
@@ -60,7 +59,7 @@ def start_cluster(
     from kube32_sim.testing.hints import replace_flags, reword_hints
 
     isolation = ensure_isolation(config)
-    settings = {name: isolation.expand_home(str(config.getini(f"{FIXTURE}_{name}"))) for name in SETTINGS}
+    settings = {name: isolation.expand_home(text) for name, text in read_settings(config).items()}
     run = config.pluginmanager.get_plugin(RUN_PLUGIN)
     is_explored = run is not None and fixture == run.fixture
     try:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import os
 from collections.abc import Collection, Iterable, Mapping
 from pathlib import Path
 from typing import Any
@@ -12,7 +13,7 @@ import pytest
 from kube32_sim.apimachinery.util.durations import parse_duration
 from kube32_sim.options import SERVE_OPTIONS, OptionError, ServeOptions, format_invalid_value
 from kube32_sim.options.declaration import check_option_names
-from kube32_sim.options.values import Group
+from kube32_sim.options.values import CountsOrFile, File, Group
 
 FIXTURE = "kube32"
 SESSION_FIXTURE = "kube32_session"
@@ -48,6 +49,17 @@ def build_options(settings: Mapping[str, str], markers: Iterable[Mapping[str, An
     """
     options = dict(DEFAULTS) | {name: _parse_setting(name, text) for name, text in settings.items() if text}
     return ServeOptions(**options | merge_markers(markers), kubeconfig=kubeconfig)
+
+
+def read_settings(config: pytest.Config) -> dict[str, str]:
+    """Return the text of each setting. A path is relative to the configuration file, if it names a file from there."""
+    directory = config.inipath.parent if config.inipath else config.rootpath
+    settings = {name: str(config.getini(f"{FIXTURE}_{name}")) for name in SETTINGS}
+    for name, text in settings.items():
+        takes_path = isinstance(SETTINGS[name].type, File | CountsOrFile)
+        if takes_path and not text.isdecimal() and os.path.isfile(directory / text):
+            settings[name] = str(directory / text)
+    return settings
 
 
 def merge_markers(markers: Iterable[Mapping[str, Any]]) -> dict[str, Any]:

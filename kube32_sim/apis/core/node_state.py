@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from kube32_sim.apimachinery import quantity
 from kube32_sim.apimachinery.leniency import BOARD_DOMAINS
-from kube32_sim.apimachinery.meta import is_condition_true
+from kube32_sim.apimachinery.meta import get_annotations, is_condition_true
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.sim.annotations import RUNS_AS, NodeFault
 from kube32_sim.fault_kinds import LINUX_FAULT_KINDS
@@ -26,9 +26,14 @@ def get_simulated_node_type(node: JsonObject) -> str:
     return provider.removeprefix(PROVIDER).partition("/")[0] if provider.startswith(PROVIDER) else ""
 
 
+def get_runs_as(node: JsonObject) -> str | None:
+    """Return the annotation that asks for a simulated kubelet: the name of a node type, or resources as JSON."""
+    return get_annotations(node).get(RUNS_AS)
+
+
 def has_simulated_kubelet(node: JsonObject) -> bool:
     """Return whether a simulated kubelet registered a node, or runs it after an import."""
-    return bool(get_simulated_node_type(node)) or RUNS_AS in (node["metadata"].get("annotations") or {})
+    return bool(get_simulated_node_type(node)) or get_runs_as(node) is not None
 
 
 def find_fault_obstacle(node: JsonObject, fault: NodeFault) -> str:

@@ -36,7 +36,7 @@ MEMORY_USAGE = PREFIX + "memory-usage"
 FAULT = PREFIX + "fault"
 FAULT_PERIOD = PREFIX + "fault-period"  # on a Node: see `FaultPeriod`
 BOARD_DEFINITION = PREFIX + "board-definition"  # fields of a user-defined board type, as JSON
-RUNS_AS = PREFIX + "runs-as"  # node type used to simulate an imported node (see `kubelet.takeover.imported_nodes`)
+RUNS_AS = PREFIX + "runs-as"  # the type as which a simulated kubelet runs a Node (see `kubelet.takeover`)
 ALLOWED_UNSAFE_SYSCTLS = PREFIX + "allowed-unsafe-sysctls"  # on a Node: the kubelet flag of the same name
 ASSUME_SECRETS = PREFIX + "assume-secrets"  # on a Namespace: its pods do not wait for missing Secrets
 # Like `assume-secrets`, but only for a comma-separated list of installations (see `get_installation_name`).

@@ -52,7 +52,7 @@ from kube32_sim.apimachinery.managedfields.shapes import (
 )
 from kube32_sim.apimachinery.managedfields.update import ManagedWrite, reconcile_with_schema, track_create, track_update
 from kube32_sim.apimachinery.managedfields.validation import DUPLICATE_MSG, validate_value
-from kube32_sim.apimachinery.meta import get_managed_fields, strip_managed_fields
+from kube32_sim.apimachinery.meta import get_annotations, get_managed_fields, strip_managed_fields
 from kube32_sim.apimachinery.redaction import SENSITIVE_KINDS, redact_message
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
 from kube32_sim.apimachinery.schema import OBJECT_META
@@ -569,6 +569,12 @@ def _update_last_applied(writer: ManagerInfo, obj: JsonObject, config: JsonObjec
     if sum(len(name.encode()) + len(str(value).encode()) for name, value in updated.items()) > MAX_ANNOTATION_BYTES:
         del updated[LAST_APPLIED]
     obj["metadata"]["annotations"] = updated
+
+
+def format_last_applied(manifest: JsonObject) -> str:
+    """Return the annotation in which a client-side `kubectl apply` records a manifest."""
+    annotations = {key: value for key, value in get_annotations(manifest).items() if key != LAST_APPLIED}
+    return _encode_last_applied({**manifest, "metadata": {**manifest["metadata"], "annotations": annotations}})
 
 
 def _encode_last_applied(config: JsonObject) -> str:

@@ -9,7 +9,7 @@ import shtab
 from kube32_sim.cli.arguments import build_parser
 from kube32_sim.cli.commands.output import require_stdout, write_stdout
 
-FILE_METAVARS = frozenset(("FILE", "PATH", "FILE...", "MANIFEST"))
+FILE_METAVARS = frozenset(("FILE", "PATH", "FILE...", "MANIFEST", "N|FILE", "FILE|N"))
 
 
 def run(parsed: argparse.Namespace) -> int:

@@ -54,11 +54,13 @@ def _resolve_components(controllers: str | None, nodes: str | None) -> tuple[str
     """Apply the defaults of `--controllers` and `--nodes`, and validate both now, because envtest hides errors."""
     options = ServeOptions(profile="kubernetes", nodes=nodes or 0)
     if controllers is None:
-        controllers = "*" if options.boards else "none"  # Without controllers, nodes stay tainted and get no pods.
+        # Without controllers, nodes stay tainted and get no pods.
+        controllers = "*" if options.boards or options.node_file else "none"
     profile = resolve_profile(ServeOptions(profile="kubernetes", controllers=controllers))
     if nodes is None:
         nodes = DEFAULT_NODES if "scheduler" in profile.controllers else "0"
-    return controllers, nodes
+    # The server will start in the directory of a Go package.
+    return controllers, str(options.node_file.expanduser().absolute()) if options.node_file else nodes
 
 
 def _build_module_command(module: str, *flags: str) -> str:

@@ -10,7 +10,7 @@ from dataclasses import replace
 
 from kube32_sim.apimachinery.meta import get_name
 from kube32_sim.apimachinery.util.terminal import print_stderr
-from kube32_sim.apis.core.node_state import MEMORY_FREE_ANNOTATION, list_constant_resources
+from kube32_sim.apis.core.node_state import MEMORY_FREE_ANNOTATION, get_runs_as, list_constant_resources
 from kube32_sim.cli.commands.output import write_stdout
 from kube32_sim.cli.failures import report_failure
 from kube32_sim.cli.progress import show_progress_bar
@@ -26,7 +26,7 @@ from kube32_sim.features.preview.scheduling.profiles import detect_profile, find
 from kube32_sim.features.preview.source.reading import add_board_types, assume_pod_limits, read_cluster, read_file
 from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.features.preview.warnings import Kind, PreviewWarning
-from kube32_sim.options import DEFAULT_PROFILE, OptionError, ServeOptions
+from kube32_sim.options import DEFAULT_PROFILE, OptionError, ServeOptions, get_firmware
 from kube32_sim.options.firmware import RELEASE_0_1
 from kube32_sim.options.nodes import LINUX
 from kube32_sim.options.serve import SchedulerName
@@ -53,6 +53,14 @@ async def read_input(parsed: argparse.Namespace) -> tuple[ClusterState, list[Man
         state = await read_cluster(
             access, manifests, displaces_pods=bool(parsed.drain or parsed.survive), strict=parsed.strict
         )
+    if parsed.board_file is not None:
+        state = add_board_types(state, parsed.board_file)
+    # The Nodes of a running simulator and of its snapshots already have kubelets.
+    if not state.is_live and not state.server_profile and any(get_runs_as(node) is not None for node in state.nodes):
+        # Import this only for such Nodes, so that previews of an export start faster.
+        from kube32_sim.features.preview.source.described_nodes import complete_nodes
+
+        state = complete_nodes(state, parsed.nodes, get_firmware(parsed.firmware))
     state.warnings.add(Kind.OTHER_CONTROLLERS, state.server_options.get("controllers") or ())
     parsed.profile = parsed.profile or state.server_scheduler
     if not parsed.profile:
@@ -64,8 +72,6 @@ async def read_input(parsed: argparse.Namespace) -> tuple[ClusterState, list[Man
         config = ServeOptions(scheduler_config=state.server_options["scheduler_config"]).scheduler_config
     if parsed.nodes and parsed.profile == "kubernetes":
         state = assume_pod_limits(state)
-    if parsed.board_file is not None:
-        state = add_board_types(state, parsed.board_file)
     return replace(state, scheduler_config=config), manifests
 
 
@@ -96,7 +102,7 @@ async def _create_empty_cluster(parsed: argparse.Namespace, manifests: Sequence[
     # A late import saves about 600 ms for previews that need no cluster.
     from kube32_sim.cluster.cluster import Cluster
 
-    only_linux = set(re.findall(r"([^=,]+)=", parsed.nodes)) == {LINUX}
+    only_linux = {kind for _, kind in ServeOptions(nodes=parsed.nodes, board_file=parsed.board_file).boards} == {LINUX}
     profile: SchedulerName = parsed.profile or ("kubernetes" if only_linux else "kube32")
     cluster = Cluster(
         nodes=parsed.nodes,
@@ -110,7 +116,8 @@ async def _create_empty_cluster(parsed: argparse.Namespace, manifests: Sequence[
         await cluster.advance(STARTUP_SECONDS)
         state = await read_cluster(cluster.access, manifests)
     if not parsed.profile:
-        print_stderr(f"Using --profile {profile} because {detect_profile(state.nodes)[1]}")
+        reason = detect_profile(state.nodes)[1] if state.nodes else "it is the default, and the cluster has no nodes"
+        print_stderr(f"Using --profile {profile} because {reason}")
     return state
 
 

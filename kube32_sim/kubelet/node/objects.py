@@ -12,7 +12,7 @@ from kube32_sim.apimachinery.meta import get_annotations
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import format_rfc3339, format_rfc3339_micro, parse_time
 from kube32_sim.apis import kube32
-from kube32_sim.apis.core.node_state import LEASE_NAMESPACE
+from kube32_sim.apis.core.node_state import LEASE_NAMESPACE, get_runs_as
 from kube32_sim.apis.core.node_ttl import TTL_ANNOTATION
 from kube32_sim.apis.kube32.peripherals import PERIPHERALS, PSRAM
 from kube32_sim.apis.sim.annotations import BOARD_DEFINITION
@@ -107,15 +107,17 @@ class NodeBuilder(ABC):
         own = self.build_annotations({}) | self.build_usage_annotations(free)
         if annotations := own | ({} if ttl is None else {TTL_ANNOTATION: str(ttl)}):
             metadata["annotations"] = annotations
-        spec = {"providerID": f"{PROVIDER}{self.node_type.name}/{name}", **self.build_spec(name)}
+        spec = self._build_full_spec(name)
         status = self._build_status(name, free, None, now)
         return {"apiVersion": "v1", "kind": "Node", "metadata": metadata, "spec": spec, "status": status}
 
-    def build_metadata_patch(self, node: JsonObject) -> JsonObject:
-        """Return a merge patch of a Node's metadata that applies the labels and annotations of this type.
+    def build_identity_patch(self, node: JsonObject) -> JsonObject:
+        """Return a merge patch of a Node, possibly empty, that applies the labels and annotations of this type.
 
-        Entries that belong only to the Node's previous type are removed.
+        Entries that belong only to the Node's previous type are removed. An imported Node keeps what it has.
         """
+        if not self.node_type.is_fully_specified:
+            return {}
         name = node["metadata"]["name"]
         labels = node["metadata"].get("labels") or {}
         annotations = node["metadata"].get("annotations") or {}
@@ -123,14 +125,28 @@ class NodeBuilder(ABC):
         old = build_node_labels(name, previous) if previous else {}
         new_labels = {key: None for key in old if labels.get(key) == old[key]} | build_node_labels(name, self.node_type)
         new_annotations = dict.fromkeys(_OWNED_ANNOTATIONS) | self.build_annotations(annotations)
-        patch = {
+        changes = {
             "labels": {key: value for key, value in new_labels.items() if labels.get(key) != value},
             "annotations": {key: value for key, value in new_annotations.items() if annotations.get(key) != value},
         }
-        return {field: changes for field, changes in patch.items() if changes}
+        metadata = {field: entries for field, entries in changes.items() if entries}
+        patch: JsonObject = {"metadata": metadata} if metadata else {}
+        # These fields are immutable, so do not set them on a Node without the annotation, which may be a real one.
+        spec = node.get("spec") or {}
+        if get_runs_as(node) is not None and not spec.get("providerID"):
+            patch["spec"] = {key: value for key, value in self._build_full_spec(name).items() if not spec.get(key)}
+        return patch
+
+    def _build_full_spec(self, name: str) -> JsonObject:
+        return {"providerID": f"{PROVIDER}{self.node_type.name}/{name}", **self.build_spec(name)}
 
     def build_full_status_patch(self, node: JsonObject, free: Mapping[str, int], now: float) -> JsonObject:
-        """Build a strategic merge patch of the whole status that also removes the entries of a previous node type."""
+        """Build a strategic merge patch of the whole status that also removes the entries of a previous node type.
+
+        An imported Node keeps its capacity, addresses and system info.
+        """
+        if not self.node_type.is_fully_specified:
+            return self.build_heartbeat_patch(free, node, now)
         before = node.get("status") or {}
         status = self._build_status(node["metadata"]["name"], free, node, now)
         for field in () if self.keeps_unknown_resources(before, status) else RESOURCE_FIELDS:

@@ -79,14 +79,14 @@ class NodeStatusManager:
         """The fault in the Node's annotation."""
         return self.state.fault
 
-    async def register(self, free: Amounts) -> None:
+    async def register(self, free: Amounts, *, may_create: bool) -> None:
         """Create the Node or adopt an existing one, and then renew its Lease.
 
         An existing Node and its Lease are left unchanged if the Node has an injected fault that prevents writes.
         """
         now = self._clock.now()
         try:
-            if not self._builder.node_type.is_fully_specified:
+            if not (may_create and self._builder.node_type.is_fully_specified):
                 raise already_exists("", "nodes", self.name)
             node = await self._client.create(NODES, "", self._builder.build_node(self.name, free, now, self._ttl))
         except ApiError as error:
@@ -94,6 +94,7 @@ class NodeStatusManager:
                 raise
             node = await self._client.get(NODES, "", self.name)
             if get_node_fault(node).silences_node:  # The fault prevents the kubelet from writing.
+                self.state.is_adoption_pending = True
                 self._set_lease(None)
                 self._set_node(node)
                 return
@@ -136,9 +137,7 @@ class NodeStatusManager:
 
     async def _adopt_node(self, node: JsonObject, free: Amounts, now: float) -> JsonObject:
         """Update the labels and status of an existing Node, which may have had another node type."""
-        metadata = self._builder.build_metadata_patch(node) if self._builder.node_type.is_fully_specified else {}
-        if metadata:
-            node = await self._client.patch(NODES, "", self.name, {"metadata": metadata})
+        node = await self._write_identity(node)
         return await self._write_status(self._build_full_status(free, node, now), free)
 
     async def _write_status(self, status: JsonObject, free: Amounts) -> JsonObject:
@@ -148,14 +147,19 @@ class NodeStatusManager:
             patch["metadata"] = {"annotations": annotations}
         return await self._client.patch(NODES, "", self.name, patch, subresource="status", kind="strategic")
 
+    async def _write_identity(self, node: JsonObject) -> JsonObject:
+        """Give a Node the labels and annotations of this kubelet's type, and return it."""
+        if patch := self._builder.build_identity_patch(node):
+            node = await self._client.patch(NODES, "", self.name, patch)
+        self.state.is_adoption_pending = False
+        return node
+
     def _build_full_status(self, free: Amounts, node: JsonObject, now: float) -> JsonObject:
-        """Build a complete status patch. An imported Node keeps its capacity, addresses and system info."""
-        boot = {"bootID": self.state.boot_id} if self.state.boot_id else {}
-        if self._builder.node_type.is_fully_specified:
-            status = self._builder.build_full_status_patch(node, free, now)
-            status["nodeInfo"] |= boot
-            return status
-        return self._builder.build_heartbeat_patch(free, node, now) | ({"nodeInfo": boot} if boot else {})
+        """Build a complete status patch, with the ID of a boot that has not been reported yet."""
+        status = self._builder.build_full_status_patch(node, free, now)
+        if self.state.boot_id:
+            status["nodeInfo"] = status.get("nodeInfo", {}) | {"bootID": self.state.boot_id}
+        return status
 
     @property
     def can_renew_nowait(self) -> bool:
@@ -257,6 +261,8 @@ class NodeStatusManager:
         The full status is written if the stored one may be outdated. Nothing is written if the Node is deleted, or if a
         boot or fault prevents writes.
         """
+        if self.state.is_adoption_pending and self.node is not None and not self.is_write_blocked:
+            await self._write_identity(self.node)
         if self.node is None or self.is_write_blocked:
             return
         now = self._clock.now()

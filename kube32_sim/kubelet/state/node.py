@@ -23,6 +23,7 @@ class NodeState:
         heartbeat_revision: The revision of the last routine heartbeat, which the watch does not deliver.
         reported: The allocatable resources in the last report. None forces a report of the full status.
         is_report_deferred: Newly used resources have not been reported yet.
+        is_adoption_pending: A fault kept the kubelet from labeling the Node when it started.
         capacity_changes: The extended resources whose new capacity must be copied to `allocatable`.
         boot_id: The ID of a boot that has not been reported yet.
         warnings: The annotation problems that have been reported.
@@ -35,6 +36,7 @@ class NodeState:
     heartbeat_revision: int = 0
     reported: Amounts | None = None
     is_report_deferred: bool = False
+    is_adoption_pending: bool = False
     capacity_changes: Mapping[str, str | None] = field(default_factory=dict)
     boot_id: str = ""
     warnings: Sequence[str] = ()

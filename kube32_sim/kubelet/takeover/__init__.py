@@ -1,1 +1,1 @@
-"""Decide which stored nodes get a simulated kubelet after a restart or a snapshot load, and as which type."""
+"""Decide as which type a simulated kubelet runs a Node that already exists, because a user wrote or loaded it."""

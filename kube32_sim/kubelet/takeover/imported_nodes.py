@@ -18,9 +18,8 @@ from kube32_sim.apis.core.node_state import get_simulated_node_type, list_consta
 from kube32_sim.apis.core.pod.requests import Amounts
 from kube32_sim.apis.core.pod.state import is_finished, is_pending_or_waiting
 from kube32_sim.apis.kube32.peripherals import PSRAM
-from kube32_sim.apis.sim.annotations import RUNS_AS
 from kube32_sim.kubelet.board.admission import compute_board_usage
-from kube32_sim.kubelet.node_types import NodeType, detect_node_type, get_builtin_node_types
+from kube32_sim.kubelet.node_types import NodeType, detect_node_type
 from kube32_sim.kubelet.pods.ledger import IGNORED_RESOURCES
 
 
@@ -58,7 +57,7 @@ def format_runs_as_annotation(node: JsonObject, pods: Iterable[JsonObject] = (),
     allocatable = dict(status.get("allocatable") or capacity)
     if reports_free_resources(node):
         running = (pod for pod in pods if not is_finished(pod) and not is_pending_or_waiting(pod.get("status") or {}))
-        reported = parse_runs_as_annotation(orjson.dumps(allocatable).decode(), node)
+        reported = build_imported_type(orjson.dumps(allocatable).decode(), node)
         for name, used in compute_board_usage(running, reported, strict=strict).items():
             if name in allocatable and used and name not in list_constant_resources(node):
                 total = quantity.parse_value(allocatable[name]) + used
@@ -66,17 +65,8 @@ def format_runs_as_annotation(node: JsonObject, pods: Iterable[JsonObject] = (),
     return orjson.dumps(allocatable).decode()
 
 
-def get_annotated_node_type(node: JsonObject) -> NodeType | None:
-    """Return the node type in the runs-as annotation, or None if it is missing or invalid."""
-    return parse_runs_as_annotation((node["metadata"].get("annotations") or {}).get(RUNS_AS, ""), node)
-
-
-def parse_runs_as_annotation(text: str, node: JsonObject) -> NodeType | None:
-    """Parse a runs-as annotation value into a node type. Return None if it is invalid."""
-    own_type = detect_node_type(node)
-    named = own_type if own_type and own_type.name == text else get_builtin_node_types().get(text)
-    if named is not None:
-        return named.with_role_of(node)
+def build_imported_type(text: str, node: JsonObject) -> NodeType | None:
+    """Return the type of a Node whose runs-as annotation lists resources, or None if `text` is no such list."""
     allocatable = _parse_amounts(text)
     if allocatable is None:
         return None
@@ -87,6 +77,7 @@ def parse_runs_as_annotation(text: str, node: JsonObject) -> NodeType | None:
     # excludes the running pods.
     if is_board and not allocatable:
         allocatable = total
+    own_type = detect_node_type(node)
     chip = own_type.chip if own_type else None
     # If memory and PSRAM share a pool, a board reports the same amount for both. Different amounts come from early
     # firmware, which keeps them separate on every chip.

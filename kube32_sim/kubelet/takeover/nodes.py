@@ -1,35 +1,64 @@
-"""Find the stored nodes that a simulated kubelet must take over, and their types."""
+"""Turn a Node into a node type, whether it comes from a manifest, a snapshot or the store.
+
+The runs-as annotation selects the type of a new Node. Its kubelet records that type in the Node's labels and
+`providerID`, and from then on the annotation has no effect, just as editing a Node cannot change a real board.
+"""
 
 from __future__ import annotations
 
-from kube32_sim.apimachinery.group_resources import NODES, PODS
+from collections.abc import Iterable, Mapping
+
+from kube32_sim.apimachinery.group_resources import NODES
+from kube32_sim.apimachinery.meta import get_name
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.core.node_state import get_simulated_node_type
+from kube32_sim.apis.core.node_state import get_node_type_name, get_runs_as, get_simulated_node_type
 from kube32_sim.apis.sim.annotations import RUNS_AS
 from kube32_sim.kubelet.node_types import NodeType, detect_node_type
-from kube32_sim.kubelet.takeover.imported_nodes import (
-    format_runs_as_annotation,
-    get_annotated_node_type,
-    parse_runs_as_annotation,
-)
+from kube32_sim.kubelet.takeover.imported_nodes import build_imported_type, format_runs_as_annotation
 from kube32_sim.options import ServeOptions
 from kube32_sim.storage.interface import Store
 
 
-def list_simulated_types(options: ServeOptions, store: Store) -> list[str]:
-    """Return the type name of each node that a server simulates: its own, and then the imported ones."""
-    types = dict(options.boards)
+def resolve_node_type(
+    node: JsonObject, node_types: Mapping[str, NodeType], pods: Iterable[JsonObject] = (), *, strict: bool = False
+) -> NodeType | None:
+    """Return the type and role with which a kubelet runs a Node, or None if the Node names an unknown type.
+
+    A Node without a type runs with the resources in its status. For that case, `pods` and `strict` are passed to
+    `format_runs_as_annotation`.
+    """
+    text = get_node_type_name(node) if get_simulated_node_type(node) else get_runs_as(node)
+    if text is None:
+        text = format_runs_as_annotation(node, pods, strict=strict)
+    if text in node_types:
+        return node_types[text].with_role_of(node)
+    # The Node of a user-defined board holds its own definition, so it needs no board file.
+    if text == get_node_type_name(node) and (own_type := detect_node_type(node)):
+        return own_type
+    return build_imported_type(get_runs_as(node) or format_runs_as_annotation(node, pods, strict=strict), node)
+
+
+def forget_previous_type(node: JsonObject) -> None:
+    """Prepare a new Node in place: if it is an export whose type was then edited, drop what the old kubelet wrote."""
+    if get_simulated_node_type(node) and get_runs_as(node) not in (None, get_node_type_name(node)):
+        del node["spec"]["providerID"]
+        node.pop("status", None)
+
+
+def format_unknown_type(node: JsonObject, node_types: Iterable[str]) -> str:
+    """Return the message for a Node whose annotation names none of `node_types`."""
+    return (
+        f'annotation {RUNS_AS} of node {get_name(node)} names the unknown type "{get_runs_as(node)}"; '
+        f"use one of {', '.join(node_types)}, or define it in a board file"
+    )
+
+
+def list_simulated_types(options: ServeOptions, store: Store, node_types: Mapping[str, NodeType]) -> list[str]:
+    """Return the type name of each node that a server simulates: the counted ones, and then the annotated ones."""
+    # A counted node that is missing has been removed, unless it waits for a leader to register it.
+    types = {name: kind for name, kind in options.boards if options.leader_election_enabled or store.get(NODES, name)}
     for stored in store.list(NODES):
-        if stored.name not in types and (node_type := get_annotated_node_type(stored.get_object())):
+        node = stored.get_object()
+        if get_runs_as(node) is not None and (node_type := resolve_node_type(node, node_types)):
             types[stored.name] = node_type.name
     return list(types.values())
-
-
-def resolve_node_type(store: Store, node: JsonObject, *, strict: bool = False) -> NodeType | None:
-    """Return the type with which a kubelet can take over a stored node, or None if its annotation is invalid."""
-    annotations = node["metadata"].get("annotations") or {}
-    pods = (stored.get_object() for stored in store.list_by_field(PODS, "spec.nodeName", node["metadata"]["name"]))
-    own_type = detect_node_type(node) if get_simulated_node_type(node) else None
-    return own_type or parse_runs_as_annotation(
-        annotations.get(RUNS_AS) or format_runs_as_annotation(node, pods, strict=strict), node
-    )

@@ -11,22 +11,16 @@ from kube32_sim.apiserver.server.certificate_authority import issue_client_certi
 from kube32_sim.client.kubeconfig import Access
 from kube32_sim.cluster.credentials import ensure_ca
 from kube32_sim.cluster.sync import BlockingCluster
-from kube32_sim.kubelet.node_types import load_node_types
-from kube32_sim.kubelet.platforms import select_platform
 from kube32_sim.options import LINUX
 from kube32_sim.testing.kind.config import NodePlan
 
 
 def bootstrap(cluster: BlockingCluster, nodes: list[NodePlan]) -> Access:
     """Create the nodes and system pods, wait until they are ready, and return settings with a client certificate."""
-    node_type = load_node_types(cluster.options.board_file)[cluster.options.board or LINUX]
-    builder = select_platform(node_type).node_builder
+    annotations = {RUNS_AS: cluster.options.board or LINUX}  # This starts a kubelet, which supplies the rest.
     for plan in nodes:
-        node = builder.build_node(plan.name, node_type.compute_allocatable(), cluster.now.timestamp())
-        node["metadata"]["labels"] |= plan.labels
-        node["metadata"].setdefault("annotations", {})[RUNS_AS] = node_type.name  # This starts a kubelet for the node.
-        node["spec"]["taints"] = plan.taints
-        cluster.create(node)
+        metadata = {"name": plan.name, "labels": plan.labels, "annotations": annotations}
+        cluster.create({"apiVersion": "v1", "kind": "Node", "metadata": metadata, "spec": {"taints": plan.taints}})
     cluster.apply(Path(__file__).with_name("system.yaml"), "kube-system")
     cluster.wait_for("deployment/coredns", "jsonpath={.status.readyReplicas}=2", "kube-system")
     cluster.wait_for("daemonset/kube-proxy", f"jsonpath={{.status.numberReady}}={len(nodes)}", "kube-system")

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from tests.support.fleets import described_node, write_fleet
 from tests.support.plugin import SETTINGS, Suite
 
 POD = """
@@ -336,3 +337,13 @@ def test_teardown_raises_a_background_crash(suite: Suite) -> None:
     result = suite.run()
     result.assert_outcomes(passed=1, errors=1)
     result.stdout.fnmatch_lines(["*BackgroundTaskError: a store listener*ZeroDivisionError*"])
+
+
+@pytest.mark.slow
+def test_fleet_setting_is_relative_to_the_configuration_file(suite: Suite, monkeypatch: pytest.MonkeyPatch) -> None:
+    (suite.home / "boards.toml").write_text('[tiny]\nmemory = "64Ki"\n')
+    write_fleet(suite.home / "fleet.yaml", described_node("bay-1", "tiny"))
+    suite.settings(SETTINGS + "kube32_nodes = fleet.yaml\nkube32_board_file = boards.toml\n")
+    suite.write(test_fleet="def test_board(kube32): kube32.wait_for('node/bay-1', 'condition=Ready')")
+    monkeypatch.chdir(suite.home.parent)
+    suite.run(str(suite.home)).assert_outcomes(passed=1)

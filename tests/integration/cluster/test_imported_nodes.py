@@ -11,7 +11,7 @@ from kube32_sim import Cluster
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apis.sim.annotations import RUNS_AS
 from kube32_sim.client import NODES
-from kube32_sim.cluster.leadership import LocalKubelets
+from kube32_sim.cluster.local_kubelets import LocalKubelets
 from kube32_sim.storage.fencing import CURRENT_TERM, fence_writes
 from kube32_sim.storage.memory import MemoryStore
 from tests.support.waiting import eventually

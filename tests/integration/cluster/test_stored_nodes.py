@@ -85,11 +85,14 @@ async def test_server_that_cannot_listen_does_not_replace_the_options():
 async def test_restart_simulates_imported_nodes_but_not_those_of_another_process():
     async with build_cluster(nodes="esp32=1") as cluster:
         await cluster.client.create(NODES, "", {"metadata": {"name": "loaded", "annotations": {RUNS_AS: "esp32-c3"}}})
-        other = KubeletGroup(lambda _: cluster.client, cluster.clock, cluster.ids, [("esp32-1", "esp32")])
-        await other.start()
+        other = KubeletGroup(lambda _: cluster.client, cluster.clock, cluster.ids)
+        await other.add([("esp32-1", cluster.profile.load_node_types()["esp32"], "register")])
         await other.stop()
     async with build_cluster() as cluster:
-        assert list_simulated_types(cluster.options, cluster.store) == ["esp32", "esp32-c3"]
+        assert list_simulated_types(cluster.options, cluster.store, cluster.profile.load_node_types()) == [
+            "esp32",
+            "esp32-c3",
+        ]
 
 
 async def test_missing_board_file_is_an_error_that_changes_nothing(tmp_path):

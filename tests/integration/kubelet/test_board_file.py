@@ -10,7 +10,7 @@ from kube32_sim.apis.sim.annotations import BOARD_DEFINITION
 from kube32_sim.cli.main import run
 from kube32_sim.client import NODES, PODS
 from kube32_sim.kubelet.node_types import detect_node_type, load_node_types
-from kube32_sim.kubelet.takeover.imported_nodes import format_runs_as_annotation, parse_runs_as_annotation
+from kube32_sim.kubelet.takeover.nodes import resolve_node_type
 from kube32_sim.options import OptionError
 from tests.support.objects import node, pod, with_kind
 from tests.support.restart import RestartableCluster
@@ -77,7 +77,7 @@ async def test_node_stores_its_definition_until_its_type_changes(tmp_path: Path)
     async with RestartableCluster(tmp_path, nodes=2, board=NAME, board_file=EXAMPLE) as server:
         stored = await (await server.restart()).client.get(NODES, "", "esp32-node-02")
         assert stored["metadata"]["labels"]["location"] == "outdoor"
-        assert parse_runs_as_annotation(format_runs_as_annotation(stored), stored) == load_node_types(EXAMPLE)[NAME]
+        assert resolve_node_type(stored, {}) == load_node_types(EXAMPLE)[NAME]
         cluster = await server.restart(board="generic", board_file=None)
         changed = await cluster.client.get(NODES, "", "esp32-node-02")
         assert "location" not in changed["metadata"]["labels"]

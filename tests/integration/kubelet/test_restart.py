@@ -182,8 +182,8 @@ async def test_restarted_external_kubelet_resumes_its_pods() -> None:
     async with Cluster(nodes=0, port=0) as cluster, HttpClient(cluster.access) as http:
 
         async def start_kubelets() -> KubeletGroup:
-            group = KubeletGroup(lambda _: http, RealClock(), IdGenerator(), [("mine", "esp32-s3")])
-            await group.start()
+            group = KubeletGroup(lambda _: http, RealClock(), IdGenerator())
+            await group.add([("mine", cluster.profile.load_node_types()["esp32-s3"], "register")])
             return group
 
         first = await start_kubelets()

@@ -12,7 +12,7 @@ import pytest
 from kube32_sim.apimachinery.errors import forbidden
 from kube32_sim.client import NODES, Resource
 from kube32_sim.cluster.cluster import Cluster
-from kube32_sim.cluster.leadership import LocalKubelets
+from kube32_sim.cluster.local_kubelets import LocalKubelets
 from kube32_sim.kubelet import process
 from kube32_sim.kubelet.kubelet import Kubelet
 from kube32_sim.options import HeartbeatConfig
@@ -60,7 +60,7 @@ async def test_unreachable_webhook_does_not_block_startup(
         assert line.startswith("2 of 2 nodes are not registered yet and will retry: esp32-node-01: ")
         assert "away.example.com" in line
         (local,) = (part for part in cluster._stop_stack if isinstance(part, LocalKubelets))
-        kubelets = list(local._ensure_kubelet_group()._kubelets.values())
+        kubelets = list(local._kubelets._kubelets.values())
         assert not any(kubelet.registered.is_set() for kubelet in kubelets)
         await cluster.client.delete(VALIDATING, "", "away")
         await eventually(lambda: all(kubelet.registered.is_set() for kubelet in kubelets), "all nodes are registered")
@@ -104,7 +104,7 @@ async def test_hanging_webhook_does_not_block_startup(
 async def test_registration_warning_names_the_rejected_node(
     caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    async def register(kubelet: Kubelet) -> None:
+    async def register(kubelet: Kubelet, mode: str) -> None:
         if kubelet.name == "esp32-node-02":
             raise forbidden("", "nodes", kubelet.name, "not now")
         kubelet.registration_attempted.set()  # Let the server start without a response.

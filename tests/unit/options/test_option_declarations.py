@@ -24,7 +24,7 @@ from kube32_sim.options import (
 )
 from kube32_sim.options.declaration import Option, get_options
 from kube32_sim.options.serve import DurationLike, PathLike
-from kube32_sim.options.values import Boolean, Choice, ConfigFile, Duration, File, Group
+from kube32_sim.options.values import Boolean, Choice, ConfigFile, CountsOrFile, Duration, File, Group
 from kube32_sim.testing.options import build_options
 
 ALL_OPTIONS = [
@@ -118,6 +118,8 @@ def test_option_keywords_list_every_option_with_its_type() -> None:
         elif isinstance(option.type, Duration | File):
             accepted = DurationLike if isinstance(option.type, Duration) else PathLike
             assert keywords[name] == (accepted | None if option.default is None else accepted), name
+        elif isinstance(option.type, CountsOrFile):
+            assert keywords[name] == int | PathLike | None, name
         elif isinstance(option.type, Choice):
             literal = get_args(keywords[name])[0] if option.default is None else keywords[name]
             assert get_args(literal) == option.type.choices, name

@@ -1,6 +1,6 @@
 """Resolve conflicts between a snapshot's objects and existing objects with the same key.
 
-Bootstrap objects, Events, and the Nodes and Leases of running simulated kubelets are replaced under any policy,
+Bootstrap objects, Events, and the Nodes and Leases that `--nodes` selects are replaced under any policy,
 except that `Skip` keeps those from which the snapshot was saved.
 """
 
@@ -74,7 +74,7 @@ _RBAC_BOOTSTRAP_LABEL = ("rbac.authorization.k8s.io", "kubernetes.io/bootstrappi
 
 
 def resolve_conflict(
-    new: ValidatedObject, existing: StoredObject, policy: ConflictPolicy, simulated_nodes: Collection[str]
+    new: ValidatedObject, existing: StoredObject, policy: ConflictPolicy, replaceable_nodes: Collection[str]
 ) -> ConflictResolution:
     """Decide whether an imported object replaces the existing one, is skipped, or fails the import."""
     if new.resource_type.group_resource == CRDS and _has_same_spec(new, existing):
@@ -83,19 +83,19 @@ def resolve_conflict(
         return ConflictResolution.SAME
     if policy is ConflictPolicy.SKIP and new.uid == existing.uid:
         return ConflictResolution.SKIP  # The user may have changed even a bootstrap object since the snapshot.
-    if _is_replaceable(existing, simulated_nodes):
+    if _is_replaceable(existing, replaceable_nodes):
         return ConflictResolution.REPLACE
     return ConflictResolution(policy.value.lower())
 
 
-def _is_replaceable(existing: StoredObject, simulated_nodes: Collection[str]) -> bool:
+def _is_replaceable(existing: StoredObject, replaceable_nodes: Collection[str]) -> bool:
     group_resource = existing.group_resource
     if group_resource[0] in _BOOTSTRAP_GROUPS or group_resource == EVENTS:
         return True
     if existing.key in _BOOTSTRAP_KEYS.get(group_resource, ()) or _BOOTSTRAP_NAMES.get(group_resource) == existing.name:
         return True
     if group_resource == NODES or (group_resource == LEASES and existing.namespace == LEASE_NAMESPACE):
-        return existing.name in simulated_nodes
+        return existing.name in replaceable_nodes
     if group_resource == STORAGE_CLASSES:
         return (existing.name, existing.get_object().get("provisioner")) == (STANDARD_CLASS, LOCAL_PROVISIONER)
     if group_resource == IP_ADDRESSES:

@@ -24,7 +24,7 @@ from kube32_sim.apimachinery.group_resources import (
     PODS,
     REPLICA_SETS,
 )
-from kube32_sim.apimachinery.meta import get_controller_of
+from kube32_sim.apimachinery.meta import find_condition, get_controller_of
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.node_state import get_simulated_node_type, is_node_ready, reports_free_resources
@@ -163,7 +163,8 @@ def adopt_node(node: JsonObject, simulated_nodes: Iterable[str], pods: Iterable[
     if metadata["name"] in simulated_nodes:
         return False
     annotations = dict(metadata.get("annotations") or {})
-    stopped = not is_node_ready(node) and FAULT not in annotations
+    is_new = RUNS_AS in annotations and not find_condition(node, "Ready")  # Its kubelet will supply the status.
+    stopped = not is_node_ready(node) and not is_new and FAULT not in annotations
     if stopped:
         annotations[FAULT] = "stopped"
     annotations.setdefault(RUNS_AS, format_runs_as_annotation(node, pods))

@@ -141,6 +141,7 @@ class SnapshotResource:
         run_exclusive: Runs the import, pausing the leader's controllers if leader election is enabled.
         computed: Resources that the server derives from others, which are not imported.
         simulated_nodes: Names of the nodes that already have a simulated kubelet.
+        fleet_nodes: Names of the nodes in `--nodes FILE`.
         profile, firmware: Those of the server. Snapshots of a simulator with others are rejected.
         keep_replica_sets: Do not transfer the pods of ReplicaSets to their Deployments.
     """
@@ -155,6 +156,7 @@ class SnapshotResource:
         profile: str = DEFAULT_PROFILE,
         *,
         firmware: str = BASELINE.name,
+        fleet_nodes: Collection[str] = (),
         keep_replica_sets: bool = False,
     ) -> None:
         self._keep_replica_sets = keep_replica_sets
@@ -163,6 +165,7 @@ class SnapshotResource:
         self._run_exclusive = run_exclusive
         self._computed = frozenset(computed)
         self._simulated_nodes = frozenset(simulated_nodes)
+        self._replaceable_nodes = self._simulated_nodes.union(fleet_nodes)
         self._max_bytes = max_bytes
         self._sessions: dict[str, _ImportSession] = {}
         self._real_clock = RealClock()
@@ -269,6 +272,7 @@ class SnapshotResource:
             leave_nodes=bool(spec.get("leaveNodes")),
             dry_run=request.dry_run,
             simulated_nodes=self._simulated_nodes,
+            replaceable_nodes=self._replaceable_nodes,
         )
         clock_notes: list[str] = []
 

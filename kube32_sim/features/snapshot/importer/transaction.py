@@ -117,6 +117,7 @@ class ImportOptions:
         complete: The snapshot has all of its cluster's objects, so dangling owner references are kept.
         foreign: The snapshot comes from a real cluster, so its pods go through `WorkloadConverter`.
         simulated_nodes: Names of the nodes that already have a kubelet.
+        replaceable_nodes: Names of the nodes that the server has created by itself, which do not count as conflicts.
     """
 
     policy: ConflictPolicy = ConflictPolicy.FAIL
@@ -125,6 +126,7 @@ class ImportOptions:
     leave_nodes: bool = False
     dry_run: bool = False
     simulated_nodes: Collection[str] = ()
+    replaceable_nodes: Collection[str] = ()
 
 
 @dataclass(slots=True)
@@ -236,7 +238,7 @@ class ImportTransaction:
             if existing is None:
                 accepted.append(validated)
                 continue
-            resolution = resolve_conflict(validated, existing, options.policy, options.simulated_nodes)
+            resolution = resolve_conflict(validated, existing, options.policy, options.replaceable_nodes)
             if resolution is ConflictResolution.REPLACE:
                 accepted.append(validated)
                 if existing.uid != validated.uid and group_resource != CRDS:
@@ -398,7 +400,7 @@ class ImportTransaction:
     async def _try_write(self, validated: ValidatedObject, write: Callable[[], Awaitable[None]]) -> bool:
         existing = self._store.get(validated.resource_type.group_resource, validated.key)
         if existing is not None:
-            resolution = resolve_conflict(validated, existing, self._options.policy, self._options.simulated_nodes)
+            resolution = resolve_conflict(validated, existing, self._options.policy, self._options.replaceable_nodes)
             if resolution is ConflictResolution.FAIL:
                 raise _build_concurrent_write_error(validated)
             if resolution is not ConflictResolution.REPLACE:

@@ -11,7 +11,7 @@ import pytest
 from kube32_sim import Cluster
 from kube32_sim.apis.sim.annotations import FAULT
 from kube32_sim.client import DEPLOYMENTS, ENDPOINT_SLICES, ENDPOINTS, EXPLANATIONS, NODES, PODS, SERVICES
-from kube32_sim.cluster.leadership import LocalKubelets
+from kube32_sim.cluster.local_kubelets import LocalKubelets
 from kube32_sim.storage.sqlite.store import SqliteStore
 from tests.integration.apiserver.registry.helpers import SERVICE, Disk
 from tests.support.apiserver import bare_cluster

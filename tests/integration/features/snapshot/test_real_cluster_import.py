@@ -192,4 +192,7 @@ async def test_external_board_does_not_subtract_pods_twice_after_import(cluster:
     await cluster.advance(12)
     node = await cluster.client.patch(NODES, "", "board", {"metadata": {"annotations": None}})
     assert node["status"]["allocatable"]["memory"] == "180Ki"
-    assert resolve_node_type(cluster.store, node).compute_allocatable()["memory"] == 280 << 10
+    assert (
+        resolve_node_type(node, {}, (await cluster.client.list(PODS)).items).compute_allocatable()["memory"]
+        == 280 << 10
+    )

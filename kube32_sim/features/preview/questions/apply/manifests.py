@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
@@ -23,6 +22,7 @@ from kube32_sim.apimachinery.serializer import field_validation
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.apiextensions.decoding import decode_custom_resource
 from kube32_sim.apis.builtin import get_deprecation_warning
+from kube32_sim.apiserver.registry.field_manager import format_last_applied
 from kube32_sim.client.manifests import Manifest
 from kube32_sim.features.preview.cluster_copy.admission import translate_project_selector
 from kube32_sim.features.preview.cluster_copy.change_log import Workload
@@ -30,10 +30,12 @@ from kube32_sim.features.preview.cluster_copy.loading import assume_ready, witho
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
 from kube32_sim.features.preview.results import PreviewError
 from kube32_sim.features.preview.source.decoding import decode_strictly, describe_unknown_kind, strip_server_fields
+from kube32_sim.features.preview.source.described_nodes import complete_node, index_node_types
 from kube32_sim.features.preview.source.kinds import CRD_KIND, WORKLOAD_KINDS, get_kind_key, is_custom_group
 from kube32_sim.features.preview.warnings import Kind
 from kube32_sim.features.strict.surface import PERSISTED_RESOURCES, check_write
 from kube32_sim.features.strict.warnings import add_board_warning
+from kube32_sim.kubelet.node_types import NodeType
 from kube32_sim.storage.objects import StoredObject
 
 HELM_HOOK = "helm.sh/hook"
@@ -209,11 +211,12 @@ class Applier:
             self._received_warnings.append(deprecation)
         obj = self._decode(manifest, resource_type)
         if not cluster.is_upstream and resource_type.group_resource in PERSISTED_RESOURCES:
-            _record_last_applied(obj)
+            # kubectl's copy of the manifest doubles the space that the object takes in a board's store.
+            obj["metadata"]["annotations"] = {**get_annotations(obj), LAST_APPLIED: format_last_applied(obj)}
         resource = to_resource(resource_type)
         if verb == "create":
             if manifest.kind == "Node":
-                obj = assume_ready(obj)
+                obj = assume_ready(complete_node(obj, self._node_types, cluster.state.firmware))
             result = await self._client.create(resource, manifest.namespace, obj)
         else:
             current = await self._client.get(resource, manifest.namespace, manifest.name)
@@ -270,6 +273,10 @@ class Applier:
         return {}
 
     @cached_property
+    def _node_types(self) -> dict[str, NodeType]:
+        return index_node_types(self._cluster.state)
+
+    @cached_property
     def _pod_owner_kinds(self) -> set[str]:
         """The kinds that own a pod or a workload in the cluster."""
         state = self._cluster.state
@@ -293,13 +300,6 @@ class Applier:
             )
             if is_own and without_conversion_webhook(crd) is not crd:
                 self._cluster.warnings.add(Kind.NOT_CHECKED, name, reason="its conversion webhook was not called")
-
-
-def _record_last_applied(obj: JsonObject) -> None:
-    """Add kubectl's copy of a manifest to it, in place. That doubles the space that it takes in a board's store."""
-    annotations = {name: value for name, value in get_annotations(obj).items() if name != LAST_APPLIED}
-    obj["metadata"]["annotations"] = annotations
-    annotations[LAST_APPLIED] = json.dumps(obj, separators=(",", ":"), ensure_ascii=False, default=str)
 
 
 def _has_any_key(value: Any, keys: frozenset[str]) -> bool:

@@ -1,0 +1,43 @@
+"""Warn about a runs-as annotation that will have no effect."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+
+from kube32_sim.apimachinery.group_resources import NODES
+from kube32_sim.apimachinery.meta import get_name
+from kube32_sim.apimachinery.resources import ResourceType
+from kube32_sim.apis.core.node_state import get_runs_as, has_simulated_kubelet
+from kube32_sim.apis.sim.annotations import RUNS_AS
+from kube32_sim.apiserver.registry.write import KindHook, Write
+from kube32_sim.kubelet.node_types import NodeType
+from kube32_sim.kubelet.takeover.nodes import forget_previous_type, format_unknown_type, resolve_node_type
+
+
+class NodeTypeHook(KindHook):
+    """Hook that lets a new Node's annotation select its type, and warns about an unknown or changed type."""
+
+    def __init__(self, load_node_types: Callable[[], Mapping[str, NodeType]]) -> None:
+        self._load_node_types = load_node_types
+
+    def applies_to(self, resource_type: ResourceType) -> bool:
+        return resource_type.group_resource == NODES
+
+    def prepare(self, write: Write) -> None:
+        if write.old is None and "metadata" in write.obj:
+            forget_previous_type(write.obj)
+
+    async def commit(self, write: Write) -> None:
+        old, text = write.old, get_runs_as(write.obj)
+        if text is None or (old is not None and text == get_runs_as(old)):
+            return
+        node_types = self._load_node_types()
+        # Leave out the `providerID` of a running Node, so that only its annotation counts.
+        if resolve_node_type({**write.obj, "spec": {}}, node_types) is None:
+            write.warnings.append(format_unknown_type(write.obj, node_types))
+        running = resolve_node_type(old, node_types) if old is not None and has_simulated_kubelet(old) else None
+        if running is not None and running.name != text:
+            write.warnings.append(
+                f"annotation {RUNS_AS} has changed, but node {get_name(write.obj)} keeps its type ({running.name}); "
+                "to replace the node, delete it and create it again"
+            )

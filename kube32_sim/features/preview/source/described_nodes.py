@@ -1,0 +1,62 @@
+"""Complete the Nodes that have the runs-as annotation, as their kubelets would.
+
+A preview starts a node's kubelet only once a pod is bound to it, and the scheduler needs the node's status before that.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from copy import deepcopy
+from dataclasses import replace
+
+from kube32_sim.apimachinery.meta import find_condition
+from kube32_sim.apimachinery.patch.merge import apply_merge_patch
+from kube32_sim.apimachinery.patch.strategic import apply_strategic_merge_patch
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.clock import EPOCH
+from kube32_sim.apis.core.node_state import get_runs_as
+from kube32_sim.apis.sim.annotations import get_node_fault
+from kube32_sim.features.preview.results import PreviewError
+from kube32_sim.features.preview.source.decoding import NODE
+from kube32_sim.features.preview.source.state import ClusterState
+from kube32_sim.kubelet.node_types import NodeType, detect_node_type, get_builtin_node_types
+from kube32_sim.kubelet.platforms import select_platform
+from kube32_sim.kubelet.takeover.nodes import forget_previous_type, format_unknown_type, resolve_node_type
+from kube32_sim.options import Firmware, KubeletRules
+
+
+def complete_nodes(state: ClusterState, path: str, firmware: Firmware) -> ClusterState:
+    """Return the state of a file with its annotated Nodes completed. Raise PreviewError for an unknown type."""
+    node_types = index_node_types(state)
+    nodes = [complete_node(node, node_types, firmware) for node in state.nodes]
+    for node in nodes:
+        if get_runs_as(node) is not None and resolve_node_type(node, node_types) is None:
+            raise PreviewError(f"{path}: {format_unknown_type(node, node_types)}")
+    return replace(state, nodes=nodes)
+
+
+def index_node_types(state: ClusterState) -> dict[str, NodeType]:
+    """Return the built-in types, those that the state's Nodes define, and those of `--board-file`, by name."""
+    known = filter(None, (*map(detect_node_type, state.nodes), *state.board_types))
+    return get_builtin_node_types() | {node_type.name: node_type for node_type in known if node_type.definition}
+
+
+def complete_node(node: JsonObject, node_types: Mapping[str, NodeType], firmware: Firmware) -> JsonObject:
+    """Return a new Node with what its kubelet reports when it has no pods.
+
+    The Node gets nothing if it has no valid annotation, is switched off, or is the export of a Node that has run.
+    """
+    if get_runs_as(node) is None:
+        return node
+    node = deepcopy(node)
+    forget_previous_type(node)
+    node_type = resolve_node_type(node, node_types)
+    has_run = "uid" in node["metadata"] and find_condition(node, "Ready")
+    if node_type is None or has_run or get_node_fault(node).silences_node:
+        return node
+    builder = select_platform(node_type, KubeletRules(firmware=firmware)).node_builder
+    node = apply_merge_patch(node, builder.build_identity_patch(node))
+    free = builder.node_type.compute_allocatable()
+    node["metadata"]["annotations"] |= builder.build_usage_annotations(free)
+    report = {"status": builder.build_full_status_patch(node, free, EPOCH)}
+    return apply_strategic_merge_patch(node, report, NODE.schema or "")
