@@ -149,6 +149,13 @@ def test_readme_pytest_example_passes(tmp_path: Path) -> None:
     assert "2 passed" in run("cd && python -m pytest -q --basetemp=temp test_example.py", environment)
 
 
+@pytest.mark.slow
+def test_fleet_tutorial_example_passes(tmp_path: Path) -> None:
+    assert blocks(Page("docs/tutorial/fleet.md").text, "ini") == [(CLONE / "examples/fleet/pytest.ini").read_text()]
+    command = "pytest -q -p no:cacheprovider --basetemp=$HOME/temp examples/fleet"
+    assert "1 passed" in run(f"python -m {command}", user_environment(tmp_path, tmp_path / "none"))
+
+
 @pytest.mark.parametrize("name", ["flaky-api.yaml", "busy-api.yaml"])
 def test_example_fault_scenario_is_valid(name: str) -> None:
     assert parse_spec(decode_scenario((CLONE / "examples" / name).read_bytes())["spec"])[1] == []

@@ -63,7 +63,8 @@ def test_commands_print_documented_output(path: Path, tmp_path: Path, monkeypatc
     environment = user_environment(tmp_path, tmp_path / "kubeconfig")
     monkeypatch.setenv("PATH", environment["PATH"])  # The server finds local programs there.
     (tmp_path / ".kube").mkdir()
-    (tmp_path / "examples").symlink_to(CLONE / "examples")  # The server runs in this directory.
+    for folder in ("examples", "manifests"):
+        (tmp_path / folder).symlink_to(CLONE / folder)  # The server runs in this directory.
     with ExitStack() as processes:
         for language, block in re.findall(r"^```(sh|console)\n(.*?)^```$", page.text, re.M | re.S):
             for line in block.splitlines() if language == "sh" else ():
