@@ -167,7 +167,9 @@ def test_example_runs(example: str) -> None:
 
 def test_invalid_nodes_option_shows_a_form_that_works() -> None:
     options: dict[str, Any] = {"nodes": [{"name": "gpu"}]}
-    with pytest.raises(OptionError, match=r'"linux=2,esp32-s3=1".*label a node'):
+    with pytest.raises(
+        OptionError, match=r'"linux=2,esp32-s3=1" or "fleet.yaml", a file of Nodes with names and labels'
+    ):
         Cluster(**options)
     with Cluster(profile="kubernetes", clock="virtual", nodes="linux=2,esp32-s3=1") as cluster:
         assert cluster.get("node/linux-0")
