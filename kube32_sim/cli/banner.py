@@ -32,12 +32,9 @@ def format_kubectl_hint(kubeconfig: Path) -> str:
 def format_banner(options: ServeOptions, node_types: list[str], url: str, port: int, kubeconfig: Path) -> list[str]:
     """Return the lines of the banner. Scripts wait for the first line, so its format must not change."""
     scheme = url.partition("://")[0]
-    kubectl_hint = format_kubectl_hint(kubeconfig)
-    if options.token_file is not None and not options.tls:
-        kubectl_hint = "cannot authenticate, because it sends tokens only over HTTPS; add --tls-self-signed"
     lines = [
         f"kube32-sim is serving on {url}",
-        f"kubectl: {kubectl_hint}",
+        f"kubectl: {format_kubectl_hint(kubeconfig)}",
         f"Web UI:  {scheme}://{get_client_host(options.host)}:{port}/ui/  in a browser",
     ]
     if is_wildcard_address(options.host):

@@ -215,15 +215,16 @@ class Cluster:
         await crd_controller.start()
         server = ApiServer(self.handler, self.clock, self.options.limits)
         self._stop_stack.append(server)  # A failed start also needs cleaning up.
-        await server.start(self.options.host, self.options.port, self._credentials.context)
+        context = self._credentials.context
+        await server.start(self.options.host, self.options.port, context, allows_plain_http=not self.options.tls)
         check_exposure(self.options, server.addresses)
 
         self.port = server.port
-        scheme = "https" if self._credentials.context is not None else "http"
         address = f"{format_url_host(self.options.host)}:{self.port}"
-        self.url = f"{scheme}://{address}"
+        # If the port serves both, `url` is for boards and browsers, which have no CA, and `access` is for kubectl.
+        self.url = f"{'https' if self.options.tls else 'http'}://{address}"
         self._components.non_resource_handler.discovery.address = address
-        client_url = f"{scheme}://{get_client_host(self.options.host)}:{self.port}"
+        client_url = f"{'http' if context is None else 'https'}://{get_client_host(self.options.host)}:{self.port}"
         self.access = Access(client_url, self._credentials.token, self._credentials.ca)
         return server
 

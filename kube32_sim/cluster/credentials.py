@@ -1,6 +1,6 @@
 """Persist credentials in the store so that issued tokens and certificates stay valid after a restart.
 
-These are the ServiceAccount signing key, the CA for `--tls-self-signed` and the generated admin token.
+These are the ServiceAccount signing key, the self-signed CA and the generated admin token.
 """
 
 from __future__ import annotations

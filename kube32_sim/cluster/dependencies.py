@@ -176,15 +176,15 @@ async def _load_tokens(options: ServeOptions, store: Store) -> tuple[dict[bytes,
 
 async def _build_server_tls(options: ServeOptions, store: Store) -> tuple[ssl.SSLContext | None, bytes | None]:
     """Return the server's TLS context and the PEM certificate that clients trust. Both are None without TLS."""
-    if options.tls_self_signed:
+    if options.tls_cert is not None and options.tls_key is not None:
+        context, ca = tls.load_context_from_files(options.tls_cert, options.tls_key)
+    elif options.requires_authentication:  # kubectl sends a token only over TLS.
         # Clients validate certificates against real time, so do not use the virtual clock.
         now = RealClock().now()
         authority = await ensure_ca(store, now)
         context, ca = tls.create_self_signed_context(
             list_certificate_hosts(options.host, options.allowed_hosts), now, authority
         )
-    elif options.tls_cert is not None and options.tls_key is not None:
-        context, ca = tls.load_context_from_files(options.tls_cert, options.tls_key)
     else:
         return None, None
     configure_tls(context, options.client_ca_file)

@@ -343,13 +343,14 @@ class ServeOptions(OptionSet):
     ).field()
     token_file: Path | None = Option(
         File(),
-        help='Authenticate bearer tokens against this CSV file. Each line has the form token,user,uid,"group1,group2".',
+        help='Authenticate bearer tokens against this CSV file. Each line has the form token,user,uid,"group1,group2". '
+        "Without an option about TLS, the port serves both HTTPS, for kubectl, and plain HTTP, for boards.",
         section=Section.ACCESS,
         common=True,
     ).field()
     tls_cert: Path | None = Option(
         File(),
-        help="Serve HTTPS with this PEM certificate. Requires --tls-key.",
+        help="Serve only HTTPS, with this PEM certificate. Requires --tls-key.",
         section=Section.ACCESS,
     ).field()
     tls_key: Path | None = Option(
@@ -359,14 +360,14 @@ class ServeOptions(OptionSet):
     ).field()
     tls_self_signed: bool = Option(
         Boolean(),
-        help="Serve HTTPS with a certificate from a generated, self-signed CA.",
+        help="Serve only HTTPS, with a certificate from a generated, self-signed CA.",
         default=False,
         section=Section.ACCESS,
         common=True,
     ).field()
     client_ca_file: Path | None = Option(
         File(),
-        help="Authenticate client certificates against this PEM CA bundle. Requires TLS.",
+        help="Authenticate client certificates against this PEM CA bundle. Requires --tls-self-signed or --tls-cert.",
         section=Section.ACCESS,
     ).field()
     allow_anonymous: bool = Option(
@@ -512,6 +513,7 @@ class ServeOptions(OptionSet):
 
     @property
     def tls(self) -> bool:
+        """Whether an option asks for TLS, so that plain HTTP is refused. With only a token file, both are served."""
         return self.tls_self_signed or self.tls_cert is not None
 
     @property
@@ -695,5 +697,5 @@ def _check_access_options(options: ServeOptions) -> None:
     if not is_loopback(options.host) and not options.requires_authentication and not options.allow_anonymous:
         raise OptionError(
             f"--host {options.host} would give other machines administrator access without authentication; add "
-            "--tls-self-signed and --token-file, or --allow-anonymous to accept the risk"
+            "--token-file or --tls-self-signed, or --allow-anonymous to accept the risk"
         )

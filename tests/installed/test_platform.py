@@ -18,6 +18,7 @@ from urllib.request import urlopen
 import pytest
 from kubernetes import client, config
 
+from kube32_sim import Cluster
 from kube32_sim.apimachinery.util.clock import format_rfc3339
 from kube32_sim.testing import Kube32
 
@@ -125,6 +126,19 @@ def test_server_reads_a_token_file_with_crlf_and_stops_cleanly_on_a_signal(folde
     assert server.returncode == 0
     assert log.endswith(" stopped\n")
     assert "world-readable" not in log
+
+
+def test_server_with_tokens_serves_tls_and_plain_http_despite_a_silent_client(folder: Path) -> None:
+    (tokens := folder / "tokens.csv").touch(0o600)
+    tokens.write_text("secret,admin,1,system:masters\n")
+    with Cluster(nodes=0, token_file=tokens) as cluster, socket.create_connection(("127.0.0.1", cluster.port)) as late:
+        with config.new_client_from_config(str(cluster.kubeconfig)) as connection:
+            assert connection.configuration.host.startswith("https://")
+            assert client.CoreV1Api(connection).list_node().items == []
+        late.sendall(b"GET /api HTTP/1.0\r\nAuthorization: Bearer secret\r\n\r\n")
+        assert late.recv(12) == b"HTTP/1.0 200"
+        silent = socket.create_connection(("127.0.0.1", cluster.port))
+    silent.close()
 
 
 def test_second_server_cannot_take_a_port_that_is_in_use(kube32: Kube32, folder: Path) -> None:

@@ -8,7 +8,6 @@ from __future__ import annotations
 import asyncio
 import logging
 import ssl
-import sys
 from collections.abc import Callable
 from email.utils import formatdate
 from functools import lru_cache
@@ -107,24 +106,30 @@ class ApiServer:
         self.port = 0
         self.addresses: list[str] = []
 
-    async def start(self, host: str, port: int, context: ssl.SSLContext | None) -> None:
-        """Start listening, or raise OSError. Port 0 picks a free port, which is then available as `self.port`."""
+    async def start(
+        self, host: str, port: int, context: ssl.SSLContext | None, *, allows_plain_http: bool = False
+    ) -> None:
+        """Start listening, or raise OSError. Port 0 picks a free port, which is then available as `self.port`.
+
+        With a `context`, the port serves TLS, and plain HTTP only if that is allowed.
+        """
         server = _LimitEnforcingServer(self._handler, self._clock, self._limits)
         self._runner = web.ServerRunner(server, handle_signals=False, shutdown_timeout=SHUTDOWN_SECONDS)
         await self._runner.setup()
-        create_protocol: Callable[[], asyncio.Protocol] = server
-        if context is not None and sys.platform != "win32":  # the Windows event loop has no add_reader()
-            self._tls_acceptor = TlsAcceptor(server, context)
-            create_protocol = self._tls_acceptor.create_protocol
-            context = None
         # By default, this sets SO_REUSEADDR except on Windows, where it would let two servers bind the same port.
         self._listener = await asyncio.get_running_loop().create_server(
-            create_protocol, host, port, ssl=context, backlog=LISTEN_BACKLOG
+            server, host, port, backlog=LISTEN_BACKLOG, start_serving=context is None
         )
         sockets = self._listener.sockets
         configure_keepalive(sockets)
         self.port = int(sockets[0].getsockname()[1])
         self.addresses = [str(listener.getsockname()[0]) for listener in sockets]
+        if context is not None:
+            self._tls_acceptor = TlsAcceptor(
+                server, context, allows_plain_http=allows_plain_http, silence_timeout=self._limits.read_header_timeout
+            )
+            for listener in sockets:
+                self._tls_acceptor.listen(listener.dup(), LISTEN_BACKLOG)
 
     async def stop(self) -> None:
         """Close the open streams, wait briefly for running requests and stop listening."""

@@ -25,7 +25,10 @@ def check_exposure(options: ServeOptions, addresses: Iterable[str]) -> None:
         return
     if options.requires_authentication:
         if not options.tls:
-            log.warning("remote clients will send their tokens in the clear; enable TLS with --tls-self-signed")
+            log.warning(
+                "remote clients that use plain HTTP, such as boards, send their tokens in the clear; "
+                "to refuse them, add --tls-self-signed"
+            )
         return
     if not options.allow_anonymous:
         raise OptionError(

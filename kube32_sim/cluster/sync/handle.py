@@ -269,7 +269,7 @@ class BlockingCluster:
 
     @property
     def url(self) -> str:
-        """The URL of the API server."""
+        """The URL of the API server. If its port serves both plain HTTP and TLS, this is the plain one."""
         return self.cluster.url
 
     @property

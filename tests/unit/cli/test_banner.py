@@ -34,10 +34,8 @@ def banner_lines(**options: Any) -> list[str]:
     )
 
 
-def test_banner_explains_that_kubectl_needs_tls_for_tokens(tmp_path: Path) -> None:
-    (tokens := tmp_path / "tokens.csv").write_text("secret,ann,1,system:masters\n")
-    assert banner_lines(token_file=tokens)[1].endswith("only over HTTPS; add --tls-self-signed")
-    assert banner_lines(token_file=tokens, tls_self_signed=True)[1].endswith("kubectl get nodes")
+def test_banner_offers_kubectl_for_a_server_with_tokens() -> None:
+    assert banner_lines(token_file=Path("tokens.csv"))[1].endswith("kubectl get nodes")
 
 
 def test_banner_says_when_a_lease_option_overrides_the_not_ready_timeout() -> None:

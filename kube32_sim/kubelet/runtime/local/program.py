@@ -209,8 +209,6 @@ class LocalProgram:
         key = (self._spec["name"], "view")
         if not self._has_namespaces:
             self._owner.record.notices[key] = view.format_missing_view(self._host.namespace_obstacle)
-        elif self._host.access.ca is None:
-            self._owner.record.notices[key] = view.LACKS_TLS
 
     def _list_manifest_words(self) -> list[str]:
         """Return the words of the command line that come from the pod, and follow those of the rule."""
@@ -290,7 +288,6 @@ class LocalProgram:
         mounts = await volumes.create_mounts(directory / "root", variables)
         if self._has_namespaces:
             self.update_services(self._host.list_services())
-        if self._has_namespaces and access.ca is not None:
             server = urlsplit(access.server)
             variables.update(zip(_IN_CLUSTER_VARIABLES, (str(server.hostname), str(server.port)), strict=True))
             if token_mount := await volumes.create_token_mount(directory / "serviceaccount", access):

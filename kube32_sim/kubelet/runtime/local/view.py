@@ -19,7 +19,6 @@ from kube32_sim.kubelet.runtime.local.rules import LocalRule
 HOSTS_PATH = "/etc/hosts"
 TERMINATION_LOG = "termination-log"
 _MOVED_DIRECTORY = Path("/.kube32-sim")
-LACKS_TLS = "its local program has no in-cluster configuration, because the server has no TLS; use --tls-self-signed"
 
 
 @cache

@@ -23,13 +23,14 @@ import yaml
 from cryptography import x509
 from cryptography.hazmat.primitives import serialization
 
+from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apiserver.server import tls_acceptor
 from kube32_sim.apiserver.server.tls_acceptor import PLAIN_HTTP_RESPONSE
 from kube32_sim.client import NODES, UnreachableError
 from kube32_sim.client.http import HttpClient
 from kube32_sim.client.kubeconfig import Access, KubeconfigError, read_access
 from kube32_sim.cluster.cluster import Cluster
-from kube32_sim.options import OptionError, ServeOptions
+from kube32_sim.options import Limits, OptionError, ServeOptions
 from tests.support.certificates import certificates_for
 from tests.support.kubectl import Kubectl
 from tests.support.servers import Server
@@ -197,6 +198,49 @@ def test_plain_http_on_tls_port_returns_explanation(loop: Any, caplog: Any) -> N
     assert re.fullmatch(
         r"TLS handshake error from 127\.0\.0\.1:\d+: the client sent plain HTTP; .*https:// URL", logged.getMessage()
     )
+
+
+@pytest.fixture
+def tokens(tmp_path: Path) -> Path:
+    (path := tmp_path / "tokens.csv").touch(0o600)
+    path.write_text("secret,ann,1,system:masters\n")
+    return path
+
+
+@pytest.mark.parametrize("loop", LOOPS, ids=["asyncio", "uvloop"])
+def test_port_with_only_a_token_file_serves_both_protocols_despite_a_silent_client(loop: Any, tokens: Path) -> None:
+    limits = Limits(read_header_timeout=NEVER)
+
+    async def run() -> None:
+        async with Cluster(nodes=0, controllers="none", token_file=tokens, limits=limits) as cluster:
+            reader, writer = await asyncio.open_connection("127.0.0.1", cluster.port)
+            assert cluster.access.server == f"https://127.0.0.1:{cluster.port}"
+            await assert_can_connect(cluster.access)
+            assert cluster.url == f"http://127.0.0.1:{cluster.port}"
+            await assert_can_connect(Access(cluster.url, "secret"))
+            with pytest.raises(ApiError, match="system:anonymous"):
+                await assert_can_connect(Access(cluster.url))
+        async with asyncio.timeout(WAIT_TIMEOUT):
+            assert await reader.read() == b""
+        writer.close()
+
+    with asyncio.Runner(loop_factory=loop) as runner:
+        runner.run(run())
+
+
+async def test_silent_client_is_disconnected_after_the_header_timeout(tokens: Path) -> None:
+    limits = Limits(read_header_timeout=0.1)
+    async with Cluster(nodes=0, controllers="none", token_file=tokens, limits=limits) as cluster:
+        reader, writer = await asyncio.open_connection("127.0.0.1", cluster.port)
+        async with asyncio.timeout(WAIT_TIMEOUT):
+            assert await reader.read() == b""
+        writer.close()
+
+
+async def test_kubectl_authenticates_to_a_server_with_only_a_token_file(tokens: Path, tmp_path: Path) -> None:
+    async with Cluster(nodes=0, controllers="none", token_file=tokens, kubeconfig=tmp_path / "config"):
+        kubectl = Kubectl(tmp_path / "config", tmp_path)
+        assert await asyncio.to_thread(kubectl, "auth", "whoami", "-o=jsonpath={.status.userInfo.username}") == "ann"
 
 
 @pytest.mark.parametrize("loop", LOOPS, ids=["asyncio", "uvloop"])
