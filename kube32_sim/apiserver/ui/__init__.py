@@ -4,7 +4,7 @@ The files contain no cluster data, so they need no authentication; the page call
 They are loaded into a dictionary on first use, so request paths never reach the file system.
 
 The page is plain JavaScript, without a build step. Browsers allow six connections per server, so it watches only
-nodes, pods and Events, and polls workloads, Services, NodeForecasts and the selected object.
+nodes, pods and Events, and polls everything else.
 """
 
 from __future__ import annotations

@@ -19,6 +19,7 @@ export function isDenied(error) {
 export class Api {
   constructor() {
     this.token = sessionStorage.getItem(TOKEN_KEY) ?? "";
+    this.groups = null; // the server's API groups, once they are known
   }
 
   setToken(token) {
@@ -40,6 +41,11 @@ export class Api {
 
   async request(method, path, options) {
     return (await this.open(method, path, options)).json();
+  }
+
+  async servesGroup(name) {
+    const groups = (this.groups ??= (await this.request("GET", "apis")).groups);
+    return groups.some((group) => group.name === name);
   }
 
   send(method, path, object, type) {

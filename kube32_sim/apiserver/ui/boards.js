@@ -1,7 +1,7 @@
 // Node cards, for small clusters. Each card is created once and then updated in place.
 
 import { $, h, setText, set, sync } from "./dom.js";
-import { abnormalConditions } from "./health.js";
+import { abnormalConditions, describeKind } from "./health.js";
 import { drawHeartbeat } from "./heartbeats.js";
 import { compareNames } from "./kinds.js";
 import { objectLink } from "./location.js";
@@ -62,7 +62,7 @@ export class Boards {
     if (!node) return;
     setText(card.state, node.health.text);
     set(card.element, "data-state", node.health.state);
-    setText(card.kind, node.board);
+    setText(card.kind, describeKind(node));
     card.script.hidden = !node.scripted;
     drawHeartbeat(card.heartbeat, node, this.clock.now());
     drawBars(card.bars, node);

@@ -1,10 +1,11 @@
-// The detail view of the selected node, pod, workload or Service.
+// The detail view of the selected object.
 
 import { ApiError } from "./api.js";
 import { comparePods } from "./boards.js";
 import { $, h, setText, set } from "./dom.js";
+import { summarizeDevice, summarizeFirmwareRollout } from "./hardware.js";
 import { formatRef, objectPath, parseRef } from "./kinds.js";
-import { podRecord } from "./objects.js";
+import { applyNodeState, podRecord } from "./objects.js";
 import { Poller } from "./poller.js";
 import { rolloutProgress } from "./rollouts.js";
 import { loadEndpoints, summarizeService } from "./services.js";
@@ -17,15 +18,19 @@ const POLL_INTERVAL_MS = 1500;
 /**
  * Each tab's `render({api, state, clock, ref, object, pods, endpoints, signal})` returns its elements. `pods` are the
  * records of the pods that belong to the object, and `endpoints` are those of a Service's endpoints, or null. `object`
- * is null if it was deleted, which only the tabs that show history accept.
+ * is null if it was deleted, which only the tabs that show history accept. A tab is not offered for the kind that it `omits`.
  */
 const TABS = new Map([
   ["status", { title: "Status", render: renderStatus }],
   ["events", { title: "Events", render: renderEvents, showsHistory: true }],
-  ["logs", { title: "Logs", render: renderLogs }],
+  ["logs", { title: "Logs", render: renderLogs, omits: "FirmwareRollout" }],
   ["yaml", { title: "YAML", render: renderYaml }],
-  ["why", { title: "Why", render: renderWhy, showsHistory: true }],
+  ["why", { title: "Why", render: renderWhy, showsHistory: true, omits: "FirmwareRollout" }],
 ]);
+
+function listTabs(ref) {
+  return [...TABS.keys()].filter((name) => !ref || TABS.get(name).omits !== ref.kind);
+}
 
 export class Details {
   constructor(state, api, page, clock) {
@@ -57,7 +62,7 @@ export class Details {
   }
 
   onTabKey(event) {
-    const names = [...TABS.keys()];
+    const names = listTabs(this.ref);
     const index = names.indexOf(this.tab);
     const targets = { ArrowRight: (index + 1) % names.length, ArrowLeft: index - 1, Home: 0, End: -1 };
     if (!(event.key in targets) || event.altKey || event.ctrlKey || event.metaKey) return;
@@ -69,11 +74,13 @@ export class Details {
   /** Show the object and tab that the URL names. */
   navigate() {
     const { selected, tab: requestedTab } = this.page.settings;
-    const tab = TABS.has(requestedTab) ? requestedTab : "status";
+    const offered = listTabs(parseRef(selected));
+    const tab = offered.includes(requestedTab) ? requestedTab : "status";
     if (selected === this.selected && tab === this.tab) return;
     if (selected !== this.selected) this.select(selected);
     this.tab = tab;
     for (const name of TABS.keys()) {
+      $(`tab-${name}`).hidden = !offered.includes(name);
       set($(`tab-${name}`), "aria-selected", String(name === tab));
       set($(`tab-${name}`), "tabindex", name === tab ? "0" : "-1");
     }
@@ -157,11 +164,14 @@ export class Details {
       const { tone, text, amount } = summarizeService(object, endpoints);
       return { tone, text: text || amount };
     }
+    if (this.ref.kind === "FirmwareRollout") return summarizeFirmwareRollout(object);
+    if (this.ref.kind === "Device") {
+      const { tone, text, amount } = summarizeDevice(object, this.state);
+      return { tone, text: `${amount} · ${text}` };
+    }
     if (this.ref.kind !== "Pod") return rolloutProgress(this.ref.kind, object, this.state.findPodProblems().get(this.selected));
-    const pod = podRecord(object);
-    const node = this.state.nodes.get(pod.node);
-    // Nothing updates the status of a pod whose kubelet is silent.
-    if (node?.ready === "Unknown" && !pod.finished) return { tone: "waiting", text: `Last reported ${pod.shown}; its node is unreachable` };
+    const pod = applyNodeState(podRecord(object), this.state.nodes.get(object.spec?.nodeName));
+    if (pod.tone === "unknown") return { tone: "bad", text: `${pod.shown}; its node is unreachable` };
     return { tone: pod.tone, text: `${pod.shown}, ${pod.ready} ready` };
   }
 

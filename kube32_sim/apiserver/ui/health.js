@@ -20,7 +20,8 @@ export function nodeHealth(node, pods) {
   if (ready && !outage && node.forecast?.late) problems.push("heartbeat late");
   if (node.cordoned) problems.push("cordoned");
   if (ready) {
-    problems.push(...abnormalConditions(node).map(({ type }) => type));
+    const describe = ({ type, reason }) => (type === "FirmwareUpdate" ? `updating firmware (${reason})` : type);
+    problems.push(...abnormalConditions(node).map(describe));
     const failing = [...pods].filter((pod) => pod.tone === "bad").length;
     if (failing) problems.push(`${pluralize(failing, "pod")} failing`);
   }
@@ -31,6 +32,11 @@ export function nodeHealth(node, pods) {
     : [READY[node.ready] ?? node.ready, ...problems];
   const readyState = problems.length ? "degraded" : "good";
   return { state: ready ? readyState : "bad", text: words.join(", ") };
+}
+
+/** Describe a node as in "esp32-s3 · control plane". */
+export function describeKind(node) {
+  return [node.board, node.controlPlane && "control plane"].filter(Boolean).join(" · ");
 }
 
 export function abnormalConditions(node) {

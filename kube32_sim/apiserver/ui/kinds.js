@@ -8,6 +8,8 @@ export const KINDS = new Map([
   ["StatefulSet", { api: "apis/apps/v1", plural: "statefulsets", namespaced: true }],
   ["DaemonSet", { api: "apis/apps/v1", plural: "daemonsets", namespaced: true }],
   ["Job", { api: "apis/batch/v1", plural: "jobs", namespaced: true }],
+  ["Device", { api: "apis/kube32.io/v1", plural: "devices", namespaced: true }],
+  ["FirmwareRollout", { api: "apis/kube32.io/v1", plural: "firmwarerollouts", namespaced: false }],
 ]);
 
 /** Format a reference as `node/NAME` or `pod/NAMESPACE/NAME`. */

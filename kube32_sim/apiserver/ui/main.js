@@ -4,8 +4,10 @@ import { Api } from "./api.js";
 import { Clock } from "./clock.js";
 import { Details } from "./details.js";
 import { $, setText, set } from "./dom.js";
+import { createDeviceList, createFirmwareList } from "./hardware.js";
 import { Heartbeats, drawTimers } from "./heartbeats.js";
 import { Hints } from "./hints.js";
+import { Layout } from "./layout.js";
 import { PageLocation, markSelected } from "./location.js";
 import { Nodes } from "./nodes.js";
 import { Panels } from "./panels.js";
@@ -27,8 +29,16 @@ const state = new State(onChange);
 const page = new PageLocation(onNavigate);
 const nodes = new Nodes(state, api, page, clock);
 const detailView = new Details(state, api, page, clock);
-const polled = [new Heartbeats(state, api, clock), createWorkloadList(state, api), createServiceList(state, api)];
+const devices = createDeviceList(state, api);
+const polled = [
+  new Heartbeats(state, api, clock),
+  devices,
+  createFirmwareList(api),
+  createWorkloadList(state, api),
+  createServiceList(state, api, devices),
+];
 const panels = new Panels(state, clock);
+const layout = new Layout(state, clock, onNavigate);
 const hints = new Hints(api);
 new Preview(api);
 
@@ -59,6 +69,7 @@ function draw() {
   if (dirty.all) nodes.sort();
   if (dirty.all || dirty.settings || dirty.nodes.size || (dirty.waiting && nodes.showsPods)) {
     nodes.draw((name) => dirty.all || dirty.nodes.has(name));
+    layout.drawProblems();
     markSelected($("nodes"), page.settings.selected);
   }
   if (dirty.all || dirty.waiting) {
@@ -90,6 +101,7 @@ function watch(plural, list, event) {
       watchStates[plural] = status;
       details[plural] = detail;
       if (status === "live" && before !== "live" && plural === "nodes") clock.refresh();
+      if (status === "lost") api.groups = null; // The server may come back with another profile.
       drawConnection();
     },
   });

@@ -2,12 +2,11 @@
 
 import { $, h, setText, set, sync } from "./dom.js";
 import { nodeUsage, pluralize } from "./health.js";
-import { describeRenewal, drawHeartbeat } from "./heartbeats.js";
+import { describeRenewal } from "./heartbeats.js";
 import { objectLink } from "./location.js";
+import { NodeProblems } from "./node-problems.js";
 import { RovingFocus } from "./roving.js";
-import { createScriptTag } from "./widgets.js";
 
-const MAX_LISTED_PROBLEMS = 6;
 const STATE_ORDER = ["bad", "degraded", "good"];
 const USAGE_STEPS = [25, 50, 75, 90]; // percent
 const PROBLEM_SHADES = [["bad", "Not ready"], ["degraded", "Degraded"]];
@@ -32,7 +31,7 @@ export class NodeMap {
     this.color = "state";
     this.grid = $("map");
     this.gridFocus = new RovingFocus(this.grid);
-    this.problemFocus = new RovingFocus($("node-problems"));
+    this.problems = new NodeProblems($("node-problems"), clock, "marked on the map");
     for (const type of ["pointerover", "focusin"]) {
       this.grid.addEventListener(type, (event) => {
         this.pointed = event.target.closest("a") ?? this.pointed;
@@ -55,7 +54,7 @@ export class NodeMap {
       if (recolor || isDirty(name) || !cell.shade) this.updateCell(cell, this.state.nodes.get(name));
       counts.set(cell.shade, (counts.get(cell.shade) ?? 0) + 1);
     });
-    this.drawProblems(ordered.filter((node) => node.health.state !== "good" || node.scripted));
+    this.problems.draw(ordered.filter((node) => node.health.state !== "good" || node.scripted));
     this.drawLegend(counts);
     this.drawCaption();
     this.gridFocus.refresh();
@@ -75,27 +74,6 @@ export class NodeMap {
     cell.toggleAttribute("data-script", node.scripted);
     const facts = [node.health.text, node.scripted && "run by a script", node.board, podCount, usage && `${usage} used`];
     set(cell, "aria-label", `${node.name}: ${facts.filter(Boolean).join(", ")}`);
-  }
-
-  /** List the first nodes that have problems or that a script runs, beginning with those that have a countdown. */
-  drawProblems(nodes) {
-    const rank = (node) => Number(!node.forecast?.deadlines?.length);
-    const listed = nodes.toSorted((a, b) => rank(a) - rank(b)).slice(0, MAX_LISTED_PROBLEMS).map((node) => node.name);
-    const create = (name) => h("li", {},
-      h("div", { class: "head" }, objectLink({ kind: "Node", name }, { tabindex: "-1" }, name), createScriptTag()),
-      h("span", { class: "badge" }),
-      h("ul", { class: "heartbeat" }));
-    sync($("node-problems"), listed, create, (item, name) => {
-      const node = this.state.nodes.get(name);
-      const [head, badge, heartbeat] = item.children;
-      head.lastElementChild.hidden = !node.scripted;
-      set(item, "data-state", node.health.state);
-      setText(badge, node.health.text);
-      drawHeartbeat(heartbeat, node, this.clock.now());
-    });
-    this.problemFocus.refresh();
-    $("more-problems").hidden = nodes.length === listed.length;
-    setText($("more-problems"), `and ${nodes.length - listed.length} more, marked on the map`);
   }
 
   drawLegend(counts) {

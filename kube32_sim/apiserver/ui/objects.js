@@ -10,17 +10,22 @@ export function nodeRecord(node) {
     type, value, reason, message,
   }));
   const labels = metadata.labels ?? {};
+  const ready = conditions.find((entry) => entry.type === "Ready")?.value ?? "Unknown";
+  const fault = metadata.annotations?.[FAULT] ?? "";
   return {
     name: metadata.name,
     revision: Number(metadata.resourceVersion),
     board: labels["kube32.io/board"] ?? labels["node.kubernetes.io/instance-type"] ?? "",
+    controlPlane: "node-role.kubernetes.io/control-plane" in labels,
     linux: labels["kubernetes.io/os"] === "linux",
     words: Object.entries(labels).map(([key, value]) => `${key}=${value}`).join(" "),
-    ready: conditions.find((entry) => entry.type === "Ready")?.value ?? "Unknown",
+    ready,
+    // A node that has just lost its power or its network stays Ready until the node controller notices.
+    unreachable: ready === "Unknown" || ["stopped", "partitioned"].includes(fault.split(":")[0]),
     conditions,
     taints: (spec.taints ?? []).map(({ key, value = "", effect }) => `${key}${value && "="}${value}:${effect}`),
     cordoned: Boolean(spec.unschedulable),
-    fault: metadata.annotations?.[FAULT] ?? "",
+    fault,
     capacity: amounts(status.capacity, status.allocatable),
     reported: amounts(status.allocatable ?? status.capacity),
     reportsFree: reportsFree(labels, status),
@@ -45,6 +50,7 @@ export function podRecord(pod) {
   const ready = (status.containerStatuses ?? []).filter((entry) => entry.ready).length;
   const finished = phase === "Succeeded" || phase === "Failed";
   const scheduled = (status.conditions ?? []).find((entry) => entry.type === "PodScheduled");
+  const reported = { shown: statusText(metadata, status, phase), tone: tone(metadata, status, phase, ready === containers) };
   return {
     kind: "Pod",
     key: `${metadata.namespace}/${metadata.name}`,
@@ -55,8 +61,8 @@ export function podRecord(pod) {
     node: spec.nodeName ?? "",
     owner: workloadOf(metadata),
     containers: [spec.containers, spec.initContainers, spec.ephemeralContainers].flatMap((list) => list ?? []).map(({ name }) => name),
-    shown: statusText(metadata, status, phase),
-    tone: tone(metadata, status, phase, ready === containers),
+    reported,
+    ...reported, // until `applyNodeState` corrects them
     ready: `${ready}/${containers}`,
     finished,
     unsettled: phase === "Pending" || statuses.some((entry) => entry.state?.waiting),
@@ -67,6 +73,13 @@ export function podRecord(pod) {
     boardRequest: boardRequests(spec),
     releaseRequest: boardRequests(spec, RELEASE_DEFAULT_MEMORY),
   };
+}
+
+/** Update a pod record's `shown` and `tone`, and return it. Nothing updates the status of a pod on an unreachable node. */
+export function applyNodeState(pod, node) {
+  const { shown, tone } = pod.reported;
+  const stale = node?.unreachable && !pod.finished && tone !== "terminating";
+  return Object.assign(pod, stale ? { shown: `Last reported ${shown}`, tone: "unknown" } : pod.reported);
 }
 
 /** Return a reference to a pod's controller, or null. A Deployment stands in for its ReplicaSet. */

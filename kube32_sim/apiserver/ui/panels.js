@@ -67,9 +67,10 @@ export class Panels {
     const pods = [...this.state.pods.values()].filter((pod) => pod.tone !== "done");
     const running = pods.filter((pod) => pod.tone === "good").length;
     const [boards, failing] = [`${ready} of ${nodes.length}`, pods.filter((pod) => pod.tone === "bad").length];
+    const anyUnreachable = pods.some((pod) => pod.tone === "unknown");
     const [nodesSynced, podsSynced] = ["nodes", "pods"].map((name) => this.state.synced.has(name));
     total("boards", nodesSynced, boards, ready < nodes.length, ready < nodes.length ? "unready" : "all");
-    total("pods", podsSynced, `${running} of ${pods.length}`, false, running < pods.length ? "unready-pods" : "running-pods");
+    total("pods", podsSynced, `${running} of ${pods.length}`, anyUnreachable, running < pods.length ? "unready-pods" : "running-pods");
     total("waiting", podsSynced, String(this.state.waiting.size), this.state.waiting.size > 0, "pending-pods");
     total("failing", podsSynced, String(failing), failing > 0, "failing-pods");
     setText($("node-types"), describeNodeTypes(nodes));

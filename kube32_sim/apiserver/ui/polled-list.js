@@ -16,11 +16,15 @@ const MAX_SHOWN = 6;
 /**
  * `resources` are the {api, plural} to list. `buildRows` receives {items, complete} for each of them, and returns rows of
  * the form {ref, tone, done, total, amount, text, tab}. The bar shows `done` of `total`, and the link opens `tab`.
+ *
+ * A list without an `emptyText` is hidden while it has no rows. One with a `group` is loaded only if the server has
+ * that API group.
  */
 export class PolledList {
-  constructor(api, { id, resources, buildRows, emptyText }) {
-    Object.assign(this, { api, id, resources, buildRows, emptyText });
+  constructor(api, { id, group, resources, buildRows, emptyText }) {
+    Object.assign(this, { api, id, group, resources, buildRows, emptyText });
     this.rows = [];
+    this.denied = false;
     this.expanded = false;
     this.focus = new RovingFocus($(id));
     this.poller = new Poller((signal) => this.load(signal), POLL_INTERVAL_MS);
@@ -36,7 +40,9 @@ export class PolledList {
     const notes = [];
     for (const { api, plural } of this.resources) {
       try {
-        const { items, metadata } = await this.api.request("GET", `${api}/${plural}`, { query: { limit: MAX_LOADED }, signal });
+        const served = !this.group || (await this.api.servesGroup(this.group));
+        const options = { query: { limit: MAX_LOADED }, signal };
+        const { items = [], metadata = {} } = served ? await this.api.request("GET", `${api}/${plural}`, options) : {};
         lists.push({ items, complete: !metadata.continue });
         if (metadata.continue) notes.push(`Only the first ${MAX_LOADED} ${plural} are listed.`);
       } catch (error) {
@@ -45,11 +51,13 @@ export class PolledList {
         lists.push({ items: [], complete: false });
       }
     }
-    if (forbidden.length) notes.push(`Access denied: ${forbidden.join(", ")}.`);
+    this.denied = forbidden.length > 0;
+    if (this.denied) notes.push(`Access denied: ${forbidden.join(", ")}.`);
     const rank = (row) => TONE_ORDER.indexOf(row.tone);
     this.rows = this.buildRows(lists).sort((a, b) => rank(a) - rank(b) || compareNames(formatRef(a.ref), formatRef(b.ref)));
-    setText($(`${this.id}-count`), forbidden.length ? "" : String(this.rows.length));
-    setText($(`${this.id}-note`), notes.join(" ") || (this.rows.length ? "" : this.emptyText));
+    setText($(`${this.id}-count`), this.denied ? "" : String(this.rows.length));
+    setText($(`${this.id}-note`), notes.join(" ") || (this.rows.length ? "" : this.emptyText ?? ""));
+    $(this.id).closest("section").hidden = !this.rows.length && !this.emptyText;
     this.draw();
   }
 

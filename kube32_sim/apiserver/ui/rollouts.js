@@ -26,11 +26,13 @@ function replicaProgress(kind, { metadata, spec = {}, status = {} }, unreachable
     return result("waiting", "Waiting for the controller");
   }
   if (failure) return result("bad", failure.reason ?? failure.type);
+  const outage = `${unreachable} on ${unreachable === 1 ? "an unreachable node" : "unreachable nodes"}`;
+  if (unreachable && unreachable >= ready) return result("bad", `Down, with ${outage}`);
   if (spec.paused) return result("waiting", "Paused");
   if (updated < expected && old) return result("waiting", "Rolling out");
   if (old && expected === total) return result("waiting", `Rolling out: ${old} old ${old === 1 ? "pod" : "pods"} left`);
-  if (available < total) return result("waiting", `Waiting for ${total - available} to be available`);
-  if (unreachable) return result("waiting", `Available, but ${unreachable} on ${unreachable === 1 ? "an unreachable node" : "unreachable nodes"}`);
+  if (available < total) return result("waiting", `Waiting for ${total - available} to be available${unreachable ? `; ${outage}` : ""}`);
+  if (unreachable) return result("waiting", `Available, but ${outage}`);
   return result("good", total ? "Available" : "No pods desired");
 }
 

@@ -6,20 +6,25 @@ import { PolledList } from "./polled-list.js";
 const SLICES = { api: "apis/discovery.k8s.io/v1", plural: "endpointslices" };
 const SERVICE_LABEL = "kubernetes.io/service-name";
 
-export function createServiceList(state, api) {
+/** The Services of Devices are left to `deviceList`, unless the user may not list Devices. */
+export function createServiceList(state, api, deviceList) {
   return new PolledList(api, {
     id: "services",
     emptyText: "No Services.",
     resources: [KINDS.get("Service"), SLICES],
     buildRows([services, slices]) {
       const byService = Map.groupBy(slices.items, ({ metadata }) => `${metadata.namespace}/${metadata.labels?.[SERVICE_LABEL]}`);
-      return services.items.map((service) => {
+      return services.items.filter((service) => deviceList.denied || !belongsToDevice(service)).map((service) => {
         const { namespace, name } = service.metadata;
         const endpoints = slices.complete ? endpointRecords(byService.get(`${namespace}/${name}`) ?? [], state) : null;
         return { ref: { kind: "Service", namespace, name }, ...summarizeService(service, endpoints) };
       });
     },
   });
+}
+
+function belongsToDevice({ metadata }) {
+  return (metadata.ownerReferences ?? []).some(({ apiVersion, kind }) => apiVersion === "kube32.io/v1" && kind === "Device");
 }
 
 /** Return the records of one Service's endpoints, or null if they cannot be listed. */
@@ -34,7 +39,7 @@ function endpointRecords(slices, state) {
   const records = new Map();
   for (const { addresses: [address], conditions, nodeName: node, targetRef } of slices.flatMap((slice) => slice.endpoints ?? [])) {
     const pod = targetRef?.kind === "Pod" ? targetRef : null;
-    const unreachable = state.nodes.get(node)?.ready === "Unknown";
+    const unreachable = Boolean(state.nodes.get(node)?.unreachable);
     // The pods of a board share its address.
     records.set(pod?.name ?? address, { address, pod, node, ready: conditions?.ready ?? true, unreachable });
   }
@@ -42,9 +47,13 @@ function endpointRecords(slices, state) {
 }
 
 /** Return the fields of a Service's row in a `PolledList`. `endpoints` is null if they are unknown. */
-export function summarizeService({ spec = {} }, endpoints) {
+export function summarizeService(service, endpoints) {
+  const { spec = {} } = service;
   if (spec.type === "ExternalName") return { tone: "done", amount: "", text: `Alias of ${spec.externalName}` };
   if (!endpoints) return { tone: "done", amount: "", text: "Endpoints unknown" };
+  if (!endpoints.length && belongsToDevice(service)) {
+    return { tone: "done", amount: "", tab: "why", text: "Its Device has no driver pod, and may be idle." };
+  }
   const ready = endpoints.filter((endpoint) => endpoint.ready);
   const total = endpoints.length;
   // kube32 leaves the pods of an unreachable node ready, although they cannot answer.

@@ -2,7 +2,7 @@
 
 import { nodeHealth } from "./health.js";
 import { formatRef } from "./kinds.js";
-import { freeResources, nodeRecord, podRecord, eventRecord } from "./objects.js";
+import { applyNodeState, freeResources, nodeRecord, podRecord, eventRecord } from "./objects.js";
 
 const MAX_EVENTS = 200;
 const NO_PODS = new Map();
@@ -51,9 +51,9 @@ export class State {
       const node = this.nodes.get(pod.node);
       // A board fails a pod that it cannot start. On a Linux node, a failed pod is usually left over from an eviction.
       if (!pod.owner || (pod.finished && !node?.reportsFree)) continue;
-      if (pod.tone === "bad") problemsOf(pod).reasons.push(pod.shown);
+      if (pod.reported.tone === "bad") problemsOf(pod).reasons.push(pod.reported.shown);
       else if (pod.unschedulable) problemsOf(pod).reasons.push("Unschedulable");
-      else if (pod.tone === "good" && node?.ready === "Unknown") problemsOf(pod).unreachable += 1;
+      else if (pod.reported.tone === "good" && node?.unreachable) problemsOf(pod).unreachable += 1;
     }
     return problems;
   }
@@ -92,9 +92,9 @@ export class State {
     }
   }
 
-  /** Update the fields of a node that depend on its pods or its forecast. */
+  /** Update the fields of a node that depend on its pods or its forecast, and those of its pods that depend on it. */
   updateDerived(node) {
-    const pods = [...this.podsOnNode(node.name).values()];
+    const pods = [...this.podsOnNode(node.name).values()].map((pod) => applyNodeState(pod, node));
     node.forecast = this.forecasts.get(node.name);
     // A Node that was only applied from a file has no kubelet at all.
     node.scripted = Boolean(node.forecast?.external && node.forecast.renewTime);

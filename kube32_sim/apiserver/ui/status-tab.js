@@ -16,6 +16,8 @@ export function renderStatus({ api, state, clock, ref, object, pods, endpoints }
   if (ref.kind === "Pod") parts = podParts(object);
   else if (ref.kind === "Node") parts = [...nodeParts(api, state.nodes.get(ref.name), object, clock.now()), ...podList(pods)];
   else if (ref.kind === "Service") parts = [serviceFacts(object), ...endpointTable(endpoints)];
+  else if (ref.kind === "Device") parts = [deviceFacts(object), ...podList(pods)];
+  else if (ref.kind === "FirmwareRollout") parts = [firmwareFacts(object)];
   else parts = [...workloadParts(object), ...podList(pods)];
   const labels = Object.entries(metadata.labels ?? {}).map(([key, value]) => `${key}=${value}`);
   return [...parts, ...conditionTable(status.conditions ?? []), ...tagList("Labels", labels)];
@@ -32,6 +34,10 @@ function facts(pairs) {
   return h("dl", { class: "facts" }, ...present.flatMap(([term, value]) => [h("dt", {}, term), h("dd", {}, value)]));
 }
 
+function nodeLink(name) {
+  return name && objectLink({ kind: "Node", name }, {}, name);
+}
+
 function podParts(pod) {
   const { metadata, spec = {}, status = {} } = pod;
   const record = podRecord(pod);
@@ -40,7 +46,7 @@ function podParts(pod) {
   const summary = facts([
     ["Phase", status.phase],
     ["Message", record.unscheduled ? record.message : status.message],
-    ["Node", spec.nodeName && objectLink({ kind: "Node", name: spec.nodeName }, {}, spec.nodeName)],
+    ["Node", nodeLink(spec.nodeName)],
     ["Workload", KINDS.has(owner?.kind) ? objectLink(owner, {}, ownerText) : ownerText],
     ["IP", status.podIP],
     ["QoS class", status.qosClass],
@@ -81,6 +87,7 @@ function describeState({ running, waiting, terminated } = {}) {
 function nodeParts(api, record, { metadata, status = {} }, now) {
   const summary = facts([
     ["Type", record?.board],
+    ["Role", record?.controlPlane && "Control plane. The simulated control plane keeps running if this node fails."],
     ["Address", status.addresses?.[0]?.address],
     ["Kubelet", status.nodeInfo?.kubeletVersion],
     ["Run by", record?.scripted && "A script or another process"],
@@ -112,6 +119,32 @@ function serviceFacts({ metadata, spec = {} }) {
     ["Cluster IP", spec.clusterIP],
     ["Selector", Object.entries(spec.selector ?? {}).map(([key, value]) => `${key}=${value}`).join(",")],
     ["Ports", (spec.ports ?? []).map(({ port, protocol = "TCP", targetPort = port }) => `${port}/${protocol} → ${targetPort}`).join(", ")],
+    ["Created", formatTime(metadata.creationTimestamp)],
+  ]);
+}
+
+function deviceFacts({ metadata, spec = {}, status = {} }) {
+  const { namespace, name } = metadata;
+  return facts([
+    ["Phase", status.phase],
+    ["Message", status.message],
+    ["Driver", spec.driver],
+    ["Chip", status.chip],
+    ["Node", nodeLink(status.nodeName)],
+    ["Service", objectLink({ kind: "Service", namespace, name }, {}, name)],
+    ["Activation", spec.activation],
+    ["Last used", formatTime(status.lastUsedAt)],
+    ["Created", formatTime(metadata.creationTimestamp)],
+  ]);
+}
+
+function firmwareFacts({ metadata, spec = {}, status = {} }) {
+  return facts([
+    ["Phase", status.phase],
+    ["Version", status.version],
+    ["Image", spec.sha256],
+    ["Updated", status.totalNodes && `${status.updatedNodes ?? 0} of ${status.totalNodes} boards`],
+    ["Node", nodeLink(status.node)],
     ["Created", formatTime(metadata.creationTimestamp)],
   ]);
 }

@@ -1,7 +1,7 @@
-// Node tiles, for a fleet: each has the node's name, its memory and a mark for each pod.
+// Node tiles, for a fleet: each has the node's name and type, its memory and a mark for each pod.
 
 import { $, h, setText, set, sync } from "./dom.js";
-import { nodeUsage } from "./health.js";
+import { describeKind, nodeUsage } from "./health.js";
 import { drawHeartbeat } from "./heartbeats.js";
 import { compareNames, displayName } from "./kinds.js";
 import { objectLink } from "./location.js";
@@ -29,15 +29,16 @@ export class Tiles {
   }
 
   update(tile, node) {
-    const [head, badge, heartbeat, bars, marks] = tile.children;
+    const [head, kind, badge, heartbeat, bars, marks] = tile.children;
     set(tile, "data-state", node.health.state);
     set(tile, "data-failing", String(isFailing(node)));
     head.lastElementChild.hidden = !node.scripted;
+    setText(kind, describeKind(node));
     badge.hidden = node.health.state === "good";
     setText(badge, node.health.text);
     drawHeartbeat(heartbeat, node, this.clock.now());
     drawBars(bars, node, nodeUsage(node).slice(0, 1));
-    drawMarks(marks, this.state.podsOnNode(node.name), node);
+    drawMarks(marks, this.state.podsOnNode(node.name));
   }
 }
 
@@ -49,19 +50,18 @@ function isFailing(node) {
 function createTile(name) {
   return h("li", { class: "tile" },
     h("div", { class: "head" }, h("h3", {}, objectLink({ kind: "Node", name }, { tabindex: "-1" }, name)), createScriptTag()),
+    h("p", { class: "kind" }),
     h("p", { class: "badge" }),
     h("ul", { class: "heartbeat" }),
     h("div", { class: "bars" }),
     h("div", { class: "marks", role: "group", "aria-label": `Pods on ${name}` }));
 }
 
-function drawMarks(container, pods, node) {
+function drawMarks(container, pods) {
   const create = (key) => objectLink(pods.get(key), { class: "mark", tabindex: "-1" });
   sync(container, [...pods.keys()].sort(compareNames), create, (mark, key) => {
     const pod = pods.get(key);
-    // Nothing updates the status of a pod whose kubelet is silent.
-    const stale = node.ready === "Unknown" && !pod.finished && pod.tone !== "terminating";
-    set(mark, "data-tone", stale ? "unknown" : pod.tone);
-    set(mark, "title", `${displayName(pod)}: ${stale ? "last reported " : ""}${pod.shown}, ${pod.ready} ready`);
+    set(mark, "data-tone", pod.tone);
+    set(mark, "title", `${displayName(pod)}: ${pod.shown}, ${pod.ready} ready`);
   });
 }

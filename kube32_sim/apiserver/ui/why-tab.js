@@ -22,11 +22,12 @@ export function callout(text) {
 
 /** Return the tab's elements. See `Details` for the fields of the argument. */
 export async function renderWhy({ api, ref, signal }) {
-  const status = await explain(api, ref, signal);
+  // The explanation of a Device's Service, which has the same name, covers the Device and its driver.
+  const status = await explain(api, ref.kind === "Device" ? { ...ref, kind: "Service" } : ref, signal);
   const { summary, hints = [], problems = [], upcoming = [], logs = [], causes = [], containers = [], notes = [] } = status;
   const history = h("ol", { class: "rows causes" }, ...causes.flatMap((cause, index) => (cause.collapsed ? [] : causeItem(cause, index, ref))));
   return [
-    h("p", {}, summary),
+    h("p", {}, ref.kind === "Device" ? `Its Service: ${summary}` : summary),
     ...section("Problems", problems),
     ...section("Due next", upcoming),
     ...logs.flatMap(({ pod, container, lines }) => [
@@ -43,7 +44,12 @@ export async function renderWhy({ api, ref, signal }) {
 
 function section(title, lines) {
   if (!lines.length) return [];
-  return [h("h3", {}, title), h("ul", { class: "rows" }, ...lines.map((line) => h("li", {}, h("p", {}, line))))];
+  return [h("h3", {}, title), h("ul", { class: "rows" }, ...lines.map((line) => h("li", {}, h("p", {}, ...allowBreaks(line)))))];
+}
+
+/** Let a long path or taint wrap after a slash, instead of in the middle of a word. */
+function allowBreaks(text) {
+  return text.split(/(?<=\w\/)/).flatMap((part) => [part, h("wbr")]);
 }
 
 function describeNodes({ nodes = [], nodesLeftOut }) {
@@ -61,7 +67,7 @@ function causeItem({ time, reason, message = "", actor, about, because = [], sou
   if (count) facts.push(`${count} times since ${formatTime(firstTime)}`);
   return h("li", { value: index + 1 },
     h("div", { class: "line" }, h("strong", {}, reason), h("time", {}, formatTime(time))),
-    h("p", {}, message),
+    h("p", {}, ...allowBreaks(message)),
     h("p", { class: "about" }, ...describeSubject(about, ref), facts.join(", ")));
 }
 

@@ -79,6 +79,15 @@ def page(browser: Browser, ui_server: Server) -> Browser:
 
 
 @pytest.fixture
+def phone(browser: Browser) -> Iterator[None]:
+    """Give the browser a phone's screen."""
+    metrics = {"width": 360, "height": 800, "deviceScaleFactor": 1, "mobile": False}
+    browser.execute_cdp_cmd("Emulation.setDeviceMetricsOverride", metrics)
+    yield
+    browser.execute_cdp_cmd("Emulation.clearDeviceMetricsOverride", {})
+
+
+@pytest.fixture
 def manual_timers(browser: Browser) -> Iterator[None]:
     """Make `setTimeout` callbacks run only when the test calls `fireTimers(maxDelay)` in the page."""
     script = browser.execute_cdp_cmd("Page.addScriptToEvaluateOnNewDocument", {"source": MANUAL_TIMERS})

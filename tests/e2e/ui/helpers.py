@@ -22,6 +22,11 @@ def open_page(browser: Browser, url: str, state: str = "live", *, query: str = "
     return browser
 
 
+def item(ref: str) -> str:
+    """Return the selector of an object's tile, card or row."""
+    return f":is(.tile, .board, .summary):has([data-ref='{ref}'])"
+
+
 def wait_for_text(browser: Browser, selector: str, text: str) -> None:
     browser.wait(f"document.querySelector({json.dumps(selector)}).innerText.includes({json.dumps(text)})")
 

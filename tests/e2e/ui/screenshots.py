@@ -7,37 +7,16 @@ import tempfile
 from contextlib import closing
 from pathlib import Path
 
-from tests.e2e.ui.helpers import advance, open_page, renew_lease, set_fault, wait_for_text
+from tests.e2e.ui.greenhouse import running_greenhouse
+from tests.e2e.ui.helpers import advance, open_page, set_fault, wait_for_text
 from tests.support.browser import start_browser
 from tests.support.http import Http
-from tests.support.objects import container, deployment, node, pod_template, service, workload
+from tests.support.objects import container, pod_template
 from tests.support.servers import CLONE, running_server
 
 PICTURES = CLONE / "docs" / "pictures"
-SIZE = (1400, 1000)
-FLEET = "cardputer=6,atoms3-lite=4,esp32-s3=5,esp32-c3=4"
-OPTIONS = ("--nodes", FLEET, "--clock", "virtual", "--seed", "1")
+SIZE = (1400, 1100)
 LARGE_OPTIONS = ("--profile", "kubernetes", "--nodes", "500", "--clock", "virtual", "--seed", "1")
-APPS = "/apis/apps/v1/namespaces/default"
-
-
-def populate(api: Http) -> None:
-    """Create workloads and Services, power off the board that runs the only gateway, and join a script's node."""
-    containers = [container(name="main", image="wasm://embedded/echo", resources={"requests": {"memory": "16Ki"}})]
-    for name, replicas in (("mqtt-gateway", 1), ("blinky", 24), ("display", 4)):
-        api.post(f"{APPS}/deployments", deployment(name, replicas, template=pod_template(name, containers=containers)))
-        advance(api, "5s")
-    template = pod_template("sensor", containers=containers, nodeSelector={"kubernetes.io/arch": "xtensa"})
-    api.post(f"{APPS}/daemonsets", workload("sensor", template=template))
-    for name in ("mqtt-gateway", "display"):
-        api.post("/api/v1/namespaces/default/services", service(name, {"app": name}))
-    advance(api, "30s")
-    (gateway,) = api.get("/api/v1/pods?labelSelector=app=mqtt-gateway")["items"]
-    set_fault(api, gateway["spec"]["nodeName"], "stopped")
-    advance(api, "20s")
-    api.post("/api/v1/nodes", node("workbench", metadata={"labels": {"kube32.io/board": "esp32-s3"}}))
-    renew_lease(api, "workbench")
-    advance(api, "2s")
 
 
 def populate_large(api: Http) -> str:
@@ -59,13 +38,13 @@ def main(folder: Path) -> None:
     with tempfile.TemporaryDirectory() as temporary:
         directory = Path(temporary)
         with start_browser(*SIZE) as browser:
-            with running_server(directory, *OPTIONS) as server, closing(server.http()) as api:
-                populate(api)
+            with running_greenhouse(directory, off=["scale"]) as server:
                 browser.emulate(prefers_color_scheme="light", prefers_reduced_motion="reduce")
                 open_page(browser, server.url)
                 wait_for_text(browser, "#tiles", "Eviction")
-                wait_for_text(browser, "#services", "unreachable")
-                wait_for_text(browser, "#workloads", "unreachable")
+                wait_for_text(browser, "#firmware", "v2")
+                for panel in ("#services", "#workloads", "#devices"):
+                    wait_for_text(browser, panel, "unreachable")
                 (folder / "ui-light.png").write_bytes(browser.get_screenshot_as_png())
             (directory / "large").mkdir()
             with running_server(directory / "large", *LARGE_OPTIONS) as server, closing(server.http()) as api:

@@ -185,13 +185,9 @@ def test_theme_follows_system_until_overridden(page: Browser) -> None:
     assert page.text("#theme") == "Theme: system"
 
 
+@pytest.mark.usefixtures("phone")
 def test_narrow_window_has_no_horizontal_overflow(page: Browser) -> None:
-    metrics = {"width": 360, "height": 800, "deviceScaleFactor": 1, "mobile": False}
-    page.execute_cdp_cmd("Emulation.setDeviceMetricsOverride", metrics)
-    try:
-        assert page.run("return document.documentElement.scrollWidth") <= 360
-    finally:
-        page.execute_cdp_cmd("Emulation.clearDeviceMetricsOverride", {})
+    assert page.run("return document.documentElement.scrollWidth") <= 360
 
 
 def test_axe_core_version_is_pinned_in_lock_file() -> None:

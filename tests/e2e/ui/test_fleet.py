@@ -12,6 +12,7 @@ from selenium.webdriver import Keys
 from tests.e2e.ui.helpers import (
     advance,
     find_violations,
+    item,
     open_page,
     renew_lease,
     set_fault,
@@ -30,11 +31,6 @@ FORECASTS = "/apis/sim.kube32.io/v1alpha1/nodeforecasts"
 FORBIDDEN = 403, {"message": "forbidden"}
 CRASHES = {"sim.kube32.io/run-seconds": "1", "sim.kube32.io/exit-code": "1"}
 LONG_NAME = "greenhouse-north-wall-temperature-and-humidity-07"
-
-
-def item(ref: str) -> str:
-    """Return the selector of an object's tile, card or row."""
-    return f":is(.tile, .board, .summary):has([data-ref='{ref}'])"
 
 
 @pytest.fixture(scope="module")
@@ -141,7 +137,7 @@ def test_totals_filter_to_their_nodes_or_pods(fleet: Browser) -> None:
     fleet.click("#total-failing")
     wait_for_texts(fleet, "#pod-list .phase", ["CrashLoopBackOff"])
     fleet.click("#total-pods")
-    wait_for_texts(fleet, "#pod-list .phase", ["CrashLoopBackOff", "Running", "Pending"])
+    wait_for_texts(fleet, "#pod-list .phase", ["CrashLoopBackOff", "Last reported Running", "Running", "Pending"])
     fleet.click("#total-pods")
     wait_for_texts(fleet, "#shown", ["20 nodes"])
 

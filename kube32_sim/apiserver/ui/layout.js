@@ -1,0 +1,33 @@
+// The layout of a narrow window, which has one column: problems and workloads come before the list of all nodes.
+
+import { $ } from "./dom.js";
+import { compareNames } from "./kinds.js";
+import { NodeProblems } from "./node-problems.js";
+
+const NARROW = matchMedia("(max-width: 60rem)"); // as in the style sheets
+
+/** Calls onChange() when the window becomes narrow or wide. */
+export class Layout {
+  constructor(state, clock, onChange) {
+    this.state = state;
+    this.problems = new NodeProblems($("top-problems"), clock, "among the nodes below");
+    this.placePanels();
+    NARROW.addEventListener("change", () => {
+      this.placePanels();
+      onChange();
+    });
+    // A total filters the nodes, which are out of sight below the panels.
+    $("totals").addEventListener("click", () => NARROW.matches && $("nodes").scrollIntoView());
+  }
+
+  /** Move the panels instead of setting their `order`, so that the keyboard and screen readers follow the same order. */
+  placePanels() {
+    if (NARROW.matches) $("nodes").before($("panels"));
+    else $("overview").prepend($("panels"));
+  }
+
+  drawProblems() {
+    const nodes = NARROW.matches ? [...this.state.nodes.values()].filter((node) => node.health.state !== "good") : [];
+    this.problems.draw(nodes.sort((a, b) => compareNames(a.name, b.name)));
+  }
+}
