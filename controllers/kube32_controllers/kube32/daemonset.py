@@ -133,7 +133,7 @@ def reconcile_daemonset(daemonset: JsonObject, pods: Sequence[WorkloadPod], node
 
 
 def _select_pods_to_replace(
-    spec: JsonObject, stale: Sequence[WorkloadPod], desired: int, ready: int
+    spec: JsonObject, stale: Sequence[WorkloadPod], *, desired: int, ready: int
 ) -> list[WorkloadPod]:
     """Return all unready outdated pods, plus as many ready outdated pods as maxUnavailable allows.
 

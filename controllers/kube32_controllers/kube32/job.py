@@ -55,7 +55,12 @@ def build_pod(job: JsonObject, reference: JsonObject) -> JsonObject:
 
 
 def reconcile_job(job: JsonObject, pods: Iterable[JsonObject], now: float) -> ReconcileResult:
-    """Compute the actions for a Job, given the pods that it owns."""
+    """Compute the actions for a Job, given the pods that it owns.
+
+    1. Count the pods, and decide whether the Job has completed or failed.
+    2. Create the missing pods of an unfinished Job, or delete the active pods of a failed one.
+    3. Write the status.
+    """
     owned = filter_owned_pods(pods, "Job", job["metadata"], get_controller_or_first_owner)
     active = list(filter(is_active, owned))
     phases = [pod.get("status", {}).get("phase") for pod in owned if not is_terminating(pod)]
@@ -66,7 +71,11 @@ def reconcile_job(job: JsonObject, pods: Iterable[JsonObject], now: float) -> Re
     status = dict(job.get("status", {}))
     # kube32 does not use the tracking finalizer, but imported pods may have it.
     actions: list[Action] = [build_remove_finalizer_patch(pod) for pod in owned if has_tracking_finalizer(pod)]
-    events = [] if find_finished_condition(job) else _update_outcome(job, status, succeeded, failed, now)
+    events = (
+        []
+        if find_finished_condition(job)
+        else _update_outcome(job, status, succeeded=succeeded, failed=failed, now=now)
+    )
     outcome = find_finished_condition({"status": status})
     created = 0
     if outcome is None and not is_terminating(job):
@@ -92,7 +101,7 @@ def reconcile_job(job: JsonObject, pods: Iterable[JsonObject], now: float) -> Re
     return ReconcileResult((*actions, *events))
 
 
-def _update_outcome(job: JsonObject, status: JsonObject, succeeded: int, failed: int, now: float) -> list[Emit]:
+def _update_outcome(job: JsonObject, status: JsonObject, *, succeeded: int, failed: int, now: float) -> list[Emit]:
     """Update an unfinished Job's `status` in place, and return the events to record.
 
     Set the start time if it is missing. Add the Complete condition if enough pods have succeeded, or the Failed

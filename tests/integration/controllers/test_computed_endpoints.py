@@ -266,7 +266,8 @@ async def test_recreated_service_gets_new_endpoints(cluster: Cluster, start_watc
     await cluster.client.create(SERVICES, "default", service("s", {"app": "x"}))
     for watcher, old in zip(watchers, uids, strict=True):
         deleted, new = await watcher.drain()
-        assert (deleted.type, new.type) == ("DELETED", "ADDED")
+        assert deleted.type == "DELETED"
+        assert new.type == "ADDED"
         assert deleted.object["metadata"]["uid"] in old
         assert new.object["metadata"]["uid"] not in old
 
@@ -282,7 +283,8 @@ async def test_watch_emits_only_relevant_changes(cluster: Cluster, start_watch: 
         assert await watcher.drain() == []  # The pod has no IP yet.
         await patch_pod_status(cluster, name, phase="Running", podIP="10.0.0.1", podIPs=[{"ip": "10.0.0.1"}])
         (event,) = await watcher.drain()
-        assert (event.type, event.object["metadata"]["name"].partition("-")[0]) == ("MODIFIED", "s")
+        assert event.type == "MODIFIED"
+        assert event.object["metadata"]["name"].partition("-")[0] == "s"
         await patch_pod_status(cluster, name, message="what nobody needs to know")
         await cluster.client.patch(PODS, "default", name, {"metadata": {"annotations": {"a": "b"}}})
         await cluster.client.patch(SERVICES, "default", "s", {"metadata": {"annotations": {"a": resource.plural}}})
@@ -310,7 +312,8 @@ async def test_slice_generation_ignores_label_changes(cluster: Cluster) -> None:
     assert (await slices(cluster, "s"))[0]["metadata"]["generation"] == 2
     await cluster.client.patch(SERVICES, "default", "s", {"metadata": {"labels": {"l": "m"}}})
     relabelled = (await slices(cluster, "s"))[0]["metadata"]
-    assert (relabelled["labels"]["l"], relabelled["generation"]) == ("m", 2)
+    assert relabelled["labels"]["l"] == "m"
+    assert relabelled["generation"] == 2
 
 
 @pytest.mark.parametrize("resource", [ENDPOINTS, ENDPOINT_SLICES], ids=["endpoints", "slices"])
@@ -325,7 +328,8 @@ async def test_writes_to_computed_endpoints_return_405(cluster: Cluster, resourc
     ):
         with pytest.raises(ApiError) as caught:
             await call
-        assert (caught.value.code, caught.value.reason) == (405, "MethodNotAllowed")
+        assert caught.value.code == 405
+        assert caught.value.reason == "MethodNotAllowed"
 
 
 @pytest.mark.parametrize("resource", [ENDPOINTS, ENDPOINT_SLICES], ids=["endpoints", "slices"])
@@ -422,7 +426,9 @@ async def test_pod_change_in_large_service_recomputes_one_endpoint(
         await patch_pod_status(cluster, f"p{number}", message="nothing that matters")
     assert await watcher.drain() == []
     counts = counter.pop_counts()
-    assert (counts["resolve_active_pod_endpoints"], counts["build_numbered_slices"], counts["bytes"]) == (10, 0, 0)
+    assert counts["resolve_active_pod_endpoints"] == 10
+    assert counts["build_numbered_slices"] == 0
+    assert counts["bytes"] == 0
 
 
 async def test_creation_timestamp_matches_service(cluster: Cluster) -> None:

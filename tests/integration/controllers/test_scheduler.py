@@ -60,7 +60,9 @@ def test_create_marks_oversized_pod_unschedulable(scheduler):
         "lastTransitionTime": NOW,
         "observedGeneration": 1,
     }
-    assert (event.type, event.reason, event.message) == ("Warning", "FailedScheduling", TOO_BIG)
+    assert event.type == "Warning"
+    assert event.reason == "FailedScheduling"
+    assert event.message == TOO_BIG
 
 
 def test_bound_pod_skips_scheduling(scheduler):
@@ -112,7 +114,10 @@ def test_unschedulable_condition_is_written_only_when_changed():
 def test_binding_uses_binding_subresource():
     (bind,) = build_bind_actions(defaulted_pod("p"), "a")
     assert isinstance(bind, Create)
-    assert (bind.resource, bind.namespace, bind.name, bind.subresource) == (PODS, "default", "p", "binding")
+    assert bind.resource == PODS
+    assert bind.namespace == "default"
+    assert bind.name == "p"
+    assert bind.subresource == "binding"
     assert bind.obj["target"] == {"apiVersion": "v1", "kind": "Node", "name": "a"}
     assert bind.obj["metadata"]["uid"] == "uid-p"
     assert bind.success_event.message == "Successfully assigned default/p to a"

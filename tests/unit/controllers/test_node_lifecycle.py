@@ -288,7 +288,8 @@ def test_pods_on_unreachable_node_are_marked_not_ready():
     assert readiness_updates(result) == [("p", "False", format_rfc3339(NOW))]
     assert event_reasons(result) == ["NodeNotReady", "NodeNotReady"]
     assert result.actions[-1].involved_object["kind"] == "Pod"
-    assert (result.actions[-1].type, result.actions[-1].message) == ("Warning", "Node is not ready")
+    assert result.actions[-1].type == "Warning"
+    assert result.actions[-1].message == "Node is not ready"
 
 
 def test_later_pass_marks_pod_unready_only_if_ready_before_outage():
@@ -445,9 +446,11 @@ async def test_clock_set_back_does_not_change_node_health(plane):
     await plane.client.patch(NODES, "", "alive", {"metadata": {"labels": {"wake": "up"}}})
     await plane.client.patch(NODES, "", "lost", {"metadata": {"labels": {"wake": "up"}}})
     await plane.clock.advance(10.0)
-    assert (await lost.ready(), await alive.ready()) == ("Unknown", "True")
+    assert await lost.ready() == "Unknown"
+    assert await alive.ready() == "True"
     await plane.clock.advance(10.0)
-    assert (await lost.ready(), await alive.ready()) == ("Unknown", "Unknown")
+    assert await lost.ready() == "Unknown"
+    assert await alive.ready() == "Unknown"
 
 
 async def test_clock_set_back_does_not_delay_taints_or_eviction(plane):
