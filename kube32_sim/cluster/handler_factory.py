@@ -34,6 +34,7 @@ from kube32_sim.cluster.wiring import FaultMiddleware
 from kube32_sim.features.boards.external_faults import wrap_with_node_faults
 from kube32_sim.features.boards.overcommit import OvercommitDetector
 from kube32_sim.features.kubectl_hints import KubectlHints
+from kube32_sim.features.snapshot.handback import wrap_with_handback
 from kube32_sim.features.strict.filter import StrictFilter
 from kube32_sim.features.strict.warnings import wrap_with_warnings
 from kube32_sim.options import ServeOptions
@@ -104,7 +105,13 @@ def _list_middleware(profile: Profile, registry: Registry, faults: FaultMiddlewa
 def _list_inner_middleware(profile: Profile, backend: ApiBackend, simulation: SimulationParts) -> list[Middleware]:
     store = backend.registry.store
     middleware: list[Middleware] = [
-        partial(wrap_with_node_faults, store, simulation.external_kubelets.note_rejected_request)
+        partial(wrap_with_node_faults, store, simulation.external_kubelets.note_rejected_request),
+        partial(
+            wrap_with_handback,
+            store,
+            backend.client.with_identity(API_SERVER_MANAGER),
+            simulation.external_kubelets.note_heartbeat,
+        ),
     ]
     if (
         profile.api.warn_about_boards

@@ -14,12 +14,13 @@ from dataclasses import replace
 from functools import partial
 
 from kube32_sim.apimachinery.group_resources import NODES
+from kube32_sim.apimachinery.meta import get_annotations
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.users import build_node_user
 from kube32_sim.apimachinery.util.clock import Clock, cancel_and_wait
 from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.apis.core.node_state import get_runs_as, get_simulated_node_type, is_node_ready
-from kube32_sim.apis.sim.annotations import RUNS_AS, get_node_fault
+from kube32_sim.apis.sim.annotations import RUNS_AS, TAKEN_OVER, get_node_fault
 from kube32_sim.apiserver.loopback import LocalClient
 from kube32_sim.cluster.profile import Profile
 from kube32_sim.kubelet.kubelet import StartMode
@@ -101,6 +102,8 @@ class LocalKubelets:
         if old is not None and new is not None and old.uid == new.uid:
             if not has_kubelet and _read_runs_as(old) != _read_runs_as(new):
                 self._request_update(name, stops_kubelet=False)
+            elif has_kubelet and _is_taken_over(old) and not _is_taken_over(new):
+                self._request_update(name, stops_kubelet=True)
         elif has_kubelet:
             if name not in self._counted or _ends_counted_node(old, new):
                 self._request_update(name, stops_kubelet=True)
@@ -156,6 +159,11 @@ def _ends_counted_node(old: StoredObject | None, new: StoredObject | None) -> bo
     if _read_runs_as(old) is not None or _read_runs_as(new) is not None:
         return True
     return new is None and old is not None and get_node_fault(old.get_object()).silences_node
+
+
+def _is_taken_over(stored: StoredObject) -> bool:
+    """Return whether a Node's kubelet stands in for another one until that returns (see `snapshot.handback`)."""
+    return TAKEN_OVER.encode() in stored.raw and TAKEN_OVER in get_annotations(stored.get_object())
 
 
 def _read_runs_as(stored: StoredObject | None) -> str | None:

@@ -129,15 +129,19 @@ class ExternalKubelets(KindHook):
         is_registration = write.old is None and write.request.resource_type.group_resource == NODES
         is_heartbeat = time is not None and (new != old or _is_reading_of(time, self._clock.now()))
         if is_registration or is_heartbeat:
-            self._last_heartbeats[name] = self._real.monotonic()
-            if self._seen_in_jump is not None:
-                self._seen_in_jump.add(name)
+            self.note_heartbeat(name)
         # A node's status holds only whole seconds. A script that the test drives can report the system time many times
         # in one of them, with advances in between, and the node controller sees only the first report.
         if time and new == old and time.is_integer() and _is_reading_of(time, self._real.now(), MAX_REQUEST_DELAY):
             self._credited_times[name] = self._clock.now()
         elif write.request.namespace == LEASE_NAMESPACE:
             self._repeats_renew_time[name] = time is not None and not is_heartbeat
+
+    def note_heartbeat(self, name: str) -> None:
+        """Record that the external kubelet of a node has just shown that it is running."""
+        self._last_heartbeats[name] = self._real.monotonic()
+        if self._seen_in_jump is not None:
+            self._seen_in_jump.add(name)
 
     def is_alive(self, node: JsonObject) -> bool:
         """Return whether a node has an external kubelet that must not fail, whatever the cluster's clock shows."""

@@ -37,6 +37,8 @@ FAULT = PREFIX + "fault"
 FAULT_PERIOD = PREFIX + "fault-period"  # on a Node: see `FaultPeriod`
 BOARD_DEFINITION = PREFIX + "board-definition"  # fields of a user-defined board type, as JSON
 RUNS_AS = PREFIX + "runs-as"  # the type as which a simulated kubelet runs a Node (see `kubelet.takeover`)
+# On a Node to which a snapshot load gave a simulated kubelet: "stopped" if it also set that fault, or else "running".
+TAKEN_OVER = PREFIX + "taken-over"
 ALLOWED_UNSAFE_SYSCTLS = PREFIX + "allowed-unsafe-sysctls"  # on a Node: the kubelet flag of the same name
 ASSUME_SECRETS = PREFIX + "assume-secrets"  # on a Namespace: its pods do not wait for missing Secrets
 # Like `assume-secrets`, but only for a comma-separated list of installations (see `get_installation_name`).
@@ -225,6 +227,7 @@ KNOWN_ANNOTATIONS: Mapping[str, Mapping[str, ValueRule]] = {
         FAULT_PERIOD: ValueRule(bool, "not the period of a fault"),
         BOARD_DEFINITION: ValueRule(bool, "not a board definition"),
         RUNS_AS: ValueRule(bool, "not a node type or a list of resource amounts"),
+        TAKEN_OVER: ValueRule(("running", "stopped").__contains__, "not running or stopped"),
         ALLOWED_UNSAFE_SYSCTLS: ValueRule(bool, "not a list of sysctls such as net.core.somaxconn,kernel.msg*"),
         **_USAGE_RULES,
     },

@@ -108,7 +108,8 @@ async def get_object_name(context: RequestContext) -> str:
     return str(await read_field(context, "metadata.name") or "")
 
 
-async def _find_lease_sender(store: Store, context: RequestContext) -> str:
+async def find_lease_sender(store: Store, context: RequestContext) -> str:
+    """Return the node whose Lease a request writes, or ""."""
     is_renewal = context.info.namespace == LEASE_NAMESPACE and context.info.verb in ("create", "update", "patch")
     return await get_object_name(context) if is_renewal else ""
 
@@ -149,6 +150,6 @@ _SENDER_FINDERS: dict[tuple[str, str], SenderFinder] = {
     NODES: _find_node_sender,
     PODS: _find_pod_sender,
     EVENTS: _find_event_sender,
-    LEASES: _find_lease_sender,
+    LEASES: find_lease_sender,
     ("metrics.k8s.io", "nodes"): _find_metrics_sender,
 }

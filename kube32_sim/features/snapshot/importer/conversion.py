@@ -28,7 +28,7 @@ from kube32_sim.apimachinery.meta import find_condition, get_controller_of
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.node_state import get_simulated_node_type, is_node_ready, reports_free_resources
-from kube32_sim.apis.sim.annotations import FAULT, RUNS_AS
+from kube32_sim.apis.sim.annotations import FAULT, RUNS_AS, TAKEN_OVER
 from kube32_sim.features.snapshot.importer.validation import ValidatedObject
 from kube32_sim.kubelet.takeover.imported_nodes import format_runs_as_annotation
 
@@ -167,6 +167,8 @@ def adopt_node(node: JsonObject, simulated_nodes: Iterable[str], pods: Iterable[
     stopped = not is_node_ready(node) and not is_new and FAULT not in annotations
     if stopped:
         annotations[FAULT] = "stopped"
-    annotations.setdefault(RUNS_AS, format_runs_as_annotation(node, pods))
+    if RUNS_AS not in annotations:
+        annotations[RUNS_AS] = format_runs_as_annotation(node, pods)
+        annotations[TAKEN_OVER] = "stopped" if stopped else "running"
     metadata["annotations"] = annotations
     return stopped
