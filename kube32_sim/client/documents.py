@@ -36,7 +36,10 @@ def parse_documents(data: bytes, *, limit_size: bool = True) -> Iterator[Documen
     if data.startswith(UTF16_MARKS):
         data = data.decode("utf-16", "replace").encode()
     data = data.removeprefix(_UTF8_BOM)
-    documents = _parse_json_stream(data, limit_size) if data.lstrip().startswith(b"{") else None
+    try:
+        documents = _parse_json_stream(data, limit_size) if data.lstrip().startswith(b"{") else None
+    except jsontext.NumberOverflowError as error:  # The YAML parser would turn the number into a string.
+        documents = [Document(None, error_message=str(error))]
     if documents is not None:
         yield from documents
         return
@@ -52,6 +55,8 @@ def _parse_json_stream(data: bytes, limit_size: bool) -> list[Document] | None:
     try:
         text = data.decode()
         return [_parse_json_document(text[start:end].encode(), limit_size) for start, end in _find_json_spans(text)]
+    except jsontext.NumberOverflowError:
+        raise
     except (ValueError, RecursionError):
         return None
 

@@ -7,6 +7,7 @@ accepts invalid UTF-8 and lone surrogates, replacing them with U+FFFD as Go does
 from __future__ import annotations
 
 import json
+import math
 import re
 from collections.abc import Callable, Iterable
 from typing import Any
@@ -33,6 +34,10 @@ _GO_ERROR_CONTEXTS = {
 
 class JsonError(ValueError):
     """Invalid JSON. The message matches Go."""
+
+
+class NumberOverflowError(JsonError):
+    """A number such as `1e999`, which is too large for a float. orjson would write it as null."""
 
 
 def loads(data: bytes) -> Any:
@@ -133,11 +138,16 @@ def _record_paths(value: Any, path: str, first: dict[str, int], duplicates: dict
 def _loads_slow(
     data: bytes, parse_number: Callable[[str], Any], pairs_hook: Callable[[list[tuple[str, Any]]], Any]
 ) -> Any:
+    def parse_float(text: str) -> Any:
+        if math.isinf(number := parse_number(text)):
+            raise NumberOverflowError(f"json: cannot unmarshal number {text} into Go value of type float64")
+        return number
+
     def parse_integer(text: str) -> Any:
         if len(text) < 19:
             return int(text)
         fits = len(text) <= 20 and -(2**63) <= int(text) < 2**63
-        return int(text) if fits else parse_number(text)
+        return int(text) if fits else parse_float(text)
 
     def reject_constant(text: str) -> Any:
         raise JsonError(f"invalid character {_quote_char(text.lstrip('-')[0])} looking for beginning of value")
@@ -147,7 +157,7 @@ def _loads_slow(
         value = json.loads(
             text,
             object_pairs_hook=pairs_hook,
-            parse_float=parse_number,
+            parse_float=parse_float,
             parse_int=parse_integer,
             parse_constant=reject_constant,
         )

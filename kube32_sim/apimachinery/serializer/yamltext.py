@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import base64
 import marshal
+import math
 import re
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
@@ -17,20 +18,27 @@ from typing import Any, NamedTuple
 from kube32_sim.apimachinery.serializer.field_validation import MAX_STRICT_ERRORS
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.content_cache import ContentCache
+from kube32_sim.apimachinery.util.floats import convert_whole_float
+from kube32_sim.apimachinery.util.integers import MAX_INT64, MAX_UINT64, MIN_INT64
 
 _NULLS = frozenset(("", "~", "null", "Null", "NULL"))
 _TRUE = frozenset(("y", "Y", "yes", "Yes", "YES", "true", "True", "TRUE", "on", "On", "ON"))
 _FALSE = frozenset(("n", "N", "no", "No", "NO", "false", "False", "FALSE", "off", "Off", "OFF"))
-_INTEGER = re.compile(r"[-+]?(?:0[xX][0-9a-fA-F]+|0[bB][01]+|0[oO]?[0-7]+|[1-9][0-9]*|0)")
+_INTEGER = re.compile(r"[-+]?(?:0[xX][0-9a-fA-F]+|0[bB][01]+|0[oO]?[0-7]+|[1-9][0-9]{0,19}|0)|0b[-+][01]+")
 _FLOAT = re.compile(r"[-+]?(?:\.[0-9]+|[0-9]+(?:\.[0-9]*)?)(?:[eE][-+]?[0-9]+)?")
+_DIGIT_SEPARATOR = re.compile(r"(?<=[0-9])_(?=[0-9])")
+_NOT_FINITE = frozenset(
+    (".nan", ".NaN", ".NAN", *(sign + name for sign in ("", "+", "-") for name in (".inf", ".Inf", ".INF")))
+)
 _TIME = r"[0-9]{1,2}:[0-9]{1,2}:[0-9]{1,2}(?:[.,][0-9]+)?"
 _AMBIGUOUS_SCALAR = re.compile(
     rf"[0-9]{{4}}-[0-9]{{1,2}}-[0-9]{{1,2}}(?:[Tt]{_TIME}(?:Z|[-+][0-9]{{2}}:[0-9]{{2}})| {_TIME})?"
-    r"|[-+]?[0-9][0-9_]*(?::[0-5]?[0-9])+(?:\.[0-9_]*)?|<<"
+    rf"|[-+]?[0-9][0-9_]*(?::[0-5]?[0-9])+(?:\.[0-9_]*)?|<<|{_FLOAT.pattern}"
 )
-"""Strings that Go's YAML parser reads as timestamps, base-60 numbers or the merge key."""
+"""Strings that some YAML parsers read as timestamps, base-60 numbers, the merge key or, like `8e41234`, infinity."""
 _STRING_TAG = "tag:yaml.org,2002:str"
 _BINARY_TAG = "tag:yaml.org,2002:binary"
+_NON_STRING_TAGS = frozenset(f"tag:yaml.org,2002:{name}" for name in ("bool", "float", "int", "null"))
 
 # Limits how long parsing can block the event loop. Nodes from expanded aliases count too.
 MAX_NODES = 200_000
@@ -123,7 +131,7 @@ def loads(data: bytes, alias_budget: AliasBudget | None = None, *, limit_size: b
     except yaml.YAMLError as error:
         raise YamlError(f"yaml: {_format_error(error)}") from None
     if is_cacheable and not state.anchors:  # Whether aliases are accepted depends on the caller's budget.
-        _PARSED.add(data, marshal.dumps((state.root, state.duplicate_keys)))  # JSON would lose infinite numbers.
+        _PARSED.add(data, marshal.dumps((state.root, state.duplicate_keys)))
     return state.root, state.duplicate_keys
 
 
@@ -326,9 +334,7 @@ def _resolve_scalar(event: Any) -> Any:
     text: str = event.value
     if event.tag == _BINARY_TAG:
         return _resolve_binary(text)
-    if not event.implicit[0] or event.tag == _STRING_TAG:
-        return text
-    return _resolve_plain(text)
+    return _resolve_plain(text) if event.implicit[0] or event.tag in _NON_STRING_TAGS else text
 
 
 def _resolve_binary(text: str) -> str:
@@ -359,15 +365,16 @@ def _is_plain_string(text: str) -> bool:
 
 
 def _resolve_number(text: str) -> Any:
-    digits = text.replace("_", "")
-    if _INTEGER.fullmatch(digits) and len(digits) < 70:
-        value = int(re.sub(r"^([-+]?)0(?=[0-7])", r"\g<1>0o", digits), 0)
-        return value if -(2**63) <= value < 2**64 else float(value)
-    if _FLOAT.fullmatch(digits):
-        number = float(digits)
-        if number == number and abs(number) < 1e21 and number.is_integer():
-            return int(number) if abs(number) < 2**63 else number
-        return number
-    if text.lstrip("+-").lower() in (".inf", ".nan") and text.lower() != "+.nan":
+    """Return the number that Go reads from an unquoted scalar, or else the text, as for `1.2.3` and `8e41234`."""
+    if text in _NOT_FINITE:
         raise YamlError(f"json: unsupported value: {text.lower().replace('.', '').replace('inf', 'Inf')}")
+    # Go ignores all underscores, except in a number that starts with a dot, where they must be between digits.
+    digits = _DIGIT_SEPARATOR.sub("", text) if text[0] == "." else text.replace("_", "")
+    if _INTEGER.fullmatch(digits):
+        signed = re.sub(r"^0b([-+])", r"\g<1>0b", digits)
+        value = int(re.sub(r"^([-+]?)0(?=[0-7])", r"\g<1>0o", signed), 0)
+        if MIN_INT64 <= value <= (MAX_INT64 if signed[0] == "+" else MAX_UINT64):
+            return value
+    if _FLOAT.fullmatch(digits) and math.isfinite(number := float(digits)):
+        return convert_whole_float(number)
     return text

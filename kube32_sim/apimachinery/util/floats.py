@@ -37,11 +37,17 @@ def may_have_whole_floats(encoded: bytes) -> bool:
 def convert_whole_floats(obj: JsonObject) -> JsonObject:
     """Return the object with `2` for `2.0`, as after a round trip through Go's JSON encoder. `obj` is not modified.
 
-    Call this wherever kube-apiserver encodes a custom object. Until then, `2.0` stays a float, which CEL rules and the
-    scale subresource reject for an integer field.
+    Call this wherever kube-apiserver encodes an untyped object. Until then, `2.0` stays a float, which CEL rules and
+    the scale subresource reject for an integer field.
     """
     converted: JsonObject = _copy_with_integers(obj) if may_have_whole_floats(orjson.dumps(obj)) else obj
     return converted
+
+
+def convert_whole_float(value: float) -> int | float:
+    """Return a float as Go reads it back from JSON: as an integer if it is whole and fits in 64 bits."""
+    # Go writes the fewest digits that identify the float and pads them with zeros, which differs from `int(value)`.
+    return int(Decimal(repr(value))) if value.is_integer() and abs(value) < 2**63 else value
 
 
 def _copy_with_integers(value: Any) -> Any:

@@ -23,6 +23,7 @@ from kube32_sim.apimachinery.serializer.decode import (
     decode_value,
 )
 from kube32_sim.apimachinery.serializer.decode.diagnose import get_json_type_name
+from kube32_sim.apimachinery.serializer.decode.scalars import strip_exact_numbers
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.apiextensions.decoding import decode_custom_resource
 
@@ -133,8 +134,8 @@ def _read_json(data: bytes) -> _ParsedBody:
     value = jsontext.loads(data)
     may_repeat = jsontext.may_have_duplicate_keys(data, jsontext.encode_within_limits(value))
     if may_repeat:
-        value = jsontext.loads_exact(data)
-    return _ParsedBody(data, _require_object(value), exact=may_repeat, may_have_duplicates=may_repeat)
+        value = strip_exact_numbers(jsontext.loads_exact(data))  # Fields without a type are stored as parsed.
+    return _ParsedBody(data, _require_object(value), may_have_duplicates=may_repeat)
 
 
 def _read_yaml(data: bytes) -> _ParsedBody:

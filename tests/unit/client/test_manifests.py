@@ -113,6 +113,11 @@ def test_concatenated_json_objects_are_read(tmp_path):
     assert names(read(tmp_path, "\n".join(pods), "app.json")) == ["a", "b"]
 
 
+def test_overflowing_json_number_is_rejected(tmp_path):
+    (error,) = file_errors(tmp_path, '{"apiVersion": "v1", "kind": "Pod", "spec": {"priority": 1e999}}')
+    assert error.endswith("json: cannot unmarshal number 1e999 into Go value of type float64")
+
+
 def test_yaml_flow_mapping_is_not_mistaken_for_json(tmp_path):
     assert names(read(tmp_path, "{apiVersion: v1, kind: Pod, metadata: {name: a}}\n")) == ["a"]
 

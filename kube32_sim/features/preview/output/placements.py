@@ -6,10 +6,9 @@ Names and messages are untrusted. Tables escape unprintable characters, and JSON
 from __future__ import annotations
 
 import json
-import re
 from collections.abc import Sequence
-from typing import Any
 
+from kube32_sim.apimachinery.serializer import yamltext
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.terminal import escape_unprintable, format_names, format_table, pluralize
 from kube32_sim.features.preview.output.warnings import MAX_NAMES, format_warnings
@@ -39,7 +38,7 @@ def render(prediction: Prediction, profile: str, output: str) -> str:
 
 def render_document(document: JsonObject, output: str) -> str:
     """Render a document as `json` or `yaml`, with a trailing newline."""
-    return json.dumps(document, indent=4) + "\n" if output == "json" else _dump_yaml(document)
+    return json.dumps(document, indent=4) + "\n" if output == "json" else yamltext.dumps(document)
 
 
 def _describe_outcome(outcome: WorkloadOutcome) -> str:
@@ -69,18 +68,6 @@ def _format_summary(placements: Sequence[Placement]) -> str:
         rows.append((pod.namespace, pod.name, placement.node or NONE, score, _format_message(placement)))
     show_namespace = len({placement.pod.namespace for placement in placements}) > 1
     return "\n".join(format_table(rows if show_namespace else [row[1:] for row in rows]))
-
-
-def _dump_yaml(document: JsonObject) -> str:
-    """Serialize a document as block-style YAML, without sorting keys or folding lines."""
-    # A late import saves about 20 ms for commands that handle no YAML.
-    import yaml
-
-    dumper: Any = type("Dumper", (getattr(yaml, "CSafeDumper", yaml.SafeDumper),), {})
-    dumper.add_representer(str, _represent_string)
-    dumper.ignore_aliases = lambda self, data: True
-    text = yaml.dump(document, Dumper=dumper, sort_keys=False, default_flow_style=False, width=2**31 - 1)
-    return str(text)
 
 
 def _format_message(placement: Placement) -> str:
@@ -219,14 +206,3 @@ def _serialize_node_result(result: NodeResult) -> JsonObject:
     if detail:
         obj["detail"] = detail
     return obj
-
-
-# PyYAML treats these as strings, but other parsers may read them as numbers or booleans.
-_AMBIGUOUS_SCALAR = re.compile(r"[-+]?[.0-9][-+.:\w]*|[yYnN]")
-
-
-def _represent_string(dumper: Any, text: str) -> Any:
-    """Represent a string, quoting ambiguous values and escaping lone surrogates, which YAML cannot encode."""
-    escaped = text.encode(errors="backslashreplace").decode()
-    style = "'" if _AMBIGUOUS_SCALAR.fullmatch(escaped) else None
-    return dumper.represent_scalar("tag:yaml.org,2002:str", escaped, style=style)

@@ -232,7 +232,7 @@ status:
     nodes:
     - name: esp32-1
       feasible: true
-      reason: ''
+      reason: ""
       score: 88
       percentages:
         memory: 93
@@ -278,7 +278,7 @@ def test_yaml_does_not_fold_long_messages() -> None:
     "name", ["true", "null", "12", "08", "0o7", "0x1f", "1e3", ".5", "-1", "1_0", "12:30", "y", "N"]
 )
 def test_ambiguous_yaml_strings_are_quoted(name: str) -> None:
-    assert f"node: '{name}'\n" in render([placed("web", name)], "kube32", "yaml")
+    assert f'node: "{name}"\n' in render([placed("web", name)], "kube32", "yaml")
 
 
 def test_yaml_uses_no_anchors() -> None:
