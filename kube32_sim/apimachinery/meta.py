@@ -3,10 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from functools import partial
 from typing import Any
+
+import orjson
 
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.floats import convert_whole_floats
 from kube32_sim.apimachinery.util.integers import parse_int64
 
 # The finalizers that ask the garbage collector to delete or to orphan dependents.
@@ -14,6 +18,8 @@ FOREGROUND = "foregroundDeletion"
 ORPHAN = "orphan"
 # The finalizer that keeps a namespace until it is empty.
 KUBERNETES_FINALIZER = "kubernetes"
+
+_encode_sorted = partial(orjson.dumps, option=orjson.OPT_SORT_KEYS)
 
 
 def get_object_key(resource_type: ResourceType, namespace: str, name: str) -> str:
@@ -175,6 +181,18 @@ def is_deep_equal(left: Any, right: Any) -> bool:
     if kind is list:
         return len(left) == len(right) and all(map(is_deep_equal, left, right))
     return bool(left == right)
+
+
+def is_json_equal(left: Any, right: Any) -> bool:
+    """Return whether Go would encode two values as the same JSON: 1 equals 1.0, but unlike in Python, not `true`.
+
+    Use this instead of `==` for anything that can contain a field without a fixed type, such as a custom object.
+    """
+    if left != right:
+        return False
+    if left.__class__ is str or _encode_sorted(left) == _encode_sorted(right):
+        return True
+    return _encode_sorted(convert_whole_floats({"": left})) == _encode_sorted(convert_whole_floats({"": right}))
 
 
 def get_phase(obj: JsonObject) -> str:

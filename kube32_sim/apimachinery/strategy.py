@@ -17,6 +17,7 @@ from typing import Protocol, TypeVar
 
 from kube32_sim.apimachinery.authorization import ALWAYS_ALLOW, Authorizer
 from kube32_sim.apimachinery.errors import FieldError
+from kube32_sim.apimachinery.meta import is_json_equal
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.users import ADMIN, User
 from kube32_sim.apimachinery.util.ids import ALPHABET
@@ -159,7 +160,7 @@ class Strategy:
                 metadata["generation"] += 1
 
     def _is_new_generation(self, obj: JsonObject, old: JsonObject) -> bool:
-        return self.get_generation_fields(obj) != self.get_generation_fields(old)
+        return not is_json_equal(self.get_generation_fields(obj), self.get_generation_fields(old))
 
     def get_generation_fields(self, obj: JsonObject) -> JsonObject:
         """Return the fields whose changes increment the generation."""

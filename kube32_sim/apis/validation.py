@@ -16,6 +16,7 @@ from kube32_sim.apimachinery.errors import (
     required,
     too_many,
 )
+from kube32_sim.apimachinery.meta import is_json_equal
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation import names
 from kube32_sim.apimachinery.validation.meta import IMMUTABLE_MSG
@@ -120,7 +121,9 @@ def validate_max_100_percent(value: Any, path: str) -> list[FieldError]:
 
 def validate_immutable(new: Any, old: Any, path: str, display_value: Any = None) -> list[FieldError]:
     """Return an error if the value changed. If given, `display_value` replaces `new` in the message."""
-    return [] if new == old else [invalid_value(path, new if display_value is None else display_value, IMMUTABLE_MSG)]
+    if is_json_equal(new, old):
+        return []
+    return [invalid_value(path, new if display_value is None else display_value, IMMUTABLE_MSG)]
 
 
 def order_fields(value: Mapping[str, Any], *keys: str) -> JsonObject:

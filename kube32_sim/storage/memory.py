@@ -14,11 +14,10 @@ from heapq import merge
 from math import inf
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-import orjson
 from sortedcontainers import SortedDict
 
 from kube32_sim.apimachinery.group_resources import EVENTS
-from kube32_sim.apimachinery.meta import build_field_reader
+from kube32_sim.apimachinery.meta import build_field_reader, is_json_equal
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.util.clock import Clock
@@ -35,7 +34,6 @@ from kube32_sim.storage.interface import (
 from kube32_sim.storage.listeners import Listener, ListenerRegistry
 from kube32_sim.storage.objects import DecodeCache, EncodedObject, Event, EventType, Heartbeat, StoredObject
 
-_SORT_KEYS = orjson.OPT_SORT_KEYS
 _NULL_ASYNC_CONTEXT: AbstractAsyncContextManager[None] = nullcontext()
 _NULL_CONTEXT: AbstractContextManager[None] = nullcontext()
 
@@ -536,11 +534,6 @@ class MemoryStore:
         while self._log and self._log[0].revision <= revision:
             self._drop_oldest()
         self._buckets.compact(min(revision, self.revision))
-
-
-def is_json_equal(left: JsonObject, right: JsonObject) -> bool:
-    """Return whether two objects are equal as JSON, which unlike Python distinguishes `true` from 1."""
-    return left == right and orjson.dumps(left, option=_SORT_KEYS) == orjson.dumps(right, option=_SORT_KEYS)
 
 
 class MemoryHeartbeatWriter:

@@ -39,6 +39,7 @@ from kube32_sim.apimachinery.managedfields.update import (
     diff_versions,
     revoke_ownership,
 )
+from kube32_sim.apimachinery.meta import is_json_equal
 from kube32_sim.apimachinery.types import JsonObject
 
 
@@ -178,7 +179,7 @@ def apply_config(
     remaining, conflicts = revoke_ownership(new_owners, diffs, manager)
     if conflicts and not force:
         raise ApplyConflictError(conflicts)
-    if merged == live:
+    if is_json_equal(merged, live):
         return None, remaining
     if manager in remaining:
         remaining[manager] = remaining[manager]._replace(time=write.now)

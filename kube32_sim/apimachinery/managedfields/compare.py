@@ -18,6 +18,7 @@ from kube32_sim.apimachinery.managedfields.fieldset import (
     build_value_element,
 )
 from kube32_sim.apimachinery.managedfields.shapes import FREE, FREE_SHAPE, KEYED, LEAF, MAP, SET, Shape
+from kube32_sim.apimachinery.meta import is_json_equal
 from kube32_sim.apimachinery.types import JsonObject
 
 ItemIndex = dict[str, list[Any]]
@@ -132,7 +133,7 @@ def _compare_maps(shape: Shape, old: JsonObject, new: JsonObject, changed: Field
     fields = shape.fields if shape.kind == MAP else _NO_FIELDS
     for name, value in new.items():
         before = old.get(name, _ABSENT)
-        if before is value or before == value:
+        if before is value or is_json_equal(before, value):
             continue
         element, child = fields.get(name) or ("f:" + name, get_child_shape(shape, name))
         if child.kind == LEAF:
@@ -157,7 +158,7 @@ def _compare_lists(shape: Shape, old: Any, new: Any, changed: FieldSet, removed:
         previous = before.get(element, _ABSENT)
         if previous is _ABSENT:
             changed[element] = collect_fields(item, value)
-        elif previous is not value and previous != value:
+        elif previous is not value and not is_json_equal(previous, value):
             _record_differences(item, element, previous, value, changed, removed)
     for element, value in before.items():
         if element not in after:
@@ -174,12 +175,12 @@ def _compare_lists_with_duplicates(
         if len(before) <= 1 and len(after) == 1:
             if not before:
                 changed[element] = collect_fields(item, after[0])
-            elif before[0] != after[0]:
+            elif not is_json_equal(before[0], after[0]):
                 _record_differences(item, element, before[0], after[0], changed, removed)
         elif len(after) == 1:
             changed[element] = collect_fields(item, after[0])
             removed[element] = EMPTY_SET
-        elif before != after:
+        elif not is_json_equal(before, after):
             changed[element] = EMPTY_SET
             if len(before) == 1:
                 removed[element] = collect_fields(item, before[0])

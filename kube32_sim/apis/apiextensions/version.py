@@ -11,6 +11,7 @@ import orjson
 
 from kube32_sim.apimachinery.errors import NIL_PATH, FieldError, invalid_value, request_entity_too_large
 from kube32_sim.apimachinery.managedfields.shapes import Shape
+from kube32_sim.apimachinery.meta import is_json_equal
 from kube32_sim.apimachinery.resources import compute_version_rank
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.floats import convert_whole_floats, may_have_whole_floats
@@ -67,7 +68,7 @@ class CustomVersion:
         self._stored = stored
         self._kind: str = spec["names"]["kind"]
         self.api_version = f"{spec['group']}/{version['name']}"
-        self.matches_storage_schema = stored is None or stored._raw == self._raw
+        self.matches_storage_schema = stored is None or is_json_equal(stored._raw, self._raw)
         self.schema: StructuralSchema = StructuralSchema(self._raw)
         if stored is not None and self.matches_storage_schema:
             self.schema = stored.schema

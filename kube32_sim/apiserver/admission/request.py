@@ -8,6 +8,7 @@ from typing import Any, Protocol
 
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.group_resources import NAMESPACES
+from kube32_sim.apimachinery.meta import is_json_equal
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
 from kube32_sim.apimachinery.serializer.decode import DecodeError, decode_value
 from kube32_sim.apimachinery.strategy import ObjectReader
@@ -98,7 +99,7 @@ class AdmissionRequest:
             if object_type.converter is not None:
                 obj = conversion.convert_by_webhook(obj, object_type, self.resource_type)
             self.resource_type.strategy.set_defaults(obj)
-        if obj == self.obj:
+        if is_json_equal(obj, self.obj):
             return False
         self.obj = obj
         self.changes += 1

@@ -52,7 +52,7 @@ from kube32_sim.apimachinery.managedfields.shapes import (
 )
 from kube32_sim.apimachinery.managedfields.update import ManagedWrite, reconcile_with_schema, track_create, track_update
 from kube32_sim.apimachinery.managedfields.validation import DUPLICATE_MSG, validate_value
-from kube32_sim.apimachinery.meta import get_annotations, get_managed_fields, strip_managed_fields
+from kube32_sim.apimachinery.meta import get_annotations, get_managed_fields, is_json_equal, strip_managed_fields
 from kube32_sim.apimachinery.redaction import SENSITIVE_KINDS, redact_message
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
 from kube32_sim.apimachinery.schema import OBJECT_META
@@ -294,7 +294,7 @@ def _compute_new_object_field_set(resource_type: ResourceType, obj: JsonObject) 
 def preserve_timestamps(obj: JsonObject, old: JsonObject) -> None:
     """Give `obj` the managedFields of `old` if the write changes only the timestamps of those entries."""
     for name, value in obj.items():
-        if name != "metadata" and value is not old.get(name) and value != old.get(name):
+        if name != "metadata" and value is not old.get(name) and not is_json_equal(value, old.get(name)):
             return
     old_entries = get_managed_fields(old)
     new_entries = get_managed_fields(obj)

@@ -18,6 +18,7 @@ from typing import TYPE_CHECKING, Any
 
 import orjson
 
+from kube32_sim.apimachinery.meta import is_json_equal
 from kube32_sim.apimachinery.resources import ResourceTable
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.util.clock import Clock, VirtualClock, cancel_and_wait
@@ -42,7 +43,6 @@ from kube32_sim.storage.interface import (
     TransactionConflictError,
     Updater,
 )
-from kube32_sim.storage.memory import is_json_equal
 from kube32_sim.storage.objects import EncodedObject, Heartbeat, StoredObject
 
 log = logging.getLogger(__name__)

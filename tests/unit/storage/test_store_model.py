@@ -201,7 +201,7 @@ async def test_failed_check_prevents_deletion(make_store) -> None:
     assert store.get(MAPS, "a/x") is created
 
 
-@pytest.mark.parametrize(("value", "changed"), [(1, False), (True, True), (1.0, True)])
+@pytest.mark.parametrize(("value", "changed"), [(1, False), (True, True), (1.0, False)])
 async def test_update_is_a_change_only_if_the_json_differs(make_store, value, changed: bool) -> None:
     store = make_store()
     await store.create(MAPS, "a/x", stored_config_map("x", k=1))

@@ -8,7 +8,7 @@ from typing import Any, NamedTuple
 from urllib.parse import urlsplit
 
 from kube32_sim.apimachinery.errors import FieldError, forbidden_field, format_go_value, invalid_value, required
-from kube32_sim.apimachinery.meta import is_condition_true
+from kube32_sim.apimachinery.meta import is_condition_true, is_json_equal
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation import names
 from kube32_sim.apis.admissionregistration.webhook_validation import validate_client_config, validate_review_versions
@@ -73,7 +73,7 @@ def _find_shared_fields(versions: list[JsonObject]) -> JsonObject:
     shared: JsonObject = {}
     for field in _HOISTABLE_FIELDS if versions else ():
         value = _get_field(versions[0], field)
-        if all(_get_field(entry, field) == value for entry in versions[1:]):
+        if all(is_json_equal(_get_field(entry, field), value) for entry in versions[1:]):
             shared[field] = value
     if "schema" not in shared:
         shared.pop("selectableFields", None)

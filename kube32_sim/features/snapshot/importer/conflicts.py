@@ -28,6 +28,7 @@ from kube32_sim.apimachinery.group_resources import (
     SERVICES,
     STORAGE_CLASSES,
 )
+from kube32_sim.apimachinery.meta import is_json_equal
 from kube32_sim.apimachinery.types import GroupResource
 from kube32_sim.apis.core.node_state import LEASE_NAMESPACE
 from kube32_sim.apis.default_classes import LOCAL_PROVISIONER, STANDARD_CLASS
@@ -106,4 +107,4 @@ def _is_replaceable(existing: StoredObject, replaceable_nodes: Collection[str]) 
 
 
 def _has_same_spec(new: ValidatedObject, existing: StoredObject) -> bool:
-    return bool(orjson.loads(new.raw).get("spec") == existing.get_object().get("spec"))
+    return is_json_equal(orjson.loads(new.raw).get("spec"), existing.get_object().get("spec"))

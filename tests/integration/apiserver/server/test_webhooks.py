@@ -5,7 +5,17 @@ from __future__ import annotations
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.client import AUTOSCALERS, CONFIG_MAPS, DEPLOYMENTS, LEASES, NAMESPACES, NODES, PODS, Resource
+from kube32_sim.client import (
+    AUTOSCALERS,
+    CONFIG_MAPS,
+    CONTROLLER_REVISIONS,
+    DEPLOYMENTS,
+    LEASES,
+    NAMESPACES,
+    NODES,
+    PODS,
+    Resource,
+)
 from kube32_sim.cluster.cluster import Cluster
 from tests.support.apiserver import create_widget_crd
 from tests.support.crds import custom_object, object_schema, version
@@ -145,6 +155,16 @@ async def test_patch_is_applied_before_defaulting_and_validation(bare: Cluster, 
     error = await expect_api_error(bare.client.create(PODS, "default", pod("q")))
     assert error.code == 422
     assert "spec.containers[1].name" in error.message
+
+
+async def test_webhook_can_replace_a_number_with_a_boolean(bare: Cluster, hook: WebhookServer) -> None:
+    response = patch_response({"op": "replace", "path": "/data/enabled", "value": True})
+    await hook.configure(
+        bare, MUTATING, "m", rule(["controllerrevisions"], ["CREATE"], "apps"), handler=lambda _: response
+    )
+    revision = {"metadata": {"name": "a"}, "data": {"enabled": 1}}
+    created = await bare.client.create(CONTROLLER_REVISIONS, "default", revision)
+    assert created["data"]["enabled"] is True
 
 
 async def test_mutating_webhooks_run_in_order_before_validating(bare: Cluster, hook: WebhookServer) -> None:

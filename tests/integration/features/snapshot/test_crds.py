@@ -67,6 +67,16 @@ async def test_existing_crd_conflicts_only_if_its_spec_differs(cluster: Cluster)
     assert (await cluster.client.get(CRDS, "", "things.example.com"))["metadata"]["uid"] == uid
 
 
+async def test_existing_crd_conflicts_if_a_default_is_true_instead_of_1(cluster: Cluster) -> None:
+    def define(default: object) -> JsonObject:
+        spec = {"x-kubernetes-preserve-unknown-fields": True, "default": default}
+        return definition_manifest("things", "Thing", version(schema=object_schema(spec=spec)))
+
+    await load_objects(cluster, [define(1)])
+    with pytest.raises(CommandError, match="already exists"):
+        await load_objects(cluster, [define(True)])
+
+
 async def create_thing_with_two_versions(cluster: Cluster, *, served: tuple[bool, bool]) -> None:
     """Create a Thing that is stored as v1, with a field that the preferred version v2 lacks."""
     other = version("v2", schema=object_schema(spec=object_schema()), stored=False)

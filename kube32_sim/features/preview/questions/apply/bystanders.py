@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from kube32_sim.apimachinery.group_resources import PODS
-from kube32_sim.apimachinery.meta import get_annotations, get_labels, get_nested
+from kube32_sim.apimachinery.meta import get_annotations, get_labels, get_nested, is_json_equal
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import is_ready
 from kube32_sim.client.manifests import Manifest
@@ -88,7 +88,7 @@ class BystanderCheck:
         cluster = self._cluster
         samples: dict[Workload, StoredObject] = {}
         for manifest, before in self._before:
-            if _get_settings(before) == _get_settings(self._applier.find_existing(manifest)):
+            if is_json_equal(_get_settings(before), _get_settings(self._applier.find_existing(manifest))):
                 continue
             for stored in self._list_dependent_pods(manifest, is_new=before is None):
                 pod = stored.get_object()
