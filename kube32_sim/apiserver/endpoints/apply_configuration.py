@@ -26,7 +26,7 @@ def _parse(data: bytes) -> tuple[Any, list[str]]:
         if data.lstrip().startswith(b"{"):
             value = jsontext.loads(data)
             if not jsontext.may_have_duplicate_keys(data, jsontext.encode_within_limits(value)):
-                return value, []
+                return convert_whole_floats(value), []  # Upstream parses even JSON as YAML, where `2.0` becomes `2`.
     except jsontext.JsonError as error:
         if str(error) == MAX_DEPTH_MSG:
             raise _build_malformed_body_error(error) from None
@@ -90,7 +90,6 @@ class ApplyConfiguration:
         """Decode the merged object against the resource's schema. Raise a 400 ApiError on a type mismatch."""
         resource_type = self._resource_type
         if not resource_type.schema:
-            obj = convert_whole_floats(obj)  # Upstream converts the body from YAML to JSON, even if it is JSON.
             return decode_custom_resource(obj, resource_type.kind, resource_type, keep_nulls=True)[0]
         try:
             decoded, unknown = decode_value(

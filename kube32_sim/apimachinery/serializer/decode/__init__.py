@@ -42,7 +42,7 @@ def decode_value(
         value: Parsed JSON. It is not modified, but the result may share schemaless fields such as RawExtension.
         schema_key: Name of the OpenAPI definition.
         exact: Raise `InexactNumberError` if the result depends on how a float was written.
-        converting: Use the error messages that upstream gives for the result of a strategic merge patch.
+        converting: Decode the result of a strategic merge patch, which accepts whole floats and has other errors.
         lenient: Accept kube32's volume source, unrecognized quantity suffixes, and any RFC 3339 time in a Lease.
         warnings: List to which a message is appended for each quantity with an unrecognized suffix.
 

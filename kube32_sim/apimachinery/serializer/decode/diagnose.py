@@ -12,6 +12,7 @@ from typing import Any
 from kube32_sim.apimachinery import gotime, leniency
 from kube32_sim.apimachinery.serializer.decode import scalars
 from kube32_sim.apimachinery.serializer.decode.types import GoField, GoStruct, GoType, get_struct
+from kube32_sim.apimachinery.util.floats import convert_whole_float
 
 # The limit of sigs.k8s.io/json.
 MAX_UNKNOWN_FIELDS = 100
@@ -22,6 +23,7 @@ _GO_KINDS = {"bool": "bool", "number": "int64", "string": "string", "array": "sl
 
 # The kinds to which Go can convert an integer and a float, respectively. These get a different error message.
 _CONVERTIBLE = (("string", "int", "float"), ("int", "float"))
+_NUMERIC_KINDS = ("int", "intorstring", "quantity", "resource-amount")
 
 _SD_STRUCT = GoStruct(
     "io.kube32.v1.SDVolumeSource", "SDVolumeSource", leniency.SD_SCHEMA["properties"], frozenset(), False
@@ -52,8 +54,9 @@ def get_json_type_name(value: Any) -> str:
 class DiagnosticDecoder:
     """Single-use decoder that records the first type error in `error` and unknown field paths in `unknown`.
 
-    With `converting`, errors match those that upstream gives for the result of a strategic merge patch. With
-    `lenient`, kube32's relaxed rules apply, and `warnings` describes the quantities that were replaced by 0.
+    With `converting`, decoding follows upstream's rules for the result of a strategic merge patch: `2.0` counts as an
+    integer, and errors are worded differently. With `lenient`, kube32's relaxed rules apply, and `warnings` describes
+    the quantities that were replaced by 0.
     """
 
     def __init__(self, converting: bool = False, lenient: bool = False) -> None:
@@ -72,6 +75,8 @@ class DiagnosticDecoder:
         """Return `value` as Go would serialize it after decoding it into `go_type`."""
         if value is None:
             return self._build_zero_value(go_type)
+        if self._converting and isinstance(value, float) and go_type.kind in _NUMERIC_KINDS:
+            value = convert_whole_float(value)
         try:
             return _DECODERS[go_type.kind](self, go_type, value)
         except ValueError as error:
