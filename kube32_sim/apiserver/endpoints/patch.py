@@ -9,7 +9,7 @@ import orjson
 from kube32_sim.apimachinery import errors, groupkinds
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.managedfields.gotext import format_value
-from kube32_sim.apimachinery.meta import get_managed_fields, get_nested, strip_managed_fields
+from kube32_sim.apimachinery.meta import get_managed_fields, get_name, get_nested, strip_managed_fields
 from kube32_sim.apimachinery.patch import apply_json_patch, apply_merge_patch, apply_strategic_merge_patch
 from kube32_sim.apimachinery.patch.json import find_unknown_members, has_copy_or_move
 from kube32_sim.apimachinery.redaction import REDACTED, is_sensitive, redact_message, redact_patch_error
@@ -90,10 +90,10 @@ class Patcher:
         touched = {name: value for name, value in patched.items() if name not in untouched}
         entries = get_nested(touched, "metadata.managedFields")
         if entries and entries is get_managed_fields(current):
-            obj, unknown = self._decode(strip_managed_fields(touched), error_context, warnings)
+            obj, unknown = self._decode(strip_managed_fields(touched), error_context, warnings, subresource)
             obj["metadata"]["managedFields"] = entries
         else:
-            obj, unknown = self._decode(touched, error_context, warnings)
+            obj, unknown = self._decode(touched, error_context, warnings, subresource)
         obj |= untouched
         strict_errors = [*parse_errors, *map(strictness.format_unknown_field, unknown)]
         if field_validation == strictness.IGNORE or not strict_errors:
@@ -131,13 +131,15 @@ class Patcher:
         return patched
 
     def _decode(
-        self, patched: JsonObject, error_context: _PatchErrorContext, warnings: list[str]
+        self, patched: JsonObject, error_context: _PatchErrorContext, warnings: list[str], subresource: str
     ) -> tuple[JsonObject, list[str]]:
         resource_type = self._resource_type
         try:
             jsontext.encode_within_limits(patched)
             if not resource_type.schema:
-                return coerce_custom_resource(patched, error_context.get_kind(resource_type), resource_type)
+                result = coerce_custom_resource(patched, "", resource_type)
+                self._check_custom_type(error_context, get_name(result[0]), subresource)
+                return result
             self._check_type(error_context)
             obj, unknown = decode_value(
                 patched,
@@ -151,16 +153,37 @@ class Patcher:
         return obj, unknown
 
     def _check_type(self, error_context: _PatchErrorContext) -> None:
-        """Reject a patch that changes apiVersion or kind. As in upstream, strategic merge patches are exempt."""
+        """Reject a patch that changes apiVersion or kind, or removes apiVersion.
+
+        As in upstream, strategic merge patches are exempt.
+        """
         resource_type = self._resource_type
-        api_version = error_context.get_api_version(resource_type)
-        kind = error_context.get_kind(resource_type)
+        api_version = error_context.get_api_version()
+        kind = error_context.get_kind() or resource_type.kind
         if self.kind == "strategic" or (api_version == resource_type.api_version and kind == resource_type.kind):
             return
         reason = groupkinds.describe_kind_mismatch(api_version, kind, resource_type.group, resource_type.kind)
-        if reason is not None:
+        if api_version and reason is not None:
             raise error_context.build_invalid_patch_error(reason)
         raise groupkinds.build_version_mismatch_error(api_version, resource_type.api_version)
+
+    def _check_custom_type(self, error_context: _PatchErrorContext, name: str, subresource: str) -> None:
+        """Reject a patch that removes or changes a custom object's apiVersion or kind."""
+        resource_type = self._resource_type
+        api_version = error_context.get_api_version()
+        kind = error_context.get_kind()
+        if not kind:
+            raise error_context.build_invalid_patch_error("Object 'Kind' is missing in the patched object")
+        if not api_version:
+            raise groupkinds.build_version_mismatch_error("", resource_type.api_version)
+        fields = (("kind", kind, resource_type.kind), ("apiVersion", api_version, resource_type.api_version))
+        field_errors = [
+            errors.invalid_value(field, actual, f"must be {expected}")
+            for field, actual, expected in fields
+            if actual != expected
+        ]
+        if field_errors and subresource != "status":  # A status write discards changes to other fields.
+            raise errors.invalid(groupkinds.split_api_version(api_version)[0], kind, name, field_errors)
 
 
 class _PatchErrorContext:
@@ -176,11 +199,11 @@ class _PatchErrorContext:
         self._api_version = api_version
         self._kind = kind
 
-    def get_api_version(self, resource_type: ResourceType) -> str:
-        return self._require_string("apiVersion", self._api_version) or resource_type.api_version
+    def get_api_version(self) -> str:
+        return self._require_string("apiVersion", self._api_version)
 
-    def get_kind(self, resource_type: ResourceType) -> str:
-        return self._require_string("kind", self._kind) or resource_type.kind
+    def get_kind(self) -> str:
+        return self._require_string("kind", self._kind)
 
     def _require_string(self, name: str, value: Any) -> str:
         if value is None or isinstance(value, str):
