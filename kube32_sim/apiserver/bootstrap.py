@@ -223,10 +223,11 @@ class Bootstrapper:
         try:
             return await self._client.create(resource, namespace, obj)
         except ApiError as error:
-            if error.reason == "AlreadyExists":  # another server created it first
-                return self.find(resource, namespace, name)
-            _handle_write_error(resource, name, error)
-            return None
+            # Another server may have created it first. For a Service, the error then says that its address is taken.
+            current = self.find(resource, namespace, name)
+            if current is None and error.reason != "AlreadyExists":
+                _handle_write_error(resource, name, error)
+            return current
 
     async def update(self, resource: Resource, namespace: str, obj: JsonObject, subresource: str = "") -> None:
         try:

@@ -72,10 +72,15 @@ class Committer:
             if write.may_suspend:
                 self._recheck(write)
             has_quotas = plan.plugins.enforces_quota and store.count_in_namespace(QUOTAS, request.namespace)
-            if has_quotas:
-                self._check_quota(write)
-            if write.current is None:
-                await self._check_creatable(write)
+            try:
+                if has_quotas:
+                    self._check_quota(write)
+                if write.current is None:
+                    await self._check_creatable(write)
+            except errors.ApiError:
+                for hook in plan.hooks:
+                    hook.reject(write)
+                raise
             change = await self._store_object(write)
 
         for collect_warnings in plan.plugins.simulation_warnings:

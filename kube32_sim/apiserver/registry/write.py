@@ -62,7 +62,10 @@ class KindHook:
         """Modify `write.obj` before defaulting and admission. This may run in a worker thread."""
 
     def reject(self, write: Write) -> None:
-        """Raise an error that takes precedence over an invalid object's own. This may run in a worker thread."""
+        """Raise an error that takes precedence if the object is invalid, exceeds a quota or already exists.
+
+        This may run in a worker thread.
+        """
 
     async def commit(self, write: Write) -> None:
         """Complete `write.obj` and store what it depends on, atomically with the write. This also runs in a dry run."""

@@ -48,6 +48,9 @@ class ServiceStrategy(SpecStrategy):
             spec.setdefault("allocateLoadBalancerNodePorts", True)
         _set_default_ip_modes(obj)
 
+    def set_status_defaults(self, obj: JsonObject) -> None:
+        _set_default_ip_modes(obj)
+
     def prepare_create(self, obj: JsonObject, context: WriteContext) -> None:
         super().prepare_create(obj, context)
         spec = obj["spec"]
@@ -64,10 +67,6 @@ class ServiceStrategy(SpecStrategy):
         _drop_type_dependent_fields(spec, old_spec)
         if spec.get("type") != "LoadBalancer" and (obj.get("status") or {}).get("loadBalancer"):
             obj["status"] = {**obj["status"], "loadBalancer": {}}
-
-    def prepare_status_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> None:
-        super().prepare_status_update(obj, old, context)
-        _set_default_ip_modes(obj)  # `set_spec_defaults` does not run if only the status was patched.
 
     def validate(self, obj: JsonObject, context: WriteContext) -> list[FieldError]:
         return validate_service(obj)

@@ -44,7 +44,7 @@ class ServiceAllocationHook(KindHook):
 
     @run_on_event_loop
     def reject(self, write: Write) -> None:
-        """Raise the allocation error of an invalid Service, if any. Upstream allocates before it validates."""
+        """Raise the allocation error of a rejected Service, if any. Upstream allocates before any other check."""
         if write.request.subresource:
             return
         if field_errors := collect_field_errors(lambda: validate_cluster_ips(write.obj["spec"])):
