@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import base64
-import binascii
 import re
 from typing import TYPE_CHECKING, Any
 
@@ -64,11 +63,16 @@ _DECISIONS = ("Approved", "Denied")
 _FINAL_CONDITIONS = (*_DECISIONS, "Failed")
 _MAX_DOMAIN_LENGTH = 253
 _MAX_SIGNER_LENGTH = 571
+_PEM_BLOCK = re.compile(
+    r"^-----BEGIN (?P<type>[^-\n]+)-----[ \t\r]*\n(?P<headers>(?:[^-:\n][^:\n]*:.*\n)*+)"
+    r"(?P<content>[A-Za-z0-9+/=\s]*+)-----END (?P=type)-----",
+    re.MULTILINE,
+)
 
 
 def parse_request(encoded: str) -> CertificateSigningRequest:
     """Parse and verify the base64 `spec.request` of a CertificateSigningRequest. Raise ValueError if it is invalid."""
-    if not _is_pem(encoded, "CERTIFICATE REQUEST"):
+    if not any(block["type"] == "CERTIFICATE REQUEST" for block in _find_pem_blocks(encoded)):
         raise ValueError("PEM block type must be CERTIFICATE REQUEST")
     # A late import saves about 40 ms for clusters without CertificateSigningRequests.
     from cryptography import exceptions, x509
@@ -123,23 +127,29 @@ def validate_signing_request(csr: JsonObject) -> list[FieldError]:
         errors.append(invalid_value("spec.expirationSeconds", seconds, reason))
     status = csr.get("status") or {}
     errors += _validate_request_conditions(status.get("conditions") or [], "status.conditions")
-    certificate = status.get("certificate") or ""
-    if certificate and not _is_pem(certificate, "CERTIFICATE"):
-        reason = "must contain at least one CERTIFICATE PEM block"
-        errors.append(invalid_value("status.certificate", "<certificate data>", reason))
     return errors
 
 
-def _is_pem(encoded: str, kind: str) -> bool:
-    """Return whether base64 data contains a PEM block of type `kind`.
+def _find_pem_blocks(encoded: str) -> list[re.Match[str]]:
+    """Return the PEM blocks in base64 data. Like Go, skip any other text, including blocks that are not base64."""
+    return list(_PEM_BLOCK.finditer(base64.b64decode(encoded).decode("latin-1")))
 
-    Unlike upstream, this function does not parse the block's contents.
-    """
-    try:
-        text = base64.b64decode(encoded).decode("ascii")
-    except (binascii.Error, UnicodeDecodeError):
-        return False
-    return re.search(rf"(?:^|\n)-----BEGIN {kind}-----\s.*?-----END {kind}-----", text, re.DOTALL) is not None
+
+def _find_certificate_error(encoded: str) -> str | None:
+    """Return the reason why base64 data is not a list of PEM certificates, or None if it is one."""
+    from cryptography import x509  # Clusters without CertificateSigningRequests start faster without it.
+
+    blocks = _find_pem_blocks(encoded)
+    for block in blocks:
+        if block["type"] != "CERTIFICATE":
+            return f"only CERTIFICATE PEM blocks are allowed, found {format_go_value(block['type'])}"
+        if block["headers"]:
+            return "no PEM block headers are permitted"
+        try:
+            x509.load_der_x509_certificate(base64.b64decode(block["content"]))
+        except (ValueError, x509.InvalidVersion):
+            return "x509: malformed certificate"
+    return None if blocks else "must contain at least one CERTIFICATE PEM block"
 
 
 def _validate_request_conditions(conditions: list[JsonObject], path: str) -> list[FieldError]:
@@ -177,6 +187,10 @@ def validate_signing_request_update(new: JsonObject, old: JsonObject, subresourc
     errors = []
     status = new.get("status") or {}
     old_status = old.get("status") or {}
+    certificate = status.get("certificate")
+    is_certificate_changed = certificate != old_status.get("certificate")
+    if certificate and is_certificate_changed and (reason := _find_certificate_error(certificate)):
+        errors.append(invalid_value("status.certificate", "<certificate data>", reason))
     for kind in _FINAL_CONDITIONS:
         if len(_select_conditions_of_type(status, kind)) < len(_select_conditions_of_type(old_status, kind)):
             errors.append(forbidden_field(path, f"updates may not remove a condition of type {format_go_value(kind)}"))
@@ -185,7 +199,7 @@ def validate_signing_request_update(new: JsonObject, old: JsonObject, subresourc
         previous = _select_conditions_of_type(old_status, kind)
         if len(current) > len(previous):
             errors.append(forbidden_field(path, f"updates may not add a condition of type {format_go_value(kind)}"))
-    if status.get("certificate") != old_status.get("certificate"):
+    if is_certificate_changed:
         if subresource != "status":
             errors.append(forbidden_field("status.certificate", "updates may not set certificate content"))
         elif old_status.get("certificate"):

@@ -187,13 +187,13 @@ class SchemaRules:
         return evaluator.errors
 
 
-def validate_value(schema: JsonObject, value: Any, path: str) -> list[FieldError]:
-    """Evaluate a schema's rules on a standalone value, such as a default, and report errors at `path`."""
+def validate_value(schema: JsonObject, value: Any, old: Any, path: str) -> list[FieldError]:
+    """Evaluate a schema's rules on a standalone value, such as a default. `old` is None if there is no old value."""
     node = build_rule_node(schema, schema)
     evaluator = _RuleEvaluator()
     if node is not None:
         with suppress(_CostBudgetExceededError):
-            evaluator.validate(node, path, value, None, _Correlation(None, None))
+            evaluator.validate(node, path, value, old, _Correlation(None, None))
     return evaluator.errors
 
 

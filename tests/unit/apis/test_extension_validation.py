@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
-from tests.support.certificates import encode_request
+from tests.support.certificates import certificates_for, encode_request
 from tests.support.strategies import (
     NOW,
     assert_start_with,
@@ -178,10 +178,6 @@ def test_invalid_policy_binding_is_rejected(spec: JsonObject, expected: list[str
     assert_start_with(create_errors(builtin_object("ValidatingAdmissionPolicyBinding", spec=spec)), expected)
 
 
-def pem(kind: str) -> str:
-    return base64.b64encode(f"-----BEGIN {kind}-----\nAAAA\n-----END {kind}-----\n".encode()).decode()
-
-
 REQUEST = encode_request("CN=jane")
 
 
@@ -236,7 +232,8 @@ def test_csr_approval_changes_only_through_approval_subresource() -> None:
 
 def test_issued_certificate_is_immutable() -> None:
     old = create_valid(request())
-    issued = update_valid(old, request() | {"status": {"certificate": pem("CERTIFICATE")}}, "status")
+    certificate = base64.b64encode(certificates_for("localhost")[0]).decode()
+    issued = update_valid(old, request() | {"status": {"certificate": certificate}}, "status")
     reissue = request() | {"status": {"certificate": base64.b64encode(b"other").decode()}}
     assert update_errors(issued, reissue, "status") == [
         'status.certificate: Invalid value: "<certificate data>": must contain at least one CERTIFICATE PEM block',

@@ -29,6 +29,7 @@ class _SchemaNode(NamedTuple):
         cardinality: How many times its value can occur in one object.
         uncorrelated_list_path: Path of an enclosing list whose old and new items cannot be matched, or "".
         is_resource_root: Whether its values are whole resources.
+        is_in_map: Whether it is at or under an `additionalProperties`.
     """
 
     schema: JsonObject
@@ -36,6 +37,7 @@ class _SchemaNode(NamedTuple):
     cardinality: Cardinality
     uncorrelated_list_path: str
     is_resource_root: bool
+    is_in_map: bool = False
 
 
 class _CompilationResult(NamedTuple):
@@ -59,9 +61,12 @@ def check_schema_rules(schema: JsonObject, path: str, old_schema: JsonObject | N
 
 
 def _validate_default(node: _SchemaNode) -> list[FieldError]:
-    """Evaluate a node's rules against its default value."""
+    """Evaluate a node's rules against its default, first as an unchanged value and then as a new one."""
     default = node.schema.get("default")
-    return [] if default is None else validate_value(node.schema, default, f"{node.path}.default")
+    if default is None or node.is_in_map:  # Upstream does not check the defaults under `additionalProperties`.
+        return []
+    path = f"{node.path}.default"
+    return validate_value(node.schema, default, default, path) or validate_value(node.schema, default, None, path)
 
 
 def _walk_nodes(node: _SchemaNode) -> Iterator[_SchemaNode]:
@@ -73,7 +78,8 @@ def _walk_nodes(node: _SchemaNode) -> Iterator[_SchemaNode]:
         yield from _walk_nodes(_build_child_node(node, inner, f"{path}.properties[{name}]", cardinality))
     values = schema.get("additionalProperties")
     if isinstance(values, dict):
-        yield from _walk_nodes(_build_child_node(node, values, f"{path}.additionalProperties", cardinality))
+        child = _build_child_node(node, values, f"{path}.additionalProperties", cardinality)
+        yield from _walk_nodes(child._replace(is_in_map=True))
     items = schema.get("items")
     if isinstance(items, dict):
         uncorrelated = node.uncorrelated_list_path if schema.get("x-kubernetes-list-type") == "map" else path
@@ -89,7 +95,7 @@ def _walk_nodes(node: _SchemaNode) -> Iterator[_SchemaNode]:
 
 
 def _build_child_node(node: _SchemaNode, schema: JsonObject, path: str, cardinality: Cardinality) -> _SchemaNode:
-    return _SchemaNode(schema, path, cardinality, node.uncorrelated_list_path, bool(schema.get(EMBEDDED)))
+    return node._replace(schema=schema, path=path, cardinality=cardinality, is_resource_root=bool(schema.get(EMBEDDED)))
 
 
 def _check_node(node: _SchemaNode, budget: CostBudget) -> list[FieldError]:
