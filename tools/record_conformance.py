@@ -1,11 +1,14 @@
 """Run conformance cases against a real kube-apiserver, and write its responses into their files.
 
-The tool starts its own etcd and kube-apiserver on loopback, and never connects to an existing cluster.
+The tool starts its own etcd and kube-apiserver on loopback, and never connects to an existing cluster. It then plays
+each case on the simulator, prints the steps that differ, and adds them to tests/conformance/known_gaps.json, where you
+write their reason.
 """
 
 from __future__ import annotations
 
 import argparse
+import asyncio
 import json
 import subprocess
 import sys
@@ -21,13 +24,16 @@ from typing import Any
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.version import KUBERNETES_RELEASE
-from tests.conformance.kubectl_player import COMMANDS, RELEASE, CommandPlayer
+from tests.conformance.kubectl_player import COMMANDS, RELEASE, CommandPlayer, play_commands
 from tests.conformance.normalization import substitute
-from tests.conformance.player import CASES, Response, Session, quote, read_response
+from tests.conformance.player import CASES, Response, Session, play, quote, read_response
 from tests.conformance.watch_steps import Stream, drop_optional_bookmarks
+from tests.support.apiserver import bare_cluster
 from tests.support.programs import CONTROL_PLANE_DIRECTORY, KUBECTL
 from tests.support.real_control_plane import RealControlPlane, running_control_plane
+from tests.support.servers import ADMIN_TOKEN, admin_token_file
 from tests.support.waiting import until
+from tools.known_gaps import update_known_gaps
 from tools.placeholders import Placeholders
 
 QUIET_SECONDS = 0.5  # A watch that is silent for this long is assumed to have sent all its events.
@@ -60,7 +66,9 @@ class RecordingSession(Session):
             if "expect" not in step:
                 raise ValueError(f"step {label} got a 500, so write its `expect` by hand: {response.body}")
             print(f"step {label} got a 500 and keeps its `expect`: {request}")
+            step["internalError"] = self._placeholders.replace_in_body(response.body, {})
             return
+        step.pop("internalError", None)
         step["expect"] = {"status": response.status}
         if step.get("only") != "status":
             body = self._placeholders.replace_in_body(response.body, step)
@@ -130,12 +138,30 @@ def record_file(path: Path, url: str, token: str = "", tls: SSLContext | None = 
         if case.get("requires") == "compacted":
             oldest = "/api/v1/configmaps?resourceVersion=1&resourceVersionMatch=Exact"
             until(lambda: session.request("GET", oldest, {}).status == 410, "etcd is compacted", timeout=180)
-        if any("run" in step for step in case["steps"]):
+        if _runs_kubectl(case):
             with session.started(), tempfile.TemporaryDirectory() as directory:
                 CommandRecorder(session, case, url, Path(KUBECTL[RELEASE].path()), Path(directory)).play()
         else:
             session.play()
     path.write_bytes(f"{format_json(case)}\n".encode())
+
+
+def _runs_kubectl(case: JsonObject) -> bool:
+    return any("run" in step for step in case["steps"])
+
+
+async def find_differences(case: JsonObject) -> dict[str, list[str]]:
+    """Play a recorded case on a new simulator, and return its differences by step label."""
+    if _runs_kubectl(case):
+        async with bare_cluster() as cluster:  # kubectl sends no token over plain HTTP.
+            return (await asyncio.to_thread(play_commands, case, cluster.url, Path(KUBECTL[RELEASE].path()))).differing
+    with tempfile.TemporaryDirectory() as directory:
+        tokens = admin_token_file(Path(directory))
+        tokens.chmod(0o600)
+        async with bare_cluster(token_file=tokens) as cluster:
+            if case.get("requires") == "compacted":
+                cluster.store.compact(cluster.store.revision)
+            return (await asyncio.to_thread(play, case, cluster.url, ADMIN_TOKEN)).differing
 
 
 def format_json(value: Any, indent: int = 0) -> str:
@@ -187,6 +213,9 @@ def main(arguments: list[str]) -> int:
             try:
                 record_file(path, f"https://127.0.0.1:{plane.port}", plane.token, plane.tls)
                 print(f"recorded {path}", flush=True)
+                case = json.loads(path.read_bytes())
+                area = "kubectl" if _runs_kubectl(case) else path.resolve().parent.name
+                update_known_gaps(f"{area}/{path.stem}", asyncio.run(find_differences(case)))
             except (AssertionError, HTTPException, KeyError, OSError, ValueError, subprocess.TimeoutExpired) as error:
                 print(f"error: {path} is unchanged: {type(error).__name__}: {error}", file=sys.stderr)
                 failures += 1

@@ -11,10 +11,13 @@ YAML file. A topic is one of `TOPICS` in tests/conformance/apis/recording.py:
 The body of a PUT is a merge patch for the object that the case last stored or read. Objects are deleted after each
 case. Use times in 2001, because recent ones are not compared.
 
+Every response is kept. The tool then plays the case on the simulator. It prints each difference that
+object_differences.yaml does not explain, and adds it to tests/conformance/known_gaps.json, where you write its reason.
+
 Most requests are random edits of valid objects. Each was kept because it showed another error, warning, default or
 table cell than the others, or because its response changed when a rule of the simulator was broken on purpose.
-Requests that kube-apiserver answered differently from the simulator were left out, unless the difference is a known
-one. The replay therefore detects regressions, but does not measure how often the two servers agree.
+When they were chosen, about 130 that kube-apiserver answered differently from the simulator were left out. The replay
+therefore detects regressions, but does not measure how often the two servers agree.
 """
 
 from __future__ import annotations
@@ -33,9 +36,18 @@ import orjson
 import yaml
 
 from kube32_sim.apimachinery.types import JsonObject
-from tests.conformance.apis.recording import RECORDING, TOPICS, load_cases, play
+from tests.conformance.apis.recording import (
+    RECORDING,
+    TOPICS,
+    find_differences,
+    load_cases,
+    name_cases,
+    play,
+    running_simulator,
+)
 from tests.conformance.apiserver.comparison import Exchange, Request, Response
 from tests.conformance.apiserver.pair import Connection, running_real_server
+from tools.known_gaps import update_known_gaps
 
 _WATCHED_PATH = re.compile("/(apiservices|customresourcedefinitions|flowschemas|resourcequotas/.*/status)")
 _SETTLE_SECONDS = 0.2
@@ -73,15 +85,18 @@ def main(arguments: list[str]) -> None:
     added = yaml.safe_load(file.read_bytes()) if file else []
     if unknown := {case["topic"] for case in added}.difference(TOPICS):
         parser.error(f"unknown topics {sorted(unknown)}; choose from {', '.join(TOPICS)}")
-    cases = load_cases() + added
+    cases = name_cases([*load_cases().values(), *added])
     with (
         tempfile.TemporaryDirectory() as directory,
         running_real_server(Path(directory)) as real,
         closing(SettlingConnection(real.url, real.token, real.tls)) as server,
+        tempfile.TemporaryDirectory() as simulator_directory,
+        running_simulator(Path(simulator_directory)) as simulator,
     ):
-        for case in added or cases:
-            record_case(server, case)
-    RECORDING.write_bytes(lzma.compress(b"".join(orjson.dumps(case) + b"\n" for case in cases)))
+        for case_id in list(cases)[-len(added) :] if added else cases:
+            record_case(server, cases[case_id])
+            update_known_gaps(case_id, find_differences(simulator, cases[case_id]))
+    RECORDING.write_bytes(lzma.compress(b"".join(orjson.dumps(case) + b"\n" for case in cases.values())))
 
 
 if __name__ == "__main__":

@@ -16,7 +16,7 @@ from kube32_sim.apis.unreconciled_kinds import UNRECONCILED_KINDS, get_creation_
 from kube32_sim.cluster.profile import resolve_profile
 from kube32_sim.options import ServeOptions
 from kube32_sim.version import KUBE32_VERSION, KUBERNETES_MINOR, KUBERNETES_RELEASE
-from tests.conformance.evaluation import KNOWN_GAPS, Score, scores
+from tests.conformance.evaluation import KNOWN_GAPS, Score, all_cases, scores
 from tests.conformance.kubectl_player import RELEASE
 from tests.conformance.reconciled_kinds import DATA, RECONCILED, STORED_ONLY, VIRTUAL, Key
 from tests.conformance.unsupported import UNSUPPORTED_REQUESTS
@@ -53,8 +53,14 @@ def describe_score() -> str:
     return f"{total.passed} of {total.cases} cases pass, and {total.matching} of {total.steps} steps match."
 
 
-def gap_table() -> str:
-    rows = [[case, ", ".join(gap["steps"]), gap["reason"]] for case, gap in sorted(KNOWN_GAPS.items())]
+def gap_table(*, is_scored: bool) -> str:
+    """Return the known gaps of the cases that count toward the score, or those of the recordings of older releases."""
+    scored = {case_id for case_id, case in all_cases().items() if "release" not in case}
+    rows = [
+        [case_id, ", ".join(gap["steps"]), gap["reason"]]
+        for case_id, gap in sorted(KNOWN_GAPS.items())
+        if (case_id in scored) == is_scored
+    ]
     return markdown_table(["Case", "Step", "Reason"], rows)
 
 
@@ -144,7 +150,21 @@ conformance suite.
 
 {describe_score()} The exceptions are:
 
-{gap_table()}
+{gap_table(is_scored=True)}
+A few of the steps that count as matching got a 500 from Kubernetes. For those, we expect our
+[more specific status code](differences.md#api-server).
+
+### What the recordings can and cannot show
+
+The tests also replay about 3,200 answers about individual objects, and further cases, that we recorded from
+Kubernetes 1.34. They show that the simulator still gives those answers. They cannot show how often it agrees with
+Kubernetes, because we first recorded them selectively: we dropped about 130 answers that differed from ours, mostly in
+wording, and 41 cases keep only their matching steps. The dropped answers are lost, so there are differences that no
+page lists. None of these recordings counts toward the numbers above.
+
+The recorders now keep every answer. One that differs is listed here, and its test fails once the simulator agrees:
+
+{gap_table(is_scored=False)}
 ## Tested clients
 
 {client_table()}

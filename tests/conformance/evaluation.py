@@ -18,9 +18,9 @@ from tests.conformance.kubectl_player import load_commands
 from tests.conformance.player import Result, load_cases, play
 
 CASES = load_cases()
-KNOWN_GAPS: dict[str, dict[str, Any]] = json.loads(
-    (Path(__file__).parent / "known_gaps.json").read_text(encoding="utf-8")
-)
+GAPS_FILE = Path(__file__).with_name("known_gaps.json")
+KNOWN_GAPS: dict[str, dict[str, Any]] = json.loads(GAPS_FILE.read_bytes())
+MISSING_REASON = "MISSING REASON"
 NO_GAP: dict[str, Any] = {"steps": [], "reason": ""}
 
 Case = Mapping[str, Any]
@@ -36,15 +36,20 @@ def count_compared_steps(case: Case) -> int:
     return sum("expect" in step and not step.get("unchecked") for step in steps)
 
 
+def assert_only_gaps_differ(case_id: str, differing: Mapping[str, list[str]]) -> None:
+    """Assert that the steps with differences, given by label, are exactly those of the case's known gap."""
+    gap = KNOWN_GAPS.get(case_id, NO_GAP)
+    new = [line for step, lines in differing.items() if step not in gap["steps"] for line in lines]
+    assert not new, "\n     ".join([f"{case_id}: {len(new)} differences", *new[:12]])
+    matching = [step for step in gap["steps"] if step not in differing]
+    assert not matching, f"{case_id}: steps {matching} now match; remove them from known_gaps.json"
+
+
 def check_result(case_id: str, case: Case, result: Result) -> None:
     """Assert that exactly the known gaps differ, and mark the case as xfail if it has any."""
-    gap = KNOWN_GAPS.get(case_id, NO_GAP)
-    new = [line for step, lines in result.differing.items() if step not in gap["steps"] for line in lines]
-    assert not new, "\n     ".join([f"{case_id}: {len(new)} differences", *new[:12]])
-    matching = [step for step in gap["steps"] if step not in result.differing]
-    assert not matching, f"{case_id}: steps {matching} now match; remove them from known_gaps.json"
+    assert_only_gaps_differ(case_id, result.differing)
     assert result.compared == count_compared_steps(case), f"{case_id}: steps were skipped"
-    if gap["steps"]:
+    if gap := KNOWN_GAPS.get(case_id):
         pytest.xfail(f"{len(gap['steps'])} of {result.compared} steps: {gap['reason']}")
 
 
@@ -69,7 +74,7 @@ class Score:
 
 
 def scores() -> dict[str, Score]:
-    """Compute each area's score from the known gaps, without older releases' cases, which omit differing steps."""
+    """Compute each area's score from the known gaps, without the cases from older releases."""
     by_area: dict[str, Score] = {}
     for case_id, case in all_cases().items():
         area = case_id.partition("/")[0]

@@ -9,6 +9,7 @@ with others. A step is a `request` with the response to `expect`, or a `watch` (
 - `select`, `ignore`, `managedFields` and `unordered`: What to compare; see `normalization.py` and `shapes.py`.
 - `mask`: Regular expressions by JSON pointer. The recorder replaces their matches with `<any>`.
 - `"only": "status"` or `"unchecked": true`: Compare only the status code, or nothing.
+- `internalError`: The body of a 500 from the real server. The step's `expect` is then handwritten, and has our 4xx.
 - `until`: Repeat the request until the response has this `status` or `condition`.
 """
 

@@ -11,7 +11,8 @@ import pytest
 
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import ServeOptions
-from tests.conformance.evaluation import CASES, KNOWN_GAPS, all_cases, check_result, replay
+from tests.conformance.apis import recording
+from tests.conformance.evaluation import CASES, KNOWN_GAPS, MISSING_REASON, all_cases, check_result, replay
 from tests.conformance.player import Result, play
 from tests.support.servers import Server
 
@@ -48,5 +49,6 @@ async def test_compacted_resource_versions_match_recording() -> None:
 
 
 def test_every_known_gap_names_a_case_and_a_reason() -> None:
-    assert KNOWN_GAPS.keys() <= all_cases().keys()
+    assert KNOWN_GAPS.keys() <= all_cases().keys() | recording.load_cases().keys()
+    assert [case_id for case_id, gap in KNOWN_GAPS.items() if MISSING_REASON in gap["reason"]] == []
     assert all(gap["steps"] and len(gap["reason"].split()) >= 3 for gap in KNOWN_GAPS.values())

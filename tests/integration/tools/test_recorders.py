@@ -7,10 +7,13 @@ from pathlib import Path
 import pytest
 
 from kube32_sim import Cluster
+from tests.conformance.apis import recording
+from tests.conformance.evaluation import KNOWN_GAPS, assert_only_gaps_differ
 from tests.conformance.player import CASES, Response
 from tests.support.programs import DEFAULT_KUBECTL
 from tests.support.servers import Server
-from tools import record_protobuf_bodies
+from tools import record_conformance, record_protobuf_bodies
+from tools.known_gaps import update_known_gaps
 from tools.record_conformance import RecordingSession, check_version, record_file
 
 
@@ -50,8 +53,52 @@ def test_failed_case_is_left_unchanged(bare_server: Server, tmp_path: Path) -> N
 
 def test_internal_error_does_not_replace_an_expectation() -> None:
     step = {"expect": {"status": 400}}
-    RecordingSession({}, "http://127.0.0.1").compare(step, Response(500, "", [], ""), "1", "GET /")
-    assert step == {"expect": {"status": 400}}
+    RecordingSession({}, "http://127.0.0.1").compare(step, Response(500, "", [], "panic"), "1", "GET /")
+    assert step == {"expect": {"status": 400}, "internalError": "panic"}
+
+
+async def test_differing_step_is_found() -> None:
+    request = {"method": "GET", "path": "/version"}
+    steps = [{"request": request, "only": "status", "expect": {"status": status}} for status in (200, 404)]
+    differing = await record_conformance.find_differences({"steps": steps})
+    assert differing == {"2": ["step 2 GET /version: status: expected 404, got 200"]}
+
+
+def test_differing_object_is_found(tmp_path: Path) -> None:
+    request = {"method": "POST", "path": "/api/v1/namespaces/default/configmaps", "body": {"metadata": {"name": "a"}}}
+    response = {"code": 400, "content_type": "application/json", "warnings": [], "body": {"message": "no"}}
+    with recording.running_simulator(tmp_path) as simulator:
+        differing = recording.find_differences(simulator, {"requests": [request], "responses": [response]})
+    assert differing["1"][1:] == ["code: real '400 no', simulated '201'"]
+
+
+@pytest.fixture
+def gaps_file(tmp_path: Path) -> Path:
+    (tmp_path / "gaps.json").write_text(json.dumps({"a/b": {"reason": "Known.", "steps": ["1"]}}))
+    return tmp_path / "gaps.json"
+
+
+def test_new_difference_is_kept_and_reported(gaps_file: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    update_known_gaps("a/b", {"1": ["old"], "2": ["expected 404, got 200"]}, gaps_file)
+    gap = json.loads(gaps_file.read_bytes())["a/b"]
+    assert gap == {"reason": "Known. MISSING REASON for step 2.", "steps": ["1", "2"]}
+    assert "a/b differs from the simulator:\n  expected 404, got 200\n" in capsys.readouterr().out
+
+
+def test_known_difference_keeps_its_reason(gaps_file: Path) -> None:
+    update_known_gaps("a/b", {"1": ["old"]}, gaps_file)
+    assert json.loads(gaps_file.read_bytes()) == {"a/b": {"reason": "Known.", "steps": ["1"]}}
+
+
+def test_gap_is_removed_if_the_servers_agree(gaps_file: Path) -> None:
+    update_known_gaps("a/b", {}, gaps_file)
+    assert json.loads(gaps_file.read_bytes()) == {}
+
+
+def test_replay_fails_if_a_known_gap_matches(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setitem(KNOWN_GAPS, "a/b", {"reason": "Known.", "steps": ["1"]})
+    with pytest.raises(AssertionError, match="now match"):
+        assert_only_gaps_differ("a/b", {})
 
 
 def test_server_of_another_release_is_refused() -> None:
