@@ -42,13 +42,13 @@ def is_list_chunked(context: RequestContext, page: Page) -> bool:
 
 
 class ChunkedResponse(web.StreamResponse):
-    """Sends an encoded response in small chunks and closes the connection. Like kube32, it ignores the HTTP version."""
+    """Sends an encoded response in small chunks. Like kube32, it does so even for an HTTP/1.0 client."""
 
     def __init__(self, response: web.Response) -> None:
-        super().__init__(headers={**response.headers, hdrs.TRANSFER_ENCODING: "chunked", hdrs.CONNECTION: "close"})
+        super().__init__(headers=response.headers)
+        self.headers[hdrs.TRANSFER_ENCODING] = "chunked"
         assert isinstance(response.body, bytes)
         self._unsent = response.body
-        self.force_close()
 
     async def write_eof(self, data: bytes = b"") -> None:
         body, self._unsent = self._unsent, b""
