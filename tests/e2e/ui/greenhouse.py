@@ -7,8 +7,6 @@ from collections.abc import Iterable, Iterator
 from contextlib import closing, contextmanager
 from pathlib import Path
 
-import yaml
-
 from kube32_sim.apimachinery.types import JsonObject
 from tests.e2e.ui.helpers import advance, set_fault
 from tests.support.firmware import stage_firmware
@@ -30,11 +28,8 @@ def running_greenhouse(directory: Path, *, off: Iterable[str]) -> Iterator[Serve
 
     The only pod of the Service `harvest` is on the board `scale`. The sensors of `bay-1` and `scale` are in use.
     """
-    options = ("--nodes", "0", "--clock", "virtual", "--seed", "1")
+    options = ("--nodes", str(CLONE / "manifests" / "fleet.yaml"), "--clock", "virtual", "--seed", "1")
     with running_server(directory, *options) as server, closing(server.http()) as api:
-        for node in yaml.safe_load_all((CLONE / "manifests" / "fleet.yaml").read_text()):
-            if node:
-                api.post("/api/v1/nodes", node)
         advance(api, "5s")
         api.post(f"{APPS}/daemonsets", workload("logger", template=build_template("logger")))
         for name, replicas, node_selector in (
