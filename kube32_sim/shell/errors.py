@@ -2,15 +2,18 @@
 
 from __future__ import annotations
 
+from kube32_sim.shell.redaction import redact
 from kube32_sim.shell.text import to_unicode
 
 _MAX_EXCERPT = 80
+_MAX_CHECKED = 1000  # This bounds the work of redacting a large value.
 
 
 class NotSimulated(Exception):  # noqa: N818
     """The command needs something that is unsupported or unknown, or exceeds a limit.
 
-    The message is a clause that can follow "because", such as `the program "curl" is not simulated`.
+    The message is a clause that can follow "because", such as `the program "curl" is not simulated`. Any part that a
+    script can choose must go through `quote` or `redact`.
     """
 
 
@@ -18,8 +21,9 @@ class StartError(Exception):
     """The command's program certainly cannot be executed. The message is worded like runc's."""
 
 
-def quote(text: str) -> str:
-    """Return the start of a script's text in quotes, for use in a message."""
+def quote(text: str, *, source: str = "") -> str:
+    """Return the start of a script's text in quotes, for use in a message. See `redact` for what is hidden."""
+    text = redact(text[:_MAX_CHECKED], source=source)
     excerpt = to_unicode(text[:_MAX_EXCERPT]).replace("\n", "\\n")
     return f'"{excerpt}..."' if len(text) > _MAX_EXCERPT else f'"{excerpt}"'
 

@@ -8,6 +8,7 @@ from math import inf
 from typing import NamedTuple
 
 from kube32_sim.shell.errors import NotSimulated, StartError, UnknownFailure, unsupported
+from kube32_sim.shell.redaction import PUBLIC_TEXT, PublicText
 from kube32_sim.shell.system.assumptions import AssumptionKind
 from kube32_sim.shell.system.container import Container
 from kube32_sim.shell.system.limits import BUFFER_BYTES, exceeded
@@ -72,6 +73,7 @@ class Session:
         command: Sequence[str],
         now: float,
         *,
+        template: Sequence[str] | None = None,
         is_main: bool = False,
         has_input: bool = False,
         has_terminal: bool = False,
@@ -80,6 +82,7 @@ class Session:
         """Prepare to run a command, which starts in the first call of `run`.
 
         Args:
+            template: The command before the caller put variables into it. Redacted messages repeat only this.
             is_main: The command's exit kills every process in the container. Unless the container shares a process
                 namespace, the command is process 1, and ignores signals that it does not handle.
             has_input: Standard input stays open until `close_input`. Otherwise it is /dev/null.
@@ -88,6 +91,7 @@ class Session:
         """
         self.container = container
         self.command = tuple(command)
+        self.template = self.command if template is None else template
         self.is_main = is_main
         self.has_input = has_input
         self.max_burst_output = max_burst_output
@@ -166,6 +170,7 @@ class Session:
         kernel = self._kernel
         first_step = kernel.meter.steps
         kernel.meter.pause_at = first_step + steps
+        token = PUBLIC_TEXT.set(self._track_secrets())
         try:
             while not self.is_finished:
                 is_paused = kernel.run()
@@ -182,7 +187,21 @@ class Session:
                     break
         except (NotSimulated, StartError) as error:
             self._finish(error.with_traceback(None))
+        finally:
+            PUBLIC_TEXT.reset(token)
         return False
+
+    def _track_secrets(self) -> PublicText | None:
+        """Return what messages may repeat, or None if the container can read no Secret.
+
+        If it can, mark all its volumes, because the command may copy the Secret to one that other containers mount.
+        """
+        volumes = self.container.mounts.volumes
+        if not any(volume.holds_secrets for volume in volumes):
+            return None
+        for volume in volumes:
+            volume.holds_secrets = True
+        return PublicText(lambda: [from_unicode(" ".join(self.template)), *self.container.iter_public_text()])
 
     def read_output(self) -> list[Output]:
         """Remove and return the output so far. Processes block once about 64 KiB are unread."""

@@ -6,7 +6,7 @@ stays a pure function of the pod, its previous state and these answers.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from math import inf
 from typing import Literal, NamedTuple, Protocol
 
@@ -85,10 +85,17 @@ class Environment(NamedTuple):
     Attributes:
         variables: None is a value that is unknown, such as one in a Secret that is only assumed to exist.
         is_complete: The manifest sets no other variables. It may if `envFrom` names such a Secret.
+        secret_names: The variables whose values come from a Secret, wholly or in part.
     """
 
     variables: dict[str, str | None]
     is_complete: bool
+    secret_names: Collection[str] = ()
+
+    @property
+    def public_variables(self) -> dict[str, str | None]:
+        """The variables to expand in a message. A reference to a secret one is then shown as it was written."""
+        return {name: value for name, value in self.variables.items() if name not in self.secret_names}
 
 
 class ProbeResult(NamedTuple):

@@ -138,18 +138,20 @@ class PodData:
 
     async def check_sub_paths(self, container: JsonObject) -> str:
         """Return why a `subPathExpr` of a container does not expand to a path inside its volume, or ""."""
-        variables, is_complete = await self.read_environment(container)
-        for mount in container["volumeMounts"] if is_complete else ():
+        environment = await self.read_environment(container)
+        variables = environment.variables
+        for mount in container["volumeMounts"] if environment.is_complete else ():
             expression = mount.get("subPathExpr") or ""
             if find_unknown_reference([expression], variables):
                 continue
             if missing := {name for name in _REFERENCE.findall(expression) if name and not variables.get(name)}:
                 return f"missing value for {', '.join(sorted(missing))}"
             path = expand_references(expression, variables)
+            shown = expand_references(expression, environment.public_variables)
             if path.startswith("/"):
-                return f"error SubPath `{path}` must not be an absolute path"
+                return f"error SubPath `{shown}` must not be an absolute path"
             if ".." in path.split("/"):
-                return f"unable to provision SubPath `{path}`: must not contain '..'"
+                return f"unable to provision SubPath `{shown}`: must not contain '..'"
         return ""
 
     async def read_environment(
@@ -158,17 +160,23 @@ class PodData:
         """Return the variables of a container that starts now, or those with which the attempt `started` began."""
         variables: dict[str, str | None] = {**await self._read_service_variables(started)} if with_services else {}
         is_complete = True
+        secret_names: set[str] = set()
         for source in container.get("envFrom") or ():
             resource: DataResource = "configmaps" if source.get("configMapRef") else "secrets"
             reference = source.get("configMapRef") or source.get("secretRef") or {}
             values = await self._read_values(resource, reference, started)
             is_complete &= values is not None and None not in values.values()
-            variables |= {source.get("prefix", "") + key: value for key, value in (values or {}).items()}
+            added = {source.get("prefix", "") + key: value for key, value in (values or {}).items()}
+            variables |= added
+            if resource == "secrets":
+                secret_names.update(added)
         for variable in container.get("env") or ():
             name = variable["name"]
             source = variable.get("valueFrom")
+            text = variable.get("value") or ""
+            if get_nested(variable, "valueFrom.secretKeyRef") or secret_names.intersection(_REFERENCE.findall(text)):
+                secret_names.add(name)
             if not source:
-                text = variable.get("value") or ""
                 is_unknown = find_unknown_reference([text], variables)
                 variables[name] = None if is_unknown else expand_references(text, variables)
             elif reference := source.get("configMapKeyRef") or source.get("secretKeyRef"):
@@ -180,7 +188,7 @@ class PodData:
                 variables[name] = None
             else:
                 variables[name] = await self.read_downward_value(source, container["name"])
-        return Environment(variables, is_complete)
+        return Environment(variables, is_complete, tuple(secret_names))
 
     async def _read_values(
         self, resource: DataResource, reference: JsonObject, started: AttemptRecord | None

@@ -11,6 +11,7 @@ from functools import lru_cache
 from kube32_sim.shell.errors import NotSimulated, quote, unsupported
 from kube32_sim.shell.language.dialects import Dialects
 from kube32_sim.shell.language.state import Shell
+from kube32_sim.shell.redaction import redact
 from kube32_sim.shell.system.assumptions import Assumptions
 from kube32_sim.shell.system.image import Dialect
 from kube32_sim.shell.system.limits import exceeded
@@ -138,7 +139,7 @@ def _apply(shell: Shell, symbol: str, left: int, right: int) -> int:
         if left == -(1 << _BITS - 1) and right == -1:
             raise unsupported("an overflow in a division")
     elif not 0 <= right < _BITS:
-        raise unsupported(f"{symbol} with the operand {right}")
+        raise unsupported(f"{symbol} with the operand {redact(str(right))}")
     else:
         result = left**right if symbol == "**" else left << right if symbol == "<<" else left >> right
     return (result + (1 << _BITS - 1)) % (1 << _BITS) - (1 << _BITS - 1)

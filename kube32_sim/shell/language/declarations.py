@@ -10,6 +10,7 @@ from kube32_sim.shell.language.expansion import expand_number, expand_text, expa
 from kube32_sim.shell.language.fields import expand_braces
 from kube32_sim.shell.language.state import Shell, measure_words
 from kube32_sim.shell.language.syntax import Assignment
+from kube32_sim.shell.redaction import redact
 from kube32_sim.shell.system.limits import BYTES_PER_STEP, check_size
 from kube32_sim.shell.text import is_name
 
@@ -23,9 +24,9 @@ async def declare(shell: Shell, command: str, words: list[str], assignments: Seq
     """Run `export`, `readonly`, `local` or `declare`, and return how `set -x` shows the assignments."""
     flags = "".join(word[1:] for word in words if word.startswith("-"))
     if flags:
-        shell.dialects.require(f"{command} -{flags}", "bash")
+        shell.dialects.require(f"{command} {redact('-' + flags)}", "bash")
     if flags.strip("" if command in ("export", "readonly") else "arxg") or not (words or assignments):
-        raise unsupported(f"{command} -{flags}" if flags else f"listing variables with {command}")
+        raise unsupported(f"{command} {redact('-' + flags)}" if flags else f"listing variables with {command}")
     if command == "local" and not shell.function_depth:
         raise unsupported("local outside a function")
     is_local = command not in ("export", "readonly") and shell.function_depth > 0 and "g" not in flags

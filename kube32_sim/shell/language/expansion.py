@@ -10,6 +10,7 @@ from kube32_sim.shell.language.fields import FIELDS_PER_STEP, Piece
 from kube32_sim.shell.language.state import Exit, Shell
 from kube32_sim.shell.language.syntax import Arithmetic, Parameter, Substitution, Text, Word
 from kube32_sim.shell.patterns import Pattern
+from kube32_sim.shell.redaction import redact
 from kube32_sim.shell.system.limits import BYTES_PER_STEP, check_size
 from kube32_sim.shell.text import is_digits, is_name
 
@@ -187,7 +188,7 @@ async def _read_parameter(shell: Shell, part: Parameter, *, is_list: bool) -> Va
             return list(map(str, items)) if part.operator == "keys" else list(items.values())
         return shell.get_variable(name, None if part.subscript is None else await expand_number(shell, part.subscript))
     if part.subscript is not None:
-        raise unsupported(f"an index of ${name}")
+        raise unsupported(f"an index of ${redact(name)}")
     if not is_list:
         return _read_special(shell, name)
     shell.meter.charge(len(shell.arguments) // (16 * FIELDS_PER_STEP))
@@ -228,7 +229,7 @@ async def _use_operand(shell: Shell, part: Parameter, *, will_split: bool) -> li
 
 def _create_unset_error(shell: Shell, name: str, problem: str) -> Exit:
     if is_name(name) and not shell.process.is_environment_complete and shell.variables.find(name) is None:
-        raise NotSimulated(f"it requires the variable {name}, which the image might set")
+        raise NotSimulated(f"it requires the variable {redact(name)}, which the image might set")
     in_bash = 1 if "e" in shell.options else shell.unset_status
     status = shell.dialects.choose("the exit code for an unset variable", ash=2, dash=2, bash=in_bash)
     if status is None:
@@ -248,7 +249,7 @@ async def _transform(shell: Shell, part: Parameter, value: Value) -> Value:
             raise _create_unset_error(shell, value, "parameter not set")
         return result
     if operator in ("indirect", "keys"):
-        raise unsupported(f"this use of ${{!{part.name}}}")
+        raise unsupported(f"this use of ${{!{redact(part.name)}}}")
     if value is None and operator != "length":
         return None
     value = value or ""
@@ -316,7 +317,7 @@ async def _replace(shell: Shell, part: Parameter, value: str) -> str:
     is_anchored = any(kind != "quoted" and text.startswith(("#", "%")) for text, kind in pieces[:1])
     has_slash = not shell.dialects.is_bash and any(kind == "expanded" and "/" in text for text, kind in pieces)
     if "&" in replacement or "\\" in replacement or is_anchored or has_slash or pattern.matches(""):
-        raise unsupported(f"this replacement in ${part.name}, on which shells disagree,")
+        raise unsupported(f"this replacement in ${redact(part.name)}, on which shells disagree,")
     if pattern.literal is not None:
         count = value.count(pattern.literal) if part.operator == "//" else 1
         await shell.meter.step(len(value) // BYTES_PER_STEP + count // _REPLACEMENTS_PER_STEP)

@@ -9,6 +9,7 @@ from kube32_sim.shell.errors import NotSimulated, unsupported
 from kube32_sim.shell.language.dialects import Dialects
 from kube32_sim.shell.language.syntax import Command
 from kube32_sim.shell.language.variables import Variables, resolve_index
+from kube32_sim.shell.redaction import redact
 from kube32_sim.shell.system.limits import exceeded
 from kube32_sim.shell.system.processes import Process
 from kube32_sim.shell.system.signals import SIGINT, SIGNALS, SIGWINCH
@@ -186,7 +187,7 @@ class Shell(ABC):
         ):
             return self._get_extension(name)
         if not self.process.is_environment_complete:
-            kernel.assumptions.add("variable", f"the variable {name[:80]} is empty")
+            kernel.assumptions.add("variable", f"the variable {redact(name[:80])} is empty")
         return None
 
     def _get_extension(self, name: str) -> str | dict[int, str]:

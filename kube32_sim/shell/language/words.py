@@ -81,7 +81,8 @@ class WordParser(ABC):
 
     def reject(self) -> NotSimulated:
         """Return the error for syntax that some shell may accept."""
-        return unsupported(f"the syntax at {quote(self.text[max(0, self.position - 10) : self.position + 20])}")
+        excerpt = self.text[max(0, self.position - 10) : self.position + 20]
+        return unsupported(f"the syntax at {quote(excerpt, source=self.text)}")
 
     def create_parser(self, text: str) -> Self:
         return type(self)(text, self.dialects, self._meter, self._depth)

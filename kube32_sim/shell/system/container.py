@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Protocol
 
 from kube32_sim.shell.system.image import Image, User
@@ -47,6 +47,7 @@ class Container:
         hostname: str | None = None,
         shares_process_namespace: bool = False,
         seed: str = "",
+        public_text: Sequence[str] = (),
     ) -> None:
         """Create a container.
 
@@ -61,6 +62,7 @@ class Container:
             hostname: None if unknown.
             shares_process_namespace: Process 1 is outside the container, so the main session has another ID.
             seed: Determines `$RANDOM`, `mktemp` and /dev/urandom.
+            public_text: What messages may repeat even if a volume `holds_secrets`, such as the manifest's command.
         """
         self.budget = budget
         self.image = image
@@ -73,6 +75,7 @@ class Container:
         self.hostname = hostname
         self.shares_process_namespace = shares_process_namespace
         self.seed = seed
+        self._public_text = public_text
         self.started_sessions = 0
         self.next_pid = _FIRST_FREE_PID
         # The sessions that still have processes, in the order of their start. The dict serves as an ordered set.
@@ -83,6 +86,13 @@ class Container:
     def version(self) -> int:
         """A number that increases whenever a file in one of the container's volumes changes."""
         return sum(volume.version for volume in self.mounts.volumes)
+
+    def iter_public_text(self) -> Iterator[str]:
+        """Yield the texts that are certainly no Secret's value."""
+        yield from map(from_unicode, self._public_text)
+        yield from self.environment.keys()
+        for volume in self.mounts.volumes:
+            yield from (data.decode("latin-1") for data in volume.public_files)
 
     def has_assigned(self, pid: int) -> bool:
         """Return whether an ID other than 1 has been given to a process, which may have ended since."""

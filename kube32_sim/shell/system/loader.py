@@ -8,6 +8,7 @@ from collections.abc import Sequence
 from typing import NamedTuple
 
 from kube32_sim.shell.errors import NotSimulated, StartError, quote, unsupported
+from kube32_sim.shell.redaction import redact
 from kube32_sim.shell.system.limits import exceeded
 from kube32_sim.shell.system.mounts import create_error
 from kube32_sim.shell.system.permissions import EXECUTE, READ
@@ -98,8 +99,8 @@ async def start_command(process: Process, arguments: Sequence[str]) -> int:
         elif error.errno == errno.EACCES:
             reason = "permission denied"
         else:
-            reason = f"stat {name}: {str(error.strerror).lower()}"
-        raise StartError(to_unicode(f'exec: "{name}": {reason}')) from None
+            reason = f"stat {redact(name)}: {str(error.strerror).lower()}"
+        raise StartError(to_unicode(f'exec: "{redact(name)}": {reason}')) from None
     if executable.is_file and not await _read_interpreter(process, executable.path):
         raise unsupported(f"executing {quote(name)}, which has no #! line,")
     return await _run(process, executable, arguments)

@@ -10,6 +10,7 @@ from math import inf
 from typing import Any
 
 from kube32_sim.shell.errors import NotSimulated, quote, unsupported
+from kube32_sim.shell.redaction import redact
 from kube32_sim.shell.system.assumptions import Assumptions
 from kube32_sim.shell.system.container import Container, Member
 from kube32_sim.shell.system.files import FileAccess, Files, OpenMode
@@ -123,7 +124,7 @@ class Process:
 
     def get_stream(self, descriptor: int) -> Stream:
         if descriptor not in self.streams:
-            raise unsupported(f"using the closed descriptor {descriptor}")
+            raise unsupported(f"using the closed descriptor {redact(str(descriptor))}")
         return self.streams[descriptor]
 
     def set_stream(self, descriptor: int, stream: Stream | None) -> None:
@@ -433,7 +434,7 @@ class Kernel:
     def _signal_other_session(self, number: int, pid: int) -> bool:
         owner = self.container.pids.get(pid)
         if owner is None and not self.container.has_assigned(pid):
-            raise NotSimulated(f"it signals process {pid}, which is unknown")
+            raise NotSimulated(f"it signals process {redact(str(pid))}, which is unknown")
         if owner is not None and number:
             owner.send_signal(number, pid)
         return owner is not None

@@ -76,6 +76,8 @@ class Volume:
             then fills the volume and clears the flag. This lets projected volumes be read only on demand.
         has_unknown_writer: Set this while a command that is not simulated may be writing. No path is then known to
             be absent, and only `exec` sessions can read what scripts wrote.
+        holds_secrets: The files may contain a Secret's value, so the messages of containers that mount it are redacted.
+        public_files: Contents that redacted messages may repeat, such as those of a ConfigMap.
     """
 
     def __init__(
@@ -95,6 +97,8 @@ class Volume:
         self.watchers: dict[Callable[[], None], None] = {}
         self.is_stale = False
         self.has_unknown_writer = False
+        self.holds_secrets = False
+        self.public_files: tuple[bytes, ...] = ()
 
     def add_file(
         self, path: str, data: bytes | None, *, mode: int | None = 0o644, uid: Identity = 0, gid: Identity = 0

@@ -8,6 +8,7 @@ import string
 from contextlib import ExitStack
 
 from kube32_sim.shell.errors import unsupported
+from kube32_sim.shell.redaction import redact
 from kube32_sim.shell.system.limits import BUFFER_BYTES, check_size
 from kube32_sim.shell.system.processes import Process
 from kube32_sim.shell.system.streams import FileStream, Stream
@@ -72,7 +73,7 @@ def _parse_selection(process: Process, arguments: list[str], flags: str = "") ->
 async def head(process: Process, arguments: list[str]) -> int:
     text, is_bytes, _, paths = _parse_selection(process, arguments)
     if text[-1:] in _SIZE_UNITS and text[-1] != "k":
-        require(process, f"the size {text}", "gnu")
+        require(process, f"the size {redact(text)}", "gnu")
     count = _parse_size(process, text)
     output = Writer(process)
 

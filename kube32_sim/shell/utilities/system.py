@@ -6,6 +6,7 @@ from functools import partial
 from math import inf
 
 from kube32_sim.shell.errors import NotSimulated, quote, unsupported
+from kube32_sim.shell.redaction import redact
 from kube32_sim.shell.system import loader
 from kube32_sim.shell.system.image import AccountKind, Identity
 from kube32_sim.shell.system.mounts import UNKNOWN_DIRECTORY
@@ -154,7 +155,7 @@ async def printenv(process: Process, arguments: list[str]) -> int:
     status = 0
     if not process.is_environment_complete and not (names and all(name in environment for name in names)):
         missing = next((name for name in names if name not in environment), None)
-        clause = "the image sets no variables" if missing is None else f"the variable {missing[:80]} is empty"
+        clause = "the image sets no variables" if missing is None else f"the variable {redact(missing[:80])} is empty"
         process.kernel.assumptions.add("variable", clause)
     for name in names or environment:
         await process.meter.step()
@@ -194,7 +195,7 @@ def format_account(process: Process, kind: AccountKind, identity: Identity, *, a
     number = format_identity(identity)
     name = process.kernel.container.image.find_name(kind, identity)
     if name is None or not (name or allows_number):
-        raise NotSimulated(f"it needs the name for the ID {number}, which is unknown")
+        raise NotSimulated(f"it needs the name for the ID {redact(number)}, which is unknown")
     return name or number
 
 

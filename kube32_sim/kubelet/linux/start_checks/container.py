@@ -48,7 +48,7 @@ def check_container(inputs: ContainerInputs) -> Iterator[Finding]:
     pod, spec = inputs.pod, inputs.spec
     name = spec["name"]
     context = security.merge_contexts(pod, spec)
-    mounts = list_mounts(pod, spec, inputs.environment.variables, inputs.sources)
+    mounts = list_mounts(pod, spec, inputs.environment, inputs.sources)
 
     # The kubelet's steps.
     if spec.get("imagePullPolicy") == "Never" and inputs.description == "none":
@@ -65,7 +65,8 @@ def check_container(inputs: ContainerInputs) -> Iterator[Finding]:
             problem = f'failed to prepare subPath for volumeMount "{mount.volume["name"]}" of container "{name}"'
             yield Rejection(CONFIG_ERROR, problem, name)
         elif mount.source == UNKNOWN and is_read_only_storage(mount.volume):
-            yield Assumption(f'the read-only volume "{mount.volume["name"]}" already has the subPath {mount.root[1:]}')
+            sub_path = mount.shown_root[1:]
+            yield Assumption(f'the read-only volume "{mount.volume["name"]}" already has the subPath {sub_path}')
 
     # containerd's steps.
     if problem := security.check_selinux_level(context):
@@ -143,7 +144,7 @@ def _check_process(inputs: ContainerInputs, files: Filesystem, context: JsonObje
     if inputs.description != "program":
         is_resolved = "$(" not in command[0] and variables.get("PATH", "") is not None
         if known and is_resolved:
-            yield from process.check_program(files, command[0], variables.get("PATH"), directory, context)
+            yield from process.check_program(files, known[0], inputs.environment, directory, context)
         if files.mounts:
             yield from process.check_system_directories(files)
     yield from process.check_strings(command, variables)

@@ -16,7 +16,7 @@ from kube32_sim.apis.core.pod import PROJECTED_VOLUME_TYPES
 from kube32_sim.apis.core.pod.token_volume import TOKEN_MOUNT_PATH, TOKEN_VOLUME_PREFIX
 from kube32_sim.kubelet.linux.start_checks.host_paths import NODE_PATHS
 from kube32_sim.kubelet.linux.start_checks.paths import clean_path, is_within, list_parents
-from kube32_sim.kubelet.runtime.interface import find_volume, iter_containers
+from kube32_sim.kubelet.runtime.interface import Environment, find_volume, iter_containers
 from kube32_sim.kubelet.runtime.mounted_sources import SourceVersions, get_source_key, iter_projection_sources
 from kube32_sim.kubelet.runtime.pod_data import decode_keys, expand_references
 from kube32_sim.kubelet.runtime.stock_images import StockImage
@@ -61,13 +61,17 @@ class Tree(NamedTuple):
 
 
 class Mount(NamedTuple):
-    """A bind mount of `root` in `tree` at `path`. `volume` is the entry of the pod's `volumes`, if it is one."""
+    """A bind mount of `root` in `tree` at `path`. `volume` is the entry of the pod's `volumes`, if it is one.
+
+    Messages must use `shown_root`, because `root` may contain the value of a Secret.
+    """
 
     path: str
     tree: Tree
     root: str = "/"
     is_read_only: bool = False
     volume: JsonObject = {}  # noqa: RUF012
+    shown_root: str = "/"
 
     @property
     def source(self) -> Entry:
@@ -146,9 +150,7 @@ def _find_in_image(image: StockImage | None, path: str) -> Entry:
     return DIRECTORY
 
 
-def list_mounts(
-    pod: JsonObject, spec: JsonObject, variables: Mapping[str, str | None], sources: SourceVersions
-) -> list[Mount]:
+def list_mounts(pod: JsonObject, spec: JsonObject, environment: Environment, sources: SourceVersions) -> list[Mount]:
     """Return a container's mounts, including those that the kubelet and containerd add, in the order of mounting.
 
     To save time, the mounts that every container has are left out unless another mount could interfere with them.
@@ -169,13 +171,17 @@ def list_mounts(
         volume = find_volume(pod, name)
         if name not in trees:
             trees[name] = _build_tree(pod, spec, volume, sources)
-        sub_path = entry.get("subPath") or expand_references(entry.get("subPathExpr") or "", variables)
+        expression = entry.get("subPathExpr") or ""
+        sub_path = entry.get("subPath") or expand_references(expression, environment.variables)
+        shown_sub_path = expand_references(expression, environment.public_variables) if expression else sub_path
         tree = Tree({}, ["/"]) if "$(" in sub_path and "subPathExpr" in entry else trees[name]
-        root = clean_path(get_nested(volume, "hostPath.path") or "", sub_path)
+        host_path = get_nested(volume, "hostPath.path") or ""
+        root = clean_path(host_path, sub_path)
+        shown_root = clean_path(host_path, shown_sub_path)
         is_read_only = (
             bool(entry.get("readOnly")) or is_read_only_storage(volume) or is_projected(volume) or "image" in volume
         )
-        mounts.append(Mount(clean_path(entry["mountPath"]), tree, root, is_read_only, volume))
+        mounts.append(Mount(clean_path(entry["mountPath"]), tree, root, is_read_only, volume, shown_root))
     if needs_usual_mounts:
         file_paths = [*(path for path in _NETWORK_FILES if path not in paths), log_path]
         mounts += (Mount(path, Tree({"/": FILE})) for path in file_paths)

@@ -113,7 +113,7 @@ def _iter_type_assumptions(pod: JsonObject, mount: Mount) -> Iterator[Assumption
     name = mount.volume["name"]
     if mount.source == DIRECTORY:
         if is_projected(mount.volume) and mount.tree.find(mount.root) == ABSENT:
-            cause = f'the volume "{name}" lacks the subPath {mount.root[1:]}, so an empty directory is mounted'
+            cause = f'the volume "{name}" lacks the subPath {mount.shown_root[1:]}, so an empty directory is mounted'
             yield Assumption(f"the image has no file at {path} ({cause})")
         elif path.endswith(_FILE_EXTENSIONS) or NODE_PATHS.get(path) == "File":
             yield Assumption(f'the image has no file at {path} (the volume "{name}" mounts a directory there)')
@@ -127,7 +127,7 @@ def _iter_type_assumptions(pod: JsonObject, mount: Mount) -> Iterator[Assumption
         if (loses_name and not stem.startswith(".")) or NODE_PATHS.get(path) == "Directory":
             yield Assumption(f'the image has no directory at {path} (the volume "{name}" mounts a file there)')
     elif path.endswith(_FILE_EXTENSIONS) and mount.is_external and not _is_prepared(pod, mount, mount.root):
-        yield Assumption(f'the volume "{name}" has the file {mount.root} (a missing one becomes a directory)')
+        yield Assumption(f'the volume "{name}" has the file {mount.shown_root} (a missing one becomes a directory)')
 
 
 def _find_conflict_in_run(mounts: Sequence[Mount]) -> str:

@@ -17,6 +17,8 @@ from kube32_sim.kubelet.linux.start_checks.findings import (
     build_start_error,
 )
 from kube32_sim.kubelet.linux.start_checks.paths import clean_path
+from kube32_sim.kubelet.runtime.interface import Environment
+from kube32_sim.kubelet.runtime.pod_data import expand_references
 from kube32_sim.kubelet.runtime.program import StartFailure
 from kube32_sim.kubelet.runtime.stock_images import DEFAULT_PATH
 
@@ -69,21 +71,23 @@ def check_strings(command: Sequence[str], variables: Mapping[str, str | None]) -
 
 
 def check_program(
-    files: Filesystem, program: str, search_path: str | None, directory: str, context: JsonObject
+    files: Filesystem, word: str, environment: Environment, directory: str, context: JsonObject
 ) -> Iterator[Finding]:
     """Check that a program can be found and executed.
 
     Args:
-        search_path: The PATH that the manifest sets, if any.
+        word: The first word of the command, before `$(VAR)` is expanded.
         directory: The `workingDir`, or "" for that of the image.
         context: The container's effective security context.
     """
+    program = expand_references(word, environment.variables)
+    shown = expand_references(word, environment.public_variables)
     if "/" not in program:
-        yield from _check_search(files, program, search_path, context)
+        yield from _check_search(files, program, shown, environment, context)
     elif program.startswith("/") or directory or files.image:
         entry = _find_program(files, clean_path(posixpath.join(directory, program)))
-        if problem := _find_lookup_error(program, entry, context):
-            yield build_start_error(f'exec: "{program}": {problem}')
+        if problem := _find_lookup_error(shown, entry, context):
+            yield build_start_error(f'exec: "{shown}": {problem}')
         yield from _check_format(files, program, entry, context)
 
 
@@ -103,7 +107,11 @@ def _is_hidden(files: Filesystem, directory: str) -> bool:
     return mount is not None and "/" not in mount.tree.unknown and mount.root not in mount.tree.unknown
 
 
-def _check_search(files: Filesystem, program: str, search_path: str | None, context: JsonObject) -> Iterator[Finding]:
+def _check_search(
+    files: Filesystem, program: str, shown: str, environment: Environment, context: JsonObject
+) -> Iterator[Finding]:
+    """Search the PATH for a program. Messages call it `shown`, because its name may come from a Secret."""
+    search_path = environment.variables.get("PATH")
     directories = (DEFAULT_PATH if search_path is None else search_path).split(":")
     # Search only the absolute directories. runc uses Go's `exec.LookPath`, which refuses a program that it finds
     # through a relative entry, such as an unexpanded `$PATH`.
@@ -112,11 +120,12 @@ def _check_search(files: Filesystem, program: str, search_path: str | None, cont
     found = next((path for path in paths if not _find_lookup_error(program, entries[path], context)), None)
     is_path_known = search_path is not None or files.image is not None or program == "sh"
     if found is None and is_path_known:
-        yield build_start_error(f'exec: "{program}": executable file not found in $PATH')
+        yield build_start_error(f'exec: "{shown}": executable file not found in $PATH')
     elif found is not None and is_path_known:
         yield from _check_format(files, found, entries[found], context)
         if entries[found] == UNKNOWN and set(directories).isdisjoint(DEFAULT_PATH.split(":")):
-            yield Assumption(f'the program "{program}" is in the PATH {search_path}, which replaces that of the image')
+            shown_path = environment.public_variables.get("PATH", "$(PATH)")
+            yield Assumption(f'the program "{shown}" is in the PATH {shown_path}, which replaces that of the image')
 
 
 def _find_program(files: Filesystem, path: str) -> Entry:

@@ -14,7 +14,7 @@ from kube32_sim.kubelet.runtime.local.janitor import DIRECTORY_PREFIX, Janitor
 from kube32_sim.kubelet.runtime.local.process import LaunchError
 from kube32_sim.kubelet.runtime.scripts.inputs import ProjectedFile
 from kube32_sim.kubelet.runtime.volumes import WritableVolume
-from kube32_sim.shell.system.volumes import Node
+from kube32_sim.shell.system.volumes import Volume
 
 
 def join_inside(root: Path, path: str) -> Path:
@@ -50,11 +50,11 @@ class Workspace:
             if volume.kind == "file":
                 self.ensure_file(self._volumes[volume])
         if volume.files is not None:
-            self._copy_script_files(volume.files.root, self._volumes[volume])
+            self._copy_script_files(volume.files, self._volumes[volume])
         return self._volumes[volume]
 
-    def _copy_script_files(self, root: Node, directory: Path) -> None:
-        pending = [(root, directory)]
+    def _copy_script_files(self, files: Volume, directory: Path) -> None:
+        pending = [(files.root, directory)]
         while pending:
             node, path = pending.pop()
             if node.kind == "directory":
@@ -64,7 +64,8 @@ class Workspace:
                 self._write_file(path, bytes(node.data), 0o644 if node.mode is None else node.mode, node.size)
             elif node.kind == "symlink":
                 # The link names a path in the script's container. A copy would lead to that path on the host instead.
-                raise LaunchError(f'a script has put the symbolic link "{path.name}" into a volume')
+                name = "***" if files.holds_secrets else path.name
+                raise LaunchError(f'a script has put the symbolic link "{name}" into a volume')
 
     def remove_volumes(self, volumes: Iterable[WritableVolume]) -> None:
         for volume in volumes:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import json
 import os
+import re
 import signal
 import socket
 from collections.abc import Mapping, Sequence
@@ -106,6 +107,7 @@ class LocalProgram:
         self._has_namespaces = not host.namespace_obstacle
         self._port_user = describe_port_user(pod, self._spec) if self._rule.network == "host" else None
         self._working_dir_in_volume = _find_working_dir_in_volume(self._rule, self._spec)
+        self._has_secret_paths = False
         self._server = host.access.server  # the URL at which the program reaches the API server
         self._output_tail = b""
         self._hosts_entries: str | None = None
@@ -326,7 +328,11 @@ class LocalProgram:
         return command
 
     async def _read_variables(self) -> dict[str, str]:
-        variables, is_complete = await self._data.read_environment(self._spec)
+        variables, is_complete, secret_names = await self._data.read_environment(self._spec)
+        mounts = self._spec.get("volumeMounts") or ()
+        program = [*self._rule.command, *self._list_manifest_words()][0]
+        paths = " ".join([program, *(mount.get("subPathExpr") or "" for mount in mounts)])
+        self._has_secret_paths = any(f"$({name})" in paths for name in secret_names)
         if unknown := [name for name, value in variables.items() if value is None]:
             raise LaunchError(f"the value of ${unknown[0]} is unknown; create the object that it refers to")
         if not is_complete:
@@ -378,6 +384,9 @@ class LocalProgram:
         self._listener.report_exit(ProgramExit(code, self._owner.clock.now(), message=message))
 
     def _fail_to_start(self, reason: str) -> None:
+        if self._has_secret_paths:
+            # The reason may come from the system, which quotes the path that it could not use.
+            reason = re.sub(r"""(?s)['"/].*""", "***", reason)
         message = f"failed to start the local program: {reason}"
         time = self._owner.clock.now() if self._record.lacks_history else self._record.attempt.started_at
         self._listener.report_exit(ProgramExit(START_ERROR_EXIT_CODE, time, START_ERROR, message))

@@ -106,7 +106,8 @@ class ContainerShell:
         now = self._owner.clock.now()
         deadline = now + timeout
         output = bytearray()
-        session = Session(state.container, [expand_references(word, state.variables) for word in command], now)
+        expanded = [expand_references(word, state.variables) for word in command]
+        session = Session(state.container, expanded, now, template=command)
         session.needs_exit_code = False
         scheduled = self.schedule(session)
         scheduled.write = lambda piece: output.extend(piece.data[: MAX_PROBE_OUTPUT_BYTES - len(output)])
@@ -178,7 +179,7 @@ class ContainerShell:
 
     def _describe_start_error(self, session: Session) -> str:
         """Return containerd's message for a command whose result is a StartError."""
-        exec_id = compute_digest(self._record.attempt.container_id, *map(ascii, session.command))
+        exec_id = compute_digest(self._record.attempt.container_id, *map(ascii, session.template))
         return (
             f'failed to exec in container: failed to start exec "{exec_id}": OCI runtime exec failed: exec failed: '
             f"unable to start container process: {session.result}: unknown"

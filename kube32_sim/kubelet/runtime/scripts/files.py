@@ -45,6 +45,7 @@ def create_shell_state(owner: PodHandle, record: AttemptRecord, budget: Budget, 
     root = _create_root(budget, stock)
     # On a node, the root directory was last modified when the container runtime created the mount points in it.
     root.root.modified = record.attempt.started_at
+    root.holds_secrets = bool(environment.secret_names)
     kubelet_files = Volume(budget, created=record.attempt.started_at)
     kubelet_files.add_file(TERMINATION_LOG, b"", mode=0o666)
     sandbox_files = _open_sandbox_files(owner, budget, record.attempt.started_at)
@@ -82,6 +83,11 @@ def create_shell_state(owner: PodHandle, record: AttemptRecord, budget: Budget, 
             pod["spec"].get("shareProcessNamespace") or pod["spec"].get("hostPID") or spec.get("targetContainerName")
         ),
         seed=record.attempt.container_id,
+        public_text=[
+            *(spec.get("command") or ()),
+            *(spec.get("args") or ()),
+            *filter(None, environment.public_variables.values()),
+        ],
     )
     return ShellState(container, environment.variables, root, kubelet_files, lazy_volumes)
 

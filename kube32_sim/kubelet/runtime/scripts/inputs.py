@@ -19,6 +19,7 @@ class ProjectedFile(NamedTuple):
     data: bytes | None
     mode: int
     uid: int = 0
+    is_secret: bool = False
 
 
 class Projection(NamedTuple):
@@ -36,6 +37,8 @@ class Projection(NamedTuple):
     def write_to(self, volume: Volume, *, with_links: bool) -> None:
         """Replace the files of a volume. A mount with `subPath` sees them without the kubelet's symbolic links."""
         volume.clear(is_known=self.is_complete)
+        volume.holds_secrets |= any(file.is_secret for file in self.files)
+        volume.public_files = tuple(file.data for file in self.files if file.data and not file.is_secret)
         prefix = f"{_DATA_DIRECTORY}/" if with_links else ""
         if with_links:
             volume.add_directory(_DATA_DIRECTORY, is_known=self.is_complete)

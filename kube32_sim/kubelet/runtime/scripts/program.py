@@ -39,6 +39,7 @@ class ShellProgram:
         self._starting: asyncio.Task[None] | None = None
         self._scheduled: ScheduledSession | None = None
         self._early_signals: tuple[int, ...] = ()
+        self._words: Sequence[str] = ()  # the command before `$(VAR)` is expanded
         self._is_deferred = False
         self._cancel_timer: Callback = do_nothing
 
@@ -50,10 +51,10 @@ class ShellProgram:
         record = self._record
         spec = self._owner.get_container_spec(record.attempt.name)
         if self._stand_in is not None:
-            words = [*(spec.get("command") or ["sh"]), *(spec.get("args") or ())]
+            self._words = [*(spec.get("command") or ["sh"]), *(spec.get("args") or ())]
         else:
-            words = commands.find_command(spec) or []
-        self._starting = self._owner.clock.spawn(self._start(words), f"script of {record.attempt.name}")
+            self._words = commands.find_command(spec) or []
+        self._starting = self._owner.clock.spawn(self._start(self._words), f"script of {record.attempt.name}")
 
     def signal(self, number: int) -> None:
         self._wake()
@@ -141,6 +142,7 @@ class ShellProgram:
             state.container,
             command if self._stand_in is None else ["sh", "-c", self._stand_in, *command],
             self._record.attempt.started_at,
+            template=[self._stand_in or "", *self._words],
             is_main=True,
             has_input=bool(spec.get("stdin")),
             has_terminal=bool(spec.get("tty")),

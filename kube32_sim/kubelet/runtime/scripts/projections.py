@@ -40,7 +40,8 @@ async def _read_token(data: PodData, pod: JsonObject, source: JsonObject, mode: 
     owner = users.pop() if len(users) == 1 else None
     # As upstream, only the owner can read the token if all containers run as the same user or the pod has an `fsGroup`.
     is_private = owner is not None or get_nested(pod, "spec.securityContext.fsGroup") is not None
-    return ProjectedFile(source["path"], token.encode() if token else None, 0o600 if is_private else mode, owner or 0)
+    content = token.encode() if token else None
+    return ProjectedFile(source["path"], content, 0o600 if is_private else mode, owner or 0, is_secret=True)
 
 
 async def _read_keys(
@@ -59,5 +60,8 @@ async def _read_keys(
         return bool(reference.get("optional"))
     items = reference.get("items") or [{"key": key, "path": key} for key in keys]
     available = [item for item in items if item["key"] in keys]
-    files += (ProjectedFile(item["path"], keys[item["key"]], item.get("mode", mode)) for item in available)
+    files += (
+        ProjectedFile(item["path"], keys[item["key"]], item.get("mode", mode), is_secret=resource == "secrets")
+        for item in available
+    )
     return len(available) == len(items) or bool(reference.get("optional"))

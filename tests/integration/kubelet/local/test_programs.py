@@ -546,3 +546,12 @@ async def test_invalid_rule_file_is_rejected(tmp_path: Path, text: str, error: s
     (tmp_path / "rules.yaml").write_text(text)
     with pytest.raises(OptionError, match=f"^--local-programs .*rules.yaml: .*{error}"):
         await Cluster(**OPTIONS, local_programs=tmp_path / "rules.yaml").start()
+
+
+def test_start_error_hides_a_program_name_that_comes_from_a_secret(cluster: Kube32) -> None:
+    cluster.create({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "s"}, "stringData": {"PW": "xyzzy"}})
+    fields = {"command": ["/missing/$(PW)"], "envFrom": [{"secretRef": {"name": "s"}}]}
+    cluster.create(build_local_pod("", container=fields))
+    [pod] = cluster.wait_for("pod/p", lambda pod: pod["status"]["phase"] == "Failed")
+    message = pod["status"]["containerStatuses"][0]["state"]["terminated"]["message"]
+    assert message.endswith("No such file or directory: ***")
