@@ -9,10 +9,12 @@ from contextlib import AbstractAsyncContextManager, suppress
 from functools import partial
 
 from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.meta import get_labels
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import Clock, RealClock, VirtualClock, cancel_and_wait, yield_to_loop
 from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.apimachinery.util.throttle import WriteThrottle
+from kube32_sim.apis.sim import FIRMWARE_LABEL
 from kube32_sim.client import CLOCKS, CONTAINER_BEHAVIORS, Client, UnreachableError
 from kube32_sim.client.failover import FailoverClient
 from kube32_sim.client.http import ForeignServerError, HttpClient
@@ -22,7 +24,15 @@ from kube32_sim.kubelet.node_types import NodeType, get_builtin_node_types
 from kube32_sim.kubelet.retry import list_and_watch
 from kube32_sim.kubelet.runtime.behaviors import BehaviorSet
 from kube32_sim.kubelet.runtime.manager import ContainerRuntime
-from kube32_sim.options import DEFAULT_KUBELET_RULES, RENEWALS_PER_LEASE, CommandError, HeartbeatConfig, KubeletRules
+from kube32_sim.options import (
+    BASELINE,
+    DEFAULT_KUBELET_RULES,
+    RENEWALS_PER_LEASE,
+    CommandError,
+    Firmware,
+    HeartbeatConfig,
+    KubeletRules,
+)
 from kube32_sim.storage.logs import LogStore
 
 START_INTERVAL = 0.003  # seconds between kubelet starts, to spread out registrations
@@ -160,7 +170,7 @@ async def run_kubelets(
         kubelets = KubeletGroup(lambda _: client, clock, IdGenerator(), heartbeat_config, rules, runtime)
         urls = ", ".join(access.server for access in servers)
         log.info("starting %s nodes for the API server at %s: %s", type_name, urls, _format_name_range(names))
-        await _warn_if_virtual_clock(client)
+        await _warn_about_server(client, rules.firmware)
         await _read_behaviors(client, runtime.behaviors)
         watch = clock.spawn(_watch_behaviors(client, clock, runtime.behaviors), "ContainerBehaviors")
         node_type = (node_types or get_builtin_node_types())[type_name]
@@ -222,12 +232,15 @@ def _connect(
     return FailoverClient([create_client(access, timeout=timeout) for access in servers], clock)
 
 
-async def _warn_if_virtual_clock(client: Client) -> None:
-    """Log a warning if the server uses a virtual clock, because kubelets in another process run on real time."""
+async def _warn_about_server(client: Client, firmware: Firmware) -> None:
+    """Log a warning if the server has another firmware or a virtual clock, which these kubelets do not follow."""
     try:
         clock = await client.get(CLOCKS, "", "cluster")
     except (ApiError, UnreachableError):
         return  # The server is not a simulator or is not up yet.
+    expected = get_labels(clock).get(FIRMWARE_LABEL, BASELINE.name)
+    if expected != firmware.name:
+        log.warning("these nodes run the firmware %s; to match the server, use --firmware %s", firmware.name, expected)
     if clock["status"]["mode"] == VirtualClock.mode:
         log.warning(
             "the server's clock is virtual, but these nodes use real time, so advancing the clock by more than their "

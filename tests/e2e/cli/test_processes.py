@@ -137,3 +137,15 @@ def test_kubelet_warns_about_virtual_server_clock(tmp_path: Path) -> None:
         running_kubelets(tmp_path, "--name", "bench", "--kubeconfig", str(server.kubeconfig)),
     ):
         until(lambda: warning in log.read_text(), "the warning is logged")
+
+
+@pytest.mark.slow
+def test_kubelet_runs_its_own_firmware_and_names_that_of_the_server(tmp_path: Path) -> None:
+    with (
+        running_server(tmp_path, "--nodes", "0") as server,
+        closing(server.http()) as http,
+        running_kubelets(tmp_path, "--name", "a", "--firmware", "0.1", "--kubeconfig", str(server.kubeconfig)),
+    ):
+        until(lambda: ready_nodes(http) == {"a"}, "the board is Ready")
+        assert http.get("/api/v1/nodes/a")["status"]["allocatable"]["pods"] == "64"
+    assert "to match the server, use --firmware baseline" in (tmp_path / "kubelet.log").read_text()

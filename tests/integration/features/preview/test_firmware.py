@@ -6,7 +6,7 @@ import pytest
 
 from kube32_sim import Cluster
 from tests.integration.features.preview.exports import write_export
-from tests.integration.features.preview.helpers import nodes_of, status_of
+from tests.integration.features.preview.helpers import nodes_of, preview, status_of
 from tests.support import objects
 
 MEMORY_FREE = "kube32.io/memory-free"
@@ -87,6 +87,12 @@ def test_a_preview_follows_its_simulator_unless_it_is_given_a_firmware(preview_a
         result = preview_app([app(12, "10Ki")], "--server", cluster.url, "-o", "json", *options)
     assert count_placed(result) == more
     assert "Using --firmware" not in result.stderr
+
+
+async def test_a_preview_through_the_api_follows_the_server():
+    async with Cluster(clock="virtual", firmware="0.1", nodes="cardputer=1") as cluster:
+        status = await preview(cluster, objects=[app(3, "10Ki")])
+    assert list(filter(None, nodes_of(status))) == ["cardputer-0", "cardputer-0"]
 
 
 def test_how_many_stops_at_64_pods(preview_app):
