@@ -28,6 +28,7 @@ from kube32_sim.features.request_log import ClientRequest
 from kube32_sim.kubelet.runtime import unsimulated
 from kube32_sim.kubelet.runtime.explain import list_skipped_commands, list_unused_rules
 from kube32_sim.kubelet.runtime.interface import iter_containers
+from kube32_sim.options import get_firmware
 
 MIN_POLLS = 3  # identical reads that show that a client is waiting for a change
 DUE_HORIZON = 1800.0  # seconds; later timers, such as the expiry of Events, are not what a client waits for
@@ -94,7 +95,9 @@ async def describe_cluster(cluster: RunningCluster, first_request: int, failure:
     if activity := _find_wait_on_frozen_clock(cluster, requests):
         lines.append(f"  hint: {FROZEN_CLOCK_HINT.format(activity=activity)}")
     lines += [f"  hint: {text}" for text in cluster.faults.describe_unused_rules()]
-    hints = collect_hints(cluster.registry.store, unready, cluster.options.profile, cluster.profile.firmware)
+    hints = collect_hints(
+        cluster.registry.store, unready, cluster.options.profile, get_firmware(cluster.options.firmware)
+    )
     lines += [f"  hint: {hint}" for hint in hints]
     lines += [f"  hint: {hint}" for hint in list_unused_rules(cluster.runtime) if hint not in failure]
     problems = format_pod_problems(cluster.registry, pods)

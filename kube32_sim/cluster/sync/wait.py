@@ -46,7 +46,7 @@ from kube32_sim.kubelet.runtime.explain import (
     list_skipped_commands,
 )
 from kube32_sim.kubelet.runtime.manager import ContainerRuntime
-from kube32_sim.options import ServeOptions
+from kube32_sim.options import ServeOptions, get_firmware
 
 if TYPE_CHECKING:
     from kube32_sim.features.why.upcoming import Forecast
@@ -357,7 +357,10 @@ class ConditionWaiter:
             lines += format_section("problems", problems)
         lines += format_pod_problems(self._cluster.registry, subjects)
         hints = collect_hints(
-            self._cluster.registry.store, subjects, self._cluster.options.profile, self._cluster.profile.firmware
+            self._cluster.registry.store,
+            subjects,
+            self._cluster.options.profile,
+            get_firmware(self._cluster.options.firmware),
         )
         lines += [f"  hint: {hint}" for hint in hints]
         lines += self._describe_upcoming(obj, subjects)
