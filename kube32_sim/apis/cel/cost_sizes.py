@@ -143,7 +143,7 @@ def build_sized_type(schema: JsonObject, *, resource_root: bool = False) -> Size
             values = schema.get("additionalProperties")
             return (
                 _build_map_type(schema, values)
-                if isinstance(values, Mapping)
+                if isinstance(values, dict)
                 else _build_object_type(schema, resource_root)
             )
         case "string":
@@ -153,7 +153,7 @@ def build_sized_type(schema: JsonObject, *, resource_root: bool = False) -> Size
 
 def _build_list_type(schema: JsonObject) -> SizedType | None:
     items = schema.get("items")
-    element = _build_nested_type(items) if isinstance(items, Mapping) else None
+    element = _build_nested_type(items) if isinstance(items, dict) else None
     if element is None:
         return None
     maximum = _get_limit_or_estimate(schema.get("maxItems"), (MAX_REQUEST_SIZE - 2) // (element.min_bytes + 1))
