@@ -1,7 +1,7 @@
 """Resolve conflicts between a snapshot's objects and existing objects with the same key.
 
-Bootstrap objects, Events, and the Nodes and Leases that `--nodes` selects are replaced under any policy,
-except that `Skip` keeps those from which the snapshot was saved.
+Bootstrap objects, Events, discovered Devices, and the Nodes and Leases that `--nodes` selects are replaced under any
+policy, except that `Skip` keeps those from which the snapshot was saved.
 """
 
 from __future__ import annotations
@@ -10,11 +10,14 @@ from collections.abc import Collection, Mapping
 from enum import StrEnum
 
 import orjson
+from kube32_controllers.kube32.device.discovery import DISCOVERED_LABEL
+from kube32_controllers.kube32.device.objects import DEVICE_LABEL
 
 from kube32_sim.apimachinery.group_resources import (
     BLOBS,
     CONFIG_MAPS,
     CRDS,
+    DEVICES,
     ENDPOINT_SLICES,
     ENDPOINTS,
     EVENTS,
@@ -71,6 +74,8 @@ _BOOTSTRAP_NAMES: Mapping[GroupResource, str] = {
     CONFIG_MAPS: "kube-root-ca.crt",
 }
 """The names of the objects that are created automatically in every namespace, by resource."""
+_SENSOR_LABELS: Mapping[GroupResource, str] = {DEVICES: DISCOVERED_LABEL, SERVICES: DEVICE_LABEL}
+"""The labels of the objects that appear by themselves when a board has a sensor, by resource."""
 _RBAC_BOOTSTRAP_LABEL = ("rbac.authorization.k8s.io", "kubernetes.io/bootstrapping", "rbac-defaults")
 
 
@@ -86,6 +91,8 @@ def resolve_conflict(
         return ConflictResolution.SKIP  # The user may have changed even a bootstrap object since the snapshot.
     if _is_replaceable(existing, replaceable_nodes):
         return ConflictResolution.REPLACE
+    if existing.group_resource == IP_ADDRESSES and _has_same_spec(new, existing):
+        return ConflictResolution.REPLACE  # The conflict, if there is one, is that of the address's Service.
     return ConflictResolution(policy.value.lower())
 
 
@@ -97,6 +104,8 @@ def _is_replaceable(existing: StoredObject, replaceable_nodes: Collection[str]) 
         return True
     if group_resource == NODES or (group_resource == LEASES and existing.namespace == LEASE_NAMESPACE):
         return existing.name in replaceable_nodes
+    if group_resource in _SENSOR_LABELS:
+        return _SENSOR_LABELS[group_resource] in existing.labels
     if group_resource == STORAGE_CLASSES:
         return (existing.name, existing.get_object().get("provisioner")) == (STANDARD_CLASS, LOCAL_PROVISIONER)
     if group_resource == IP_ADDRESSES:
