@@ -1,4 +1,4 @@
-"""Warn about a runs-as annotation that will have no effect."""
+"""Handle the writes of Nodes that have the runs-as annotation."""
 
 from __future__ import annotations
 
@@ -7,11 +7,13 @@ from collections.abc import Callable, Mapping
 from kube32_sim.apimachinery.group_resources import NODES
 from kube32_sim.apimachinery.meta import get_name
 from kube32_sim.apimachinery.resources import ResourceType
-from kube32_sim.apis.core.node_state import get_runs_as, has_simulated_kubelet
+from kube32_sim.apis.core.node_state import get_runs_as, get_simulated_node_type, has_simulated_kubelet
 from kube32_sim.apis.sim.annotations import RUNS_AS
 from kube32_sim.apiserver.registry.write import KindHook, Write
 from kube32_sim.kubelet.node_types import NodeType
 from kube32_sim.kubelet.takeover.nodes import forget_previous_type, format_unknown_type, resolve_node_type
+
+_KUBELET_FIELDS = ("providerID", "podCIDR", "podCIDRs")
 
 
 class NodeTypeHook(KindHook):
@@ -26,6 +28,10 @@ class NodeTypeHook(KindHook):
     def prepare(self, write: Write) -> None:
         if write.old is None and "metadata" in write.obj:
             forget_previous_type(write.obj)
+        elif write.old is not None and get_runs_as(write.old) is not None and get_simulated_node_type(write.old):
+            # The kubelet has set immutable fields that the user's manifest lacks. Let `kubectl replace` work anyway.
+            kept = {key: value for key, value in write.old["spec"].items() if key in _KUBELET_FIELDS}
+            write.obj["spec"] = kept | (write.obj.get("spec") or {})
 
     async def commit(self, write: Write) -> None:
         old, text = write.old, get_runs_as(write.obj)

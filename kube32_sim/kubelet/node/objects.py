@@ -124,6 +124,10 @@ class NodeBuilder(ABC):
         previous = detect_node_type(node)
         old = build_node_labels(name, previous) if previous else {}
         new_labels = {key: None for key in old if labels.get(key) == old[key]} | build_node_labels(name, self.node_type)
+        if get_runs_as(node) is not None:  # A label that the user wrote in the Node overrides that of its type.
+            new_labels |= {
+                key: labels[key] for key in self.node_type.labels if labels.get(key) not in (None, old.get(key))
+            }
         new_annotations = dict.fromkeys(_OWNED_ANNOTATIONS) | self.build_annotations(annotations)
         changes = {
             "labels": {key: value for key, value in new_labels.items() if labels.get(key) != value},

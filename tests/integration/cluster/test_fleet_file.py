@@ -11,7 +11,7 @@ from kube32_sim.apis.core.node_state import BOARD_LABEL, CONTROL_PLANE_LABEL, is
 from kube32_sim.apis.sim.annotations import FAULT, RUNS_AS
 from kube32_sim.cli.arguments import build_parser
 from kube32_sim.cli.commands.preview_manifests import read_input
-from kube32_sim.client import NODES
+from kube32_sim.client import NODES, SERVICES
 from kube32_sim.options import BOARDS, OptionError
 from tests.support.etcd import fresh_prefix
 from tests.support.fleets import described_node, write_fleet
@@ -167,6 +167,26 @@ async def test_snapshot_replaces_the_nodes_of_the_file_without_a_conflict(path):
         await load_objects(cluster, [real])
         assert await list_ready_boards(cluster) == {"bay-1": "esp32-c3", "pump": "cardputer"}
         assert (await list_nodes(cluster))["pump"]["status"]["allocatable"] == {"memory": "90Ki"}
+
+
+@pytest.mark.parametrize("seed", [0, 1])
+async def test_snapshot_of_a_fleet_with_sensors_loads_into_the_same_fleet(seed):
+    options = {"nodes": CLONE / "manifests/fleet.yaml", "clock": "virtual"}
+    async with Cluster(**options) as cluster:
+        await cluster.advance("1m")
+        header, *saved = await save_all(cluster)
+        services = {item["metadata"]["uid"] for item in (await cluster.client.list(SERVICES)).items}
+    async with Cluster(**options, seed=seed) as cluster:
+        await cluster.advance("1m")
+        await load_objects(cluster, saved, header["spec"])
+        assert len(await list_ready_boards(cluster)) == 12
+        assert {item["metadata"]["uid"] for item in (await cluster.client.list(SERVICES)).items} == services
+
+
+async def test_label_in_the_file_overrides_that_of_the_type(tmp_path):
+    path = write_fleet(tmp_path / "fleet.yaml", described_node("a", "weather-station", {"location": "roof"}))
+    async with RestartableCluster(tmp_path, nodes=path, board_file=BOARD_FILE, profile="kube32") as server:
+        assert (await list_nodes(await server.restart()))["a"]["metadata"]["labels"]["location"] == "roof"
 
 
 async def test_restart_without_options_does_not_need_the_file(tmp_path, path):

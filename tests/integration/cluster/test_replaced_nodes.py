@@ -116,6 +116,14 @@ async def test_changed_type_gets_a_warning_and_has_no_effect(server):
     assert await send(server.cluster, "PATCH", f"/{NAME}", described_node(NAME, "esp32-c3")) == []
 
 
+@pytest.mark.parametrize("kind", ["esp32-c3", "linux"])
+async def test_node_can_be_replaced_with_the_manifest_that_created_it(kind):
+    async with Cluster(nodes=0, clock="virtual") as cluster:
+        await cluster.client.create(NODES, "", described_node(NAME, kind))
+        await cluster.settle()
+        assert await send(cluster, "PUT", f"/{NAME}", described_node(NAME, kind, {"bay": "south"})) == []
+
+
 async def test_unknown_type_gets_a_warning_and_can_be_corrected():
     async with Cluster(nodes=0, clock="virtual", board_file=CLONE / "examples/boards.toml") as cluster:
         (warning,) = await send(cluster, "POST", "", described_node(NAME, "esp32c3"))
