@@ -27,15 +27,15 @@ def resolve_node_type(
     A Node without a type runs with the resources in its status. For that case, `pods` and `strict` are passed to
     `format_runs_as_annotation`.
     """
-    text = get_node_type_name(node) if get_simulated_node_type(node) else get_runs_as(node)
-    if text is None:
-        text = format_runs_as_annotation(node, pods, strict=strict)
-    if text in node_types:
-        return node_types[text].with_role_of(node)
+    annotation = get_runs_as(node)
+    name = get_node_type_name(node) if get_simulated_node_type(node) else annotation
+    if name is not None and name in node_types:
+        return node_types[name].with_role_of(node)
     # The Node of a user-defined board holds its own definition, so it needs no board file.
-    if text == get_node_type_name(node) and (own_type := detect_node_type(node)):
+    if name == get_node_type_name(node) and (own_type := detect_node_type(node)):
         return own_type
-    return build_imported_type(get_runs_as(node) or format_runs_as_annotation(node, pods, strict=strict), node)
+    resources = format_runs_as_annotation(node, pods, strict=strict) if annotation is None else annotation
+    return build_imported_type(resources, node)
 
 
 def forget_previous_type(node: JsonObject) -> None:
