@@ -29,6 +29,7 @@ import sys
 import tempfile
 import time
 from contextlib import closing
+from dataclasses import asdict
 from itertools import zip_longest
 from pathlib import Path
 
@@ -73,7 +74,7 @@ def record_case(server: Connection, case: JsonObject) -> None:
             print(f"{request.method} {request.path}: {change.path}\n- {change.real}\n+ {change.simulated}")
         # Go reports the errors of a map, such as labels, in random order. Keep the recorded one.
         responses.append(old if all(change.path.endswith(".order") for change in changes) else new)
-    case["responses"] = responses
+    case["responses"] = [asdict(response) for response in responses]
 
 
 def main(arguments: list[str]) -> None:

@@ -8,6 +8,7 @@ import pytest
 
 from kube32_sim import Cluster
 from tests.conformance.apis import recording
+from tests.conformance.apiserver.comparison import Request
 from tests.conformance.evaluation import KNOWN_GAPS, assert_only_gaps_differ
 from tests.conformance.player import CASES, Response
 from tests.support.programs import DEFAULT_KUBECTL
@@ -15,6 +16,7 @@ from tests.support.servers import Server
 from tools import record_conformance, record_protobuf_bodies
 from tools.known_gaps import update_known_gaps
 from tools.record_conformance import RecordingSession, check_version, record_file
+from tools.record_objects import record_case
 
 
 def copy_without_results(source: Path, directory: Path) -> Path:
@@ -65,11 +67,13 @@ async def test_differing_step_is_found() -> None:
 
 
 def test_differing_object_is_found(tmp_path: Path) -> None:
-    request = {"method": "POST", "path": "/api/v1/namespaces/default/configmaps", "body": {"metadata": {"name": "a"}}}
-    response = {"code": 400, "content_type": "application/json", "warnings": [], "body": {"message": "no"}}
-    with recording.running_simulator(tmp_path) as simulator:
-        differing = recording.find_differences(simulator, {"requests": [request], "responses": [response]})
-    assert differing["1"][1:] == ["code: real '400 no', simulated '201'"]
+    path = "/api/v1/namespaces/other/configmaps"
+    case = {"requests": [{"method": "POST", "path": path, "body": {"metadata": {"name": "a"}}}]}
+    with recording.running_simulator(tmp_path) as server:
+        record_case(server, case)
+        server.send(Request("POST", "/api/v1/namespaces", {"metadata": {"name": "other"}}))
+        differing = recording.find_differences(server, case)
+    assert differing["1"][1:] == ["code: real '404 namespaces \"other\" not found', simulated '201'"]
 
 
 @pytest.fixture
