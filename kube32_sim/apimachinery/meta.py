@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from functools import partial
 from typing import Any
 
 import orjson
@@ -18,8 +17,6 @@ FOREGROUND = "foregroundDeletion"
 ORPHAN = "orphan"
 # The finalizer that keeps a namespace until it is empty.
 KUBERNETES_FINALIZER = "kubernetes"
-
-_encode_sorted = partial(orjson.dumps, option=orjson.OPT_SORT_KEYS)
 
 
 def get_object_key(resource_type: ResourceType, namespace: str, name: str) -> str:
@@ -190,9 +187,14 @@ def is_json_equal(left: Any, right: Any) -> bool:
     """
     if left != right:
         return False
-    if left.__class__ is str or _encode_sorted(left) == _encode_sorted(right):
+    if left.__class__ is str or orjson.dumps(left) == orjson.dumps(right):
         return True
-    return _encode_sorted(convert_whole_floats({"": left})) == _encode_sorted(convert_whole_floats({"": right}))
+    # The encodings also differ if keys are in another order, or if only one of two equal numbers is a float.
+    return _encode_canonically(left) == _encode_canonically(right)
+
+
+def _encode_canonically(value: Any) -> bytes:
+    return orjson.dumps(convert_whole_floats({"value": value}), option=orjson.OPT_SORT_KEYS)
 
 
 def get_phase(obj: JsonObject) -> str:

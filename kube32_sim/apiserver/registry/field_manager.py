@@ -294,7 +294,7 @@ def _compute_new_object_field_set(resource_type: ResourceType, obj: JsonObject) 
 def preserve_timestamps(obj: JsonObject, old: JsonObject) -> None:
     """Give `obj` the managedFields of `old` if the write changes only the timestamps of those entries."""
     for name, value in obj.items():
-        if name != "metadata" and value is not old.get(name) and not is_json_equal(value, old.get(name)):
+        if name != "metadata" and value is not old.get(name) and value != old.get(name):
             return
     old_entries = get_managed_fields(old)
     new_entries = get_managed_fields(obj)
@@ -305,6 +305,8 @@ def preserve_timestamps(obj: JsonObject, old: JsonObject) -> None:
         and obj.keys() == old.keys()
         and obj["metadata"] | ignored == old["metadata"] | ignored
         and _strip_timestamps(new_entries) == _strip_timestamps(old_entries)
+        # The faster comparison above takes `true` for 1.
+        and is_json_equal(obj | {"metadata": None}, old | {"metadata": None})
     ):
         obj["metadata"]["managedFields"] = old_entries
 
