@@ -5,11 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
-import orjson
-
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.floats import convert_whole_floats
 from kube32_sim.apimachinery.util.integers import parse_int64
 
 # The finalizers that ask the garbage collector to delete or to orphan dependents.
@@ -166,35 +163,6 @@ def set_condition(status: JsonObject, condition: JsonObject) -> None:
             conditions[index] = condition
             return
     conditions.append(condition)
-
-
-def is_deep_equal(left: Any, right: Any) -> bool:
-    """Compare JSON values by type and value, like Go's reflect.DeepEqual."""
-    kind = type(left)
-    if kind is not type(right):
-        return False
-    if kind is dict:
-        return left.keys() == right.keys() and all(map(is_deep_equal, left.values(), map(right.__getitem__, left)))
-    if kind is list:
-        return len(left) == len(right) and all(map(is_deep_equal, left, right))
-    return bool(left == right)
-
-
-def is_json_equal(left: Any, right: Any) -> bool:
-    """Return whether Go would encode two values as the same JSON: 1 equals 1.0, but unlike in Python, not `true`.
-
-    Use this instead of `==` for anything that can contain a field without a fixed type, such as a custom object.
-    """
-    if left != right:
-        return False
-    if left.__class__ is str or orjson.dumps(left) == orjson.dumps(right):
-        return True
-    # The encodings also differ if keys are in another order, or if only one of two equal numbers is a float.
-    return _encode_canonically(left) == _encode_canonically(right)
-
-
-def _encode_canonically(value: Any) -> bytes:
-    return orjson.dumps(convert_whole_floats({"value": value}), option=orjson.OPT_SORT_KEYS)
 
 
 def get_phase(obj: JsonObject) -> str:

@@ -16,8 +16,8 @@ from dataclasses import dataclass
 from typing import Protocol, TypeVar
 
 from kube32_sim.apimachinery.authorization import ALWAYS_ALLOW, Authorizer
+from kube32_sim.apimachinery.equality import is_json_equal
 from kube32_sim.apimachinery.errors import FieldError
-from kube32_sim.apimachinery.meta import is_json_equal
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.users import ADMIN, User
 from kube32_sim.apimachinery.util.ids import ALPHABET

@@ -6,6 +6,7 @@ import re
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any
 
+from kube32_sim.apimachinery.equality import is_json_equal
 from kube32_sim.apimachinery.errors import (
     NON_NEGATIVE_MSG,
     FieldError,
@@ -16,7 +17,6 @@ from kube32_sim.apimachinery.errors import (
     required,
     too_many,
 )
-from kube32_sim.apimachinery.meta import is_json_equal
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation import names
 from kube32_sim.apimachinery.validation.meta import IMMUTABLE_MSG

@@ -16,8 +16,9 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from sortedcontainers import SortedDict
 
+from kube32_sim.apimachinery.equality import is_json_equal
 from kube32_sim.apimachinery.group_resources import EVENTS
-from kube32_sim.apimachinery.meta import build_field_reader, is_json_equal
+from kube32_sim.apimachinery.meta import build_field_reader
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.util.clock import Clock

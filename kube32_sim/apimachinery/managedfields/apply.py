@@ -10,6 +10,7 @@ from collections.abc import Sequence
 from itertools import islice
 from typing import Any
 
+from kube32_sim.apimachinery.equality import is_json_equal
 from kube32_sim.apimachinery.errors import MAX_FIELD_ERRORS, ApiError
 from kube32_sim.apimachinery.managedfields.compare import (
     build_path_element,
@@ -39,7 +40,6 @@ from kube32_sim.apimachinery.managedfields.update import (
     diff_versions,
     revoke_ownership,
 )
-from kube32_sim.apimachinery.meta import is_json_equal
 from kube32_sim.apimachinery.types import JsonObject
 
 

@@ -9,6 +9,7 @@ from __future__ import annotations
 from itertools import filterfalse
 from typing import Any
 
+from kube32_sim.apimachinery.equality import is_json_equal
 from kube32_sim.apimachinery.managedfields.fieldset import (
     EMPTY_SET,
     MEMBER,
@@ -18,7 +19,6 @@ from kube32_sim.apimachinery.managedfields.fieldset import (
     build_value_element,
 )
 from kube32_sim.apimachinery.managedfields.shapes import FREE, FREE_SHAPE, KEYED, LEAF, MAP, SET, Shape
-from kube32_sim.apimachinery.meta import is_json_equal
 from kube32_sim.apimachinery.types import JsonObject
 
 ItemIndex = dict[str, list[Any]]

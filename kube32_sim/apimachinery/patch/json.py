@@ -11,8 +11,8 @@ from typing import Any
 
 import orjson
 
+from kube32_sim.apimachinery.equality import is_deep_equal
 from kube32_sim.apimachinery.errors import ApiError, bad_request, request_entity_too_large
-from kube32_sim.apimachinery.meta import is_deep_equal
 from kube32_sim.apimachinery.serializer.decode.diagnose import get_json_type_name
 
 MAX_OPERATIONS = 10000

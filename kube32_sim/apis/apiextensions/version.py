@@ -9,9 +9,9 @@ from typing import TYPE_CHECKING
 
 import orjson
 
+from kube32_sim.apimachinery.equality import is_json_equal
 from kube32_sim.apimachinery.errors import NIL_PATH, FieldError, invalid_value, request_entity_too_large
 from kube32_sim.apimachinery.managedfields.shapes import Shape
-from kube32_sim.apimachinery.meta import is_json_equal
 from kube32_sim.apimachinery.resources import compute_version_rank
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.floats import convert_whole_floats, may_have_whole_floats

@@ -7,8 +7,8 @@ from dataclasses import dataclass, field
 from typing import Any, Protocol
 
 from kube32_sim.apimachinery import errors
+from kube32_sim.apimachinery.equality import is_json_equal
 from kube32_sim.apimachinery.group_resources import NAMESPACES
-from kube32_sim.apimachinery.meta import is_json_equal
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
 from kube32_sim.apimachinery.serializer.decode import DecodeError, decode_value
 from kube32_sim.apimachinery.strategy import ObjectReader

@@ -13,6 +13,7 @@ from typing import Any, NamedTuple
 import orjson
 
 from kube32_sim.apimachinery import errors, schema
+from kube32_sim.apimachinery.equality import is_json_equal
 from kube32_sim.apimachinery.leniency import LAST_APPLIED
 from kube32_sim.apimachinery.managedfields import update
 from kube32_sim.apimachinery.managedfields.apply import (
@@ -52,7 +53,7 @@ from kube32_sim.apimachinery.managedfields.shapes import (
 )
 from kube32_sim.apimachinery.managedfields.update import ManagedWrite, reconcile_with_schema, track_create, track_update
 from kube32_sim.apimachinery.managedfields.validation import DUPLICATE_MSG, validate_value
-from kube32_sim.apimachinery.meta import get_annotations, get_managed_fields, is_json_equal, strip_managed_fields
+from kube32_sim.apimachinery.meta import get_annotations, get_managed_fields, strip_managed_fields
 from kube32_sim.apimachinery.redaction import SENSITIVE_KINDS, redact_message
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
 from kube32_sim.apimachinery.schema import OBJECT_META

@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, Any
 
 import orjson
 
-from kube32_sim.apimachinery.meta import is_json_equal
+from kube32_sim.apimachinery.equality import is_json_equal
 from kube32_sim.apimachinery.resources import ResourceTable
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.util.clock import Clock, VirtualClock, cancel_and_wait

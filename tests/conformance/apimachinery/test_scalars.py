@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 import yaml
 
-from kube32_sim.apimachinery.meta import is_json_equal
+from kube32_sim.apimachinery.equality import is_json_equal
 from kube32_sim.apimachinery.serializer import jsontext, yamltext
 from kube32_sim.client.documents import parse_documents
 from tests.support.programs import DEFAULT_KUBECTL

@@ -9,7 +9,7 @@ import pytest
 from hypothesis import assume, given
 from hypothesis import strategies as st
 
-from kube32_sim.apimachinery.meta import is_deep_equal
+from kube32_sim.apimachinery.equality import is_deep_equal
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.apiextensions.structural import StructuralSchema
 from kube32_sim.apis.apiextensions.structural.fast_validation import FastValidator

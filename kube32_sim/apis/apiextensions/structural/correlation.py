@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from kube32_sim.apimachinery.meta import is_deep_equal
+from kube32_sim.apimachinery.equality import is_deep_equal
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.apiextensions.structural.values import get_child_schema, get_items_schema
 

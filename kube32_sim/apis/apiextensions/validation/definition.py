@@ -7,8 +7,9 @@ from enum import Enum
 from typing import Any, NamedTuple
 from urllib.parse import urlsplit
 
+from kube32_sim.apimachinery.equality import is_json_equal
 from kube32_sim.apimachinery.errors import FieldError, forbidden_field, format_go_value, invalid_value, required
-from kube32_sim.apimachinery.meta import is_condition_true, is_json_equal
+from kube32_sim.apimachinery.meta import is_condition_true
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation import names
 from kube32_sim.apis.admissionregistration.webhook_validation import validate_client_config, validate_review_versions

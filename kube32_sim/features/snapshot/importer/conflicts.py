@@ -13,6 +13,7 @@ import orjson
 from kube32_controllers.kube32.device.discovery import DISCOVERED_LABEL
 from kube32_controllers.kube32.device.objects import DEVICE_LABEL
 
+from kube32_sim.apimachinery.equality import is_json_equal
 from kube32_sim.apimachinery.group_resources import (
     BLOBS,
     CONFIG_MAPS,
@@ -31,7 +32,6 @@ from kube32_sim.apimachinery.group_resources import (
     SERVICES,
     STORAGE_CLASSES,
 )
-from kube32_sim.apimachinery.meta import is_json_equal
 from kube32_sim.apimachinery.types import GroupResource
 from kube32_sim.apis.core.node_state import LEASE_NAMESPACE
 from kube32_sim.apis.default_classes import LOCAL_PROVISIONER, STANDARD_CLASS
