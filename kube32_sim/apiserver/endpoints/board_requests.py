@@ -72,10 +72,11 @@ def get_patch_content_type(context: RequestContext) -> str:
     if not is_board_target or content_type.partition(";")[0].strip() != "application/json":
         return content_type
     if not resource_type.lenient:
-        raise errors.unsupported_media_type(
+        message = (
             "415: Unsupported Media Type; only --profile kube32 accepts a board's PATCH with application/json, so "
             "start the server with that profile, or send Content-Type: application/merge-patch+json"
         )
+        raise errors.ApiError(415, "UnsupportedMediaType", message, {})
     return "application/merge-patch+json"
 
 

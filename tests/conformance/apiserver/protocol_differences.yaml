@@ -75,6 +75,15 @@ not implemented:
 
 intended:
   differences:
+  - reason: The 415 for a board's PATCH names the profile that accepts it.
+    request: ^PATCH
+    path: ^body.message$
+    simulated: only --profile kube32 accepts
+    example:
+      kind: coordination.k8s.io/v1/Lease
+      setup:
+      - {do: POST $collection, base: sample}
+      - {do: PATCH $object, type: json, body: {}}
   - reason: Bad input gets a 4xx response, never a 500.
     path: ^code$
     real: ^500
