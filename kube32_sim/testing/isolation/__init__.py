@@ -82,10 +82,10 @@ class Isolation:
             self._guard.install()
 
     def expand_home(self, text: str) -> str:
-        """Expand `~/` in an option or setting, such as `sqlite:~/db`, that would otherwise lead to the private home."""
+        """Make `~/` or `$HOME/` in an option or setting, such as `sqlite:~/db`, lead to the real home."""
         if not self._has_private_home:
             return text
-        return re.sub(r"(?<![^:])~(?=[/\\])", lambda _: self.clusters.home, text)
+        return re.sub(r"(?<![^:])(~|\$HOME|\$\{HOME\})(?=[/\\])", lambda _: self.clusters.home, text)
 
     def isolate_process(self, target: Target) -> None:
         """Set a default for all tests."""

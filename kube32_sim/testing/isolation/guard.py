@@ -28,8 +28,9 @@ REMEDIES = (
     "Tests of a real cluster need a run of their own, with kube32_isolate = false."
 )
 _PROXY_REQUEST = re.compile(rb"(?:CONNECT |[A-Z]+ (?=http://))([!-~]+) HTTP/")
+_SHELLS = ("sh", "bash", "dash", "zsh")
 _QUOTE = re.compile("['\"]")
-_WORD_SEPARATOR = re.compile(rf"[\s=,;|&<>(){os.pathsep}]")
+_SHELL_SEPARATOR = re.compile(r"[\s;|&<>()]")
 
 
 class IsolationError(RuntimeError):
@@ -51,6 +52,7 @@ class Guard:
         self._clusters = clusters
         self._get_kubeconfig = get_kubeconfig
         self._refusals: list[str] = []
+        self._exported: dict[str, str] = {}  # `os.environ` does not show a direct call of `os.putenv`.
         self._patched: set[tuple[Any, str]] = set()
 
     def install(self) -> None:
@@ -96,8 +98,11 @@ class Guard:
     def _put_variable(self, putenv: Callable[..., None], name: Any, value: Any) -> None:
         """Read the old and the new kubeconfigs now, because a client may outlive a temporary file."""
         putenv(name, value)
-        if os.fsdecode(name) in ("KUBECONFIG", "KUBERNETES_SERVICE_HOST", "KUBERNETES_SERVICE_PORT"):
-            for variables in (environ, {**environ, os.fsdecode(name): os.fsdecode(value)}):
+        change = {os.fsdecode(name): os.fsdecode(value)}
+        if "KUBECONFIG" in change:
+            self._exported = change
+        if not change.keys().isdisjoint(("KUBECONFIG", "KUBERNETES_SERVICE_HOST", "KUBERNETES_SERVICE_PORT")):
+            for variables in (environ, environ | change):
                 self._clusters.read_files(self._clusters.note_variables(variables))
 
     def _bind(self, bind: Callable[..., None], listener: Socket, address: Any) -> None:
@@ -111,7 +116,8 @@ class Guard:
         self.has_seen_io = True
         if more:
             named |= zip(list(inspect.signature(Popen).parameters)[1:], more, strict=False)
-        given = environ if named.get("env") is None else named["env"]
+        if (given := named.get("env")) is None:
+            given = environ | self._exported if "KUBECONFIG" in environ else environ
         variables = {os.fsdecode(name): os.fsdecode(value) for name, value in given.items()}
         directory = os.fsdecode(named.get("cwd") or "")
         kubeconfigs = self._clusters.note_variables(variables, directory)
@@ -120,8 +126,7 @@ class Guard:
             kubeconfigs = [str(self._get_kubeconfig())]
             named["env"] = variables = variables | {"KUBECONFIG": kubeconfigs[0]}
         args = list(args) if isinstance(args, Iterator) else args
-        arguments = [args] if isinstance(args, str | bytes | os.PathLike) else args
-        paths = [os.path.join(directory, path) for each in arguments for path in _list_paths(each, variables)]
+        paths = [os.path.join(directory, path) for path in _list_paths(args, variables)]
         if cluster := self._clusters.find_in_files(kubeconfigs + paths):
             self._refuse(f"a subprocess was given the kubeconfig of {cluster}")
         start(process, args, **named)
@@ -176,10 +181,13 @@ def _wrap(original: Callable[..., Any], replacement: Callable[..., Any]) -> Call
     return patched
 
 
-def _list_paths(argument: Any, variables: Mapping[str, str]) -> set[str]:
-    """Return the paths that an argument may name: as a whole, as in `--kubeconfig=F`, or within a shell command."""
-    text = os.fsdecode(argument)
-    words = {text, *_QUOTE.split(text), *_WORD_SEPARATOR.split(_QUOTE.sub("", text))}
-    words |= {word.partition("=")[2] for word in words}
+def _list_paths(args: Any, variables: Mapping[str, str]) -> set[str]:
+    """Return the paths that `Popen`'s arguments may name: alone, as in `--kubeconfig=F`, or within a shell command."""
+    is_command_line = isinstance(args, str | bytes | os.PathLike)
+    words = set(map(os.fsdecode, [args] if is_command_line else args))
+    if is_command_line or any(os.path.basename(word) in _SHELLS for word in words):
+        for command in list(words):
+            words.update(_QUOTE.split(command), _SHELL_SEPARATOR.split(_QUOTE.sub("", command)))
+    words |= {path for word in words for path in word.partition("=")[2].split(os.pathsep)}
     variables = {"HOME": os.path.expanduser("~"), **variables}
     return words | {Template(re.sub("^~", "${HOME}", word)).safe_substitute(variables) for word in words}

@@ -103,7 +103,7 @@ class UserClusters:
     def find_in_files(self, paths: Iterable[str]) -> str | None:
         """Find a cluster in those of the paths that lead to a kubeconfig of the user's. Other files are not read."""
         files = set(map(os.path.realpath, filter(os.path.isfile, paths)))
-        for path in self._list_kubeconfigs():
+        for path in filter(os.path.isfile, self._list_kubeconfigs()):
             for url in _read_urls(path) if os.path.realpath(path) in files else ():
                 self._add_server(url, path)
                 if (address := parse_address(url)) and self.find_by_address(*address):

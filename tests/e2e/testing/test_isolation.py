@@ -191,7 +191,7 @@ def test_dotfile_that_a_test_restores_is_kept(suite: Suite) -> None:
 @pytest.mark.parametrize("option", ["-okube32_private_home=true", "--kube32-cluster", "--kube32-kind"])
 def test_private_home_has_only_the_kubeconfig_and_no_file_of_an_option(suite: Suite, option: str) -> None:
     suite.write(test_it=HOMES)
-    result = suite.run(option, "-k", "private", "--junitxml=~/report.xml", "-okube32_store=sqlite:~/db")
+    result = suite.run(option, "-k", "private", "--junitxml=$HOME/report.xml", "-okube32_store=sqlite:~/db")
     result.assert_outcomes(passed=1)
     assert not Path((suite.home / "private-home").read_text()).exists()
     assert (suite.home / "report.xml").exists()

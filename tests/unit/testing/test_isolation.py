@@ -223,6 +223,25 @@ def test_program_gets_the_simulators_kubeconfig(guard: Guard, env: dict[str, str
     assert guard.pop_refusals() == ""
 
 
+def test_program_does_not_inherit_a_kubeconfig_from_putenv(guard: Guard) -> None:
+    protect(guard, "https://prod.invalid")
+    os.environ["KUBECONFIG"] = "missing"
+    os.putenv("KUBECONFIG", "config")
+    assert subprocess.check_output(PRINT_KUBECONFIG) == b"simulator\n"
+
+
+def test_invalid_kubeconfig_of_one_program_does_not_affect_the_next(guard: Guard) -> None:
+    guard.install()
+    with pytest.raises(ValueError, match="null byte"):
+        subprocess.run(["true"], env={"KUBECONFIG": "\0"}, check=True)
+    subprocess.run(["true"], check=True)
+
+
+def test_word_in_a_text_that_no_shell_reads_names_no_file(guard: Guard) -> None:
+    protect(guard, "https://prod.invalid")
+    subprocess.run(["true", "--message", "update the config"], check=True)
+
+
 def test_program_keeps_a_kubeconfig_of_an_own_server(guard: Guard) -> None:
     guard.install()
     with socket.create_server(("127.0.0.1", 0)) as listener:
