@@ -142,12 +142,13 @@ class Isolation:
         chosen = self._defaults.read_changed_kubeconfig()
         self._begin()
         self._defaults.end_collection()
-        if not chosen:
+        if chosen is None:
             return
-        if cluster := self.clusters.find_in_files(split_kubeconfigs(chosen)):
-            self._defaults.enter(split_kubeconfigs(chosen))
+        paths = split_kubeconfigs(chosen or "~/.kube/config")
+        if cluster := self.clusters.find_in_files(paths):
+            self._defaults.enter(paths)
             text = f"KUBECONFIG was set back, because a conftest.py or test module made it lead to {cluster}"
-            add_warning(self._config, f"{text}; set it there only if it is unset, and use kube32_isolate = true")
+            add_warning(self._config, f"{text}; remove that, or set kube32_isolate = false to test a real cluster")
         else:
             set_kubeconfig_variable(chosen, pytest.MonkeyPatch())  # It may lead to the suite's own server.
 
