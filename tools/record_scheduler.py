@@ -13,8 +13,8 @@ from pathlib import Path
 
 import orjson
 
+from kube32_sim.apimachinery.meta import get_namespaced_name
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.scheduler.cache import get_pod_key
 from tests.conformance.scheduler.real_scheduler import BACKOFF, FEATURE_GATES, LOG_LEVELS, read_result
 from tests.conformance.scheduler.results import RECORDED_CASES, RECORDING, cluster_objects, load_case
 from tests.support.objects import with_kind
@@ -25,7 +25,7 @@ def run_case(plane: RealControlPlane, case: JsonObject) -> JsonObject:
     """Return kube-scheduler's result for a case, and remove the case's objects again."""
     objects = [plane.create(obj) for obj in cluster_objects(case)]
     with plane.running_scheduler(FEATURE_GATES, LOG_LEVELS, **BACKOFF) as scheduler:
-        result = read_result(scheduler, get_pod_key(plane.create(case["pod"])))
+        result = read_result(scheduler, get_namespaced_name(plane.create(case["pod"])))
     for pod in plane.request("GET", "/api/v1/pods")["items"]:  # Preemption may have deleted some already.
         plane.delete(with_kind("Pod", pod))
     for obj in reversed(objects):

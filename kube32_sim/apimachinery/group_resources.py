@@ -19,6 +19,7 @@ SERVICE_ACCOUNTS = ("", "serviceaccounts")
 SERVICES = ("", "services")
 VALIDATING_POLICIES = ("admissionregistration.k8s.io", "validatingadmissionpolicies")
 CRDS = ("apiextensions.k8s.io", "customresourcedefinitions")
+CRD_KIND = "CustomResourceDefinition"
 API_SERVICES = ("apiregistration.k8s.io", "apiservices")
 CONTROLLER_REVISIONS = ("apps", "controllerrevisions")
 DAEMONSETS = ("apps", "daemonsets")

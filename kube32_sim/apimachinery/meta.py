@@ -108,6 +108,11 @@ def get_name(obj: JsonObject) -> str:
     return name
 
 
+def get_namespaced_name(obj: JsonObject) -> str:
+    """Return `namespace/name`, which is also the key of a namespaced object."""
+    return f"{obj['metadata'].get('namespace', '')}/{obj['metadata']['name']}"
+
+
 def get_labels(obj: JsonObject) -> dict[str, str]:
     """Return `metadata.labels`, or {} if there are none."""
     return obj["metadata"].get("labels") or {}

@@ -26,6 +26,8 @@ _providers: list[Callable[[], Mapping[str, JsonObject]]] = []
 PRESERVE_UNKNOWN_FIELDS = "x-kubernetes-preserve-unknown-fields"
 EMBEDDED = "x-kubernetes-embedded-resource"
 INT_OR_STRING = "x-kubernetes-int-or-string"
+INT_OR_STRING_ANY_OF = [{"type": "integer"}, {"type": "string"}]
+TYPE_META_FIELDS = ("apiVersion", "kind")
 RULES = "x-kubernetes-validations"
 
 INT_OR_STRING_DEFINITION = "io.k8s.apimachinery.pkg.util.intstr.IntOrString"

@@ -37,12 +37,14 @@ from kube32_sim.apis.validation import (
     validate_immutable,
     validate_label_selector,
     validate_optional_enum,
+    validate_optional_subdomain,
     validate_pointer_enum,
     validate_required,
 )
 
 # Validation follows upstream's `pkg/apis/networking/validation`.
 
+IP_ADDRESS_MANAGER_LABEL = "ipaddress.kubernetes.io/managed-by"
 SERVICE_CIDR_FINALIZER = "networking.k8s.io/service-cidr-finalizer"
 _PROTOCOLS = ("TCP", "UDP", "SCTP")  # unsorted, as in upstream's NetworkPolicy errors
 _POLICY_TYPES = ("Ingress", "Egress")
@@ -70,7 +72,7 @@ def validate_ingress(ingress: JsonObject, *, is_create: bool, skip_secret_names:
     for index, tls in enumerate(spec.get("tls") or ()):
         errors += validate_each(tls.get("hosts"), _validate_host, f"{path}.tls[{index}].hosts")
         if not skip_secret_names:
-            errors += _validate_secret_name(tls.get("secretName", ""), f"{path}.tls[{index}].secretName")
+            errors += validate_optional_subdomain(tls.get("secretName", ""), f"{path}.tls[{index}].secretName")
     class_name = spec.get("ingressClassName")
     if class_name is not None:
         subpath = f"{path}.ingressClassName"
@@ -82,12 +84,8 @@ def validate_ingress(ingress: JsonObject, *, is_create: bool, skip_secret_names:
     return errors
 
 
-def _validate_secret_name(name: str, path: str) -> list[FieldError]:
-    return validate_format(name, names.validate_dns1123_subdomain, path) if name else []
-
-
 def has_invalid_secret_names(ingress: JsonObject) -> bool:
-    return any(_validate_secret_name(tls.get("secretName", ""), "") for tls in ingress["spec"].get("tls") or ())
+    return any(validate_optional_subdomain(tls.get("secretName", ""), "") for tls in ingress["spec"].get("tls") or ())
 
 
 def validate_ingress_status(ingress: JsonObject) -> list[FieldError]:

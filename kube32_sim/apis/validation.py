@@ -33,6 +33,11 @@ def validate_format(value: Any, rule: Callable[[Any], Iterable[str]], path: str)
     return [invalid_value(path, value, reason) for reason in reasons] if reasons else []
 
 
+def validate_optional_subdomain(name: Any, path: str) -> list[FieldError]:
+    """Return the errors for the name of another object, which may be left out."""
+    return validate_format(name, names.validate_dns1123_subdomain, path) if name else []
+
+
 def validate_required(value: Any, rule: Callable[[Any], Iterable[str]], path: str) -> list[FieldError]:
     """Require a non-empty value that satisfies `rule`."""
     return validate_format(value, rule, path) if value else [required(path)]

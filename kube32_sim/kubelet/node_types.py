@@ -20,12 +20,12 @@ from kube32_sim.apimachinery import quantity
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation.names import validate_label_value, validate_qualified_name
 from kube32_sim.apis.core.node_state import BOARD_LABEL, CONTROL_PLANE_LABEL, WORKER_LABEL, get_node_type_name
+from kube32_sim.apis.kube32.node_files import CARD_RESOURCE
 from kube32_sim.apis.kube32.peripherals import ADC, GPIO, PERIPHERALS, PSRAM, ROUTED_PERIPHERALS, Peripheral
 from kube32_sim.apis.sim.annotations import BOARD_DEFINITION
 from kube32_sim.options import BASELINE, LINUX, Firmware, OptionError, format_choices, read_board_file
 
 KIB = 1024
-SD = "hardware.kube32.io/sd"
 MAX_PIN = 63  # kube32 tracks pins in a 64-bit mask
 MAX_PODS = 110  # the kubelet's default
 
@@ -61,7 +61,7 @@ class Chip:
     def get_extended_resources(self) -> dict[str, int]:
         """Return the amounts of the extended resources that the board has."""
         units = self.units
-        amounts = {name: len(units[name]) for name in PERIPHERALS} | {PSRAM: self.psram, SD: self.sd}
+        amounts = {name: len(units[name]) for name in PERIPHERALS} | {PSRAM: self.psram, CARD_RESOURCE: self.sd}
         return {name: amount for name, amount in amounts.items() if amount}
 
 

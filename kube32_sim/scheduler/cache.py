@@ -16,7 +16,7 @@ from itertools import count
 from typing import Any, Protocol
 
 from kube32_sim.apimachinery.group_resources import NODES, PODS
-from kube32_sim.apimachinery.meta import find_condition
+from kube32_sim.apimachinery.meta import find_condition, get_namespaced_name
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apis.core.node_state import list_constant_resources, reports_free_resources
 from kube32_sim.apis.core.pod.state import SCHEDULER_NAMES, is_finished, is_pending_or_waiting
@@ -145,10 +145,6 @@ class ResourceModel:
     load_order: Callable[[JsonObject], tuple[str, str]] | None = None
     related_kinds: Mapping[GroupResource, str] = field(default_factory=dict)
     constant_resources: tuple[str, ...] = ()
-
-
-def get_pod_key(pod: JsonObject) -> str:
-    return f"{pod['metadata'].get('namespace', '')}/{pod['metadata']['name']}"
 
 
 def needs_scheduling(
@@ -387,7 +383,7 @@ class SchedulerCache:
         requirements = self.model.read_pod(obj, previous if same_spec else None)
         arrival = previous.order[2] if previous else next(self._sequence)
         return PodInfo(
-            get_pod_key(obj) if "name" in metadata else "",
+            get_namespaced_name(obj) if "name" in metadata else "",
             metadata.get("uid", ""),
             (-requirements.spec.priority, metadata.get("creationTimestamp", ""), arrival),
             generation,
@@ -409,7 +405,7 @@ class SchedulerCache:
         return pod
 
     def put_pod(self, obj: JsonObject, revision: int) -> None:
-        key = get_pod_key(obj)
+        key = get_namespaced_name(obj)
         previous = self.pods.get(key) or self._incoming
         self._incoming = None
         if is_finished(obj):

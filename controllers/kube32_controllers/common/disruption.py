@@ -14,7 +14,7 @@ from typing import NamedTuple
 from kube32_controllers.common.util.pod_conditions import with_condition
 from kube32_controllers.common.util.pod_control import resolve_int_or_percent
 from kube32_sim.apimachinery.errors import qualify_resource
-from kube32_sim.apimachinery.meta import get_annotations, get_controller_of
+from kube32_sim.apimachinery.meta import get_annotations, get_controller_of, get_namespaced_name
 from kube32_sim.apimachinery.resources import ResourceTable
 from kube32_sim.apimachinery.selectors import LabelSelector, compile_label_selector
 from kube32_sim.apimachinery.types import JsonObject
@@ -260,7 +260,7 @@ class DisruptionController(Controller):
         # Scaling a workload changes the expected count of the budgets that select its pods.
         pod = obj if resource == PODS else obj["spec"].get("template") or {}
         labels = (pod.get("metadata") or {}).get("labels") or {}
-        return [_get_budget_key(budget) for budget in budgets if _parse_selector(budget).matches(labels)]
+        return [get_namespaced_name(budget) for budget in budgets if _parse_selector(budget).matches(labels)]
 
     def prepare(self, key: str, lister: Lister) -> Iterable[object]:
         namespace, _, name = key.partition("/")
@@ -313,7 +313,3 @@ def _warn_about_undeleted_pods(
 
 def _parse_selector(budget: JsonObject) -> LabelSelector:
     return compile_label_selector(budget["spec"].get("selector"))
-
-
-def _get_budget_key(budget: JsonObject) -> str:
-    return f"{budget['metadata']['namespace']}/{budget['metadata']['name']}"

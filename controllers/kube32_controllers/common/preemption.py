@@ -12,6 +12,7 @@ from kube32_controllers.common.scheduler import (
     build_unschedulable_condition,
 )
 from kube32_controllers.common.util.pod_conditions import build_disruption_condition, with_condition
+from kube32_sim.apimachinery.meta import get_namespaced_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
 from kube32_sim.apis.core.pod.state import is_finished, is_terminating
@@ -57,8 +58,7 @@ def _plan_eviction(victim: JsonObject, preemptor: JsonObject, node: str, now: st
     status = victim.get("status") or {}
     target = build_disruption_condition("PreemptionByScheduler", PREEMPTING, now, metadata.get("generation"))
     message = f"Preempted by pod {preemptor['metadata']['uid']} on node {node}"
-    preemptor_key = f"{preemptor['metadata']['namespace']}/{preemptor['metadata']['name']}"
-    text = f"the pod was preempted to make room on {node} for the higher-priority pod {preemptor_key}"
+    text = f"the pod was preempted to make room on {node} for the higher-priority pod {get_namespaced_name(preemptor)}"
     cause = Cause(COMPONENT, "Preempted", text, trigger=build_object_ref("Pod", preemptor))
     return (
         replace(_build_status_update(victim, with_condition(status, target)), cause=cause),

@@ -9,6 +9,7 @@ from abc import abstractmethod
 from collections.abc import Callable, Iterator
 
 from kube32_controllers.common.util.pod_conditions import with_condition
+from kube32_sim.apimachinery.meta import get_namespaced_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, Placement
 from kube32_sim.apimachinery.util.metrics import SchedulingMetrics
@@ -24,7 +25,7 @@ from kube32_sim.client.runtime.controller import (
     Update,
     build_object_reference,
 )
-from kube32_sim.scheduler.cache import PodInfo, get_pod_key, get_scheduled_condition, needs_scheduling
+from kube32_sim.scheduler.cache import PodInfo, get_scheduled_condition, needs_scheduling
 from kube32_sim.scheduler.interface import SchedulingAlgorithm
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import Event
@@ -170,7 +171,7 @@ class Scheduler(SweepingController):
 
         The reason is "" if the pod fits. If `only` names a node, the others are not evaluated.
         """
-        info = self.cache.waiting.get(get_pod_key(pod)) or self.cache.read_pod(pod)
+        info = self.cache.waiting.get(get_namespaced_name(pod)) or self.cache.read_pod(pod)
         nodes = self.cache.table.nodes
         reasons = self.algorithm.explain(info, [nodes[only]] if only in nodes else nodes.values())
         return dict(sorted(reasons.items()))

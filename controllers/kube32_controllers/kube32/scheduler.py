@@ -24,6 +24,7 @@ from kube32_controllers.common.scheduler import (
 )
 from kube32_controllers.common.util.pod_conditions import with_condition
 from kube32_controllers.common.util.unbinding import UNBIND, build_unbound_pod, is_daemon_pod
+from kube32_sim.apimachinery.meta import get_namespaced_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, ObjectRef, record_placement
 from kube32_sim.apimachinery.util.clock import format_rfc3339
@@ -31,7 +32,7 @@ from kube32_sim.apimachinery.util.metrics import stopwatch
 from kube32_sim.apis.core.pod.state import is_terminating
 from kube32_sim.client import PODS
 from kube32_sim.client.runtime.controller import Action, Emit, Lister, ReconcileResult, Update
-from kube32_sim.scheduler.cache import PodInfo, get_pod_key, get_scheduled_condition
+from kube32_sim.scheduler.cache import PodInfo, get_scheduled_condition
 from kube32_sim.scheduler.interface import Decision, SchedulingAlgorithm
 
 
@@ -102,7 +103,9 @@ class Kube32Scheduler(BoardScheduler):
         previous = self._known_nodes
         self._known_nodes = self.cache.collect_referenced_nodes()
         missing = sorted((previous | self._known_nodes).difference(self.cache.table.nodes))
-        yield from [get_pod_key(pod) for node in missing for pod in lister.list_by_field(PODS, "spec.nodeName", node)]
+        yield from [
+            get_namespaced_name(pod) for node in missing for pod in lister.list_by_field(PODS, "spec.nodeName", node)
+        ]
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
         namespace, _, name = key.partition("/")

@@ -15,7 +15,7 @@ from kube32_controllers.upstream.topology_hints import (
     summarize_node,
     with_local_hints,
 )
-from kube32_sim.apimachinery.meta import get_annotations, get_labels, get_name
+from kube32_sim.apimachinery.meta import get_annotations, get_labels, get_name, get_namespaced_name
 from kube32_sim.apimachinery.selectors import compile_map_selector
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import is_finished, is_ready, is_terminating
@@ -226,12 +226,8 @@ class EndpointsController(Controller):
         return selections[name]
 
 
-def _get_key(service: JsonObject) -> str:
-    return f"{service['metadata']['namespace']}/{get_name(service)}"
-
-
 def _build_slice_failure_event(service: JsonObject, error: str) -> Emit:
-    message = f"Error updating Endpoint Slices for Service {_get_key(service)}: {error}"
+    message = f"Error updating Endpoint Slices for Service {get_namespaced_name(service)}: {error}"
     reference = build_object_reference("v1", "Service", service)
     return Emit(reference, "Warning", "FailedToUpdateEndpointSlices", message, "endpoint-slice-controller")
 
@@ -243,7 +239,7 @@ def _with_slice_failure_event(write: _Write, service: JsonObject) -> _Write:
         attempt = f"update {get_name(write.obj)}"
     else:
         attempt = f"delete {write.name}"
-    error = f"failed to {attempt} EndpointSlice for Service {_get_key(service)}: {{error}}"
+    error = f"failed to {attempt} EndpointSlice for Service {get_namespaced_name(service)}: {{error}}"
     return replace(write, failure_event=_build_slice_failure_event(service, error))
 
 
@@ -277,7 +273,8 @@ def _find_missing_nodes(entries: Iterable[PodEndpoint], lister: Lister) -> set[s
 
 def _build_missing_node_event(service: JsonObject, entries: Iterable[PodEndpoint], missing_nodes: set[str]) -> Emit:
     errors = {
-        f"skipping Pod {endpoint['targetRef']['name']} for Service {_get_key(service)}: Node {node} Not Found"
+        f"skipping Pod {endpoint['targetRef']['name']} for Service {get_namespaced_name(service)}: "
+        f"Node {node} Not Found"
         for endpoint in (entry.endpoint for entry in entries)
         if (node := endpoint.get("nodeName")) in missing_nodes
     }

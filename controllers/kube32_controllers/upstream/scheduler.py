@@ -15,13 +15,14 @@ from kube32_controllers.upstream.pre_bind import (
     check_volumes_bound,
     plan_pre_bind,
 )
+from kube32_sim.apimachinery.meta import get_namespaced_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
 from kube32_sim.apimachinery.util.clock import format_rfc3339
 from kube32_sim.apis.core.pod.state import SCHEDULER_NAMES
 from kube32_sim.client import PODS
 from kube32_sim.client.runtime.controller import Action, Create, Emit, Lister, ReconcileResult
-from kube32_sim.scheduler.cache import PodInfo, get_pod_key
+from kube32_sim.scheduler.cache import PodInfo
 from kube32_sim.scheduler.interface import Decision, SchedulingAlgorithm
 from kube32_sim.storage.objects import Event
 
@@ -40,7 +41,7 @@ class UpstreamScheduler(Scheduler):
 
     def explain_by_node(self, pod: JsonObject, only: str = "") -> dict[str, str]:
         reasons = super().explain_by_node(pod, only)
-        if reservation := self._reservations.get(get_pod_key(pod)):
+        if reservation := self._reservations.get(get_namespaced_name(pod)):
             claims = ", ".join(claim for claim, _ in reservation.decision.volumes)
             reasons = {node: reason or "fits, but was not selected" for node, reason in reasons.items()}
             reasons[reservation.placement.node] = f"selected; waiting for PersistentVolumeClaims to be bound: {claims}"

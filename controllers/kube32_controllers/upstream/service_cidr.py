@@ -10,7 +10,7 @@ from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
 from kube32_sim.apimachinery.util.clock import format_rfc3339, parse_time
 from kube32_sim.apis.core.pod.state import is_terminating
 from kube32_sim.apis.ip_validation import Network, parse_cidr_sloppy, parse_ip
-from kube32_sim.apis.networking import SERVICE_CIDR_FINALIZER
+from kube32_sim.apis.networking import IP_ADDRESS_MANAGER_LABEL, SERVICE_CIDR_FINALIZER
 from kube32_sim.client import IP_ADDRESSES, SERVICE_CIDRS, Resource
 from kube32_sim.client.runtime.controller import Action, Controller, Lister, Patch, ReconcileResult
 
@@ -24,7 +24,6 @@ _IN_USE = {
     "message": "There are still IPAddresses referencing the ServiceCIDR, please remove them or create a new "
     "ServiceCIDR",
 }
-_MANAGED_BY_LABEL = "ipaddress.kubernetes.io/managed-by"
 
 
 class ServiceCIDRController(Controller):
@@ -73,7 +72,7 @@ def _is_needed(cidr: JsonObject, lister: Lister) -> bool:
     ]
     for obj in lister.list(IP_ADDRESSES):
         address = parse_ip(get_name(obj))
-        if address is None or get_labels(obj).get(_MANAGED_BY_LABEL) != "ipallocator.k8s.io":
+        if address is None or get_labels(obj).get(IP_ADDRESS_MANAGER_LABEL) != "ipallocator.k8s.io":
             continue
         if any(address in network for network in own) and not any(address in network for network in others):
             return True

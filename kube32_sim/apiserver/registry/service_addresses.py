@@ -14,6 +14,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import Clock
 from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.apis.ip_validation import is_ipv6, parse_ip
+from kube32_sim.apis.networking import IP_ADDRESS_MANAGER_LABEL
 from kube32_sim.storage.interface import (
     KeyExistsError,
     KeyNotFoundError,
@@ -23,7 +24,6 @@ from kube32_sim.storage.interface import (
 )
 from kube32_sim.storage.objects import StoredObject
 
-_MANAGER_LABEL = "ipaddress.kubernetes.io/managed-by"
 MANAGER = "ipallocator.k8s.io"
 _FAMILY_LABEL = "ipaddress.kubernetes.io/ip-family"
 
@@ -36,18 +36,18 @@ def get_cluster_ips(service: JsonObject | None) -> frozenset[str]:
 
 def is_allocator_managed(obj: JsonObject) -> bool:
     """Return whether an IPAddress was created by the allocator rather than by a user."""
-    return (obj["metadata"].get("labels") or {}).get(_MANAGER_LABEL) == MANAGER
+    return (obj["metadata"].get("labels") or {}).get(IP_ADDRESS_MANAGER_LABEL) == MANAGER
 
 
 _MANAGED_FIELDS: JsonObject = {
-    "f:metadata": {"f:labels": {".": {}, f"f:{_FAMILY_LABEL}": {}, f"f:{_MANAGER_LABEL}": {}}},
+    "f:metadata": {"f:labels": {".": {}, f"f:{_FAMILY_LABEL}": {}, f"f:{IP_ADDRESS_MANAGER_LABEL}": {}}},
     "f:spec": {"f:parentRef": {".": {}, "f:name": {}, "f:namespace": {}, "f:resource": {}}},
 }
 """The FieldsV1 set that all allocated IPAddress objects share."""
 
 
 def build_ip_address(name: str, service: JsonObject, uid: str, now: str) -> JsonObject:
-    labels = {_FAMILY_LABEL: "IPv6" if is_ipv6(name) else "IPv4", _MANAGER_LABEL: MANAGER}
+    labels = {_FAMILY_LABEL: "IPv6" if is_ipv6(name) else "IPv4", IP_ADDRESS_MANAGER_LABEL: MANAGER}
     entry = {
         "manager": "kube-apiserver",
         "operation": "Update",

@@ -9,6 +9,7 @@ from functools import partial
 from typing import NamedTuple
 
 from kube32_sim.apimachinery.group_resources import PODS
+from kube32_sim.apimachinery.meta import get_namespaced_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.terminal import format_names
 from kube32_sim.apis.core.pod.state import is_finished
@@ -43,7 +44,6 @@ from kube32_sim.features.preview.results import CandidatePod, Placement, Predict
 from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.features.preview.warnings import Kind, Warnings
 from kube32_sim.options import ServeOptions, get_firmware
-from kube32_sim.scheduler.cache import get_pod_key
 
 _EXPECTED_TRIALS = 20  # of a search for the number of nodes, for the progress bar
 
@@ -177,17 +177,17 @@ def _find_placement(text: str, placements: Sequence[Placement], default_namespac
     if len(matches) == 1:
         return matches[0]
     if matches:
-        qualified = ", ".join(get_pod_key(placement.pod.obj) for placement in matches)
+        qualified = ", ".join(get_namespaced_name(placement.pod.obj) for placement in matches)
         raise PreviewError(f"--explain: multiple pods are named {name}: {qualified}")
     # The list is abbreviated, so start with the pods that most need an explanation.
-    names = [get_pod_key(item.pod.obj) for item in sorted(placements, key=lambda item: item.would_run)]
+    names = [get_namespaced_name(item.pod.obj) for item in sorted(placements, key=lambda item: item.would_run)]
     raise PreviewError(f"--explain: no pod {text} in the manifests (new pods: {format_names(names) or 'none'})")
 
 
 def _find_pending_pod(text: str, cluster: ClusterCopy, default_namespace: str) -> Placement:
     """Find a Pending pod of the cluster, and return what has become of it in the copy."""
     key = "/".join(_parse_pod_name(text, default_namespace))
-    pods = {get_pod_key(pod): pod for pod in cluster.state.pods}
+    pods = {get_namespaced_name(pod): pod for pod in cluster.state.pods}
     pod = pods.get(key)
     if pod is None:
         pending = [name for name, other in pods.items() if not other["spec"].get("nodeName") and not is_finished(other)]

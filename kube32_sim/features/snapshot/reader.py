@@ -13,6 +13,7 @@ from typing import Any, NamedTuple
 
 import orjson
 
+from kube32_sim.apimachinery.group_resources import CRD_KIND
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis import sim
 from kube32_sim.client.documents import parse_documents
@@ -32,7 +33,6 @@ _COUNT_PATTERN = re.compile(rb"\W*apiVersion\W+sim\.kube32\.io/\w+\W+kind\W+Snap
 _SIM_PROVIDER_ID = b'"providerID":"kube32-sim://'
 _YAML_MARKERS = (b"---", b"...", b"#")
 """Line prefixes that cannot occur in JSON."""
-_CRD_KIND = "CustomResourceDefinition"
 MAX_ERRORS = 20
 
 
@@ -265,7 +265,7 @@ class _SnapshotParser:
             except UnicodeDecodeError as error:
                 self.problems.append(f"{source}: invalid UTF-8: {error.reason}")
                 return
-        (self._crds if kind == _CRD_KIND else self._objects).append((line, source))
+        (self._crds if kind == CRD_KIND else self._objects).append((line, source))
 
 
 def _drop_unfinished_line(lines: list[bytes]) -> list[bytes]:

@@ -14,6 +14,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.requests import Amounts
 from kube32_sim.apis.kube32.i2c_devices import I2C_DEVICE
 from kube32_sim.apis.kube32.memory import RUNTIME_OVERHEAD, read_linear_memory, read_overhead
+from kube32_sim.apis.kube32.node_files import CARD_RESOURCE
 from kube32_sim.apis.kube32.peripherals import PIN_RESOURCES, PSRAM
 from kube32_sim.kubelet.board.firewall import BusInUseError, FirewallError, HardwareClaims, UnitAllocator, read_claims
 from kube32_sim.kubelet.board.lifecycle import (
@@ -24,7 +25,7 @@ from kube32_sim.kubelet.board.lifecycle import (
     wait_for_image,
 )
 from kube32_sim.kubelet.interface import NodeContext, StartProblems
-from kube32_sim.kubelet.node_types import KIB, SD, NodeType
+from kube32_sim.kubelet.node_types import KIB, NodeType
 from kube32_sim.kubelet.pods.ledger import ResourceLedger, build_out_of_resource_rejection
 from kube32_sim.kubelet.pods.transitions import reject_pod
 from kube32_sim.kubelet.pods.worker import PodWorker
@@ -127,7 +128,7 @@ class BoardLedger(ResourceLedger):
             return Rejection(BUS_IN_USE, f"{error}; retrying every {RETRY_SECONDS[BUS_IN_USE]:g} s")
         except FirewallError as error:
             return Rejection(CAPABILITY_FAILURE, f"{FIREWALL_PREFIX}{error}")
-        if claims.needs_card and not self._total.get(SD):
+        if claims.needs_card and not self._total.get(CARD_RESOURCE):
             return Rejection(CAPABILITY_FAILURE, "the pod's volume needs a microSD card, but the node has none")
         return grant
 

@@ -16,9 +16,10 @@ from kube32_sim.apimachinery.quantity import parse_amount
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.terminal import format_names
 from kube32_sim.apis.kube32.i2c_devices import I2C_DEVICE, I2C_DEVICE_SYNTAX, I2cDevice, parse_i2c_device
+from kube32_sim.apis.kube32.node_files import CARD_RESOURCE
 from kube32_sim.apis.kube32.peripherals import GPIO, I2C, PERIPHERALS, PIN_RESOURCES, ROUTED_PERIPHERALS, UNIT_PREFIXES
 from kube32_sim.apis.kube32.pin_annotations import describe_syntax, parse_number, parse_pins
-from kube32_sim.kubelet.node_types import SD, Chip
+from kube32_sim.kubelet.node_types import Chip
 from kube32_sim.kubelet.state.grant import ResourceGrant, Unit
 
 _INPUT_PREFIX = "esp32.io/gpio-input-"
@@ -64,7 +65,7 @@ def read_claims(spec: JsonObject) -> HardwareClaims:
         for name, text in (resources.get("requests") or resources.get("limits") or {}).items():
             if name.startswith(("esp32.io/", "esp.io/")):
                 _add_request(claims, "esp32.io/" + name.partition("/")[2], parse_amount(text))
-            elif name == SD and parse_amount(text):
+            elif name == CARD_RESOURCE and parse_amount(text):
                 claims.needs_card = True
         if context := container.get("securityContext"):
             added = (context.get("capabilities") or {}).get("add") or ()
@@ -102,7 +103,7 @@ def _add_volumes(claims: HardwareClaims, volumes: list[JsonObject]) -> None:
             f"volume claim name '{names[0]}' must have 1 to 32 characters (a-z, 0-9, '-') and not start with '-'"
         )
     elif claims.needs_card and not names:
-        claims.problem = f"{SD} requires a persistentVolumeClaim or {SD_SOURCE} volume"
+        claims.problem = f"{CARD_RESOURCE} requires a persistentVolumeClaim or {SD_SOURCE} volume"
 
 
 def _iter_volume_claim_names(volumes: list[JsonObject]) -> Iterator[str]:

@@ -14,16 +14,19 @@ from kube32_sim.apimachinery.util.clock import format_rfc3339, format_rfc3339_mi
 from kube32_sim.apis import kube32
 from kube32_sim.apis.core.node_state import LEASE_NAMESPACE, get_runs_as
 from kube32_sim.apis.core.node_ttl import TTL_ANNOTATION
+from kube32_sim.apis.kube32.node_files import CARD_RESOURCE
 from kube32_sim.apis.kube32.peripherals import PERIPHERALS, PSRAM
 from kube32_sim.apis.sim.annotations import BOARD_DEFINITION
 from kube32_sim.kubelet.node import addresses
-from kube32_sim.kubelet.node_types import SD, NodeType, detect_node_type
+from kube32_sim.kubelet.node_types import NodeType, detect_node_type
 from kube32_sim.version import PROVIDER
 
 RESOURCE_FIELDS = ("capacity", "allocatable")
 RESOURCE_ALIASES = {name: name.replace("esp32.io/", "esp.io/") for name in (*PERIPHERALS, PSRAM)}
-_OPTIONAL_RESOURCES = frozenset({*RESOURCE_ALIASES, *RESOURCE_ALIASES.values(), SD, "ephemeral-storage", "pods"})
-BYTE_RESOURCES = ("memory", "ephemeral-storage", PSRAM, RESOURCE_ALIASES[PSRAM], SD)
+_OPTIONAL_RESOURCES = frozenset(
+    {*RESOURCE_ALIASES, *RESOURCE_ALIASES.values(), CARD_RESOURCE, "ephemeral-storage", "pods"}
+)
+BYTE_RESOURCES = ("memory", "ephemeral-storage", PSRAM, RESOURCE_ALIASES[PSRAM], CARD_RESOURCE)
 
 # The kubelet manages these annotations of its Node. It removes any that its node type does not set, because they may be
 # left over from a time when the Node had another type.

@@ -11,12 +11,12 @@ from typing import Any, NamedTuple
 from kube32_sim.apimachinery.serializer import yamltext
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.durations import parse_duration
+from kube32_sim.apis.core.node_state import CONTROL_PLANE_LABEL
 from kube32_sim.testing.kind.command import KindError
 from kube32_sim.version import KUBERNETES, KUBERNETES_RELEASE
 
 DEFAULT_NAME = "kind"
 _CONTROL_PLANE = "control-plane"
-_ROLE_KEY = "node-role.kubernetes.io/control-plane"
 _TYPE_FIELDS = {"kind": "Cluster", "apiVersion": "kind.x-k8s.io/v1alpha4"}
 _PATCHES = ("kubeadmConfigPatches", "kubeadmConfigPatchesJSON6902")
 _IGNORED_FIELDS = (
@@ -98,10 +98,10 @@ def _plan_nodes(cluster_name: str, nodes: list[JsonObject]) -> list[NodePlan]:
         labels = {key: _format_label(value) for key, value in (node.get("labels") or {}).items()}
         plan = NodePlan(f"{cluster_name}-{role}{counts[role] if counts[role] > 1 else ''}", labels, [])
         if role == _CONTROL_PLANE:
-            labels[_ROLE_KEY] = ""
+            labels[CONTROL_PLANE_LABEL] = ""
             if len(nodes) > 1:  # The only node of a cluster must also run its workloads.
                 labels["node.kubernetes.io/exclude-from-external-load-balancers"] = ""
-                plan.taints.append({"key": _ROLE_KEY, "effect": "NoSchedule"})
+                plan.taints.append({"key": CONTROL_PLANE_LABEL, "effect": "NoSchedule"})
         plans.append(plan)
     if not counts[_CONTROL_PLANE]:
         raise KindError(f"--config: nodes must have at least one {_CONTROL_PLANE} node")

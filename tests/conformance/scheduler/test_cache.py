@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
+from kube32_sim.apimachinery.meta import get_namespaced_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod import REQUIRED
-from kube32_sim.scheduler.cache import get_pod_key
 from kube32_sim.scheduler.interface import SchedulingAlgorithm
 from kube32_sim.scheduler.kubernetes import snapshot
 from tests.conformance.scheduler.generator import NODE_NAMES, ObjectGenerator, namespaces
@@ -25,11 +25,11 @@ def change_cluster(generator: ObjectGenerator, algorithm: SchedulingAlgorithm, o
         objects.pop(("Node", f"/{name}"), None)
         algorithm.cache.drop_node(name)
     elif action < 0.25 and pods:
-        algorithm.cache.drop_pod(get_pod_key(objects.pop(("Pod", generator.choice(pods)))))
+        algorithm.cache.drop_pod(get_namespaced_name(objects.pop(("Pod", generator.choice(pods)))))
     else:
         generate = generator.one_of(generator.node, generator.nominated_pod, *[generator.bound_pod] * 3)
         changed = list(generator.related_objects()) if action > 0.9 else [generate(name)]
-        objects.update({(obj["kind"], get_pod_key(obj)): obj for obj in changed})
+        objects.update({(obj["kind"], get_namespaced_name(obj)): obj for obj in changed})
         put_objects(algorithm, changed)
 
 
@@ -39,7 +39,9 @@ def test_updated_cache_agrees_with_new_cache(seed: int, monkeypatch: pytest.Monk
         monkeypatch.setattr(snapshot, "MAX_CACHED_ARRAYS", 8)
         monkeypatch.setattr(snapshot, "MAX_LOG_LENGTH", 8)
     generator = ObjectGenerator(seed)
-    objects = {(obj["kind"], get_pod_key(obj)): obj for obj in (*namespaces(), *map(generator.node, NODE_NAMES))}
+    objects = {
+        (obj["kind"], get_namespaced_name(obj)): obj for obj in (*namespaces(), *map(generator.node, NODE_NAMES))
+    }
     algorithm, probes = build_algorithm(objects.values()), [generator.pod() for _ in range(8)]
     for _ in range(40):
         probe, hypothetical = generator.choice(probes), dict(objects)

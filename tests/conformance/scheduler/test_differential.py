@@ -17,9 +17,9 @@ from itertools import count
 import orjson
 import pytest
 
+from kube32_sim.apimachinery.meta import get_namespaced_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.resource.pod_claims import get_allocation
-from kube32_sim.scheduler.cache import get_pod_key
 from kube32_sim.scheduler.kubernetes.config import parse_scheduler_config
 from kube32_sim.scheduler.kubernetes.profiles import SchedulerConfig
 from tests.conformance.scheduler.config_generator import RESOURCE_API, ConfiguredGenerator
@@ -124,7 +124,7 @@ def run_cluster(
         existing = list_pods(plane) + claims
         put_objects(algorithm, existing)
         pod = plane.create(generator.incoming_pod())
-        expected = read_result(scheduler, get_pod_key(pod))
+        expected = read_result(scheduler, get_namespaced_name(pod))
         has_one_result = expected["outcome"] == "scheduled" and len(expected["top"]) == 1
         allocates = "DynamicResources" in config.profiles[pod["spec"]["schedulerName"]].filters
         if has_one_result and allocates and pod["spec"].get("resourceClaims"):

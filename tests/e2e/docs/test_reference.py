@@ -7,13 +7,14 @@ from collections.abc import Iterable
 
 import pytest
 
+from kube32_sim.apis.kube32.node_files import CARD_RESOURCE
 from kube32_sim.apis.kube32.peripherals import PERIPHERALS, ROUTED_PERIPHERALS
 from kube32_sim.apis.sim.annotations import KNOWN_ANNOTATIONS
 from kube32_sim.cli.arguments import PROGRAM_ENV_VAR
 from kube32_sim.cluster.controller_table import CONTROLLERS, UNSIMULATED_CONTROLLERS
 from kube32_sim.fault_kinds import NODE_FAULTS, POD_FAULTS
 from kube32_sim.kubelet.node.objects import build_node_labels, format_amounts
-from kube32_sim.kubelet.node_types import KIB, SD, load_board_types, load_machine_types
+from kube32_sim.kubelet.node_types import KIB, load_board_types, load_machine_types
 from kube32_sim.options.admission import DEFAULT_PLUGINS, OPTIONAL_PLUGINS, UNSIMULATED_PLUGINS
 from kube32_sim.scheduler.kubernetes.profiles import PLUGINS
 from tests.conformance.compatibility import render_compatibility
@@ -64,7 +65,7 @@ def test_board_tables_are_up_to_date() -> None:
         assert board.chip is not None
         assert board.memory % KIB == 0
         capacity, allocatable = format_amounts(board.compute_capacity()), format_amounts(board.compute_allocatable())
-        amounts = [capacity["cpu"], capacity["memory"], allocatable["memory"], capacity.get(SD, "0")]
+        amounts = [capacity["cpu"], capacity["memory"], allocatable["memory"], capacity.get(CARD_RESOURCE, "0")]
         resources.append([f"`{name}`", *amounts, *(capacity.get(f"esp32.io/{key}", "0") for key in peripherals)])
         chip = board.chip
         defaults = {

@@ -6,9 +6,10 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.kube32.node_files import CARD_RESOURCE
 from kube32_sim.apis.kube32.peripherals import PSRAM
 from kube32_sim.kubelet.board.admission import BoardLedger, compute_board_usage, get_grant_restore_sort_key
-from kube32_sim.kubelet.node_types import KIB, SD, get_builtin_node_types
+from kube32_sim.kubelet.node_types import KIB, get_builtin_node_types
 from kube32_sim.kubelet.platforms import select_platform
 from kube32_sim.kubelet.pods.ledger import ResourceLedger
 from kube32_sim.kubelet.state.grant import ResourceGrant
@@ -96,7 +97,7 @@ def test_memory_is_checked_before_claims() -> None:
         ("generic", pod_claiming("hardware.kube32.io/keyboard=5 example.com/laser i2c-0 rmt-tx=0"), ""),
         ("generic", pod_claiming("gpio=2 esp.io/gpio-1 gpio-1"), "gpio1 gpio2 gpio3"),
         ("cardputer", pod_claiming("adc=3"), "adc0 adc1 adc9"),
-        ("generic", pod_claiming(f"{SD}=0"), ""),
+        ("generic", pod_claiming(f"{CARD_RESOURCE}=0"), ""),
         ("generic", pod_claiming("gpio-input-0"), "gpio0"),
         ("s31-coreboard", pod_claiming("gpio-input-61"), "gpio61"),
         ("generic", pod_claiming("adc1-channel-0 adc"), "adc0 adc1"),
@@ -110,7 +111,7 @@ def test_memory_is_checked_before_claims() -> None:
         ("generic", sized({"limits": {"esp32.io/gpio": "1"}}, {"limits": {"esp32.io/gpio": "1"}}), "gpio1 gpio2"),
         ("cardputer", pod_claiming("gpio i2c"), "i2c0 gpio1 gpio2 gpio10"),
         ("cardputer", pod_claiming("rmt-tx"), "rmt-tx0 gpio44"),
-        ("cardputer", pod_claiming(SD, volumes=volumes("a")), ""),
+        ("cardputer", pod_claiming(CARD_RESOURCE, volumes=volumes("a")), ""),
     ],
 )
 def test_firewall_grants_requested_peripheral_units(name: str, obj: JsonObject, expected: str) -> None:
@@ -133,13 +134,13 @@ def test_firewall_grants_requested_peripheral_units(name: str, obj: JsonObject, 
         ("generic", pod_claiming("i2c", {"i2c-bus-0": "sda=1"}), "kube32.io/i2c-bus-0 is invalid"),
         ("generic", pod_claiming("rmt-tx"), "no default pins for rmt-tx"),
         ("generic", pod_claiming("rmt-tx", {"rmt-tx": "pin=44"}), "GPIO 44 (rmt-tx) is reserved"),
-        ("generic", pod_claiming(SD, volumes=volumes("a")), "microSD"),
+        ("generic", pod_claiming(CARD_RESOURCE, volumes=volumes("a")), "microSD"),
         ("generic", pod_claiming(volumes=[{"name": "a", "kube32.io/sd": {}}, {"name": "b"}]), "microSD"),
         ("generic", pod_claiming(volumes=volumes("a", "b")), "only one volume claim"),
         ("generic", pod_claiming(volumes=volumes("a.b")), "1 to 32"),
         ("generic", pod_claiming(volumes=volumes("a" * 33)), "1 to 32"),
         ("generic", pod_claiming(volumes=volumes("-a")), "not start with"),
-        ("cardputer", pod_claiming(SD), "requires a persistentVolumeClaim"),
+        ("cardputer", pod_claiming(CARD_RESOURCE), "requires a persistentVolumeClaim"),
         ("cardputer", pod_claiming(containers=[{"securityContext": {"capabilities": {"add": ["SD"]}}}]), "requires a"),
         ("generic", pod_claiming(containers=[{"securityContext": {"capabilities": {"add": ["SD_CARD"]}}}]), "requires"),
         ("cardputer", pod_claiming("rmt-tx=2"), "only one channel"),

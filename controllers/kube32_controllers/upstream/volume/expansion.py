@@ -6,7 +6,14 @@ from collections.abc import Collection, Iterable, Iterator
 
 from kube32_controllers.common.util.status import build_status_patch
 from kube32_controllers.common.volume_protection import PodsByClaim, iter_pod_claim_names
-from kube32_sim.apimachinery.meta import find_condition, get_annotations, get_conditions, get_name, get_nested
+from kube32_sim.apimachinery.meta import (
+    find_condition,
+    get_annotations,
+    get_conditions,
+    get_name,
+    get_namespaced_name,
+    get_nested,
+)
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
 from kube32_sim.apimachinery.util.clock import format_rfc3339
@@ -38,7 +45,7 @@ class VolumeExpander(Controller):
         self._requests: dict[str, int] = {}  # the last request of each claim that is too small, in bytes
 
     def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
-        return [_get_key(obj)]
+        return [get_namespaced_name(obj)]
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
         claim = lister.get(CLAIMS, *key.split("/"))
@@ -66,7 +73,7 @@ class CSIResizer(Controller):
 
     def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
         if resource == CLAIMS:
-            return [_get_key(obj)]
+            return [get_namespaced_name(obj)]
         self._pods.observe(obj, lister)
         return [f"{obj['metadata']['namespace']}/{name}" for name in iter_pod_claim_names(obj)]
 
@@ -148,10 +155,6 @@ def _list_other_conditions(claim: JsonObject) -> list[JsonObject]:
 
 def _parse_storage(resources: JsonObject) -> int:
     return parse_amounts(resources).get("storage", 0)
-
-
-def _get_key(claim: JsonObject) -> str:
-    return f"{claim['metadata']['namespace']}/{get_name(claim)}"
 
 
 def _build_event(claim: JsonObject, event_type: str, reason: str, message: str, component: str) -> Emit:

@@ -11,6 +11,7 @@ from functools import cached_property
 
 from kube32_sim.apimachinery.errors import NIL_PATH, FieldError, invalid_value
 from kube32_sim.apimachinery.managedfields.shapes import Shape
+from kube32_sim.apimachinery.schema import TYPE_META_FIELDS
 from kube32_sim.apimachinery.serializer.decode import MAX_DEPTH_MSG, DecodeError
 from kube32_sim.apimachinery.serializer.jsontext import MAX_VALUES
 from kube32_sim.apimachinery.types import JsonObject
@@ -35,8 +36,6 @@ from kube32_sim.apis.apiextensions.structural.values import deep_copy
 from kube32_sim.apis.apiextensions.structural.visitor import SchemaVisitor, build_visitor
 
 __all__ = ["StructuralSchema"]
-
-_TYPE_META_FIELDS = ("apiVersion", "kind")
 
 
 class StructuralSchema:
@@ -156,10 +155,10 @@ class StructuralSchema:
         """The schema without apiVersion and kind, which are checked and removed during decoding."""
         properties = self._schema.get("properties") or {}
         required = self._schema.get("required") or []
-        if not any(name in properties or name in required for name in _TYPE_META_FIELDS):
+        if not any(name in properties or name in required for name in TYPE_META_FIELDS):
             return self._schema
-        result = {**self._schema, "required": [name for name in required if name not in _TYPE_META_FIELDS]}
-        result["properties"] = {name: child for name, child in properties.items() if name not in _TYPE_META_FIELDS}
+        result = {**self._schema, "required": [name for name in required if name not in TYPE_META_FIELDS]}
+        result["properties"] = {name: child for name, child in properties.items() if name not in TYPE_META_FIELDS}
         return result
 
     @cached_property

@@ -6,7 +6,7 @@ Follows `validation.go` and `complete.go` in upstream's `pkg/apiserver/schema`.
 from __future__ import annotations
 
 from kube32_sim.apimachinery.errors import FieldError, forbidden_field, invalid_value, required
-from kube32_sim.apimachinery.schema import EMBEDDED, INT_OR_STRING, PRESERVE_UNKNOWN_FIELDS, RULES
+from kube32_sim.apimachinery.schema import EMBEDDED, INT_OR_STRING, INT_OR_STRING_ANY_OF, PRESERVE_UNKNOWN_FIELDS, RULES
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.apiextensions.structural.patterns import PatternError, compile_matcher
 from kube32_sim.apis.apiextensions.validation.nodes import COMBINATORS, LIST_TYPE, MAP_KEYS, MAP_TYPE, is_trivial
@@ -15,7 +15,6 @@ from kube32_sim.apis.apiextensions.validation.nodes import COMBINATORS, LIST_TYP
 _ROOT = "at the root"
 _ITEM = "for specified array items"
 _FIELD = "for specified object fields"
-_INT_OR_STRING_ANY_OF = [{"type": "integer"}, {"type": "string"}]
 _IF_EMBEDDED_MSG = "must be object if x-kubernetes-embedded-resource is true"
 _INT_OR_STRING_MSG = "must be false if x-kubernetes-int-or-string is true"
 _METADATA_MSG = "must not specify anything other than name and generateName, but metadata is implicitly specified"
@@ -67,7 +66,7 @@ def _validate_invariants(schema: JsonObject, path: str, level: str, errors: list
             _validate_invariants(values, f"{path}.additionalProperties", _FIELD, errors)
     firsts = [child.get("anyOf") for child in (schema.get("allOf") or ())[:1]]
     _validate_value_constraints(
-        schema, path, errors, schema.get("anyOf") == _INT_OR_STRING_ANY_OF, _INT_OR_STRING_ANY_OF in firsts
+        schema, path, errors, schema.get("anyOf") == INT_OR_STRING_ANY_OF, INT_OR_STRING_ANY_OF in firsts
     )
     _validate_type(schema, path, level, errors)
     if level is _ROOT or schema.get(EMBEDDED):

@@ -21,6 +21,7 @@ from kube32_sim.apis.validation import (
     validate_immutable,
     validate_label_selector,
     validate_optional_enum,
+    validate_optional_subdomain,
 )
 
 ACCESS_MODES = ("ReadOnlyMany", "ReadWriteMany", "ReadWriteOnce", "ReadWriteOncePod")
@@ -42,10 +43,6 @@ def validate_positive_quantity(value: Any, path: str) -> list[FieldError]:
     return [invalid_value(path, str(value), _NOT_POSITIVE_MSG)] if parse_nanos(value) <= 0 else []
 
 
-def validate_class_name(name: Any, path: str) -> list[FieldError]:
-    return validate_format(name, names.validate_dns1123_subdomain, path) if name else []
-
-
 _SNAPSHOT_GROUP = "snapshot.storage.k8s.io"
 _SIZE_PATH = "spec.resources.requests.storage"
 _CLASS_PATH = "spec.volumeAttributesClassName"
@@ -60,10 +57,12 @@ def validate_claim(spec: JsonObject, path: str = "spec") -> list[FieldError]:
     size = _get_requested_size(spec)
     subpath = f"{path}.resources[storage]"
     errors += [required(subpath)] if size is None else validate_positive_quantity(size, subpath)
-    errors += validate_class_name(spec.get("storageClassName"), f"{path}.storageClassName")
+    errors += validate_optional_subdomain(spec.get("storageClassName"), f"{path}.storageClassName")
     errors += validate_optional_enum(spec.get("volumeMode"), VOLUME_MODES, f"{path}.volumeMode")
     errors += _validate_data_sources(spec, path)
-    return errors + validate_class_name(spec.get("volumeAttributesClassName"), f"{path}.volumeAttributesClassName")
+    return errors + validate_optional_subdomain(
+        spec.get("volumeAttributesClassName"), f"{path}.volumeAttributesClassName"
+    )
 
 
 def _get_requested_size(spec: JsonObject) -> Any:
@@ -284,7 +283,7 @@ def validate_persistent_volume(obj: JsonObject) -> list[FieldError]:
     if policy == "Recycle" and _is_root_path((spec.get("hostPath") or {}).get("path", "")):
         reason = "may not be 'recycle' for a hostPath mount of '/'"
         errors.append(forbidden_field("spec.persistentVolumeReclaimPolicy", reason))
-    errors += validate_class_name(spec.get("storageClassName"), "spec.storageClassName")
+    errors += validate_optional_subdomain(spec.get("storageClassName"), "spec.storageClassName")
     errors += validate_optional_enum(spec.get("volumeMode"), VOLUME_MODES, "spec.volumeMode")
     return errors + _validate_attributes_class(spec)
 
@@ -318,7 +317,7 @@ def _validate_attributes_class(spec: JsonObject) -> list[FieldError]:
     path = "spec.volumeAttributesClassName"
     if name is None:
         return []
-    errors = validate_class_name(name, path) if name else [required(path, "an empty string is disallowed")]
+    errors = validate_optional_subdomain(name, path) if name else [required(path, "an empty string is disallowed")]
     if spec.get("csi") is None:
         errors.append(required("spec.csi", "has to be specified when using volumeAttributesClassName"))
     return errors

@@ -17,7 +17,14 @@ from typing import Any
 import orjson
 
 from kube32_sim.apimachinery.resources import ResourceType
-from kube32_sim.apimachinery.schema import EMBEDDED, INT_OR_STRING, OBJECT_META, PRESERVE_UNKNOWN_FIELDS, get_definition
+from kube32_sim.apimachinery.schema import (
+    EMBEDDED,
+    INT_OR_STRING,
+    INT_OR_STRING_ANY_OF,
+    OBJECT_META,
+    PRESERVE_UNKNOWN_FIELDS,
+    get_definition,
+)
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.endpoints.openapi.schemas import REF_PREFIX, OpenAPIVersion, build_custom_definition_key
 
@@ -33,7 +40,6 @@ _PUBLISHED_KEYWORDS = frozenset(
 )
 _COMBINATORS = ("allOf", "anyOf", "oneOf")
 _V3_ONLY_KEYWORDS = frozenset((*_COMBINATORS, "not", "nullable", "default"))
-_INT_OR_STRING_SCHEMAS = [{"type": "integer"}, {"type": "string"}]
 
 
 _MAX_DEPTH = 100  # deeper schemas cannot be serialized
@@ -210,12 +216,12 @@ def _to_structural(schema: Any, depth: int) -> JsonObject:
 
 def _unfold_int_or_string(schema: JsonObject) -> None:
     """Add an anyOf of integer and string to a schema in place, unless the schema already has that anyOf."""
-    if any(part.get("anyOf") == _INT_OR_STRING_SCHEMAS for part in (schema, *schema.get("allOf", ()))):
+    if any(part.get("anyOf") == INT_OR_STRING_ANY_OF for part in (schema, *schema.get("allOf", ()))):
         return
     if "anyOf" in schema:
-        schema["allOf"] = [*schema.get("allOf", ()), {"anyOf": _INT_OR_STRING_SCHEMAS}]
+        schema["allOf"] = [*schema.get("allOf", ()), {"anyOf": INT_OR_STRING_ANY_OF}]
     else:
-        schema["anyOf"] = _INT_OR_STRING_SCHEMAS
+        schema["anyOf"] = INT_OR_STRING_ANY_OF
 
 
 def _to_v2(schema: JsonObject) -> JsonObject:

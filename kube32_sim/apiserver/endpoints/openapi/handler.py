@@ -15,12 +15,12 @@ from kube32_sim.apimachinery.errors import method_not_allowed
 from kube32_sim.apimachinery.paths import Query, RequestInfo
 from kube32_sim.apimachinery.resources import ResourceTable
 from kube32_sim.apimachinery.serializer.negotiation import JSON, parse_accept
+from kube32_sim.apiserver.endpoints.non_resource import TEXT_CONTENT_TYPE
 from kube32_sim.apiserver.endpoints.openapi.documents import CRDSource, DocumentCache
 
 PROTOBUF = "application/com.github.proto-openapi.spec.v2.v1.0+protobuf"
 _DEPRECATED_PROTOBUF = "application/com.github.proto-openapi.spec.v2@v1.0+protobuf"
 """The media type that Go clients request. Responses use `PROTOBUF`."""
-_TEXT = "text/plain; charset=utf-8"
 
 
 class OpenAPIResponse(NamedTuple):
@@ -52,10 +52,10 @@ class OpenAPIHandler:
         if info.rest == "v2":
             return self._handle_v2(accept, if_none_match)
         if info.rest == "v3":
-            return _respond_with_etag(self._documents.encode_index(), _TEXT, if_none_match)
+            return _respond_with_etag(self._documents.encode_index(), TEXT_CONTENT_TYPE, if_none_match)
         name = info.rest.removeprefix("v3/")
         if name == info.rest or name not in self._documents:
-            return OpenAPIResponse(404, b"404 page not found\n", _TEXT, {})
+            return OpenAPIResponse(404, b"404 page not found\n", TEXT_CONTENT_TYPE, {})
         if _negotiate(accept, (JSON,)) is None:
             return _build_not_acceptable_response()
         return self._handle_v3(name, query.get("hash", ("",))[0], if_none_match)
@@ -81,7 +81,7 @@ class OpenAPIHandler:
 
 
 def _build_not_acceptable_response() -> OpenAPIResponse:
-    return OpenAPIResponse(406, b"", _TEXT, {"Vary": "Accept"})
+    return OpenAPIResponse(406, b"", TEXT_CONTENT_TYPE, {"Vary": "Accept"})
 
 
 def _negotiate(accept: str, offered: tuple[str, ...]) -> str | None:

@@ -14,6 +14,7 @@ from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.schema import (
     INT_OR_STRING_DEFINITION,
     REF_PREFIX_LENGTH,
+    TYPE_META_FIELDS,
     get_all_definitions,
     get_json_type,
 )
@@ -25,7 +26,6 @@ from kube32_sim.apimachinery.types import JsonObject
 
 _ZERO_VALUES: Mapping[str, Any] = {"struct": {}, "string": "", "bool": False, "int": 0, "float": 0}
 
-_TYPE_META_FIELDS = ("apiVersion", "kind")
 _EXPLICIT_DEFAULTS: Mapping[str, Mapping[str, Any]] = {
     "ConfigMapEnvSource": {"name": ""},
     "ConfigMapKeySelector": {"name": ""},
@@ -55,7 +55,7 @@ def get_field_default(struct: GoStruct, name: str) -> Any:
     if name in explicit:
         return explicit[name]
     field = struct.get_field(name)
-    if field is None or not field.always_written or (struct.top_level and name in _TYPE_META_FIELDS):
+    if field is None or not field.always_written or (struct.top_level and name in TYPE_META_FIELDS):
         return None
     return get_element_default(field.type)
 
@@ -228,7 +228,7 @@ class _SchemaConverter:
         return {**converted, **override}
 
     def _convert_field(self, struct: GoStruct, name: str, schema: JsonObject) -> JsonObject:
-        is_type_meta = struct.top_level and name in _TYPE_META_FIELDS
+        is_type_meta = struct.top_level and name in TYPE_META_FIELDS
         field = struct.get_field(name)
         converted = self._convert_schema(schema, field.type if field else None)
         if is_type_meta:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
-from kube32_sim.apimachinery.meta import get_controller_of
+from kube32_sim.apimachinery.meta import get_controller_of, get_namespaced_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.features.preview.accounting.census import Census, Fate
 from kube32_sim.features.preview.accounting.new_pods import NewPodChecks, list_persistent_volumes
@@ -24,7 +24,6 @@ from kube32_sim.features.preview.cluster_copy.change_log import find_workload
 from kube32_sim.features.preview.cluster_copy.pod_roles import list_budgets
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
 from kube32_sim.features.preview.warnings import Kind, Warnings
-from kube32_sim.scheduler.cache import get_pod_key
 from kube32_sim.scheduler.interface import SchedulingAlgorithm
 
 
@@ -50,7 +49,7 @@ class Audit:
         # Do not warn about the replacement of a failed or preempted pod, because the answer names the original pod.
         replacements = set(cluster.experiment.log.replacements.values())
         for uid, (pod, fate) in census.affected.items():
-            key = get_pod_key(pod)
+            key = get_namespaced_name(pod)
             if uid in replacements or key in reported:
                 continue
             if fate is Fate.LOST:

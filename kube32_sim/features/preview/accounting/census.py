@@ -7,12 +7,12 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from enum import Enum, auto
 from typing import NamedTuple
 
+from kube32_sim.apimachinery.meta import get_namespaced_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.features.preview.accounting.omissions import Omission, list_omitted_pods
 from kube32_sim.features.preview.cluster_copy.change_log import find_workload
 from kube32_sim.features.preview.cluster_copy.pod_roles import describe_startup_problem, is_running_but_unready
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
-from kube32_sim.scheduler.cache import get_pod_key
 from kube32_sim.storage.objects import StoredObject
 
 
@@ -103,14 +103,14 @@ def _match_replacements(
         if _is_running(store.get_by_uid(uid), nodes, may_be_unready=record.workload in were_unready)
     ]
     new_names = {record.latest.key for record in running}
-    old_names = set(map(get_pod_key, departed.values()))
+    old_names = set(map(get_namespaced_name, departed.values()))
     unmatched = Counter(record.workload for record in running if record.latest.key not in old_names)
     for uid, pod in departed.items():
         workload = find_workload(store, pod)
         # Look for an exact match first: kube32 moves a pod to another node with the same UID, and a StatefulSet's
         # replacement has the same name. Any other pod uses up one of its workload's remaining new pods.
         has_moved = _is_running(store.get_by_uid(uid), nodes, may_be_unready=workload in were_unready)
-        if has_moved or get_pod_key(pod) in new_names:
+        if has_moved or get_namespaced_name(pod) in new_names:
             yield pod, True
         else:
             unmatched[workload] -= 1

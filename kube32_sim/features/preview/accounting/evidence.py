@@ -11,7 +11,7 @@ from collections.abc import Collection, Iterator, Sequence
 from functools import cached_property
 
 from kube32_sim.apimachinery.group_resources import CLAIMS, PODS
-from kube32_sim.apimachinery.meta import get_annotations, get_conditions, get_nested
+from kube32_sim.apimachinery.meta import get_annotations, get_conditions, get_namespaced_name, get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import format_rfc3339
 from kube32_sim.apis.core.pod.state import list_container_statuses
@@ -30,7 +30,6 @@ from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
 from kube32_sim.features.preview.source.references import iter_references
 from kube32_sim.features.preview.source.state import get_object_key
 from kube32_sim.features.preview.warnings import Kind, Warnings
-from kube32_sim.scheduler.cache import get_pod_key
 
 _PULL_ERRORS = ("ErrImagePull", "ImagePullBackOff")
 # A kubelet rejects pods for these reasons because of its CPUs and devices, which the scheduler does not know about.
@@ -60,7 +59,7 @@ class FailureEvidence:
             # A pod on a node that is down is unready because of that node, and not because of its images.
             is_node_up = other["spec"].get("nodeName") not in self._cluster.loaded.down_nodes
             if is_node_up and list_images(other) == list_images(pod):
-                yield get_pod_key(other)
+                yield get_namespaced_name(other)
 
     def check_workload(self, workload: Workload, pod: JsonObject, warnings: Warnings) -> None:
         """Warn about what would keep a new pod of a workload from being created, or from starting on any node."""
@@ -71,9 +70,11 @@ class FailureEvidence:
             warnings.add(Kind.CREATION_REFUSED, name, error=message)
         for image in list_images(pod):
             if other := self._pods_by_unpullable_image.get(image):
-                warnings.add(Kind.MAY_NOT_START, name, evidence=f"{get_pod_key(other)} cannot pull the image {image}")
+                warnings.add(
+                    Kind.MAY_NOT_START, name, evidence=f"{get_namespaced_name(other)} cannot pull the image {image}"
+                )
         if other := self._rejected_pods.get(workload):
-            evidence = f"a kubelet rejected {get_pod_key(other)} with {other['status']['reason']}"
+            evidence = f"a kubelet rejected {get_namespaced_name(other)} with {other['status']['reason']}"
             warnings.add(Kind.MAY_NOT_START, name, evidence=evidence)
         self._check_claims(name, pod, warnings)
 

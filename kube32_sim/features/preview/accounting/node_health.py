@@ -7,13 +7,12 @@ from collections.abc import Collection, Iterable, Iterator
 from typing import NamedTuple
 
 from kube32_sim.apimachinery.group_resources import NODES
-from kube32_sim.apimachinery.meta import get_conditions, get_nested
+from kube32_sim.apimachinery.meta import get_conditions, get_namespaced_name, get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import list_container_statuses
 from kube32_sim.features.preview.cluster_copy.admission import get_component
 from kube32_sim.features.preview.cluster_copy.pod_roles import is_tied_to_node
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
-from kube32_sim.scheduler.cache import get_pod_key
 
 # node-problem-detector sets these conditions. Unlike those of the kubelet, they do not lead to a taint.
 _PROBLEM_CONDITIONS = ("ContainerRuntimeUnhealthy", "KernelDeadlock", "KubeletUnhealthy", "ReadonlyFilesystem")
@@ -57,7 +56,7 @@ def find_node_problems(cluster: ClusterCopy, failing_pods: Iterable[JsonObject])
 
 
 def _iter_problems_shown_by(pod: JsonObject) -> Iterator[NodeProblem]:
-    key = get_pod_key(pod)
+    key = get_namespaced_name(pod)
     node = pod["spec"]["nodeName"]
     if is_tied_to_node(pod):
         paths = [get_nested(volume, "hostPath.path") or "" for volume in pod["spec"].get("volumes") or ()]

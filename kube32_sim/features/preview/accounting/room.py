@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.group_resources import CRON_JOBS, JOBS, PODS, STATEFUL_SETS
-from kube32_sim.apimachinery.meta import get_nested
+from kube32_sim.apimachinery.meta import get_namespaced_name, get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.admission.request import CREATE
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
@@ -20,7 +20,6 @@ from kube32_sim.features.preview.cluster_copy.change_log import list_workload_po
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
 from kube32_sim.features.preview.cluster_copy.stand_ins import build_twin
 from kube32_sim.features.preview.source.decoding import POD
-from kube32_sim.scheduler.cache import get_pod_key
 from kube32_sim.scheduler.interface import SchedulingAlgorithm
 from kube32_sim.storage.objects import StoredObject
 
@@ -118,7 +117,7 @@ def _iter_stopping_pods(cluster: ClusterCopy) -> Iterator[FuturePod]:
         terms = [{"matchFields": [{"key": "metadata.name", "operator": "In", "values": [node]}]}]
         required = {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": terms}}
         twin["spec"]["affinity"] = {"nodeAffinity": required}
-        yield FuturePod(Omission.STOPPING, get_pod_key(pod), twin)
+        yield FuturePod(Omission.STOPPING, get_namespaced_name(pod), twin)
 
 
 def _iter_waiting_replicas(cluster: ClusterCopy) -> Iterator[FuturePod]:

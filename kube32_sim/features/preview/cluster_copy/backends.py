@@ -6,13 +6,13 @@ from collections import defaultdict
 from collections.abc import Callable, Collection, Iterator, Mapping
 from dataclasses import dataclass
 
-from kube32_sim.apimachinery.group_resources import API_SERVICES, INGRESSES, PODS, SERVICES
+from kube32_sim.apimachinery.group_resources import API_SERVICES, CRD_KIND, INGRESSES, PODS, SERVICES
 from kube32_sim.apimachinery.meta import get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import is_ready
 from kube32_sim.apiserver.admission.webhook.configuration import MUTATING, VALIDATING
 from kube32_sim.features.preview.cluster_copy.pod_roles import list_containers
-from kube32_sim.features.preview.source.kinds import CRD_KIND, ROUTE_KINDS
+from kube32_sim.features.preview.source.kinds import ROUTE_KINDS
 from kube32_sim.features.preview.source.references import find_pod_spec
 from kube32_sim.features.preview.source.state import ClusterState, get_object_key
 from kube32_sim.storage.interface import Store

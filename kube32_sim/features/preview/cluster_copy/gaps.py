@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from kube32_controllers.common.job import TRACKING_FINALIZER
 from kube32_controllers.common.util.pod_control import resolve_int_or_percent
 
-from kube32_sim.apimachinery.meta import get_conditions, get_controller_of, get_labels, get_nested
+from kube32_sim.apimachinery.meta import get_conditions, get_controller_of, get_labels, get_namespaced_name, get_nested
 from kube32_sim.apimachinery.selectors import compile_label_selector
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.util.clock import format_rfc3339
@@ -21,7 +21,7 @@ from kube32_sim.features.preview.cluster_copy.pod_roles import is_running_task
 from kube32_sim.features.preview.source.kinds import WORKLOAD_KINDS, is_custom_group
 from kube32_sim.features.preview.source.state import get_object_key
 from kube32_sim.features.preview.warnings import Kind, Warnings
-from kube32_sim.scheduler.cache import get_pod_key, get_scheduled_condition
+from kube32_sim.scheduler.cache import get_scheduled_condition
 
 # A pod counts as stuck once it has been starting, or has been past its grace period, for this many seconds.
 STUCK_AFTER = 300.0
@@ -169,9 +169,9 @@ def inspect_pods(objects: Objects, now: float, result: LoadedState) -> None:
         if pod["status"]["phase"] == "Failed":
             result.failed_pods.append(pod)
         if (not is_steady or ("", node) not in objects["Node"]) and (is_terminating(pod) or not is_finished(pod)):
-            result.unusual_pods[get_pod_key(pod)] = node
+            result.unusual_pods[get_namespaced_name(pod)] = node
         if not node and get_scheduled_condition(pod).get("reason") == "Unschedulable":
-            result.unschedulable_pods.add(get_pod_key(pod))
+            result.unschedulable_pods.add(get_namespaced_name(pod))
         # A kubelet sets the grace period to 0 when it has stopped a pod. Such a pod is not stuck in its kubelet, but
         # only waits for finalizers.
         is_stopping = metadata.get("deletionGracePeriodSeconds") and node not in result.down_nodes

@@ -10,6 +10,7 @@ import orjson
 
 from kube32_sim.apimachinery import quantity
 from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.group_resources import CRD_KIND
 from kube32_sim.apimachinery.meta import get_conditions, get_controller_of, get_name, get_nested
 from kube32_sim.apimachinery.meta import get_object_key as get_store_key
 from kube32_sim.apimachinery.resources import ResourceType
@@ -35,7 +36,7 @@ from kube32_sim.features.preview.cluster_copy.owners import Objects, WorkloadKey
 from kube32_sim.features.preview.results import PreviewError
 from kube32_sim.features.preview.scheduling.boards import get_revision
 from kube32_sim.features.preview.source.decoding import NODE, POD, RESOURCE_TYPES, decode_existing
-from kube32_sim.features.preview.source.kinds import CLUSTER_SCOPED_KINDS, CRD_KIND, WORKLOAD_KINDS, get_kind_key
+from kube32_sim.features.preview.source.kinds import CLUSTER_SCOPED_KINDS, WORKLOAD_KINDS, get_kind_key
 from kube32_sim.features.preview.source.references import Reference, find_pod_spec, iter_references, needs_stored_module
 from kube32_sim.features.preview.source.state import ClusterState, get_object_key
 from kube32_sim.features.preview.warnings import Kind

@@ -14,7 +14,7 @@ from functools import partial
 
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.group_resources import EVENTS, LEASES, NODES, PODS
-from kube32_sim.apimachinery.meta import get_controller_of, get_nested
+from kube32_sim.apimachinery.meta import get_controller_of, get_namespaced_name, get_nested
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.util.durations import format_duration
@@ -41,7 +41,7 @@ from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.features.preview.warnings import Kind, Warnings
 from kube32_sim.kubelet.state.rejection import BUS_IN_USE, CONFIG_ERROR, INSUFFICIENT_MEMORY
 from kube32_sim.scheduler.algorithms import create_algorithm
-from kube32_sim.scheduler.cache import PodInfo, get_pod_key
+from kube32_sim.scheduler.cache import PodInfo
 from kube32_sim.scheduler.kestrel.algorithm import KestrelAlgorithm
 from kube32_sim.storage.gc_pause import pause_gc
 from kube32_sim.storage.objects import Event, StoredObject
@@ -293,7 +293,7 @@ class ClusterCopy:
 
     def has_absent_controller(self, pod: JsonObject) -> bool:
         """Return whether a pod has a controller in the real cluster, but not in the copy."""
-        return get_pod_key(pod) in self.loaded.unmanaged_pods and get_controller_of(pod) is not None
+        return get_namespaced_name(pod) in self.loaded.unmanaged_pods and get_controller_of(pod) is not None
 
     def list_controller_errors(self) -> dict[tuple[str, str], str]:
         """Return the errors that the controllers keep getting, by controller and key."""

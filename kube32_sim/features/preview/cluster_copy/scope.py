@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from itertools import chain
 
 from kube32_sim.apimachinery.group_resources import NODES, PODS
-from kube32_sim.apimachinery.meta import get_annotations, get_nested
+from kube32_sim.apimachinery.meta import get_annotations, get_namespaced_name, get_nested
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apis.core.pod.state import is_terminating, list_container_statuses
 from kube32_sim.apis.sim.annotations import FOREVER, RUN_SECONDS
@@ -19,7 +19,6 @@ from kube32_sim.features.preview.cluster_copy.change_log import Workload, find_w
 from kube32_sim.features.preview.cluster_copy.gaps import MAX_RESTARTS, LoadedState
 from kube32_sim.features.preview.cluster_copy.pod_roles import is_running_task
 from kube32_sim.features.preview.source.kinds import SCHEDULING_KINDS
-from kube32_sim.scheduler.cache import get_pod_key
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import StoredObject
 
@@ -145,7 +144,7 @@ class RunScope:
     def is_frozen(self, pod: JsonObject) -> bool:
         """Return whether kubelets must leave a pod as it is."""
         if self.watched_pods:
-            return get_pod_key(pod) not in self.watched_pods or _keeps_failing(pod)
+            return get_namespaced_name(pod) not in self.watched_pods or _keeps_failing(pod)
         if is_terminating(pod):
             return pod["metadata"]["uid"] in self.loaded.stuck_pods or self.is_overdue_task(pod)
         # Compare the node too. kube32 moves a pod without changing its UID, and it must then start on its new node.

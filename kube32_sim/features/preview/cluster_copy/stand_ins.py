@@ -12,6 +12,7 @@ from kube32_sim.apimachinery.meta import (
     get_conditions,
     get_controller_of,
     get_name,
+    get_namespaced_name,
     get_nested,
     set_condition,
 )
@@ -26,7 +27,6 @@ from kube32_sim.features.preview.cluster_copy.injection import UNKNOWN_WEBHOOK, 
 from kube32_sim.features.preview.cluster_copy.pod_roles import is_tied_to_node
 from kube32_sim.features.preview.cluster_copy.running import MAX_FAILED_PODS, ClusterCopy
 from kube32_sim.features.preview.warnings import Kind
-from kube32_sim.scheduler.cache import get_pod_key
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import Event, StoredObject
 
@@ -162,10 +162,10 @@ class StandIns:
             cluster.warnings.add(Kind.OPERATOR_REPLACES_PODS, f"{owner['kind']}/{owner['name']}")
         else:
             return
-        cluster.defer("replacement", get_pod_key(pod), partial(self._recreate, pod))
+        cluster.defer("replacement", get_namespaced_name(pod), partial(self._recreate, pod))
 
     async def _recreate(self, pod: JsonObject) -> None:
-        key = get_pod_key(pod)
+        key = get_namespaced_name(pod)
         cluster = self._cluster
         failed_pods = cluster.experiment.failed_pods
         # Count the replacements of this pod, and stop at MAX_FAILED_PODS. Otherwise, a taint that evicts every

@@ -9,7 +9,7 @@ from itertools import islice
 from kube32_controllers.upstream.statefulset.identity import REVISION_LABEL
 
 from kube32_sim.apimachinery.group_resources import JOBS, PODS
-from kube32_sim.apimachinery.meta import get_conditions, get_controller_of, get_labels
+from kube32_sim.apimachinery.meta import get_conditions, get_controller_of, get_labels, get_namespaced_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.features.preview.accounting.audit import Audit
 from kube32_sim.features.preview.accounting.census import Census, Fate, take_census
@@ -20,7 +20,6 @@ from kube32_sim.features.preview.questions.apply.containers import check_replace
 from kube32_sim.features.preview.questions.apply.placements import PlacementReporter, report_reasons
 from kube32_sim.features.preview.warnings import Kind
 from kube32_sim.kestrel.models import PodSpec
-from kube32_sim.scheduler.cache import get_pod_key
 
 # At most this many workloads are tried in another position, because each order schedules all new pods.
 _MAX_REORDERED = 8
@@ -50,18 +49,18 @@ class DisplacementCheck:
         # Two kinds of pod need no warning of their own: a pending replacement, because the answer lists the pod that it
         # replaces as stranded, and a DaemonSet or static pod of a lost node, which is expected to stop.
         workloads = {find_workload(cluster.store, pod) for pod in stranded}
-        reported = {*evicted, *map(get_pod_key, (*displaced, *stranded))}
+        reported = {*evicted, *map(get_namespaced_name, (*displaced, *stranded))}
         for pod, fate in census.affected.values():
             is_replacement = fate is Fate.NOT_PLACED and find_workload(cluster.store, pod) in workloads
             if is_replacement or (is_tied_to_node(pod) and pod["spec"].get("nodeName") in nodes):
-                reported.add(get_pod_key(pod))
+                reported.add(get_namespaced_name(pod))
         self._audit.report(census, reported)
         _note_caveats(cluster, displaced, nodes)
         cluster.warnings.add(Kind.REPLACEMENT_ORDER, (name for _, name in _list_order_dependent_workloads(cluster)))
         await self._watch_replacements(census)
         if stranded:
             report_reasons(cluster, PlacementReporter(cluster, {}).list_placements())
-        return list(map(get_pod_key, stranded))
+        return list(map(get_namespaced_name, stranded))
 
     async def _watch_replacements(self, census: Census) -> None:
         """Run the scripts of the new pods, unless an earlier experiment has run those of their workload."""
@@ -78,7 +77,7 @@ def _note_caveats(cluster: ClusterCopy, displaced: Sequence[JsonObject], nodes: 
         if is_back and not is_tied_to_node(record.admitted):
             cluster.warnings.add(Kind.REPLACEMENT_RETURNS, record.workload[1])
     for pod in displaced:
-        key = get_pod_key(pod)
+        key = get_namespaced_name(pod)
         successor = cluster.store.get(PODS, key)
         if successor is not None and successor.labels.get(REVISION_LABEL) != get_labels(pod).get(REVISION_LABEL):
             cluster.warnings.add(Kind.START_ASSUMED, key, assumption="the newer template of its StatefulSet works")

@@ -6,7 +6,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.apimachinery.meta import get_controller_of, get_name
+from kube32_sim.apimachinery.meta import get_controller_of, get_name, get_namespaced_name
 from kube32_sim.apimachinery.selectors import parse_label_selector
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.terminal import format_names
@@ -17,7 +17,6 @@ from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
 from kube32_sim.features.preview.questions.displacement import DisplacementCheck
 from kube32_sim.features.preview.results import PreviewError
 from kube32_sim.features.preview.warnings import Kind
-from kube32_sim.scheduler.cache import get_pod_key
 
 _NO_CONTROLLER = "the pod has no controller, so kubectl drain requires --force, which deletes it for good"
 
@@ -94,13 +93,15 @@ async def drain_nodes(
         else:
             blocked += await _evict_all(cluster, node, pods)
             remaining = {item.pod for item in blocked}
-            evicted += (pod for pod in pods if get_pod_key(pod) not in remaining)
+            evicted += (pod for pod in pods if get_namespaced_name(pod) not in remaining)
         progress(1)
     displaced = [pod for pod in evicted if is_active(pod) and not is_tied_to_node(pod)]
-    cluster.warnings.add(Kind.EMPTY_DIR_DATA, (get_pod_key(pod) for pod in displaced if _has_local_storage(pod)))
-    named = [*map(get_pod_key, evicted), *(item.pod for item in blocked)]
+    cluster.warnings.add(
+        Kind.EMPTY_DIR_DATA, (get_namespaced_name(pod) for pod in displaced if _has_local_storage(pod))
+    )
+    named = [*map(get_namespaced_name, evicted), *(item.pod for item in blocked)]
     stranded = await check.find_stranded_pods(displaced, nodes, named)
-    return DrainResult(nodes, list(map(get_pod_key, evicted)), blocked, stranded)
+    return DrainResult(nodes, list(map(get_namespaced_name, evicted)), blocked, stranded)
 
 
 def _is_selected(pod: JsonObject) -> bool:
@@ -118,14 +119,16 @@ async def _evict_all(cluster: ClusterCopy, node: str, pods: Sequence[JsonObject]
     denials: dict[str, tuple[JsonObject, ApiError]] = {}
     # kubectl evicts all pods at once. The worst order is that in which the pods of webhooks stop first.
     serving = {pod.key for backend in cluster.backends for pod in cluster.backends.iter_ready_pods(backend)}
-    waiting = sorted((pod for pod in pods if not is_terminating(pod)), key=lambda pod: get_pod_key(pod) not in serving)
+    waiting = sorted(
+        (pod for pod in pods if not is_terminating(pod)), key=lambda pod: get_namespaced_name(pod) not in serving
+    )
     while waiting:
         has_progressed = False
         for pod in waiting:
             if error := await _evict(cluster, pod):
-                denials[get_pod_key(pod)] = pod, error
+                denials[get_namespaced_name(pod)] = pod, error
             else:
-                denials.pop(get_pod_key(pod), None)
+                denials.pop(get_namespaced_name(pod), None)
                 has_progressed = True
         if not has_progressed:
             break
@@ -155,20 +158,20 @@ async def _evict(cluster: ClusterCopy, pod: JsonObject) -> ApiError | None:
 
 def _describe_refusal(cluster: ClusterCopy, node: str, pod: JsonObject) -> BlockedPod:
     message = f"{_explain_terminating(cluster, pod)}; {_NO_CONTROLLER}" if is_terminating(pod) else _NO_CONTROLLER
-    return BlockedPod(get_pod_key(pod), node, "", message)
+    return BlockedPod(get_namespaced_name(pod), node, "", message)
 
 
 def _describe_denial(cluster: ClusterCopy, node: str, pod: JsonObject, error: ApiError) -> BlockedPod:
     message = "; ".join(cause["message"] for cause in (error.details or {}).get("causes") or ()) or error.message
     budgets = list_budgets(cluster.store, pod) if error.code == 429 or "PodDisruptionBudget" in message else []
     if not budgets:
-        return BlockedPod(get_pod_key(pod), node, "", message)
+        return BlockedPod(get_namespaced_name(pod), node, "", message)
     names = ", ".join(budget.key for budget in budgets)
     for budget in budgets:
         # Some operators relax their budget when they see a cordoned node, for example after a database switchover.
         if owner := get_controller_of(budget.get_object()):
             message += f"; its controller {owner['kind']}/{owner['name']} is not simulated, and may unblock the drain"
-    return BlockedPod(get_pod_key(pod), node, names, f"PodDisruptionBudget {names}: {message}")
+    return BlockedPod(get_namespaced_name(pod), node, names, f"PodDisruptionBudget {names}: {message}")
 
 
 def _explain_terminating(cluster: ClusterCopy, pod: JsonObject) -> str:

@@ -11,7 +11,7 @@ from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import dataclass
 
 from kube32_sim.apimachinery.group_resources import BUDGETS, PODS
-from kube32_sim.apimachinery.meta import get_controller_of, get_labels, get_name, get_nested
+from kube32_sim.apimachinery.meta import get_controller_of, get_labels, get_name, get_namespaced_name, get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import is_active, is_ready
 from kube32_sim.apis.core.taints import compute_tolerated_seconds
@@ -23,7 +23,7 @@ from kube32_sim.features.preview.questions.displacement import DisplacementCheck
 from kube32_sim.features.preview.results import PreviewError
 from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.features.preview.warnings import Kind, Warnings
-from kube32_sim.scheduler.cache import ZONE_LABEL, get_pod_key
+from kube32_sim.scheduler.cache import ZONE_LABEL
 
 NODE = "node"
 # A silent node is tainted within this many seconds, even at the slowest eviction rate.
@@ -113,7 +113,7 @@ async def analyze_failures(
         lost_components = control_plane.list_lost_components(nodes)
         if lost_components:
             cluster.warnings.add(Kind.CONTROL_PLANE_LOST, domain, components=", ".join(lost_components))
-            stranded = list(map(get_pod_key, pods))
+            stranded = list(map(get_namespaced_name, pods))
         elif pods or cluster.backends.list_confined_to(nodes):
             async with cluster.trial(frozenset(nodes), keep_warnings=True):
                 _note_attached_volumes(cluster, pods)
@@ -122,12 +122,12 @@ async def analyze_failures(
         _note_broken_budgets(cluster, pods, domain)
         if not lost_components:
             lost = (group[0] for group in static_pods if all(pod["spec"]["nodeName"] in nodes for pod in group))
-            cluster.warnings.add(Kind.STATIC_POD_LOST, map(get_pod_key, lost))
+            cluster.warnings.add(Kind.STATIC_POD_LOST, map(get_namespaced_name, lost))
             if control_plane.loses_all_nodes(nodes):
                 cluster.warnings.add(Kind.CONTROL_PLANE_ASSUMED, domain)
         for pod in pods if cluster.is_upstream else ():
-            if get_controller_of(pod) is None and get_pod_key(pod) in stranded:
-                cluster.warnings.add(Kind.POD_NOT_RECREATED, get_pod_key(pod))
+            if get_controller_of(pod) is None and get_namespaced_name(pod) in stranded:
+                cluster.warnings.add(Kind.POD_NOT_RECREATED, get_namespaced_name(pod))
         failures.append(DomainFailure(domain, nodes, len(pods), tuple(stranded)))
         progress(len(nodes))
     return FailureAnalysis(domain_type, tuple(failures), find_worst_failure(failures))
@@ -138,7 +138,7 @@ def _group_static_pods(state: ClusterState) -> list[list[JsonObject]]:
     groups = defaultdict(list)
     for pod in filter(is_mirror_pod, state.pods):
         if node := get_nested(pod, "spec.nodeName"):
-            groups[get_pod_key(pod).removesuffix(f"-{node}")].append(pod)
+            groups[get_namespaced_name(pod).removesuffix(f"-{node}")].append(pod)
     return list(groups.values())
 
 
@@ -154,7 +154,7 @@ def _note_broken_budgets(cluster: ClusterCopy, pods: Iterable[JsonObject], domai
 def _note_attached_volumes(cluster: ClusterCopy, pods: Iterable[JsonObject]) -> None:
     for pod in pods:
         if any(is_attached_to_one_node(cluster.store, item) for item in list_persistent_volumes(cluster.store, pod)):
-            cluster.warnings.add(Kind.VOLUME_DETACH, get_pod_key(pod))
+            cluster.warnings.add(Kind.VOLUME_DETACH, get_namespaced_name(pod))
 
 
 def list_movable_pods(cluster: ClusterCopy, nodes: Iterable[str]) -> list[JsonObject]:
@@ -169,7 +169,7 @@ async def _wait_for_recovery(cluster: ClusterCopy, nodes: Collection[str], pods:
     await cluster.settle(DETECTION_PERIOD + longest, until=lambda: not list_movable_pods(cluster, nodes))
     for pod in list_movable_pods(cluster, nodes) if cluster.is_upstream else ():
         if compute_tolerated_seconds(pod, "node.kubernetes.io/unreachable", "") > MAX_TOLERATION:
-            cluster.warnings.add(Kind.FAILURE_TOLERATED, get_pod_key(pod))
+            cluster.warnings.add(Kind.FAILURE_TOLERATED, get_namespaced_name(pod))
     # An evicted pod on a failed node stays Terminating, because no kubelet confirms that it has stopped. A ReplicaSet
     # replaces it anyway. For the controllers that wait, delete it, as an administrator would.
     for pod in pods:

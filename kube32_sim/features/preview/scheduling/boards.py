@@ -16,6 +16,7 @@ from kube32_sim.apis.core.node_state import (
     reports_free_resources,
 )
 from kube32_sim.apis.core.pod.state import is_finished, is_pending_or_waiting
+from kube32_sim.apis.kube32.node_files import CARD_RESOURCE
 from kube32_sim.apis.kube32.peripherals import PSRAM
 from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.options.firmware import RELEASE_0_1
@@ -91,7 +92,7 @@ def find_node_type(node: JsonObject) -> NodeType | None:
     if not get_node_type_name(node):
         return None
     # A late import saves about 20 ms for previews without boards.
-    from kube32_sim.kubelet.node_types import SD, detect_node_type
+    from kube32_sim.kubelet.node_types import detect_node_type
 
     node_type = detect_node_type(node)
     status = node.get("status") or {}
@@ -102,7 +103,7 @@ def find_node_type(node: JsonObject) -> NodeType | None:
         # Its allocatable memory is exactly what its pods can have, so the firmware must not resize it again.
         sizes = sizes | (status.get("allocatable") or {})
         node_type = replace(node_type, firmware=RELEASE_0_1)
-    memory, psram, card = (parse_amount(sizes.get(name)) for name in ("memory", PSRAM, SD))
+    memory, psram, card = (parse_amount(sizes.get(name)) for name in ("memory", PSRAM, CARD_RESOURCE))
     if is_released or memory != node_type.memory:
         node_type = replace(node_type, memory=memory, reserved=0, control_plane_reserved=0)
     return replace(node_type, chip=replace(chip, psram=psram, sd=card, shared_pool=memory == psram))

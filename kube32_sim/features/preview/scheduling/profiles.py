@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from kube32_sim.apimachinery.meta import get_name
+from kube32_sim.apimachinery.meta import get_name, get_namespaced_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.node_state import reports_free_resources
 from kube32_sim.features.preview.results import CandidatePod
@@ -15,9 +15,6 @@ from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.features.preview.warnings import Warnings
 from kube32_sim.options import KubeletRules
 from kube32_sim.scheduler.algorithms import create_algorithm
-from kube32_sim.scheduler.cache import (
-    get_pod_key,
-)
 from kube32_sim.scheduler.kestrel.algorithm import KestrelAlgorithm
 from kube32_sim.scheduler.kestrel.translation.objects import (
     Translator,
@@ -47,8 +44,8 @@ def create_dry_run(
         cache.put_pod(pod, get_revision(pod))
 
     def list_existing() -> Iterator[BoundPod]:
-        for pod in sorted({get_pod_key(pod): pod for pod in state.pods}.values(), key=get_binding_sort_key):
-            if pod["spec"].get("nodeName") and (entry := cache.get_assigned_pod(get_pod_key(pod))):
+        for pod in sorted({get_namespaced_name(pod): pod for pod in state.pods}.values(), key=get_binding_sort_key):
+            if pod["spec"].get("nodeName") and (entry := cache.get_assigned_pod(get_namespaced_name(pod))):
                 yield BoundPod(pod, pod["spec"]["nodeName"], entry)
 
     nodes = {get_name(node): node for node in state.nodes}

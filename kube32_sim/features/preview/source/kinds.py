@@ -62,7 +62,6 @@ CLUSTER_WIDE_KINDS = {
 }
 """The kinds that every preview lists in all namespaces. Other kinds are listed only if the manifests need them."""
 
-CRD_KIND = "CustomResourceDefinition"
 VERTICAL_AUTOSCALER_KEY = "VerticalPodAutoscaler.autoscaling.k8s.io"
 _GATEWAY = "gateway.networking.k8s.io"
 ROUTE_KINDS = {

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, NamedTuple
 import orjson
 
 from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.group_resources import CRD_KIND
 from kube32_sim.apimachinery.meta import get_labels, get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis import sim
@@ -25,7 +26,6 @@ from kube32_sim.features.preview.source.decoding import RESOURCE_TYPES, decode_e
 from kube32_sim.features.preview.source.kinds import (
     BETA_KINDS,
     CLUSTER_WIDE_KINDS,
-    CRD_KIND,
     HINT_KINDS,
     WORKLOAD_KINDS,
     get_kind_key,

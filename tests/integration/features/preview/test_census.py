@@ -5,6 +5,7 @@ import random
 import pytest
 
 from kube32_sim.apimachinery.group_resources import PODS
+from kube32_sim.apimachinery.meta import get_namespaced_name
 from kube32_sim.apis.core.pod.state import is_active
 from kube32_sim.cluster.preview import PreviewControlPlane
 from kube32_sim.features.preview.accounting import audit
@@ -17,7 +18,6 @@ from kube32_sim.features.preview.questions.apply.prediction import predict
 from kube32_sim.features.preview.questions.drain import drain_nodes
 from kube32_sim.features.preview.questions.survive import analyze_failures
 from kube32_sim.features.preview.source.reading import read_file
-from kube32_sim.scheduler.cache import get_pod_key
 from tests.integration.features.preview.exports import (
     LAST_WEEK,
     restarted,
@@ -94,7 +94,7 @@ async def ask(cluster, question, manifests):
         prediction = await predict(cluster, manifests, scripts=False)
         named = {item.pod.key for item in prediction.placements}
         named |= {victim.pod for item in prediction.placements for victim in item.victims}
-        return named | {get_pod_key(pod) for outcome in prediction.outcomes for pod in outcome.deleted}
+        return named | {get_namespaced_name(pod) for outcome in prediction.outcomes for pod in outcome.deleted}
     if question == "drain":
         drain = await drain_nodes(cluster, ["a"])
         return {*drain.evicted, *drain.stranded, *(item.pod for item in drain.blocked)}
@@ -157,9 +157,9 @@ async def test_every_pod_ends_in_one_reported_class(tmp_path, monkeypatch, quest
             if is_tied_to_node(pod) and pod["spec"].get("nodeName") in lost_nodes:
                 continue
             if fate is Fate.NOT_PLACED and question != "apply":
-                failing_workloads[get_pod_key(pod)] = find_workload(cluster.store, pod)
+                failing_workloads[get_namespaced_name(pod)] = find_workload(cluster.store, pod)
             elif fate in (Fate.NOT_PLACED, Fate.LOST):
-                must_be_named.add(get_pod_key(pod))
+                must_be_named.add(get_namespaced_name(pod))
         report(self, census, reported)
 
     monkeypatch.setattr(audit.Audit, "report", check_and_report)

@@ -10,7 +10,7 @@ import pytest
 
 from kube32_sim.apimachinery import quantity
 from kube32_sim.apimachinery.group_resources import PODS
-from kube32_sim.apimachinery.meta import get_name
+from kube32_sim.apimachinery.meta import get_name, get_namespaced_name
 from kube32_sim.cluster.preview import PreviewControlPlane
 from kube32_sim.features.preview.cluster_copy.opening import open_copy
 from kube32_sim.features.preview.questions.apply.placements import PlacementReporter
@@ -21,7 +21,6 @@ from kube32_sim.features.preview.results import CandidatePod, PreviewError
 from kube32_sim.features.preview.scheduling.boards import release_pods
 from kube32_sim.features.preview.scheduling.profiles import create_dry_run
 from kube32_sim.features.preview.source.state import ClusterState
-from kube32_sim.scheduler.cache import get_pod_key
 from tests.integration.features.preview.helpers import create_placer
 from tests.integration.features.preview.random_states import StateGenerator
 
@@ -34,7 +33,9 @@ async def explain(state: ClusterState, candidate: CandidatePod, profile: str) ->
         placement = PlacementReporter(cluster, {}).describe_existing(cluster.store.get(PODS, candidate.key))
         explanation = await explain_placement(cluster, placement)
         settled = cluster.capture_state()
-    return explanation, replace(settled, pods=[pod for pod in settled.pods if get_pod_key(pod) != candidate.key])
+    return explanation, replace(
+        settled, pods=[pod for pod in settled.pods if get_namespaced_name(pod) != candidate.key]
+    )
 
 
 def change_state(state: ClusterState, changes: Sequence[ProposedChange]) -> ClusterState:

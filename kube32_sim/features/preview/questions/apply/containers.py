@@ -13,7 +13,7 @@ from itertools import chain
 from typing import NamedTuple
 
 from kube32_sim.apimachinery.group_resources import PODS
-from kube32_sim.apimachinery.meta import get_nested
+from kube32_sim.apimachinery.meta import get_namespaced_name, get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.durations import format_duration
 from kube32_sim.apimachinery.util.terminal import format_names
@@ -26,7 +26,6 @@ from kube32_sim.features.preview.cluster_copy.pod_roles import describe_startup_
 from kube32_sim.features.preview.cluster_copy.running import STARTUP_PERIOD, ClusterCopy
 from kube32_sim.features.preview.source.references import iter_references
 from kube32_sim.features.preview.warnings import Kind
-from kube32_sim.scheduler.cache import get_pod_key
 from kube32_sim.storage.objects import StoredObject
 
 # A preview runs the scripts of at most this many pods of each workload, and warns about the ones that it skips.
@@ -54,7 +53,7 @@ async def find_container_problems(cluster: ClusterCopy, pods: Iterable[JsonObjec
     store = cluster.store
     by_workload: dict[Workload, list[StoredObject]] = defaultdict(list)
     for pod in pods:
-        if (stored := store.get(PODS, get_pod_key(pod))) is not None:
+        if (stored := store.get(PODS, get_namespaced_name(pod))) is not None:
             by_workload[find_workload(store, pod)].append(stored)
     problems: list[ContainerProblem] = []
     watched: dict[Workload, list[str]] = {}

@@ -13,7 +13,7 @@ import orjson
 from kube32_controllers.common.util.source import to_resource
 
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.apimachinery.group_resources import API_SERVICES
+from kube32_sim.apimachinery.group_resources import API_SERVICES, CRD_KIND
 from kube32_sim.apimachinery.leniency import LAST_APPLIED
 from kube32_sim.apimachinery.meta import get_annotations, get_nested, get_object_key
 from kube32_sim.apimachinery.patch.strategic import DIRECTIVE, ORDER_PREFIX, PatchMeta, lookup_patch_meta
@@ -31,7 +31,7 @@ from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
 from kube32_sim.features.preview.results import PreviewError
 from kube32_sim.features.preview.source.decoding import decode_strictly, describe_unknown_kind, strip_server_fields
 from kube32_sim.features.preview.source.described_nodes import complete_node, index_node_types
-from kube32_sim.features.preview.source.kinds import CRD_KIND, WORKLOAD_KINDS, get_kind_key, is_custom_group
+from kube32_sim.features.preview.source.kinds import WORKLOAD_KINDS, get_kind_key, is_custom_group
 from kube32_sim.features.preview.warnings import Kind
 from kube32_sim.features.strict.surface import PERSISTED_RESOURCES, check_write
 from kube32_sim.features.strict.warnings import add_board_warning

@@ -8,7 +8,7 @@ from dataclasses import replace
 from itertools import count, islice
 
 from kube32_sim.apimachinery.group_resources import NODES
-from kube32_sim.apimachinery.meta import get_labels, get_nested
+from kube32_sim.apimachinery.meta import get_labels, get_namespaced_name, get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.terminal import pluralize
 from kube32_sim.apis.core.pod.state import is_active
@@ -27,7 +27,7 @@ from kube32_sim.features.preview.results import CandidatePod, Placement, Victim
 from kube32_sim.features.preview.scheduling.node_results import get_skip_reason
 from kube32_sim.features.preview.source.decoding import RESOURCE_TYPES
 from kube32_sim.features.preview.warnings import Kind
-from kube32_sim.scheduler.cache import get_pod_key, get_scheduled_condition
+from kube32_sim.scheduler.cache import get_scheduled_condition
 from kube32_sim.storage.objects import StoredObject
 
 _KINDS_BY_RESOURCE = {resource_type.group_resource: kind for kind, resource_type in RESOURCE_TYPES.items()}
@@ -92,7 +92,7 @@ class PlacementReporter:
         return CandidatePod(
             pod,
             owner="" if workload[1].startswith("Pod/") else workload[1],
-            source=manifest.display_name if manifest else f"pod {get_pod_key(pod)}",
+            source=manifest.display_name if manifest else f"pod {get_namespaced_name(pod)}",
             volume_paths=_list_volume_paths(manifest) if manifest else (),
         )
 
@@ -155,7 +155,7 @@ class PlacementReporter:
             uid = log.replacements[uid]
         is_deleted = uid == original or log.created[uid].is_deleted
         node = "" if is_deleted else log.created[uid].latest.get_field_value("spec.nodeName")
-        return Victim(get_pod_key(victim), victim["spec"].get("priority", 0), node, is_deleted)
+        return Victim(get_namespaced_name(victim), victim["spec"].get("priority", 0), node, is_deleted)
 
     def _describe_preempted(self, placement: Placement, pod: JsonObject) -> Placement:
         """Update the placement of a new pod that a later one preempted, and let it stand for its replacement."""

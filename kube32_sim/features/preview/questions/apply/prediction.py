@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 
-from kube32_sim.apimachinery.group_resources import PODS
-from kube32_sim.apimachinery.meta import get_conditions, get_nested
+from kube32_sim.apimachinery.group_resources import CRD_KIND, PODS
+from kube32_sim.apimachinery.meta import get_conditions, get_namespaced_name, get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import is_active
 from kube32_sim.client.manifests import Manifest
@@ -35,9 +35,8 @@ from kube32_sim.features.preview.questions.apply.warnings import (
     find_rollout_hold,
 )
 from kube32_sim.features.preview.results import Placement, Prediction, PreviewError, WorkloadOutcome
-from kube32_sim.features.preview.source.kinds import CRD_KIND, SCHEDULING_KINDS
+from kube32_sim.features.preview.source.kinds import SCHEDULING_KINDS
 from kube32_sim.features.preview.warnings import Kind
-from kube32_sim.scheduler.cache import get_pod_key
 from kube32_sim.scheduler.kestrel.algorithm import KestrelAlgorithm
 from kube32_sim.storage.objects import StoredObject
 
@@ -209,7 +208,7 @@ def _list_reported_pods(placements: Sequence[Placement], outcomes: Iterable[Work
     """Return the keys of the pods that a prediction accounts for."""
     keys = {placement.pod.key for placement in placements}
     keys.update(victim.pod for placement in placements for victim in placement.victims)
-    keys.update(get_pod_key(pod) for outcome in outcomes for pod in outcome.deleted)
+    keys.update(get_namespaced_name(pod) for outcome in outcomes for pod in outcome.deleted)
     return keys
 
 

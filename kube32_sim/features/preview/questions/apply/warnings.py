@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Collection, Iterable, Iterator, Sequence
 
 from kube32_sim.apimachinery.group_resources import NODES, PODS, SERVICES
-from kube32_sim.apimachinery.meta import get_controller_of, get_nested
+from kube32_sim.apimachinery.meta import get_controller_of, get_namespaced_name, get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.offload import offload
 from kube32_sim.client.manifests import Manifest
@@ -26,7 +26,6 @@ from kube32_sim.features.preview.scheduling.kestrel_input import (
 from kube32_sim.features.preview.scheduling.profiles import create_dry_run
 from kube32_sim.features.preview.source.kinds import DYNAMIC_ADMISSION_KINDS
 from kube32_sim.features.preview.warnings import Kind
-from kube32_sim.scheduler.cache import get_pod_key
 
 UPSTREAM_ONLY_KINDS = ("StatefulSet", "ReplicaSet", "ReplicationController", "HorizontalPodAutoscaler")
 
@@ -163,6 +162,6 @@ def _check_boards(cluster: ClusterCopy, placements: Sequence[Placement]) -> None
     from_server = {warning.get_field("text") for warning in cluster.warnings if warning.kind is Kind.SERVER}
     for hint in collect_hints(cluster.state.nodes, stuck, cluster.state.server_profile, cluster.state.firmware):
         if hint not in from_server:
-            cluster.warnings.add(Kind.TOO_LARGE_FOR_BOARDS, map(get_pod_key, stuck), hint=hint)
+            cluster.warnings.add(Kind.TOO_LARGE_FOR_BOARDS, map(get_namespaced_name, stuck), hint=hint)
     if not cluster.is_strict and not cluster.state.firmware.sets_overhead:
         check_board_overhead(started, get_node, pods_on, cluster.warnings)

@@ -13,7 +13,7 @@ from itertools import islice
 from kube32_controllers.upstream.statefulset.identity import REVISION_LABEL
 
 from kube32_sim.apimachinery.group_resources import PODS
-from kube32_sim.apimachinery.meta import get_labels, get_nested
+from kube32_sim.apimachinery.meta import get_labels, get_namespaced_name, get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.features.preview.accounting.audit import Audit
 from kube32_sim.features.preview.accounting.census import take_census
@@ -41,7 +41,6 @@ from kube32_sim.features.preview.scheduling.profiles import create_dry_run
 from kube32_sim.features.preview.source.kinds import SCHEDULING_KINDS, WORKLOAD_KINDS
 from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.features.preview.warnings import Kind
-from kube32_sim.scheduler.cache import get_pod_key
 
 # An explanation makes at most this many suggestions of each of these kinds: uncordoning a node, making a node Ready and
 # deleting a pod.
@@ -98,7 +97,7 @@ async def explain_placement(cluster: ClusterCopy, placement: Placement) -> Expla
     claims = stored.get_object()["status"].get("resourceClaimStatuses")
     pod = {**candidate.obj, "status": {"resourceClaimStatuses": claims} if claims else {}}
     state = cluster.capture_state()
-    state = replace(state, pods=[other for other in state.pods if get_pod_key(other) != candidate.key])
+    state = replace(state, pods=[other for other in state.pods if get_namespaced_name(other) != candidate.key])
     # If the pod runs on a board, add its requests back to the free resources that the board reports.
     state = release_pods(state, [stored.get_object()])
     scheduler = create_dry_run(state, cluster.profile, [replace(candidate, obj=pod)], strict=cluster.is_strict)

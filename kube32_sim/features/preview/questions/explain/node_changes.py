@@ -9,6 +9,7 @@ from itertools import islice
 from kube32_sim.apimachinery.meta import get_controller_of, get_labels
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.node_state import get_node_type_name, reports_free_resources
+from kube32_sim.apis.core.taints import NOT_READY, UNREACHABLE
 from kube32_sim.features.preview.cluster_copy.new_nodes import NodeTemplate, list_node_templates
 from kube32_sim.features.preview.cluster_copy.pod_roles import honors_deletion_cost, is_tied_to_node
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
@@ -27,7 +28,6 @@ from kube32_sim.scheduler.kestrel.translation.objects import UNSCHEDULABLE
 
 # The search for a pod whose deletion would make room tries at most this many candidates.
 MAX_REMOVALS = 500
-_NOT_READY_TAINTS = ("node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable")
 _MAX_ZONES = 5
 _MAX_NODE_FIXES = 20  # node fixes to try when searching for a pair of changes
 
@@ -66,7 +66,7 @@ def _propose_fixes_for_node(obj: JsonObject) -> Iterator[tuple[ProposedChange, J
     status = obj.get("status") or {}
     conditions = status.get("conditions") or []
     ready = [condition.get("status") for condition in conditions if condition.get("type") == "Ready"]
-    remaining = [taint for taint in taints if taint.get("key") not in _NOT_READY_TAINTS]
+    remaining = [taint for taint in taints if taint.get("key") not in (NOT_READY, UNREACHABLE)]
     if ready != ["True"] or len(remaining) < len(taints):
         others = [condition for condition in conditions if condition.get("type") != "Ready"]
         conditions = [*others, {"type": "Ready", "status": "True"}]

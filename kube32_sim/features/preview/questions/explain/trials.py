@@ -10,7 +10,7 @@ import orjson
 from kube32_sim.apimachinery import quantity
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.group_resources import NODES, PODS, QUOTAS
-from kube32_sim.apimachinery.meta import get_controller_of, get_name, get_nested
+from kube32_sim.apimachinery.meta import get_controller_of, get_name, get_namespaced_name, get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.prepare import unmerge_label_keys
 from kube32_sim.apis.core.pod.validation.annotations import DELETION_COST
@@ -26,7 +26,6 @@ from kube32_sim.features.preview.questions.apply.placements import PlacementRepo
 from kube32_sim.features.preview.questions.explain.pod_changes import ProposedChange
 from kube32_sim.features.preview.results import Placement
 from kube32_sim.features.preview.source.decoding import RESOURCE_TYPES
-from kube32_sim.scheduler.cache import get_pod_key
 
 
 def apply_changes(changes: Sequence[ProposedChange], pod: JsonObject) -> JsonObject:
@@ -56,7 +55,7 @@ class SuggestionTrials:
             with suppress(ApiError):
                 await self._make_changes(changes)
             await cluster.settle()
-            stored = cluster.store.get(PODS, get_pod_key(self._pod))
+            stored = cluster.store.get(PODS, get_namespaced_name(self._pod))
             placement = stored and PlacementReporter(cluster, {}).describe_existing(stored)
             has_outage = any(backend.name in experiment.outages for backend in cluster.backends)
             has_side_effects = has_outage or self._has_side_effects(changes)
@@ -68,11 +67,14 @@ class SuggestionTrials:
         log = cluster.experiment.log
         # A deletion is useless if the pod comes back, or if scaling down removes another pod. A StatefulSet removes its
         # last pod, and a ReplicaSet prefers one that is not ready.
-        if any(change.deleted_pod and cluster.store.get(PODS, get_pod_key(change.deleted_pod)) for change in changes):
+        if any(
+            change.deleted_pod and cluster.store.get(PODS, get_namespaced_name(change.deleted_pod))
+            for change in changes
+        ):
             return True
         # Taking the place of another replica of the same workload only changes which of them is pending.
         own = find_workload(cluster.store, self._pod)
-        victims = [pod for uid, pod in log.deleted.items() if log.preemptors.get(uid) == get_pod_key(self._pod)]
+        victims = [pod for uid, pod in log.deleted.items() if log.preemptors.get(uid) == get_namespaced_name(self._pod)]
         victims += (change.deleted_pod for change in changes if change.deleted_pod)
         if any(find_workload(cluster.store, victim) == own for victim in victims):
             return True
@@ -108,7 +110,7 @@ class SuggestionTrials:
             await cluster.client.create(PRIORITY_CLASSES, "", priority_class)
         new = orjson.loads(orjson.dumps({"metadata": build_twin(pod)["metadata"], "spec": spec}))
         unmerge_label_keys(new)
-        await cluster.store.delete(PODS, get_pod_key(pod), lambda current: None)
+        await cluster.store.delete(PODS, get_namespaced_name(pod), lambda current: None)
         await self._release_quotas(pod["metadata"]["namespace"])
         await cluster.client.create(POD_RESOURCE, pod["metadata"]["namespace"], new)
 
