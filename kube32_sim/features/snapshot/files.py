@@ -85,7 +85,7 @@ def open_writer(file: str) -> Iterator[ObjectWriter]:
         with open_file(_resolve_path(file)) as stream, _compress_if_needed(stream, compress=base_name != file) as sink:
             yield ObjectWriter(sink, as_yaml=as_yaml)
     except ForeignFileError as error:
-        raise CommandError(f"{error}; save to another file, or delete this one first") from None
+        raise CommandError(f"{error}; save to another file") from None
     except OSError as error:
         raise CommandError(f"{file}: {error.strerror or error}") from None
 
