@@ -58,7 +58,7 @@ class Text(ValueType):
 
     def convert(self, value: object) -> str:
         if not isinstance(value, str):
-            raise ValueError("must be a string")
+            raise ValueError(f"must be a string, not {type(value).__name__}")
         return value
 
 

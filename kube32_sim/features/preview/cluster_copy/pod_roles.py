@@ -10,6 +10,7 @@ from kube32_sim.apimachinery.selectors import compile_label_selector
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import is_finished, is_ready, list_container_statuses
 from kube32_sim.apis.core.pod.validation.annotations import MIRROR_POD_ANNOTATION
+from kube32_sim.kubelet.state.rejection import BUS_IN_USE, INSUFFICIENT_MEMORY
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import StoredObject
 
@@ -34,6 +35,16 @@ def honors_deletion_cost(pod: JsonObject) -> bool:
 def is_running_task(pod: JsonObject) -> bool:
     """Return whether a pod is running and is meant to finish, as the pod of a Job is."""
     return bool(pod["status"].get("phase") == "Running" and pod["spec"].get("restartPolicy", "Always") != "Always")
+
+
+def is_waiting_for_room(pod: JsonObject) -> bool:
+    """Return whether a bound pod waits for its board to free memory or a bus. Such a pod never moves by itself."""
+    status = pod.get("status") or {}
+    reasons = {
+        status.get("reason"),
+        *(get_nested(item, "state.waiting.reason") for item in list_container_statuses(status)),
+    }
+    return not is_finished(pod) and not reasons.isdisjoint((INSUFFICIENT_MEMORY, BUS_IN_USE))
 
 
 def is_running_but_unready(pod: JsonObject) -> bool:

@@ -18,7 +18,11 @@ from kube32_sim.features.preview.accounting.new_pods import list_persistent_volu
 from kube32_sim.features.preview.cluster_copy.change_log import PodRecord
 from kube32_sim.features.preview.cluster_copy.new_nodes import NodeTemplate, add_nodes, list_node_templates
 from kube32_sim.features.preview.cluster_copy.opening import open_copy
-from kube32_sim.features.preview.cluster_copy.pod_roles import describe_startup_problem, is_tied_to_node
+from kube32_sim.features.preview.cluster_copy.pod_roles import (
+    describe_startup_problem,
+    is_tied_to_node,
+    is_waiting_for_room,
+)
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
 from kube32_sim.features.preview.questions.apply.containers import check_containers
 from kube32_sim.features.preview.questions.apply.placements import (
@@ -158,7 +162,9 @@ async def _describe(
     denied = [item for item in reporter.list_placements() if _is_absent(cluster, item)]
     # It also lacks the pods of other workloads that were pending before the manifests were applied.
     described = {item.pod.key for item in prediction.placements}
-    others = (cluster.store.get_by_uid(pod.uid) for pod in pending if pod.key not in described)
+    others = (
+        cluster.store.get_by_uid(pod.uid) for pod in (*pending, *_list_stuck(cluster)) if pod.key not in described
+    )
     retried = list(map(reporter.describe_existing, filter(None, others)))
     placements = {item.pod.key: item for item in (*denied, *retried, *prediction.placements)}
     failing = {key: item for key, item in placements.items() if not item.would_run}
@@ -189,8 +195,11 @@ def _may_depend_on_order(cluster: ClusterCopy, result: NodesNeeded, new_nodes: M
     records = cluster.experiment.log.created.values()
     has_affinity = any(get_nested(record.admitted, "spec.affinity.podAffinity") for record in records)
     if result.unplaced:
-        # The scheduler overfills strict boards, and a pod that waits there for memory never moves to a later node.
-        return cluster.is_strict or (has_affinity and bool(result.unhelped))
+        # The scheduler can overfill a board, and a pod that waits there for room never moves to a later node.
+        is_overfilled = cluster.is_strict or any(
+            pod.uid in cluster.experiment.log.created for pod in _list_stuck(cluster)
+        )
+        return is_overfilled or (has_affinity and bool(result.unhelped))
     # Without affinity, the pods of one workload fill the nodes alike in any order.
     workloads = {record.workload for record in records if not _is_for_new_node(record, new_nodes)}
     return bool(new_nodes) and (has_affinity or len(workloads) > 1)
@@ -234,6 +243,12 @@ def _is_absent(cluster: ClusterCopy, placement: Placement) -> bool:
 
 def _list_pending(cluster: ClusterCopy) -> list[StoredObject]:
     return list(filter(None, (cluster.store.get(PODS, key) for key in sorted(cluster.scheduler.cache.waiting))))
+
+
+def _list_stuck(cluster: ClusterCopy) -> list[StoredObject]:
+    """Return the pods that have a board, but no room on it."""
+    unstarted = (pod for pod in cluster.store.list(PODS) if pod.get_field_value("status.phase") == "Pending")
+    return [pod for pod in unstarted if is_waiting_for_room(pod.get_object())]
 
 
 def _has_movable_pod(pods: Iterable[StoredObject]) -> bool:

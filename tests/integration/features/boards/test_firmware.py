@@ -239,6 +239,7 @@ async def test_a_released_board_that_joins_a_baseline_server_gets_one_event(firm
 async def test_unsimulated_annotations_get_a_warning_when_they_are_set(cluster, api):
     annotations = {
         "kube32.io/prefer-nodes": "a",
+        "kube32.io/blobs": "weights",
         "kube32.io/placement": "fastest",
         "kube32.io/checkpoint-interval": "30s",
         "kube32.io/migration": "Auto",

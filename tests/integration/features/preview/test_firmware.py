@@ -106,6 +106,36 @@ def test_nodes_needed_counts_overhead(preview_app):
     assert "All pods fit with 2 more nodes." in result.stdout
 
 
+SAME_SENSOR = {"kube32.io/i2c-device": "bus=0,addr=0x77"}
+
+
+@pytest.mark.parametrize(
+    ("workload", "reason"),
+    [
+        (app(2, "2Ki", annotations=SAME_SENSOR), "BusInUse"),
+        (app(2, "4Ki", limits={"memory": "40Ki"}), "InsufficientMemory"),
+    ],
+)
+def test_nodes_needed_reports_existing_pods_that_wait_on_their_board(run_cli, workload, reason):
+    with Cluster(clock="virtual", firmware="0.1", nodes="cardputer=1") as cluster:
+        cluster.apply(workload)
+        cluster.advance(5)
+        result = run_cli("preview", "--server", cluster.url, "--nodes-needed")
+    assert result.exit_code == 1
+    assert "These pods would not run" in result.stdout
+    assert reason in result.stdout + result.stderr
+
+
+def test_nodes_needed_adds_a_board_for_a_pod_that_would_wait_for_a_bus(preview_app):
+    result = preview_app([app(2, "2Ki", annotations=SAME_SENSOR)], "--nodes", "cardputer=1", "--nodes-needed")
+    assert "All pods fit with 1 more node." in result.stdout
+
+
+def test_a_firmware_without_quotes_is_explained():
+    with pytest.raises((TypeError, ValueError), match="must be a string, not float"):
+        Cluster(firmware=0.1)
+
+
 @pytest.mark.parametrize(("replicas", "exit_code"), [(2, 0), (3, 1)])
 def test_survive_counts_overhead(preview_app, replicas, exit_code):
     result = preview_app([app(replicas, "10Ki")], "--nodes", "cardputer=2", "--firmware", "0.1", "--survive", "node")
