@@ -7,9 +7,11 @@ from collections.abc import Mapping
 from pathlib import Path
 
 import orjson
+from kube32_controllers.kube32.device.discovery import describe_unused_labels
 
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.leniency import LAST_APPLIED
+from kube32_sim.apimachinery.meta import get_labels
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation.meta import validate_metadata
 from kube32_sim.apis.core.node_state import get_runs_as
@@ -69,6 +71,8 @@ def _build_node(manifest: Manifest, node_types: Mapping[str, NodeType]) -> JsonO
         log.warning("node %s is not Ready in --nodes, so it starts with the fault stopped", manifest.name)
     if resolve_node_type(node, node_types) is None:
         raise ManifestError(f"{manifest.source}: {format_unknown_type(node, node_types)}")
+    for warning in describe_unused_labels(get_labels(node)):
+        log.warning("%s: %s", title, warning)
     # Record the manifest as kubectl does, so that the same file can be applied later, to change or restore a Node.
     node["metadata"]["annotations"][LAST_APPLIED] = format_last_applied(manifest.obj)
     return node

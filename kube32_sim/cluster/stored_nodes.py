@@ -57,6 +57,7 @@ async def apply_fleet(client: Client, store: Store, nodes: Mapping[str, JsonObje
         for name in sorted(previous.keys() - nodes.keys()):
             if store.get(NODES.group_resource, name) is not None:
                 await client.patch(NODES, "", name, {"metadata": {"annotations": {RUNS_AS: None}}})
+                log.warning("node %s has left --nodes and is switched off; to remove it, use kubectl delete", name)
         for name, node in nodes.items():
             stored = store.get(NODES.group_resource, name)
             if digests[name] == previous.get(name):

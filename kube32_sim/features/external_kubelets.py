@@ -24,7 +24,7 @@ from kube32_sim.apimachinery.util.durations import format_duration
 from kube32_sim.apimachinery.util.terminal import format_names
 from kube32_sim.apimachinery.util.ticking_clock import TickingClock
 from kube32_sim.apimachinery.util.timers import Callback
-from kube32_sim.apis.core.node_state import LEASE_NAMESPACE, is_node_ready
+from kube32_sim.apis.core.node_state import LEASE_NAMESPACE, get_simulated_node_type, is_node_ready
 from kube32_sim.apis.sim.annotations import FAULT, get_fault_period, get_node_fault, get_reconnect_time
 from kube32_sim.apiserver.registry.write import KindHook, Write
 from kube32_sim.storage.interface import Store
@@ -220,11 +220,16 @@ class ExternalKubelets(KindHook):
         return self._may_be_alive(node) and not (name in self._last_heartbeats and is_node_ready(node))
 
     def explain_failure(self, node: JsonObject) -> str:
-        """Say how a script avoids the failure of its node, or return "" if the clock cannot have caused it."""
+        """Say why a node without a kubelet in this process has failed, or return "" if there is nothing to add."""
         monitor = self._monitor
         name = get_name(node)
         if monitor is None or monitor.has_local_kubelet(name) or FAULT in get_annotations(node):
             return ""
+        if get_simulated_node_type(node) and name not in self._repeats_renew_time:
+            return (
+                f"nothing simulates node {name} any more, as when it has left --nodes or its `kube32-sim kubelet` has "
+                f"stopped; start it again, or remove it with `kubectl delete node {name}`"
+            )
         timeout = format_duration(monitor.get_timeout(node))
         if self._repeats_renew_time.get(name):
             return (

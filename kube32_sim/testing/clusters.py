@@ -19,6 +19,7 @@ from kube32_sim.testing.options import (
     build_options,
     merge_markers,
     read_settings,
+    resolve_paths,
 )
 
 if TYPE_CHECKING:
@@ -60,6 +61,7 @@ def start_cluster(
 
     isolation = ensure_isolation(config)
     settings = {name: isolation.expand_home(text) for name, text in read_settings(config).items()}
+    markers = [resolve_paths(config, marker) for marker in markers]
     run = config.pluginmanager.get_plugin(RUN_PLUGIN)
     is_explored = run is not None and fixture == run.fixture
     try:

@@ -52,14 +52,19 @@ def build_options(settings: Mapping[str, str], markers: Iterable[Mapping[str, An
 
 
 def read_settings(config: pytest.Config) -> dict[str, str]:
-    """Return the text of each setting. A path is relative to the configuration file, if it names a file from there."""
+    """Return the text of each setting."""
+    return resolve_paths(config, {name: str(config.getini(f"{FIXTURE}_{name}")) for name in SETTINGS})
+
+
+def resolve_paths(config: pytest.Config, options: Mapping[str, Any]) -> dict[str, Any]:
+    """Return settings or a marker's options, with each path that names a file from the configuration file resolved."""
     directory = config.inipath.parent if config.inipath else config.rootpath
-    settings = {name: str(config.getini(f"{FIXTURE}_{name}")) for name in SETTINGS}
-    for name, text in settings.items():
-        takes_path = isinstance(SETTINGS[name].type, File | CountsOrFile)
-        if takes_path and not text.isdecimal() and os.path.isfile(directory / text):
-            settings[name] = str(directory / text)
-    return settings
+    resolved = dict(options)
+    for name, value in options.items():
+        takes_path = name in SERVE_OPTIONS and isinstance(SERVE_OPTIONS[name].type, File | CountsOrFile)
+        if takes_path and isinstance(value, str) and not value.isdecimal() and os.path.isfile(directory / value):
+            resolved[name] = str(directory / value)
+    return resolved
 
 
 def merge_markers(markers: Iterable[Mapping[str, Any]]) -> dict[str, Any]:

@@ -1,11 +1,13 @@
-"""Handle the writes of Nodes that have the runs-as annotation."""
+"""Handle the writes of Nodes that describe a simulated node."""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 
+from kube32_controllers.kube32.device.discovery import describe_unused_labels
+
 from kube32_sim.apimachinery.group_resources import NODES
-from kube32_sim.apimachinery.meta import get_name
+from kube32_sim.apimachinery.meta import get_labels, get_name
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apis.core.node_state import get_runs_as, get_simulated_node_type, has_simulated_kubelet
 from kube32_sim.apis.sim.annotations import RUNS_AS
@@ -17,7 +19,7 @@ _KUBELET_FIELDS = ("providerID", "podCIDR", "podCIDRs")
 
 
 class NodeTypeHook(KindHook):
-    """Hook that lets a new Node's annotation select its type, and warns about an unknown or changed type."""
+    """Hook that lets a new Node's annotation select its type, and warns about a wrong type or sensor."""
 
     def __init__(self, load_node_types: Callable[[], Mapping[str, NodeType]]) -> None:
         self._load_node_types = load_node_types
@@ -35,6 +37,10 @@ class NodeTypeHook(KindHook):
 
     async def commit(self, write: Write) -> None:
         old, text = write.old, get_runs_as(write.obj)
+        labels, old_labels = get_labels(write.obj), get_labels(old) if old else {}
+        # A real board also labels the chips for which there is no driver.
+        if labels != old_labels and (text is not None or has_simulated_kubelet(write.obj)):
+            write.warnings += describe_unused_labels(dict(labels.items() - old_labels.items()))
         if text is None or (old is not None and text == get_runs_as(old)):
             return
         node_types = self._load_node_types()

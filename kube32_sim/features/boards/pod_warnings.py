@@ -11,12 +11,13 @@ from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.node_state import has_simulated_kubelet, reports_free_resources
 from kube32_sim.apis.kube32 import WASM_SHA256, modules, node_files
-from kube32_sim.apis.kube32.peripherals import PSRAM
+from kube32_sim.apis.kube32.peripherals import PERIPHERALS, PSRAM
 from kube32_sim.apiserver.admission.plugins.pod_security import POD_TEMPLATE_PATHS
 from kube32_sim.apiserver.admission.plugins.wasm_overhead import set_overhead
 from kube32_sim.apiserver.registry.kinds.inline_images import BlobStore
 from kube32_sim.apiserver.registry.write import KindHook, Write
 from kube32_sim.features.boards.hints import explain_oversized_pod
+from kube32_sim.kubelet.board.firewall import is_misspelled_resource
 from kube32_sim.options import Firmware
 from kube32_sim.storage.interface import Store
 
@@ -25,7 +26,7 @@ MAX_CHECKED_BOARDS = 16  # bounds the work of one write in a large cluster
 
 
 class PodWarningHook(KindHook):
-    """Hook that warns about oversized pods, unknown nodes and modules that a board cannot load.
+    """Hook that warns about oversized pods, unknown nodes and resources, and modules that a board cannot load.
 
     `has_scheduler` tells whether the pods of a missing node are rescheduled.
     """
@@ -67,6 +68,8 @@ class PodWarningHook(KindHook):
             yield hint
         if problem := self._check_module(pod, write):
             yield problem
+        for name in sorted(filter(is_misspelled_resource, _collect_resource_names(pod["spec"]))):
+            yield f"boards ignore the unknown resource {name}; they have {', '.join((*PERIPHERALS, PSRAM))}"
 
     def _check_node_name(self, pod: JsonObject) -> Iterator[str]:
         node = pod["spec"].get("nodeName")
@@ -120,6 +123,11 @@ class PodWarningHook(KindHook):
         selector = (spec.get("nodeSelector") or {}).items()
         selected = (stored.get_object() for stored in self._store.list(NODES) if selector <= stored.labels.items())
         return list(islice(filter(reports_free_resources, selected), MAX_CHECKED_BOARDS))
+
+
+def _collect_resource_names(spec: JsonObject) -> set[str]:
+    paths = ("resources.requests", "resources.limits")
+    return {name for container in spec["containers"] for path in paths for name in get_nested(container, path) or ()}
 
 
 def _has_resource(node: JsonObject, name: str) -> bool:

@@ -135,7 +135,9 @@ def describe_failed_pods(pods: Iterable[JsonObject], *, upstream: bool) -> list[
             continue
         kind = (get_controller_of(pod) or {}).get("kind")
         if kind in ("Deployment", "DaemonSet") and not upstream:
-            remedy = f"kube32 never replaces a failed pod of a {kind}; fix the cause, and then delete the pod"
+            remedy = (
+                f"kube32 never replaces a failed pod of an unchanged {kind}; fix the cause, and then delete the pod"
+            )
         elif kind is None and pod["status"].get("reason"):  # Without a reason, its containers have simply exited.
             remedy = "a failed pod is never retried or replaced; fix the cause, delete the pod, and create it again"
         else:

@@ -17,7 +17,15 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.terminal import format_names
 from kube32_sim.apis.kube32.i2c_devices import I2C_DEVICE, I2C_DEVICE_SYNTAX, I2cDevice, parse_i2c_device
 from kube32_sim.apis.kube32.node_files import CARD_RESOURCE
-from kube32_sim.apis.kube32.peripherals import GPIO, I2C, PERIPHERALS, PIN_RESOURCES, ROUTED_PERIPHERALS, UNIT_PREFIXES
+from kube32_sim.apis.kube32.peripherals import (
+    GPIO,
+    I2C,
+    PERIPHERALS,
+    PIN_RESOURCES,
+    PSRAM,
+    ROUTED_PERIPHERALS,
+    UNIT_PREFIXES,
+)
 from kube32_sim.apis.kube32.pin_annotations import describe_syntax, parse_number, parse_pins
 from kube32_sim.kubelet.node_types import Chip
 from kube32_sim.kubelet.state.grant import ResourceGrant, Unit
@@ -73,6 +81,17 @@ def read_claims(spec: JsonObject) -> HardwareClaims:
     if claims.needs_card or spec.get("volumes"):
         _add_volumes(claims, spec.get("volumes") or [])
     return claims
+
+
+def is_misspelled_resource(name: str) -> bool:
+    """Return whether a resource is in one of the boards' domains, but means nothing to them."""
+    domain, _, rest = name.partition("/")
+    name = f"esp32.io/{rest}"
+    return (
+        domain in ("esp32.io", "esp.io")
+        and name not in (*PERIPHERALS, PSRAM)
+        and not name.startswith(tuple(_NAMED_PREFIXES))
+    )
 
 
 def _add_request(claims: HardwareClaims, name: str, amount: int) -> None:

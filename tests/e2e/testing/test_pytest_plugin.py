@@ -340,10 +340,22 @@ def test_teardown_raises_a_background_crash(suite: Suite) -> None:
 
 
 @pytest.mark.slow
-def test_fleet_setting_is_relative_to_the_configuration_file(suite: Suite, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_fleet_file_is_relative_to_the_configuration_file(suite: Suite, monkeypatch: pytest.MonkeyPatch) -> None:
     (suite.home / "boards.toml").write_text('[tiny]\nmemory = "64Ki"\n')
     write_fleet(suite.home / "fleet.yaml", described_node("bay-1", "tiny"))
     suite.settings(SETTINGS + "kube32_nodes = fleet.yaml\nkube32_board_file = boards.toml\n")
-    suite.write(test_fleet="def test_board(kube32): kube32.wait_for('node/bay-1', 'condition=Ready')")
+    write_fleet(suite.home / "other.yaml", described_node("bay-2", "tiny"))
+    suite.write(
+        test_fleet="""
+        import pytest
+
+        def test_setting(kube32):
+            kube32.wait_for("node/bay-1", "condition=Ready")
+
+        @pytest.mark.kube32(nodes="other.yaml")
+        def test_marker(kube32):
+            kube32.wait_for("node/bay-2", "condition=Ready")
+        """
+    )
     monkeypatch.chdir(suite.home.parent)
-    suite.run(str(suite.home)).assert_outcomes(passed=1)
+    suite.run(str(suite.home)).assert_outcomes(passed=2)

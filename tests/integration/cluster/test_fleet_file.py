@@ -14,6 +14,7 @@ from kube32_sim.cli.commands.preview_manifests import read_input
 from kube32_sim.client import NODES, SERVICES
 from kube32_sim.options import BOARDS, OptionError
 from tests.support.etcd import fresh_prefix
+from tests.support.explanations import explain
 from tests.support.fleets import described_node, write_fleet
 from tests.support.objects import sized_pod
 from tests.support.restart import RestartableCluster
@@ -219,6 +220,23 @@ async def test_restart_applies_the_changes_to_the_file(tmp_path, path):
         cluster = await server.restart()
         assert await list_ready_boards(cluster) == {"bay-1": "esp32-c6", "new": "generic", "kept": "esp32"}
         assert (await list_nodes(cluster))["kept"]["metadata"]["uid"] == before["kept"]["metadata"]["uid"]
+
+
+def test_a_board_that_has_left_the_file_is_explained(tmp_path, path, caplog):
+    options = {"clock": "virtual", "store": f"sqlite:{tmp_path}/state.db", "nodes": path}
+    with Cluster(**options):
+        write_fleet(path, BAY)
+    with Cluster(**options) as cluster:
+        cluster.advance("2m")
+        assert "nothing simulates node pump any more" in "\n".join(explain(cluster, "Node", "pump")["notes"])
+    assert "node pump has left --nodes" in caplog.text
+
+
+async def test_a_misspelled_sensor_label_gets_a_warning(path, caplog):
+    async with Cluster(
+        clock="virtual", nodes=write_fleet(path, described_node("a", "esp32", {"i2c.kube32.io/77": "x"}))
+    ):
+        assert "label i2c.kube32.io/77=x attaches no sensor" in caplog.text
 
 
 @pytest.mark.slow

@@ -63,6 +63,17 @@ def _parse_i2c_labels(labels: dict[str, str]) -> Iterator[JsonObject]:
                 yield {"driver": name, "address": address, "bus": match[1], "mux": match[2], "channel": match[3]}
 
 
+def describe_unused_labels(labels: dict[str, str]) -> Iterator[str]:
+    """Yield a warning for each I2C label of a node from which no Device is discovered."""
+    for name, value in labels.items():
+        if name.startswith(I2C_LABEL_PREFIX) and not any(_parse_i2c_labels({name: value})):
+            addresses = ", ".join(sorted({address for driver in DRIVERS.values() for address in driver.addresses}))
+            yield (
+                f"label {name}={value} attaches no sensor; write it as in {I2C_LABEL_PREFIX}0x77=bus-0, with one of "
+                f"the addresses {addresses}"
+            )
+
+
 def _build_device(node: str, chip: DetectedChip) -> JsonObject:
     mux = chip.i2c.get("mux")
     channel = f"-m{mux['address'][2:]}c{mux['channel']}" if mux else ""

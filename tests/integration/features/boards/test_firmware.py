@@ -235,6 +235,31 @@ async def test_a_released_board_that_joins_a_baseline_server_gets_one_event(firm
     assert advice == [("Warning", 1)] * expected
 
 
+@pytest.mark.parametrize(
+    ("resource", "is_known"),
+    [
+        ("esp32.io/gpoi", False),
+        ("esp.io/spi", False),
+        ("esp.io/gpio", True),
+        ("esp32.io/gpio-4", True),
+        ("a.io/b", True),
+    ],
+)
+async def test_a_misspelled_resource_gets_a_warning(api, resource, is_known):
+    response = await api("POST", POD_PATH, wasm_pod(container={"resources": {"limits": {resource: "1"}}}))
+    assert response.status == 201
+    assert (f"boards ignore the unknown resource {resource};" in response.header("Warning")) != is_known
+
+
+@pytest.mark.parametrize(
+    ("address", "bus", "is_valid"), [("0x77", "bus-0", True), ("0x77", "bus0", False), ("77", "bus-0", False)]
+)
+async def test_a_misspelled_sensor_label_gets_a_warning(api, address, bus, is_valid):
+    patch = {"metadata": {"labels": {f"i2c.kube32.io/{address}": bus}}}
+    response = await api("PATCH", f"{NODE_PATH}/{WORKER}", patch, Content_Type=MERGE)
+    assert ("attaches no sensor" in response.header("Warning")) != is_valid
+
+
 @also_strict
 async def test_unsimulated_annotations_get_a_warning_when_they_are_set(cluster, api):
     annotations = {

@@ -155,6 +155,20 @@ def test_how_many_fits_only_the_requested_pods_that_a_quota_admits(preview_files
     ]
 
 
+def test_how_many_leaves_room_for_a_daemonset(preview_files):
+    def count(*manifests):
+        return status_of(preview_files([machine("a"), machine("b")], manifests, "--how-many"))["capacity"]["rounds"]
+
+    assert (count(TWO_CPU_POD), count(AGENT, TWO_CPU_POD)) == (4, 2)
+
+
+def test_how_many_warns_about_a_daemonset_that_does_not_fit(preview_files):
+    oversized = workload("agent", kind="DaemonSet", containers=requesting("9"))
+    result = preview_files([machine("a")], [oversized, TWO_CPU_POD], "--how-many")
+    assert "DaemonSet/agent" in result.stderr
+    assert "Insufficient cpu" in result.stderr
+
+
 UNCOUNTABLE = {
     "contain no Pod or workload": [quota(pods="1")],
     "a DaemonSet runs one pod per node": [AGENT],

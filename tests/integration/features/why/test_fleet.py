@@ -277,7 +277,7 @@ def test_rejected_pod_is_replaced_only_when_it_is_deleted_as_advised(
     (name,) = (item["metadata"]["name"] for item in fleet.list("pods"))
     for status in (explain(fleet, kind, "app"), explain(fleet, "Pod", name)):
         assert status["hints"][0] == (
-            f"kube32 never replaces a failed pod of a {kind}; fix the cause, and then delete the pod: "
+            f"kube32 never replaces a failed pod of an unchanged {kind}; fix the cause, and then delete the pod: "
             f"`kubectl delete pod -n default {name}`"
         )
 

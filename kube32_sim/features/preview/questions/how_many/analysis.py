@@ -21,6 +21,7 @@ from kube32_sim.features.preview.cluster_copy.stand_ins import get_scale_target,
 from kube32_sim.features.preview.output.warnings import format_warnings
 from kube32_sim.features.preview.questions.apply.containers import find_container_problems, runs_script
 from kube32_sim.features.preview.questions.apply.manifests import Applier, is_workload, list_hook_events
+from kube32_sim.features.preview.questions.apply.placements import report_reasons
 from kube32_sim.features.preview.questions.apply.prediction import count_requested_pods, predict
 from kube32_sim.features.preview.questions.how_many.capacity import (
     MAX_PODS,
@@ -60,7 +61,7 @@ class CapacityAnalysis:
         self._warnings = cluster.warnings
 
     async def prepare(self, manifests: Sequence[Manifest], counts: Mapping[str, int]) -> list[str]:
-        """Apply the manifests other than workloads, and create one pod of each workload to see it admitted.
+        """Apply the manifests that are not counted, and create one pod of each other workload to see it admitted.
 
         `counts` overrides replicas by NAME or KIND/NAME. Return the problems that make the answer no, whatever fits.
 
@@ -71,14 +72,15 @@ class CapacityAnalysis:
         # An autoscaler would change the number of pods. kube32 has none, and its server must get to say so.
         skipped = ("HorizontalPodAutoscaler",) if self._cluster.is_upstream else ()
         manifests = [item for item in manifests if not list_hook_events(item) and item.kind not in skipped]
-        self._workloads = list(filter(is_workload, manifests))
+        self._workloads = list(filter(_is_counted, manifests))
         requested = _resolve_counts(self._workloads, counts)
-        supporting = [item for item in manifests if not is_workload(item)]
+        supporting = [item for item in manifests if not _is_counted(item)]
         others = await predict(self._cluster, supporting, is_partial=True)
         if others.rejections:
             raise PreviewError("\n".join(others.rejections))
         for failure in others.failures:
             self._warnings.add(Kind.POD_FAILED, (item.source for item in supporting), problem=failure)
+        report_reasons(self._cluster, others.placements)
         self._audit = Audit(self._cluster)
         self._state = self._cluster.capture_state()
         for manifest, count in zip(self._workloads, requested, strict=True):
@@ -300,15 +302,20 @@ def _describe_limit(placements: Sequence[Placement], prediction: Prediction) -> 
     return next(iter((*prediction.rejections, *prediction.failures)), "no more pods would be created")
 
 
+def _is_counted(manifest: Manifest) -> bool:
+    """Return whether a manifest can be scaled. A DaemonSet cannot, so its pods only take room from the others."""
+    return is_workload(manifest) and manifest.kind != "DaemonSet"
+
+
 def _resolve_counts(workloads: Sequence[Manifest], counts: Mapping[str, int]) -> list[int]:
     if not workloads:
-        raise PreviewError("--how-many: the manifests contain no Pod or workload to count")
+        raise PreviewError(
+            "--how-many: the manifests contain no Pod or workload to count; a DaemonSet runs one pod per node"
+        )
     unused = dict(counts)
     requested = []
     for manifest in workloads:
         name = _get_template_name(manifest)
-        if manifest.kind == "DaemonSet":
-            raise PreviewError(f"--how-many: {name}: a DaemonSet runs one pod per node and cannot be scaled")
         keys = [key for key in unused if key.lower() in (name.lower(), manifest.name)]
         requested.append(unused.pop(keys[0]) if keys else count_requested_pods(manifest, 0))
     if not 0 < sum(requested) <= MAX_PODS:
