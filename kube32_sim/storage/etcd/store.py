@@ -51,6 +51,7 @@ PAGE_SIZE = 500  # keys per request
 RECONNECT_TIMEOUT = 1.0  # seconds that a write waits for failover to another member
 REVISION_WAIT_TIMEOUT = 3.0  # seconds to wait for a revision that is not cached yet, as in kube-apiserver
 COMMIT_PROBE_INTERVAL = 1.0  # seconds
+KUBERNETES_KEY = b"/registry/namespaces/kube-system"  # exists in the etcd of a real cluster
 COMPACTION_INTERVAL = 300.0  # seconds, as in kube-apiserver
 
 
@@ -91,12 +92,13 @@ class EtcdStore(WatchCache):
             **history: History limits for `MemoryStore`.
 
         Raises:
-            StoreError: etcd is unreachable, or its data is corrupt or has an unsupported format.
+            StoreError: etcd is unreachable, or its data is corrupt, of an unsupported format or not ours.
         """
         connection = EtcdConnection(endpoints, tls)
         store = cls(table, clock, connection, prefix, **history)
         try:
             connection.open()
+            await store._refuse_foreign_data()
             await store._check_format()
             origin = store._watcher.origin = await store.get_or_create_private(
                 ORIGIN, lambda: IdGenerator().generate_uid().encode()
@@ -139,6 +141,18 @@ class EtcdStore(WatchCache):
         await cancel_and_wait(*self._tasks)
         await self._watcher.stop()
         await self._etcd.close()
+
+    async def _refuse_foreign_data(self) -> None:
+        """Raise StoreError if a new store would share its etcd with Kubernetes, or its prefix with other keys."""
+        first_key = requests.build_page_request(self.keys.root, self.keys.end, 0, 1)
+        kubernetes = requests.build_key_request(KUBERNETES_KEY)
+        kvs = [kv for request in (first_key, kubernetes) for kv in (await self._etcd.get_range(request)).kvs]
+        # Read this key last, because a replica that starts at the same time writes it first.
+        if kvs and not (await self._etcd.get_range(requests.build_key_request(self.keys.format))).kvs:
+            raise StoreError(
+                f"--store: etcd at {self._etcd.name} holds another program's data, such as the key "
+                f"{kvs[0].key.decode(errors='replace')}; use an etcd of its own for the simulator"
+            )
 
     async def _check_format(self) -> None:
         name = self.keys.format

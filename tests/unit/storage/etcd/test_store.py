@@ -12,7 +12,7 @@ from aetcd import rpc
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.storage.etcd.requests import Transaction
+from kube32_sim.storage.etcd.requests import Transaction, build_key_request
 from kube32_sim.storage.etcd.store import EtcdStore
 from kube32_sim.storage.fencing import LeadershipLostError, acquire_term, fence_writes
 from kube32_sim.storage.interface import (
@@ -320,6 +320,20 @@ async def test_newer_storage_format_is_rejected_without_writes(stores: Stores, s
         await stores.open()
     await store.update(MAPS, "a/x", increment_counter)
     assert store.revision - before <= 2, "the failed open must not write"
+
+
+@pytest.mark.parametrize("key", ["{prefix}-other/app/setting", "/registry/namespaces/kube-system"])
+async def test_foreign_data_is_refused_without_writes(stores: Stores, store: EtcdStore, key: str) -> None:
+    key = key.format(prefix=stores.prefix)
+    await put_raw(store, key.encode(), b"x")
+    try:
+        stores.prefix += "-other"
+        with pytest.raises(StoreError, match=f"another program's data, such as the key {key};"):
+            await stores.open()
+        marker = build_key_request(f"{stores.prefix}/format".encode())
+        assert not (await store._etcd.get_range(marker)).kvs
+    finally:
+        await store._etcd.run_txn(Transaction().delete(key.encode()).message)
 
 
 async def test_history_before_open_is_compacted(store: EtcdStore) -> None:
