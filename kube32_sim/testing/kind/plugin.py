@@ -183,11 +183,11 @@ class KindStandIn:
         return _Reply(notice=f'Set kubectl context to "kind-{name}"')
 
     def _delete(self, name: str, kubeconfigs: list[str]) -> _Reply:
-        if name in self._clusters:
+        if name in self._clusters:  # Otherwise, an entry of that name may be that of a real cluster.
             self._clusters.pop(name).handle.close()
-        for path in kubeconfigs:
-            if not self._belongs_to_user(path):
-                edit_kubeconfig(Path(path), f"kind-{name}", None)
+            for path in kubeconfigs:
+                if not self._belongs_to_user(path):
+                    edit_kubeconfig(Path(path), f"kind-{name}", None)
         self._update_default(name, None)
         return _Reply(notice=f'Deleting cluster "{name}" ...')
 

@@ -235,7 +235,10 @@ async def check_eviction(bench: Bench) -> None:
     await bench.api.clear_api_faults()
     await _expect_renewal(bench, "a partition", "retry every few seconds after a 503")
     await _expect_ready_node(bench)
-    remedy = "start every Pending pod even if you have run it before, because an evicted pod returns with the same UID"
+    remedy = (
+        "start every Pending pod even if you have run it before, because an evicted pod returns with the same UID; and "
+        "run only the pods of this node, with fieldSelector=spec.nodeName=NAME"
+    )
     await _expect_ready_pod(bench, remedy)
 
 

@@ -65,6 +65,14 @@ def test_delete():
     assert run("kind get clusters") == ""
     assert "no-simulated-cluster" in read_default()["clusters"][0]["cluster"]["server"]
 
+def test_delete_keeps_the_entry_of_another_cluster():
+    text = "clusters: [{name: kind-real, cluster: {server: 'https://real.invalid'}}]"
+    with open("real", "w") as file:
+        file.write(text)
+    run("kind delete cluster --name real --kubeconfig real")
+    with open("real") as file:
+        assert file.read() == text
+
 def test_only_cluster_is_the_default_despite_its_own_file():
     run("kind create cluster --kubeconfig other")
     assert read_default()["current-context"] == "kind-kind"
@@ -80,7 +88,7 @@ def test_stand_in_manages_clusters(suite: Suite, monkeypatch: pytest.MonkeyPatch
     suite.write(test_it=COMMANDS)
     result = suite.run("--kube32-kind")
 
-    result.assert_outcomes(passed=5, failed=1, warnings=1)
+    result.assert_outcomes(passed=6, failed=1, warnings=1)
     result.stdout.fnmatch_lines(['*kind cluster "big"*', "*missing*404*", "*ignored networking, the image *v1.30.0*"])
     assert own.read_text() == "current-context: kind-big"
     assert not Path((suite.home / "at-exit").read_text().strip()).parent.exists()
