@@ -11,7 +11,7 @@ from kube32_sim.kubelet.pods.status import (
     build_container_status,
     build_waiting_state,
 )
-from kube32_sim.kubelet.state.pod import PodState
+from kube32_sim.kubelet.state.pod import EXIT_SIGKILL, PodState
 from kube32_sim.kubelet.state.rejection import CAPABILITY_FAILURE, IMAGE_ERROR, Rejection
 
 
@@ -36,12 +36,15 @@ def has_transitioned(before: PodState | None, after: PodState) -> bool:
 def _build_board_rejection(pod: JsonObject, state: PodState, rejection: Rejection) -> JsonObject:
     """Return the container statuses of a pod that a board has rejected, for now or for good.
 
-    The result is empty for a final rejection other than a capability or image failure.
+    The result is empty for a final rejection other than a capability or image failure, unless the pod was running.
     """
     if rejection.reason == CAPABILITY_FAILURE:
         cause: JsonObject = {"terminated": {"exitCode": 1, "reason": rejection.reason}}
     elif state.blocked is not None or rejection.reason == IMAGE_ERROR:
         cause = build_waiting_state(rejection.reason, rejection.message)
+    elif any(item.get("ready") for item in pod["status"].get("containerStatuses") or ()):
+        # The pod was running on a board that this one has replaced.
+        cause = {"terminated": {"exitCode": EXIT_SIGKILL, "reason": rejection.reason}}
     else:
         return {}
     status = build_container_status(pod, pod["spec"]["containers"][0], state.containers[0])

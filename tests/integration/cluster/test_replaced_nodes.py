@@ -80,6 +80,7 @@ async def test_new_board_admits_the_pods_of_the_old_one_again(server):
     assert await read_board(cluster) == ("cardputer", "97Ki", "11")
     large, small = (await cluster.client.list(PODS)).items
     assert large["status"]["phase"] != "Running"
+    assert not any(container["ready"] for container in large["status"]["containerStatuses"])
     assert small["status"]["phase"] == "Running"
 
 
