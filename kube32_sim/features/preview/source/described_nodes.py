@@ -14,7 +14,7 @@ from kube32_sim.apimachinery.patch.merge import apply_merge_patch
 from kube32_sim.apimachinery.patch.strategic import apply_strategic_merge_patch
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import EPOCH
-from kube32_sim.apis.core.node_state import get_runs_as
+from kube32_sim.apis.core.node_state import get_runs_as, is_node_ready
 from kube32_sim.apis.sim.annotations import get_node_fault
 from kube32_sim.features.preview.results import PreviewError
 from kube32_sim.features.preview.source.decoding import NODE
@@ -28,7 +28,7 @@ from kube32_sim.options import Firmware, KubeletRules
 def complete_nodes(state: ClusterState, path: str, firmware: Firmware) -> ClusterState:
     """Return the state of a file with its annotated Nodes completed. Raise PreviewError for an unknown type."""
     node_types = index_node_types(state)
-    nodes = [complete_node(node, node_types, firmware) for node in state.nodes]
+    nodes = [complete_node(node, node_types, firmware, has_pods=bool(state.pods)) for node in state.nodes]
     for node in nodes:
         if get_runs_as(node) is not None and resolve_node_type(node, node_types) is None:
             raise PreviewError(f"{path}: {format_unknown_type(node, node_types)}")
@@ -41,17 +41,20 @@ def index_node_types(state: ClusterState) -> dict[str, NodeType]:
     return get_builtin_node_types() | {node_type.name: node_type for node_type in known if node_type.definition}
 
 
-def complete_node(node: JsonObject, node_types: Mapping[str, NodeType], firmware: Firmware) -> JsonObject:
+def complete_node(
+    node: JsonObject, node_types: Mapping[str, NodeType], firmware: Firmware, *, has_pods: bool = True
+) -> JsonObject:
     """Return a new Node with what its kubelet reports when it has no pods.
 
-    The Node gets nothing if it has no valid annotation, is switched off, or is the export of a Node that has run.
+    The Node gets nothing if it has no valid annotation, is switched off, or is the export of a Node that has run. But
+    without `has_pods`, the export of a Ready Node is completed too, because its status counts pods that are missing.
     """
     if get_runs_as(node) is None:
         return node
     node = deepcopy(node)
     forget_previous_type(node)
     node_type = resolve_node_type(node, node_types)
-    has_run = "uid" in node["metadata"] and find_condition(node, "Ready")
+    has_run = "uid" in node["metadata"] and find_condition(node, "Ready") and (has_pods or not is_node_ready(node))
     if node_type is None or has_run or get_node_fault(node).silences_node:
         return node
     builder = select_platform(node_type, KubeletRules(firmware=firmware)).node_builder

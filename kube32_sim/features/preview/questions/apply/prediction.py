@@ -264,7 +264,10 @@ def _find_existing_workloads(
     existing = []
     for manifest in manifests:
         if is_workload(manifest) and not list_hook_events(manifest) and (owner := applier.find_existing(manifest)):
-            pods = [pod for pod in list_workload_pods(cluster.store, owner) if is_active(pod.get_object())]
+            # kube32 never replaces a failed pod of these kinds, so it keeps the place of a replica.
+            keeps_failed = not cluster.is_upstream and manifest.kind in ("Deployment", "DaemonSet")
+            owned = list_workload_pods(cluster.store, owner)
+            pods = [pod for pod in owned if is_active(pod.get_object()) or (keeps_failed and not pod.deleting)]
             existing.append(_ExistingWorkload(manifest, owner, pods))
     return existing
 
