@@ -32,7 +32,7 @@ from kube32_sim.client.runtime.controller import Emit
 from kube32_sim.features.boards.external_faults import get_object_name, read_field
 from kube32_sim.scheduler.kube32.model import compute_pod_request, index_amounts_by_name
 from kube32_sim.storage.interface import Store
-from kube32_sim.storage.objects import StoredObject
+from kube32_sim.storage.objects import Event, StoredObject
 
 log = logging.getLogger(__name__)
 
@@ -41,6 +41,7 @@ NEWER_FIRMWARE_MESSAGE = (
     f"the annotation {MEMORY_FREE_ANNOTATION} shows that this board runs kube32 0.1 or later, but the server simulates "
     "an earlier version, which fits more pods on a board; start the server with --firmware 0.1"
 )
+_MEMORY_FREE_KEY = MEMORY_FREE_ANNOTATION.encode()
 STALE_RENEWALS = 3  # A kubelet may renew its Lease before it reports the status that accounts for a new pod.
 
 
@@ -64,6 +65,18 @@ class OvercommitDetector:
         self._record_event = record_event
         self._reports: dict[str, _Report] = {}
         self._newer_boards: set[str] = set()  # the UIDs of the Nodes that have been told about `--firmware`
+        store.subscribe(self._check_firmware, [NODES])  # A Node can also come from `--nodes FILE` or a snapshot.
+
+    def _check_firmware(self, event: Event) -> None:
+        node = event.stored
+        # Searching the encoded node spares the others from being decoded.
+        if event.type == "DELETED" or node.uid in self._newer_boards or _MEMORY_FREE_KEY not in node.raw:
+            return
+        if node.summarize(list_constant_resources):
+            if not self._newer_boards:
+                log.warning("node %s: %s", node.name, NEWER_FIRMWARE_MESSAGE)
+            self._newer_boards.add(node.uid)
+            self._warn(node, "NewerFirmware", NEWER_FIRMWARE_MESSAGE)
 
     def wrap(self, handler: HandlerFunc, endpoint: Endpoint, target: RequestTarget) -> HandlerFunc:
         """Wrap the handler of writes to Nodes and Leases. A simple script renews its Lease and reports nothing else."""
@@ -85,9 +98,6 @@ class OvercommitDetector:
         name = await get_object_name(context)
         node = self._store.get(NODES, name)
         allocatable = "" if node is None else node.summarize(_get_reported_memory)
-        if node is not None and node.uid not in self._newer_boards and node.summarize(list_constant_resources):
-            self._newer_boards.add(node.uid)
-            self._warn(node, "NewerFirmware", NEWER_FIRMWARE_MESSAGE)
         if node is None or not allocatable:
             self._reports.pop(name, None)
             return ""

@@ -11,7 +11,7 @@ from kube32_sim.apis.core.node_state import BOARD_LABEL, CONTROL_PLANE_LABEL, is
 from kube32_sim.apis.sim.annotations import FAULT, RUNS_AS
 from kube32_sim.cli.arguments import build_parser
 from kube32_sim.cli.commands.preview_manifests import read_input
-from kube32_sim.client import NODES, SERVICES
+from kube32_sim.client import EVENTS, NODES, SERVICES
 from kube32_sim.options import BOARDS, OptionError
 from tests.support.etcd import fresh_prefix
 from tests.support.explanations import explain
@@ -120,6 +120,19 @@ async def test_export_of_real_nodes_keeps_their_resources_and_health(tmp_path):
     assert is_node_ready(nodes["real"])
     assert nodes["real"]["status"]["allocatable"] == {"memory": "90Ki"}
     assert nodes["lost"]["metadata"]["annotations"][FAULT] == "stopped"
+
+
+@pytest.mark.parametrize("is_snapshot", [False, True])
+async def test_export_of_released_boards_gets_a_warning_on_the_baseline(tmp_path, caplog, is_snapshot):
+    metadata = REAL_BOARD["metadata"] | {"annotations": {"kube32.io/memory-free": "80Ki"}}
+    path = write_fleet(tmp_path / "nodes.yaml", REAL_BOARD | {"metadata": metadata})
+    async with Cluster(nodes=0 if is_snapshot else path, clock="virtual") as cluster:
+        if is_snapshot:
+            await load_files(cluster, str(path))
+        await cluster.advance("1m")
+        events = (await cluster.client.list(EVENTS)).items
+    assert [event["count"] for event in events if event["reason"] == "NewerFirmware"] == [1]
+    assert "start the server with --firmware 0.1" in caplog.text
 
 
 @pytest.mark.parametrize(
