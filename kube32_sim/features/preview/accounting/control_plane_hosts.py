@@ -14,6 +14,7 @@ from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
 
 _ETCD = "etcd"
 _COMPONENTS = (_ETCD, "kube-apiserver", "kube-controller-manager", "kube-scheduler")
+_ROLE_LABELS = frozenset({CONTROL_PLANE_LABEL, "node-role.kubernetes.io/master"})  # Older clusters have the second.
 
 
 class ControlPlaneHosts:
@@ -29,7 +30,7 @@ class ControlPlaneHosts:
                 self._nodes[component].add(node)
                 if is_ready(pod) and node not in cluster.loaded.down_nodes:
                     self._healthy_nodes[component].add(node)
-        labeled = {node.name for node in cluster.store.list(NODES) if CONTROL_PLANE_LABEL in node.labels}
+        labeled = {node.name for node in cluster.store.list(NODES) if not _ROLE_LABELS.isdisjoint(node.labels)}
         self._labeled_nodes = labeled - cluster.loaded.down_nodes or labeled
 
     def list_stopped_components(self, failed_nodes: Collection[str] = ()) -> list[str]:

@@ -130,6 +130,11 @@ def test_only_working_control_plane_node_is_named(passing_preview, other):
     assert "Warning: losing a leaves no control-plane node" in err
 
 
+def test_control_plane_with_the_old_role_label_is_named(passing_preview):
+    err = passing_preview([machine("a", {"node-role.kubernetes.io/master": ""}), machine("b")], [], *SURVIVE)
+    assert "Warning: losing a leaves no control-plane node" in err
+
+
 def test_one_of_two_control_plane_nodes_may_fail(passing_preview):
     assert "Warning" not in passing_preview([machine("a", CONTROL_PLANE), machine("b", CONTROL_PLANE)], [], *SURVIVE)
 
