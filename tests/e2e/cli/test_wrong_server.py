@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterator
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
@@ -12,8 +11,9 @@ import pytest
 
 from tests.support.commands import RunCommand
 
-READING_COMMANDS = ["clock show", "faults show", "faults board n stopped"]
-COMMANDS = [*READING_COMMANDS, "why pod/x", "clock advance 1s"]
+READ_FIRST = ["clock show", "faults show", "faults board n stopped"]
+WRITE_FIRST = ["why pod/x", "clock advance 1s"]
+"""These commands start with a write, so they check the server's version before anything else."""
 
 
 class _FixedResponseHandler(BaseHTTPRequestHandler):
@@ -55,21 +55,22 @@ def run_failing_command(command: str, server: ThreadingHTTPServer, file: Path, r
     return line
 
 
-@pytest.mark.parametrize("command", COMMANDS)
+@pytest.mark.parametrize("command", [*READ_FIRST, *WRITE_FIRST])
 def test_command_reports_cluster_without_sim_api(
     command: str, server: ThreadingHTTPServer, tmp_path: Path, run_cli: RunCommand
 ) -> None:
     """An API server returns this response for a group that it does not serve."""
     server.response = 404, b"404 page not found\n"  # type: ignore[attr-defined]
     line = run_failing_command(command, server, tmp_path / "x", run_cli)
-    assert re.search("it is not kube32-sim, or |which is neither kube32-sim nor kube32", line)
+    assert ("it is not kube32-sim, or " if command in READ_FIRST else "neither kube32-sim nor kube32") in line
 
 
-@pytest.mark.parametrize("command", [*READING_COMMANDS, "snapshot save FILE", "preview --explain x"])
+@pytest.mark.parametrize("command", [*READ_FIRST, *WRITE_FIRST, "snapshot save FILE", "preview --explain x"])
 def test_command_reports_non_kubernetes_json_response(
     command: str, server: ThreadingHTTPServer, tmp_path: Path, run_cli: RunCommand
 ) -> None:
-    server.response = 200, b'{"items": [1, null], "kind": 5}'  # type: ignore[attr-defined]
+    body = b"[]" if command in WRITE_FIRST else b'{"items": [1, null], "kind": 5}'
+    server.response = 200, body  # type: ignore[attr-defined]
     line = run_failing_command(command, server, tmp_path / "x", run_cli)
     assert line.startswith("kube32-sim: cannot reach the ")
     assert "the response " in line
