@@ -5,7 +5,10 @@ from __future__ import annotations
 import sys
 import tempfile
 from contextlib import closing
+from io import BytesIO
 from pathlib import Path
+
+from PIL import Image  # matplotlib requires it
 
 from tests.e2e.ui.greenhouse import running_greenhouse
 from tests.e2e.ui.helpers import advance, open_page, set_fault, wait_for_text
@@ -33,6 +36,12 @@ def populate_large(api: Http) -> str:
     return str(names[0])
 
 
+def save_with_palette(png: bytes, path: Path) -> None:
+    """Save a picture with 256 colors, which takes a third of the space."""
+    picture = Image.open(BytesIO(png)).convert("RGB")
+    picture.quantize(method=Image.Quantize.MAXCOVERAGE, dither=Image.Dither.NONE).save(path, optimize=True)
+
+
 def main(folder: Path) -> None:
     folder.mkdir(exist_ok=True)
     with tempfile.TemporaryDirectory() as temporary:
@@ -45,14 +54,14 @@ def main(folder: Path) -> None:
                 wait_for_text(browser, "#firmware", "v2")
                 for panel in ("#services", "#workloads", "#devices"):
                     wait_for_text(browser, panel, "unreachable")
-                (folder / "ui-light.png").write_bytes(browser.get_screenshot_as_png())
+                save_with_palette(browser.get_screenshot_as_png(), folder / "ui-light.png")
             (directory / "large").mkdir()
             with running_server(directory / "large", *LARGE_OPTIONS) as server, closing(server.http()) as api:
                 failed = populate_large(api)
                 browser.emulate(prefers_color_scheme="dark")
                 open_page(browser, server.url, query=f"selected=node/{failed}")
                 wait_for_text(browser, "#details-body", "Eviction")
-                (folder / "ui-dark.png").write_bytes(browser.get_screenshot_as_png())
+                save_with_palette(browser.get_screenshot_as_png(), folder / "ui-dark.png")
 
 
 if __name__ == "__main__":
