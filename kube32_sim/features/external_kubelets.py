@@ -227,7 +227,7 @@ class ExternalKubelets(KindHook):
             return ""
         if get_simulated_node_type(node) and name not in self._repeats_renew_time:
             return (
-                f"nothing simulates node {name} any more, as when it has left --nodes or its `kube32-sim kubelet` has "
+                f"nothing simulates node {name} any more, as when it has left the fleet or its `kube32-sim kubelet` has "
                 f"stopped; start it again, or remove it with `kubectl delete node {name}`"
             )
         timeout = format_duration(monitor.get_timeout(node))

@@ -14,6 +14,7 @@ from typing import Literal, NamedTuple
 from kube32_sim.apimachinery.errors import ApiError, not_acceptable, unsupported_media_type
 from kube32_sim.apimachinery.resources import ResourceType
 
+TEXT_CONTENT_TYPE = "text/plain; charset=utf-8"
 JSON = "application/json"
 YAML = "application/yaml"
 PROTOBUF = "application/vnd.kubernetes.protobuf"

@@ -73,8 +73,8 @@ def get_patch_content_type(context: RequestContext) -> str:
         return content_type
     if not resource_type.lenient:
         message = (
-            "415: Unsupported Media Type; only --profile kube32 accepts a board's PATCH with application/json, so "
-            "start the server with that profile, or send Content-Type: application/merge-patch+json"
+            "415: Unsupported Media Type; only the kube32 profile accepts a board's PATCH with application/json; "
+            "send Content-Type: application/merge-patch+json, or use --profile kube32"
         )
         raise errors.ApiError(415, "UnsupportedMediaType", message, {})
     return "application/merge-patch+json"

@@ -11,9 +11,9 @@ from aiohttp import HttpVersion11, web
 
 from kube32_sim.apimachinery.group_resources import NODES
 from kube32_sim.apimachinery.options import parse_log_options
+from kube32_sim.apimachinery.serializer.negotiation import TEXT_CONTENT_TYPE
 from kube32_sim.apis.sim.annotations import get_node_fault
 from kube32_sim.apiserver.endpoints import websockets
-from kube32_sim.apiserver.endpoints.non_resource import TEXT_CONTENT_TYPE
 from kube32_sim.apiserver.endpoints.request_context import RequestContext
 from kube32_sim.apiserver.endpoints.responses import build_response, build_warning_header, encode_websocket_message
 from kube32_sim.apiserver.endpoints.watch import StreamTracker

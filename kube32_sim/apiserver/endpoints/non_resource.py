@@ -14,6 +14,7 @@ from kube32_sim.apimachinery.group_resources import CRDS
 from kube32_sim.apimachinery.paths import Query, RequestInfo
 from kube32_sim.apimachinery.resources import ResourceTable
 from kube32_sim.apimachinery.serializer import negotiation
+from kube32_sim.apimachinery.serializer.negotiation import TEXT_CONTENT_TYPE
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import RealClock
 from kube32_sim.apis.core.service_account_tokens import CONFIGURATION_PATH, JWKS_PATH
@@ -38,7 +39,6 @@ _NON_RESOURCE_PATHS = (
     CONFIGURATION_PATH, "/metrics", "/openapi/v2", "/openapi/v3", "/openapi/v3/", JWKS_PATH, "/version",
     *(f"/{prefix}{check and '/'}{check}" for prefix, checks in _CHECKS.items() for check in ("", *checks)),
 )  # fmt: skip
-TEXT_CONTENT_TYPE = "text/plain; charset=utf-8"
 _YEAR = 365 * 86400
 PROMETHEUS_CONTENT_TYPE = "text/plain; version=0.0.4; charset=utf-8"
 

@@ -78,7 +78,7 @@ intended:
   - reason: The 415 for a board's PATCH names the profile that accepts it.
     request: ^PATCH
     path: ^body.message$
-    simulated: only --profile kube32 accepts
+    simulated: only the kube32 profile accepts
     example:
       kind: coordination.k8s.io/v1/Lease
       setup:

@@ -14,8 +14,7 @@ from typing import NamedTuple
 from kube32_sim.apimachinery.errors import method_not_allowed
 from kube32_sim.apimachinery.paths import Query, RequestInfo
 from kube32_sim.apimachinery.resources import ResourceTable
-from kube32_sim.apimachinery.serializer.negotiation import JSON, parse_accept
-from kube32_sim.apiserver.endpoints.non_resource import TEXT_CONTENT_TYPE
+from kube32_sim.apimachinery.serializer.negotiation import JSON, TEXT_CONTENT_TYPE, parse_accept
 from kube32_sim.apiserver.endpoints.openapi.documents import CRDSource, DocumentCache
 
 PROTOBUF = "application/com.github.proto-openapi.spec.v2.v1.0+protobuf"
