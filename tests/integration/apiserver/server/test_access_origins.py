@@ -252,11 +252,11 @@ def test_anonymous_wildcard_server_accepts_ips_but_not_unknown_names() -> None:
 
 @pytest.mark.parametrize("host", ["127.0.0.1", "::1", "localhost"])
 def test_loopback_server_with_tokens_still_checks_host(host: str) -> None:
-    assert not build_origin_filter(ServeOptions(host=host, token_file=Path("tokens.csv")))._any_host
+    assert not build_origin_filter(ServeOptions(host=host, token_file=Path("tokens.csv"))).any_host
 
 
 def test_public_server_with_tokens_accepts_any_host() -> None:
-    assert build_origin_filter(ServeOptions(host="0.0.0.0", token_file=Path("tokens.csv")))._any_host
+    assert build_origin_filter(ServeOptions(host="0.0.0.0", token_file=Path("tokens.csv"))).any_host
 
 
 async def test_allowed_host_localhost_permits_origins_on_other_ports() -> None:

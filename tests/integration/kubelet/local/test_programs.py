@@ -23,6 +23,7 @@ from kube32_sim.client import PODS
 from kube32_sim.cluster.sync import wait
 from kube32_sim.kubelet.runtime.local import manager, program, view
 from kube32_sim.kubelet.runtime.local import process as supervision
+from kube32_sim.kubelet.runtime.local.janitor import MARKER
 from kube32_sim.options import OptionError
 from kube32_sim.storage.logs import DEFAULT_LOG_LIMITS
 from kube32_sim.testing import Kube32
@@ -166,7 +167,7 @@ def test_empty_dir_is_shared_with_earlier_containers_and_ends_with_the_pod(clust
     pod = build_local_pod(script, container=SCRATCH, initContainers=init, volumes=EMPTY_DIR)
     assert run(cluster, pod) == "a\nb\n"
     cluster.settle()
-    assert list(temporary.glob("*/*")) == []
+    assert [path.name for path in temporary.glob("*/*")] == [MARKER]
 
 
 def test_script_does_not_guess_what_a_local_program_wrote(cluster: Kube32) -> None:
