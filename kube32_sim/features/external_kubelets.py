@@ -227,8 +227,8 @@ class ExternalKubelets(KindHook):
             return ""
         if get_simulated_node_type(node) and name not in self._repeats_renew_time:
             return (
-                f"nothing simulates node {name} any more, as when it has left the fleet or its `kube32-sim kubelet` has "
-                f"stopped; start it again, or remove it with `kubectl delete node {name}`"
+                f"nothing simulates node {name} any more, as when it has left the fleet or its `kube32-sim kubelet` "
+                f"has stopped; start it again, or remove it with `kubectl delete node {name}`"
             )
         timeout = format_duration(monitor.get_timeout(node))
         if self._repeats_renew_time.get(name):
