@@ -126,8 +126,8 @@ class PodWarningHook(KindHook):
 
 
 def _collect_resource_names(spec: JsonObject) -> set[str]:
-    paths = ("resources.requests", "resources.limits")
-    return {name for container in spec["containers"] for path in paths for name in get_nested(container, path) or ()}
+    resources = [container.get("resources") or {} for container in spec["containers"]]
+    return {name for each in resources for field in ("requests", "limits") for name in each.get(field) or ()}
 
 
 def _has_resource(node: JsonObject, name: str) -> bool:
