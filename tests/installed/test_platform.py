@@ -207,9 +207,10 @@ def test_deeply_nested_body_does_not_overflow_the_stack(kube32: Kube32, content_
 @pytest.mark.kube32(profile="kubernetes")
 def test_snapshot_is_saved_and_previewed(kube32: Kube32, folder: Path) -> None:
     snapshot, manifest = folder / "cluster.json.gz", folder / "web.yaml"
-    snapshot.write_bytes(b"It is replaced.")
     manifest.write_text(DEPLOYMENT, encoding="utf-8", newline="\r\n")
-    assert run_command("snapshot", "save", snapshot).returncode == 0
+    assert run_command("snapshot", "save", manifest).returncode == 1, "only a snapshot may be replaced"
+    for _ in range(2):
+        assert run_command("snapshot", "save", snapshot).returncode == 0
     result = run_command("preview", "--nodes", snapshot, "-f", manifest)
     assert result.returncode == 0, result.stderr.decode()
     assert b"linux-1" in result.stdout
