@@ -28,7 +28,7 @@ def is_json_equal(left: Any, right: Any) -> bool:
     """
     if left != right:
         return False
-    if left.__class__ is str or orjson.dumps(left) == orjson.dumps(right):
+    if left is right or left.__class__ is str or orjson.dumps(left) == orjson.dumps(right):
         return True
     # The encodings also differ if keys are in another order, or if only one of two equal numbers is a float.
     return _encode_canonically(left) == _encode_canonically(right)
