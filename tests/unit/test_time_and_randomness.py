@@ -57,7 +57,7 @@ ALLOWED = {
     "kube32_sim/cluster/quiet.py": {"kube32_sim.apimachinery.util.clock.RealClock"},
     "kube32_sim/features/external_kubelets.py": {"kube32_sim.apimachinery.util.clock.RealClock"},
     "kube32_sim/apimachinery/util/clock_driver.py": {"kube32_sim.apimachinery.util.clock.RealClock"},
-    "kube32_sim/cluster/sync/pacing.py": {"kube32_sim.apimachinery.util.clock.RealClock"},
+    "kube32_sim/cluster/pacing.py": {"kube32_sim.apimachinery.util.clock.RealClock"},
     "kube32_sim/cluster/sync/wait.py": {"kube32_sim.apimachinery.util.clock.RealClock"},
     "kube32_sim/cluster/dependencies.py": {"kube32_sim.apimachinery.util.clock.RealClock"},
     "kube32_sim/apiserver/authentication/client_certificates.py": {"kube32_sim.apimachinery.util.clock.RealClock"},
@@ -68,7 +68,7 @@ ALLOWED = {
     "kube32_sim/testing/exploration/explorer.py": {"kube32_sim.apimachinery.util.clock.RealClock"},
     "kube32_sim/testing/exploration/observer.py": {"threading.Timer"},  # It only recognizes a test's timers.
     "kube32_sim/testing/exploration/pacer.py": {"kube32_sim.apimachinery.util.clock.RealClock"},
-    "kube32_sim/testing/exploration/processes.py": {
+    "kube32_sim/apimachinery/util/processes.py": {
         "kube32_sim.apimachinery.util.clock.RealClock",
         "time.process_time",
         "time.thread_time",

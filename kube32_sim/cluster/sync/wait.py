@@ -22,6 +22,7 @@ from kube32_sim.apiserver.server.handler import ApiHandler
 from kube32_sim.client import CLOCKS, DEPLOYMENTS, EVENTS, JOBS, LEASES, NODES, PODS, REPLICA_SETS, Resource
 from kube32_sim.client.kubeconfig import Access
 from kube32_sim.client.references import Reference
+from kube32_sim.cluster.pacing import OtherPrograms, WaitPacer
 from kube32_sim.cluster.sync.conditions import (
     ROLLOUT_RESOURCES,
     find_rollout_failure,
@@ -29,7 +30,6 @@ from kube32_sim.cluster.sync.conditions import (
     parse_condition,
 )
 from kube32_sim.cluster.sync.outcomes import find_final_outcome
-from kube32_sim.cluster.sync.pacing import OtherPrograms, WaitPacer
 from kube32_sim.features.boards.hints import collect_hints
 from kube32_sim.features.external_kubelets import ExternalKubelets
 from kube32_sim.features.faults.resource import FaultScenarioResource

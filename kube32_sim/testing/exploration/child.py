@@ -22,6 +22,7 @@ from typing import Any, NamedTuple
 import pytest
 from _pytest.runner import runtestprotocol
 
+from kube32_sim.apimachinery.util.processes import ProcessTree, adopt_orphans
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.cluster.sync import BlockingCluster
 from kube32_sim.testing import ApiWarning
@@ -32,7 +33,6 @@ from kube32_sim.testing.exploration.errors import ErrorRecorder
 from kube32_sim.testing.exploration.observer import TestObserver
 from kube32_sim.testing.exploration.outcome import AFTER_TEST, Failure, LoggedError, Outcome
 from kube32_sim.testing.exploration.preloading import list_preloadable_modules
-from kube32_sim.testing.exploration.processes import ProcessTree, adopt_orphans
 from kube32_sim.testing.options import RUN_PLUGIN
 
 TRACEBACK = "Traceback (most recent call last)"

@@ -10,8 +10,8 @@ from math import inf
 from kube32_sim.apimachinery.util.clock import RealClock, VirtualClock
 from kube32_sim.apimachinery.util.clock_driver import ClockDriver
 from kube32_sim.apimachinery.util.crashes import BackgroundTaskError
+from kube32_sim.apimachinery.util.processes import ProcessTree, Stopwatch
 from kube32_sim.testing.exploration.injector import Injector
-from kube32_sim.testing.exploration.processes import ProcessTree, Stopwatch
 from kube32_sim.testing.exploration.recorder import Recorder
 
 # The pacer checks the clients' activity and moves the cluster's clock at this interval, in real seconds.

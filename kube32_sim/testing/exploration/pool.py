@@ -13,11 +13,11 @@ from typing import NamedTuple
 
 import pytest
 
+from kube32_sim.apimachinery.util.processes import ProcessTree, Stopwatch
 from kube32_sim.testing.exploration.child import STARTED, RunResult
 from kube32_sim.testing.exploration.cluster import RunPlan
 from kube32_sim.testing.exploration.launchers import Launcher
 from kube32_sim.testing.exploration.outcome import Failure, Outcome
-from kube32_sim.testing.exploration.processes import ProcessTree, Stopwatch
 
 # The pool waits at most this many seconds for a message before it checks all of its runs again.
 POLL_INTERVAL = 0.1

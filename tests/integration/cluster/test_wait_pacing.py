@@ -12,8 +12,8 @@ import pytest
 
 from kube32_sim.apimachinery.util.clock import EPOCH
 from kube32_sim.client import DEPLOYMENTS, PODS
+from kube32_sim.cluster import pacing
 from kube32_sim.cluster.cluster import Cluster
-from kube32_sim.cluster.sync import pacing
 from tests.support import kubelet_script
 from tests.support.objects import deployment, pod, with_kind
 from tests.support.waiting import NEVER, Stopwatch, eventually

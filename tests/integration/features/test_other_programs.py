@@ -29,8 +29,8 @@ from kube32_sim.apimachinery.util.clock import (
 from kube32_sim.apis.sim.annotations import get_node_fault
 from kube32_sim.cli.commands import clock as clock_command
 from kube32_sim.client import EVENTS, JOBS, LEASES, NODES, PODS
+from kube32_sim.cluster import pacing
 from kube32_sim.cluster.cluster import Cluster
-from kube32_sim.cluster.sync import pacing
 from kube32_sim.cluster.sync.operations import ClusterOperations
 from kube32_sim.features import external_kubelets
 from tests.support import kubelet_script

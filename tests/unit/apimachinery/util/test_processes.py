@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import subprocess
 
-from kube32_sim.testing.exploration.processes import ProcessTree, Stopwatch
+from kube32_sim.apimachinery.util.processes import ProcessTree, Stopwatch
 from tests.support.waiting import until
 
 
