@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import logging
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import AsyncExitStack
 from dataclasses import replace
 from datetime import timedelta
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypeVar, Unpack, cast
 
@@ -31,6 +33,7 @@ from kube32_sim.apiserver.server.exposure import check_exposure
 from kube32_sim.client.kubeconfig import Access, check_kubeconfig_path, write_kubeconfig
 from kube32_sim.client.references import DEFAULT_NAMESPACE
 from kube32_sim.client.runtime.recorder import EventRecorder
+from kube32_sim.cluster.advance import advance_clock
 from kube32_sim.cluster.behavior_file import apply_behaviors, read_behavior_file
 from kube32_sim.cluster.components import Components, build_components
 from kube32_sim.cluster.controller_manager import ControllerManager, create_recorder
@@ -38,9 +41,10 @@ from kube32_sim.cluster.copy_options import derive_copy_options
 from kube32_sim.cluster.dependencies import ClusterDependencies, build_dependencies, copy_dependencies
 from kube32_sim.cluster.leadership import LeaderCandidate
 from kube32_sim.cluster.local_kubelets import LocalKubelets
+from kube32_sim.cluster.pacing import OtherPrograms
 from kube32_sim.cluster.parts import ClusterCallbacks
 from kube32_sim.cluster.profile import resolve_profile
-from kube32_sim.cluster.quiet import DEFAULT_TIMEOUT, wait_until_quiet
+from kube32_sim.cluster.quiet import DEFAULT_TIMEOUT, settle_with_clients
 from kube32_sim.cluster.store_factory import to_startup_error
 from kube32_sim.cluster.stored_nodes import apply_fleet, read_fleet_record, record_node_options
 from kube32_sim.cluster.wiring import Stoppable
@@ -56,6 +60,8 @@ if TYPE_CHECKING:
 
 
 T = TypeVar("T")
+
+log = logging.getLogger("kube32_sim")
 
 
 class Cluster:
@@ -133,6 +139,7 @@ class Cluster:
             self.profile = resolve_profile(self.options)
         callbacks = ClusterCallbacks(
             run_exclusive=self._run_exclusive,
+            advance=lambda seconds, warn: advance_clock(self.programs, seconds, warn, is_remote=True),
             is_ready=lambda: self._ready,
             is_leader=self._is_leader,
             create_forecast=self.create_forecast,
@@ -187,6 +194,13 @@ class Cluster:
         self.external_kubelets = components.simulation.external_kubelets
         self.faults = components.simulation.faults
         self.handler = components.handler
+        self.programs = OtherPrograms(
+            clock=self.clock,
+            store=self.store,
+            simulation=components.simulation,
+            handler=self.handler,
+            reaction_time=self.options.reaction_time,
+        )
         self._credentials = deps.credentials
         self._components = components
 
@@ -443,6 +457,12 @@ class Cluster:
             self.runtime.on_warning = self._request_log.add_warning
         return self._request_log
 
+    def warn(self, subject: str, text: str) -> None:
+        """Log a warning about a call such as `advance`. Under pytest, it also appears in the summary."""
+        log.warning("%s: %s", subject, text)
+        if self._request_log is not None:
+            self._request_log.add_warning(subject, text)
+
     async def settle(
         self, *, quiet: str | float | timedelta | None = None, timeout: str | float | timedelta | None = None
     ) -> None:
@@ -462,7 +482,7 @@ class Cluster:
             await self.clock.settle()
             return
         quiet_seconds = to_seconds(quiet)
-        await wait_until_quiet(
+        await settle_with_clients(
             settle=self.clock.settle,
             has_undelivered_events=self.handler.streams.has_unsent_events,
             requests=self.log_requests(),
@@ -472,6 +492,9 @@ class Cluster:
 
     async def advance(self, duration: str | float | timedelta) -> None:
         """Advance a virtual or ticking clock and run all work that becomes due.
+
+        A ticking clock pauses after each change, until the programs that watch or poll it have been idle for the
+        `reaction_time`. These pauses take real time, up to a minute in all.
 
         If you run your own kubelet on a ticking clock, a long advance first waits for its next heartbeat, so that a
         healthy node does not fail. That wait lasts at most the node's heartbeat timeout, in real time.
@@ -483,7 +506,8 @@ class Cluster:
             ClockNotVirtualError: The cluster uses the real clock.
             ValueError: The duration is invalid.
         """
-        await self.store.persist_time(await self.external_kubelets.advance(to_seconds(duration)))
+        now = await advance_clock(self.programs, to_seconds(duration), partial(self.warn, "advance"))
+        await self.store.persist_time(now)
 
     async def wait_for(
         self,

@@ -22,7 +22,9 @@ from kube32_sim.cluster.parts import ClusterCallbacks, SimulationParts
 from kube32_sim.cluster.profile import Profile
 from kube32_sim.cluster.sim_resources import SimResources
 from kube32_sim.cluster.wiring import Stoppable, load_faults
+from kube32_sim.features.client_activity import ClientActivity
 from kube32_sim.features.external_kubelets import ExternalKubelets
+from kube32_sim.features.lease_watches import LeaseWatches
 from kube32_sim.features.missing_logs import MissingLogs
 from kube32_sim.kubelet.runtime.exec import ContainerExecutor
 from kube32_sim.kubelet.runtime.manager import ContainerRuntime
@@ -69,6 +71,8 @@ def build_components(
         runtime=runtime,
         executor=ContainerExecutor(runtime),
         external_kubelets=external_kubelets,
+        clients=ClientActivity(deps.store),
+        lease_watches=LeaseWatches(deps.store, deps.clock),
         faults=faults,
         missing_logs=MissingLogs(registry, options.election, callbacks.is_leader),
     )

@@ -87,12 +87,23 @@ def build_handlers(
         request_metrics=request_metrics,
         inflight=inflight,
         commands=simulation.executor,
-        middleware=[*_list_middleware(profile, registry, fault_middleware), simulation.missing_logs.wrap],
+        middleware=[
+            *_list_clock_middleware(options, simulation),
+            *_list_middleware(profile, registry, fault_middleware),
+            simulation.missing_logs.wrap,
+        ],
         inner_middleware=_list_inner_middleware(profile, backend, simulation),
         request_filter=StrictFilter(registry, non_resource_handler) if profile.api.strict else None,
         intercept_non_resource=fault_middleware.intercept_non_resource,
     )
     return handler, non_resource_handler
+
+
+def _list_clock_middleware(options: ServeOptions, simulation: SimulationParts) -> list[Middleware]:
+    """Return the middleware that lets clients follow a simulated clock. It must also see the delays of API faults."""
+    if options.clock == "ticking":
+        return [simulation.clients.wrap, simulation.lease_watches.wrap]
+    return [simulation.lease_watches.wrap] if options.clock == "virtual" else []
 
 
 def _list_middleware(profile: Profile, registry: Registry, faults: FaultMiddleware) -> list[Middleware]:

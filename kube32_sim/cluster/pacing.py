@@ -1,9 +1,12 @@
-"""Decide how fast the cluster's clock may move during a wait, so that the programs that use the cluster can follow."""
+"""Say which programs follow the cluster, and decide how fast its clock may move during a wait so that they can."""
 
 from __future__ import annotations
 
+import asyncio
+import sys
 from collections.abc import Callable
 from math import inf
+from typing import TYPE_CHECKING
 
 from kube32_sim.apimachinery.util.clock import (
     MAX_TIME,
@@ -15,43 +18,60 @@ from kube32_sim.apimachinery.util.clock import (
 from kube32_sim.apimachinery.util.clock_driver import ClockDriver
 from kube32_sim.apimachinery.util.terminal import format_noun_and_names
 from kube32_sim.apimachinery.util.ticking_clock import TickingClock
-from kube32_sim.features.external_kubelets import ExternalKubelets
-from kube32_sim.kubelet.runtime.manager import ContainerRuntime
+from kube32_sim.apiserver.server.handler import ApiHandler
+from kube32_sim.cluster.concurrent_code import (
+    BLOCKING_METHOD,
+    Code,
+    CodeAtStart,
+    describe_blocking_call,
+    list_tasks_beside_cluster,
+)
+from kube32_sim.cluster.parts import SimulationParts
+from kube32_sim.features.client_activity import Read, ReadKey
+from kube32_sim.features.external_kubelets import progress_log
+from kube32_sim.storage.interface import Store
+
+if TYPE_CHECKING:
+    from kube32_sim.apimachinery.util.processes import CpuMonitor
 
 MAX_SPEEDUP = 20.0  # simulated seconds per real second while other programs follow; they react in about 50 ms
 MAX_REAL_WAIT = 60.0  # real seconds for which a wait on a ticking clock gives other programs time to act
 SHORT_REAL_WAIT = 5.0  # replaces it if the caller repeats a wait for as long as it may still succeed
 RECENT_SECONDS = 10.0  # real time for which a client counts as running after a request, or before its first one
+MAX_POLL_INTERVAL = 2.25  # idle seconds, beyond the reaction time, within which a poller repeats its read
+MAX_POLL_AGE = 4.0  # replaces it outside a pause, where the time that a poller spends computing is not measured
+CONNECTED_STARTUP_TIME = 0.25  # idle seconds for new code that seems to have connected already
 RESERVED_SHARE = 1 / 6  # simulated seconds that are kept back for each real second that other programs have left
 UNHURRIED_SECONDS = 5.0  # the end of a wait on a virtual clock, which passes in real time while local programs run
 EXPIRY_MARGIN = 0.001  # seconds before a node's expiry at which the clock waits for evidence
 
 
 class OtherPrograms:
-    """The programs that could change the outcome of a wait that begins now.
+    """The programs that follow a cluster, or could change it.
 
-    Args:
-        count_watches: Returns the number of open watches and log streams.
-        get_last_request_time: Returns when the last HTTP request arrived, on the monotonic real clock.
-        has_new_code: Returns whether the caller has started a thread, task or process, which may be about to connect.
+    Attributes:
+        reaction_time: The real seconds for which they must be idle before an advance goes on.
+        handled_activity: The last of the clients' activity that an advance has waited for, on the monotonic real clock.
     """
 
     def __init__(
-        self,
-        *,
-        runtime: ContainerRuntime,
-        kubelets: ExternalKubelets,
-        count_watches: Callable[[], int],
-        get_last_request_time: Callable[[], float],
-        has_new_code: Callable[[], bool],
+        self, *, clock: Clock, store: Store, simulation: SimulationParts, handler: ApiHandler, reaction_time: float
     ) -> None:
-        self.kubelets = kubelets
-        self._runtime = runtime
-        self._count_watches = count_watches
-        self._get_last_request_time = get_last_request_time
-        self._has_new_code = has_new_code
+        self.clock = clock
+        self.store = store
+        self.kubelets = simulation.external_kubelets
+        self.clients = simulation.clients
+        self.leases = simulation.lease_watches
+        self.reaction_time = reaction_time
+        self.handled_activity = -inf
+        self._runtime = simulation.runtime
+        self._handler = handler
         self._real = RealClock()
-        self._started = self._real.monotonic()
+        self._code_at_start = CodeAtStart()
+        self._tasks_at_start = {asyncio.current_task(), *list_tasks_beside_cluster()}
+        self._known_code: set[Code] = set()
+        self._missed_polls: set[ReadKey] = set()
+        self._cpu: CpuMonitor | None = None
 
     @property
     def has_local_program(self) -> bool:
@@ -65,22 +85,97 @@ class OtherPrograms:
     @property
     def is_following(self) -> bool:
         """Whether a program reacts to the cluster's changes as they happen."""
-        return bool(self.has_local_program or self._count_watches() or self.kubelets.list_live_nodes())
+        if self.has_local_program or self._handler.streams or self.kubelets.list_live_nodes():
+            return True
+        now = self._real.monotonic()
+        return bool(self._list_recent_reads(now) and self.list_polls(self.list_code(), now))
 
-    def describe(self) -> str:
-        """Name one of the programs, or return "" if there is none."""
+    def describe(self) -> str | None:
+        """Name one of the programs that have connected, if there is one."""
         if self.has_local_program:
             return "a local program"
-        if self._count_watches():
+        if self._handler.streams:
             return "a client with an open watch"
         if nodes := self.kubelets.list_live_nodes():
             return f"the kubelet of {format_noun_and_names('node', nodes)}"
-        now = self._real.monotonic()
-        if now < self._get_last_request_time() + RECENT_SECONDS:
+        if self._real.monotonic() < self._handler.last_request_time + RECENT_SECONDS:
             return "a client that had sent a request"
-        if now < self._started + RECENT_SECONDS and self._has_new_code():
-            return "a thread, task or process that had not sent a request"
-        return ""
+        return None
+
+    def list_code(self) -> set[Code]:
+        """Return the threads, tasks and child processes that the caller has started since the cluster."""
+        return self._code_at_start.list_newer_code() | (list_tasks_beside_cluster() - self._tasks_at_start)
+
+    def take_startup_time(self, code: set[Code]) -> float:
+        """Return the seconds for which `code` must be idle because some of it is new. It then counts as known."""
+        has_new_code = not code <= self._known_code
+        self._known_code = code
+        if not has_new_code:
+            return 0.0
+        self._missed_polls.clear()
+        # One program can have several watches or nodes, so this is no proof, and a short wait remains.
+        seems_connected = len(code) <= len(self._handler.streams) + len(self.kubelets.list_live_nodes())
+        return min(self.reaction_time, CONNECTED_STARTUP_TIME) if seems_connected else self.reaction_time
+
+    def _list_recent_reads(self, started: float) -> list[Read]:
+        reads = self.clients.list_reads(since=started - MAX_POLL_AGE - self.reaction_time)
+        return list(filter(self._is_expected, reads))
+
+    def list_polls(self, code: set[Code], started: float) -> list[Read]:
+        """Return the reads that `code` is expected to repeat, in an advance that began at the real time `started`.
+
+        A request does not say who sent it, and a poller may have read only once so far. So every recent read counts,
+        except in two cases in which waiting for it would usually be in vain:
+
+        - It came before the advance, and an earlier advance has waited for it in vain. It is then the test's own.
+        - Each thread and task can be assumed to wait on a watch, and the read has never been repeated without a change.
+        """
+        if not code:
+            return []
+        has_process = any(isinstance(item, int) for item in code)
+        are_all_watching = not has_process and len(code) <= len(self.clients.list_streams())
+        return [
+            read
+            for read in self._list_recent_reads(started)
+            if (read.time > started or read.key not in self._missed_polls)
+            and (read.is_periodic or not are_all_watching)
+        ]
+
+    def count_idle_time(self, polls: list[Read], seconds: float) -> None:
+        """Record that a pause has lasted for more idle `seconds`, and give up on the polls that are now overdue."""
+        for poll in polls:
+            poll.idle_seconds += seconds
+        # The test may have read the same path as a poller, which must still be waited for.
+        expected = {poll.key for poll in polls if self._is_expected(poll)}
+        self._missed_polls = self._missed_polls.union(poll.key for poll in polls) - expected
+
+    def _is_expected(self, read: Read) -> bool:
+        return read.idle_seconds <= MAX_POLL_INTERVAL + self.reaction_time
+
+    def subtract_computing(self, seconds: float) -> float:
+        """Return the part of the last `seconds` in which no thread or newer child of this process was computing."""
+        if self._cpu is None:
+            # Import this only for the first pause, so that clusters without other programs start faster.
+            from kube32_sim.apimachinery.util.processes import CpuMonitor
+
+            self._cpu = CpuMonitor(self._code_at_start.children, _report_busy_code)
+        # The official client imports much of itself on first use, which can take longer than a thread may stay busy.
+        return self._cpu.measure_idle_time(seconds, progress=(self.clients.last_write, len(sys.modules)))
+
+    def report_blocked_tasks(self, warn: Callable[[str], None]) -> None:
+        """Warn if the current call keeps the caller's own tasks from following the cluster."""
+        method = BLOCKING_METHOD.get()
+        self.kubelets.blocking_call = None if method is None else describe_blocking_call(method)
+        if self.kubelets.blocking_call and self.reaction_time:
+            warn(self.kubelets.blocking_call)
+
+
+def _report_busy_code(name: str) -> None:
+    progress_log.warning(
+        "%s uses the CPU without a break, so advances no longer wait for it; if it is the program under test, set "
+        "reaction_time to the time that it needs",
+        name,
+    )
 
 
 class WaitPacer:
@@ -89,6 +184,7 @@ class WaitPacer:
     Args:
         timeout: Seconds on the cluster's clock.
         skip_idle: The wait cannot depend on heartbeats or other routine work.
+        has_new_code: Returns whether the caller has started a thread, task or process, which may be about to connect.
         is_repeated: Returns whether the caller would repeat the wait after a timeout, and so gives real time itself.
 
     Attributes:
@@ -97,14 +193,25 @@ class WaitPacer:
     """
 
     def __init__(
-        self, clock: Clock, programs: OtherPrograms, timeout: float, *, skip_idle: bool, is_repeated: Callable[[], bool]
+        self,
+        programs: OtherPrograms,
+        timeout: float,
+        warn: Callable[[str], None],
+        *,
+        skip_idle: bool,
+        has_new_code: Callable[[], bool],
+        is_repeated: Callable[[], bool],
     ) -> None:
+        clock = programs.clock
         self.held_seconds = 0.0
         self.waited_for = ""
         self._clock = clock
         self._programs = programs
         self._skip_idle = skip_idle
+        self._has_new_code = has_new_code
         self._is_repeated = is_repeated
+        self._warn = warn
+        self._has_checked_tasks = False
         self._real = RealClock()
         self._driver = ClockDriver(clock, skip_idle=skip_idle)
         self._driver.set_ceiling(clock.now())  # A fast clock could pass the timeout before the first step.
@@ -152,6 +259,9 @@ class WaitPacer:
         programs have real time left, the clock therefore skips ahead only to get to work that is due, and stays short
         of the timeout. It also does not skip past the expiry of an external node that has yet to show a heartbeat.
         """
+        if not self._has_checked_tasks and self._programs.describe():
+            self._has_checked_tasks = True
+            self._programs.report_blocked_tasks(self._warn)
         real_time_left = self._get_real_time_left()
         now = clock.now()
         expiry = self._programs.kubelets.get_unproven_expiry(self._real_start)
@@ -189,9 +299,15 @@ class WaitPacer:
         if self._is_repeated():
             self._real_until = min(self._real_until, self._real.monotonic() + SHORT_REAL_WAIT)
         seconds = self._real_until - self._real.monotonic()
-        program = self._programs.describe() if seconds > 0 else ""
+        program = self._describe_program() if seconds > 0 else None
         self.waited_for = program or self.waited_for
         return seconds if program else 0.0
+
+    def _describe_program(self) -> str | None:
+        program = self._programs.describe()
+        if program is None and self.real_elapsed < RECENT_SECONDS and self._has_new_code():
+            return "a thread, task or process that had not sent a request"
+        return program
 
     def _get_speed_limit(self) -> float:
         """Return the most simulated seconds that may pass per real second."""

@@ -7,8 +7,11 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from kube32_sim.cluster.wiring import ExclusiveRunner
+from kube32_sim.features.client_activity import ClientActivity
+from kube32_sim.features.clock import AdvanceFunc
 from kube32_sim.features.external_kubelets import ExternalKubelets
 from kube32_sim.features.faults.resource import FaultScenarioResource
+from kube32_sim.features.lease_watches import LeaseWatches
 from kube32_sim.features.missing_logs import MissingLogs
 from kube32_sim.kubelet.runtime.exec import ContainerExecutor
 from kube32_sim.kubelet.runtime.manager import ContainerRuntime
@@ -25,6 +28,7 @@ class ClusterCallbacks:
     """
 
     run_exclusive: ExclusiveRunner
+    advance: AdvanceFunc
     is_ready: Callable[[], bool]
     is_leader: Callable[[], bool | None]
     create_forecast: Callable[[], Forecast | None]
@@ -33,10 +37,12 @@ class ClusterCallbacks:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SimulationParts:
-    """The parts that simulate containers and faults, and that track external kubelets."""
+    """The parts that simulate containers and faults, and that track external programs."""
 
     runtime: ContainerRuntime
     executor: ContainerExecutor
     external_kubelets: ExternalKubelets
+    clients: ClientActivity
+    lease_watches: LeaseWatches
     faults: FaultScenarioResource
     missing_logs: MissingLogs

@@ -45,6 +45,7 @@ class SimResources:
             self.deps.clock,
             self.deps.ids,
             kubelets=self.simulation.external_kubelets,
+            advance=self.callbacks.advance,
             persist=self.deps.store.persist_time,
             profile=self.profile.name,
             scheduler=self.profile.scheduler,

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable, Iterable, Mapping
+from collections.abc import Awaitable, Callable, Coroutine, Iterable, Mapping
 from typing import TYPE_CHECKING
 
 from kube32_sim.apimachinery import errors
@@ -29,6 +29,9 @@ if TYPE_CHECKING:  # The `clock` command imports this module, and must not load 
 NAME = "cluster"
 DURATION_FIELD = "spec.duration"
 
+AdvanceFunc = Callable[[float, Callable[[str], None]], Coroutine[None, None, float]]
+"""Takes the seconds and a function that receives warnings, and returns the new Unix time."""
+
 
 class ClockResource:
     """The virtual resource for the Clock singleton.
@@ -41,6 +44,7 @@ class ClockResource:
         clock: Clock,
         ids: IdGenerator,
         kubelets: ExternalKubelets,
+        advance: AdvanceFunc,
         persist: Callable[[float], Awaitable[None]],
         profile: str,
         scheduler: str,
@@ -49,6 +53,7 @@ class ClockResource:
     ) -> None:
         self._clock = clock
         self._kubelets = kubelets
+        self._advance_clock = advance
         self._persist = persist
         labels = {PROFILE_LABEL: profile, SCHEDULER_LABEL: scheduler}
         if firmware != BASELINE.name:
@@ -107,7 +112,7 @@ class ClockResource:
     async def _advance(self, seconds: float, request: WriteRequest) -> float:
         """Advance the clock, then persist and return the new time."""
         # Use a separate task, so that `stop` can cancel the advance and the client still gets a response.
-        task = asyncio.get_running_loop().create_task(self._kubelets.advance(seconds, request.warn), name="advance")
+        task = asyncio.create_task(self._advance_clock(seconds, lambda text: request.warn([text])), name="advance")
         self._in_flight.add(task)
         try:
             reached = await task

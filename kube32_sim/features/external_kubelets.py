@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator
 from math import ceil, inf
 
 from kube32_controllers.common.node_monitor import NodeMonitorBase, is_marked_unknown, is_self_reported
@@ -18,7 +18,7 @@ from kube32_sim.apimachinery.group_resources import LEASES, NODES
 from kube32_sim.apimachinery.meta import find_condition, get_annotations, get_name, get_nested
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import Clock, RealClock, parse_optional_time
+from kube32_sim.apimachinery.util.clock import Clock, ClockPauses, RealClock, parse_optional_time
 from kube32_sim.apimachinery.util.clock_driver import ClockDriver
 from kube32_sim.apimachinery.util.durations import format_duration
 from kube32_sim.apimachinery.util.terminal import format_names
@@ -80,10 +80,12 @@ class ExternalKubelets(KindHook):
 
     Attributes:
         wait_notice: Explains why the current advance is taking long, or is "".
+        blocking_call: Explains how the last advance or wait kept the caller's tasks from running, if it did.
     """
 
     def __init__(self, store: Store, clock: Clock) -> None:
         self.wait_notice = ""
+        self.blocking_call: str | None = None
         self._store = store
         self._clock = clock
         self._driver = ClockDriver(clock)
@@ -97,7 +99,7 @@ class ExternalKubelets(KindHook):
         self._failures_in_jump: list[str] = []
         self._jump_lock = asyncio.Lock()
         self._listeners: dict[Callback, JsonObject] = {}  # with the node of each
-        self._is_stopped = False
+        self.is_stopped = False
 
     def follow(self, monitor: NodeMonitorBase | None) -> None:
         """Take timeouts from the node controller. Without one, no node ever fails, so there is nothing to wait for."""
@@ -109,7 +111,7 @@ class ExternalKubelets(KindHook):
 
     async def stop(self) -> None:
         """End an advance that is waiting for evidence."""
-        self._is_stopped = True
+        self.is_stopped = True
 
     def applies_to(self, resource_type: ResourceType) -> bool:
         return self._clock.mode != "Real" and resource_type.group_resource in (LEASES, NODES)
@@ -236,6 +238,8 @@ class ExternalKubelets(KindHook):
                 f"node {name} failed because the spec.renewTime of its Lease did not change for {timeout}; a write "
                 "that repeats it is no heartbeat, so send a new time with each renewal"
             )
+        if self.blocking_call:
+            return f"node {name} failed because its Lease was not renewed for {timeout}; {self.blocking_call}"
         return _FAILURE_HINTS.get(self._clock.mode, "").format(name=name, timeout=timeout)
 
     def list_live_nodes(self) -> list[str]:
@@ -273,11 +277,13 @@ class ExternalKubelets(KindHook):
         if not seconds_left:
             return ""
         slowest = max(seconds_left, key=seconds_left.__getitem__)
+        remedy = self.blocking_call or (
+            "to avoid this, renew the Lease in the background, shorten its leaseDurationSeconds, use a virtual clock, "
+            f'or first stop the node with fault("{slowest}", "stopped") or `kube32-sim faults node {slowest} stopped`'
+        )
         notice = (
             f"the clock is waiting for a heartbeat from {format_names([f'node {name}' for name in seconds_left])}, "
-            f"for up to {format_duration(ceil(seconds_left[slowest]))} more of real time; to avoid this, renew the "
-            "Lease in the background, shorten its leaseDurationSeconds, use a virtual clock, or first stop the node "
-            f'with fault("{slowest}", "stopped") or `kube32-sim faults node {slowest} stopped`'
+            f"for up to {format_duration(ceil(seconds_left[slowest]))} more of real time; {remedy}"
         )
         progress_log.warning("%s", notice)
         return notice
@@ -292,11 +298,11 @@ class ExternalKubelets(KindHook):
             else:
                 yield stored.get_object()
 
-    async def advance(self, seconds: float, warn: Callable[[Sequence[str]], None] | None = None) -> float:
+    async def advance(self, seconds: float, warn: Callable[[str], None], pauses: ClockPauses | None = None) -> float:
         """Advance the clock like `Clock.advance`, but first wait for evidence if an external node's timeout would pass.
 
         The clock is paused during that wait. A heartbeat that arrives before the jump ends counts as made at its end.
-        The first external nodes that fail during the jump are reported to `warn`, and logged.
+        The first external nodes that fail during the jump are reported to `warn`.
 
         Raises:
             RuntimeError: The cluster was stopped during the wait.
@@ -305,12 +311,12 @@ class ExternalKubelets(KindHook):
             self._seen_in_jump = set()
             try:
                 if seconds > 0 and isinstance(self._clock, TickingClock):
-                    seconds = await self._gather_evidence(self._clock, seconds)
-                return await self._clock.advance(seconds)
+                    seconds = await self._gather_evidence(self._clock, seconds, pauses)
+                return await self._clock.advance(seconds, pauses)
             finally:
                 self._end_jump(warn)
 
-    async def _gather_evidence(self, clock: TickingClock, seconds: float) -> float:
+    async def _gather_evidence(self, clock: TickingClock, seconds: float, pauses: ClockPauses | None) -> float:
         """Wait for the evidence that a jump needs, and return the seconds of the jump that are left.
 
         A kubelet that a timed or flapping fault has cut off can give evidence only once it is online again. The clock
@@ -326,7 +332,7 @@ class ExternalKubelets(KindHook):
         # Round the times up, so that the nodes which got their fault from one command share a wait.
         for time in sorted({ceil(time) for time in times if time < inf}):
             if (step := max(0.0, time - clock.now())) < seconds:
-                await clock.advance(step)
+                await clock.advance(step, pauses)
                 seconds -= step
                 await self._wait_for_evidence(clock, seconds, since)
         return seconds
@@ -338,11 +344,11 @@ class ExternalKubelets(KindHook):
             while self.get_unproven_expiry(since) <= clock.now() + seconds:
                 self.wait_notice = self.wait_notice or self.announce_long_wait(since, clock.now() + seconds)
                 await self._driver.pause()
-                if self._is_stopped:
+                if self.is_stopped:
                     raise RuntimeError("the cluster was stopped while an advance waited for a node's heartbeat")
         self.report_dead_kubelets()
 
-    def _end_jump(self, warn: Callable[[Sequence[str]], None] | None) -> None:
+    def _end_jump(self, warn: Callable[[str], None]) -> None:
         if isinstance(self._clock, TickingClock):
             for name in self._seen_in_jump or ():
                 # A flapping node may have gone offline again since its heartbeat.
@@ -356,6 +362,4 @@ class ExternalKubelets(KindHook):
         hints = self._failures_in_jump[:MAX_HINTS]
         self._failures_in_jump = []
         for hint in hints:
-            log.warning("%s", hint)
-        if hints and warn is not None:
-            warn(hints)
+            warn(hint)

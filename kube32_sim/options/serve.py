@@ -227,6 +227,13 @@ class ServeOptions(OptionSet):
         default=1.0,
         section=Section.SIMULATION,
     ).field()
+    reaction_time: float = Option(
+        Duration(),
+        help="Real time for which other programs must be idle after a change before an advance of a ticking clock goes "
+        "on. 0 never waits.",
+        default=0.25,
+        section=Section.SIMULATION,
+    ).field()
     start_time: str | None = Option(
         Time(),
         help="Time at which the virtual or ticking clock of a new cluster starts: an RFC 3339 time or `now`.",
@@ -578,6 +585,7 @@ class OptionKeywords(TypedDict, total=False):
     strict: bool
     clock: ClockMode
     clock_speed: float
+    reaction_time: DurationLike
     start_time: str | datetime | None
     seed: int | None
     faults: PathLike | None

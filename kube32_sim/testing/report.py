@@ -10,9 +10,10 @@ from fnmatch import fnmatchcase
 from math import ceil, inf
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import VirtualClock
+from kube32_sim.apimachinery.util.clock import RealClock, VirtualClock
 from kube32_sim.apimachinery.util.durations import format_duration
 from kube32_sim.apis.core.pod.state import is_ready
+from kube32_sim.apiserver.endpoints.verbs import READ_VERBS
 from kube32_sim.client import EVENTS, JOBS, NODES, PODS
 from kube32_sim.cluster.sync.wait import (
     RunningCluster,
@@ -40,6 +41,11 @@ MIN_WAIT = 3.0  # real seconds after which a client that keeps reading is taken 
 SLOW_CLOCK_HINT = (
     "a container runs for {duration}, but only {waited} passed, because the clock does not skip ahead while your own "
     "code polls or watches. To speed it up, use --clock-speed {speed}"
+)
+MIN_CLOCK_DIFFERENCE = 2.0  # seconds between the cluster's clock and the system's that can explain a failure
+LEASE_AGE_HINT = (
+    "a client has read Leases, and the cluster's clock is {difference} {direction} the system's, so an age that is "
+    "computed from datetime.now() is wrong. Run that code inside `with time_machine.travel(kube32.now):`"
 )
 RUNS_HINT = (
     "each of {count} pods used only runs[0] of {behavior}, because runs counts the restarts of one pod, or the pods of "
@@ -92,6 +98,8 @@ async def describe_cluster(cluster: RunningCluster, first_request: int, failure:
     lines += [f"  hint: {hint}" for hint in _describe_unused_runs(cluster, launched)]
     if "was not met within" not in failure and (hint := _describe_slow_clock(cluster, requests, containers)):
         lines.append(f"  hint: {hint}")
+    if lease_hint := _describe_clock_difference(cluster, requests):
+        lines.append(f"  hint: {lease_hint}")
     if activity := _find_wait_on_frozen_clock(cluster, requests):
         lines.append(f"  hint: {FROZEN_CLOCK_HINT.format(activity=activity)}")
     lines += [f"  hint: {text}" for text in cluster.faults.describe_unused_rules()]
@@ -199,6 +207,16 @@ def _describe_slow_clock(
     # Suggest a speed at which the container ends within one real second, which is well before the client gives up.
     speed = ceil(longest)
     return SLOW_CLOCK_HINT.format(duration=format_duration(longest), waited=format_duration(round(waited)), speed=speed)
+
+
+def _describe_clock_difference(cluster: RunningCluster, requests: Iterable[ClientRequest]) -> str | None:
+    """Return a hint if a client may have compared a Lease with the system time, which the cluster's clock has left."""
+    has_read_leases = any(request.resource == "leases" and request.verb in READ_VERBS for request in requests)
+    lead = cluster.clock.now() - RealClock().now()
+    if not has_read_leases or abs(lead) < MIN_CLOCK_DIFFERENCE:
+        return None
+    direction = "ahead of" if lead > 0 else "behind"
+    return LEASE_AGE_HINT.format(difference=format_duration(round(abs(lead))), direction=direction)
 
 
 def _list_durations(cluster: RunningCluster, pod: JsonObject, spec: JsonObject) -> list[float]:

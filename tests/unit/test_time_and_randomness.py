@@ -64,6 +64,7 @@ ALLOWED = {
     "kube32_sim/apiserver/endpoints/non_resource.py": {"kube32_sim.apimachinery.util.clock.RealClock"},
     "kube32_sim/apiserver/endpoints/log_stream.py": {"call_later"},
     "kube32_sim/apiserver/endpoints/watch.py": {"kube32_sim.apimachinery.util.clock.RealClock", "asyncio.timeout"},
+    "kube32_sim/testing/report.py": {"kube32_sim.apimachinery.util.clock.RealClock"},
     "kube32_sim/testing/kind/bootstrap.py": {"kube32_sim.apimachinery.util.clock.RealClock"},
     "kube32_sim/testing/exploration/explorer.py": {"kube32_sim.apimachinery.util.clock.RealClock"},
     "kube32_sim/testing/exploration/observer.py": {"threading.Timer"},  # It only recognizes a test's timers.

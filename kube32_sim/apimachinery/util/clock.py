@@ -22,7 +22,7 @@ from contextlib import AbstractAsyncContextManager, contextmanager
 from contextvars import ContextVar, copy_context
 from datetime import UTC, datetime, timedelta
 from functools import lru_cache, partial
-from typing import Any
+from typing import Any, Protocol
 
 from kube32_sim.apimachinery.util.crashes import CrashMonitor
 from kube32_sim.apimachinery.util.deferred_writes import DeferredWrites
@@ -228,10 +228,23 @@ class Signal:
         self._set = False
 
 
+class ClockPauses(Protocol):
+    """Interrupts an advance, so that programs outside the simulator can keep up with it."""
+
+    def get_pause_time(self) -> float:
+        """Return the Unix time at which to call `pause`, or infinity. The clock asks again after each timer."""
+
+    async def pause(self) -> bool:
+        """Wait if there is a reason to, and return whether there was. The end of an advance calls this too."""
+
+
 class Clock(ABC):
     """Base class for clocks. Times are Unix timestamps, and times and durations are in seconds.
 
     Once a task or timer has crashed, `settle`, `advance` and `step` raise `BackgroundTaskError`.
+
+    Attributes:
+        is_observed: If set, returns whether someone would notice if the clock skipped a periodic timer.
     """
 
     mode: str
@@ -241,6 +254,7 @@ class Clock(ABC):
         self.task_counter = ActiveTaskCounter()
         self.crashes = CrashMonitor()
         self.deferred_writes = DeferredWrites()
+        self.is_observed: Callable[[PeriodicTimer], bool] | None = None
 
     def start(self) -> None:  # noqa: B027
         """Let a ticking clock begin to move. Other clocks need not be started or stopped."""
@@ -306,7 +320,7 @@ class Clock(ABC):
         """Run all work that is due at the current time."""
 
     @abstractmethod
-    async def advance(self, seconds: float) -> float:
+    async def advance(self, seconds: float, pauses: ClockPauses | None = None) -> float:
         """Advance the clock, run everything that becomes due, and return the new time.
 
         Raises:
@@ -408,7 +422,7 @@ class RealClock(Clock):
         await self.task_counter.wait_until_settled()
         self.crashes.raise_if_crashed()
 
-    async def advance(self, seconds: float) -> float:
+    async def advance(self, seconds: float, pauses: ClockPauses | None = None) -> float:
         raise ClockNotVirtualError
 
     async def step(self, until: float, *, skip_idle: bool = False) -> bool:
@@ -537,7 +551,7 @@ class VirtualClock(Clock):
     async def settle(self) -> None:
         await self.advance(0.0)
 
-    async def advance(self, seconds: float) -> float:
+    async def advance(self, seconds: float, pauses: ClockPauses | None = None) -> float:
         if not 0 <= seconds < math.inf:
             raise UsageValueError(
                 f"cannot advance the clock by {seconds} seconds: the duration must be finite and non-negative"
@@ -548,12 +562,23 @@ class VirtualClock(Clock):
                 raise UsageValueError(f"cannot advance the clock beyond {format_rfc3339(MAX_TIME)}")
             await self.task_counter.wait_until_settled()
             with self.deferred_writes.allow():
+                if pauses is not None:
+                    await self._move_with_pauses(until, pauses)
                 await self._move(lambda: until, self._drain_if_needed)
             # The deferred writes have just been made, and controllers may react to them.
             await self.task_counter.wait_until_settled()
             await self._move(lambda: until, self._drain_if_needed)
             self.crashes.raise_if_crashed()
             return self._now
+
+    async def _move_with_pauses(self, until: float, pauses: ClockPauses) -> None:
+        while True:
+            await self._move(lambda: round_to_micros(min(until, pauses.get_pause_time())), self._drain_if_needed)
+            has_paused = await pauses.pause()
+            await self.task_counter.wait_until_settled()
+            # A reaction can make more work due at once, so the end of the advance may need several pauses.
+            if self._now >= until and not has_paused:
+                return
 
     async def step(self, until: float, *, skip_idle: bool = False) -> bool:
         until = round_to_micros(min(until, MAX_TIME))
@@ -623,7 +648,7 @@ class VirtualClock(Clock):
         return True
 
     def _park_next_timer(self, until: float) -> bool:
-        if timer := self._periodic.park(self._now, until):
+        if timer := self._periodic.park(self._now, until, self.is_observed):
             self.deferred_writes.add(partial(self._resume_timer, timer), timer.node)
         return timer is not None
 

@@ -4,7 +4,8 @@ One active pod would otherwise make every idle node write its heartbeats, and ev
 of these writes overwrites the previous one, so it is enough to make the last one before the object is used. Whoever
 could use such an object during an advance must therefore call `flush` or `forbid`:
 
-- The API server forbids deferring during a request, and for as long as Nodes, Leases or Events are watched.
+- The API server forbids deferring during a request, and for as long as Nodes or Events are watched. The clock
+  does not skip the renewals of a watched Lease in the first place.
 - The in-process client flushes the writes that concern the object of a request.
 - A kubelet that has work, and a controller that reconciles a node, flush the heartbeats of that node.
 """

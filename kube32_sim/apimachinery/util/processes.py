@@ -11,10 +11,12 @@ import signal
 import sys
 import threading
 import time
+from collections.abc import Callable, Collection
 from contextlib import suppress
+from dataclasses import dataclass
 from typing import TYPE_CHECKING, NamedTuple
 
-from kube32_sim.apimachinery.util.clock import RealClock
+from kube32_sim.apimachinery.util.clock import IDLE_POLL_SECONDS, RealClock
 
 if TYPE_CHECKING or sys.platform != "linux":
     import psutil
@@ -24,6 +26,18 @@ PR_SET_CHILD_SUBREAPER = 36
 # running either, so the gap must not count against the test.
 MAX_INTERVAL = 0.2
 COMPUTING_SHARE = 0.2  # of one CPU; where thread states are unknown, a tree that uses more than this is computing
+# A thread is constantly busy once it has computed for this many seconds without a break. A child process gets longer,
+# because nothing shows that it is still loading its libraries.
+MAX_BUSY_THREAD = 2.5
+MAX_BUSY_CHILD = 10.0
+MIN_BREAK = 0.15  # seconds
+MIN_CPU_SECONDS = 0.001  # in one sample; less than this is an error of measurement
+
+
+class _Usage(NamedTuple):
+    pid: int
+    seconds: float
+    wants_cpu: bool = False  # known only on Linux
 
 
 class _Stat(NamedTuple):
@@ -82,13 +96,14 @@ def adopt_orphans() -> None:
 
 
 class ProcessTree:
-    """A process that leads its own process group, and its descendants."""
+    """A process and its descendants."""
 
-    def __init__(self, root: int) -> None:
+    def __init__(self, root: int, ignored: Collection[int] = ()) -> None:
+        """Follow `root`. `list_members` leaves out the processes in `ignored`, and their descendants."""
         self._root = root
         self._members = {root}
         # A process with a lower ID started before the root, so it cannot be a descendant and need not be examined.
-        self._seen = {pid for pid in _list_processes() if pid < root}
+        self._seen = {pid for pid in _list_processes() if pid < root or pid in ignored}
         self._newest: bytes | None = None
 
     def list_members(self) -> set[int]:
@@ -107,7 +122,7 @@ class ProcessTree:
         return members
 
     def kill(self) -> None:
-        """Kill the descendants, and then the process group."""
+        """Kill the descendants, and then the process group that the root leads."""
         self._seen = set()
         self._newest = None
         stopped = {os.getpid()}
@@ -151,36 +166,91 @@ class Stopwatch:
         now = self._clock.monotonic()
         seconds = min(now - self._sampled_at, MAX_INTERVAL)
         self._sampled_at = now
-        cpu_seconds, wants_cpu = _read_usage(self._tree.list_members(), self._ignore_own_thread)
+        usages = _read_usage(self._tree.list_members(), self._ignore_own_thread)
+        cpu_seconds = {key: usage.seconds for key, usage in usages.items()}
         used = sum(total - self._cpu_seconds.get(key, 0) for key, total in cpu_seconds.items())
         self._cpu_seconds = cpu_seconds
-        self.is_computing = used > COMPUTING_SHARE * seconds if wants_cpu is None else wants_cpu
+        wants_cpu = any(usage.wants_cpu for usage in usages.values())
+        self.is_computing = wants_cpu if sys.platform == "linux" else used > COMPUTING_SHARE * seconds
         if self.is_computing:
             seconds = min(seconds, max(0, used))
         self.elapsed += seconds
         return seconds
 
 
-def _read_usage(pids: set[int], ignore_own_thread: bool) -> tuple[dict[int, float], bool | None]:
-    """Return the CPU seconds by thread or process ID, and whether a thread wants a CPU, or None if that is unknown."""
+@dataclass(slots=True)
+class _ThreadHistory:
+    cpu_seconds: float
+    busy_for: float = 0.0  # seconds since its last break
+    idle_for: float = 0.0
+    is_constant: bool = False
+
+
+class CpuMonitor:
+    """Measures when the other threads and the descendants of this process are idle, apart from those that never are.
+
+    Args:
+        ignored: The IDs of child processes to leave out.
+        on_constant: Is called with a description of each thread or process that turns out to be constantly busy.
+    """
+
+    def __init__(self, ignored: Collection[int], on_constant: Callable[[str], None]) -> None:
+        self._tree = ProcessTree(os.getpid(), ignored)
+        self._on_constant = on_constant
+        self._threads: dict[int, _ThreadHistory] = {}
+        self._progress: object = None
+
+    def measure_idle_time(self, seconds: float, *, progress: object) -> float:
+        """Return the part of the `seconds` since the last call in which no thread used a CPU or waited for one.
+
+        A new value of `progress` shows that the computing has had a result, and counts as a break.
+        """
+        usages = _read_usage(self._tree.list_members(), ignore_own_thread=True)
+        self._threads = {key: self._threads.get(key) or _ThreadHistory(usage.seconds) for key, usage in usages.items()}
+        used = {key: usage.seconds - self._threads[key].cpu_seconds for key, usage in usages.items()}
+        # Charge each busy thread with the time of all. Python's threads take turns, and would otherwise add up.
+        charge = min(seconds, sum(used.values()))
+        idle = seconds
+        for key, usage in usages.items():
+            thread = self._threads[key]
+            thread.cpu_seconds = usage.seconds
+            is_busy = usage.wants_cpu or used[key] > MIN_CPU_SECONDS
+            thread.idle_for = 0.0 if is_busy else thread.idle_for + min(seconds, IDLE_POLL_SECONDS)
+            if thread.idle_for >= MIN_BREAK:
+                self._threads[key] = _ThreadHistory(usage.seconds)
+            elif is_busy and not thread.is_constant:
+                idle -= seconds if usage.wants_cpu else used[key]
+                thread.busy_for = thread.busy_for + charge if progress == self._progress else 0.0
+                is_child = usage.pid != os.getpid()
+                if thread.busy_for > (MAX_BUSY_CHILD if is_child else MAX_BUSY_THREAD):
+                    thread.is_constant = True
+                    self._on_constant(f"process {usage.pid}" if is_child else _describe_thread(key))
+        self._progress = progress
+        return max(0.0, idle)
+
+
+def _describe_thread(native_id: int) -> str:
+    return next((f"thread {each.name!r}" for each in threading.enumerate() if each.native_id == native_id), "a thread")
+
+
+def _read_usage(pids: set[int], ignore_own_thread: bool) -> dict[int, _Usage]:
+    """Return the use of the CPU by thread ID on Linux, and by process ID elsewhere."""
     if sys.platform == "linux":
         ignored = {threading.get_native_id()} if ignore_own_thread else set()
-        threads = {
-            thread: stat
+        ticks_per_second = os.sysconf("SC_CLK_TCK")
+        return {
+            thread: _Usage(pid, stat.cpu_ticks / ticks_per_second, wants_cpu=stat.state == "R")
             for pid in pids
             for thread in _list_ids(f"/proc/{pid}/task") - ignored
             if (stat := _read_stat(f"/proc/{pid}/task/{thread}")) and stat.state != "Z"
         }
-        ticks_per_second = os.sysconf("SC_CLK_TCK")
-        by_thread = {thread: stat.cpu_ticks / ticks_per_second for thread, stat in threads.items()}
-        return by_thread, any(stat.state == "R" for stat in threads.values())
     # macOS shows the threads of another process only to root, and reports even a sleeping process as running.
     by_process = {}
     for pid in pids:
         if pid == os.getpid():
-            by_process[pid] = time.process_time() - (time.thread_time() if ignore_own_thread else 0)
+            by_process[pid] = _Usage(pid, time.process_time() - (time.thread_time() if ignore_own_thread else 0))
         else:
             with suppress(psutil.Error):
                 times = psutil.Process(pid).cpu_times()
-                by_process[pid] = times.user + times.system
-    return by_process, None
+                by_process[pid] = _Usage(pid, times.user + times.system)
+    return by_process

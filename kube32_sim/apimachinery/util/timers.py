@@ -182,14 +182,16 @@ class PeriodicTimerQueue:
         heapq.heapreplace(self._heap, timer.entry)
         return timer.callback
 
-    def park(self, now: float, until: float) -> PeriodicTimer | None:
+    def park(
+        self, now: float, until: float, is_observed: Callable[[PeriodicTimer], bool] | None = None
+    ) -> PeriodicTimer | None:
         """Park and return the timer that `get_next_deadline` referred to, if it is idle and due again by `until`."""
         due, _, timer = self._heap[0]
         # An overdue timer changes its phase when it fires, so its later occurrences are not known yet.
         if due + timer.period > _to_micros(until) or due < _to_micros(now):
             return None
         busy_time = timer.get_busy_time()
-        if busy_time <= (due + 1) / MICROS:
+        if busy_time <= (due + 1) / MICROS or (is_observed is not None and is_observed(timer)):
             return None
         first_busy = None
         if busy_time * MICROS < inf:

@@ -41,6 +41,7 @@ class RequestContext:
         observed_revision: The newest revision that the response exposes, or 0 for the store's current revision.
         stale_reason: Why the data read may be out of date, if it is.
         stream: A factory that replaces `WatchStream` for this request, if set.
+        watch: The stream of a watch request, once it has been created.
         on_container_stream: Called with the stream if this request follows a log or opens an exec or attach session.
         is_silent: A fault has made the client's connection seem dead, for the rest of this stream.
         is_cut_off: The node of this log or session is unreachable. Output is held back in case it returns.
@@ -65,6 +66,7 @@ class RequestContext:
         "subresource",
         "user",
         "warnings",
+        "watch",
     )
 
     def __init__(
@@ -84,6 +86,7 @@ class RequestContext:
         self.strict = False
         self.input_size = 0
         self.stream: Callable[..., WatchStream] | None = None
+        self.watch: WatchStream | None = None
         self.on_container_stream: Callable[[ContainerStream], None] | None = None
         self.is_silent = False
         self.is_cut_off = False

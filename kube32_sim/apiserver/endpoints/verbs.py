@@ -275,6 +275,7 @@ class ResourceHandler:
             upgrade,
         )
         stream.user = context.user
+        context.watch = stream
         response: web.StreamResponse
         if upgrade:
             # A watch has no subprotocols. As in upstream, the one that the client offers is confirmed anyway.

@@ -223,6 +223,10 @@ class WatchStream:
         self._conversion: asyncio.Task[None] | None = None
         self._streams = StreamTracker()
 
+    @property
+    def selection(self) -> Selection:
+        return self._selection
+
     async def run(self, response: web.StreamResponse, streams: StreamTracker) -> None:
         """Prepare `response` and stream events until the watch ends."""
         self._streams = streams

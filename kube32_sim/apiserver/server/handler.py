@@ -18,7 +18,7 @@ from aiohttp import hdrs, web
 from kube32_sim.apimachinery import errors, paths
 from kube32_sim.apimachinery.authorization import AuthorizationAttributes
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.apimachinery.group_resources import WRITTEN_ROUTINELY
+from kube32_sim.apimachinery.group_resources import EVENTS, NODES
 from kube32_sim.apimachinery.paths import Endpoint, Query, RequestInfo, RequestTarget
 from kube32_sim.apimachinery.redaction import is_sensitive_path
 from kube32_sim.apimachinery.remote_command import RemoteCommands
@@ -197,8 +197,9 @@ class ApiHandler:
         is_advance = endpoint.subresource == "advance" and not target.resource_type.is_stored
         idle_waiter = None if is_advance else self._idle_waiter  # An advance waits for all work by itself.
         handler: HandlerFunc = partial(self._handle_resource, verb_handler, idle_waiter)
-        # Operators keep watches open throughout a test, and most of those cannot see a deferred write.
-        is_blind = endpoint.verb == "watch" and target.resource_type.group_resource not in WRITTEN_ROUTINELY
+        # Operators keep watches open throughout a test, and most of those cannot see a deferred write. That
+        # includes watches of Leases, because the clock does not put off the renewals that they select.
+        is_blind = endpoint.verb == "watch" and target.resource_type.group_resource not in (NODES, EVENTS)
         if self._registry.clock.mode != "Real" and not is_advance and not is_blind:
             handler = partial(self._handle_without_deferring, handler)
         if self._filter is not None:

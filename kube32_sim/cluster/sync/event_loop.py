@@ -11,10 +11,10 @@ from concurrent.futures import Future, ThreadPoolExecutor
 from typing import Any, TypeVar
 
 from kube32_sim.apimachinery.util.event_loops import create_event_loop
+from kube32_sim.cluster.concurrent_code import THREAD_NAME
 
 T = TypeVar("T")
 
-THREAD_NAME = "kube32-sim"
 SHUTDOWN_TIMEOUT = 1.0  # seconds to wait for cancelled tasks
 
 

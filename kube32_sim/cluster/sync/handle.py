@@ -21,10 +21,10 @@ from kube32_sim.apimachinery.util.usage_errors import UsageError, UsageTypeError
 from kube32_sim.apiserver.loopback import LocalClient
 from kube32_sim.client.kubeconfig import to_absolute_path, write_kubeconfig
 from kube32_sim.client.models import convert_models
+from kube32_sim.cluster.concurrent_code import BLOCKING_METHOD, CALLER_TASKS, describe_blocking_call, list_other_tasks
 from kube32_sim.cluster.sync.event_loop import BackgroundLoop, acquire_loop, release_loop
 from kube32_sim.cluster.sync.examples import EXAMPLES, OVERVIEW, format_examples
 from kube32_sim.cluster.sync.operations import ClusterOperations
-from kube32_sim.cluster.sync.outcomes import CALLER_HAS_TASKS
 from kube32_sim.cluster.sync.wait import RunningCluster
 from kube32_sim.options import ServeOptions
 
@@ -62,31 +62,22 @@ def _prepare_error(error: Exception, operations: ClusterOperations, method: str 
     return error.with_traceback(None)
 
 
-def _has_other_tasks() -> bool:
-    """Return whether the calling thread runs an event loop that has tasks other than the current one."""
-    try:
-        return bool(asyncio.all_tasks() - {asyncio.current_task()})
-    except RuntimeError:
-        return False
-
-
 def _build_blocking_method(
     operation: Callable[Concatenate[ClusterOperations, P], Coroutine[Any, Any, T]],
 ) -> Callable[Concatenate[BlockingCluster, P], T]:
     name = operation.__name__
-    blocked_tasks_hint = (
-        f"\n  hint: {name}() blocked this thread's event loop, so its other tasks could not run; "
-        f"use `await kube32.aio.{name}(...)`"
-    )
+    blocked_tasks_hint = f"\n  hint: {describe_blocking_call(name)}"
 
     @wraps(operation)
     def method(self: BlockingCluster, *args: P.args, **kwargs: P.kwargs) -> T:
         __tracebackhide__ = True
+        has_blocked_tasks = bool(list_other_tasks())
+        context = copy_context()  # The coroutine inherits the context from which it is submitted.
+        context.run(BLOCKING_METHOD.set, name if has_blocked_tasks else None)
         try:
-            result: T = self.run(_call_operation(self.operations, name, args, kwargs))
+            result: T = context.run(self.run, _call_operation(self.operations, name, args, kwargs))
         except EXPECTED_ERRORS as error:
-            has_blocked_tasks = isinstance(error, TimeoutError) and _has_other_tasks()
-            hint = blocked_tasks_hint if has_blocked_tasks else ""
+            hint = blocked_tasks_hint if has_blocked_tasks and isinstance(error, TimeoutError) else ""
             raise _prepare_error(error, self.operations, name, hint) from None
         return result
 
@@ -153,7 +144,7 @@ class AsyncCluster:
                 "the .aio methods require a running asyncio event loop; without one, call the blocking methods"
             ) from None
         context = copy_context()  # The coroutine inherits the context from which it is submitted.
-        context.run(CALLER_HAS_TASKS.set, _has_other_tasks())
+        context.run(CALLER_TASKS.set, list_other_tasks())
         return await asyncio.wrap_future(context.run(self._loop.submit, coroutine))
 
     settle = _build_async_method(ClusterOperations.settle)

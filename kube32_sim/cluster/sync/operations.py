@@ -42,9 +42,9 @@ from kube32_sim.client.references import (
     parse_object_reference,
     parse_reference,
 )
+from kube32_sim.cluster.concurrent_code import CodeAtStart, has_concurrent_code
 from kube32_sim.cluster.sync.behaviors import BehaviorFields, build_behavior, choose_name
 from kube32_sim.cluster.sync.matching import find_differences, format_differences
-from kube32_sim.cluster.sync.outcomes import CodeAtStart, has_concurrent_code
 from kube32_sim.cluster.sync.wait import (
     ConditionWaiter,
     RunningCluster,
@@ -127,6 +127,10 @@ class ClusterOperations:
 
     async def advance(self, duration: str | float | timedelta) -> None:
         """Advance the clock by `"330s"`, a number of seconds or a timedelta, and run all due work.
+
+        The fixtures' default clock pauses after each change, until the programs that watch or poll it have been idle
+        for the `reaction_time`. These pauses take real time, up to a minute in all. If a program runs as a task in
+        your event loop, call `await kube32.aio.advance(...)`.
 
         A kubelet script cannot send heartbeats during the time that is skipped. Before a long jump, the fixtures'
         default clock therefore waits for one more heartbeat. If that arrives in time, the node stays Ready.
@@ -683,7 +687,7 @@ class ClusterOperations:
         objects = await waiter.wait(
             timeout,
             may_others_act=self._may_others_act,
-            has_new_code=self._code_at_start.has_newer_code,
+            has_new_code=lambda: bool(self._code_at_start.list_newer_code()),
             is_repeated=self._repeats_waits,
         )
         await self.cluster.registry.store.persist_time(self.cluster.clock.now())

@@ -6,6 +6,7 @@ import json
 from collections.abc import Callable, Collection, Iterable, Sequence
 from contextlib import closing
 from datetime import timedelta
+from functools import partial
 from typing import TYPE_CHECKING, Protocol
 
 from kube32_sim.apimachinery.errors import ApiError
@@ -127,6 +128,7 @@ class RunningCluster(Protocol):
     external_kubelets: ExternalKubelets
     faults: FaultScenarioResource
     handler: ApiHandler
+    programs: OtherPrograms
     access: Access
     url: str
     port: int
@@ -140,6 +142,8 @@ class RunningCluster(Protocol):
     ) -> None: ...
 
     def log_requests(self) -> RequestLog: ...
+
+    def warn(self, subject: str, text: str) -> None: ...
 
     async def advance(self, duration: str | float | timedelta) -> None: ...
 
@@ -215,24 +219,21 @@ class ConditionWaiter:
     ) -> list[JsonObject]:
         """Return the objects once they meet the condition.
 
-        A futile wait ends early unless `may_others_act`. `OtherPrograms` and `WaitPacer` describe the other two.
+        A futile wait ends early unless `may_others_act`. `WaitPacer` describes the other two.
         """
         cluster = self._cluster
         default = VIRTUAL_TIMEOUT if isinstance(cluster.clock, VirtualClock) else REAL_TIMEOUT
         seconds = default if timeout is None else to_seconds(timeout)
-        programs = OtherPrograms(
-            runtime=cluster.runtime,
-            kubelets=cluster.external_kubelets,
-            count_watches=cluster.watchers,
-            get_last_request_time=cluster.get_last_request_time,
-            has_new_code=has_new_code,
-        )
+        programs = cluster.programs
+        warn = partial(cluster.warn, "wait_for")
         # The condition can depend on a heartbeat or a futile retry only if it is about one of these resources.
         skip_idle = self._target.resource not in (NODES, LEASES, EVENTS, CLOCKS)
-        pacer = WaitPacer(cluster.clock, programs, seconds, skip_idle=skip_idle, is_repeated=is_repeated)
+        pacer = WaitPacer(
+            programs, seconds, warn, skip_idle=skip_idle, has_new_code=has_new_code, is_repeated=is_repeated
+        )
         deferred = cluster.clock.deferred_writes
         may_defer = skip_idle and isinstance(cluster.clock, VirtualClock)
-        with closing(pacer), deferred.allow() if may_defer else deferred.forbid():
+        with closing(pacer), programs.leases.limit_renewals(warn), deferred.allow() if may_defer else deferred.forbid():
             if self._keyword in ("delete", "rollout") and not self._original_uids:
                 self._original_uids = {obj["metadata"]["uid"] for obj in await self._read(self._labels)}
             await cluster.settle()

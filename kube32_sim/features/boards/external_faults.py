@@ -88,9 +88,23 @@ def wrap_with_node_faults(
     return handle
 
 
-def _is_from_kubelet(context: RequestContext) -> bool:
+def is_from_kubelet(context: RequestContext) -> bool:
+    """Return whether a client identifies itself as a kubelet."""
     user_agent = context.request.headers.get("User-Agent", "")
     return user_agent.startswith("kubelet/") or context.user.name.startswith("system:node:")
+
+
+async def is_kubelet_work(store: Store, context: RequestContext) -> bool:
+    """Return whether a request is one that the script of an external node sends, such as a list of that node's pods."""
+    resource = context.resource_type.group_resource
+    if context.info.verb in READ_VERBS:
+        name = _get_selected_node(context) if resource == PODS else ""
+    else:
+        # `input_size` shows that the body has been read, so that this cannot wait for it or fail to read it.
+        find_sender = _SENDER_FINDERS.get(resource) if context.input_size else None
+        name = await find_sender(store, context) if find_sender else ""
+    node = store.get(NODES, name) if name else None
+    return node is not None and not node.summarize(has_simulated_kubelet)
 
 
 async def read_field(context: RequestContext, path: str) -> object:
@@ -116,7 +130,7 @@ async def find_lease_sender(store: Store, context: RequestContext) -> str:
 
 async def _find_node_sender(store: Store, context: RequestContext) -> str:
     info = context.info
-    if _is_from_kubelet(context):
+    if is_from_kubelet(context):
         return await get_object_name(context)
     if info.subresource == "status":
         return "" if info.verb in READ_VERBS else info.name
@@ -127,17 +141,21 @@ async def _find_node_sender(store: Store, context: RequestContext) -> str:
 async def _find_pod_sender(store: Store, context: RequestContext) -> str:
     info = context.info
     is_report = info.subresource in ("status", "log") and info.verb not in READ_VERBS
-    if not (is_report or _is_from_kubelet(context) or "inlineImages" in context.query):
+    if not (is_report or is_from_kubelet(context) or "inlineImages" in context.query):
         return ""
     if info.name:
         pod = store.get(PODS, f"{info.namespace}/{info.name}")
         return "" if pod is None else pod.get_field_value("spec.nodeName")
+    return _get_selected_node(context)
+
+
+def _get_selected_node(context: RequestContext) -> str:
     terms = context.query.get("fieldSelector", ("",))[0].split(",")
     return next((term.rpartition("=")[2] for term in terms if term.startswith("spec.nodeName=")), "")
 
 
 async def _find_event_sender(store: Store, context: RequestContext) -> str:
-    if context.info.verb != "create" or not _is_from_kubelet(context):
+    if context.info.verb != "create" or not is_from_kubelet(context):
         return ""
     return str(await read_field(context, "source.host") or "")
 

@@ -15,8 +15,8 @@ from kube32_sim.apimachinery.util.clock import VirtualClock
 from kube32_sim.apimachinery.util.clock_driver import ClockDriver
 from kube32_sim.apimachinery.util.crashes import BackgroundTaskError
 from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.concurrent_code import THREAD_NAME
 from kube32_sim.cluster.sync import BlockingCluster
-from kube32_sim.cluster.sync.event_loop import THREAD_NAME
 from kube32_sim.cluster.sync.operations import ClusterOperations, Objects
 from kube32_sim.testing.exploration import damage, reactions
 from kube32_sim.testing.exploration.baseline import Baseline

@@ -1,0 +1,106 @@
+"""Find the threads, tasks and child processes that run beside the code that uses a cluster."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import sys
+import threading
+from collections.abc import Iterable
+from contextvars import ContextVar
+from typing import Any
+
+THREAD_NAME = "kube32-sim"
+
+Code = threading.Thread | asyncio.Task[Any] | int
+"""A thread, a task or the ID of a child process."""
+
+CALLER_TASKS: ContextVar[frozenset[asyncio.Task[Any]]] = ContextVar("caller_tasks", default=frozenset())
+"""The other tasks in the event loop that awaits the current operation."""
+
+BLOCKING_METHOD: ContextVar[str | None] = ContextVar("blocking_method", default=None)
+"""The name of the current operation, if its caller blocks an event loop that has other tasks."""
+
+_OWN_THREADS = (THREAD_NAME, "sqlite")
+_RUNNER_MODULES = ("anyio._backends.", "ipykernel.")  # Their tasks only run a test or a notebook's cell.
+_OWN_MODULES = ("kube32_sim.", "kube32_controllers.", "aiohttp.web")
+
+
+def list_other_tasks() -> frozenset[asyncio.Task[Any]]:
+    """Return the tasks in this thread's event loop, if it has one, other than the current task and its runner."""
+    try:
+        tasks = asyncio.all_tasks() - {asyncio.current_task()}
+    except RuntimeError:
+        return frozenset()
+    return frozenset(task for task in tasks if not _get_module(task).startswith(_RUNNER_MODULES))
+
+
+def list_tasks_beside_cluster() -> set[asyncio.Task[Any]]:
+    """Return the user's other tasks in the cluster's event loop, which `async with Cluster()` shares with them."""
+    if threading.current_thread().name == THREAD_NAME:
+        return set()
+    return {task for task in list_other_tasks() if not _get_module(task).startswith(_OWN_MODULES)}
+
+
+def _get_module(task: asyncio.Task[Any]) -> str:
+    frame = getattr(task.get_coro(), "cr_frame", None)
+    return "" if frame is None else str(frame.f_globals.get("__name__"))
+
+
+def describe_blocking_call(method: str) -> str:
+    return (
+        f"{method}() blocked this thread's event loop, so its other tasks could not run; "
+        f"use `await kube32.aio.{method}(...)`"
+    )
+
+
+def has_concurrent_code(old_threads: set[threading.Thread]) -> bool:
+    """Return whether a task, a child process or a thread other than `old_threads` runs beside the waiting code."""
+    return bool(CALLER_TASKS.get() or _list_threads(old_threads) or _list_children(set()))
+
+
+class CodeAtStart:
+    """The threads and child processes that were running before a cluster started."""
+
+    def __init__(self) -> None:
+        self.threads = set(threading.enumerate())
+        # On other systems, the check would slow down the start of every cluster, so all children count as new.
+        self.children = _list_children(set()) if sys.platform == "linux" else set()
+
+    def list_newer_code(self) -> set[Code]:
+        """Return the tasks beside the waiting code, and the threads and child processes that were started since."""
+        return {*CALLER_TASKS.get(), *_list_threads(self.threads), *_list_children(self.children)}
+
+
+def _list_threads(ignored: set[threading.Thread]) -> list[threading.Thread]:
+    threads = set(threading.enumerate()) - ignored - {threading.main_thread()}
+    # A pool names its threads after itself, with a number after an underscore.
+    return [thread for thread in threads if thread.name.partition("_")[0] not in _OWN_THREADS]
+
+
+def _list_children(ignored: set[int]) -> set[int]:
+    if sys.platform != "linux":  # Windows has no `os.waitid`, and macOS has it only from Python 3.13.
+        import psutil
+
+        return {child.pid for child in psutil.Process().children()} - ignored
+    return set(filter(_has_child_process, _list_pids())) - ignored if _has_child_process() else set()
+
+
+def _list_pids() -> Iterable[int]:
+    """Return the IDs of all processes on Linux. If /proc cannot be read, return 0, which stands for any process."""
+    try:
+        return [int(name) for name in os.listdir("/proc") if name.isdigit()]
+    except OSError:
+        return [0]
+
+
+def _has_child_process(pid: int = 0) -> bool:
+    """Return whether this process has a child with that ID, or any child if it is 0. This works only on Linux."""
+    if sys.platform != "linux":
+        raise NotImplementedError
+    try:
+        # WNOWAIT leaves the exit code to its owner.
+        os.waitid(os.P_PID if pid else os.P_ALL, pid, os.WEXITED | os.WNOHANG | os.WNOWAIT)
+    except ChildProcessError:
+        return False
+    return True
