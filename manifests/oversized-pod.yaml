@@ -5,7 +5,6 @@
 #   kubectl get events --field-selector involvedObject.name=oversized-pod
 #                                                   With the two default boards, the event reads:
 #     0/2 nodes are available: 1 Insufficient esp32.io/psram, 1 node(s) didn't match Pod's node affinity/selector.
-#                                                   Any nodes from fleet.yaml are counted too.
 #   kubectl describe pod oversized-pod              Repeated attempts increase the count of a single event.
 #
 # To make the pod fit, start the simulator with --board s31-coreboard. The other examples need the default boards.

@@ -1,4 +1,4 @@
-"""Test a Deployment on the boards of manifests/fleet.yaml."""
+"""Test a Deployment on the boards of fleet.yaml."""
 
 from pathlib import Path
 

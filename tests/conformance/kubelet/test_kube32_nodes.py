@@ -148,7 +148,7 @@ def test_strict_mode_rejects_container_images_and_stateful_sets() -> None:
 @pytest.mark.parametrize("strict", [False, True])
 def test_example_manifests_run_on_the_default_boards(strict: bool) -> None:
     with Cluster(clock="virtual", strict=strict) as cluster:
-        for path in sorted(set((CLONE / "manifests").glob("*.yaml")) - {CLONE / "manifests/fleet.yaml"}):
+        for path in sorted((CLONE / "manifests").glob("*.yaml")):
             ((code, warning),) = set(create_over_http(cluster, path))
             assert code == 201, path.name
             assert "more than any board has" in warning if path.name == "oversized-pod.yaml" else not warning, path.name
@@ -164,9 +164,10 @@ def test_example_manifests_run_on_the_default_boards(strict: bool) -> None:
 
 def test_example_manifests_run_together_with_the_fleet() -> None:
     with Cluster(clock="virtual") as cluster:
-        for path in sorted((CLONE / "manifests").glob("*.yaml")):
+        for path in (CLONE / "examples/fleet/fleet.yaml", *sorted((CLONE / "manifests").glob("*.yaml"))):
             assert set(create_over_http(cluster, path)) == {(201, "")}, path.name
         cluster.advance("1m")
+        assert len(cluster.list("devices")) == 8
         phases = {item["metadata"]["name"]: item["status"]["phase"] for item in cluster.list("pods")}
     assert phases.pop("oversized-pod") == "Pending"
     assert set(phases.values()) == {"Running", "Succeeded"}

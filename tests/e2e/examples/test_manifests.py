@@ -16,7 +16,7 @@ MANIFESTS = CLONE / "manifests"
 
 @pytest.fixture(scope="module")
 def kubectl(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Kubectl]:
-    """Use a dedicated server, because the examples create nodes."""
+    """Use a dedicated server, because the examples need the default boards to themselves."""
     directory = tmp_path_factory.mktemp("manifests")
     with running_server(directory, "--strict", "--reconcile-interval", "100ms") as server:
         yield Kubectl(server.kubeconfig, directory)
@@ -53,17 +53,21 @@ def test_all_examples_reach_expected_state(kubectl: Kubectl) -> None:
     kubectl("apply", "-f", str(MANIFESTS))
     expected = {
         "blinky": ["Running"] * 3,
-        "sensor": ["Running"] * 9,
+        "sensor": ["Running"] * 2,
         "i2c": ["Succeeded"] * 2,
         "oversized": ["Pending"],
     }
     until(lambda: pod_phases(kubectl) == expected, "everything runs except the oversized pod")
     kubectl("wait", "--for=condition=Available", "deployment/blinky")
     kubectl("wait", "--for=condition=Complete", "job/i2c-scan")
-    assert kubectl("logs", "-l", "app=sensor", "--tail=1") == "t=21.5 C\n" * 9
+    assert kubectl("logs", "-l", "app=sensor", "--tail=1") == "t=21.5 C\n" * 2
     slices = kubectl.json("get", "endpointslices", "-l", "kubernetes.io/service-name=board-status")["items"]
-    assert [(item["ports"][0]["port"], len(item["endpoints"])) for item in slices] == [(7000, 12)]
-    until(lambda: len(kubectl.json("get", "devices")["items"]) == 8, "each sensor of the fleet has a Device")
+    assert [(item["ports"][0]["port"], len(item["endpoints"])) for item in slices] == [(7000, 5)]
+
+
+def test_applying_the_folder_adds_no_nodes(kubectl: Kubectl) -> None:
+    kubectl("apply", "-f", str(MANIFESTS))
+    assert kubectl("get", "nodes", "-o", "name").split() == ["node/esp32-node-01", "node/esp32-node-02"]
 
 
 def test_reapplying_leaves_everything_unchanged(kubectl: Kubectl) -> None:

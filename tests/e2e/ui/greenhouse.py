@@ -1,4 +1,4 @@
-"""Run manifests/fleet.yaml with workloads and failures, for the browser tests and the README's picture."""
+"""Run examples/fleet/fleet.yaml with workloads and failures, for the browser tests and the README's picture."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ def running_greenhouse(directory: Path, *, off: Iterable[str]) -> Iterator[Serve
 
     The only pod of the Service `harvest` is on the board `scale`. The sensors of `bay-1` and `scale` are in use.
     """
-    options = ("--nodes", str(CLONE / "manifests" / "fleet.yaml"), "--clock", "virtual", "--seed", "1")
+    options = ("--nodes", str(CLONE / "examples/fleet/fleet.yaml"), "--clock", "virtual", "--seed", "1")
     with running_server(directory, *options) as server, closing(server.http()) as api:
         advance(api, "5s")
         api.post(f"{APPS}/daemonsets", workload("logger", template=build_template("logger")))

@@ -185,7 +185,7 @@ async def test_snapshot_replaces_the_nodes_of_the_file_without_a_conflict(path):
 
 @pytest.mark.parametrize("seed", [0, 1])
 async def test_snapshot_of_a_fleet_with_sensors_loads_into_the_same_fleet(seed):
-    options = {"nodes": CLONE / "manifests/fleet.yaml", "clock": "virtual"}
+    options = {"nodes": CLONE / "examples/fleet/fleet.yaml", "clock": "virtual"}
     async with Cluster(**options) as cluster:
         await cluster.advance("1m")
         header, *saved = await save_all(cluster)

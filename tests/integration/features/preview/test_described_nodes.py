@@ -8,8 +8,8 @@ from tests.support.objects import sized_pod
 from tests.support.servers import CLONE
 
 
-def test_fleet_in_the_manifests_passes_the_gate(run_cli):
-    result = run_cli("preview", "--nodes", CLONE / "manifests/fleet.yaml", "-f", CLONE / "manifests/blinky.yaml")
+def test_example_fleet_passes_the_gate(run_cli):
+    result = run_cli("preview", "--nodes", CLONE / "examples/fleet/fleet.yaml", "-f", CLONE / "manifests/blinky.yaml")
     assert result.exit_code == 0, result.stderr
     assert "Using --profile kube32 because the cluster has kube32 boards" in result.stderr
 

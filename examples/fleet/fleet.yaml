@@ -2,12 +2,11 @@
 # A label such as i2c.kube32.io/0x77 attaches a sensor, for which a Device appears.
 #
 # Try:
-#   python3 run.py serve --nodes manifests/fleet.yaml
+#   python3 run.py serve --nodes examples/fleet/fleet.yaml
 #                                                   Starts these boards instead of the default ones.
-#   kubectl apply -f manifests/fleet.yaml           Or adds them to a running simulator.
 #   kubectl get nodes -L kube32.io/board,zone
 #   kubectl get devices                             Six air sensors, a scale and a card reader.
-#   python3 run.py preview --nodes manifests/fleet.yaml -f manifests/blinky.yaml
+#   python3 run.py preview --nodes examples/fleet/fleet.yaml -f manifests/blinky.yaml
 #                                                   Needs no server.
 ---
 # The control plane.
