@@ -174,7 +174,7 @@ class Cluster:
     async def _apply_fleet(self, fleet: dict[str, JsonObject]) -> None:
         # If the option names a file that was not read, it comes from the store or the template, which has the Nodes.
         if fleet or self.options.node_file is None:
-            await apply_fleet(self.client, self.store, fleet)
+            await apply_fleet(self.client, self.store, fleet, self.profile)
         self._fleet_names = list(await read_fleet_record(self.store))
 
     def _expose(self, deps: ClusterDependencies, components: Components) -> None:

@@ -14,17 +14,22 @@ from dataclasses import replace
 from typing import Any
 
 from kube32_sim.apimachinery.leniency import LAST_APPLIED
-from kube32_sim.apimachinery.meta import get_annotations, get_labels, get_name
+from kube32_sim.apimachinery.meta import get_annotations, get_labels, get_name, get_nested
+from kube32_sim.apimachinery.patch.three_way import build_patch
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.node_state import (
     BOARD_LABEL,
     CONTROL_PLANE_LABEL,
+    WORKER_LABEL,
     get_node_type_name,
     get_simulated_node_type,
 )
-from kube32_sim.apis.sim.annotations import RUNS_AS
+from kube32_sim.apis.sim.annotations import FAULT, RUNS_AS, TAKEN_OVER
 from kube32_sim.client import NODES, ApiError, Client
-from kube32_sim.kubelet.node_types import load_node_types
+from kube32_sim.cluster.profile import Profile
+from kube32_sim.kubelet.node.objects import RESOURCE_FIELDS
+from kube32_sim.kubelet.node_types import NodeType, load_node_types
+from kube32_sim.kubelet.takeover.nodes import resolve_node_type
 from kube32_sim.options import BOARDS, LINUX, NODE_PREFIX, OptionError, ServeOptions
 from kube32_sim.storage.interface import Store, StoreError
 
@@ -45,11 +50,10 @@ async def record_node_options(store: Store, options: ServeOptions) -> None:
     await _add_record(store, _OPTIONS, record)
 
 
-async def apply_fleet(client: Client, store: Store, nodes: Mapping[str, JsonObject]) -> None:
+async def apply_fleet(client: Client, store: Store, nodes: Mapping[str, JsonObject], profile: Profile) -> None:
     """Apply what has changed in `--nodes FILE` since the last start, so that a restart undoes no other changes.
 
-    A new or changed entry replaces the Node of its name. The Node of a removed entry stays, but is no longer simulated,
-    as when a count is lowered.
+    The Node of a removed entry stays, as when a count is lowered. It is not simulated until its entry returns.
     """
     previous = await read_fleet_record(store)
     digests = {name: _compute_digest(node) for name, node in nodes.items()}
@@ -60,16 +64,85 @@ async def apply_fleet(client: Client, store: Store, nodes: Mapping[str, JsonObje
                 log.warning("node %s has left --nodes and is switched off; to remove it, use kubectl delete", name)
         for name, node in nodes.items():
             stored = store.get(NODES.group_resource, name)
-            if digests[name] == previous.get(name):
-                if stored is None:
-                    log.warning("node %s was deleted and stays away; to bring it back, use kubectl apply", name)
-            elif stored is None or _compute_digest(stored.get_object()) != digests[name]:
-                if stored is not None:
-                    await client.delete(NODES, "", name)
+            has_changed = digests[name] != previous.get(name)
+            if stored is None and has_changed:
                 await _create(client, node)
+            elif stored is None:
+                log.warning("node %s was deleted and stays away; to bring it back, use kubectl apply", name)
+            # Version 0.4.0 recorded that an entry had returned, but left its Node switched off.
+            elif has_changed or _is_switched_off(stored.get_object(), node):
+                await _update(client, stored.get_object(), node, profile.load_node_types())
     except ApiError as error:
-        raise OptionError(f"--nodes: {error.message}") from error
+        raise OptionError(f"--nodes: {error.message}; correct the file and start again") from error
     await _add_record(store, _FLEET, digests)
+
+
+def _is_switched_off(current: JsonObject, entry: JsonObject) -> bool:
+    """Return whether a Node was applied from an entry and has lost its simulated kubelet, but not to a real one."""
+    annotations = get_annotations(current)
+    was_given_back = TAKEN_OVER in get_annotations(entry) and TAKEN_OVER not in annotations
+    return RUNS_AS not in annotations and LAST_APPLIED in annotations and not was_given_back
+
+
+async def _update(client: Client, current: JsonObject, entry: JsonObject, node_types: Mapping[str, NodeType]) -> None:
+    """Patch a Node to follow its entry, or replace it if the entry has another type."""
+    name = get_name(entry)
+    old_type, new_type = _describe_type(current, node_types), _describe_type(entry, node_types)
+    if old_type != new_type:
+        log.warning("node %s is replaced, because --nodes changes its type from %s to %s", name, old_type, new_type)
+        await client.delete(NODES, "", name)
+        await _create(client, entry)
+    elif _compute_digest(current) == _compute_digest(entry):
+        # The Node already follows this entry, and at most needs its kubelet again.
+        annotations = {key: get_annotations(entry).get(key) for key in (RUNS_AS, TAKEN_OVER)}
+        await client.patch(NODES, "", name, {"metadata": {"annotations": annotations}})
+    else:
+        await client.patch(NODES, "", name, _build_edit_patch(current, entry))
+        # No kubelet supplies the resources of an exported real Node, so they must come from the file.
+        if not get_simulated_node_type(current):
+            resources = {key: entry["status"][key] for key in RESOURCE_FIELDS if key in entry.get("status", {})}
+            before = {key: get_nested(_read_last_applied(current), f"status.{key}") for key in resources}
+            status = build_patch(before, resources, current["status"], "")
+            await client.patch(NODES, "", name, {"status": status}, subresource="status")
+
+
+def _describe_type(node: JsonObject, node_types: Mapping[str, NodeType]) -> str:
+    node_type = resolve_node_type(node, node_types)
+    if node_type is None:
+        return "unknown"
+    return node_type.name if node_type.is_fully_specified else f"{node_type.name} (as reported in its status)"
+
+
+def _read_last_applied(node: JsonObject) -> Any:
+    """Return the manifest from which a Node was last applied, or None. A client may have written any JSON there."""
+    try:
+        return json.loads(get_annotations(node).get(LAST_APPLIED, ""))
+    except ValueError:
+        return None
+
+
+def _build_edit_patch(current: JsonObject, entry: JsonObject) -> JsonObject:
+    """Return a merge patch that sets what an entry has, and removes what only the last applied manifest had."""
+    original = _read_last_applied(current)
+    # Patch each map by its keys, so that removing an entry's last label does not remove those of other writers.
+    labels = build_patch(get_nested(original, "metadata.labels"), dict(get_labels(entry)), None, "")
+    annotations = build_patch(get_nested(original, "metadata.annotations"), dict(get_annotations(entry)), None, "")
+    # The other fields of the spec cannot be removed. Decoding the entry has dropped an `unschedulable: false`.
+    manifests = (original, _read_last_applied(entry))
+    cleared = [
+        key
+        for key in ("taints", "unschedulable")
+        if any(get_nested(manifest, f"spec.{key}") is not None for manifest in manifests)
+    ]
+    if get_simulated_node_type(current):
+        # This label records the running type, but an export whose type was edited still names the old one.
+        labels.pop(BOARD_LABEL, None)
+        if CONTROL_PLANE_LABEL in get_labels(entry):  # The kubelet does not remove the label of its former role.
+            labels.setdefault(WORKER_LABEL, None)
+    if get_annotations(current).get(TAKEN_OVER) == "stopped":  # The fault came from the previous export's status.
+        annotations.setdefault(FAULT, None)
+    annotations.setdefault(TAKEN_OVER, None)
+    return {"metadata": {"labels": labels, "annotations": annotations}, "spec": dict.fromkeys(cleared) | entry["spec"]}
 
 
 async def _create(client: Client, node: JsonObject) -> None:

@@ -1,0 +1,155 @@
+"""A restart on a store applies the edits of `--nodes FILE`, and keeps the rest of the cluster."""
+
+import pytest
+
+from kube32_sim import Cluster
+from kube32_sim.apimachinery.leniency import LAST_APPLIED
+from kube32_sim.apimachinery.meta import get_annotations, get_labels, is_condition_true
+from kube32_sim.apis.core.node_state import BOARD_LABEL, CONTROL_PLANE_LABEL, WORKER_LABEL, is_node_ready
+from kube32_sim.apis.sim.annotations import RUNS_AS, TAKEN_OVER
+from kube32_sim.client import NODES
+from kube32_sim.options import OptionError
+from tests.support.fleets import described_node, write_fleet
+from tests.support.objects import sized_pod, with_metadata
+
+NORTH = described_node("bay", "esp32-c3", {"zone": "north"})
+SOUTH = described_node("bay", "esp32-c3", {"zone": "south"})
+PUMP = described_node("pump", "esp32-s3")
+TAINT = {"key": "wet", "effect": "NoSchedule"}
+
+
+@pytest.fixture
+def start(tmp_path, monkeypatch):
+    """Return a function that builds a cluster on the test's store, with a file of `entries` or else two boards."""
+    # Generating a key would take most of each test's time, and no test here signs a token.
+    monkeypatch.setattr("kube32_sim.cluster.credentials.generate_key_pem", bytes)
+
+    def build(*entries):
+        nodes = write_fleet(tmp_path / "fleet.yaml", *entries) if entries else 2
+        return Cluster(clock="virtual", store=f"sqlite:{tmp_path}/state.db", nodes=nodes)
+
+    return build
+
+
+def observe_bay(cluster):
+    """Run a cluster for a minute, and return the Node named bay."""
+    with cluster as running:
+        running.advance("1m")
+        return running.get("node/bay")
+
+
+def patch_bay(cluster, **patch):
+    cluster.client.patch(NODES, "", "bay", patch)
+
+
+def exported_board(*, ready="True", memory="90Ki"):
+    metadata = {"name": "bay", "uid": "1", "labels": {BOARD_LABEL: "cardputer"}}
+    status = {"capacity": {"memory": memory}, "conditions": [{"type": "Ready", "status": ready}]}
+    return NORTH | {"metadata": metadata, "status": status}
+
+
+def test_edited_label_keeps_the_cordon_other_labels_and_running_pods(start):
+    with start(NORTH) as cluster:
+        cluster.apply(sized_pod("meter"))
+        cluster.advance("1m")
+        patch_bay(cluster, metadata={"labels": {"owner": "ann"}}, spec={"unschedulable": True, "taints": [TAINT]})
+        before = cluster.get("pod/meter")
+    with start(SOUTH) as cluster:
+        cluster.advance("1m")
+        node = cluster.get("node/bay")
+        assert cluster.get("pod/meter") == before
+    assert get_labels(node)["zone"] == "south"
+    assert get_labels(node)["owner"] == "ann"
+    assert node["spec"]["unschedulable"]
+    assert TAINT in node["spec"]["taints"]
+
+
+def test_fields_that_leave_an_entry_leave_its_node(start):
+    entry = with_metadata(NORTH, annotations={RUNS_AS: "esp32-c3", "note": "old"})
+    with start(entry | {"spec": {"taints": [TAINT], "unschedulable": True}}) as cluster:
+        patch_bay(cluster, metadata={"labels": {"owner": "ann"}})
+    node = observe_bay(start(described_node("bay", "esp32-c3")))
+    assert "zone" not in get_labels(node)
+    assert "note" not in get_annotations(node)
+    assert list(node["spec"]) == ["providerID"]
+    assert get_labels(node)["owner"] == "ann"
+
+
+def test_entry_can_uncordon_its_node(start):
+    with start(NORTH) as cluster:
+        patch_bay(cluster, spec={"unschedulable": True})
+    assert "unschedulable" not in observe_bay(start(NORTH | {"spec": {"unschedulable": False}}))["spec"]
+
+
+def test_worker_can_become_the_control_plane(start):
+    observe_bay(start(described_node("bay", "generic")))
+    node = observe_bay(start(described_node("bay", "generic", {CONTROL_PLANE_LABEL: ""})))
+    assert WORKER_LABEL not in get_labels(node)
+    assert node["status"]["allocatable"]["memory"] == "1540Ki"
+
+
+def test_changed_type_replaces_the_board_even_if_the_file_was_already_applied(start, caplog):
+    entry = described_node("bay", "esp32-c6")
+    with start(NORTH) as cluster:
+        patch_bay(cluster, metadata={"annotations": {RUNS_AS: "esp32-c6"}})
+    assert get_labels(observe_bay(start(entry)))[BOARD_LABEL] == "esp32-c6"
+    assert "node bay is replaced, because --nodes changes its type from esp32-c3 to esp32-c6" in caplog.text
+
+
+def test_export_keeps_its_edited_type_after_another_edit(start):
+    export = observe_bay(start(NORTH))
+    export["metadata"]["annotations"][RUNS_AS] = "esp32-c6"
+    observe_bay(start(export))
+    export["metadata"]["labels"]["zone"] = "south"
+    assert get_labels(observe_bay(start(export)))[BOARD_LABEL] == "esp32-c6"
+
+
+def test_edit_of_an_immutable_field_is_a_usage_error(start):
+    observe_bay(start(NORTH))
+    with pytest.raises(OptionError, match=r"spec\.providerID.*correct the file"):
+        observe_bay(start(NORTH | {"spec": {"providerID": "other"}}))
+
+
+@pytest.mark.parametrize("text", ["{", '{"metadata": {"labels": 1}}'])
+def test_edit_ignores_an_invalid_last_applied_annotation(start, text):
+    with start(NORTH) as cluster:
+        patch_bay(cluster, metadata={"annotations": {LAST_APPLIED: text}})
+    assert get_labels(observe_bay(start(SOUTH)))["zone"] == "south"
+
+
+@pytest.mark.parametrize(
+    ("first", "meanwhile", "last"),
+    [(NORTH, [PUMP], NORTH), (NORTH, [], NORTH), (NORTH, [PUMP], SOUTH), (exported_board(), [], exported_board())],
+    ids=["another-file", "count", "edited", "export"],
+)
+def test_board_that_returns_to_the_file_runs_again(start, first, meanwhile, last):
+    with start(first) as cluster:
+        cluster.apply(sized_pod("meter"))
+        cluster.advance("10s")
+        patch_bay(cluster, spec={"unschedulable": True})
+    assert not is_node_ready(observe_bay(start(*meanwhile)))
+    with start(last) as cluster:
+        cluster.advance("1m")
+        assert is_node_ready(cluster.get("node/bay"))
+        assert cluster.get("node/bay")["spec"]["unschedulable"]
+        assert is_condition_true(cluster.get("pod/meter"), "Ready")
+
+
+def test_board_that_version_0_4_0_left_switched_off_runs_again(start):
+    with start(NORTH) as cluster:
+        patch_bay(cluster, metadata={"annotations": {RUNS_AS: None}})
+    assert is_node_ready(observe_bay(start(NORTH)))
+
+
+def test_board_that_was_given_back_to_its_own_kubelet_is_not_taken_again(start):
+    with start(exported_board()) as cluster:
+        patch_bay(cluster, metadata={"annotations": {RUNS_AS: None, TAKEN_OVER: None}})
+    assert RUNS_AS not in get_annotations(observe_bay(start(exported_board())))
+
+
+def test_newer_export_updates_the_resources_and_health_of_the_same_node(start):
+    before = observe_bay(start(exported_board(ready="Unknown")))
+    node = observe_bay(start(exported_board(memory="100Ki")))
+    assert node["metadata"]["uid"] == before["metadata"]["uid"]
+    assert node["status"]["capacity"] == {"memory": "100Ki"}
+    assert is_node_ready(node)
