@@ -150,7 +150,13 @@ class Kubelet:
         self.send("POST", path + "/log", line, tolerate=[404])
         state = {"name": container["name"], "image": container["image"], "ready": True, "state": {"running": {}}}
         conditions = [{"type": kind, "status": "True"} for kind in ("PodScheduled", "ContainersReady", "Ready")]
-        status = {"phase": "Running", "podIP": self.address, "conditions": conditions, "containerStatuses": [state]}
+        status = {
+            "phase": "Running",
+            "podIP": self.address,
+            "hostIP": self.address,
+            "conditions": conditions,
+            "containerStatuses": [state],
+        }
         self.send("PATCH", path + "/status", {"status": status}, tolerate=[404])
         self.running[uid] = requested_memory(container)
 

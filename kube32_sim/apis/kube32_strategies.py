@@ -29,6 +29,16 @@ class Kube32PodStrategy(PodStrategy):
         from_workload = any(owner.get("kind") in ("Deployment", "DaemonSet", "Job") for owner in owners)
         return "0123456789abcdef" if from_workload else super().get_name_alphabet(obj)
 
+    def prepare_status_update(self, obj: JsonObject, old: JsonObject, context: WriteContext) -> None:
+        """Also drop the previous kubelet's `hostIPs` if only `hostIP` changes, which is all that a board reports.
+
+        Validation would otherwise refuse every report of a board that takes over a simulated node's name and pods.
+        """
+        super().prepare_status_update(obj, old, context)
+        status, old_status = obj["status"], old.get("status", {})
+        if status.get("hostIP") != old_status.get("hostIP") and status.get("hostIPs") == old_status.get("hostIPs"):
+            status.pop("hostIPs", None)
+
 
 class Kube32DaemonSetStrategy(DaemonSetStrategy):
     """Write strategy for DaemonSets under kube32's rules.

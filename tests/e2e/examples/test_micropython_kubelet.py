@@ -2,51 +2,19 @@
 
 import re
 import runpy
-import subprocess
 import sys
-from contextlib import ExitStack, nullcontext
-from functools import partial
+from contextlib import nullcontext
 from types import SimpleNamespace
 
 import pytest
 
 from kube32_sim import Cluster
+from tests.e2e.examples.helpers import CALL_METHODS, SOURCE, build_proxy
 from tests.support.objects import pod, with_kind
-from tests.support.programs import MICROPYTHON
 from tests.support.servers import CLONE
-from tests.support.waiting import WAIT_TIMEOUT, until
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.slow
-
-SOURCE = (CLONE / "examples/micropython_kubelet.py").read_text(encoding="utf-8")
-HEAP = "100K"  # about what an ESP32 without PSRAM has free, although objects are larger on a 64-bit host
-CALL_METHODS = "while True:\n getattr(kubelet, sys.stdin.readline().strip())()\n print('done')"
-
-
-@pytest.fixture
-def start_script(tmp_path):
-    """Return a function that runs `code` in MicroPython, with the script's object as `kubelet`."""
-
-    def start(server, code, source=SOURCE):
-        # A loaded machine must not make a request time out.
-        (tmp_path / "script.py").write_text(
-            source.replace("TIMEOUT = 5", f"TIMEOUT = {WAIT_TIMEOUT}"), encoding="utf-8"
-        )
-        program = f"import script, sys\nkubelet = script.Kubelet({server!r}, 'desk')\n{code}"
-        command = [MICROPYTHON.path(), "-X", f"heapsize={HEAP}", "-c", program]
-        process = subprocess.Popen(command, cwd=tmp_path, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
-        cleanup.enter_context(process)
-        cleanup.callback(process.kill)
-        return process
-
-    with ExitStack() as cleanup:
-        yield start
-
-
-def call(process, method):
-    print(method, file=process.stdin, flush=True)
-    if "done\n" not in process.stdout:
-        pytest.fail(f"the script crashed in {method}()")
 
 
 def test_script_imports_only_modules_of_the_esp32_port():
@@ -74,7 +42,7 @@ print([pod["metadata"]["name"] for pod in kubelet.list_pods()])
 def test_script_passes_the_test_in_the_guide_only_if_it_renews(start_script, monkeypatch, renews, strict):
     def create_proxy(server, name):
         process = start_script(server, CALL_METHODS, SOURCE if renews else re.sub(r'.*send\("PUT".*', "", SOURCE))
-        return SimpleNamespace(**{each: partial(call, process, each) for each in ("register", "heartbeat", "sync")})
+        return build_proxy(process)
 
     monkeypatch.setitem(sys.modules, "esp32_kubelet", SimpleNamespace(Kubelet=create_proxy))
     guide = runpy.run_path(str(CLONE / "examples/testing/test_kubelet_script.py"))

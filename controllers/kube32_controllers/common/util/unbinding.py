@@ -5,14 +5,21 @@ from __future__ import annotations
 from kube32_sim.apimachinery.types import JsonObject
 
 UNBIND = "unbind"  # in-process subresource that clears spec.nodeName, which the API forbids
+# The next kubelet may be a script that writes only some of these fields, so it would leave the others out of date.
 _CLEARED_STATUS_FIELDS = (
+    "observedGeneration",
+    "allocatedResources",
+    "resources",
+    "hostIPs",
     "podIP",
     "podIPs",
     "containerStatuses",
     "initContainerStatuses",
     "ephemeralContainerStatuses",
 )
-_KUBELET_CONDITIONS = frozenset(("Ready", "ContainersReady", "Initialized", "PodReadyToStartContainers"))
+_KUBELET_CONDITIONS = frozenset(
+    ("Ready", "ContainersReady", "Initialized", "PodReadyToStartContainers", "PodResizePending")
+)
 
 
 def is_daemon_pod(pod: JsonObject) -> bool:

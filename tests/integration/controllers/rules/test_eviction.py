@@ -298,9 +298,8 @@ async def test_evicted_pod_keeps_uid_and_becomes_unbound_and_pending(make_env: M
     message = f"Node {LOST_NODE} is unreachable and the pod does not tolerate {UNREACHABLE}:NoExecute any longer"
     status = after["status"]
     target = condition(after, "DisruptionTarget")
-    assert {key: value for key, value in status.items() if key not in ("conditions", "observedGeneration")} == {
+    assert {key: value for key, value in status.items() if key != "conditions"} == {
         "hostIP": "172.16.0.1",
-        "hostIPs": [{"ip": "172.16.0.1"}],
         "startTime": "2026-01-01T00:00:00Z",
         "phase": "Pending",
         "reason": "Evicted",
