@@ -30,7 +30,7 @@ def _start_watch(cluster: BlockingCluster, kind: str) -> None:
 
     def read() -> None:
         with suppress(Exception):  # The server ends the connection when it stops.
-            for _ in watch.Watch().stream(calls[kind], timeout_seconds=3600):
+            for _ in watch.Watch().stream(calls[kind], timeout_seconds=3600):  # type: ignore[no-untyped-call]
                 if cluster.is_closed:
                     return
 

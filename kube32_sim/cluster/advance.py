@@ -80,7 +80,7 @@ class AdvancePacer:
     @property
     def may_be_followed(self) -> bool:
         """Whether a program follows the advance, or may begin to."""
-        return bool(self._code or self._clients.list_streams())
+        return bool(self._code or self._clients.list_streams() or self._list_polls())
 
     def close(self) -> None:
         """Let the clock tick again. It does not make up for the pauses, because no program could follow that."""
@@ -90,7 +90,9 @@ class AdvancePacer:
     async def begin(self) -> None:
         """Wait for the programs that are still starting, or reacting to what happened before the advance."""
         programs = self._programs
-        quiet = 0.0 if self._is_remote else programs.take_startup_time(self._code)
+        quiet = programs.reaction_time if programs.is_starting(self._code) else 0.0
+        if not self._is_remote:
+            programs.note_started(self._code)
         if self._has_news():
             quiet = max(quiet, MIN_QUIET, self._clients.last_activity + programs.reaction_time - stopwatch())
         if quiet:
@@ -168,16 +170,16 @@ class AdvancePacer:
         now = stopwatch()
         idle = now - self._sampled_at
         self._sampled_at = now
-        if self._clients.has_unsent_events():
-            return None
+        self._clients.note_deliveries()
         if not self._is_remote:
             idle = programs.subtract_computing(idle)
+            self._code = programs.list_code()  # A program may have started more threads or tasks, or ended.
         # With SQLite, watches receive a change only once it is durable.
         is_server_busy = self._clock.task_counter.is_busy or programs.store.durable_revision < programs.store.revision
         if is_server_busy or self._clients.in_progress:
             idle = 0.0
         polls = self._list_polls()
-        programs.count_idle_time(polls, idle)
+        programs.count_idle_time(self._code, polls, idle)
         is_active = self._clients.last_activity > programs.handled_activity
         programs.handled_activity = self._clients.last_activity
         if is_active or any(map(self._clients.is_outdated, polls)):

@@ -8,7 +8,10 @@ import sys
 import threading
 from collections.abc import Iterable
 from contextvars import ContextVar
+from queue import SimpleQueue
 from typing import Any
+
+from kube32_sim.storage.gc_pause import pause_gc
 
 THREAD_NAME = "kube32-sim"
 
@@ -24,6 +27,8 @@ BLOCKING_METHOD: ContextVar[str | None] = ContextVar("blocking_method", default=
 _OWN_THREADS = (THREAD_NAME, "sqlite")
 _RUNNER_MODULES = ("anyio._backends.", "ipykernel.")  # Their tasks only run a test or a notebook's cell.
 _OWN_MODULES = ("kube32_sim.", "kube32_controllers.", "aiohttp.web")
+_POOL_MODULE = "concurrent.futures.thread"
+_SOCKET_MODULES = ("socket", "ssl", "httpcore._backends.sync", "aiohttp.streams", "asyncio.streams")
 
 
 def list_other_tasks() -> frozenset[asyncio.Task[Any]]:
@@ -32,19 +37,50 @@ def list_other_tasks() -> frozenset[asyncio.Task[Any]]:
         tasks = asyncio.all_tasks() - {asyncio.current_task()}
     except RuntimeError:
         return frozenset()
-    return frozenset(task for task in tasks if not _get_module(task).startswith(_RUNNER_MODULES))
+    return frozenset(task for task in tasks if not _get_module(task.get_coro()).startswith(_RUNNER_MODULES))
 
 
 def list_tasks_beside_cluster() -> set[asyncio.Task[Any]]:
     """Return the user's other tasks in the cluster's event loop, which `async with Cluster()` shares with them."""
     if threading.current_thread().name == THREAD_NAME:
         return set()
-    return {task for task in list_other_tasks() if not _get_module(task).startswith(_OWN_MODULES)}
+    return {task for task in list_other_tasks() if not _get_module(task.get_coro()).startswith(_OWN_MODULES)}
 
 
-def _get_module(task: asyncio.Task[Any]) -> str:
-    frame = getattr(task.get_coro(), "cr_frame", None)
+def _get_module(coroutine: object) -> str:
+    frame = getattr(coroutine, "cr_frame", None)
     return "" if frame is None else str(frame.f_globals.get("__name__"))
+
+
+def _get_running_module(thread: threading.Thread) -> str:
+    # Python 3.11 can deadlock if it collects garbage while it lists the frames.
+    with pause_gc():
+        frame = sys._current_frames().get(thread.ident or 0)
+    return "" if frame is None else str(frame.f_globals.get("__name__"))
+
+
+def may_be_reading_watch(code: Code) -> bool:
+    """Return whether a thread or task waits for a response, as opposed to sleeping. That is unknown for a process."""
+    if isinstance(code, int):
+        return False
+    if isinstance(code, threading.Thread):
+        return _get_running_module(code) in _SOCKET_MODULES
+    coroutine: Any = code.get_coro()
+    while hasattr(getattr(coroutine, "cr_await", None), "cr_frame"):
+        coroutine = coroutine.cr_await
+    return _get_module(coroutine) in _SOCKET_MODULES
+
+
+def classify_pool_workers() -> tuple[set[threading.Thread], set[threading.Thread]]:
+    """Return the busy and the idle workers of the user's thread pools."""
+    busy: set[threading.Thread] = set()
+    idle: set[threading.Thread] = set()
+    for thread in _list_threads(set()):
+        if getattr(getattr(thread, "_target", None), "__module__", None) == _POOL_MODULE:
+            # A worker that has just been given a function may not have woken up yet.
+            has_work = any(isinstance(each, SimpleQueue) and each.qsize() for each in getattr(thread, "_args", ()))
+            (busy if has_work or _get_running_module(thread) != _POOL_MODULE else idle).add(thread)
+    return busy, idle
 
 
 def describe_blocking_call(method: str) -> str:

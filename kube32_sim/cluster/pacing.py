@@ -16,6 +16,7 @@ from kube32_sim.apimachinery.util.clock import (
     round_to_micros,
 )
 from kube32_sim.apimachinery.util.clock_driver import ClockDriver
+from kube32_sim.apimachinery.util.metrics import stopwatch
 from kube32_sim.apimachinery.util.terminal import format_noun_and_names
 from kube32_sim.apimachinery.util.ticking_clock import TickingClock
 from kube32_sim.apiserver.server.handler import ApiHandler
@@ -23,10 +24,13 @@ from kube32_sim.cluster.concurrent_code import (
     BLOCKING_METHOD,
     Code,
     CodeAtStart,
+    classify_pool_workers,
     describe_blocking_call,
     list_tasks_beside_cluster,
+    may_be_reading_watch,
 )
 from kube32_sim.cluster.parts import SimulationParts
+from kube32_sim.cluster.quiet import MAX_IDLE_SAMPLE
 from kube32_sim.features.client_activity import Read, ReadKey
 from kube32_sim.features.external_kubelets import progress_log
 from kube32_sim.storage.interface import Store
@@ -40,7 +44,6 @@ SHORT_REAL_WAIT = 5.0  # replaces it if the caller repeats a wait for as long as
 RECENT_SECONDS = 10.0  # real time for which a client counts as running after a request, or before its first one
 MAX_POLL_INTERVAL = 2.25  # idle seconds, beyond the reaction time, within which a poller repeats its read
 MAX_POLL_AGE = 4.0  # replaces it outside a pause, where the time that a poller spends computing is not measured
-CONNECTED_STARTUP_TIME = 0.25  # idle seconds for new code that seems to have connected already
 RESERVED_SHARE = 1 / 6  # simulated seconds that are kept back for each real second that other programs have left
 UNHURRIED_SECONDS = 5.0  # the end of a wait on a virtual clock, which passes in real time while local programs run
 EXPIRY_MARGIN = 0.001  # seconds before a node's expiry at which the clock waits for evidence
@@ -69,7 +72,7 @@ class OtherPrograms:
         self._real = RealClock()
         self._code_at_start = CodeAtStart()
         self._tasks_at_start = {asyncio.current_task(), *list_tasks_beside_cluster()}
-        self._known_code: set[Code] = set()
+        self._started_code: set[Code] = set()
         self._missed_polls: set[ReadKey] = set()
         self._cpu: CpuMonitor | None = None
 
@@ -104,47 +107,44 @@ class OtherPrograms:
 
     def list_code(self) -> set[Code]:
         """Return the threads, tasks and child processes that the caller has started since the cluster."""
-        return self._code_at_start.list_newer_code() | (list_tasks_beside_cluster() - self._tasks_at_start)
+        # A pool's thread can be older than the function that it runs, and outlives it.
+        busy_workers, idle_workers = classify_pool_workers()
+        tasks = list_tasks_beside_cluster() - self._tasks_at_start
+        return (self._code_at_start.list_newer_code() | tasks | busy_workers) - idle_workers
 
-    def take_startup_time(self, code: set[Code]) -> float:
-        """Return the seconds for which `code` must be idle because some of it is new. It then counts as known."""
-        has_new_code = not code <= self._known_code
-        self._known_code = code
-        if not has_new_code:
-            return 0.0
-        self._missed_polls.clear()
-        # One program can have several watches or nodes, so this is no proof, and a short wait remains.
-        seems_connected = len(code) <= len(self._handler.streams) + len(self.kubelets.list_live_nodes())
-        return min(self.reaction_time, CONNECTED_STARTUP_TIME) if seems_connected else self.reaction_time
+    def is_starting(self, code: set[Code]) -> bool:
+        """Return whether any of `code` has yet to be given time to connect."""
+        return not code <= self._started_code
+
+    def note_started(self, code: set[Code]) -> None:
+        if self.is_starting(code):
+            self._missed_polls.clear()
+        self._started_code = code
 
     def _list_recent_reads(self, started: float) -> list[Read]:
         reads = self.clients.list_reads(since=started - MAX_POLL_AGE - self.reaction_time)
         return list(filter(self._is_expected, reads))
 
     def list_polls(self, code: set[Code], started: float) -> list[Read]:
-        """Return the reads that `code` is expected to repeat, in an advance that began at the real time `started`.
+        """Return the reads that are expected to be repeated, in an advance that began at the real time `started`.
 
-        A request does not say who sent it, and a poller may have read only once so far. So every recent read counts,
-        except in two cases in which waiting for it would usually be in vain:
-
-        - It came before the advance, and an earlier advance has waited for it in vain. It is then the test's own.
-        - Each thread and task can be assumed to wait on a watch, and the read has never been repeated without a change.
+        A request does not say who sent it, and a poller may have read only once so far. So if the test has started any
+        `code`, every recent read counts, until an advance has waited for it in vain and takes it to be the test's own.
         """
-        if not code:
-            return []
-        has_process = any(isinstance(item, int) for item in code)
-        are_all_watching = not has_process and len(code) <= len(self.clients.list_streams())
-        return [
-            read
-            for read in self._list_recent_reads(started)
-            if (read.time > started or read.key not in self._missed_polls)
-            and (read.is_periodic or not are_all_watching)
-        ]
+        reads = self._list_recent_reads(started)
+        if code:
+            return [read for read in reads if read.time > started or read.key not in self._missed_polls]
+        # Any watcher may reconnect, and gets the reaction time for that.
+        watches = (read for read in reads if read.is_watch and read.time > started - self.reaction_time)
+        return [read for read in watches if read.idle_seconds <= self.reaction_time]
 
-    def count_idle_time(self, polls: list[Read], seconds: float) -> None:
-        """Record that a pause has lasted for more idle `seconds`, and give up on the polls that are now overdue."""
+    def count_idle_time(self, code: set[Code], polls: list[Read], seconds: float) -> None:
+        """Record that a pause has lasted for more idle `seconds`, and give up on the polls that will not come."""
+        if not polls or not seconds:
+            return
+        are_all_watching = 0 < len(code) <= len(self.clients.list_streams()) and all(map(may_be_reading_watch, code))
         for poll in polls:
-            poll.idle_seconds += seconds
+            poll.idle_seconds += inf if are_all_watching and not poll.is_periodic else seconds
         # The test may have read the same path as a poller, which must still be waited for.
         expected = {poll.key for poll in polls if self._is_expected(poll)}
         self._missed_polls = self._missed_polls.union(poll.key for poll in polls) - expected
@@ -160,7 +160,7 @@ class OtherPrograms:
 
             self._cpu = CpuMonitor(self._code_at_start.children, _report_busy_code)
         # The official client imports much of itself on first use, which can take longer than a thread may stay busy.
-        return self._cpu.measure_idle_time(seconds, progress=(self.clients.last_write, len(sys.modules)))
+        return self._cpu.measure_idle_time(seconds, progress=(self.clients.last_progress, len(sys.modules)))
 
     def report_blocked_tasks(self, warn: Callable[[str], None]) -> None:
         """Warn if the current call keeps the caller's own tasks from following the cluster."""
@@ -212,6 +212,8 @@ class WaitPacer:
         self._is_repeated = is_repeated
         self._warn = warn
         self._has_checked_tasks = False
+        self._startup_seconds = programs.reaction_time if isinstance(clock, TickingClock) else 0.0
+        self._sampled_at = stopwatch()
         self._real = RealClock()
         self._driver = ClockDriver(clock, skip_idle=skip_idle)
         self._driver.set_ceiling(clock.now())  # A fast clock could pass the timeout before the first step.
@@ -262,6 +264,8 @@ class WaitPacer:
         if not self._has_checked_tasks and self._programs.describe():
             self._has_checked_tasks = True
             self._programs.report_blocked_tasks(self._warn)
+        if self._startup_seconds > 0:
+            self._count_startup_time()
         real_time_left = self._get_real_time_left()
         now = clock.now()
         expiry = self._programs.kubelets.get_unproven_expiry(self._real_start)
@@ -313,4 +317,19 @@ class WaitPacer:
         """Return the most simulated seconds that may pass per real second."""
         if self._programs.needs_real_time:
             return 1.0
-        return MAX_SPEEDUP if self._programs.is_following else inf
+        if self._programs.is_following:
+            return MAX_SPEEDUP
+        return 1.0 if self._startup_seconds > 0 else inf
+
+    def _count_startup_time(self) -> None:
+        """Count down the idle time that new code gets to send its first request, in which no time is skipped."""
+        programs = self._programs
+        code = programs.list_code()
+        if programs.is_following or not programs.is_starting(code):
+            self._startup_seconds = 0.0
+            return
+        now = stopwatch()
+        self._startup_seconds -= min(programs.subtract_computing(now - self._sampled_at), MAX_IDLE_SAMPLE)
+        self._sampled_at = now
+        if self._startup_seconds <= 0:
+            programs.note_started(code)

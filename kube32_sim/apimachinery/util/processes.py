@@ -26,10 +26,10 @@ PR_SET_CHILD_SUBREAPER = 36
 # running either, so the gap must not count against the test.
 MAX_INTERVAL = 0.2
 COMPUTING_SHARE = 0.2  # of one CPU; where thread states are unknown, a tree that uses more than this is computing
-# A thread is constantly busy once it has computed for this many seconds without a break. A child process gets longer,
-# because nothing shows that it is still loading its libraries.
+# A thread is constantly busy once it has computed for this many seconds without a break. One that has been idle
+# before is probably reacting, and gets longer. So does a child process, which may still be loading its libraries.
 MAX_BUSY_THREAD = 2.5
-MAX_BUSY_CHILD = 10.0
+MAX_BUSY_PROGRAM = 10.0
 MIN_BREAK = 0.15  # seconds
 MIN_CPU_SECONDS = 0.001  # in one sample; less than this is an error of measurement
 
@@ -183,6 +183,7 @@ class _ThreadHistory:
     cpu_seconds: float
     busy_for: float = 0.0  # seconds since its last break
     idle_for: float = 0.0
+    has_rested: bool = False
     is_constant: bool = False
 
 
@@ -217,12 +218,12 @@ class CpuMonitor:
             is_busy = usage.wants_cpu or used[key] > MIN_CPU_SECONDS
             thread.idle_for = 0.0 if is_busy else thread.idle_for + min(seconds, IDLE_POLL_SECONDS)
             if thread.idle_for >= MIN_BREAK:
-                self._threads[key] = _ThreadHistory(usage.seconds)
+                self._threads[key] = _ThreadHistory(usage.seconds, has_rested=True)
             elif is_busy and not thread.is_constant:
                 idle -= seconds if usage.wants_cpu else used[key]
                 thread.busy_for = thread.busy_for + charge if progress == self._progress else 0.0
                 is_child = usage.pid != os.getpid()
-                if thread.busy_for > (MAX_BUSY_CHILD if is_child else MAX_BUSY_THREAD):
+                if thread.busy_for > (MAX_BUSY_PROGRAM if is_child or thread.has_rested else MAX_BUSY_THREAD):
                     thread.is_constant = True
                     self._on_constant(f"process {usage.pid}" if is_child else _describe_thread(key))
         self._progress = progress

@@ -97,7 +97,9 @@ def is_from_kubelet(context: RequestContext) -> bool:
 async def is_kubelet_work(store: Store, context: RequestContext) -> bool:
     """Return whether a request is one that the script of an external node sends, such as a list of that node's pods."""
     resource = context.resource_type.group_resource
-    if context.info.verb in READ_VERBS:
+    if resource == LEASES and context.info.verb == "get":
+        name = context.info.name
+    elif context.info.verb in READ_VERBS:
         name = _get_selected_node(context) if resource == PODS else ""
     else:
         # `input_size` shows that the body has been read, so that this cannot wait for it or fail to read it.

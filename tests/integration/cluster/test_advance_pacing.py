@@ -5,12 +5,14 @@ from __future__ import annotations
 import asyncio
 import json
 import threading
-import time  # noqa: TID251 - the programs under test compute for a given CPU time
+import time  # noqa: TID251 - the programs under test sleep and compute
 from collections.abc import AsyncIterator, Callable, Coroutine, Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import asynccontextmanager, contextmanager
 from pathlib import Path
 from typing import Any
-from urllib.request import urlopen
+from urllib.error import HTTPError
+from urllib.request import Request, urlopen
 
 import aiohttp
 import pytest
@@ -26,8 +28,8 @@ from kube32_sim.cluster.sync import BlockingCluster
 from kube32_sim.features.external_kubelets import progress_log
 from kube32_sim.options import OptionError
 from tests.support.kubelet_script import Script
-from tests.support.objects import named_pod
-from tests.support.waiting import NEVER, eventually, until
+from tests.support.objects import named_pod, with_kind
+from tests.support.waiting import NEVER, WAIT_TIMEOUT, eventually, until
 
 BOARD = "esp32-node-02"
 ADVANCE = "/apis/sim.kube32.io/v1alpha1/clocks/cluster/advance"
@@ -52,6 +54,24 @@ async def start_outage(cluster: Cluster, name: str = BOARD) -> None:
     await cluster.client.patch(
         NODES, "", name, {"metadata": {"annotations": {"sim.kube32.io/fault": "partitioned:80s"}}}
     )
+
+
+def annotate(kube32: BlockingCluster, value: object) -> None:
+    body = json.dumps({"metadata": {"annotations": {"note": str(value)}}}).encode()
+    headers = {"Content-Type": "application/merge-patch+json"}
+    urlopen(Request(f"{kube32.url}/api/v1/namespaces/default", body, headers, method="PATCH")).close()
+
+
+def start_watcher(kube32: BlockingCluster, on_failure: Callable[[], object]) -> None:
+    """Start a thread that watches until a node fails."""
+
+    def run() -> None:
+        with urlopen(kube32.url + WATCH_NODES) as watch:
+            if any(get_readiness(json.loads(line)["object"]) == "Unknown" for line in watch):
+                on_failure()
+
+    threading.Thread(target=run, daemon=True).start()
+    kube32.wait_for_watch("nodes", timeout=WAIT_TIMEOUT)
 
 
 def compute(seconds: float) -> None:
@@ -178,6 +198,155 @@ def test_poller_sees_an_outage_and_its_end(interval: float) -> None:
         assert kube32.cluster.log_requests().pop_warnings() == []
 
 
+def test_program_is_not_idle_while_it_writes() -> None:
+    confirmed = []
+
+    def react() -> None:
+        for number in range(12):
+            time.sleep(0.05)
+            annotate(kube32, number)
+        confirmed.append(read_readiness(kube32))
+
+    with build_cluster() as kube32:
+        start_watcher(kube32, react)
+        kube32.fault(BOARD, "partitioned:25s")
+        kube32.advance("3m")
+        assert confirmed == ["Unknown"]
+
+
+def test_program_is_not_idle_while_its_request_is_in_progress() -> None:
+    confirmed = []
+    with build_cluster() as kube32:
+        start_watcher(kube32, lambda: confirmed.append(read_readiness(kube32)))
+        kube32.api_fault("get", "nodes", "slow:700ms")
+        kube32.fault(BOARD, "partitioned:25s")
+        kube32.advance("3m")
+        assert confirmed == ["Unknown"]
+
+
+def test_advance_waits_for_events_that_a_fault_delays() -> None:
+    confirmed = []
+    with build_cluster() as kube32:
+        kube32.api_fault("watch", "nodes", "late:600ms")
+        start_watcher(kube32, lambda: confirmed.append(read_readiness(kube32)))
+        kube32.fault(BOARD, "partitioned:25s")
+        kube32.advance("3m")
+        assert confirmed == ["Unknown"]
+
+
+async def test_advance_over_http_waits_for_a_watcher_that_is_reconnecting() -> None:
+    confirmed: list[str] = []
+
+    async def reconnect() -> None:
+        await asyncio.sleep(0.2)
+        await confirm_failures(cluster.url, confirmed)
+
+    async with build_cluster(reaction_time="1s") as cluster, aiohttp.ClientSession(cluster.url) as http:
+        async with http.get(WATCH_NODES, headers={"Connection": "close"}) as watch:
+            cluster.handler.streams.close()
+            await watch.read()
+        await start_outage(cluster)
+        async with run_task(reconnect()):
+            await http.post(ADVANCE, json={"spec": {"duration": "16s"}})
+            assert confirmed == ["Unknown"]
+
+
+def test_watch_that_is_not_read_does_not_hold_the_clock() -> None:
+    with build_cluster(nodes=0) as kube32, urlopen(f"{kube32.url}/api/v1/configmaps?watch=1"):
+        for number in range(12):
+            kube32.create(with_kind("ConfigMap", {"metadata": {"name": f"c{number}"}, "data": {"a": "x" * 1_000_000}}))
+        kube32.advance("1m")
+        assert kube32.cluster.log_requests().pop_warnings() == []
+
+
+def test_unrelated_watch_does_not_hide_a_poller_that_has_read_only_once() -> None:
+    seen = []
+    with build_cluster() as kube32, urlopen(f"{kube32.url}/api/v1/secrets?watch=1"):
+        kube32.fault(BOARD, "stopped")
+        with repeat_in_thread(lambda: seen.append(read_readiness(kube32)), 1):
+            kube32.advance("20s")
+            assert seen[-1] == "Unknown"
+
+
+def test_tests_own_read_is_no_poll_while_its_only_thread_watches(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(pacing, "MAX_POLL_INTERVAL", NEVER)
+    with build_cluster() as kube32:
+        start_watcher(kube32, lambda: None)
+        read_readiness(kube32)
+        kube32.fault(BOARD, "stopped")
+        kube32.advance("20s")
+        assert kube32.cluster.log_requests().pop_warnings() == []
+
+
+def test_failed_poll_does_not_count_as_having_seen_a_change() -> None:
+    seen = []
+
+    def poll() -> None:
+        try:
+            seen.append(read_readiness(kube32))
+        except HTTPError as error:
+            error.close()
+
+    with build_cluster() as kube32:
+        kube32.fault(BOARD, "stopped")
+        with repeat_in_thread(poll, 0.6):
+            kube32.advance("5s")
+            kube32.api_fault("get", "nodes", 500, times=2)
+            kube32.advance("15s")
+            assert seen[-1] == "Unknown"
+
+
+@pytest.mark.parametrize("get_note", [lambda: "constant", time.time], ids=["nothing", "timestamp"])
+def test_poller_whose_writes_change_little_becomes_idle(get_note: Callable[[], object]) -> None:
+    def reconcile() -> None:
+        urlopen(f"{kube32.url}/api/v1/namespaces/default").close()
+        annotate(kube32, get_note())
+
+    with build_cluster() as kube32, repeat_in_thread(reconcile, 0.1):
+        kube32.advance("1m")
+        assert kube32.cluster.log_requests().pop_warnings() == []
+
+
+def test_program_in_a_pool_that_is_older_than_the_cluster_is_waited_for() -> None:
+    def poll_until_failed() -> None:
+        while read_readiness(kube32) != "Unknown":
+            time.sleep(0.4)
+
+    with ThreadPoolExecutor(1) as pool:
+        pool.submit(int).result()
+        with build_cluster() as kube32:
+            program = pool.submit(poll_until_failed)
+            until(program.running, "the program starts")
+            kube32.fault(BOARD, "partitioned:25s")
+            kube32.advance("3m")
+            assert program.done()
+
+
+def test_wait_skips_no_time_while_a_program_starts() -> None:
+    times = []
+    with build_cluster() as kube32:
+        kube32.apply(named_pod("p"))
+        kube32.fault(BOARD, "stopped:5m")
+        threading.Thread(target=lambda: times.append(compute(0.5) or kube32.now.timestamp())).start()
+        kube32.wait_for("pod/p", lambda _: times)
+    assert times[0] < EPOCH + WAIT_TIMEOUT
+
+
+async def test_stopping_the_cluster_ends_a_pause(pauses: list[float]) -> None:
+    async with build_cluster(reaction_time=NEVER) as cluster, run_task(asyncio.sleep(NEVER)):
+        advancing = asyncio.create_task(cluster.advance("1m"))
+        await eventually(lambda: pauses, "the advance pauses")
+    with pytest.raises(RuntimeError, match="stopped while an advance waited"):
+        await advancing
+
+
+def test_watcher_of_leases_gets_a_pause_when_a_node_fails(pauses: list[float]) -> None:
+    with build_cluster() as kube32, urlopen(f"{kube32.url}/apis/coordination.k8s.io/v1/leases?watch=1"):
+        kube32.fault(BOARD, "stopped")
+        kube32.advance("25s")
+    assert pauses == pytest.approx([0, 15, 25], abs=1)
+
+
 def test_wait_slows_down_for_a_poller(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(pacing, "MAX_SPEEDUP", 1e-9)
     monkeypatch.setattr(pacing, "MAX_POLL_AGE", NEVER)
@@ -228,17 +397,21 @@ async def test_change_outside_a_watchs_selector_causes_no_pause(pauses: list[flo
     assert pauses == [0]
 
 
-async def test_close_changes_share_a_pause(pauses: list[float]) -> None:
+@pytest.mark.parametrize(("short_periods", "count"), [(10, 4), (0, 3)])
+async def test_close_changes_share_a_pause(
+    short_periods: int, count: int, pauses: list[float], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(advance, "SHORT_PERIODS", short_periods)
     async with build_cluster() as cluster, aiohttp.ClientSession(cluster.url) as http, http.get(WATCH_NODES):
 
         async def relabel() -> None:
-            for number, delay in enumerate([10, 0.1, 0.1, 10]):
+            for number, delay in enumerate([10, 0.1, 0.1, 2, 10]):
                 await cluster.clock.sleep(delay)
                 await cluster.client.patch(NODES, "", BOARD, {"metadata": {"labels": {"step": str(number)}}})
 
         cluster.clock.spawn(relabel(), "relabel")
         await cluster.advance("1m")
-    assert pauses == pytest.approx([0, 10, 20], abs=2)
+    assert len(pauses) == count
 
 
 @pytest.mark.parametrize("headers", [{"Sim-Kube32-Client": "ui"}, {"User-Agent": "kubelet/v1.33.0"}])
