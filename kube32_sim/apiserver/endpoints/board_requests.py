@@ -16,7 +16,7 @@ from aiohttp import hdrs, web
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.authorization import AuthorizationAttributes
 from kube32_sim.apimachinery.errors import ignore_api_error
-from kube32_sim.apimachinery.group_resources import NODES, PODS
+from kube32_sim.apimachinery.group_resources import ENDPOINT_SLICES, ENDPOINTS
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import format_rfc3339_micro
 from kube32_sim.apiserver.authorization import authorize
@@ -37,7 +37,8 @@ _CHUNK_BYTES = 512  # the size of the buffer through which kube32 writes a list
 
 def is_list_chunked(context: RequestContext, page: Page) -> bool:
     """Return whether `--strict` sends a list in chunks, as kube32 does unless `limit` has cut it short."""
-    is_streamed_kind = context.resource_type.group_resource in (NODES, PODS)
+    # kube32 streams what it reads from its store, whereas it computes endpoints.
+    is_streamed_kind = context.resource_type.group_resource not in (ENDPOINTS, ENDPOINT_SLICES)
     return context.strict and is_streamed_kind and not page.continue_token and not context.request.secure
 
 

@@ -1,9 +1,11 @@
-"""Apply the limits of a board to watches and followed logs."""
+"""Apply a board's limits, and its handling of selectors, to watches and followed logs."""
 
 from __future__ import annotations
 
 from collections import deque
+from collections.abc import Callable
 from contextlib import suppress
+from dataclasses import fields
 from functools import partial
 from socket import SO_SNDBUF, SOL_SOCKET
 from typing import Any
@@ -16,7 +18,8 @@ from kube32_sim.apiserver.endpoints.request_context import HandlerFunc, RequestC
 from kube32_sim.apiserver.endpoints.watch import WatchStream
 from kube32_sim.features.strict import surface
 from kube32_sim.storage.interface import CompactedError, Store
-from kube32_sim.storage.objects import StoredObject
+from kube32_sim.storage.objects import Event, StoredObject
+from kube32_sim.storage.watch import Selection
 
 _SEND_BUFFER_BYTES = 64 << 10  # The default of several megabytes would hide a client that does not read.
 
@@ -37,12 +40,37 @@ class StreamLimiter:
         if self._open >= surface.MAX_STREAMS:
             raise errors.too_many_requests(f"kube32 serves at most {surface.MAX_STREAMS} watches and followed logs")
         context.query = {"timeoutSeconds": (str(surface.WATCH_SECONDS),), **context.query}
-        context.stream = context.stream or partial(BoardWatchStream, self._revisions[0])
+        create_stream = context.stream or partial(BoardWatchStream, self._revisions[0])
+        context.stream = partial(_create_with_board_selection, create_stream)
         self._open += 1
         try:
             return await handler(context, accept)
         finally:
             self._open -= 1
+
+
+class BoardSelection(Selection):
+    """A selection that, like kube32, looks only at an object's new state.
+
+    An object that enters the selection is therefore reported as MODIFIED, and one that leaves it is not reported.
+    """
+
+    @classmethod
+    def copy_of(cls, selection: Selection) -> BoardSelection:
+        return cls(*(getattr(selection, field.name) for field in fields(selection)))
+
+    @property
+    def key(self) -> tuple[Any, ...]:
+        # Watchers with equal keys share their events, and the simulator's own watchers need the usual ones.
+        return (*super().key, "board")
+
+    def translate_event(self, event: Event) -> tuple[str, StoredObject] | None:
+        return (event.type, event.stored) if self.matches(event.stored) else None
+
+
+def _create_with_board_selection(create_stream: Callable[..., WatchStream], *args: Any) -> WatchStream:
+    """Create a stream of any class, such as that of an API fault, with a `BoardSelection` in place of its own."""
+    return create_stream(*(BoardSelection.copy_of(arg) if isinstance(arg, Selection) else arg for arg in args))
 
 
 class BoardWatchStream(WatchStream):

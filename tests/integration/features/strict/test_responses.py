@@ -7,7 +7,7 @@ import pytest
 
 from kube32_sim import Cluster
 from kube32_sim.client import PODS
-from tests.support.objects import deployment, pod
+from tests.support.objects import deployment, pod, pod_spec
 from tests.support.wire import connected, request_once
 
 PATH = "/api/v1/namespaces/default/pods"
@@ -23,13 +23,14 @@ async def cluster():
         yield cluster
 
 
-async def test_only_a_complete_list_of_pods_or_nodes_is_chunked(cluster):
-    for path in (PATH, f"{PATH}?limit=2", "/api/v1/pods?pretty=true", "/api/v1/nodes"):
+async def test_only_a_complete_list_of_stored_objects_is_chunked(cluster):
+    others = ("/api/v1/nodes", "/api/v1/services", "/apis/apps/v1/deployments")
+    for path in (PATH, f"{PATH}?limit=2", "/api/v1/pods?pretty=true", *others):
         response = await request_once(cluster.port, "GET", path)
         assert response.header("Transfer-Encoding") == "chunked", path
         assert response.header("Content-Length") == "", path
-        assert response.json()["kind"] in ("PodList", "NodeList")
-    for path in (f"{PATH}?limit=1", f"{PATH}/a", "/api/v1/services"):
+        assert response.json()["kind"] in ("PodList", "NodeList", "ServiceList", "DeploymentList")
+    for path in (f"{PATH}?limit=1", f"{PATH}/a", "/api/v1/endpoints"):
         assert (await request_once(cluster.port, "GET", path)).header("Content-Length"), path
 
 
@@ -84,3 +85,27 @@ async def test_watch_has_managed_fields_only_for_the_tools_of_the_simulator(clus
         await cluster.client.create(PODS, "default", pod("c"))
         assert "managedFields" in (await anext(tool_events))["object"]["metadata"]
         assert "managedFields" not in (await anext(board_events))["object"]["metadata"]
+
+
+@pytest.mark.parametrize("is_replayed", [False, True])
+@pytest.mark.parametrize(
+    ("headers", "expected"),
+    [
+        ({}, ["MODIFIED a", "ADDED c", "MODIFIED c", "DELETED c"]),
+        ({"Sim_Kube32_Client": "ui"}, ["ADDED a", "DELETED a", "ADDED c"]),
+        ({"User_Agent": "kubelet/1 (kube32-sim)"}, ["ADDED a", "DELETED a", "ADDED c"]),
+    ],
+)
+async def test_only_the_tools_of_the_simulator_see_an_object_leave_a_selector(
+    cluster, api, headers, expected, is_replayed
+):
+    path = f"{PATH}?watch=true&resourceVersion={cluster.store.revision}&labelSelector=app"
+    events = None if is_replayed else await api.watch(path, **headers)
+    for value in ("web", None):
+        await cluster.client.patch(PODS, "default", "a", {"metadata": {"labels": {"app": value}}})
+    await cluster.client.create(PODS, "default", pod("c", labels={"app": "web"}, spec=pod_spec(nodeName="desk")))
+    await cluster.client.delete(PODS, "default", "c", options={"gracePeriodSeconds": 0})
+
+    events = events or await api.watch(path, **headers)
+    received = [await anext(events) for _ in expected]
+    assert [f"{event['type']} {event['object']['metadata']['name']}" for event in received] == expected
