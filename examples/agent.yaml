@@ -3,6 +3,7 @@ kind: DaemonSet
 metadata:
   name: agent
 spec:
+  updateStrategy: {type: RollingUpdate}
   selector:
     matchLabels: {app: agent}
   template:
@@ -11,6 +12,6 @@ spec:
     spec:
       containers:
         - name: agent
-          image: agent:1
+          image: wasm://embedded/echo:1
           resources:
             requests: {memory: 32Ki}

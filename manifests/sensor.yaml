@@ -10,6 +10,7 @@ metadata:
   name: sensor
   labels: { app: sensor }
 spec:
+  updateStrategy: { type: RollingUpdate }  # kube32 sets no default, and `kubectl rollout status` needs it.
   selector:
     matchLabels: { app: sensor }
   template:
