@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 
 from kube32_sim.apimachinery.quantity import parse_amount
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.kube32 import WASM_STACK
 from kube32_sim.apis.kube32.peripherals import PSRAM
 
 WASM_PAGE = 64 * 1024  # linear memory of a pod that declares none
@@ -15,6 +16,11 @@ RUNTIME_OVERHEAD = 20 * 1024
 kube32's `docs/benchmarks.md` measures 20,072, 23,536 and 25,400 bytes for three 3 KiB pods on a cardputer. That is a
 mean overhead of 19.5 KiB. A 24 KiB pod takes 42,976 bytes.
 """
+
+_RUNTIME_STRUCTURES = 1168
+_CODE_PAGE = 4076  # bytes of compiled code that share one header
+_CODE_PAGE_HEADER = 32
+_ALLOCATION_UNIT = 8  # An allocation is rounded up to this, and has a header of the same size.
 
 
 def read_linear_memory(containers: Iterable[JsonObject]) -> tuple[int, int]:
@@ -35,3 +41,17 @@ def read_linear_memory(containers: Iterable[JsonObject]) -> tuple[int, int]:
 def read_overhead(spec: JsonObject) -> int:
     """Return the bytes of a pod's `spec.overhead.memory`."""
     return parse_amount((spec.get("overhead") or {}).get("memory"))
+
+
+def estimate_module_overhead(size: int, container: JsonObject, annotations: Mapping[str, str]) -> int:
+    """Return the bytes that a container takes beyond its linear memory, if it loads a module of `size` bytes.
+
+    The figures are from `set_pod_overhead` in kube32 0.1.0's `src/runtime/wasm_runtime.cpp`.
+    """
+    stack = parse_amount(annotations.get(WASM_STACK))
+    if not 512 <= stack <= 64 * 1024:
+        stack = 16 * 1024 if max(read_linear_memory([container])) > WASM_PAGE else 4 * 1024
+    code = 4 * (size * 39 // 50)  # A byte of a module compiles to 0.78 words.
+    code_headers = _CODE_PAGE_HEADER * (code // _CODE_PAGE + 1)
+    module_copy = size + -size % _ALLOCATION_UNIT + _ALLOCATION_UNIT
+    return _RUNTIME_STRUCTURES + stack + code + code_headers + module_copy

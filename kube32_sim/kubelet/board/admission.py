@@ -13,7 +13,7 @@ from kube32_sim.apimachinery.quantity import parse_amount
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.requests import Amounts
 from kube32_sim.apis.kube32.i2c_devices import I2C_DEVICE
-from kube32_sim.apis.kube32.memory import RUNTIME_OVERHEAD, read_linear_memory, read_overhead
+from kube32_sim.apis.kube32.memory import RUNTIME_OVERHEAD, estimate_module_overhead, read_linear_memory, read_overhead
 from kube32_sim.apis.kube32.node_files import CARD_RESOURCE
 from kube32_sim.apis.kube32.peripherals import PIN_RESOURCES, PSRAM
 from kube32_sim.kubelet.board.firewall import BusInUseError, FirewallError, HardwareClaims, UnitAllocator, read_claims
@@ -53,7 +53,9 @@ def admit(worker: PodWorker, problems: StartProblems, context: NodeContext, now:
     if worker.entry.state is None and context.rules.firmware.max_pods and (rejection := _check_pod_limit(context)):
         return reject_pod(state, rejection, now)
     if worker.entry.grant is None:
-        grant = context.pods.ledger.check(worker.pod, context.status.node)
+        grant = context.pods.ledger.check(
+            with_card_overhead(worker.pod, problems.card_module_size), context.status.node
+        )
         if isinstance(grant, Rejection):
             return reject_pod(state, grant, now)
         context.pods.set_grant(worker, grant)
@@ -68,6 +70,14 @@ def admit(worker: PodWorker, problems: StartProblems, context: NodeContext, now:
     if problems.start_error:
         return fail_to_start(pod, state, runtime, problems.start_error, now)
     return start_on_board(pod, state, runtime, now)
+
+
+def with_card_overhead(pod: JsonObject, module_size: int) -> JsonObject:
+    """Return a pod with the overhead of its module on the card, which the API server could not see, for the ledger."""
+    if not module_size:
+        return pod
+    overhead = estimate_module_overhead(module_size, pod["spec"]["containers"][0], get_annotations(pod))
+    return {**pod, "spec": {**pod["spec"], "overhead": {"memory": f"{-(-overhead // KIB)}Ki"}}}
 
 
 def _check_pod_limit(context: NodeContext) -> Rejection | None:

@@ -34,7 +34,10 @@ async def load_module(client: Client, pod: JsonObject, node: str, chip: Chip) ->
     if source.kind == "missing" or None in parts:
         return _fail_pull(modules.explain_missing_module(image, source))
     module = b"".join(b64decode(part.get("data", "")) for part in parts if part is not None)
-    return StartProblems(start_error=modules.find_load_error(module, has_psram=bool(chip.psram)))
+    return StartProblems(
+        start_error=modules.find_load_error(module, has_psram=bool(chip.psram)),
+        card_module_size=len(module) if source.kind == "card" else 0,
+    )
 
 
 def _fail_pull(message: str) -> StartProblems:

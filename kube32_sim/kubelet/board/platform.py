@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+from functools import partial
+
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.kube32.memory import RUNTIME_OVERHEAD
+from kube32_sim.apis.kube32.modules import find_module_source
 from kube32_sim.apis.sim.annotations import NodeFault
 from kube32_sim.kubelet.board import admission, lifecycle
 from kube32_sim.kubelet.board.firmware import FirmwareUpdater
@@ -12,7 +15,7 @@ from kube32_sim.kubelet.board.node import BoardNodeBuilder
 from kube32_sim.kubelet.board.restore import restore_board_state
 from kube32_sim.kubelet.board.status import generate_board_status, has_transitioned
 from kube32_sim.kubelet.interface import NodeContext, Platform, StartProblems
-from kube32_sim.kubelet.node_types import NodeType
+from kube32_sim.kubelet.node_types import Chip, NodeType
 from kube32_sim.kubelet.pods.environment import check_environment
 from kube32_sim.kubelet.pods.ledger import ResourceLedger
 from kube32_sim.kubelet.pods.worker import PodWorker
@@ -61,6 +64,9 @@ class BoardPlatform(Platform):
     async def before_pods(self, context: NodeContext) -> None:
         if context.state.is_running and self._node_type.chip is not None:
             await try_call(FirmwareUpdater(context).sync, f"updating the firmware of {context.name}")
+            if self._rules.loads_modules and self._rules.firmware.sets_overhead:
+                restore = partial(_restore_card_overhead, context, self._node_type.chip)
+                await try_call(restore, f"reading the card of {context.name}")
 
     async def after_pods(self, context: NodeContext) -> None:
         """Do nothing, because a board neither disrupts pods nor attaches volumes."""
@@ -118,3 +124,16 @@ class BoardPlatform(Platform):
             worker.runtime.record.pod_ip = worker.runtime.host_ip
         if self.holds_resources(state):
             context.pods.set_grant(worker, context.pods.ledger.restore(worker.pod))
+
+
+async def _restore_card_overhead(context: NodeContext, chip: Chip) -> None:
+    """Add their modules on the card to the grants of restored pods, which were computed from the specs alone."""
+    restored = [worker for worker in context.pods if worker.entry.needs_resume]
+    for worker in restored:
+        if find_module_source(worker.pod).kind != "card":
+            continue
+        loaded = await load_module(context.client, worker.pod, context.name, chip)
+        if worker in context.pods and worker.entry.grant is not None:
+            context.pods.set_grant(worker, None)  # The new grant needs the same pins.
+            pod = admission.with_card_overhead(worker.pod, loaded.card_module_size)
+            context.pods.set_grant(worker, context.pods.ledger.restore(pod))
