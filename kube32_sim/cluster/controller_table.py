@@ -56,6 +56,7 @@ from kube32_sim.cluster.controller_descriptor import (
     Enabled,
     UnsimulatedController,
 )
+from kube32_sim.features.strict.surface import is_deleted_with_owner
 from kube32_sim.kubelet.runtime.usage import create_usage_reader, is_reporting_usage
 from kube32_sim.storage.interface import Store
 
@@ -790,7 +791,12 @@ CONTROLLERS = (
     ),
     ControllerDescriptor(
         name="garbage-collector",
-        create=lambda context: GarbageCollector(context.store, context.table, context.computed_resources),
+        create=lambda context: GarbageCollector(
+            context.store,
+            context.table,
+            context.computed_resources,
+            follows_owner=is_deleted_with_owner if context.options.strict else None,
+        ),
         aliases=("garbage-collector-controller", "garbagecollector"),
         service_account="generic-garbage-collector",
     ),

@@ -39,6 +39,7 @@ from kube32_sim.features.boards.pod_warnings import PodWarningHook
 from kube32_sim.features.boards.workload_counts import WorkloadCountHook
 from kube32_sim.features.strict import surface
 from kube32_sim.features.strict.storage import FlashUsage, limit_events_and_logs
+from kube32_sim.features.strict.verbatim_writes import VerbatimWriteHook
 from kube32_sim.kubelet.runtime.usage import simulate_usage
 from kube32_sim.options import ServeOptions, parse_webhook_routes
 from kube32_sim.options.admission import UNSIMULATED_PLUGINS
@@ -88,13 +89,18 @@ def build_registry(
         return runs_locally(pod, container) or config.may_exit_by_itself(pod, container, behavior)
 
     simulate = partial(simulate_usage, firmware=profile.firmware)
+    uses_pod_port = api.strict and profile.firmware.uses_pod_port
     extensions = RegistryExtensions(
         authorizer=authorizer,
         signing_key=deps.credentials.key,
         dynamic_admission=dynamic_admission,
         webhook_client=None if instead_of_webhooks else webhook_client,
         pod_binding=pod_binding,
-        computed=ComputedEndpoints(store, broadcasters, clock, ids) if api.computed_endpoints else None,
+        computed=(
+            ComputedEndpoints(store, broadcasters, clock, ids, uses_pod_port=uses_pod_port)
+            if api.computed_endpoints
+            else None
+        ),
         service_allocation=None if api.strict else _build_service_allocation(options, store, clock, ids),
         extra_hooks=[*hooks, *extra_hooks],
         observers=[deps.journal],
@@ -169,7 +175,7 @@ def _build_board_hooks(profile: Profile, deps: ClusterDependencies, *, has_sched
     if profile.api.lenient and "deployment" in profile.controllers:
         hooks.append(WorkloadCountHook())
     if profile.api.strict:
-        hooks.append(FlashUsage(deps.store))
+        hooks += (FlashUsage(deps.store), VerbatimWriteHook())
     return hooks
 
 

@@ -18,6 +18,7 @@ class Firmware:
         has_constant_memory: Allocatable memory and PSRAM do not depend on the pods, so the scheduler subtracts every
             unfinished pod. Boards publish their free memory in an annotation.
         sets_overhead: The server sets a new pod's `spec.overhead` to the memory that the Wasm runtime takes.
+        uses_pod_port: Endpoints have the port on which a node serves all its pods. Only `--strict` imitates this.
         pod_memory: The allocatable memory of the board types for which it differs from `boards.toml`.
     """
 
@@ -27,6 +28,7 @@ class Firmware:
     max_pods: int | None = None
     has_constant_memory: bool = False
     sets_overhead: bool = False
+    uses_pod_port: bool = False
     pod_memory: Mapping[str, int] = field(default_factory=dict)
 
 
@@ -40,6 +42,7 @@ RELEASE_0_1 = Firmware(
     max_pods=64,
     has_constant_memory=True,
     sets_overhead=True,
+    uses_pod_port=True,
     pod_memory={"cardputer": 80 * 1024, "atoms3-lite": 80 * 1024},
 )
 

@@ -11,7 +11,7 @@ A cycle of owners that wait for each other is broken by clearing blockOwnerDelet
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field
 from itertools import islice
 
@@ -19,7 +19,7 @@ from kube32_controllers.common.util.pod_control import BURST
 from kube32_controllers.common.util.source import AllResourcesSource, to_resource
 from kube32_sim.apimachinery.meta import FOREGROUND, ORPHAN
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
-from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, ObjectRef
 from kube32_sim.client import Resource
 from kube32_sim.client.runtime.controller import (
@@ -64,8 +64,22 @@ class GarbageCollector(SweepingController):
 
     watches: tuple[Resource, ...] = ()
 
-    def __init__(self, store: Store, table: ResourceTable, computed: Iterable[tuple[str, str]] = ()) -> None:
-        """Create the collector. `computed` lists the read-only group-resources, whose objects are never collected."""
+    def __init__(
+        self,
+        store: Store,
+        table: ResourceTable,
+        computed: Iterable[tuple[str, str]] = (),
+        *,
+        follows_owner: Callable[[GroupResource, str], bool] | None = None,
+    ) -> None:
+        """Create the collector.
+
+        Args:
+            computed: The read-only group-resources, whose objects are never collected.
+            follows_owner: Takes a dependent's resource and its owner's kind. If it returns False, that reference is
+                ignored.
+        """
+        self._follows_owner = follows_owner
         self._computed = frozenset(computed)
         self._store = store
         self._table = table
@@ -210,7 +224,8 @@ class GarbageCollector(SweepingController):
     def _attempt_to_delete(self, stored: StoredObject, resource_type: ResourceType) -> Iterator[Action]:
         owners = ClassifiedOwners()
         for reference in _get_owner_references(stored):
-            self._classify_reference(stored, resource_type, reference, owners)
+            if self._follows_owner is None or self._follows_owner(stored.group_resource, reference["kind"]):
+                self._classify_reference(stored, resource_type, reference, owners)
         for owner in owners.invalid_namespace:
             yield _build_invalid_namespace_event(stored, resource_type, owner)
         if owners.solid:  # One remaining owner keeps the object.

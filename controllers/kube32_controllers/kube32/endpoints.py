@@ -12,10 +12,12 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager, suppress
+from dataclasses import replace
 
-from kube32_sim.apimachinery.group_resources import ENDPOINT_SLICES, ENDPOINTS, PODS, SERVICES
+from kube32_sim.apimachinery.group_resources import ENDPOINT_SLICES, ENDPOINTS, NODES, PODS, SERVICES
+from kube32_sim.apimachinery.meta import get_nested
 from kube32_sim.apimachinery.selectors import compile_map_selector
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.util.clock import Clock, yield_to_loop
@@ -39,6 +41,7 @@ COMPUTED_RESOURCES = (ENDPOINTS, ENDPOINT_SLICES)
 YIELD_EVERY = 256  # pods decoded between yields to the event loop
 RETRY_INTERVAL = 1.0  # seconds to wait after a store failure
 LabelIndexKey = tuple[str, str, str]  # namespace, label key, label value
+ResolveFunc = Callable[[JsonObject, JsonObject], tuple[PodEndpoint, ...]]  # takes a Service and a pod
 
 
 class ServiceState:
@@ -47,7 +50,8 @@ class ServiceState:
     `entries` is None until it is first needed. It then lacks the pods whose keys are in `unloaded`.
     """
 
-    def __init__(self, stored: StoredObject) -> None:
+    def __init__(self, stored: StoredObject, resolve: ResolveFunc) -> None:
+        self._resolve = resolve
         self.key = stored.key
         self.namespace = stored.namespace
         self.service = stored.get_object()
@@ -58,7 +62,7 @@ class ServiceState:
         self.unloaded: list[str] = []
 
     def build_pod_entries(self, pod: StoredObject) -> tuple[PodEndpoint, ...]:
-        return resolve_active_pod_endpoints(self.service, pod.get_object()) if self.matches(pod.labels) else ()
+        return self._resolve(self.service, pod.get_object()) if self.matches(pod.labels) else ()
 
     def load_entries(self, store: Store) -> bool:
         """Compute the entries of the next batch of pods, and return whether all entries are loaded."""
@@ -92,7 +96,7 @@ class ComputedEndpoints:
     """Derives the read-only Endpoints and EndpointSlices from Services and Pods.
 
     Services are indexed by a label of their selector and remember each pod's entries, so that a change to one pod does
-    not read the others.
+    not read the others. With `uses_pod_port`, a pod is listed with the port on which its node serves all pods.
     """
 
     group_resources = frozenset(COMPUTED_RESOURCES)
@@ -103,7 +107,10 @@ class ComputedEndpoints:
         broadcasters: Iterable[WatchBroadcaster],
         clock: Clock,
         ids: IdGenerator,
+        *,
+        uses_pod_port: bool = False,
     ) -> None:
+        self._uses_pod_port = uses_pod_port
         self._store = store
         self._broadcasters = tuple(broadcasters)
         self._locks = {group_resource: asyncio.Lock() for group_resource in COMPUTED_RESOURCES}
@@ -121,6 +128,8 @@ class ComputedEndpoints:
             self._track_service(stored)
         store.subscribe(self._on_service_changed, [SERVICES])
         store.subscribe(self._on_pod_changed, [PODS])
+        if uses_pod_port:
+            store.subscribe(self._on_node_changed, [NODES])
         if store.defers_durability:
             store.subscribe(self._on_endpoints_changed, COMPUTED_RESOURCES)
 
@@ -140,7 +149,7 @@ class ComputedEndpoints:
 
     def _track_service(self, stored: StoredObject) -> None:
         if selects_pods(stored.get_object()):
-            service_state = ServiceState(stored)
+            service_state = ServiceState(stored, self._resolve)
             self._services[stored.key] = service_state
             self._label_index.setdefault(service_state.index_key, {})[stored.key] = service_state
             self._mark_dirty(stored.key)
@@ -168,6 +177,19 @@ class ComputedEndpoints:
                 candidates.update(self._label_index.get((state.namespace, *pair), ()))
         for key, service_state in candidates.items():
             if any(service_state.matches(state.labels) for state in states) and service_state.handle_pod_event(event):
+                self._mark_dirty(key)
+
+    def _resolve(self, service: JsonObject, pod: JsonObject) -> tuple[PodEndpoint, ...]:
+        """Return a pod's endpoints. They keep their target ports if its node reports no pod port."""
+        entries = resolve_active_pod_endpoints(service, pod)
+        if self._uses_pod_port and (port := _get_pod_port(self._store.get(NODES, pod["spec"].get("nodeName", "")))):
+            return tuple(_with_port(entry, port) for entry in entries)
+        return entries
+
+    def _on_node_changed(self, event: Event) -> None:
+        if _get_pod_port(event.previous) != _get_pod_port(None if event.type == "DELETED" else event.stored):
+            for key, service_state in self._services.items():
+                service_state.entries = None
                 self._mark_dirty(key)
 
     def _on_endpoints_changed(self, event: Event) -> None:
@@ -319,3 +341,12 @@ class ComputedEndpoints:
             await self._store.update(
                 group_resource, key, lambda current: obj if current.revision == stored.revision else None
             )
+
+
+def _get_pod_port(node: StoredObject | None) -> int | None:
+    return None if node is None else get_nested(node.get_object(), "status.daemonEndpoints.kubeletEndpoint.Port")
+
+
+def _with_port(entry: PodEndpoint, port: int) -> PodEndpoint:
+    ports = tuple((name, port, protocol, app_protocol) for name, _, protocol, app_protocol in entry.ports)
+    return replace(entry, ports=ports)

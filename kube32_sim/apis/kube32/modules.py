@@ -37,6 +37,16 @@ _HOST_FUNCTIONS = """
 """
 EMBEDDED_MODULES = tuple(_EMBEDDED_MODULES.split())
 HOST_FUNCTIONS = frozenset(f"env.{name}" for name in _HOST_FUNCTIONS.split())
+UNRELEASED_FUNCTIONS = (
+    *("k32_display_blit", "k32_display_blit_pal", "k32_display_info", "k32_led_set", "k32_need"),
+    *("k32_raster_columns", "k32_raster_spans", "k32_touch_read"),
+)
+"""The host functions that kube32's changelog lists as added after 0.1.0."""
+CALLBACK_MODULES = (
+    *("echo", "irremote", "rfid", "room-monitor", "webhook"),
+    *(name for name in EMBEDDED_MODULES if name.startswith("driver-")),
+)
+"""The embedded modules that are known to have no entry point."""
 ENTRY_POINTS = ("_start", "app_main", "main")
 CALLBACKS = ("k32_handle", "k32_init", "k32_tick", "k32_event")
 MAX_CARD_IMAGE_BYTES = 256 << 10

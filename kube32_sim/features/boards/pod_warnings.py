@@ -3,15 +3,17 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from contextlib import suppress
 from itertools import islice
 
-from kube32_sim.apimachinery.group_resources import BLOBS, NODES, PODS
+from kube32_sim.apimachinery.group_resources import BLOBS, JOBS, NODES, PODS
 from kube32_sim.apimachinery.meta import get_annotations, get_name, get_nested
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.node_state import has_simulated_kubelet, reports_free_resources
 from kube32_sim.apis.kube32 import WASM_SHA256, modules, node_files
 from kube32_sim.apis.kube32.peripherals import PERIPHERALS, PSRAM
+from kube32_sim.apis.kube32.wasm import WasmError, read_interface
 from kube32_sim.apiserver.admission.plugins.pod_security import POD_TEMPLATE_PATHS
 from kube32_sim.apiserver.admission.plugins.wasm_overhead import set_overhead
 from kube32_sim.apiserver.registry.kinds.inline_images import BlobStore
@@ -68,6 +70,8 @@ class PodWarningHook(KindHook):
             yield hint
         if problem := self._check_module(pod, write):
             yield problem
+        if write.request.strict:
+            yield from self._check_interface(pod, write)
         for name in sorted(filter(is_misspelled_resource, _collect_resource_names(pod["spec"]))):
             yield f"boards ignore the unknown resource {name}; they have {', '.join((*PERIPHERALS, PSRAM))}"
 
@@ -105,14 +109,52 @@ class PodWarningHook(KindHook):
         name = get_name(node)
         has_card = _has_resource(node, node_files.CARD_RESOURCE)
         has_psram = _has_resource(node, PSRAM)
-        stored = self._store.get(BLOBS, node_files.format_file_name(name, source.name))
-        file = None if stored is None else stored.get_object()
+        file = self._find_card_file(name, source)
         if error := modules.find_card_error(image, source, file, has_card=has_card, has_psram=has_psram):
             return f"on node {name}, this pod fails with ErrImagePull: {error}"
-        assert file is not None
-        module = b"".join(map(self._blobs.read, node_files.list_part_names(name, file["status"])))
-        error = modules.find_load_error(module, has_psram=has_psram)
+        error = modules.find_load_error(self._read_card_module(name, source), has_psram=has_psram)
         return f"on node {name}, this pod fails with StartError: {error}" if error else ""
+
+    def _find_card_file(self, node: str, source: modules.ModuleSource) -> JsonObject | None:
+        stored = self._store.get(BLOBS, node_files.format_file_name(node, source.name))
+        return None if stored is None else stored.get_object()
+
+    def _read_card_module(self, node: str, source: modules.ModuleSource) -> bytes:
+        """Return a module from a node's card, or no bytes if it is missing or too large for any board."""
+        file = self._find_card_file(node, source)
+        if file is None or file["status"].get("size", 0) > modules.MAX_CARD_IMAGE_BYTES_WITH_PSRAM:
+            return b""
+        return b"".join(map(self._blobs.read, node_files.list_part_names(node, file["status"])))
+
+    def _check_interface(self, pod: JsonObject, write: Write) -> Iterator[str]:
+        """Yield warnings about a module that imports unreleased functions, or that cannot complete its Job."""
+        source = modules.find_module_source(pod)
+        lacks_entry_point = source.kind == "embedded" and source.name in modules.CALLBACK_MODULES
+        imports: set[str] = set()
+        for module in self._read_modules(pod, source, write):
+            with suppress(WasmError):  # A missing or malformed module has its own warning.
+                interface = read_interface(module)
+                imports.update(interface.imports)
+                lacks_entry_point |= set(interface.exports).isdisjoint(modules.ENTRY_POINTS)
+        image = modules.get_image(pod)
+        if unreleased := [name for name in modules.UNRELEASED_FUNCTIONS if f"env.{name}" in imports]:
+            yield (
+                f"image {image}: the module imports {', '.join(unreleased)}, which kube32 0.1.0 does not provide; "
+                "avoid unreleased host functions, or build the firmware from kube32's newest source"
+            )
+        if lacks_entry_point and write.request.resource_type.group_resource == JOBS:
+            yield (
+                f"image {image}: the module has no entry point, so on a board this Job never completes; use a module "
+                f"that exports one of {', '.join(modules.ENTRY_POINTS)}, on a board with PSRAM"
+            )
+
+    def _read_modules(self, pod: JsonObject, source: modules.ModuleSource, write: Write) -> Iterator[bytes]:
+        """Yield a pod's inline module, or the copy on the card of each board that could run the pod."""
+        if source.kind == "inline":
+            yield write.modules.get(source.name) or self._blobs.read(source.name)
+        elif source.kind == "card":
+            for node in self._list_eligible_boards(pod["spec"]):
+                yield self._read_card_module(get_name(node), source)
 
     def _list_eligible_boards(self, spec: JsonObject) -> list[JsonObject]:
         """Return the first few boards that a pod's nodeName or nodeSelector allows."""

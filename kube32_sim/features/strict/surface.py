@@ -98,6 +98,16 @@ SERVED_RESOURCES: Mapping[GroupResource, ServedResource] = {
 PERSISTED_RESOURCES = frozenset(
     group_resource for group_resource, served in SERVED_RESOURCES.items() if served.persisted
 )
+_CASCADING_OWNERS = {PODS: ("DaemonSet", "Deployment", "Device", "Job"), SERVICES: ("Device",)}
+
+
+def is_deleted_with_owner(dependent: GroupResource, owner_kind: str) -> bool:
+    """Return whether an object is deleted with its owner.
+
+    kube32 has no garbage collector: each controller deletes the objects that it manages. Objects of the resources that
+    kube32 does not serve are the simulator's own, and are always collected.
+    """
+    return dependent not in SERVED_RESOURCES or owner_kind in _CASCADING_OWNERS.get(dependent, ())
 
 
 def is_exempt(request: web.BaseRequest, info: RequestInfo) -> bool:
