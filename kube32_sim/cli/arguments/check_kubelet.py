@@ -53,7 +53,7 @@ def add_parser(commands: Commands) -> None:
     parser.add_argument(
         "--strict",
         action="store_true",
-        help="Use strict clusters, to check that the script would work against a board.",
+        help="Use strict clusters, to rule out the listed differences of a board's API server.",
     )
     parser.add_argument(
         "--listen",
