@@ -16,7 +16,7 @@ ORPHAN = "orphan"
 KUBERNETES_FINALIZER = "kubernetes"
 
 
-def get_object_key(resource_type: ResourceType, namespace: str, name: str) -> str:
+def get_storage_key(resource_type: ResourceType, namespace: str, name: str) -> str:
     """Return an object's storage key: `namespace/name`, or `name` for a cluster-scoped type."""
     return f"{namespace}/{name}" if resource_type.namespaced else name
 
@@ -106,6 +106,11 @@ def is_condition_true(obj: JsonObject, kind: str) -> bool:
 def get_name(obj: JsonObject) -> str:
     name: str = obj["metadata"].get("name", "")
     return name
+
+
+def get_namespace_and_name(obj: JsonObject) -> tuple[str, str]:
+    """Return an object's namespace, which is "" if it has none, and its name."""
+    return obj["metadata"].get("namespace", ""), obj["metadata"]["name"]
 
 
 def get_namespaced_name(obj: JsonObject) -> str:

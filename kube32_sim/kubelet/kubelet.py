@@ -12,6 +12,7 @@ from functools import partial
 from math import inf
 from typing import Any, Literal, TypeAlias
 
+from kube32_sim.apimachinery.meta import get_namespace_and_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import Clock, cancel_and_wait, yield_to_loop
 from kube32_sim.apimachinery.util.ids import IdGenerator
@@ -28,7 +29,7 @@ from kube32_sim.kubelet.node.heartbeats import LeaseRenewer, StatusReporter
 from kube32_sim.kubelet.node.status import LastHeartbeats, NodeStatusManager
 from kube32_sim.kubelet.node_types import NodeType
 from kube32_sim.kubelet.platforms import select_platform
-from kube32_sim.kubelet.pod_manager import PodManager, get_namespace_and_name
+from kube32_sim.kubelet.pod_manager import PodManager
 from kube32_sim.kubelet.pods.admission_retry import AdmissionRetries
 from kube32_sim.kubelet.pods.table import PodTable
 from kube32_sim.kubelet.publish import PodPublisher

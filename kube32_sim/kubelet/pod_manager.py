@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from kube32_sim.apimachinery.meta import get_annotations
+from kube32_sim.apimachinery.meta import get_annotations, get_namespace_and_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import is_finished, list_all_container_statuses, list_running_containers
 from kube32_sim.apis.sim.annotations import validate_sim_annotations
@@ -11,7 +11,6 @@ from kube32_sim.kubelet.interface import NodeContext, Platform
 from kube32_sim.kubelet.pods.worker import PodWorker
 from kube32_sim.kubelet.restore.probes import restore_failed_probe
 from kube32_sim.kubelet.runtime.cached_pod import CachedPod
-from kube32_sim.kubelet.state.kubelet import PodKey
 from kube32_sim.kubelet.state.pod import AdvanceResult
 
 # A pod keeps at most this many intermediate statuses that wait to be published. Older ones are dropped.
@@ -195,7 +194,3 @@ class PodManager:
                 pod = self._platform.get_effective_pod(worker.pod)
                 self.apply(worker, self._platform.recover_from_reset(pod, state, worker.runtime, reset_at, now))
         self.requeue_all()
-
-
-def get_namespace_and_name(pod: JsonObject) -> PodKey:
-    return pod["metadata"]["namespace"], pod["metadata"]["name"]

@@ -11,8 +11,8 @@ from kube32_controllers.common.util.pod_control import (
     build_owner_deleted_cause,
     build_pod_deletion,
     find_orphaned_pods,
-    get_object_key,
     get_owner_key,
+    get_workload_key,
     is_namespace_terminating,
 )
 from kube32_sim.apimachinery.meta import get_controller_of
@@ -103,7 +103,7 @@ class JobController(Controller):
 
     def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
         if resource == JOBS:
-            return (get_object_key(obj, JOBS, lister),)
+            return (get_workload_key(obj, JOBS, lister),)
         key = get_owner_key(obj, JOBS, "batch", "Job", lister, self.get_owner)
         if key is not None:
             return (key,)

@@ -14,7 +14,7 @@ from kube32_sim.apimachinery.group_resources import PODS
 from kube32_sim.apimachinery.meta import KUBERNETES_FINALIZER
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
+from kube32_sim.apimachinery.util.causes import Cause, build_cause_ref
 from kube32_sim.apimachinery.util.clock import format_rfc3339, parse_time
 from kube32_sim.client import NAMESPACES, Resource
 from kube32_sim.client.runtime.controller import (
@@ -69,7 +69,7 @@ def reconcile_namespace(
     if not content and (not is_held or calculate_conditions(old, content, now) == old):
         return ReconcileResult((_build_finalize_update(namespace),))
     cause = Cause(
-        COMPONENT, "NamespaceDeleted", f"namespace {name} is being deleted", build_object_ref("Namespace", namespace)
+        COMPONENT, "NamespaceDeleted", f"namespace {name} is being deleted", build_cause_ref("Namespace", namespace)
     )
     deletes: list[Action] = []
     terminating = []  # the types whose deletion has been accepted

@@ -15,7 +15,7 @@ from typing import NamedTuple, Protocol
 
 from kube32_sim.apimachinery.meta import find_condition, get_conditions, get_name
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
+from kube32_sim.apimachinery.util.causes import Cause, build_cause_ref
 from kube32_sim.apimachinery.util.clock import format_rfc3339, parse_optional_time, parse_time
 from kube32_sim.apis.core.node_state import LEASE_NAMESPACE
 from kube32_sim.apis.sim.annotations import get_node_fault
@@ -140,7 +140,7 @@ def _build_conditions_update(node: JsonObject, conditions: Sequence[JsonObject],
 
 
 def build_node_cause(node: JsonObject, reason: str, message: str) -> Cause:
-    return Cause(COMPONENT, reason, message, build_object_ref("Node", node))
+    return Cause(COMPONENT, reason, message, build_cause_ref("Node", node))
 
 
 def build_status_event(node: JsonObject, reason: str, kind: str = "Normal", suffix: str = "") -> Emit:

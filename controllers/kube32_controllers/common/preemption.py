@@ -14,7 +14,7 @@ from kube32_controllers.common.scheduler import (
 from kube32_controllers.common.util.pod_conditions import build_disruption_condition, with_condition
 from kube32_sim.apimachinery.meta import get_namespaced_name
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
+from kube32_sim.apimachinery.util.causes import Cause, build_cause_ref
 from kube32_sim.apis.core.pod.state import is_finished, is_terminating
 from kube32_sim.client import PODS
 from kube32_sim.client.runtime.controller import Action, Delete, Emit, Lister, Update, build_object_reference
@@ -59,7 +59,7 @@ def _plan_eviction(victim: JsonObject, preemptor: JsonObject, node: str, now: st
     target = build_disruption_condition("PreemptionByScheduler", PREEMPTING, now, metadata.get("generation"))
     message = f"Preempted by pod {preemptor['metadata']['uid']} on node {node}"
     text = f"the pod was preempted to make room on {node} for the higher-priority pod {get_namespaced_name(preemptor)}"
-    cause = Cause(COMPONENT, "Preempted", text, trigger=build_object_ref("Pod", preemptor))
+    cause = Cause(COMPONENT, "Preempted", text, trigger=build_cause_ref("Pod", preemptor))
     return (
         replace(_build_status_update(victim, with_condition(status, target)), cause=cause),
         Delete(PODS, metadata["namespace"], metadata["name"], metadata["uid"], cause=cause),

@@ -11,7 +11,7 @@ from kube32_controllers.common.util.status import build_status_patch
 from kube32_controllers.kube32.scheduler import build_scheduled_condition
 from kube32_sim.apimachinery.meta import get_annotations, get_name, is_condition_true
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
+from kube32_sim.apimachinery.util.causes import Cause, build_cause_ref
 from kube32_sim.apimachinery.util.clock import format_rfc3339, parse_optional_time
 from kube32_sim.apis.core.node_state import is_node_ready
 from kube32_sim.apis.core.pod.state import is_finished, is_terminating
@@ -201,7 +201,7 @@ def _build_recreate_action(checkpoint: JsonObject, pod: JsonObject, node: str, n
         status["conditions"] = [build_scheduled_condition(format_rfc3339(now))]
     outcome = f"moved the pod from {pod['spec']['nodeName']} to {node}" if restore else "failed and was rolled back"
     text = f"Checkpoint {get_name(checkpoint)} {outcome}"
-    cause = Cause(COMPONENT, "Moved" if restore else "MoveFailed", text, build_object_ref("Checkpoint", checkpoint))
+    cause = Cause(COMPONENT, "Moved" if restore else "MoveFailed", text, build_cause_ref("Checkpoint", checkpoint))
     replacement = {"metadata": metadata, "spec": spec, "status": status}
     return Update(PODS, metadata["namespace"], replacement, subresource="recreate", cause=cause)
 
@@ -219,7 +219,7 @@ def _build_failure_actions(
     if checkpoint["metadata"].get("labels", {}).get(TRIGGER_LABEL) != EVICTION or not _was_evicted(pod):
         return actions
     cause = Cause(
-        COMPONENT, "Evicted", "the pod was evicted and could not be moved", build_object_ref("Checkpoint", checkpoint)
+        COMPONENT, "Evicted", "the pod was evicted and could not be moved", build_cause_ref("Checkpoint", checkpoint)
     )
     return Delete(PODS, pod["metadata"]["namespace"], get_name(pod), pod["metadata"]["uid"], cause=cause), *actions
 

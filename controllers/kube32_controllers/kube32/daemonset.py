@@ -35,7 +35,7 @@ from kube32_controllers.kube32.workload_controller import (
     resize_hash,
 )
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.causes import build_object_ref
+from kube32_sim.apimachinery.util.causes import build_cause_ref
 from kube32_sim.apis.core.pod.state import is_terminating
 from kube32_sim.client import DAEMONSETS, NODES, PODS, Resource
 from kube32_sim.client.runtime.controller import Action, Lister, ReconcileResult, build_object_reference
@@ -104,18 +104,18 @@ def reconcile_daemonset(daemonset: JsonObject, pods: Sequence[WorkloadPod], node
     for pod in _select_pods_to_replace(daemonset["spec"], stale, desired=len(eligible), ready=ready):
         to_delete.append((pod, "OldTemplate"))
     reference = build_object_reference("apps/v1", "DaemonSet", daemonset)
-    owner = build_object_ref("DaemonSet", daemonset)
+    trigger = build_cause_ref("DaemonSet", daemonset)
     actions: list[Action] = []
     # A terminating pod still occupies its node, so that a board never has to hold two copies.
     missing = sorted(eligible.difference(pod.target_node for pod in pods))
     for node in missing[:BURST]:
         new_pod = build_pod(daemonset, reference, node)
-        cause = build_creation_cause(owner, node)
+        cause = build_creation_cause(trigger, node)
         actions.append(build_pod_creation(new_pod, reference, COMPONENT, emit_success=True, cause=cause))
     for pod, reason in to_delete[:BURST]:
         actions.append(
             build_pod_deletion_with_event(
-                pod.to_partial_object(), reference, COMPONENT, build_deletion_cause(owner, reason)
+                pod.to_partial_object(), reference, COMPONENT, build_deletion_cause(trigger, reason)
             )
         )
     status = {

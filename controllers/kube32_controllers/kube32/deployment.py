@@ -27,7 +27,7 @@ from kube32_controllers.kube32.workload_controller import (
     resize_hash,
 )
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
+from kube32_sim.apimachinery.util.causes import Cause, build_cause_ref
 from kube32_sim.apimachinery.util.clock import format_rfc3339
 from kube32_sim.apimachinery.util.terminal import pluralize
 from kube32_sim.apis.core.pod.state import is_terminating
@@ -88,12 +88,12 @@ def reconcile_deployment(deployment: JsonObject, pods: Sequence[WorkloadPod], no
 
 def _build_scaling_cause(deployment: JsonObject, active: int, stale: int) -> Cause:
     """Return the `Cause` that explains why a Deployment is creating missing pods or deleting surplus pods."""
-    owner = build_object_ref("Deployment", deployment)
+    trigger = build_cause_ref("Deployment", deployment)
     desired = deployment["spec"].get("replicas", 1)
     status = deployment.get("status", {})
-    message = f"Deployment {owner.name} wants {pluralize(desired, 'pod')} and has {active}"
+    message = f"Deployment {trigger.name} wants {pluralize(desired, 'pod')} and has {active}"
     if active > desired:
-        return Cause(COMPONENT, "ScaledDown", message, owner)
+        return Cause(COMPONENT, "ScaledDown", message, trigger)
     # The previous pass may have deleted the last outdated pod.
     was_updating = (
         status.get("observedGeneration", 0) > 1
@@ -101,10 +101,10 @@ def _build_scaling_cause(deployment: JsonObject, active: int, stale: int) -> Cau
     )
     if stale or was_updating:
         message = (
-            f"Deployment {owner.name} is rolling out a new template: {active - stale} of {desired} pods are updated"
+            f"Deployment {trigger.name} is rolling out a new template: {active - stale} of {desired} pods are updated"
         )
-        return Cause(COMPONENT, "RolledOut", message, owner)
-    return Cause(COMPONENT, "ScaledUp" if status.get("replicas", 0) < desired else "Missing", message, owner)
+        return Cause(COMPONENT, "RolledOut", message, trigger)
+    return Cause(COMPONENT, "ScaledUp" if status.get("replicas", 0) < desired else "Missing", message, trigger)
 
 
 def _compute_minimum_available(spec: JsonObject) -> int:

@@ -28,7 +28,7 @@ from kube32_controllers.common.util.pod_control import (
 from kube32_controllers.kube32.ownership import get_controller_or_first_owner
 from kube32_controllers.kube32.workload_controller import build_status_patches
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
+from kube32_sim.apimachinery.util.causes import Cause, build_cause_ref
 from kube32_sim.apimachinery.util.clock import format_rfc3339
 from kube32_sim.apimachinery.util.terminal import pluralize
 from kube32_sim.apis.core.pod.state import is_active, is_ready, is_terminating
@@ -67,7 +67,7 @@ def reconcile_job(job: JsonObject, pods: Iterable[JsonObject], now: float) -> Re
     succeeded = phases.count("Succeeded")
     failed = phases.count("Failed")
     reference = build_object_reference("batch/v1", "Job", job)
-    owner = build_object_ref("Job", job)
+    trigger = build_cause_ref("Job", job)
     status = dict(job.get("status", {}))
     # kube32 does not use the tracking finalizer, but imported pods may have it.
     actions: list[Action] = [build_remove_finalizer_patch(pod) for pod in owned if has_tracking_finalizer(pod)]
@@ -82,8 +82,8 @@ def reconcile_job(job: JsonObject, pods: Iterable[JsonObject], now: float) -> Re
         desired = compute_desired_active_count(job, succeeded)
         budget = compute_creation_budget(job, desired, [pod["spec"].get("nodeName", "") for pod in active])
         created = max(0, min(desired - len(active), budget.pods))
-        summary = f"Job {owner.name} wants {pluralize(desired, 'pod')} to run and has {len(active)}"
-        cause = Cause(COMPONENT, "Missing", f"{summary} ({succeeded} succeeded, {failed} failed)", owner)
+        summary = f"Job {trigger.name} wants {pluralize(desired, 'pod')} to run and has {len(active)}"
+        cause = Cause(COMPONENT, "Missing", f"{summary} ({succeeded} succeeded, {failed} failed)", trigger)
         for _ in range(created):
             pod = build_pod(job, reference)
             actions.append(
@@ -92,7 +92,7 @@ def reconcile_job(job: JsonObject, pods: Iterable[JsonObject], now: float) -> Re
                 )
             )
     elif outcome is not None and outcome["type"] == "Failed":
-        cause = Cause(COMPONENT, "JobEnded", f"Job {owner.name} has failed ({outcome.get('reason', '')})", owner)
+        cause = Cause(COMPONENT, "JobEnded", f"Job {trigger.name} has failed ({outcome.get('reason', '')})", trigger)
         actions += (build_pod_deletion(pod, cause) for pod in active[:BURST])
         active = []
     status |= {"active": len(active), "succeeded": succeeded, "failed": failed}

@@ -9,8 +9,8 @@ from operator import attrgetter
 
 from kube32_controllers.common.util.pod_control import (
     create_merge_patch,
-    get_object_key,
     get_owner_key,
+    get_workload_key,
     is_namespace_terminating,
     plan_orphan_deletions,
 )
@@ -80,7 +80,7 @@ class Kube32WorkloadController(Controller):
 
     def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
         if resource == self.resource:
-            return (get_object_key(obj, self.resource, lister),)
+            return (get_workload_key(obj, self.resource, lister),)
         key = get_owner_key(obj, self.resource, "apps", self.kind, lister, get_controller_or_first_owner)
         return (key,) if key is not None else ()
 

@@ -11,7 +11,7 @@ from contextlib import suppress
 
 from kube32_sim.apimachinery.meta import get_annotations, get_labels, get_name
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
+from kube32_sim.apimachinery.util.causes import Cause, build_cause_ref
 from kube32_sim.apimachinery.util.clock import format_rfc3339, parse_time
 from kube32_sim.apis.core.service_account_tokens import (
     INVALID_SINCE_LABEL,
@@ -57,7 +57,7 @@ class LegacyTokenCleaner(Controller):
             # Upstream checks this often too. Watching all pods for such a rare case would cost far more.
             return ReconcileResult(requeue_at=now + DAY)
 
-        cause = Cause(COMPONENT, "Unused", "the token has not been used for a year", build_object_ref("Secret", secret))
+        cause = Cause(COMPONENT, "Unused", "the token has not been used for a year", build_cause_ref("Secret", secret))
         if invalid_since:
             return ReconcileResult((Delete(SECRETS, namespace, name, secret["metadata"]["uid"], cause=cause),))
         patch = {"metadata": {"labels": {INVALID_SINCE_LABEL: format_rfc3339(now).partition("T")[0]}}}

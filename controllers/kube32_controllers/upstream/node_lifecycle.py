@@ -30,7 +30,7 @@ from kube32_controllers.common.util.pod_control import build_pod_deletion
 from kube32_controllers.upstream.node_zones import ZoneRateLimiter
 from kube32_sim.apimachinery.meta import find_condition, get_conditions, get_labels, get_name
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
+from kube32_sim.apimachinery.util.causes import Cause, build_cause_ref
 from kube32_sim.apimachinery.util.clock import format_rfc3339, parse_optional_time
 from kube32_sim.apis.core.node_state import is_node_ready
 from kube32_sim.apis.core.pod import state as pod_state
@@ -407,7 +407,7 @@ def _plan_eviction(pod: JsonObject, node: JsonObject, taint_key: str, now: float
     metadata = pod["metadata"]
     message = f"the pod does not tolerate {taint_key}:{NO_EXECUTE} on node {node['metadata']['name']} any longer"
     reason = "Evicted" if taint_key == UNREACHABLE else "TaintManagerEviction"
-    cause = Cause(EVICTION_COMPONENT, reason, message, build_object_ref("Node", node))
+    cause = Cause(EVICTION_COMPONENT, reason, message, build_cause_ref("Node", node))
     event = _build_eviction_event(build_object_reference("v1", "Pod", pod), "Marking for deletion")
     target = build_disruption_condition(
         "DeletionByTaintManager",

@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable
 
 from kube32_sim.apimachinery.meta import get_annotations, get_name
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
+from kube32_sim.apimachinery.util.causes import Cause, build_cause_ref
 from kube32_sim.apis.core.node_ttl import TIERS, TTL_ANNOTATION
 from kube32_sim.client import NODES, Resource
 from kube32_sim.client.runtime.controller import Controller, Lister, Patch, ReconcileResult
@@ -32,7 +32,7 @@ class NodeTTLController(Controller):
             return ReconcileResult()
         seconds = TIERS[self._tier].seconds
         message = f"kubelets in a cluster of this size may cache objects for {seconds}s"
-        cause = Cause("ttl-controller", "TTLChanged", message, build_object_ref("Node", node))
+        cause = Cause("ttl-controller", "TTLChanged", message, build_cause_ref("Node", node))
         patch = {"metadata": {"annotations": {TTL_ANNOTATION: str(seconds)}}}
         return ReconcileResult((Patch(NODES, "", key, patch, cause=cause),))
 

@@ -13,7 +13,7 @@ from kube32_controllers.common.scheduler import COMPONENT
 from kube32_controllers.upstream.claim_reservation import plan_reservation
 from kube32_sim.apimachinery.meta import get_annotations
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.causes import Cause, Placement, build_object_ref
+from kube32_sim.apimachinery.util.causes import Cause, Placement, build_cause_ref
 from kube32_sim.client import CLAIMS, NODES, VOLUMES
 from kube32_sim.client.runtime.controller import Action, Lister, Patch, build_object_reference
 from kube32_sim.scheduler.cache import SchedulerCache
@@ -47,7 +47,7 @@ def plan_pre_bind(pod: JsonObject, decision: Decision, cache: SchedulerCache) ->
     namespace = pod["metadata"]["namespace"]
     for name, volume in decision.volumes:
         message = f"the pod that uses the claim {name} is to run on {decision.node}"
-        cause = Cause(COMPONENT, "VolumeBinding", message, build_object_ref("Pod", pod))
+        cause = Cause(COMPONENT, "VolumeBinding", message, build_cause_ref("Pod", pod))
         if volume:
             claim = cache.get_objects("PersistentVolumeClaim", namespace)[name]
             spec = {"claimRef": build_object_reference("v1", "PersistentVolumeClaim", claim)}
@@ -59,7 +59,7 @@ def plan_pre_bind(pod: JsonObject, decision: Decision, cache: SchedulerCache) ->
             yield Patch(CLAIMS, namespace, name, patch, cause=cause)
     for name, allocation in decision.resource_claims:
         message = f"the pod that uses the claim {name} is to run on {decision.node}"
-        cause = Cause(COMPONENT, "DynamicResources", message, build_object_ref("Pod", pod))
+        cause = Cause(COMPONENT, "DynamicResources", message, build_cause_ref("Pod", pod))
         yield from plan_reservation(cache.get_objects("ResourceClaim", namespace)[name], allocation, pod, cause)
 
 

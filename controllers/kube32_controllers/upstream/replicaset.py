@@ -21,7 +21,7 @@ from kube32_controllers.common.util.pod_summaries import WorkloadPod, list_avail
 from kube32_controllers.common.util.status import build_status_patch
 from kube32_sim.apimachinery.meta import get_controller_of
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
+from kube32_sim.apimachinery.util.causes import Cause, build_cause_ref
 from kube32_sim.apimachinery.util.clock import format_rfc3339
 from kube32_sim.apis.core.pod.state import is_active, is_terminating
 from kube32_sim.client import REPLICA_SETS, REPLICATION_CONTROLLERS
@@ -98,7 +98,7 @@ class ReplicaSetController(PodSetController):
         name = owner["metadata"]["name"]
         desired = owner["spec"]["replicas"]
         message = f"{self.kind} {name} wants {desired} pod{'' if desired == 1 else 's'} and has {active}"
-        return Cause(self.component, reason, message, build_object_ref(self.kind, owner))
+        return Cause(self.component, reason, message, build_cause_ref(self.kind, owner))
 
     def _list_related_pods(self, owner: JsonObject, lister: Lister) -> list[WorkloadPod]:
         """Return the active pods of all ReplicaSets that have the same controller as `owner`.

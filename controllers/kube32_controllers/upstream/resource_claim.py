@@ -11,7 +11,7 @@ from kube32_controllers.common.util.ownership import build_controller_reference
 from kube32_controllers.upstream.claim_reservation import build_deallocation
 from kube32_sim.apimachinery.meta import get_annotations, get_controller_of, get_name, has_controller
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
+from kube32_sim.apimachinery.util.causes import Cause, build_cause_ref
 from kube32_sim.apis.core.pod.state import is_finished, is_terminating
 from kube32_sim.apis.resource.pod_claims import (
     FINALIZER,
@@ -141,7 +141,7 @@ def _delete_if_pod_is_done(claim: JsonObject, lister: Lister) -> Delete | None:
     pod = lister.get(PODS, metadata["namespace"], owner["name"])
     if pod is None or pod["metadata"]["uid"] != owner["uid"] or not _is_done(pod):
         return None
-    cause = Cause(CONTROLLER, "PodDone", "the pod that the claim was created for is done", build_object_ref("Pod", pod))
+    cause = Cause(CONTROLLER, "PodDone", "the pod that the claim was created for is done", build_cause_ref("Pod", pod))
     return Delete(RESOURCE_CLAIMS, metadata["namespace"], metadata["name"], metadata["uid"], cause=cause)
 
 
@@ -186,7 +186,7 @@ def _create_claim(pod: JsonObject, reference: ClaimReference, lister: Lister) ->
         namespace,
         {"metadata": metadata, "spec": template["spec"]["spec"]},
         failure_event=_build_failure_event(pod, reference, "create ResourceClaim : {error}"),
-        cause=Cause(CONTROLLER, "ResourceClaimCreated", message, build_object_ref("Pod", pod)),
+        cause=Cause(CONTROLLER, "ResourceClaimCreated", message, build_cause_ref("Pod", pod)),
     )
 
 
@@ -215,5 +215,5 @@ def _reserve_for_bound_pod(pod: JsonObject, lister: Lister) -> Iterator[Action]:
             continue
         if not is_reserved_for(claim, uid) and len(get_consumers(claim)) < MAX_CONSUMERS:
             status = {**claim["status"], "reservedFor": [*get_consumers(claim), build_consumer(pod)]}
-            cause = Cause(CONTROLLER, "Reserved", "a bound pod uses the claim", build_object_ref("Pod", pod))
+            cause = Cause(CONTROLLER, "Reserved", "a bound pod uses the claim", build_cause_ref("Pod", pod))
             yield Update(RESOURCE_CLAIMS, namespace, {**claim, "status": status}, "status", cause=cause)

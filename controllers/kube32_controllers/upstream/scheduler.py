@@ -17,7 +17,7 @@ from kube32_controllers.upstream.pre_bind import (
 )
 from kube32_sim.apimachinery.meta import get_namespaced_name
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
+from kube32_sim.apimachinery.util.causes import Cause, build_cause_ref
 from kube32_sim.apimachinery.util.clock import format_rfc3339
 from kube32_sim.apis.core.pod.state import SCHEDULER_NAMES
 from kube32_sim.client import PODS
@@ -111,7 +111,7 @@ class UpstreamScheduler(Scheduler):
         if decision.deallocate:
             claim = self.cache.get_objects("ResourceClaim", pod["metadata"]["namespace"])[decision.deallocate]
             text = "no node that can access the claim's devices fits the pod"
-            yield build_deallocation(claim, Cause(COMPONENT, "Deallocated", text, build_object_ref("Pod", pod)))
+            yield build_deallocation(claim, Cause(COMPONENT, "Deallocated", text, build_cause_ref("Pod", pod)))
         yield from plan_preemptions(pod, decision, lister, now=now, assumed=self._reservations)
 
 

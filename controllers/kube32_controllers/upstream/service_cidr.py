@@ -6,7 +6,7 @@ from collections.abc import Iterable
 
 from kube32_sim.apimachinery.meta import get_conditions, get_labels, get_name, set_condition
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
+from kube32_sim.apimachinery.util.causes import Cause, build_cause_ref
 from kube32_sim.apimachinery.util.clock import format_rfc3339, parse_time
 from kube32_sim.apis.core.pod.state import is_terminating
 from kube32_sim.apis.ip_validation import Network, parse_cidr_sloppy, parse_ip
@@ -81,7 +81,7 @@ def _is_needed(cidr: JsonObject, lister: Lister) -> bool:
 
 def _set_finalizers(cidr: JsonObject, finalizers: list[str], message: str) -> Patch:
     metadata = {"finalizers": finalizers, "resourceVersion": cidr["metadata"]["resourceVersion"]}
-    cause = Cause(COMPONENT, "Protection", message, build_object_ref("ServiceCIDR", cidr))
+    cause = Cause(COMPONENT, "Protection", message, build_cause_ref("ServiceCIDR", cidr))
     return Patch(SERVICE_CIDRS, "", get_name(cidr), {"metadata": metadata}, cause=cause)
 
 
@@ -90,7 +90,5 @@ def _report(cidr: JsonObject, condition: JsonObject, now: float) -> tuple[Action
     set_condition(status, {**condition, "lastTransitionTime": format_rfc3339(now)})
     if status["conditions"] == get_conditions(cidr):
         return ()
-    cause = Cause(
-        COMPONENT, condition["reason"] or "Ready", condition["message"], build_object_ref("ServiceCIDR", cidr)
-    )
+    cause = Cause(COMPONENT, condition["reason"] or "Ready", condition["message"], build_cause_ref("ServiceCIDR", cidr))
     return (Patch(SERVICE_CIDRS, "", get_name(cidr), {"status": status}, subresource="status", cause=cause),)

@@ -6,7 +6,7 @@ from collections.abc import Iterable
 
 from kube32_controllers.common.job import COMPONENT, find_finished_condition
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
+from kube32_sim.apimachinery.util.causes import Cause, build_cause_ref
 from kube32_sim.apimachinery.util.clock import parse_time
 from kube32_sim.client import JOBS, Resource
 from kube32_sim.client.runtime.controller import Controller, Delete, Lister, ReconcileResult
@@ -25,7 +25,7 @@ def reconcile_ttl(job: JsonObject, now: float) -> ReconcileResult:
     if now < due:
         return ReconcileResult(requeue_at=due)
     message = f"the Job has finished, and ttlSecondsAfterFinished ({seconds}) expired"
-    cause = Cause(COMPONENT, "TTLAfterFinished", message, build_object_ref("Job", job))
+    cause = Cause(COMPONENT, "TTLAfterFinished", message, build_cause_ref("Job", job))
     deletion = Delete(
         JOBS, metadata["namespace"], metadata["name"], metadata["uid"], propagation="Foreground", cause=cause
     )

@@ -26,8 +26,8 @@ class ObjectRef(NamedTuple):
     revision: int = 0
 
 
-def build_object_ref(kind: str, obj: JsonObject) -> ObjectRef:
-    """Return a reference to a stored object at its current revision."""
+def build_cause_ref(kind: str, obj: JsonObject) -> ObjectRef:
+    """Identify a stored object at its current revision in a chain of causes, usually as `Cause.trigger`."""
     metadata = obj["metadata"]
     revision = metadata.get("resourceVersion", "")
     number = int(revision) if revision.isdecimal() else 0

@@ -80,7 +80,7 @@ def compute_status(crd: JsonObject, taken: UsedNames, now: str) -> JsonObject:
     desired += _build_approval_conditions(crd)
     conditions = get_conditions(crd)
     for condition in desired:
-        conditions = with_condition(conditions, *condition, now)
+        conditions = _with_crd_condition(conditions, *condition, now)
     return {**status, "acceptedNames": accepted, "conditions": conditions}
 
 
@@ -130,7 +130,7 @@ def is_protected_group(group: str) -> bool:
     return group in ("k8s.io", "kubernetes.io") or group.endswith((".k8s.io", ".kubernetes.io"))
 
 
-def with_condition(
+def _with_crd_condition(
     conditions: list[JsonObject], kind: str, status: str, reason: str, message: str, now: str
 ) -> list[JsonObject]:
     """Return a copy of `conditions` in which the condition of type `kind` is added or replaced.
@@ -145,5 +145,5 @@ def with_condition(
 
 def build_terminating_status(crd: JsonObject, status: str, reason: str, message: str, now: str) -> JsonObject:
     """Return the CRD's status with the Terminating condition set."""
-    conditions = with_condition(get_conditions(crd), "Terminating", status, reason, message, now)
+    conditions = _with_crd_condition(get_conditions(crd), "Terminating", status, reason, message, now)
     return {**(crd.get("status") or {}), "conditions": conditions}

@@ -11,7 +11,7 @@ from typing import Protocol, runtime_checkable
 
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.authorization import AuthorizationAttributes, Authorizer, format_forbidden_message
-from kube32_sim.apimachinery.meta import get_object_key
+from kube32_sim.apimachinery.meta import get_storage_key
 from kube32_sim.apimachinery.options import DeleteOptions
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject
@@ -170,5 +170,5 @@ class VirtualRegistry:
                 yield None
                 continue
             metadata = obj["metadata"]
-            key = get_object_key(resource_type, metadata.get("namespace", ""), metadata["name"])
+            key = get_storage_key(resource_type, metadata.get("namespace", ""), metadata["name"])
             yield StoredObject(resource_type.group_resource, key, obj, self._store.revision, (), (), self._cache)

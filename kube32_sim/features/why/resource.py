@@ -17,7 +17,7 @@ from kube32_sim.apimachinery.group_resources import DEVICES, ENDPOINT_SLICES, EV
 from kube32_sim.apimachinery.meta import get_controller_of, get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.users import User
-from kube32_sim.apimachinery.util.causes import ObjectRef, build_object_ref
+from kube32_sim.apimachinery.util.causes import ObjectRef, build_cause_ref
 from kube32_sim.apimachinery.util.clock import format_rfc3339, format_rfc3339_micro, parse_optional_time
 from kube32_sim.apimachinery.util.terminal import pluralize
 from kube32_sim.apis import kube32
@@ -52,7 +52,7 @@ def derive_links_from_pod(pod: JsonObject, scheduled: bool) -> Iterator[CausalLi
     Pass `scheduled=True` to omit the link for the pod's binding, if another source already provides it.
     """
     metadata = pod["metadata"]
-    pod_ref = build_object_ref("Pod", pod)
+    pod_ref = build_cause_ref("Pod", pod)
     created = parse_optional_time(metadata.get("creationTimestamp"))
     manager = _get_first_manager(metadata)
     creator = f" by {manager}" if manager else ""

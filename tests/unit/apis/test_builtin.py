@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.apimachinery.meta import build_field_reader, format_field_value, get_nested, get_object_key
+from kube32_sim.apimachinery.meta import build_field_reader, format_field_value, get_nested, get_storage_key
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.schema import find_definition_key, get_all_definitions, get_definition_keys_by_kind
 from kube32_sim.apis import sim
@@ -113,8 +113,8 @@ def test_field_reader_extracts_selectable_fields() -> None:
 
 
 def test_key_and_field_helpers_format_values() -> None:
-    assert get_object_key(get_type("", "pods"), "ns", "p") == "ns/p"
-    assert get_object_key(get_type("", "nodes"), "", "n") == "n"
+    assert get_storage_key(get_type("", "pods"), "ns", "p") == "ns/p"
+    assert get_storage_key(get_type("", "nodes"), "", "n") == "n"
     assert get_nested({"a": {"b": 1}}, "a.b") == 1
     assert get_nested({"a": []}, "a.b") is None
     assert [format_field_value(v) for v in ("x", True, 5, None, [])] == ["x", "true", "5", "", ""]

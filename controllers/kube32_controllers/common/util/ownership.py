@@ -10,7 +10,7 @@ from kube32_controllers.common.util.pod_summaries import WorkloadPod, prefetch_p
 from kube32_sim.apimachinery.meta import get_controller_of, get_labels
 from kube32_sim.apimachinery.selectors import LabelSelector, compile_label_selector, compile_map_selector
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
+from kube32_sim.apimachinery.util.causes import Cause, build_cause_ref
 from kube32_sim.client import PODS, REPLICATION_CONTROLLERS, Resource
 from kube32_sim.client.runtime.controller import Action, Controller, Create, Lister, Patch, ReconcileResult
 
@@ -125,7 +125,7 @@ class AdoptingController(Controller):
         # Without the preconditions, two owners could both adopt the object.
         preconditions = {key: metadata[key] for key in ("uid", "resourceVersion") if key in metadata}
         patch = {"metadata": {**preconditions, "ownerReferences": references or None}}
-        cause = Cause(self.component, reason, message, build_object_ref(self.kind, owner))
+        cause = Cause(self.component, reason, message, build_cause_ref(self.kind, owner))
         return Patch(self.dependents, metadata["namespace"], metadata["name"], patch, cause=cause)
 
     def reject_mismatched_creations(self, owner: JsonObject, result: ReconcileResult) -> ReconcileResult:

@@ -100,7 +100,7 @@ def get_owner_key(
     return _build_reconcile_key(lister, resource, namespace, owner["name"], owner["uid"])
 
 
-def get_object_key(obj: JsonObject, resource: Resource, lister: Lister) -> str:
+def get_workload_key(obj: JsonObject, resource: Resource, lister: Lister) -> str:
     """Return an object's reconcile key.
 
     The key is `namespace/name` if the object still exists, and `namespace/name/uid` if it was deleted.

@@ -20,7 +20,7 @@ from kube32_sim.apimachinery.meta import (
 )
 from kube32_sim.apimachinery.selectors import compile_map_selector
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
+from kube32_sim.apimachinery.util.causes import Cause, build_cause_ref
 from kube32_sim.apimachinery.util.clock import format_rfc3339_micro, parse_optional_time
 from kube32_sim.apis.core.node_state import is_node_ready
 from kube32_sim.apis.core.pod.state import is_active, is_finished, is_pending_or_waiting, is_terminating
@@ -267,7 +267,7 @@ def _build_event(device: JsonObject, reason: str, message: str) -> Emit:
 
 
 def _build_cause(device: JsonObject, reason: str, predicate: str) -> Cause:
-    return Cause(COMPONENT, reason, f"Device {get_name(device)} {predicate}", build_object_ref("Device", device))
+    return Cause(COMPONENT, reason, f"Device {get_name(device)} {predicate}", build_cause_ref("Device", device))
 
 
 def _plan_deletion(resource: Resource, obj: JsonObject, cause: Cause) -> tuple[Action, ...]:

@@ -12,7 +12,7 @@ import orjson
 
 from kube32_sim.apimachinery.meta import get_annotations, get_labels, get_name
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
+from kube32_sim.apimachinery.util.causes import Cause, build_cause_ref
 from kube32_sim.apis.core.pod.state import is_terminating
 from kube32_sim.apis.kube32 import I2C_DEVICES, I2C_LABEL_PREFIX
 from kube32_sim.apis.kube32.strategy import DRIVERS, validate_device_spec
@@ -102,7 +102,7 @@ def _plan_replacements(devices: Sequence[JsonObject]) -> Iterator[Action]:
         other = next((other for other in written if other["spec"]["i2c"] == device["spec"].get("i2c")), None)
         if other is not None and not is_terminating(device):
             message = f"Device {get_name(other)} was written for the same chip"
-            cause = Cause(COMPONENT, "Replaced", message, build_object_ref("Device", other))
+            cause = Cause(COMPONENT, "Replaced", message, build_cause_ref("Device", other))
             yield Delete(DEVICES, metadata["namespace"], metadata["name"], metadata["uid"], cause=cause)
 
 

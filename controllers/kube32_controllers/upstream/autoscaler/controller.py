@@ -23,7 +23,7 @@ from kube32_sim.apimachinery.meta import get_name
 from kube32_sim.apimachinery.resources import ResourceTable
 from kube32_sim.apimachinery.selectors import LabelSelector, parse_label_selector
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
+from kube32_sim.apimachinery.util.causes import Cause, build_cause_ref
 from kube32_sim.apimachinery.util.clock import format_rfc3339
 from kube32_sim.apis.autoscaling.scale import to_scale
 from kube32_sim.apis.sim.annotations import CPU_USAGE, MEMORY_USAGE
@@ -266,7 +266,7 @@ class AutoscalerController(Controller):
             message = f"{KIND} {metadata['name']} wants {desired} instead of {current} replicas ({reason})"
             if desired > current >= spec["minReplicas"]:  # caused by a metric
                 message += _USAGE_HINT
-            cause = Cause(COMPONENT, "Rescaled", message, build_object_ref(KIND, run.autoscaler))
+            cause = Cause(COMPONENT, "Rescaled", message, build_cause_ref(KIND, run.autoscaler))
             summary = f"New size: {desired}; reason: {reason}"
             update = Update(
                 resource,

@@ -10,13 +10,13 @@ from kube32_controllers.upstream.certificates.requests import (
     check_kubelet_client,
     get_common_name,
     is_issued,
-    with_condition,
+    with_request_condition,
 )
 from kube32_sim.apimachinery.authorization import AuthorizationAttributes, Authorizer
 from kube32_sim.apimachinery.meta import find_condition, get_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.users import User
-from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
+from kube32_sim.apimachinery.util.causes import Cause, build_cause_ref
 from kube32_sim.apis.certificates import GROUP, KUBELET_CLIENT_SIGNER, parse_request
 from kube32_sim.client import CLUSTER_ROLE_BINDINGS, CLUSTER_ROLES, SIGNING_REQUESTS, Resource
 from kube32_sim.client.runtime.controller import Controller, Lister, ReconcileResult, Update
@@ -51,9 +51,9 @@ class ApprovingController(Controller):
         subresource = self._find_permission(csr["spec"])
         if subresource is None:
             return ReconcileResult()
-        approved = with_condition(csr, "Approved", "AutoApproved", _MESSAGES[subresource])
+        approved = with_request_condition(csr, "Approved", "AutoApproved", _MESSAGES[subresource])
         message = f"the requester may create certificatesigningrequests/{subresource}"
-        cause = Cause(COMPONENT, "AutoApproved", message, build_object_ref(KIND, csr))
+        cause = Cause(COMPONENT, "AutoApproved", message, build_cause_ref(KIND, csr))
         return ReconcileResult((Update(SIGNING_REQUESTS, "", approved, subresource="approval", cause=cause),))
 
     def _find_permission(self, spec: JsonObject) -> str | None:

@@ -7,7 +7,7 @@ from collections.abc import Iterable
 from kube32_controllers.upstream.certificates.requests import COMPONENT, KIND, is_issued
 from kube32_sim.apimachinery.meta import find_condition, get_name
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
+from kube32_sim.apimachinery.util.causes import Cause, build_cause_ref
 from kube32_sim.apimachinery.util.clock import parse_time
 from kube32_sim.client import SIGNING_REQUESTS, Resource
 from kube32_sim.client.runtime.controller import Controller, Delete, Lister, ReconcileResult
@@ -43,5 +43,5 @@ class CleanerController(Controller):
         deadline, state = _find_deadline(csr)
         if now < deadline:
             return ReconcileResult(requeue_at=deadline)
-        cause = Cause(COMPONENT, "Expired", f"the request has been {state}", build_object_ref(KIND, csr))
+        cause = Cause(COMPONENT, "Expired", f"the request has been {state}", build_cause_ref(KIND, csr))
         return ReconcileResult((Delete(SIGNING_REQUESTS, "", key, csr["metadata"]["uid"], cause=cause),))

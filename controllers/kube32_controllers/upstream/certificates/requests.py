@@ -25,7 +25,7 @@ def is_issued(csr: JsonObject) -> bool:
     return bool((csr.get("status") or {}).get("certificate"))
 
 
-def with_condition(csr: JsonObject, kind: str, reason: str, message: str) -> JsonObject:
+def with_request_condition(csr: JsonObject, kind: str, reason: str, message: str) -> JsonObject:
     """Return a copy of a request with another true condition. The API server adds the timestamps."""
     condition = {"type": kind, "status": "True", "reason": reason, "message": message}
     return {**csr, "status": {**csr.get("status", {}), "conditions": [*get_conditions(csr), condition]}}

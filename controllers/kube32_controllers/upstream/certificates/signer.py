@@ -12,10 +12,16 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric.ec import EllipticCurvePrivateKey
 from cryptography.x509.oid import ExtendedKeyUsageOID
 
-from kube32_controllers.upstream.certificates.requests import COMPONENT, KIND, SIGNER_RULES, is_issued, with_condition
+from kube32_controllers.upstream.certificates.requests import (
+    COMPONENT,
+    KIND,
+    SIGNER_RULES,
+    is_issued,
+    with_request_condition,
+)
 from kube32_sim.apimachinery.meta import find_condition, get_name
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
+from kube32_sim.apimachinery.util.causes import Cause, build_cause_ref
 from kube32_sim.apimachinery.util.clock import to_datetime
 from kube32_sim.apis.certificates import parse_request
 from kube32_sim.client import SIGNING_REQUESTS, Resource
@@ -54,14 +60,14 @@ class SigningController(Controller):
             return ReconcileResult()
         spec = csr["spec"]
         request = parse_request(spec["request"])
-        reference = build_object_ref(KIND, csr)
+        trigger = build_cause_ref(KIND, csr)
         if problem := SIGNER_RULES[spec["signerName"]](request, spec["usages"]):
-            updated = with_condition(csr, "Failed", "SignerValidationFailure", problem)
-            cause = Cause(COMPONENT, "SignerValidationFailure", problem, reference)
+            updated = with_request_condition(csr, "Failed", "SignerValidationFailure", problem)
+            cause = Cause(COMPONENT, "SignerValidationFailure", problem, trigger)
         else:
             certificate = self._issue(request, spec["usages"], spec.get("expirationSeconds"))
             updated = {**csr, "status": {**csr["status"], "certificate": base64.b64encode(certificate).decode()}}
-            cause = Cause(COMPONENT, "Issued", f"the request to {spec['signerName']} was approved", reference)
+            cause = Cause(COMPONENT, "Issued", f"the request to {spec['signerName']} was approved", trigger)
         return ReconcileResult((Update(SIGNING_REQUESTS, "", updated, subresource="status", cause=cause),))
 
     def _issue(self, request: x509.CertificateSigningRequest, usages: Sequence[str], seconds: int | None) -> bytes:

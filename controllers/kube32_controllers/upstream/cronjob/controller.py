@@ -13,7 +13,7 @@ from kube32_controllers.common.util.status import build_status_patch
 from kube32_controllers.upstream.cronjob.schedule import find_most_recent_time, load_time_zone, parse_schedule
 from kube32_sim.apimachinery.meta import get_controller_of, get_name
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
+from kube32_sim.apimachinery.util.causes import Cause, build_cause_ref
 from kube32_sim.apimachinery.util.clock import format_rfc3339, parse_time, to_datetime
 from kube32_sim.client import CRON_JOBS, JOBS, Resource
 from kube32_sim.client.runtime.controller import (
@@ -185,7 +185,7 @@ def _get_job_outcome(job: JsonObject) -> str:
 
 
 def _build_cause(cron_job: JsonObject, reason: str, message: str) -> Cause:
-    return Cause(COMPONENT, reason, f"CronJob {get_name(cron_job)} {message}", build_object_ref("CronJob", cron_job))
+    return Cause(COMPONENT, reason, f"CronJob {get_name(cron_job)} {message}", build_cause_ref("CronJob", cron_job))
 
 
 def _build_event(cron_job: JsonObject, reason: str, message: str, event_type: str = "Normal") -> Emit:

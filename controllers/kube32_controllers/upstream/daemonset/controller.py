@@ -37,7 +37,7 @@ from kube32_controllers.upstream.daemonset.pods import (
 )
 from kube32_sim.apimachinery.meta import get_controller_of, get_name
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.causes import build_object_ref
+from kube32_sim.apimachinery.util.causes import build_cause_ref
 from kube32_sim.apis.core.pod.state import is_terminating
 from kube32_sim.client import CONTROLLER_REVISIONS, DAEMONSETS, NODES, PODS, Resource
 from kube32_sim.client.runtime.controller import (
@@ -233,7 +233,7 @@ class _DaemonSetSync:
                     self._to_delete.append((pod, "NotWanted"))
 
     def _build_pod_actions(self) -> list[Action]:
-        owner = build_object_ref("DaemonSet", self._daemonset)
+        trigger = build_cause_ref("DaemonSet", self._daemonset)
         actions: list[Action] = []
         for node in self._to_create[:BURST]:
             self._backoff.creations[node] += 1
@@ -241,17 +241,17 @@ class _DaemonSetSync:
                 self._due.append(self._now + 1)
                 continue
             new_pod = build_daemon_pod(self._daemonset, node, self._hash)
-            cause = build_creation_cause(owner, node)
+            cause = build_creation_cause(trigger, node)
             actions.append(build_pod_creation(new_pod, self._reference, COMPONENT, emit_success=True, cause=cause))
         for pod, reason in self._to_delete[:BURST]:
             if reason == "Finished":
                 phase = pod.phase
                 event_type = "Warning" if phase == "Failed" else "Normal"
                 verb = "kill" if phase == "Failed" else "delete"
-                location = f"{owner.namespace}/{pod.name} on node {pod.target_node}"
+                location = f"{trigger.namespace}/{pod.name} on node {pod.target_node}"
                 message = f"Found {phase.lower()} daemon pod {location}, will try to {verb} it"
                 actions.append(Emit(self._reference, event_type, f"{phase}DaemonPod", message, COMPONENT))
-            cause = build_deletion_cause(owner, reason)
+            cause = build_deletion_cause(trigger, reason)
             actions.append(build_pod_deletion_with_event(pod.to_partial_object(), self._reference, COMPONENT, cause))
         return actions
 

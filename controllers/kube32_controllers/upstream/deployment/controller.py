@@ -31,7 +31,7 @@ from kube32_controllers.upstream.deployment.replica_sets import (
 from kube32_controllers.upstream.deployment.status import StatusBuilder
 from kube32_sim.apimachinery.meta import get_annotations, get_name, parse_int_annotation
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
+from kube32_sim.apimachinery.util.causes import Cause, build_cause_ref
 from kube32_sim.apis.core.pod.state import is_terminating
 from kube32_sim.client import DEPLOYMENTS, REPLICA_SETS
 from kube32_sim.client.runtime.controller import (
@@ -222,4 +222,4 @@ class _DeploymentSync:
 
     def _build_cause(self, reason: str, predicate: str) -> Cause:
         message = f"Deployment {get_name(self._deployment)} {predicate}"
-        return Cause(COMPONENT, reason, message, build_object_ref("Deployment", self._deployment))
+        return Cause(COMPONENT, reason, message, build_cause_ref("Deployment", self._deployment))

@@ -54,7 +54,7 @@ from kube32_controllers.upstream.job.policies import (
     has_backoff_limit_per_index,
 )
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
+from kube32_sim.apimachinery.util.causes import Cause, build_cause_ref
 from kube32_sim.apimachinery.util.clock import format_rfc3339
 from kube32_sim.apis.batch.indexes import IndexSet, to_index_set
 from kube32_sim.apis.core.pod.state import is_ready
@@ -194,7 +194,7 @@ def _plan_pod_actions(
 
 
 def _build_job_cause(job: JsonObject, reason: str, message: str) -> Cause:
-    return Cause(COMPONENT, reason, message, build_object_ref("Job", job))
+    return Cause(COMPONENT, reason, message, build_cause_ref("Job", job))
 
 
 def _build_pods(

@@ -31,7 +31,7 @@ from kube32_controllers.upstream.statefulset.identity import (
 )
 from kube32_sim.apimachinery.meta import get_controller_of, get_name
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
+from kube32_sim.apimachinery.util.causes import Cause, build_cause_ref
 from kube32_sim.apis.core.pod.state import is_terminating
 from kube32_sim.client import CLAIMS, CONTROLLER_REVISIONS, PODS, STATEFUL_SETS, Resource
 from kube32_sim.client.runtime.controller import (
@@ -313,7 +313,7 @@ class _StatefulSetSync:
 
     def _build_cause(self, reason: str, message: str) -> Cause:
         return Cause(
-            COMPONENT, reason, f"StatefulSet {self._name} {message}", build_object_ref("StatefulSet", self._owner)
+            COMPONENT, reason, f"StatefulSet {self._name} {message}", build_cause_ref("StatefulSet", self._owner)
         )
 
     def _build_events(self, verb: str, subject: str, success: str = "successful") -> tuple[Emit, Emit]:

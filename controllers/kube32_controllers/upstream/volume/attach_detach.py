@@ -18,7 +18,7 @@ from kube32_controllers.upstream.node_lifecycle import has_out_of_service_taint
 from kube32_controllers.upstream.volume.provisioner import plan_sidecar_finalizer_removal
 from kube32_sim.apimachinery.meta import get_name, get_nested
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
+from kube32_sim.apimachinery.util.causes import Cause, build_cause_ref
 from kube32_sim.apimachinery.util.clock import parse_time
 from kube32_sim.apis.core.node_state import is_node_ready
 from kube32_sim.apis.core.pod.state import is_finished, is_terminating
@@ -170,7 +170,7 @@ class AttachDetachController(Controller):
             return
         attachment = lister.get(VOLUME_ATTACHMENTS, "", state.name)
         cause = Cause(
-            COMPONENT, "Attach", f"a pod on {node_name} uses the volume {key}", build_object_ref("Pod", pods[0])
+            COMPONENT, "Attach", f"a pod on {node_name} uses the volume {key}", build_cause_ref("Pod", pods[0])
         )
         failure = ""
         if attachment is None:

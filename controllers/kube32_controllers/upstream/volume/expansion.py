@@ -15,7 +15,7 @@ from kube32_sim.apimachinery.meta import (
     get_nested,
 )
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
+from kube32_sim.apimachinery.util.causes import Cause, build_cause_ref
 from kube32_sim.apimachinery.util.clock import format_rfc3339
 from kube32_sim.apis.csi import PROVISIONED_BY, find_csi_volume, format_provisioner_remedy, is_simulated
 from kube32_sim.client import CLAIMS, PODS, VOLUMES, Resource
@@ -106,7 +106,7 @@ def _plan_volume_expansion(claim: JsonObject, volume: JsonObject, driver: str, n
     size = {"storage": claim["spec"]["resources"]["requests"]["storage"]}
     component = f"external-resizer {driver}"
     message = f"the claim now requests {size['storage']}"
-    cause = Cause(component, RESIZING, message, build_object_ref("PersistentVolumeClaim", claim))
+    cause = Cause(component, RESIZING, message, build_cause_ref("PersistentVolumeClaim", claim))
     yield _build_event(claim, "Normal", RESIZING, f"External resizer is resizing volume {name}", component)
     if _parse_storage(volume["spec"]["capacity"]) < get_requested_bytes(claim):
         yield Patch(VOLUMES, "", name, {"spec": {"capacity": size}}, cause=cause)

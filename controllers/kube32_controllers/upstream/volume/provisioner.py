@@ -7,7 +7,7 @@ from collections.abc import Iterator
 
 from kube32_sim.apimachinery.meta import get_annotations, get_labels, get_name, get_nested
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.causes import Cause, build_object_ref
+from kube32_sim.apimachinery.util.causes import Cause, build_cause_ref
 from kube32_sim.apis.core.pod.state import is_terminating
 from kube32_sim.apis.csi import PROVISIONED_BY, describe_ignored_input, get_csi_driver_name, get_driver_name
 from kube32_sim.apis.default_classes import LOCAL_PROVISIONER
@@ -67,7 +67,7 @@ def plan_provisioning(claim: JsonObject, storage_class: JsonObject, lister: List
     succeeded = Emit(
         reference, "Normal", "ProvisioningSucceeded", f"Successfully provisioned volume {name}", provisioner
     )
-    trigger = build_object_ref("PersistentVolumeClaim", claim)
+    trigger = build_cause_ref("PersistentVolumeClaim", claim)
     cause = Cause(provisioner, "Provisioning", "no existing volume matches the claim", trigger)
     yield Create(
         VOLUMES, "", volume, success_event=succeeded, failure_event=build_failure_event("{error}"), cause=cause

@@ -11,7 +11,13 @@ from collections.abc import Collection, Iterator, Sequence
 from functools import cached_property
 
 from kube32_sim.apimachinery.group_resources import CLAIMS, PODS
-from kube32_sim.apimachinery.meta import get_annotations, get_conditions, get_namespaced_name, get_nested
+from kube32_sim.apimachinery.meta import (
+    get_annotations,
+    get_conditions,
+    get_namespace_and_name,
+    get_namespaced_name,
+    get_nested,
+)
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import format_rfc3339
 from kube32_sim.apis.core.pod.state import list_container_statuses
@@ -28,7 +34,6 @@ from kube32_sim.features.preview.cluster_copy.pod_roles import (
 )
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
 from kube32_sim.features.preview.source.references import iter_references
-from kube32_sim.features.preview.source.state import get_object_key
 from kube32_sim.features.preview.warnings import Kind, Warnings
 
 _PULL_ERRORS = ("ErrImagePull", "ImagePullBackOff")
@@ -137,7 +142,7 @@ class FailureEvidence:
             for workload in self._cluster.state.objects.get(kind, ()):
                 for condition in get_conditions(workload):
                     if (condition.get("reason"), condition.get("status")) == ("FailedCreate", "True"):
-                        namespace, name = get_object_key(workload)
+                        namespace, name = get_namespace_and_name(workload)
                         errors[namespace, f"{kind}/{name}"] = condition.get("message", "")
         checks_quotas = self._cluster.state.has_listed("ResourceQuota")
         return {workload: text for workload, text in errors.items() if not (checks_quotas and " quota: " in text)}

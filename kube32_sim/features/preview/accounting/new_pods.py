@@ -19,7 +19,13 @@ from kube32_sim.apimachinery.group_resources import (
     VOLUME_ATTACHMENTS,
     VOLUMES,
 )
-from kube32_sim.apimachinery.meta import get_annotations, get_controller_of, get_name, get_nested
+from kube32_sim.apimachinery.meta import (
+    get_annotations,
+    get_controller_of,
+    get_name,
+    get_namespace_and_name,
+    get_nested,
+)
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import is_finished
 from kube32_sim.apiserver.admission.plugins.placement import NODE_SELECTOR
@@ -40,7 +46,6 @@ from kube32_sim.features.preview.cluster_copy.change_log import (
 )
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
 from kube32_sim.features.preview.source.kinds import VERTICAL_AUTOSCALER_KEY
-from kube32_sim.features.preview.source.state import get_object_key
 from kube32_sim.features.preview.warnings import Kind, Warnings
 from kube32_sim.kubelet.pods.missing_objects import SUPPLIED_SUFFIX
 from kube32_sim.storage.interface import Store
@@ -113,7 +118,7 @@ class NewPodChecks:
         if self._has_unknown_scheduler_config:
             warn(setting="kube-scheduler's --config file (pass it as --scheduler-config)", effect="change the nodes")
         for autoscaler in self._cluster.state.objects.get(VERTICAL_AUTOSCALER_KEY, ()):
-            namespace, name = get_object_key(autoscaler)
+            namespace, name = get_namespace_and_name(autoscaler)
             target = f"{get_nested(autoscaler, 'spec.targetRef.kind')}/{get_nested(autoscaler, 'spec.targetRef.name')}"
             if (namespace, target) == workload and get_nested(autoscaler, "spec.updatePolicy.updateMode") != "Off":
                 warn(setting=f"VerticalPodAutoscaler {namespace}/{name}", effect="change the requests")

@@ -7,14 +7,14 @@ from collections.abc import Callable, Collection, Iterator, Mapping
 from dataclasses import dataclass
 
 from kube32_sim.apimachinery.group_resources import API_SERVICES, CRD_KIND, INGRESSES, PODS, SERVICES
-from kube32_sim.apimachinery.meta import get_nested
+from kube32_sim.apimachinery.meta import get_namespace_and_name, get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import is_ready
 from kube32_sim.apiserver.admission.webhook.configuration import MUTATING, VALIDATING
 from kube32_sim.features.preview.cluster_copy.pod_roles import list_containers
 from kube32_sim.features.preview.source.kinds import ROUTE_KINDS
 from kube32_sim.features.preview.source.references import find_pod_spec
-from kube32_sim.features.preview.source.state import ClusterState, get_object_key
+from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import Event, StoredObject
 
@@ -218,7 +218,9 @@ class Backends:
             # The copy has loaded the existing routes only if their CRD was read, so combine both sources.
             current = self._store.list(group_resource) if group_resource in stored_types else ()
             routes = (*self._routes[kind], *(stored.get_object() for stored in current))
-            latest = {(get_object_key(item)[0] or "default", item["metadata"].get("name")): item for item in routes}
+            latest = {
+                (get_namespace_and_name(item)[0] or "default", item["metadata"].get("name")): item for item in routes
+            }
             for route in latest.values():
                 role = f"{kind.partition('.')[0]} {route['metadata'].get('name')}"
                 for namespace, name in sorted(set(_iter_route_services(route))):
@@ -285,7 +287,7 @@ def _iter_volume_controllers(state: ClusterState) -> Iterator[Backend]:
             selector = get_nested(workload, "spec.selector.matchLabels")
             is_csi = any(sidecar in names for sidecar in _CSI_SIDECARS)
             if selector and (is_csi or any(provisioner in names for provisioner in _PROVISIONERS)):
-                namespace, name = get_object_key(workload)
+                namespace, name = get_namespace_and_name(workload)
                 yield Backend(
                     f"{kind} {namespace}/{name}", namespace, selector, [CSI_CONTROLLER if is_csi else PROVISIONER]
                 )

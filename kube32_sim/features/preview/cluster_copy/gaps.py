@@ -9,7 +9,14 @@ from dataclasses import dataclass, field
 from kube32_controllers.common.job import TRACKING_FINALIZER
 from kube32_controllers.common.util.pod_control import resolve_int_or_percent
 
-from kube32_sim.apimachinery.meta import get_conditions, get_controller_of, get_labels, get_namespaced_name, get_nested
+from kube32_sim.apimachinery.meta import (
+    get_conditions,
+    get_controller_of,
+    get_labels,
+    get_namespace_and_name,
+    get_namespaced_name,
+    get_nested,
+)
 from kube32_sim.apimachinery.selectors import compile_label_selector
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.util.clock import format_rfc3339
@@ -19,7 +26,6 @@ from kube32_sim.features.preview.cluster_copy.injection import Sample
 from kube32_sim.features.preview.cluster_copy.owners import Objects
 from kube32_sim.features.preview.cluster_copy.pod_roles import is_running_task
 from kube32_sim.features.preview.source.kinds import WORKLOAD_KINDS, is_custom_group
-from kube32_sim.features.preview.source.state import get_object_key
 from kube32_sim.features.preview.warnings import Kind, Warnings
 from kube32_sim.scheduler.cache import get_scheduled_condition
 
@@ -120,7 +126,7 @@ def _convert_to_min_available(
     """
     spec = budget.get("spec") or {}
     status = budget.get("status") or {}
-    namespace, name = get_object_key(budget)
+    namespace, name = get_namespace_and_name(budget)
     selector = compile_label_selector(spec.get("selector"))
 
     def is_selected(pod: JsonObject) -> bool:

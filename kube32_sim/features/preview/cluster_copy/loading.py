@@ -11,8 +11,14 @@ import orjson
 from kube32_sim.apimachinery import quantity
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.group_resources import CRD_KIND
-from kube32_sim.apimachinery.meta import get_conditions, get_controller_of, get_name, get_nested
-from kube32_sim.apimachinery.meta import get_object_key as get_store_key
+from kube32_sim.apimachinery.meta import (
+    get_conditions,
+    get_controller_of,
+    get_name,
+    get_namespace_and_name,
+    get_nested,
+    get_storage_key,
+)
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import EPOCH, format_rfc3339, parse_optional_time, yield_to_loop
@@ -38,7 +44,7 @@ from kube32_sim.features.preview.scheduling.boards import get_revision
 from kube32_sim.features.preview.source.decoding import NODE, POD, RESOURCE_TYPES, decode_existing
 from kube32_sim.features.preview.source.kinds import CLUSTER_SCOPED_KINDS, WORKLOAD_KINDS, get_kind_key
 from kube32_sim.features.preview.source.references import Reference, find_pod_spec, iter_references, needs_stored_module
-from kube32_sim.features.preview.source.state import ClusterState, get_object_key
+from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.features.preview.warnings import Kind
 from kube32_sim.scheduler.cache import SchedulerCache
 from kube32_sim.scheduler.kestrel.translation.objects import get_binding_sort_key
@@ -206,7 +212,7 @@ class StateLoader:
         if references and not all("uid" in item and "name" in item for item in references):
             defaults = {"apiVersion": "apps/v1", "kind": "", "name": "unknown", "uid": "unknown"}
             metadata["ownerReferences"] = [{**defaults, **item} for item in references]
-        self._objects[kind][get_object_key(obj)] = {**obj, "metadata": metadata}
+        self._objects[kind][get_namespace_and_name(obj)] = {**obj, "metadata": metadata}
 
     def _complete_node(self, node: JsonObject) -> JsonObject:
         status = node.get("status") or {}
@@ -410,7 +416,7 @@ class StateLoader:
     async def _store(self, resource_type: ResourceType, obj: JsonObject) -> StoredObject:
         content = {name: value for name, value in obj.items() if name not in ("apiVersion", "kind")}
         metadata = content["metadata"]
-        key = get_store_key(resource_type, metadata.get("namespace", ""), metadata["name"])
+        key = get_storage_key(resource_type, metadata.get("namespace", ""), metadata["name"])
         return (await self._registry.store.create(resource_type.group_resource, key, content)).stored
 
 

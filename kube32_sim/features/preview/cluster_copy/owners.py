@@ -18,11 +18,10 @@ from kube32_controllers.kube32.workload_controller import has_hash
 from kube32_controllers.upstream.deployment.replica_sets import HASH_LABEL, compute_current_hash, strip_hash_label
 from kube32_controllers.upstream.statefulset.identity import REVISION_LABEL
 
-from kube32_sim.apimachinery.meta import get_controller_of, get_labels, get_name, get_nested
+from kube32_sim.apimachinery.meta import get_controller_of, get_labels, get_name, get_namespace_and_name, get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import is_active
 from kube32_sim.features.preview.cluster_copy.injection import Sample
-from kube32_sim.features.preview.source.state import get_object_key
 
 # This takes the place of the template hash for pods that come from an earlier, unknown version of their template.
 OUTDATED = "outdated"
@@ -58,7 +57,7 @@ def adopt_pods(objects: Objects, planned: Mapping[WorkloadKey, JsonObject], *, r
             _set_controller(pod, workload)
     for replica_set in objects["ReplicaSet"].values():
         reference = get_controller_of(replica_set) or {}
-        if deployment := objects["Deployment"].get((get_object_key(replica_set)[0], reference.get("name", ""))):
+        if deployment := objects["Deployment"].get((get_namespace_and_name(replica_set)[0], reference.get("name", ""))):
             _set_controller(replica_set, deployment)
 
 
@@ -113,7 +112,7 @@ def _reconstruct(planned: JsonObject, pods: Sequence[JsonObject]) -> JsonObject:
         spec["replicas"] = sum(map(is_active, pods))
     if not _matches_template(pods[0], workload) and workload["kind"] != "Job":
         spec["template"] = _derive_template(pods[0], workload)
-    namespace, name = get_object_key(workload)
+    namespace, name = get_namespace_and_name(workload)
     uid = f"assumed-{workload['kind']}-{namespace}-{name}"
     workload["metadata"] = {"name": name, "namespace": namespace, "uid": uid, "generation": 1}
     workload["metadata"]["creationTimestamp"] = pods[0]["metadata"]["creationTimestamp"]
@@ -139,7 +138,7 @@ def _derive_template(pod: JsonObject, workload: JsonObject) -> JsonObject:
 
 def _add_replica_sets(objects: Objects, deployment: JsonObject, pods: Iterable[JsonObject]) -> None:
     """Give every pod of a Deployment an existing ReplicaSet."""
-    namespace, name = get_object_key(deployment)
+    namespace, name = get_namespace_and_name(deployment)
     assumed: set[str] = set()
     for pod in pods:
         reference = get_controller_of(pod) or {}
@@ -160,7 +159,7 @@ def _add_replica_sets(objects: Objects, deployment: JsonObject, pods: Iterable[J
 
 
 def _build_replica_set(deployment: JsonObject, template: JsonObject, pod_hash: str) -> JsonObject:
-    namespace, name = get_object_key(deployment)
+    namespace, name = get_namespace_and_name(deployment)
     labels = {**get_labels(template), HASH_LABEL: pod_hash}
     selector = deployment["spec"].get("selector") or {}
     metadata = {"name": f"{name}-{pod_hash}", "namespace": namespace, "labels": labels, "generation": 1}
@@ -205,7 +204,7 @@ def _is_current(objects: Objects, workload: JsonObject, pod: JsonObject) -> bool
     """
     template = workload["spec"]["template"]
     reference = get_controller_of(pod) or {}
-    replica_set = objects["ReplicaSet"].get((get_object_key(pod)[0], reference.get("name", "")))
+    replica_set = objects["ReplicaSet"].get((get_namespace_and_name(pod)[0], reference.get("name", "")))
     if replica_set is not None and reference.get("kind") == "ReplicaSet":
         return strip_hash_label(replica_set["spec"]["template"]) == strip_hash_label(template)
     status = workload.get("status") or {}

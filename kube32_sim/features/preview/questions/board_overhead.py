@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable, Sequence
 from copy import deepcopy
 from dataclasses import replace
 
-from kube32_sim.apimachinery.meta import get_annotations, get_name
+from kube32_sim.apimachinery.meta import get_annotations, get_name, get_namespace_and_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.node_state import (
     MEMORY_FREE_ANNOTATION,
@@ -19,7 +19,7 @@ from kube32_sim.apis.core.pod.state import is_terminating
 from kube32_sim.apis.kube32.memory import RUNTIME_OVERHEAD
 from kube32_sim.apiserver.admission.plugins.wasm_overhead import set_overhead
 from kube32_sim.features.preview.scheduling.boards import find_node_type, get_revision, is_running
-from kube32_sim.features.preview.source.state import ClusterState, get_object_key
+from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.features.preview.warnings import Kind, Warnings
 from kube32_sim.kubelet.board.admission import BoardLedger
 from kube32_sim.kubelet.board.platform import BoardPlatform
@@ -100,8 +100,8 @@ def _lacks_room(
     """Return whether a node is a board whose memory is exceeded once each pod's overhead is counted."""
     if node is None or (node_type := find_node_type(node)) is None or not node_type.reports_free_resources:
         return False
-    placed_keys = set(map(get_object_key, placed))
-    others = (pod for pod in pods_on(node["metadata"]["name"]) if get_object_key(pod) not in placed_keys)
+    placed_keys = set(map(get_namespace_and_name, placed))
+    others = (pod for pod in pods_on(node["metadata"]["name"]) if get_namespace_and_name(pod) not in placed_keys)
     running = [pod for pod in others if is_running(pod) and not is_terminating(pod)]
     ledger = BoardLedger(node_type, RUNTIME_OVERHEAD)
     needed = sum(ledger.restore(pod).amounts["memory"] for pod in (*running, *placed))

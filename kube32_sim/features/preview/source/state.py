@@ -6,6 +6,7 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
+from kube32_sim.apimachinery.meta import get_namespace_and_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.features.preview.warnings import Warnings
 from kube32_sim.options import Firmware, get_firmware
@@ -52,12 +53,8 @@ class ClusterState:
 
     def index_objects(self, kind: str) -> dict[tuple[str, str], JsonObject]:
         """Return the `objects` of a kind by namespace and name."""
-        return {get_object_key(obj): obj for obj in self.objects.get(kind, ())}
+        return {get_namespace_and_name(obj): obj for obj in self.objects.get(kind, ())}
 
     def has_listed(self, kind: str, namespace: str = "") -> bool:
         """Return whether an object of this kind that the state lacks is known not to exist."""
         return self.is_complete or (kind, "") in self.listed or (kind, namespace) in self.listed
-
-
-def get_object_key(obj: JsonObject) -> tuple[str, str]:
-    return obj["metadata"].get("namespace", ""), obj["metadata"]["name"]

@@ -16,7 +16,7 @@ from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.errors import FieldError
 from kube32_sim.apimachinery.group_resources import BLOBS, CONTAINER_BEHAVIORS, CRDS
 from kube32_sim.apimachinery.leniency import run_validation
-from kube32_sim.apimachinery.meta import build_field_reader, get_object_key
+from kube32_sim.apimachinery.meta import build_field_reader, get_storage_key
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
 from kube32_sim.apimachinery.serializer import field_validation, jsontext
 from kube32_sim.apimachinery.serializer.decode import DecodeError, decode_value
@@ -166,7 +166,7 @@ class ImportValidator:
         if len(raw) > self.max_bytes:
             reason = f"the object is {len(raw)} bytes, which exceeds the limit of {self.max_bytes} (--max-object-bytes)"
             raise InvalidObjectError([FieldError("FieldValueTooLong", "", reason)])
-        key = get_object_key(resource_type, metadata.get("namespace", ""), metadata["name"])
+        key = get_storage_key(resource_type, metadata.get("namespace", ""), metadata["name"])
         if self.table.serves(BLOBS) and len(self.malformed_annotations) < _MAX_ERRORS:
             found = islice(board_annotations.find_errors(resource_type.group_resource, obj), _MAX_ERRORS)
             self.malformed_annotations += [f"{kind} {key}: {error}" for error in found]

@@ -15,7 +15,7 @@ from kube32_controllers.common.util.source import to_resource
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.group_resources import API_SERVICES, CRD_KIND
 from kube32_sim.apimachinery.leniency import LAST_APPLIED
-from kube32_sim.apimachinery.meta import get_annotations, get_nested, get_object_key
+from kube32_sim.apimachinery.meta import get_annotations, get_nested, get_storage_key
 from kube32_sim.apimachinery.patch.strategic import DIRECTIVE, ORDER_PREFIX, PatchMeta, lookup_patch_meta
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.serializer import field_validation
@@ -136,7 +136,7 @@ class Applier:
         resource_type = self.find_type(manifest)
         if resource_type is None or not manifest.obj["metadata"].get("name"):
             return None
-        key = get_object_key(resource_type, manifest.namespace, manifest.name)
+        key = get_storage_key(resource_type, manifest.namespace, manifest.name)
         return self._cluster.store.get(resource_type.group_resource, key)
 
     async def delete_existing(self, manifest: Manifest) -> None:

@@ -11,7 +11,7 @@ from itertools import count
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.leniency import run_validation
-from kube32_sim.apimachinery.meta import get_annotations
+from kube32_sim.apimachinery.meta import get_annotations, get_namespace_and_name
 from kube32_sim.apimachinery.strategy import ObjectReader, WriteContext
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.validation.meta import validate_metadata
@@ -26,7 +26,7 @@ from kube32_sim.features.preview.source.decoding import POD, decode_strictly, se
 from kube32_sim.features.preview.source.kinds import CLUSTER_SCOPED_KINDS, DYNAMIC_ADMISSION_KINDS, SCHEDULING_KINDS
 from kube32_sim.features.preview.source.references import iter_references
 from kube32_sim.features.preview.source.server_options import INHERITED_OPTIONS
-from kube32_sim.features.preview.source.state import ClusterState, get_object_key
+from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.features.preview.warnings import Kind, Warnings
 from kube32_sim.kubelet.linux.images import check_image_name
 from kube32_sim.scheduler.cache import needs_scheduling
@@ -76,7 +76,7 @@ def admit_pods(
     # Admit the pods without the ServiceAccount plugin, because it changes nothing that the scheduler reads.
     config = config or AdmissionConfig(board_annotations=lenient)
     config = replace(config, plugins=config.plugins - {"ServiceAccount"})
-    names = set(map(get_object_key, state.pods))
+    names = set(map(get_namespace_and_name, state.pods))
     pods = []
     for manifest in manifests:
         try:
@@ -85,7 +85,7 @@ def admit_pods(
             return None
         if pod is None:
             return None
-        names.add(get_object_key(pod))
+        names.add(get_namespace_and_name(pod))
         pods.append(CandidatePod(pod, source=manifest.display_name))
     return pods
 
@@ -102,7 +102,13 @@ def _admit(
         generated = (f"{metadata['generateName']}{number}" for number in count())
         metadata["name"] = next(name for name in generated if (namespace, name) not in names)
     has_quota = any(key[0] == namespace for key in state.index_objects("ResourceQuota"))
-    if manifest.warnings or any(warnings) or has_quota or get_object_key(pod) in names or _needs_simulation(pod):
+    if (
+        manifest.warnings
+        or any(warnings)
+        or has_quota
+        or get_namespace_and_name(pod) in names
+        or _needs_simulation(pod)
+    ):
         return None
     if not _has_references(pod, state, lenient=lenient):
         return None
