@@ -7,6 +7,7 @@ from itertools import islice
 
 from kube32_controllers.common.util.pod_control import (
     BURST,
+    WorkloadKey,
     build_owned_pods_query,
     build_owner_deleted_cause,
     build_pod_deletion,
@@ -93,8 +94,7 @@ def _plan_orphan_cleanup(pods: Iterable[JsonObject], cause: Cause | None = None)
 class JobController(Controller):
     """Reconciles each Job with a profile's `sync`, and cleans up the pods that Jobs leave behind.
 
-    The keys are `namespace/name` for a Job, `namespace/name/uid` for a deleted Job, and `namespace//name` for a pod
-    that has the tracking finalizer but no Job.
+    A `WorkloadKey` names a Job, a deleted Job, or a pod that has the tracking finalizer but no Job.
     """
 
     watches: tuple[Resource, ...] = (JOBS, PODS)
@@ -108,24 +108,25 @@ class JobController(Controller):
         if key is not None:
             return (key,)
         metadata = obj["metadata"]
-        return (f"{metadata['namespace']}//{metadata['name']}",) if has_tracking_finalizer(obj) else ()
+        pod_key = WorkloadKey(metadata["namespace"], pod_name=metadata["name"])
+        return (str(pod_key),) if has_tracking_finalizer(obj) else ()
 
     def get_prefetch_target(self, key: str, lister: Lister) -> tuple[Resource, str] | None:
         return build_owned_pods_query(JOBS, key, lister)
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
-        namespace, name, *rest = key.split("/")
-        if not name:
-            return self._reconcile_orphan(lister.get(PODS, namespace, rest[0]))
-        if rest:
-            orphans = find_orphaned_pods(lister, "Job", key, self.get_owner)
-            cause = build_owner_deleted_cause("Job", key)
+        target = WorkloadKey.parse(key)
+        if target.pod_name:
+            return self._reconcile_orphan(lister.get(PODS, target.namespace, target.pod_name))
+        if target.deleted_uid:
+            orphans = find_orphaned_pods(lister, "Job", target, self.get_owner)
+            cause = build_owner_deleted_cause("Job", target)
             return ReconcileResult(tuple(_plan_orphan_cleanup(orphans, cause)))
-        job = lister.get(JOBS, namespace, name)
+        job = lister.get(JOBS, target.namespace, target.name)
         if job is None:
             return ReconcileResult()
         pods = lister.list_owned(PODS, job["metadata"]["uid"])
-        if is_namespace_terminating(lister, namespace):  # Create nothing, but do not block the deletion of pods.
+        if is_namespace_terminating(lister, target.namespace):  # Create nothing, but do not block the deletion of pods.
             tracked = (pod for pod in pods if has_tracking_finalizer(pod) and "deletionTimestamp" in pod["metadata"])
             return ReconcileResult(tuple(map(build_remove_finalizer_patch, tracked)))
         return self.sync(job, pods, now)

@@ -8,6 +8,7 @@ from functools import partial
 from operator import attrgetter
 
 from kube32_controllers.common.util.pod_control import (
+    WorkloadKey,
     create_merge_patch,
     get_owner_key,
     get_workload_key,
@@ -85,22 +86,22 @@ class Kube32WorkloadController(Controller):
         return (key,) if key is not None else ()
 
     def get_prefetch_target(self, key: str, lister: Lister) -> tuple[Resource, str] | None:
-        deleted_uid = key.split("/")[2:]
-        return (PODS, deleted_uid[0]) if deleted_uid else None
+        deleted_uid = WorkloadKey.parse(key).deleted_uid
+        return (PODS, deleted_uid) if deleted_uid else None
 
     def prepare(self, key: str, lister: Lister) -> Iterable[object]:
         return prefetch_pod_summaries(self.resource, key, lister, self.summarize)
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
-        namespace, name, *deleted_uid = key.split("/")
-        if deleted_uid:
-            return plan_orphan_deletions(lister, self.kind, key, get_controller_or_first_owner)
-        workload = lister.get(self.resource, namespace, name)
-        if workload is None or is_namespace_terminating(lister, namespace):
+        target = WorkloadKey.parse(key)
+        if target.deleted_uid:
+            return plan_orphan_deletions(lister, self.kind, target, get_controller_or_first_owner)
+        workload = lister.get(self.resource, target.namespace, target.name)
+        if workload is None or is_namespace_terminating(lister, target.namespace):
             return ReconcileResult()
         uid = workload["metadata"]["uid"]
         pods = (stored.summarize(self.summarize) for stored in lister.select_owned(PODS, uid))
         # The UID alone is not sufficient, because a client can put any UID in an owner reference.
-        identity = namespace, f"{self.kind}/{name}", uid
+        identity = target.namespace, f"{self.kind}/{target.name}", uid
         owned = [pod for pod in pods if (pod.namespace, pod.owner, pod.owner_uid) == identity]
         return self.sync(workload, sorted(owned, key=attrgetter("name")), lister, now)

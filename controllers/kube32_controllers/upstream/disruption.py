@@ -6,6 +6,7 @@ from collections.abc import Iterable
 
 from kube32_controllers.common.disruption import COMPONENT, DELETION_TIMEOUT, DisruptionController
 from kube32_controllers.common.util.pod_conditions import with_condition
+from kube32_controllers.common.util.pod_control import WorkloadKey
 from kube32_sim.apimachinery.meta import get_conditions, get_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause
@@ -18,27 +19,27 @@ from kube32_sim.client.runtime.controller import Action, Emit, Lister, Reconcile
 class UpstreamDisruptionController(DisruptionController):
     """Also warns about pods that have several budgets, and resets DisruptionTarget if no deletion follows it.
 
-    The key of a pod is `namespace//name`.
+    A `WorkloadKey` names a budget or such a pod.
     """
 
     def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
         keys = list(super().map_to_keys(resource, obj, lister))
         if resource == PODS and (len(keys) > 1 or _find_pending_disruption(obj)):
-            keys.append(f"{obj['metadata']['namespace']}//{get_name(obj)}")
+            keys.append(str(WorkloadKey(obj["metadata"]["namespace"], pod_name=get_name(obj))))
         return keys
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
-        namespace, is_pod, name = key.partition("//")
-        if not is_pod:
+        target = WorkloadKey.parse(key)
+        if not target.pod_name:
             return super().reconcile(key, lister, now)
-        pod = lister.get(PODS, namespace, name)
+        pod = lister.get(PODS, target.namespace, target.pod_name)
         if pod is None:
             return ReconcileResult()
         actions: list[Action] = []
-        budgets = [budget.partition("/")[2] for budget in super().map_to_keys(PODS, pod, lister)]
+        budgets = [WorkloadKey.parse(budget).name for budget in super().map_to_keys(PODS, pod, lister)]
         if len(budgets) > 1:
             choice = f'Chose "{budgets[0]}" arbitrarily.'
-            message = f'Pod "{namespace}"/"{name}" matches multiple PodDisruptionBudgets.  {choice}'
+            message = f'Pod "{target.namespace}"/"{target.pod_name}" matches multiple PodDisruptionBudgets.  {choice}'
             reference = build_object_reference("v1", "Pod", pod)
             actions.append(Emit(reference, "Warning", "MultiplePodDisruptionBudgets", message, COMPONENT))
         if condition := _find_pending_disruption(pod):

@@ -5,6 +5,7 @@ from kube32_controllers.common.job import JobController
 from kube32_controllers.common.util.pod_control import (
     BURST,
     CreationBudget,
+    WorkloadKey,
     compute_creation_budget,
     plan_orphan_deletions,
 )
@@ -51,7 +52,8 @@ def test_replica_set_creates_and_deletes_one_burst_at_a_time():
 def test_orphaned_pods_are_deleted_in_bursts():
     deployment = make_deployment()
     lister = FakeLister({PODS: pods_of(deployment, 2 * BURST)})
-    assert len(plan_orphan_deletions(lister, "Deployment", "default/web/uid-web").actions) == BURST
+    key = WorkloadKey("default", "web", deleted_uid="uid-web")
+    assert len(plan_orphan_deletions(lister, "Deployment", key).actions) == BURST
 
 
 @pytest.mark.parametrize(("desired", "limit"), [(150_000, 5000), (MAX_INT32, 500)])

@@ -29,6 +29,32 @@ MAX_UNSCHEDULED_PODS = 10 * BURST  # per workload
 MAX_UNSCHEDULED_BYTES = 256 << 20  # per workload; lowers the limit for a large pod template
 
 
+class WorkloadKey(NamedTuple):
+    """The parts of a workload controller's reconcile key. `str` formats it for the work queue.
+
+    A key has one of three forms:
+
+    - `namespace/name` is an existing workload.
+    - `namespace/name/deleted_uid` is a deleted one. The UID tells its pods from those of a successor of that name.
+    - `namespace//pod_name` is a pod that the controller handles on its own.
+    """
+
+    namespace: str
+    name: str = ""
+    deleted_uid: str = ""
+    pod_name: str = ""
+
+    @classmethod
+    def parse(cls, key: str) -> WorkloadKey:
+        namespace, _, rest = key.partition("/")
+        name, _, suffix = rest.partition("/")
+        return cls(namespace, name, deleted_uid=suffix) if name else cls(namespace, pod_name=suffix)
+
+    def __str__(self) -> str:
+        suffix = self.deleted_uid or self.pod_name
+        return f"{self.namespace}/{self.name}/{suffix}" if suffix else f"{self.namespace}/{self.name}"
+
+
 @lru_cache(maxsize=1024)
 def _compute_fnv_hash(data: bytes) -> str:
     value = 2166136261
@@ -89,10 +115,7 @@ def get_owner_key(
     lister: Lister,
     get_owner: OwnerGetter = get_controller_of,
 ) -> str | None:
-    """Return the reconcile key of a pod's controller, or None unless that controller has the given group and kind.
-
-    The key is `namespace/name` if the controller exists, and `namespace/name/uid` if it was deleted.
-    """
+    """Return the reconcile key of a pod's controller, or None unless that controller has the given group and kind."""
     owner = get_owner(obj)
     if owner is None or owner.get("kind") != kind or owner["apiVersion"].partition("/")[0] != group:
         return None
@@ -101,10 +124,7 @@ def get_owner_key(
 
 
 def get_workload_key(obj: JsonObject, resource: Resource, lister: Lister) -> str:
-    """Return an object's reconcile key.
-
-    The key is `namespace/name` if the object still exists, and `namespace/name/uid` if it was deleted.
-    """
+    """Return a workload's reconcile key, which includes its UID if it was deleted."""
     metadata = obj["metadata"]
     return _build_reconcile_key(lister, resource, metadata["namespace"], metadata["name"], metadata["uid"])
 
@@ -112,8 +132,8 @@ def get_workload_key(obj: JsonObject, resource: Resource, lister: Lister) -> str
 def _build_reconcile_key(lister: Lister, resource: Resource, namespace: str, name: str, uid: str) -> str:
     current = lister.get(resource, namespace, name)
     if current is not None and current["metadata"]["uid"] == uid:
-        return f"{namespace}/{name}"
-    return f"{namespace}/{name}/{uid}"
+        return str(WorkloadKey(namespace, name))
+    return str(WorkloadKey(namespace, name, deleted_uid=uid))
 
 
 def build_owned_pods_query(resource: Resource, key: str, lister: Lister) -> tuple[Resource, str] | None:
@@ -121,10 +141,10 @@ def build_owned_pods_query(resource: Resource, key: str, lister: Lister) -> tupl
 
     Return None if the key contains no UID and the owner does not exist. Used by `Controller.get_prefetch_target`.
     """
-    namespace, name, *deleted_uid = key.split("/")
-    if deleted_uid:
-        return PODS, deleted_uid[0]
-    owner = lister.get(resource, namespace, name)
+    target = WorkloadKey.parse(key)
+    if target.deleted_uid:
+        return PODS, target.deleted_uid
+    owner = lister.get(resource, target.namespace, target.name)
     return None if owner is None else (PODS, owner["metadata"]["uid"])
 
 
@@ -133,16 +153,17 @@ def build_pod_deletion(pod: JsonObject, cause: Cause | None = None) -> Delete:
     return Delete(PODS, metadata["namespace"], metadata["name"], metadata["uid"], cause=cause)
 
 
-def find_orphaned_pods(lister: Lister, kind: str, key: str, get_owner: OwnerGetter) -> Iterator[JsonObject]:
-    """Return the pods of the deleted owner whose key is `namespace/name/uid`."""
-    namespace, name, uid = key.split("/")
+def find_orphaned_pods(lister: Lister, kind: str, key: WorkloadKey, get_owner: OwnerGetter) -> Iterator[JsonObject]:
+    """Return the pods of a deleted owner."""
     return (
-        pod for pod in lister.list_owned(PODS, uid) if _is_owned_by(pod, get_owner(pod), kind, namespace, name, uid)
+        pod
+        for pod in lister.list_owned(PODS, key.deleted_uid)
+        if _is_owned_by(pod, get_owner(pod), kind, key.namespace, key.name, key.deleted_uid)
     )
 
 
 def plan_orphan_deletions(
-    lister: Lister, kind: str, key: str, get_owner: OwnerGetter = get_controller_of
+    lister: Lister, kind: str, key: WorkloadKey, get_owner: OwnerGetter = get_controller_of
 ) -> ReconcileResult:
     """Return a result that deletes up to `BURST` pods of a deleted owner."""
     remaining = (pod for pod in find_orphaned_pods(lister, kind, key, get_owner) if not is_terminating(pod))
@@ -150,11 +171,10 @@ def plan_orphan_deletions(
     return ReconcileResult(tuple(build_pod_deletion(pod, cause) for pod in islice(remaining, BURST)))
 
 
-def build_owner_deleted_cause(kind: str, key: str) -> Cause:
-    """Build the `Cause` for deleting the pods of a deleted owner. `key` is `namespace/name/uid`."""
-    namespace, name, uid = key.split("/")
-    owner = ObjectRef(kind, namespace, name, uid)
-    return Cause(f"{kind.lower()}-controller", "OwnerGone", f"its owner, {kind} {name}, was deleted", owner)
+def build_owner_deleted_cause(kind: str, key: WorkloadKey) -> Cause:
+    """Build the `Cause` for deleting the pods of a deleted owner."""
+    owner = ObjectRef(kind, key.namespace, key.name, key.deleted_uid)
+    return Cause(f"{kind.lower()}-controller", "OwnerGone", f"its owner, {kind} {key.name}, was deleted", owner)
 
 
 def is_namespace_terminating(lister: Lister, namespace: str) -> bool:
@@ -168,9 +188,9 @@ def get_workload(resource: Resource, key: str, lister: Lister) -> JsonObject | N
     In a terminating namespace, the object is returned with the namespace's deletionTimestamp. Its controller then
     updates the status, but does not attempt creations that would be rejected.
     """
-    namespace, _, name = key.partition("/")
-    workload = lister.get(resource, namespace, name)
-    deleted = get_nested(lister.get(NAMESPACES, "", namespace) or {}, "metadata.deletionTimestamp")
+    target = WorkloadKey.parse(key)
+    workload = lister.get(resource, target.namespace, target.name)
+    deleted = get_nested(lister.get(NAMESPACES, "", target.namespace) or {}, "metadata.deletionTimestamp")
     if workload is None or not deleted:
         return workload
     return {**workload, "metadata": {"deletionTimestamp": deleted, **workload["metadata"]}}

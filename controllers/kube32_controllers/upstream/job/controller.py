@@ -17,7 +17,7 @@ from kube32_controllers.common.job import (
     has_tracking_finalizer,
 )
 from kube32_controllers.common.util.ownership import MIN_AGE, AdoptingController
-from kube32_controllers.common.util.pod_control import get_workload
+from kube32_controllers.common.util.pod_control import WorkloadKey, get_workload
 from kube32_controllers.upstream.job.policies import compute_backoff_deadlines
 from kube32_controllers.upstream.job.sync import is_managed, reconcile_job
 from kube32_sim.apimachinery.meta import get_controller_of
@@ -47,10 +47,10 @@ class UpstreamJobController(JobController, AdoptingController):
         )
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
-        deleted_uid = key.split("/")[2:]  # The key of a deleted Job ends with its UID.
-        job = None if deleted_uid else get_workload(JOBS, key, lister)
+        target = WorkloadKey.parse(key)
+        job = None if target.deleted_uid or target.pod_name else get_workload(JOBS, key, lister)
         if job is None or find_finished_condition(job) or not is_managed(job):
-            uid = job["metadata"]["uid"] if job else "".join(deleted_uid)
+            uid = job["metadata"]["uid"] if job else target.deleted_uid
             self._failed_pods.pop(uid, None)
             return super().reconcile(key, lister, now)
         pods = self.list_controlled(job, lister)

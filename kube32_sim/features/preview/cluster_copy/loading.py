@@ -38,7 +38,7 @@ from kube32_sim.features.preview.cluster_copy.gaps import (
     pause_named_controllers,
 )
 from kube32_sim.features.preview.cluster_copy.injection import UNKNOWN_WEBHOOK_CONFIGURATION
-from kube32_sim.features.preview.cluster_copy.owners import Objects, WorkloadKey, adopt_pods, find_samples
+from kube32_sim.features.preview.cluster_copy.owners import Objects, WorkloadId, adopt_pods, find_samples
 from kube32_sim.features.preview.results import PreviewError
 from kube32_sim.features.preview.scheduling.boards import get_revision
 from kube32_sim.features.preview.source.decoding import NODE, POD, RESOURCE_TYPES, decode_existing
@@ -428,7 +428,7 @@ def _is_claim(manifest: Manifest) -> bool:
     return manifest.kind == "PersistentVolumeClaim"
 
 
-def _iter_planned_workloads(manifests: Iterable[Manifest]) -> Iterator[tuple[WorkloadKey, JsonObject]]:
+def _iter_planned_workloads(manifests: Iterable[Manifest]) -> Iterator[tuple[WorkloadId, JsonObject]]:
     for manifest in manifests:
         kind = get_kind_key(manifest.api_version, manifest.kind)
         if kind in WORKLOAD_KINDS and manifest.obj["metadata"].get("name") and find_pod_spec(manifest.obj):

@@ -26,11 +26,11 @@ from kube32_sim.features.preview.cluster_copy.injection import Sample
 # This takes the place of the template hash for pods that come from an earlier, unknown version of their template.
 OUTDATED = "outdated"
 
-WorkloadKey = tuple[str, str, str]  # kind, namespace, name
+WorkloadId = tuple[str, str, str]  # kind, namespace, name
 Objects = dict[str, dict[tuple[str, str], JsonObject]]  # by kind, then by namespace and name
 
 
-def adopt_pods(objects: Objects, planned: Mapping[WorkloadKey, JsonObject], *, replica_sets: bool) -> None:
+def adopt_pods(objects: Objects, planned: Mapping[WorkloadId, JsonObject], *, replica_sets: bool) -> None:
     """Add missing owners and update the pods' owner references and hash labels, in place.
 
     The metadata of the objects must not be shared, and must include a UID.
@@ -81,7 +81,7 @@ def find_samples(objects: Objects) -> dict[tuple[str, str], Sample]:
     return samples
 
 
-def _group_by_workload(objects: Objects) -> dict[WorkloadKey, list[JsonObject]]:
+def _group_by_workload(objects: Objects) -> dict[WorkloadId, list[JsonObject]]:
     groups = defaultdict(list)
     for (namespace, _), pod in objects["Pod"].items():
         reference = get_controller_of(pod)

@@ -10,6 +10,8 @@ from collections.abc import Collection, Iterable, Iterator
 from dataclasses import dataclass
 from itertools import chain
 
+from kube32_controllers.common.util.pod_control import WorkloadKey
+
 from kube32_sim.apimachinery.group_resources import NODES, PODS
 from kube32_sim.apimachinery.meta import get_annotations, get_namespaced_name, get_nested
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
@@ -92,7 +94,8 @@ class RunScope:
         if controller == "garbage-collector":
             stored = self.store.get_by_uid(key)
             return stored is None or stored.deleting or self.loaded.unknown_owners.isdisjoint(stored.owners)
-        return (controller, *key.split("/")[:2]) not in self.loaded.paused_workloads
+        target = WorkloadKey.parse(key)
+        return (controller, target.namespace, target.name) not in self.loaded.paused_workloads
 
     def list_initial(
         self, controller: str, group_resource: GroupResource, *, is_trigger: bool
