@@ -11,7 +11,7 @@ from tests.support.objects import manifest
 @pytest.mark.parametrize("strict", [False, True])
 def test_kube32_writes_counts_of_zero(strict: bool) -> None:
     with Cluster(clock="virtual", strict=strict) as cluster:
-        apply_case(cluster, 89)
+        apply_case(cluster, "zero-counts-are-left-out")
         daemonset = cluster.get("daemonset/agent")["status"]
         assert daemonset["numberAvailable"] == 0
         assert daemonset["updatedNumberScheduled"] == 0
@@ -28,25 +28,29 @@ def test_kube32_writes_counts_of_zero(strict: bool) -> None:
 
 
 def test_kubernetes_omits_counts_of_zero(cluster: BlockingCluster) -> None:
-    apply_case(cluster, 89)
+    apply_case(cluster, "zero-counts-are-left-out")
     assert "numberAvailable" not in cluster.get("daemonset/agent")["status"]
     assert "succeeded" not in cluster.get("job/task")["status"]
 
 
 @pytest.mark.parametrize(
-    ("number", "name", "condition"), [(1, "job/setup", "Complete"), (11, "crd/gadgets.example.com", "Established")]
+    ("case", "name", "condition"),
+    [
+        ("job-never-completes", "job/setup", "Complete"),
+        ("conversion-webhook", "crd/gadgets.example.com", "Established"),
+    ],
 )
 def test_applied_object_reaches_expected_status_condition(
-    cluster: BlockingCluster, number: int, name: str, condition: str
+    cluster: BlockingCluster, case: str, name: str, condition: str
 ) -> None:
-    apply_case(cluster, number)
+    apply_case(cluster, case)
     cluster.wait_for(name, f"condition={condition}", timeout=1)
 
 
 def test_deployment_keeps_and_reuses_its_old_replica_set(cluster: BlockingCluster) -> None:
-    apply_case(cluster, 2)
+    apply_case(cluster, "no-replicasets")
     for image, expected in (("shop:2", {"1": 0, "2": 2}), ("shop:1", {"1": 2, "2": 0})):
-        cluster.apply(find_case(2).read_text().replace("shop:1", image))
+        cluster.apply(find_case("no-replicasets").read_text().replace("shop:1", image))
         cluster.advance(5)
         specs = [item["spec"] for item in cluster.list("replicasets")]
         replicas = [(spec["template"]["spec"]["containers"][0]["image"][-1], spec["replicas"]) for spec in specs]
@@ -54,20 +58,20 @@ def test_deployment_keeps_and_reuses_its_old_replica_set(cluster: BlockingCluste
 
 
 def test_stateful_set_runs_its_pods(cluster: BlockingCluster) -> None:
-    apply_case(cluster, 3)
+    apply_case(cluster, "statefulset")
     assert list(list_running(cluster)) == ["cache-0", "cache-1"]
     cluster.assert_object("statefulset/cache", {"status": {"readyReplicas": 2, "updatedReplicas": 2}})
 
 
 def test_claim_binds_to_matching_volume(cluster: BlockingCluster) -> None:
-    apply_case(cluster, 4)
+    apply_case(cluster, "claim-binding")
     cluster.assert_object("pv/disk-a", {"status": {"phase": "Bound"}})
     status = {"phase": "Bound", "capacity": {"storage": "2Gi"}}
     cluster.assert_object("pvc/files", {"spec": {"volumeName": "disk-a"}, "status": status})
 
 
 def test_cron_job_starts_job_at_next_full_minute(cluster: BlockingCluster) -> None:
-    apply_case(cluster, 13)
+    apply_case(cluster, "cronjob")
     cluster.advance(60)
     assert [job["metadata"]["name"] for job in cluster.list("jobs")] == [f"report-{int(cluster.now.timestamp()) // 60}"]
     assert cluster.get("cronjob/report")["status"]["lastScheduleTime"] == "2026-01-01T00:01:00Z"

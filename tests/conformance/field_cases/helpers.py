@@ -1,4 +1,4 @@
-"""Find and apply the manifests of a field case by its number.
+"""Find and apply the manifests of a field case by its name.
 
 The manifests come from bug reports and popular charts. Each is named after the problem that it once reproduced.
 """
@@ -8,13 +8,14 @@ from pathlib import Path
 from kube32_sim.cluster.sync.handle import BlockingCluster
 
 
-def find_case(number: int) -> Path:
-    (path,) = (Path(__file__).parent / "manifests").glob(f"{number:02}-*.yaml")
-    return path
+def find_case(name: str) -> Path:
+    """Return the manifest with the given name, which omits the file's number and extension."""
+    paths = (Path(__file__).parent / "manifests").glob("*.yaml")
+    return {path.stem.partition("-")[2]: path for path in paths}[name]
 
 
-def apply_case(cluster: BlockingCluster, number: int) -> None:
-    cluster.apply(find_case(number))
+def apply_case(cluster: BlockingCluster, name: str) -> None:
+    cluster.apply(find_case(name))
     cluster.advance(5)
 
 

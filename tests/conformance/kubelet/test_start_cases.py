@@ -24,7 +24,7 @@ def list_warnings(cluster: BlockingCluster) -> list[str]:
 
 
 def test_status_has_the_complete_image_name_once_the_container_exists(cluster: BlockingCluster) -> None:
-    cluster.apply(find_case(61))
+    cluster.apply(find_case("status-repeats-image-name"))
     cluster.advance(0.1)
     assert get_container(cluster, "web")["image"] == "nginx:1.27"
     cluster.advance(3)
@@ -34,7 +34,7 @@ def test_status_has_the_complete_image_name_once_the_container_exists(cluster: B
 
 
 async def test_mounted_config_map_changes_at_the_next_sync() -> None:
-    settings, pod = yaml.safe_load_all(find_case(62).read_text())
+    settings, pod = yaml.safe_load_all(find_case("volumes-update-at-once").read_text())
     async with running_pod_cluster() as pods:
         await pods.client.create(CONFIG_MAPS, "default", settings)
         await pods.create(**pod["spec"])
@@ -46,20 +46,20 @@ async def test_mounted_config_map_changes_at_the_next_sync() -> None:
 
 
 @pytest.mark.parametrize(
-    ("number", "name", "reason", "cause"),
+    ("case", "name", "reason", "cause"),
     [
-        (63, "web", "ContainerCreating", "memory limit too low"),
-        (64, "task", "StartError", "not a directory"),
-        (65, "task", "Error", "argument list too long"),
+        ("tiny-memory-limit-runs", "web", "ContainerCreating", "memory limit too low"),
+        ("impossible-mounts-succeed", "task", "StartError", "not a directory"),
+        ("impossible-environment-runs", "task", "Error", "argument list too long"),
     ],
 )
 def test_impossible_start_fails_and_is_explained(
-    cluster, capsys, number: int, name: str, reason: str, cause: str
+    cluster, capsys, case: str, name: str, reason: str, cause: str
 ) -> None:
     cluster.apply(PAYLOAD)
-    assert main.run(["preview", "-f", str(find_case(number)), "--server", cluster.url]) == 1
+    assert main.run(["preview", "-f", str(find_case(case)), "--server", cluster.url]) == 1
     assert cause in "".join(capsys.readouterr())
-    apply_case(cluster, number)
+    apply_case(cluster, case)
     (state,) = get_container(cluster, name)["state"].values()
     assert state["reason"] == reason
     main.run(["why", f"pod/{name}", "--server", cluster.url])
@@ -69,7 +69,7 @@ def test_impossible_start_fails_and_is_explained(
 
 
 def test_behavior_holds_up_the_creation_of_a_container(cluster: BlockingCluster) -> None:
-    apply_case(cluster, 66)
+    apply_case(cluster, "start-cannot-be-held-up")
     cluster.advance(15)
     message = "the container name is reserved"
     assert cluster.get("pod/task")["status"]["phase"] == "Pending"
@@ -84,9 +84,11 @@ def test_behavior_holds_up_the_creation_of_a_container(cluster: BlockingCluster)
 
 def test_assumed_host_path_is_named(cluster: BlockingCluster, capsys) -> None:
     assumption = "the node has a socket file at the hostPath /var/run/docker.sock"
-    assert main.run(["preview", "-f", str(find_case(67)), "--server", cluster.url]) == 0
+    assert (
+        main.run(["preview", "-f", str(find_case("node-is-assumed-to-have-everything")), "--server", cluster.url]) == 0
+    )
     assert assumption in capsys.readouterr().err
-    apply_case(cluster, 67)
+    apply_case(cluster, "node-is-assumed-to-have-everything")
     (warning,) = list_warnings(cluster)
     assert warning.startswith(f"NotSimulated: Container main: its start assumes that {assumption};")
     main.run(["why", "pod/builder", "--server", cluster.url])
@@ -98,9 +100,11 @@ def list_notices(cluster: BlockingCluster) -> list[str]:
 
 
 def test_pod_that_starts_without_its_secret_names_it(cluster: BlockingCluster, capsys) -> None:
-    assert main.run(["preview", "-f", str(find_case(80)), "--server", cluster.url]) == 0
+    assert (
+        main.run(["preview", "-f", str(find_case("missing-secret-is-silently-assumed")), "--server", cluster.url]) == 0
+    )
     assert 'the missing Secret "databse"' in capsys.readouterr().err
-    cluster.apply(find_case(80))
+    cluster.apply(find_case("missing-secret-is-silently-assumed"))
     cluster.advance(5)
     assert get_container(cluster, "web")["ready"]
     (notice,) = list_notices(cluster)
@@ -108,7 +112,7 @@ def test_pod_that_starts_without_its_secret_names_it(cluster: BlockingCluster, c
 
 
 def test_pod_that_waits_for_a_program_says_how_to_let_it_start(cluster: BlockingCluster, capsys) -> None:
-    cluster.apply(find_case(81))
+    cluster.apply(find_case("generated-object-never-appears"))
     cluster.advance(5)
     assert not get_container(cluster, "agent")["ready"]
     (notice,) = list_notices(cluster)
@@ -122,7 +126,7 @@ def test_pod_that_waits_for_a_program_says_how_to_let_it_start(cluster: Blocking
 
 
 def test_events_are_short_and_leave_the_remedy_to_why(cluster: BlockingCluster, capsys) -> None:
-    cluster.apply(find_case(83))
+    cluster.apply(find_case("warnings-bury-failures"))
     cluster.advance(5)
     notices = list_notices(cluster)
     assert sorted(notice.split()[1] for notice in notices) == ["first:", "second:", "third:"]
@@ -134,12 +138,12 @@ def test_events_are_short_and_leave_the_remedy_to_why(cluster: BlockingCluster, 
 def test_pod_runs_on_node_that_advertises_its_extended_resource(cluster: BlockingCluster) -> None:
     gpu = {"example.com/gpu": "1"}
     cluster.patch("node/linux-1", {"status": {"capacity": gpu, "allocatable": gpu}}, subresource="status")
-    apply_case(cluster, 9)
+    apply_case(cluster, "extended-resource")
     assert list_running(cluster) == {"trainer": "linux-1"}
 
 
 def test_pod_beyond_the_attachment_limit_waits_for_a_detachment(cluster: BlockingCluster) -> None:
-    apply_case(cluster, 20)
+    apply_case(cluster, "volume-attachment-limit")
     assert list_running(cluster) == {"first": "linux-0"}
     assert "1 node(s) exceed max volume count" in cluster.get("pod/second")["status"]["conditions"][0]["message"]
     cluster.delete("pod/first")
@@ -148,7 +152,7 @@ def test_pod_beyond_the_attachment_limit_waits_for_a_detachment(cluster: Blockin
 
 
 def test_replicas_run_while_devices_are_free(cluster: BlockingCluster) -> None:
-    apply_case(cluster, 22)
+    apply_case(cluster, "dynamic-resource-allocation")
     assert len(cluster.list("resourceclaims")) == 3
     running = list_running(cluster)
     assert list(running.values()) == ["linux-1", "linux-1"]
