@@ -9,7 +9,13 @@ import pytest_asyncio
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import ServeOptions
 from tests.support.loop_time import pace_event_loop
-from tests.support.rules.fixtures import env, make_env, pytest_generate_tests, servers  # noqa: F401 - fixtures and a hook
+from tests.support.rules.fixtures import (  # noqa: F401 - fixtures and a hook
+    env,
+    env_defaults,
+    make_env,
+    pytest_generate_tests,
+    servers,
+)
 from tests.support.webhook import WebhookServer
 from tests.support.wire import RawConnection, connected
 

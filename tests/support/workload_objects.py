@@ -9,6 +9,7 @@ from kube32_controllers.upstream.daemonset import controller as daemonsets
 
 from kube32_sim.apimachinery.selectors import EVERYTHING
 from kube32_sim.apimachinery.util.clock import format_rfc3339
+from kube32_sim.client.runtime.controller import Patch
 from tests.support.objects import stored_pod
 
 NOW = 1_767_225_600.0
@@ -146,3 +147,7 @@ def make_daemonset(*, image="app:1", update="RollingUpdate", max_unavailable=1, 
 
 def actions_of(result, kind):
     return [action for action in result.actions if isinstance(action, kind)]
+
+
+def status_patch(result):
+    return actions_of(result, Patch)[-1].patch

@@ -3,8 +3,8 @@
 import pytest
 
 from kube32_sim import Cluster
-from tests.integration.controllers.kube32_api.helpers import CONTROL_PLANE, WORKER, wasm_pod
 from tests.support import objects
+from tests.support.kube32_api import CONTROL_PLANE, WORKER, wasm_pod
 from tests.support.wire import connected
 
 PODS = "/api/v1/namespaces/default/pods"

@@ -3,7 +3,7 @@
 import pytest
 
 from kube32_sim.apis.kube32.migration import find_blockers, find_entry_point
-from tests.integration.controllers.kube32_api.helpers import GROUP, device, wasm_pod
+from tests.support.kube32_api import GROUP, device, wasm_pod
 
 
 @pytest.fixture

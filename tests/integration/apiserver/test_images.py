@@ -10,9 +10,9 @@ import pytest
 from kube32_sim import Cluster
 from kube32_sim.client import BLOBS, DEPLOYMENTS, PODS
 from kube32_sim.options import CommandError
-from tests.integration.controllers.kube32_api.helpers import GROUP, WORKER, also_strict, read_manifest, wasm_pod
 from tests.support import objects
 from tests.support.apiserver import list_names
+from tests.support.kube32_api import GROUP, WORKER, also_strict, read_manifest, wasm_pod
 from tests.support.snapshots import load_objects, save_all
 from tests.support.wire import connected
 

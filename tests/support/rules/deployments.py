@@ -2,19 +2,22 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
 from typing import Any
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import DEPLOYMENTS, PODS
 from tests.support import objects
-from tests.support.rules.environment import ClusterEnv, is_ready, pods_of
+from tests.support.rules.environment import ClusterEnv, condition, is_ready, pods_of
 
 READY_AFTER = "sim.kube32.io/ready-after-seconds"
 HASH = "pod-template-hash"
 REVISION = "deployment.kubernetes.io/revision"
 NEVER = {READY_AFTER: "1000000"}  # annotations of pods that run but never become ready
 TOO_LARGE = {"requests": {"memory": "1Ti"}}  # exceeds the memory of every node
+AVAILABLE = ("True", "MinimumReplicasAvailable", "Deployment has minimum availability.")
+UNAVAILABLE = ("False", "MinimumReplicasUnavailable", "Deployment does not have minimum availability.")
 
 
 def web_deployment(
@@ -101,3 +104,8 @@ def image_of(pod: JsonObject) -> str:
 async def images(env: ClusterEnv, *, ready: bool = False) -> list[str]:
     """Return the sorted images of the non-terminating pods, optionally only of ready ones."""
     return sorted(image_of(pod) for pod in await live(env) if is_ready(pod) or not ready)
+
+
+def condition_state(obj: JsonObject, kind: str) -> tuple[str, str, str]:
+    current = condition(obj, kind)
+    return current["status"], current["reason"], re.sub(r'"web-\w+"', '"web-HASH"', current["message"])

@@ -31,16 +31,21 @@ def servers(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Servers]:
     servers.stop()
 
 
+@pytest.fixture
+def env_defaults() -> dict[str, Any]:
+    """Return the default options of `make_env`. A folder overrides this fixture to select its profile."""
+    return {}
+
+
 @pytest_asyncio.fixture
-async def make_env(request: pytest.FixtureRequest) -> AsyncIterator[MakeEnv]:
+async def make_env(request: pytest.FixtureRequest, env_defaults: dict[str, Any]) -> AsyncIterator[MakeEnv]:
     """Yield a factory that creates an environment from `ServeOptions` fields."""
     in_processes = getattr(request, "param", "virtual") == "processes"
     servers: Servers | None = request.getfixturevalue("servers") if in_processes else None
     async with AsyncExitStack() as stack:
 
         async def make(**options: Any) -> ClusterEnv:
-            if request.node.get_closest_marker("upstream"):
-                options = {"profile": "kubernetes", **options}
+            options = env_defaults | options
             if servers is not None:
                 return await stack.enter_async_context(process_env(servers, options))
             return await _virtual_env(stack, options)

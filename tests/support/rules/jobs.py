@@ -6,7 +6,7 @@ from typing import Any
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import JOBS
-from tests.support.rules.environment import ClusterEnv, condition
+from tests.support.rules.environment import ClusterEnv, condition, is_ready
 from tests.support.rules.workloads import get_job, job, owned_pods
 
 REACHED = ("CompletionsReached", "Reached expected number of succeeded pods")
@@ -38,3 +38,11 @@ def conditions(current: JsonObject) -> list[tuple[str, str, str, str]]:
         (item["type"], item["status"], item["reason"], item["message"])
         for item in current["status"].get("conditions", ())
     ]
+
+
+async def wait_for_ready_pod(env: ClusterEnv, owner: JsonObject) -> JsonObject:
+    async def ready_pod() -> JsonObject | None:
+        pods = await owned_pods(env, owner)
+        return pods[0] if len(pods) == 1 and is_ready(pods[0]) else None
+
+    return await env.until(ready_pod, "its pod runs", 10)

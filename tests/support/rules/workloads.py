@@ -77,3 +77,7 @@ async def by_node(env: ClusterEnv, owner: JsonObject) -> dict[str, JsonObject]:
 
 def names(pods: Iterable[JsonObject]) -> list[str]:
     return sorted(pod["metadata"]["name"] for pod in pods)
+
+
+async def pod_names(env: ClusterEnv) -> list[str]:
+    return names(await pods_of(env))

@@ -6,9 +6,9 @@ import pytest
 
 from kube32_sim import Cluster
 from kube32_sim.client import BLOBS
-from tests.integration.controllers.kube32_api.helpers import GROUP, wasm_pod
 from tests.support.apiserver import list_names
 from tests.support.firmware_images import DIGEST, FIRMWARE, IMAGE, staged, upload
+from tests.support.kube32_api import GROUP, wasm_pod
 from tests.support.wire import connected
 
 also_strict = pytest.mark.parametrize("options", [{}, {"strict": True}], ids=["default", "strict"])

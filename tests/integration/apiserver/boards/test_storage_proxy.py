@@ -5,7 +5,7 @@ import pytest
 from kube32_sim import Cluster
 from kube32_sim.apiserver.endpoints import node_storage
 from kube32_sim.client import BLOBS
-from tests.integration.controllers.kube32_api.helpers import CONTROL_PLANE, WORKER
+from tests.support.kube32_api import CONTROL_PLANE, WORKER
 from tests.support.node_health import set_node_fault
 from tests.support.rbac import grant_to_user, rule
 from tests.support.wire import connected

@@ -16,9 +16,9 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.registry.service_addresses import build_ip_address
 from kube32_sim.client import CONFIG_MAPS, NAMESPACES, PODS, SERVICES
 from kube32_sim.cluster.cluster import Cluster
-from tests.integration.controllers.kube32_api.helpers import GROUP, wasm_pod
 from tests.support.crds import CRDS, definition
 from tests.support.etcd import Etcd, fresh_prefix
+from tests.support.kube32_api import GROUP, wasm_pod
 from tests.support.objects import config_map
 from tests.support.waiting import WAIT_TIMEOUT
 from tests.unit.storage.etcd.helpers import PausedWatch, await_after_resume

@@ -5,8 +5,8 @@ import pytest
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apis.core.node_state import is_node_ready
 from kube32_sim.client import EVENTS, NODES
-from tests.integration.controllers.kube32_api.helpers import wasm_pod
 from tests.support import objects
+from tests.support.kube32_api import wasm_pod
 from tests.support.node_health import set_node_fault
 from tests.support.wire import connected
 

@@ -7,8 +7,8 @@ import pytest
 
 from kube32_sim import Cluster
 from kube32_sim.client import DEPLOYMENTS, EVENTS, NODES, PODS, Resource
-from tests.integration.controllers.kube32_api.helpers import CONTROL_PLANE, WORKER, also_strict, wasm_pod
 from tests.support import objects
+from tests.support.kube32_api import CONTROL_PLANE, WORKER, also_strict, wasm_pod
 from tests.support.wire import connected
 
 NODE_PATH = "/api/v1/nodes"

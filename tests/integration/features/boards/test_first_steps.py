@@ -5,8 +5,8 @@ import pytest
 from kube32_sim import Cluster
 from kube32_sim.client import EXPLANATIONS, NODES
 from kube32_sim.testing.report import describe_cluster
-from tests.integration.controllers.kube32_api.helpers import wasm_pod
 from tests.support import objects
+from tests.support.kube32_api import wasm_pod
 
 POD_PATH = "/api/v1/namespaces/default/pods"
 HINT = (

@@ -6,8 +6,8 @@ from collections import Counter
 import pytest
 
 from kube32_sim.client import NODES, PODS
-from tests.integration.controllers.kube32_api.helpers import CONTROL_PLANE, WORKER, also_strict, wasm_pod
 from tests.support import objects
+from tests.support.kube32_api import CONTROL_PLANE, WORKER, also_strict, wasm_pod
 from tests.support.wasm import build_module
 
 POD_PATH = "/api/v1/namespaces/default/pods"

@@ -5,8 +5,8 @@ import json
 import pytest
 
 from kube32_sim import Cluster
-from tests.integration.controllers.kube32_api.helpers import WORKER, wasm_pod
 from tests.support import objects
+from tests.support.kube32_api import WORKER, wasm_pod
 
 PREVIEWS = "/apis/sim.kube32.io/v1alpha1/schedulingpreviews"
 ON_WORKER = {"nodeSelector": {"kubernetes.io/hostname": WORKER}}

@@ -1,0 +1,12 @@
+"""Fixtures for the tests of kube32's controllers."""
+
+import pytest
+
+from kube32_sim import Cluster
+
+
+@pytest.fixture
+async def cluster(request):
+    """The two reference boards on a virtual clock. An indirect parameter sets `strict`."""
+    async with Cluster(clock="virtual", strict=getattr(request, "param", False)) as cluster:
+        yield cluster
