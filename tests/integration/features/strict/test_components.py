@@ -4,8 +4,8 @@ import pytest
 
 from kube32_sim import Cluster
 from kube32_sim.client import CONFIG_MAPS, DEPLOYMENTS, DEVICES, ENDPOINT_SLICES, ENDPOINTS, NODES, PODS, SERVICES
-from tests.integration.controllers.kube32_api.helpers import WORKER, device, wasm_pod
 from tests.support import objects
+from tests.support.kube32_api import WORKER, device, wasm_pod
 from tests.support.wasm import build_module
 
 

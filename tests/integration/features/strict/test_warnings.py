@@ -5,8 +5,8 @@ from base64 import b64encode
 import pytest
 
 from kube32_sim import Cluster
-from tests.integration.controllers.kube32_api.helpers import WORKER, wasm_pod
 from tests.support import objects
+from tests.support.kube32_api import WORKER, wasm_pod
 from tests.support.servers import CLONE
 from tests.support.wasm import build_module
 
