@@ -321,7 +321,8 @@ class LocalClient(EventClient, HeartbeatClient):
         if not since:
             return [("ADDED", stored) for stored in list_page(store, resource_type, selection).items]
         transitions = (
-            selection.translate_event(event) for event in store.list_events_since(resource_type.group_resource, since)
+            selection.translate_event(event)
+            for event in self._registry.list_events_since(resource_type.group_resource, since)
         )
         return [step for step in transitions if step is not None]
 

@@ -2,7 +2,7 @@
 
 a Service or pod changes    its Services are marked as outdated (`_on_service_changed`, `_on_pod_changed`)
 a client reads              the outdated objects are computed first (`ensure_fresh`)
-a client watches            they are computed right after each change (`_sync_watched`)
+after the first read        they are computed right after each change (`_sync`), so that a watch can replay it
 
 The results are stored like any other object, so lists, watches and resourceVersions work as usual. Which pods are
 listed, and whether as ready, is decided in `kube32_sim.apis.discovery.endpoints`.
@@ -30,9 +30,8 @@ from kube32_sim.apis.discovery.endpoints import (
     resolve_active_pod_endpoints,
     selects_pods,
 )
-from kube32_sim.storage.interface import KeyExistsError, KeyNotFoundError, Store, StoreUnavailableError
+from kube32_sim.storage.interface import CompactedError, KeyExistsError, KeyNotFoundError, Store, StoreUnavailableError
 from kube32_sim.storage.objects import Event, StoredObject
-from kube32_sim.storage.watch import WatchBroadcaster
 
 log = logging.getLogger(__name__)
 
@@ -104,7 +103,6 @@ class ComputedEndpoints:
     def __init__(
         self,
         store: Store,
-        broadcasters: Iterable[WatchBroadcaster],
         clock: Clock,
         ids: IdGenerator,
         *,
@@ -112,7 +110,6 @@ class ComputedEndpoints:
     ) -> None:
         self._uses_pod_port = uses_pod_port
         self._store = store
-        self._broadcasters = tuple(broadcasters)
         self._locks = {group_resource: asyncio.Lock() for group_resource in COMPUTED_RESOURCES}
         self._clock = clock
         self._ids = ids
@@ -121,6 +118,9 @@ class ComputedEndpoints:
         self._slices: dict[str, set[str]] = {}
         self._service_uids: dict[str, str] = {}  # the Service that each Endpoints object was built for
         self._dirty: dict[GroupResource, dict[str, None]] = {ENDPOINTS: {}, ENDPOINT_SLICES: {}}
+        self._read_resources: dict[GroupResource, None] = {}
+        # Changes before a resource's first read leave no events. This holds the revision of the last such change.
+        self._replayable_since = dict.fromkeys(COMPUTED_RESOURCES, 0)
         self._scheduled = False
         self._writing = False
         self._mark_stored_dirty()
@@ -210,20 +210,19 @@ class ComputedEndpoints:
     def _mark_dirty(self, key: str, group_resources: Iterable[GroupResource] = COMPUTED_RESOURCES) -> None:
         for group_resource in group_resources:
             self._dirty[group_resource][key] = None
+            if group_resource not in self._read_resources:
+                self._replayable_since[group_resource] = self._store.revision
         self._schedule_sync()
 
     def _schedule_sync(self) -> None:
-        """Schedule a refresh if any computed resource is being watched."""
-        if not self._scheduled and any(map(self._is_watched, COMPUTED_RESOURCES)):
+        """Schedule a refresh of the resources that a client has read, and may therefore watch."""
+        if not self._scheduled and self._read_resources:
             self._scheduled = True
-            self._clock.spawn(self._sync_watched(), "computed endpoints")
+            self._clock.spawn(self._sync(), "computed endpoints")
 
-    def _is_watched(self, group_resource: GroupResource) -> bool:
-        return any(broadcaster.has_watchers(group_resource) for broadcaster in self._broadcasters)
-
-    async def _sync_watched(self) -> None:
+    async def _sync(self) -> None:
         self._scheduled = False
-        for group_resource in filter(self._is_watched, COMPUTED_RESOURCES):
+        for group_resource in tuple(self._read_resources):
             try:
                 await self.refresh(group_resource)
             except StoreUnavailableError as error:
@@ -231,16 +230,23 @@ class ComputedEndpoints:
                 self._clock.call_at(self._clock.now() + RETRY_INTERVAL, self._schedule_sync)
 
     async def ensure_fresh(self, group_resource: GroupResource) -> str:
-        """Refresh a computed resource before a read.
+        """Refresh a computed resource before a read or a watch, and keep it up to date from now on.
 
         Return a staleness warning if the store is unavailable, otherwise an empty string.
         """
         if group_resource in self.group_resources:
+            self._read_resources[group_resource] = None
             try:
                 await self.refresh(group_resource)
             except StoreUnavailableError as error:
                 return f"{group_resource[1]} may be out of date: {error.message}"
         return ""
+
+    def check_replayable(self, group_resource: GroupResource, revision: int) -> None:
+        """Raise CompactedError if the stored events may lack a change that was made after `revision`."""
+        oldest = self._replayable_since.get(group_resource, 0)
+        if revision < oldest:
+            raise CompactedError(revision, oldest)
 
     async def refresh(self, group_resource: GroupResource) -> None:
         """Recompute all outdated objects of a resource. Raise StoreUnavailableError if they cannot be stored."""

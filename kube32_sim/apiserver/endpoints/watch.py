@@ -204,6 +204,7 @@ class WatchStream:
         websocket: bool = False,
     ) -> None:
         self._request = request
+        self._registry = registry
         self._store = registry.store
         self._broadcaster = broadcaster
         self._resource_type = resource_type
@@ -313,7 +314,7 @@ class WatchStream:
                 and list_page(self._store, self._resource_type, self._selection, revision=revision).items
             )
             return [("ADDED", stored) for stored in existing or ()]
-        events = self._store.list_events_since(self.group_resource, since)
+        events = self._registry.list_events_since(self.group_resource, since)
         transitions = (self._selection.translate_event(event) for event in events if event.revision <= revision)
         return [step for step in transitions if step is not None]
 

@@ -100,6 +100,9 @@ class ComputedResources(Protocol):
     async def ensure_fresh(self, group_resource: GroupResource) -> str:
         """Bring a resource up to date before a read. Return a warning if it is still stale, otherwise ""."""
 
+    def check_replayable(self, group_resource: GroupResource, revision: int) -> None:
+        """Raise CompactedError if the stored events may lack a change that was made after `revision`."""
+
 
 class WriteObserver(Protocol):
     """Observer that is notified synchronously of registry writes, before they are durable.

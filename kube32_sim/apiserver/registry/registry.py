@@ -68,7 +68,7 @@ from kube32_sim.storage.interface import (
     TransactionConflictError,
 )
 from kube32_sim.storage.logs import LogStore
-from kube32_sim.storage.objects import StoredObject
+from kube32_sim.storage.objects import Event, StoredObject
 
 MAX_ATTEMPTS = 100  # after this many conflicts, a write fails with a 409
 YIELD_EVERY = 100  # deletions between yields to the event loop
@@ -509,6 +509,12 @@ class Registry:
     async def ensure_fresh(self, resource_type: ResourceType) -> str:
         """Refresh a computed resource before a read. Return the reason if it is still stale, otherwise ""."""
         return "" if self._computed is None else await self._computed.ensure_fresh(resource_type.group_resource)
+
+    def list_events_since(self, group_resource: GroupResource, revision: int) -> Sequence[Event]:
+        """Return the events that a watch from `revision` replays. Raise CompactedError if any may be missing."""
+        if self._computed is not None:
+            self._computed.check_replayable(group_resource, revision)
+        return self.store.list_events_since(group_resource, revision)
 
     async def wait_for_revision(self, revision: int | None) -> None:
         """Wait until the store has reached a resourceVersion, if one is given. Raise a 504 if it does not."""

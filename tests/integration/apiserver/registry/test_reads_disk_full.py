@@ -24,6 +24,8 @@ async def cluster(sqlite_url: str) -> AsyncIterator[Cluster]:
     async with Cluster(nodes=0, store=sqlite_url) as cluster:
         await cluster.client.create(SERVICES, "default", SERVICE)
         await cluster.client.get(ENDPOINTS, "default", "web")
+    # Restart, because stored Endpoints fall behind their Service only until the server's first read of them.
+    async with Cluster(nodes=0, store=sqlite_url) as cluster:
         await cluster.store.wait_until_durable(cluster.store.revision)
         yield cluster
 

@@ -1,0 +1,79 @@
+"""Test that a watch of computed Endpoints or EndpointSlices never hides an outage."""
+
+import json
+from itertools import takewhile
+from urllib.request import urlopen
+
+import pytest
+
+from kube32_sim import Cluster
+from tests.conformance.field_cases.helpers import apply_case
+
+pytestmark = pytest.mark.parametrize(
+    "path", ["/api/v1/endpoints", "/apis/discovery.k8s.io/v1/endpointslices"], ids=["endpoints", "slices"]
+)
+
+
+@pytest.fixture
+def cluster():
+    with Cluster(clock="virtual", nodes=2) as started:
+        apply_case(started, "endpoints-watch-skips-an-outage")
+        yield started
+
+
+def read_version(cluster, path):
+    with urlopen(cluster.url + path) as response:
+        return json.load(response)["metadata"]["resourceVersion"]
+
+
+def open_watch(cluster, path, version):
+    return urlopen(f"{cluster.url}{path}?watch=1&resourceVersion={version}")
+
+
+def cause_outage(cluster):
+    for replicas in (0, 1):
+        cluster.patch("deployment/web", {"spec": {"replicas": replicas}})
+        cluster.advance(5)
+
+
+def list_readiness(cluster, watch):
+    """Return whether each event so far has a ready address. The Service is deleted to mark their end."""
+    cluster.delete("service/web")
+    events = takewhile(lambda event: event["type"] == "MODIFIED", map(json.loads, watch))
+    return [has_ready_address(event["object"]) for event in events]
+
+
+def has_ready_address(obj):
+    if obj["kind"] == "Endpoints":
+        return any("addresses" in subset for subset in obj.get("subsets", ()))
+    return any(endpoint["conditions"]["ready"] for endpoint in obj["endpoints"])
+
+
+def test_watch_replays_an_outage_since_its_list(cluster, path):
+    version = read_version(cluster, path)
+    cause_outage(cluster)
+    with open_watch(cluster, path, version) as watch:
+        assert list_readiness(cluster, watch) == [False, True]
+
+
+def test_open_watch_sees_an_outage_within_one_advance(cluster, path):
+    (pod,) = cluster.list("pods")
+    with open_watch(cluster, path, read_version(cluster, path)) as watch:
+        cluster.fault(f"node/{pod['spec']['nodeName']}")
+        cluster.advance("1h")
+        assert list_readiness(cluster, watch)[-2:] == [False, True]
+
+
+def test_watch_expires_if_an_outage_preceded_the_first_read(cluster, path):
+    version = read_version(cluster, "/api/v1/pods")
+    cause_outage(cluster)
+    with open_watch(cluster, path, version) as watch:
+        assert json.loads(watch.readline())["object"]["code"] == 410
+
+
+def test_watch_expires_if_an_outage_has_left_the_history(cluster, path):
+    version = read_version(cluster, path)
+    cause_outage(cluster)
+    cluster.advance("1h")
+    with open_watch(cluster, path, version) as watch:
+        assert json.loads(watch.readline())["object"]["code"] == 410
