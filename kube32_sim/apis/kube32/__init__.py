@@ -11,6 +11,7 @@ WASM_SIZE = "kube32.io/wasm-size"
 WASM_STACK = "kube32.io/wasm-stack"
 RESTORE_FROM = "kube32.io/restore-from"  # names the Checkpoint of a pod that is being moved
 I2C_LABEL_PREFIX = "i2c.kube32.io/"
+EVENT_TOPICS = "kube32.io/event-topics"
 I2C_DEVICES = "kube32.io/i2c-devices"
 
 FIRMWARE_TARGET = "kube32.io/firmware"

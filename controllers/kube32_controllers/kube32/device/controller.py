@@ -24,7 +24,7 @@ from kube32_sim.apimachinery.util.causes import Cause, build_cause_ref
 from kube32_sim.apimachinery.util.clock import format_rfc3339_micro, parse_optional_time
 from kube32_sim.apis.core.node_state import is_node_ready
 from kube32_sim.apis.core.pod.state import is_active, is_finished, is_pending_or_waiting, is_terminating
-from kube32_sim.apis.kube32 import API_VERSION
+from kube32_sim.apis.kube32 import API_VERSION, EVENT_TOPICS
 from kube32_sim.apis.kube32.strategy import validate_device_spec
 from kube32_sim.client import DEVICES, NODES, PODS, SERVICES, Resource
 from kube32_sim.client.runtime.controller import (
@@ -145,7 +145,7 @@ class DeviceController(Controller):
 
 
 def _list_subscriptions(pod: JsonObject) -> list[str]:
-    topics = get_annotations(pod).get("kube32.io/event-topics", "").replace(",", " ").split()
+    topics = get_annotations(pod).get(EVENT_TOPICS, "").replace(",", " ").split()
     return [topic.removeprefix("device.") for topic in topics if topic.startswith("device.")]
 
 

@@ -8,6 +8,7 @@ from kube32_sim.apimachinery.group_resources import CRON_JOBS, ENDPOINT_SLICES, 
 from kube32_sim.apimachinery.meta import get_labels, get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.discovery.endpoints import resolve_target_port
+from kube32_sim.client import DEVICES
 from kube32_sim.features.preview.accounting.census import Census, Fate
 from kube32_sim.features.preview.accounting.omissions import Omission
 from kube32_sim.features.preview.cluster_copy.backends import Backend
@@ -98,7 +99,9 @@ def report_selectors_and_ports(cluster: ClusterCopy, census: Census) -> None:
     """Warn about the new selectors and the named target ports that match nothing."""
     for key, departed in _find_affected_services(cluster, census).items():
         if backend := cluster.backends.find_service(key):
-            if _has_new_selector(cluster, backend) and _matches_nothing(cluster, backend):
+            # The Service of an idle Device rightly has no pod.
+            is_for_device = cluster.store.get(DEVICES.group_resource, key) is not None
+            if not is_for_device and _has_new_selector(cluster, backend) and _matches_nothing(cluster, backend):
                 cluster.warnings.add(Kind.SELECTOR_UNMATCHED, key)
             _check_named_ports(cluster, key, backend, departed)
 

@@ -49,7 +49,7 @@ class LoadedState:
         unknown_owners: UIDs of owners that were not loaded.
         unmanaged_pods: The keys of the unfinished pods whose controller is a custom resource or was not loaded.
         paused_workloads: The controller, namespace and name of each workload whose pods would be deleted, because
-            it was not loaded or because a manifest adds a pod to it.
+            it was not loaded or because a manifest adds a pod to it. Devices with a failed driver are paused too.
         stuck_pods: UIDs of the pods that were still terminating long after their grace period.
         stopping_pods: The terminating pods that have much of their grace period left. The copy stops them at once.
         failed_pods: The pods in the phase Failed.

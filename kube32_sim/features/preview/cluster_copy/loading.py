@@ -12,6 +12,7 @@ from kube32_sim.apimachinery import quantity
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.group_resources import CRD_KIND
 from kube32_sim.apimachinery.meta import (
+    get_annotations,
     get_conditions,
     get_controller_of,
     get_name,
@@ -26,6 +27,7 @@ from kube32_sim.apis import conversion
 from kube32_sim.apis.core.node_state import reports_free_resources
 from kube32_sim.apis.core.pod.state import is_active, is_finished, is_terminating, list_container_statuses
 from kube32_sim.apis.core.quota_usage import find_group_resource
+from kube32_sim.apis.kube32 import EVENT_TOPICS
 from kube32_sim.apis.sim.annotations import FAULT
 from kube32_sim.client.manifests import Manifest
 from kube32_sim.features.preview.cluster_copy.admission import translate_project_selector
@@ -55,7 +57,10 @@ YIELD_EVERY = 256
 # The copy's kubelets take over a container that waits for one of these reasons, because it is just starting or lacks a
 # ConfigMap or Secret that a manifest may provide. For any other reason, the pod keeps its status.
 _SIMULATED_WAITS = ("ContainerCreating", "PodInitializing", "CreateContainerConfigError")
-_ALWAYS_ACTIVE_KINDS = ("Namespace", "PodDisruptionBudget")
+# A Device is among these because its controller must see that it is in use before the last subscriber stops. Otherwise,
+# the driver would stop at once instead of after `idleSeconds`.
+_ALWAYS_ACTIVE_KINDS = ("Device", "Namespace", "PodDisruptionBudget")
+_DISTANT_FUTURE = "2999-01-01T00:00:00.000000Z"
 # An object of these kinds is assumed to exist if its kind was not read. The value ends the warning that says so.
 _ASSUMED_KINDS = {
     "Namespace": "to exist",
@@ -90,7 +95,8 @@ def is_indexed_pod(pod: JsonObject) -> bool:
     """Return whether a controller may index a pod: to adopt it, or to know who uses a volume or device."""
     spec = pod["spec"]
     has_claims = any("persistentVolumeClaim" in item or "ephemeral" in item for item in spec.get("volumes") or ())
-    return has_claims or "resourceClaims" in spec or get_controller_of(pod) is None
+    uses_devices = "resourceClaims" in spec or EVENT_TOPICS in get_annotations(pod)
+    return has_claims or uses_devices or get_controller_of(pod) is None
 
 
 def assume_ready(node: JsonObject) -> JsonObject:
@@ -141,6 +147,8 @@ class StateLoader:
         self._assume_references(manifests)
         for job in self._objects["Job"].values():
             remove_deadline(job)
+        for device in self._objects["Device"].values():
+            self._hold_driver(device)
         for quota in self._objects["ResourceQuota"].values():
             self._subtract_unseen_usage(quota)
 
@@ -257,6 +265,18 @@ class StateLoader:
                 "conditions": [{"type": "Ready", "status": "True", "lastTransitionTime": self._long_ago}],
             }
         return {**pod, "spec": spec, "status": status}
+
+    def _hold_driver(self, device: JsonObject) -> None:
+        """Keep time alone from stopping or retrying a Device's driver, which would be blamed on the change."""
+        namespace, name = get_namespace_and_name(device)
+        device["status"] = dict(device.get("status") or {})
+        driver = self._objects["Pod"].get((namespace, f"{name}-driver"))
+        if driver is None or is_terminating(driver):
+            return
+        # Clients may keep reading the Device through the API, and the copy does not get their requests.
+        device["status"]["lastUsedAt"] = _DISTANT_FUTURE
+        if is_finished(driver) and ("Device", namespace, name) not in self._declared:
+            self._result.paused_workloads.add(("device", namespace, name))
 
     def _sample_injections(self) -> None:
         kind = UNKNOWN_WEBHOOK_CONFIGURATION["kind"]

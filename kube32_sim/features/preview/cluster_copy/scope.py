@@ -29,7 +29,6 @@ from kube32_sim.storage.objects import StoredObject
 _OMITTED_CONTROLLERS = (
     "cronjob",
     "csrcleaner",
-    "device-discovery",
     "endpoints",
     "endpointslice",
     "endpointslice-mirroring",
@@ -107,7 +106,8 @@ class RunScope:
         if group_resource == PODS and not self._needs_pods(controller):
             return ()
         # The node lifecycle controller needs all nodes, because its eviction rate depends on the share of healthy ones.
-        if group_resource == NODES and controller == "node-lifecycle":
+        # Discovery needs them because a fleet file or an export may lack the Devices of their sensors.
+        if group_resource == NODES and controller in ("node-lifecycle", "device-discovery"):
             return self.store.list(NODES)
         # A controller that is triggered by pods starts only after the first pod that needs it has been created, and so
         # has missed that pod's watch event. Give it the pending pods as well.

@@ -56,6 +56,7 @@ class CapacityAnalysis:
         self._templates: list[Template] = []
         self._has_other_limits = cluster.is_strict
         self._has_run_scripts = False
+        self._starts_drivers = False
         self._state = cluster.state
         # These are the warnings of the answer, even while `cluster.warnings` are those of a trial.
         self._warnings = cluster.warnings
@@ -129,9 +130,11 @@ class CapacityAnalysis:
         # Remove the claims from the pod that the scheduler-only search repeats. Each real replica may get its own
         # claim, which only the simulation can create.
         others = [item for item in volumes if "persistentVolumeClaim" not in item and "ephemeral" not in item]
+        self._starts_drivers |= any(map(_is_driver, prediction.placements))
         self._has_other_limits |= (
             bool(prediction.list_problems() or prediction.rejections or spec.get("resourceClaims"))
             or others != volumes
+            or self._starts_drivers
             or bool(self._cluster.store.list(QUOTAS, pod.namespace))
         )
         spec = {**spec, "volumes": others, "resourceClaims": [], "preemptionPolicy": "Never"}
@@ -189,6 +192,10 @@ class CapacityAnalysis:
             running.append(min(count, sum(map(_adds_pod, own))))
             if running[-1] < count and reason is None:
                 reason = StopReason(template.name, _describe_limit(own, prediction), {}, {})
+        for driver in filter(_is_driver, prediction.placements):
+            if not driver.would_run and reason is None:
+                message = f"the driver of {driver.pod.owner} would not run: {_describe_limit([driver], prediction)}"
+                reason = StopReason(self._templates[0].name, message, {}, {})
         return running, reason
 
     async def _try(self, counts: Sequence[int]) -> tuple[list[int], StopReason | None]:
@@ -212,7 +219,11 @@ class CapacityAnalysis:
                 planner.limit_rounds(rounds, reason)
                 estimate = planner.estimate(mix=mix)
         if mix and self._has_other_limits and sum(estimate.fits) <= MAX_CONFIRMED:
-            estimate = replace(estimate, fits=tuple((await self._try(estimate.fits))[0]))
+            fits, problem = await self._try(estimate.fits)
+            if problem is not None and self._starts_drivers and estimate.rounds is not None:
+                # Only the confirmed rounds are known to leave room for the drivers.
+                fits = [min(fit, estimate.rounds * count) for fit, count in zip(fits, planner.per_round, strict=True)]
+            estimate = replace(estimate, fits=tuple(fits))
         self._audit.report_shortages(planner.scheduler.algorithm, self._warnings)
         return estimate, planner
 
@@ -231,7 +242,8 @@ class CapacityAnalysis:
             running, problem = await self._try([rounds * count for count in per_round])
             if problem is None:
                 works = rounds
-            elif len(per_round) == 1:
+            elif len(per_round) == 1 and not self._starts_drivers:
+                # With drivers, the search must go on, because the pods that run may have taken a driver's room.
                 return running[0], problem
             else:
                 fails = rounds
@@ -289,6 +301,10 @@ def _rename(obj: JsonObject, name: str) -> JsonObject:
 
 def _get_template_name(manifest: Manifest) -> str:
     return f"pod/{manifest.name}" if manifest.kind == "Pod" else f"{manifest.kind}/{manifest.name}"
+
+
+def _is_driver(placement: Placement) -> bool:
+    return placement.pod.owner.startswith("Device/")
 
 
 def _adds_pod(placement: Placement) -> bool:
