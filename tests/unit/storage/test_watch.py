@@ -184,7 +184,7 @@ async def test_overflowing_watcher_is_dropped_once(harness: WatchHarness) -> Non
         await harness.put("a", f"p{number}")
         await harness.settle()
     assert overflows == [1]
-    assert not harness.broadcaster.has_watchers(PODS)
+    assert PODS not in harness.broadcaster._groups
 
 
 async def test_stopped_watchers_are_removed(harness: WatchHarness) -> None:
@@ -198,7 +198,7 @@ async def test_stopped_watchers_are_removed(harness: WatchHarness) -> None:
         watcher.stop()
         watcher.stop()
     assert harness.broadcaster.count_watchers() == 0
-    assert not harness.broadcaster.has_watchers(PODS)
+    assert PODS not in harness.broadcaster._groups
 
 
 @pytest.mark.parametrize("seed", seeds(range(10)))

@@ -247,7 +247,7 @@ async def test_disconnect_removes_watcher(bare: Cluster) -> None:
         one.abort()
         two.abort()
         await wait_for_watchers(bare, 0)
-    assert not bare.broadcaster.has_watchers(("", "configmaps"))
+    assert ("", "configmaps") not in bare.broadcaster._groups
 
 
 @pytest.mark.sample(1)
