@@ -86,6 +86,11 @@ def test_shell_lines_parse_or_are_tested_elsewhere() -> None:
                 assert line.startswith(OTHER_SHELL_LINES), "use a console block, so that the command is run"
 
 
+def test_readme_test_command_names_existing_tests() -> None:
+    [arguments] = re.findall(r"^python3 run.py test (tests/.*)", Page("README.md").text, re.M)
+    assert [folder for folder in arguments.split() if not any(CLONE.glob(f"{folder}/test_*.py"))] == []
+
+
 def test_python_blocks_are_run_or_quote_an_example() -> None:
     examples = strip_indentation("".join(path.read_text(encoding="utf-8") for path in CLONE.glob("examples/**/*.py")))
     others = [page for page, block in list_blocks("python") if strip_indentation(block) not in examples]
