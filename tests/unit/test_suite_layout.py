@@ -45,3 +45,11 @@ def test_folders_are_named_after_packages(level: str) -> None:
     others = {name for name in folders if not ((product / name).is_dir() or (product / f"{name}.py").exists())}
     contributing = (CLONE / "CONTRIBUTING.md").read_text(encoding="utf-8")
     assert [name for name in others if f"`{name}/`" not in contributing] == [], "rename it, or list it as an exception"
+
+
+@pytest.mark.parametrize("module", ["scheduler", "node_lifecycle", "deployment", "daemonset", "job", "endpoints"])
+def test_code_map_names_every_test_file_of_a_kube32_controller(module: str) -> None:
+    code_map = (CLONE / "docs/code-map.md").read_text(encoding="utf-8")
+    paths = [path.relative_to(CLONE).as_posix() for path in CLONE.glob(f"tests/*/controllers/kube32/test_{module}*.py")]
+    assert paths
+    assert [path for path in paths if path not in code_map] == []
