@@ -141,6 +141,18 @@ def test_preemption_prunes_candidates_despite_crowded_node(evaluated_nodes, monk
     assert len(evaluated_nodes) <= 2
 
 
+def test_crowded_node_does_not_grow_the_candidate_index_beyond_its_limit(monkeypatch):
+    monkeypatch.setattr(selection, "NUMPY_IMPORT_THRESHOLD", 0)
+    monkeypatch.setattr(candidates, "MAX_CELLS", 400)
+    cluster = full_cluster(39)
+    cluster.add_node(Node("crowded", "zone-0", {}, (), (30, 30), (30, 30)))
+    for number in range(30):
+        cluster.submit(f"tiny-{number}", spec(1))
+    index = candidates.CandidateIndex(cluster._bindings, cluster.picker.get_columns(spec(1).request))
+    index._refresh()
+    assert index._priority.shape == (40, 10)
+
+
 @pytest.mark.sample(2)
 @pytest.mark.parametrize("seed", seeds(range(40)))
 def test_small_cache_limits_do_not_change_results(seed, monkeypatch):

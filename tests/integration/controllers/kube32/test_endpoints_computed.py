@@ -19,7 +19,7 @@ from kube32_sim.client import ENDPOINT_SLICES, ENDPOINTS, NAMESPACES, PODS, SERV
 from kube32_sim.cluster.cluster import Cluster
 from tests.support.apiserver import list_names, patch_pod_status
 from tests.support.endpoints import compute_endpoints, compute_slices
-from tests.support.objects import pod, service
+from tests.support.objects import container, pod, service
 from tests.support.seeds import seeds
 from tests.support.stores import check_consistency
 
@@ -423,3 +423,22 @@ async def test_creation_timestamp_matches_service(cluster: Cluster) -> None:
     since = created["metadata"]["creationTimestamp"]
     assert (await cluster.client.get(ENDPOINTS, "default", "web"))["metadata"]["creationTimestamp"] == since
     assert [result["metadata"]["creationTimestamp"] for result in await slices(cluster, "web")] == [since]
+
+
+async def test_name_of_a_numbered_slice_passes_to_a_new_service_and_back(cluster: Cluster) -> None:
+    ports = [{"port": 80, "targetPort": "http"}]
+    await cluster.client.create(SERVICES, "default", service("s", {"app": "x"}, ports=ports))
+    for number in (1, 2):  # Each port number needs its own slice.
+        spec = {"nodeName": "n1", "containers": [container(ports=[{"name": "http", "containerPort": number}])]}
+        await cluster.client.create(PODS, "default", pod(f"p{number}", labels={"app": "x"}, spec=spec))
+        await patch_pod_status(cluster, f"p{number}", podIP=f"10.0.0.{number}", phase="Running")
+    assert await list_names(cluster, ENDPOINT_SLICES) == ["s", "s-1"]
+
+    await cluster.client.create(SERVICES, "default", service("s-1", {"app": "y"}))
+    assert [item["metadata"]["name"] for item in await slices(cluster, "s")] == ["s", "s-2"]
+    assert [item["metadata"]["name"] for item in await slices(cluster, "s-1")] == ["s-1"]
+
+    # The change makes `s` take the name back before the slices of the deleted Service are removed.
+    await make_ready(cluster, "p1")
+    await cluster.client.delete(SERVICES, "default", "s-1")
+    assert [item["metadata"]["name"] for item in await slices(cluster, "s")] == ["s", "s-1"]

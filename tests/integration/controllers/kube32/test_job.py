@@ -197,3 +197,13 @@ async def test_job_counts_only_existing_pods_and_fails_at_once(make_env: MakeEnv
     await env.wait(1)
     assert jobs.conditions(await get_job(env)) == [("Failed", "True", *jobs.BACKOFF)]
     assert await pod_names(env) == [failed]
+
+
+async def test_job_records_an_event_for_the_pod_that_it_creates(env: ClusterEnv) -> None:
+    await create(env)
+    await env.wait(2)
+    [name] = await pod_names(env)
+    [event] = await events_of(env, "sum", "SuccessfulCreate")
+    assert event["type"] == "Normal"
+    assert event["message"] == f"Created pod: {name}"
+    assert event["source"]["component"] == "job-controller"

@@ -112,8 +112,9 @@ def test_binding_uses_binding_subresource():
     assert bind.success_event.message == "Successfully assigned default/p to a"
 
 
-def test_binding_of_an_evicted_pod_clears_reason_and_message_first():
-    obj = defaulted_pod("p", status={"reason": "Evicted", "message": "why"})
+@pytest.mark.parametrize("status", [{"reason": "Evicted", "message": "why"}, {"reason": "Evicted"}, {"message": "why"}])
+def test_binding_of_an_evicted_pod_clears_reason_and_message_first(status):
+    obj = defaulted_pod("p", status=status)
     patch, bind = build_bind_actions(obj, "a")
     assert patch == Patch(PODS, "default", "p", {"status": {"reason": None, "message": None}}, "status")
     assert isinstance(bind, Create)
@@ -248,3 +249,13 @@ async def test_an_idle_scheduler_writes_nothing(plane):
     before = plane.store.revision
     await plane.clock.advance(100.0)
     assert plane.store.revision == before
+
+
+@pytest.mark.rule("S26")
+async def test_pods_are_reclaimed_in_order_of_their_missing_nodes(plane):
+    # With ten nodes, the order of a set is practically never the sorted one.
+    for number, node in enumerate("jihgfedcba"):
+        await plane.client.create(PODS, "default", objects.pod(f"p{number}", spec={"nodeName": node}))
+    keys = plane.scheduler.sweep(plane.view, plane.clock.now())
+    names = [key.removeprefix("default/") for key in keys if key]
+    assert names == ["p9", "p8", "p7", "p6", "p5", "p4", "p3", "p2", "p1", "p0"]

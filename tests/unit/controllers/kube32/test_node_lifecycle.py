@@ -291,6 +291,15 @@ def test_heartbeat_of_lease_in_another_namespace_is_not_a_renewal():
     assert controller.get_last_renewal_time(stored_node("n")) is None
 
 
+def test_replaced_node_does_not_inherit_the_failure_time_of_its_predecessor():
+    controller = NodeLifecycleController(lambda: NOW)
+    assert event_reasons(controller.reconcile("n", FakeLister({NODES: [stored_node("n")]}), NOW + 15)) == [
+        "NodeNotReady"
+    ]
+    successor = objects.with_metadata(unreachable_node(NO_SCHEDULE, since=NOW + 20), uid="successor")
+    assert controller.reconcile("n", FakeLister({NODES: [successor]}), NOW + 20).requeue_at == NOW + 35
+
+
 def test_node_gets_a_full_lease_duration_after_a_store_outage():
     controller = NodeLifecycleController(lambda: NOW, NodeTimeouts(get_last_outage_time=lambda: NOW + 50))
     assert controller.reconcile("n", FakeLister({NODES: [stored_node("n")]}), NOW + 60) == ReconcileResult((), NOW + 65)
