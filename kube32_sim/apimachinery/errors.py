@@ -181,16 +181,16 @@ class ApiError(Exception):
     def to_status(self) -> JsonObject:
         """Return the error as a Status object. Long texts are shortened, because they can quote the request."""
         body: JsonObject = {"kind": "Status", "apiVersion": "v1", "metadata": self.metadata, "status": "Failure"}
-        body["message"] = _shorten(self.message, MAX_MESSAGE_LENGTH)
+        body["message"] = shorten_message(self.message, MAX_MESSAGE_LENGTH)
         if self.reason:
-            body["reason"] = _shorten(self.reason, MAX_DETAIL_LENGTH)
+            body["reason"] = shorten_message(self.reason, MAX_DETAIL_LENGTH)
         if self.details is not None:
             body["details"] = _shorten_details(self.details)
         body["code"] = self.code
         return body
 
 
-def _shorten(text: str, limit: int) -> str:
+def shorten_message(text: str, limit: int) -> str:
     """Remove the middle of a text that exceeds `limit`. The end is kept, because a reason follows the quoted value."""
     if len(text) <= limit:
         return text
@@ -199,7 +199,10 @@ def _shorten(text: str, limit: int) -> str:
 
 
 def _shorten_strings(obj: JsonObject) -> JsonObject:
-    return {key: _shorten(value, MAX_DETAIL_LENGTH) if isinstance(value, str) else value for key, value in obj.items()}
+    return {
+        key: shorten_message(value, MAX_DETAIL_LENGTH) if isinstance(value, str) else value
+        for key, value in obj.items()
+    }
 
 
 def _shorten_details(details: JsonObject) -> JsonObject:

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from kube32_sim.apimachinery.group_resources import CRDS
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.users import build_service_account_user
+from kube32_sim.apimachinery.warning_log import WarningLog
 from kube32_sim.apiserver.bootstrap import create_rules_writer
 from kube32_sim.apiserver.endpoints.non_resource import NonResourceHandler
 from kube32_sim.apiserver.loopback import LocalClient
@@ -60,7 +61,8 @@ def build_components(
         return runtime.find_local_rule(pod, container, "container") is not None
 
     scheduler = create_scheduler(options, profile, deps.store)
-    external_kubelets = ExternalKubelets(deps.store, deps.clock)
+    warning_log = WarningLog()
+    external_kubelets = ExternalKubelets(deps.store, deps.clock, warning_log)
     backend = build_backend(
         options, profile, deps, scheduler, extra_hooks=[external_kubelets], runs_locally=runs_locally
     )
@@ -75,6 +77,7 @@ def build_components(
         lease_watches=LeaseWatches(deps.store, deps.clock),
         faults=faults,
         missing_logs=MissingLogs(registry, options.election, callbacks.is_leader),
+        warning_log=warning_log,
     )
     clock_resource = SimResources(options, profile, deps, backend, simulation, callbacks).register()
     handler, non_resource_handler = build_handlers(options, profile, deps, backend, simulation, callbacks)

@@ -96,6 +96,7 @@ def build_handlers(
         request_filter=StrictFilter(registry, non_resource_handler) if profile.api.strict else None,
         intercept_non_resource=fault_middleware.intercept_non_resource,
     )
+    handler.warning_log = simulation.warning_log
     return handler, non_resource_handler
 
 

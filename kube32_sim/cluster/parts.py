@@ -6,6 +6,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
+from kube32_sim.apimachinery.warning_log import WarningLog
 from kube32_sim.cluster.wiring import ExclusiveRunner
 from kube32_sim.features.client_activity import ClientActivity
 from kube32_sim.features.clock import AdvanceFunc
@@ -46,3 +47,4 @@ class SimulationParts:
     lease_watches: LeaseWatches
     faults: FaultScenarioResource
     missing_logs: MissingLogs
+    warning_log: WarningLog

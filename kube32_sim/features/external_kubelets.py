@@ -24,6 +24,7 @@ from kube32_sim.apimachinery.util.durations import format_duration
 from kube32_sim.apimachinery.util.terminal import format_names
 from kube32_sim.apimachinery.util.ticking_clock import TickingClock
 from kube32_sim.apimachinery.util.timers import Callback
+from kube32_sim.apimachinery.warning_log import WarningLog
 from kube32_sim.apis.core.node_state import LEASE_NAMESPACE, get_simulated_node_type, is_node_ready
 from kube32_sim.apis.sim.annotations import FAULT, get_fault_period, get_node_fault, get_reconnect_time
 from kube32_sim.apiserver.registry.write import KindHook, Write
@@ -43,7 +44,6 @@ _FAILURE_HINTS = {
     ),
 }
 
-log = logging.getLogger(__name__)
 progress_log = logging.getLogger("kube32_sim.progress")  # The pytest plugin shows these records despite its capture.
 
 
@@ -83,9 +83,10 @@ class ExternalKubelets(KindHook):
         blocking_call: Explains how the last advance or wait kept the caller's tasks from running, if it did.
     """
 
-    def __init__(self, store: Store, clock: Clock) -> None:
+    def __init__(self, store: Store, clock: Clock, warning_log: WarningLog) -> None:
         self.wait_notice = ""
         self.blocking_call: str | None = None
+        self._warning_log = warning_log
         self._store = store
         self._clock = clock
         self._driver = ClockDriver(clock)

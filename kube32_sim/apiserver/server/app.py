@@ -20,6 +20,7 @@ from multidict import CIMultiDict
 from kube32_sim.apimachinery.util.clock import Clock
 from kube32_sim.apiserver.endpoints.request_context import BODY_LIMIT_MARGIN
 from kube32_sim.apiserver.filters.security_headers import add_security_headers
+from kube32_sim.apiserver.filters.sent_warnings import log_sent_warnings
 from kube32_sim.apiserver.server.connections import MAX_HEADERS, Connection, ConnectionTracker, configure_keepalive
 from kube32_sim.apiserver.server.handler import ApiHandler
 from kube32_sim.apiserver.server.tls_acceptor import TlsAcceptor
@@ -36,17 +37,21 @@ def format_http_date(second: int) -> str:
     return formatdate(second, usegmt=True)
 
 
-def build_request_factory(clock: Clock, max_body_bytes: int) -> Callable[..., web.BaseRequest]:
-    """Return a request factory that limits the body size and adds the standard response headers.
+def build_request_factory(handler: ApiHandler, clock: Clock, max_body_bytes: int) -> Callable[..., web.BaseRequest]:
+    """Return a request factory that limits the body size, adds the standard response headers and logs warnings.
 
     The Date header carries the cluster's time, because boards have no clock and set theirs from it.
     """
     client_max_size = max_body_bytes + BODY_LIMIT_MARGIN
 
     class HeaderAddingWriter(StreamWriter):
+        request: RawRequestMessage
+
         async def write_headers(self, status_line: str, headers: CIMultiDict[str]) -> None:
             headers[hdrs.DATE] = format_http_date(int(clock.now()))
             add_security_headers(headers)
+            if hdrs.WARNING in headers and handler.warning_log is not None:
+                log_sent_warnings(handler.warning_log, self.request, headers.getall(hdrs.WARNING))
             if hdrs.TRANSFER_ENCODING in headers:
                 # kube32 sends chunks even to an HTTP/1.0 client, and `--strict` imitates that. aiohttp would refuse.
                 status_line = status_line.replace("HTTP/1.0", "HTTP/1.1", 1)
@@ -63,6 +68,7 @@ def build_request_factory(clock: Clock, max_body_bytes: int) -> Callable[..., we
         connection.on_request_started(body)
         loop = asyncio.get_running_loop()
         writer = HeaderAddingWriter(connection, loop)
+        writer.request = message
         return web.BaseRequest(message, body, connection, writer, task, loop, client_max_size=client_max_size)
 
     return create_request
@@ -74,7 +80,7 @@ class _LimitEnforcingServer(web.Server):
     def __init__(self, handler: ApiHandler, clock: Clock, limits: Limits) -> None:
         super().__init__(
             handler,
-            request_factory=build_request_factory(clock, limits.max_request_body_bytes),
+            request_factory=build_request_factory(handler, clock, limits.max_request_body_bytes),
             handler_cancellation=True,
         )
         self._tracker = ConnectionTracker(limits, handler.rejections)

@@ -27,6 +27,7 @@ from kube32_sim.apimachinery.users import User
 from kube32_sim.apimachinery.util.memoize import memoize_short_strings
 from kube32_sim.apimachinery.util.metrics import stopwatch
 from kube32_sim.apimachinery.util.offload import offload
+from kube32_sim.apimachinery.warning_log import WarningLog
 from kube32_sim.apis import sim
 from kube32_sim.apiserver.authentication import impersonation, openid
 from kube32_sim.apiserver.authentication.authenticator import Authenticator
@@ -180,6 +181,8 @@ class ApiHandler:
         self._request_metrics = request_metrics or RequestMetrics(registry.table)
         self._idle_waiter = IdleWaiter(registry.clock, limits.request_timeout)
         self.observer: RequestObserver | None = None
+        self.warning_log: WarningLog | None = None
+        """If set, receives the warnings that are sent to clients."""
         self.last_request_time = -inf  # on the monotonic real clock
         self.anonymous_denial = ""
         """If set, why requests without credentials are forbidden, whatever RBAC grants."""

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import logging
-
 from kube32_controllers.common.node_monitor import REASON_STATUS_UNKNOWN
 
 from kube32_sim.apimachinery.group_resources import LEASES, NODES
@@ -18,15 +16,12 @@ from kube32_sim.storage.interface import Store
 # Unknown, and gets no warning. Count renewals instead of seconds, because a test can stop the clock or make it jump.
 _TOLERATED_RENEWALS = 1
 
-log = logging.getLogger(__name__)
-
 
 class LeaseWarningHook(KindHook):
     """Hook that warns when a kubelet repeats a renewTime, or renews the Lease of a node that was marked Unknown."""
 
     def __init__(self, store: Store, clock: Clock) -> None:
         self._clock = clock
-        self._logged_repeats: set[str] = set()  # node names
         self._store = store
         # For each node, this holds the start of its latest outage and the number of renewals since then.
         self._outages: dict[str, tuple[str | None, int]] = {}
@@ -50,9 +45,6 @@ class LeaseWarningHook(KindHook):
         )
         if warning not in write.warnings:  # A commit is repeated after a conflict with another replica.
             write.warnings.append(warning)
-        if name not in self._logged_repeats:  # Scripts rarely read Warning headers.
-            self._logged_repeats.add(name)
-            log.warning("%s", warning)
 
     def _warn_if_unknown(self, write: Write, name: str) -> None:
         stored = self._store.get(NODES, name)
@@ -77,6 +69,3 @@ class LeaseWarningHook(KindHook):
         )
         if warning not in write.warnings:  # A commit is repeated after a conflict with another replica.
             write.warnings.append(warning)
-        # Scripts rarely read Warning headers, so also log the warning, once for each outage.
-        if earlier_renewals == _TOLERATED_RENEWALS:
-            log.warning("%s", warning)

@@ -124,9 +124,8 @@ class OvercommitDetector:
             f"node {name} still reports {allocatable} of allocatable memory, although its running pods now request "
             f"{requested // 1024}Ki, so the scheduler can overcommit it; a board must report what is currently free"
         )
-        if not report.is_recorded:  # Scripts ignore Warning headers, so also log it and record an Event.
+        if not report.is_recorded:
             report.is_recorded = True
-            log.warning("%s", message)
             self._warn(node, REASON, message)
         return message
 

@@ -120,7 +120,9 @@ def _report_not_simulated(
         "to answer it, add an exec entry to a ContainerBehavior, or use the pytest fixture's on_exec"
     )
     metadata = pod["metadata"]
-    log.warning("`%.200s` in pod %s/%s: %s", shlex.join(command), metadata["namespace"], metadata["name"], message)
+    runtime.warning_log.warn(
+        f"`{shlex.join(command):.200}` in pod {metadata['namespace']}/{metadata['name']}: {message}"
+    )
     if runtime.on_warning is not None:
         runtime.on_warning(f"pod/{metadata['name']}", f"exec of `{shlex.join(command):.200}`: {message}")
     return RemoteCommandError(message, unsimulated.EXIT_CODE)

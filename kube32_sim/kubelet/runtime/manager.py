@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import logging
 from collections.abc import Callable, Iterable
 from math import inf
 from typing import TYPE_CHECKING
@@ -11,6 +10,7 @@ from kube32_sim.apimachinery.group_resources import CONFIG_MAPS, EVENTS, SECRETS
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import Clock, VirtualClock
 from kube32_sim.apimachinery.util.timers import Callback, do_nothing
+from kube32_sim.apimachinery.warning_log import WarningLog
 from kube32_sim.apis.sim import GROUP
 from kube32_sim.apis.sim.container_behaviors import PLURAL, ContainerBehavior
 from kube32_sim.kubelet.runtime.behaviors import BehaviorSet
@@ -30,9 +30,7 @@ if TYPE_CHECKING:
     from kube32_sim.kubelet.runtime.local.rules import LocalRule
     from kube32_sim.kubelet.runtime.scripts.runner import ScriptRunner
 
-log = logging.getLogger(__name__)
 
-MAX_LOGGED_WARNINGS = 100
 MAX_FAULTLESS_SPECS = 4096
 
 
@@ -71,7 +69,7 @@ class ContainerRuntime:
         self.source_users: SourceUsers = {}
         self.faultless_specs: set[int] = set()
         self.on_warning: Callable[[str, str], None] | None = None
-        self._logged_warnings: set[str] = set()
+        self.warning_log = WarningLog()
         self._script_runner: ScriptRunner | None = None
         self._store: Store | None = None
         self._write_callbacks: list[Callback] = []
@@ -154,9 +152,8 @@ class ContainerRuntime:
         """Tell the user about a limit of the simulation. The log gets each text only once."""
         if self.on_warning is not None:
             self.on_warning(subject, text)
-        elif text not in self._logged_warnings and len(self._logged_warnings) < MAX_LOGGED_WARNINGS:
-            self._logged_warnings.add(text)
-            log.warning("%s: %s", subject, text)
+        else:
+            self.warning_log.warn(text, subject=subject)
 
     def get_script_runner(self) -> ScriptRunner:
         if self._script_runner is None:

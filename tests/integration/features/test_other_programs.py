@@ -236,7 +236,6 @@ async def test_write_that_repeats_an_old_renew_time_is_no_heartbeat(caplog: pyte
         async with repeat(lambda: renew(cluster, now=lambda: parse_time("2020-01-01T00:00:00Z"))):
             await cluster.advance("1h")
         assert failures == {"desk": EPOCH + 1}
-    assert caplog.text.count("spec.renewTime is unchanged") == 1
     assert "failed because the spec.renewTime of its Lease did not change" in caplog.text
 
 

@@ -30,7 +30,7 @@ def test_renewal_after_an_expiry_gets_a_warning_only_if_no_report_follows(
         cluster.advance("2m")
         assert renew() == []
         cluster.patch("node/desk", ready, subresource="status")
-        assert not [record for record in caplog.records if record.name.endswith("lease_warning")]
+        assert "stays NotReady" not in caplog.text
 
         cluster.fault(built_in)
         cluster.advance("2m")
@@ -40,6 +40,6 @@ def test_renewal_after_an_expiry_gets_a_warning_only_if_no_report_follows(
             (warning,) = renew()
             assert "node desk stays NotReady" in warning
             assert "/api/v1/nodes/desk/status" in warning
-        assert sum(record.name.endswith("lease_warning") for record in caplog.records) == 1
+        assert caplog.text.count("stays NotReady") == 2  # `apply` logs the warnings of each call.
         cluster.patch("node/desk", ready, subresource="status")
         assert renew() == []

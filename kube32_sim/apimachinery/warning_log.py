@@ -1,0 +1,42 @@
+"""Log the warnings that clients provoke, without letting a client flood the log or control the terminal."""
+
+from __future__ import annotations
+
+import logging
+from collections import deque
+from math import inf
+
+from kube32_sim.apimachinery.errors import shorten_message
+from kube32_sim.apimachinery.util.clock import RealClock
+from kube32_sim.apimachinery.util.terminal import escape_unprintable
+
+MAX_LINES_PER_MINUTE = 100
+MAX_LINE_LENGTH = 1000
+MAX_REMEMBERED = 1000
+
+log = logging.getLogger("kube32_sim.warnings")
+
+
+class WarningLog:
+    """Logs each distinct warning once. One that exceeds the rate limit is logged if it recurs in a later minute."""
+
+    def __init__(self) -> None:
+        self._clock = RealClock()
+        self._logged_hashes: deque[int] = deque(maxlen=MAX_REMEMBERED)
+        self._minute_end = -inf
+        self._count_in_minute = 0
+
+    def warn(self, text: str, *, subject: str = "") -> None:
+        """Log a warning, unless the same text has been logged for any subject."""
+        if hash(text) in self._logged_hashes:
+            return
+        if (now := self._clock.monotonic()) >= self._minute_end:
+            self._minute_end = now + 60
+            self._count_in_minute = 0
+        self._count_in_minute += 1
+        if self._count_in_minute < MAX_LINES_PER_MINUTE:
+            self._logged_hashes.append(hash(text))
+            line = escape_unprintable(f"{subject}: {text}" if subject else text)
+            log.warning("%s", shorten_message(line, MAX_LINE_LENGTH))
+        elif self._count_in_minute == MAX_LINES_PER_MINUTE:
+            log.warning("too many different warnings; further ones are not logged for up to a minute")

@@ -1,0 +1,25 @@
+"""Log the Warning headers of responses, because the Python client and boards do not show them."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from aiohttp import hdrs
+from aiohttp.http import RawRequestMessage
+
+from kube32_sim.apimachinery.redaction import is_sensitive_path
+from kube32_sim.apimachinery.util.warning_headers import parse_warning_headers
+from kube32_sim.apimachinery.warning_log import WarningLog
+
+# These warnings name only fields and resources. Others may come from a webhook or policy, which can quote any value.
+_PREFIXES_WITHOUT_VALUES = ("unknown field ", "duplicate field ", "kube32 does not serve ")
+_WITHHELD = "a warning is not logged because it may quote a secret; to see it, repeat the request with kubectl"
+
+
+def log_sent_warnings(log: WarningLog, request: RawRequestMessage, header_values: Iterable[str]) -> None:
+    """Log the warnings of a response, unless it goes to kubectl, which prints them."""
+    if request.headers.get(hdrs.USER_AGENT, "").startswith("kubectl"):
+        return
+    for text in parse_warning_headers(header_values):
+        may_quote_secret = is_sensitive_path(request.url.path) and not text.startswith(_PREFIXES_WITHOUT_VALUES)
+        log.warn(_WITHHELD if may_quote_secret else text, subject=f"{request.method} {request.url.raw_path}")

@@ -1,0 +1,44 @@
+"""Test that the server logs the warnings that its clients do not show."""
+
+from kube32_sim.cluster.cluster import Cluster
+from tests.support import objects
+from tests.support.wire import request_once
+
+PODS = "/api/v1/namespaces/default/pods"
+ADMISSION = "/apis/admissionregistration.k8s.io/v1"
+
+
+async def test_warning_is_logged_once_unless_kubectl_shows_it(caplog) -> None:
+    async with Cluster(clock="virtual") as cluster:
+        await request_once(cluster.port, "POST", PODS, objects.sized_pod("a", "128Mi"), User_Agent="kubectl/v1.34.0")
+        assert caplog.messages == []
+        for name in ("b", "c"):
+            await request_once(cluster.port, "POST", PODS, objects.sized_pod(name, "128Mi"))
+    (line,) = caplog.messages
+    assert line.startswith(f"POST {PODS}: the nodes are ESP32 microcontrollers, and the memory request of 128Mi")
+
+
+async def test_warning_that_a_middleware_adds_is_logged(caplog) -> None:
+    async with Cluster(clock="virtual") as cluster:
+        await request_once(cluster.port, "POST", "/apis/apps/v1/namespaces/default/statefulsets", objects.workload("a"))
+    (line,) = caplog.messages
+    assert "--profile kubernetes" in line
+
+
+async def test_warning_of_a_policy_about_a_secret_is_withheld(caplog) -> None:
+    rule = {"apiGroups": [""], "apiVersions": ["v1"], "operations": ["CREATE"], "resources": ["secrets"]}
+    specs = {
+        "validatingadmissionpolicies": {
+            "matchConstraints": {"resourceRules": [rule]},
+            "validations": [{"expression": "false", "messageExpression": "'weak: ' + string(object.data.key)"}],
+        },
+        "validatingadmissionpolicybindings": {"policyName": "p", "validationActions": ["Warn"]},
+    }
+    async with Cluster(clock="virtual", profile="kubernetes", nodes=0) as cluster:
+        for plural, spec in specs.items():
+            await request_once(cluster.port, "POST", f"{ADMISSION}/{plural}", {"metadata": {"name": "p"}, "spec": spec})
+        secret = objects.manifest("Secret", "s", data={"key": "aHVudGVy"})
+        response = await request_once(cluster.port, "POST", "/api/v1/namespaces/default/secrets", secret)
+    assert "aHVudGVy" in response.header("Warning")
+    assert "aHVudGVy" not in caplog.text
+    assert "may quote a secret" in caplog.text
