@@ -80,6 +80,8 @@ def start_cluster(
     isolation.allow(cluster)
     # A marker cannot change the profile of a copy, so suggest the settings, which configure its template.
     cluster.operations.reword_hints = partial(reword_hints, fixture=fixture if template is None else SESSION_FIXTURE)
+    # pytest's summary shows the API's warnings, so keep them out of the records that a test checks with `caplog`.
+    cluster.cluster.handler.warning_log = None
     title = f'kind cluster "{kind_name}"' if kind_name else f"cluster of the {fixture} fixture"
     config.stash.setdefault(CLUSTERS, []).append(FixtureCluster(fixture, cluster, title))
     return cluster

@@ -80,3 +80,5 @@ def test_commands_print_documented_output(path: Path, tmp_path: Path, monkeypatc
             for command in commands(block):
                 page.check_output(next(indexes), run(command.text, environment), normalize)
     assert next(indexes) == len(commands(page.text))
+    if path == CLONE / "README.md":
+        assert "WARNING" not in server.log.read_text(encoding="utf-8")

@@ -33,6 +33,7 @@ def test_pod_is_rescheduled_when_example_kubelet_is_killed(start_server, tmp_pat
                 until(lambda: http.get("/apis/metrics.k8s.io/v1beta1/pods")["items"], "it reports usage")
             finally:
                 process.kill()
+        assert "WARNING" not in server.log.read_text(encoding="utf-8")
         assert kubectl("get", "pods", "--no-headers").split()[:3] == ["echo", "1/1", "Running"]
         assert kubectl("logs", "echo") == "hello from desk\n"
         assert kubectl("top", "pods", "--no-headers").split()[:2] == ["echo", "50m"]

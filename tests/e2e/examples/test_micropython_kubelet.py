@@ -54,7 +54,7 @@ def test_script_passes_the_test_in_the_guide_only_if_it_renews(start_script, mon
     assert renews or "NodeNotReady" in str(failure.traceback[-1].statement)
 
 
-def test_script_runs_a_full_node_and_rejoins_a_restarted_server(start_script):
+def test_script_runs_a_full_node_and_rejoins_a_restarted_server(start_script, caplog):
     def wait_until_ready(kube32):
         until(lambda: any(node["status"].get("conditions") for node in kube32.list("nodes")), "the node reports")
 
@@ -72,3 +72,4 @@ def test_script_runs_a_full_node_and_rejoins_a_restarted_server(start_script):
         kube32.delete("pod/p0")
         until(lambda: len(kube32.list("pods")) == 15, "the deletion finishes")
         until(lambda: kube32.get("node/desk")["status"]["allocatable"]["memory"] == "16384", "its memory is free")
+    assert [record.message for record in caplog.records if record.name == "kube32_sim.warnings"] == []

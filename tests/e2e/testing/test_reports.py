@@ -85,8 +85,9 @@ def test_failure_report_describes_the_cluster(suite: Suite) -> None:
 @pytest.mark.slow
 def test_api_warnings_appear_in_the_summary_without_failing_the_test(suite: Suite) -> None:
     suite.write(test_app=WARNINGS)
-    result = suite.run("-W", "error::UserWarning")
+    result = suite.run("-W", "error::UserWarning", "-rP")
     result.assert_outcomes(passed=2)
+    assert "kube32_sim.warnings" not in result.stdout.str()
     assert result.stdout.str().count("ApiWarning: list endpoints in default: v1 Endpoints is deprecated") == 1
     result.stdout.fnmatch_lines(["*ApiWarning: networkpolicy*: kube32-sim stores NetworkPolicies but *"])
 

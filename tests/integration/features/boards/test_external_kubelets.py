@@ -106,12 +106,14 @@ async def test_pod_that_has_not_started_need_not_be_subtracted(api):
     assert not response.header("Warning")
 
 
-async def test_repeated_renew_time_gets_a_warning_once_the_clock_has_moved(cluster, api):
+async def test_repeated_renew_time_gets_a_warning_once_the_clock_has_moved(cluster, api, caplog):
     lease = {"metadata": {"name": "desk"}, "spec": {"renewTime": "2026-01-01T00:00:00.000000Z"}}
     await api("PUT", LEASE, lease)
     assert not (await api("PUT", LEASE, lease)).header("Warning")
     await cluster.advance(1)
-    assert "spec.renewTime is unchanged" in (await api("PUT", LEASE, lease)).header("Warning")
+    for _ in range(2):
+        assert "spec.renewTime is unchanged" in (await api("PUT", LEASE, lease)).header("Warning")
+    assert caplog.text.count("spec.renewTime is unchanged") == 1
 
 
 async def test_board_may_subtract_a_pod_before_it_reports_the_pod_as_running(api):
