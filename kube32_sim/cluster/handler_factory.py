@@ -11,6 +11,7 @@ from kube32_controllers.kube32.endpoints import COMPUTED_RESOURCES
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.util.clock import Clock
+from kube32_sim.apimachinery.warning_log import WarningLog
 from kube32_sim.apiserver.authentication.authenticator import Authenticator
 from kube32_sim.apiserver.authentication.client_certificates import X509Authenticator
 from kube32_sim.apiserver.authentication.credentials import Credentials
@@ -35,6 +36,7 @@ from kube32_sim.features.boards.external_faults import wrap_with_node_faults
 from kube32_sim.features.boards.overcommit import OvercommitDetector
 from kube32_sim.features.kubectl_hints import KubectlHints
 from kube32_sim.features.snapshot.handback import wrap_with_handback
+from kube32_sim.features.status_refusals import wrap_with_refusal_log
 from kube32_sim.features.strict.filter import StrictFilter
 from kube32_sim.features.strict.warnings import wrap_with_warnings
 from kube32_sim.options import ServeOptions
@@ -117,6 +119,8 @@ def _list_middleware(profile: Profile, registry: Registry, faults: FaultMiddlewa
 def _list_inner_middleware(profile: Profile, backend: ApiBackend, simulation: SimulationParts) -> list[Middleware]:
     store = backend.registry.store
     middleware: list[Middleware] = [
+        # Refusals have a log of their own, so that a flood of warnings cannot hide them.
+        partial(wrap_with_refusal_log, backend.registry, WarningLog()),
         partial(wrap_with_node_faults, store, simulation.external_kubelets.note_rejected_request),
         partial(
             wrap_with_handback,

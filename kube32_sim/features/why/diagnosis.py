@@ -1,6 +1,6 @@
 """Say what is wrong with pods, for `why`, the dashboard, pytest's failure report and the timeouts of `wait_for`.
 
-The diagnosis uses only what a client could read: the pod, its node, its Events and its logs.
+The diagnosis uses the pod, its node, its Events, its logs and the reason why a report of its status was refused.
 """
 
 from __future__ import annotations
@@ -122,6 +122,8 @@ class PodDiagnoser:
         if status.get("reason"):  # The states of the containers only follow from this, as after an eviction.
             return [Problem(name, join_details(phase, status["reason"], status.get("message")), status["reason"])]
         problems = [problem for entry in _list_containers(pod) if (problem := self._diagnose_container(pod, *entry))]
+        if refusal := self._registry.refused_reports.find_reason(pod):
+            problems.append(Problem(name, join_details(phase, refusal)))
         if problems:
             return problems
         if is_ready(pod):

@@ -219,7 +219,8 @@ class ExplanationResource:
     def _add_problems(self, status: JsonObject, user: User, target: ObjectRef, stored: StoredObject) -> None:
         """Add what is wrong with an object, using only the pods, Events and nodes that the user may list."""
         store = self._registry.store
-        status["problems"] = []
+        refusal = self._registry.refused_reports.find_reason(stored.get_object())
+        status["problems"] = [refusal] if refusal else []
         status["hints"] = objects.describe_missing_heartbeat(stored.get_object()) if target.kind == "Node" else []
         if self._may_list(user, "pods", target.namespace):
             pods = objects.list_pods(store, target.kind, stored)
