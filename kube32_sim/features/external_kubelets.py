@@ -192,12 +192,21 @@ class ExternalKubelets(KindHook):
     def note_failure(self, node: JsonObject) -> None:
         """Record that a node's timeout has passed, so that only a new heartbeat makes its kubelet count as alive."""
         last_heartbeat = self._last_heartbeats.pop(get_name(node), None)
+        is_reported_by_jump = last_heartbeat is not None and self._seen_in_jump is not None
+        if not is_reported_by_jump and not is_marked_unknown(node):
+            self._log_missing_lease(node)
         if last_heartbeat is None:
             return
         if get_node_fault(node).silences_node:
             self._extend_recovery_deadline(node, last_heartbeat)
         elif self._seen_in_jump is not None and (hint := self.explain_failure(node)):
             self._failures_in_jump.append(hint)
+
+    def _log_missing_lease(self, node: JsonObject) -> None:
+        monitor = self._monitor
+        needs_lease = monitor and not monitor.counts_status_reports and not monitor.has_had_lease(get_name(node))
+        if needs_lease and not get_simulated_node_type(node) and (hint := self.explain_failure(node)):
+            self._warning_log.warn(hint)
 
     def note_rejected_request(self, node: JsonObject) -> None:
         """Record that a node's fault has rejected a request of its kubelet, which is therefore still running."""
@@ -234,6 +243,16 @@ class ExternalKubelets(KindHook):
                 f"has stopped; start it again, or remove it with `kubectl delete node {name}`"
             )
         timeout = format_duration(monitor.get_timeout(node))
+        if not monitor.has_had_lease(name):
+            alternative = (
+                "or report a new lastHeartbeatTime as often"
+                if monitor.counts_status_reports
+                else "because status reports count as heartbeats only with --profile kubernetes"
+            )
+            return (
+                f"node {name} failed and has no Lease; its kubelet must create the Lease {name} in namespace "
+                f"{LEASE_NAMESPACE} and renew it more often than every {timeout}, {alternative}"
+            )
         if self._repeats_renew_time.get(name):
             return (
                 f"node {name} failed because the spec.renewTime of its Lease did not change for {timeout}; a write "

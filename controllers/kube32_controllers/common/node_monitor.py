@@ -113,12 +113,14 @@ class NodeObservation:
         expires: The Unix time at which the node's lease expires.
         unknown_since: The Unix time from which the eviction delay is counted, or None to count from now.
         pods: The node's pods. Empty unless the node is down or recovering.
+        has_had_lease: Whether the controller has ever seen a Lease of the node.
     """
 
     node: JsonObject
     expires: float
     unknown_since: float | None
     pods: Sequence[JsonObject] = ()
+    has_had_lease: bool = True
 
 
 def is_marked_unknown(node: JsonObject) -> bool:
@@ -169,7 +171,11 @@ def build_unknown_status_update(
         conditions += [{"type": kind, **missing} for kind in affected if kind not in present]
     when = f" at {format_rfc3339(expired)}" if expired > 0 else ""
     message = f"the lease of node {node['metadata']['name']} expired{when} and was not renewed"
-    return _build_conditions_update(node, conditions, build_node_cause(node, "LeaseExpired", message))
+    reason = "LeaseExpired"
+    if not observed.has_had_lease:
+        reason = "LeaseMissing"
+        message = f"node {get_name(node)} has no Lease in namespace {LEASE_NAMESPACE}, and its heartbeat is overdue"
+    return _build_conditions_update(node, conditions, build_node_cause(node, reason, message))
 
 
 @dataclass(slots=True)
@@ -227,6 +233,10 @@ class NodeMonitorBase(Controller):
         # For a renewal from before the controller started, there is only the node's word, and its clock may be wrong.
         is_plausible = parse_time(node["metadata"]["creationTimestamp"]) <= reported <= renewal.at
         return reported if is_plausible and not renewal.fresh else renewal.at
+
+    def has_had_lease(self, name: str) -> bool:
+        """Return whether the controller has seen a Lease of a node, even if it has been deleted since."""
+        return name in self._renewals
 
     def has_observed(self, name: str) -> bool:
         """Return whether the controller has seen a node or its Lease."""
@@ -357,7 +367,10 @@ class NodeMonitorBase(Controller):
         if since is None:  # For example, the node failed before this controller started.
             since = parse_optional_time(find_condition(node, "Ready").get("lastTransitionTime"))
         pods = lister.list_by_field(PODS, "spec.nodeName", key) if lost or down else ()
-        result = self._reconcile_node(NodeObservation(node=node, expires=expires, unknown_since=since, pods=pods), now)
+        observed = NodeObservation(
+            node=node, expires=expires, unknown_since=since, pods=pods, has_had_lease=self.has_had_lease(key)
+        )
+        result = self._reconcile_node(observed, now)
         health.watched = down or lost
         if recheck is not None:
             result = ReconcileResult(result.actions, requeue_on=recheck)

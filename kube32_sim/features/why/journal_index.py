@@ -31,6 +31,7 @@ from kube32_sim.fault_kinds import LINUX_FAULT_KINDS
 from kube32_sim.features.why.journal import CHANGED, CREATED, DELETED, REMOVED, JournalEntry
 
 KUBELET = "kubelet"  # field manager of simulated kubelets
+_TIMEOUT_REASONS = ("LeaseExpired", "LeaseMissing")
 RESOURCE_BY_KIND: dict[str, GroupResource] = {
     "Pod": PODS,
     "Node": NODES,
@@ -182,10 +183,10 @@ class JournalIndex:
         history = self.list_by_uid(write.entry.uid)
         if cause.reason == "Tainted":
             # If a node never became Ready again, its next outage has no LeaseExpired entry of its own.
-            reasons = ("LeaseExpired", "LeaseRenewed")
+            reasons = (*_TIMEOUT_REASONS, "LeaseRenewed")
             last = self._find_last(history, write.position, lambda item: _get_cause_reason(item) in reasons)
-            return last if last is not None and _get_cause_reason(last.entry) == "LeaseExpired" else None
-        if cause.reason != "LeaseExpired":
+            return last if last is not None and _get_cause_reason(last.entry) in _TIMEOUT_REASONS else None
+        if cause.reason not in _TIMEOUT_REASONS:
             return None
         fault = self._find_last(history, write.position, _is_fault_change)
         injected = fault is not None and any(item.after for item in fault.entry.details if item.field == FAULT)
@@ -249,7 +250,7 @@ def _starts_deletion(entry: JournalEntry) -> bool:
 
 
 def _is_node_failure(entry: JournalEntry) -> bool:
-    return _get_cause_reason(entry) in ("Tainted", "LeaseExpired")
+    return _get_cause_reason(entry) in ("Tainted", *_TIMEOUT_REASONS)
 
 
 _PREDICATE_BY_REASON: dict[str, EntryPredicate] = {

@@ -23,7 +23,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.clock import MAX_TIME, format_rfc3339, format_rfc3339_micro, parse_time
 from kube32_sim.apimachinery.util.durations import format_duration
 from kube32_sim.apimachinery.util.terminal import format_noun_and_names
-from kube32_sim.apis.core.node_state import is_node_ready
+from kube32_sim.apis.core.node_state import LEASE_NAMESPACE, is_node_ready
 from kube32_sim.apis.core.pod.state import is_terminating
 from kube32_sim.apis.core.taints import NO_EXECUTE, UNREACHABLE, compute_tolerated_seconds
 from kube32_sim.apis.sim.annotations import get_fault_period, get_node_fault, get_reconnect_time
@@ -165,12 +165,18 @@ class Forecast:
         expiry = self._get_expiry(node)
         is_silenced = _is_silenced(node)
         real_seconds = self._external_kubelets.get_real_time_left(node)
+        failure = f"the Lease of node {name} expires"
+        condition = " unless it is renewed"
+        if self._monitor is not None and not self._monitor.has_had_lease(name):
+            failure = f"node {name}, which has no Lease in namespace {LEASE_NAMESPACE}, fails"
+            condition = (
+                " unless it reports its status" if self._monitor.counts_status_reports else " unless it gets one"
+            )
         if self._now < expiry < inf:
-            condition = "" if is_silenced else " unless it is renewed"
-            yield expiry, f"the Lease of node {name} expires {self._format_time(expiry)}{condition}"
+            yield expiry, f"{failure} {self._format_time(expiry)}{'' if is_silenced else condition}"
         elif real_seconds > 0:
             when = f"in {ceil(real_seconds)}s of real time"
-            yield self._now, f"the Lease of node {name} expires {when} unless it is renewed"
+            yield self._now, f"{failure} {when}{condition}"
 
         tainted_at = self._forecast_taint_time(node)
         names_by_time: dict[float, list[str]] = {}

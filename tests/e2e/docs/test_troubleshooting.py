@@ -56,7 +56,14 @@ def test_kubelet_that_only_renews_its_lease(kube32):
         kube32.advance(pause)
 
 @pytest.mark.kube32(nodes=0, clock="virtual")
+def test_node_without_a_lease(kube32):
+    kube32.create({"apiVersion": "v1", "kind": "Node", "metadata": {"name": "desk"}})
+    kube32.wait_for("node/desk", "condition=Ready")
+
+@pytest.mark.kube32(nodes=0, clock="virtual")
 def test_advance_outlasts_a_lease(kube32):
+    lease = {"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": {"name": "desk"}}
+    kube32.create(lease, "kube-node-lease")
     kube32.create({"apiVersion": "v1", "kind": "Node", "metadata": {"name": "desk"}})
     kube32.advance("1m")
     kube32.wait_for("node/desk", "condition=Ready")

@@ -9,6 +9,7 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery.util.clock import parse_time
+from kube32_sim.client import LEASES
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.testing import Kube32
 from kube32_sim.testing.report import describe_cluster
@@ -62,6 +63,7 @@ def test_eviction_from_an_offline_node_is_forecast(cluster: Kube32, fault: str, 
 
 def test_lease_expiry_of_an_external_node_is_forecast_and_its_failure_is_explained(cluster: Kube32) -> None:
     cluster.create(with_kind("Node", node("desk")))
+    cluster.client.create(LEASES, "kube-node-lease", {"metadata": {"name": "desk"}})
     cluster.advance("1s")
     (line,) = explain(cluster, "Node", "desk")["upcoming"]
     assert re.fullmatch("the Lease of node desk expires at .* unless it is renewed", line)
