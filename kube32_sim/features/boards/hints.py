@@ -11,7 +11,7 @@ from kube32_sim.apimachinery.quantity import parse_amount
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.node_state import get_simulated_node_type, list_constant_resources, reports_free_resources
 from kube32_sim.apis.core.pod.state import is_ready
-from kube32_sim.apis.kube32.memory import read_linear_memory, read_overhead
+from kube32_sim.apis.kube32.memory import WASM_PAGE, read_linear_memory, read_overhead
 from kube32_sim.kubelet.node.objects import format_amount
 from kube32_sim.kubelet.node_types import detect_node_type
 from kube32_sim.kubelet.state.rejection import INSUFFICIENT_MEMORY
@@ -78,9 +78,23 @@ def collect_hints(
 
 
 def describe_memory_needs(pods: Iterable[JsonObject], firmware: Firmware) -> list[str]:
-    """Return the request and overhead of the pods that lack memory, if the firmware sets overhead."""
-    short = filter(_lacks_memory, pods) if firmware.sets_overhead else ()
-    return list(dict.fromkeys(_describe_memory_need(pod["spec"], firmware) for pod in short))
+    """Explain the sizes of the pods that lack memory, where overhead or a default makes them surprising."""
+    specs = [pod["spec"] for pod in pods if _lacks_memory(pod)]
+    hints = [_describe_memory_need(spec, firmware) for spec in specs if firmware.sets_overhead]
+    if firmware.default_memory != WASM_PAGE and any(spec.get("nodeName") and _has_default_size(spec) for spec in specs):
+        assumed, needed = (format_amount("memory", amount) for amount in (firmware.default_memory, WASM_PAGE))
+        hints.append(
+            f"the pod requests no memory, so kube32's scheduler assumes {assumed}, but the kubelet needs its own "
+            f"default of {needed}; the pod stays on its node even if another has room, so set "
+            "resources.requests.memory and create it again"
+        )
+    return list(dict.fromkeys(hints))
+
+
+def _has_default_size(spec: JsonObject) -> bool:
+    declared = _list_resources(spec, "requests") + _list_resources(spec, "limits")
+    _, psram = read_linear_memory(spec["containers"])
+    return not psram and not any(parse_amount(resources.get("memory")) for resources in declared)
 
 
 def _lacks_memory(pod: JsonObject) -> bool:
