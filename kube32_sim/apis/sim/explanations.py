@@ -73,7 +73,7 @@ def _build_status_schema() -> JsonObject:
             "now": describe_ref(_TIME, "Time at which the explanation was generated."),
             "recordedSince": describe_ref(_TIME, "Time at which this server started recording causes."),
             "pod": describe_sim_ref("ExplainedState", "Current state of the pod."),
-            "object": describe_sim_ref("ExplainedObject", "The workload, Service or node that is explained."),
+            "object": describe_sim_ref("ExplainedObject", "The workload, Service, node or Device that is explained."),
             "summary": describe_string("One-sentence summary of the current state."),
             "problems": describe_string_array(
                 "Why pods fail or are not ready. For any other object, also its bad conditions and warning Events."
@@ -102,7 +102,8 @@ def build_definitions() -> dict[str, JsonObject]:
         'The pod to explain. The namespace defaults to "default". Without a uid, the latest pod of that name is used.',
     )
     other = describe_sim_ref(
-        "ExplainedObject", "A Pod, Deployment, ReplicaSet, StatefulSet, DaemonSet, Job, Service or Node to explain."
+        "ExplainedObject",
+        "A Pod, Deployment, ReplicaSet, StatefulSet, DaemonSet, Job, Service, Node or Device to explain.",
     )
     state = {
         **_IDENTITY,

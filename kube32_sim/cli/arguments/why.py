@@ -30,8 +30,8 @@ def add_parser(commands: Commands) -> None:
         "target",
         nargs="+",
         metavar="[KIND/]NAME",
-        help="The object. KIND is pod (the default), deployment, replicaset, statefulset, daemonset, job, service "
-        "or node.",
+        help="The object. KIND is pod (the default), deployment, replicaset, statefulset, daemonset, job, service, "
+        "node or device.",
     )
     parser.add_argument(
         "-n",

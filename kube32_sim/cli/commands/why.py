@@ -26,6 +26,7 @@ SHORT_NAMES = {
     "Job": "job",
     "Service": "svc",
     "Node": "no",
+    "Device": "dev",
 }
 MAX_NODES = 10  # above this, nodes are counted by reason instead of listed
 
@@ -48,7 +49,7 @@ def run(parsed: argparse.Namespace) -> int:
 def _parse_target(argument: str) -> tuple[str, str]:
     """Return the kind and name in an argument such as `deploy/web`, `deployment.apps/web` or `web`."""
     prefix, slash, name = argument.rpartition("/")
-    alias = prefix.lower().removesuffix(".apps").removesuffix(".batch") if slash else "pod"
+    alias = prefix.lower().removesuffix(".apps").removesuffix(".batch").removesuffix(".kube32.io") if slash else "pod"
     kinds = [kind for kind, short in SHORT_NAMES.items() if alias in (short, kind.lower(), f"{kind.lower()}s")]
     if not kinds:
         raise OptionError(f"{argument}: the kind must be one of {', '.join(SHORT_NAMES).lower()}")
@@ -116,7 +117,8 @@ def _format_node_reasons(status: JsonObject) -> list[str]:
     nodes = status.get("nodes", [])
     if not nodes:
         return []
-    lines = ["", "Current result per node (`kube32-sim preview -o wide` shows resource amounts):"]
+    pod = f"{status['pod']['namespace']}/{status['pod']['name']}"
+    lines = ["", f"Current result per node (`kube32-sim preview --explain {pod}` looks for a fix):"]
     if len(nodes) <= MAX_NODES and not status.get("nodesLeftOut"):
         return lines + [f"     {line}" for line in format_table([(node["name"], node["reason"]) for node in nodes])]
     counts = Counter(node["reason"] for node in nodes).most_common()

@@ -19,7 +19,7 @@ from kube32_sim.kubelet.runtime.interface import is_wasm_container
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import StoredObject
 
-KINDS = ("Deployment", "ReplicaSet", "StatefulSet", "DaemonSet", "Job", "Service", "Node")
+KINDS = ("Deployment", "ReplicaSet", "StatefulSet", "DaemonSet", "Job", "Service", "Node", "Device")
 MAX_PROBLEMS = 10  # of each sort
 _HEALTHY_WHEN_TRUE = ("Ready", "Available", "Progressing")
 _HEALTHY_WHEN_FALSE = ("Failed", "FailureTarget", "ReplicaFailure", "Suspended", "NetworkUnavailable")
@@ -48,7 +48,7 @@ def list_dependents(store: Store, stored: StoredObject) -> list[StoredObject]:
 
 
 def summarize(store: Store, kind: str, obj: JsonObject) -> str:
-    """Describe a workload's progress, a Service's endpoints or a node's state in one line."""
+    """Describe a workload's progress, a Service's endpoints or the state of a node or Device in one line."""
     spec = obj.get("spec") or {}
     status = obj.get("status") or {}
     conditions = {condition.get("type"): condition.get("status") for condition in get_conditions(obj)}
@@ -62,6 +62,8 @@ def summarize(store: Store, kind: str, obj: JsonObject) -> str:
             parts.append(f"type {node_type}")
     elif kind == "Service":
         parts = [services.summarize(store, obj)]
+    elif kind == "Device":
+        parts = [status.get("phase", "Pending")]
     elif kind == "Job":
         ended = [name for name in ("Complete", "Failed", "Suspended") if conditions.get(name) == "True"]
         parts = [

@@ -181,7 +181,7 @@ class ExplanationResource:
         }
 
     def _explain_object(self, request: WriteRequest, target: ObjectRef) -> JsonObject:
-        """Return the status fields for a workload, Service or node."""
+        """Return the status fields for a workload, Service, node or Device."""
         store = self._registry.store
         resource = RESOURCE_BY_KIND[target.kind]
         group, plural = resource
@@ -226,6 +226,8 @@ class ExplanationResource:
             pods = objects.list_pods(store, target.kind, stored)
             if target.kind == "Service":
                 status["problems"] += self._describe_service(user, stored.get_object(), pods)
+            elif target.kind == "Device" and not any(map(is_ready, pods)):
+                status["problems"] += self._describe_device(user, stored)
             elif target.kind == "Node":
                 pods += objects.list_waiting_pods(store, target.name)
             elif target.kind in workloads.KINDS and (target.kind != "DaemonSet" or self._may_list(user, "nodes")):
@@ -266,7 +268,10 @@ class ExplanationResource:
         device = store.get(DEVICES, f"{namespace}/{name}")
         if device is None:
             return [f"Device {name}, which this Service belongs to, no longer exists"]
-        node = store.get(NODES, get_nested(device.get_object(), "status.nodeName") or "")
+        return self._describe_device(user, device)
+
+    def _describe_device(self, user: User, device: StoredObject) -> list[str]:
+        node = self._registry.store.get(NODES, get_nested(device.get_object(), "status.nodeName") or "")
         return services.describe_device(device.get_object(), node if self._may_list(user, "nodes") else None)
 
     def _add_forecast(

@@ -70,7 +70,8 @@ def test_unknown_pod_gets_suggestion(server: Kube32, why: RunCommand) -> None:
     [
         (
             "cm/web",
-            "cm/web: the kind must be one of pod, deployment, replicaset, statefulset, daemonset, job, service, node",
+            "cm/web: the kind must be one of pod, deployment, replicaset, statefulset, daemonset, job, service, node, "
+            "device",
         ),
         ("pod/", "'pod/' is missing a pod name; use pod/NAME"),
     ],
@@ -91,11 +92,12 @@ def test_unreachable_server_is_reported(why: RunCommand) -> None:
 
 def test_reasons_are_aggregated_for_many_nodes() -> None:
     nodes = [{"name": f"n{number}", "reason": "full" if number else "odd"} for number in range(MAX_NODES + 1)]
-    *_, first, second, more = _format_node_reasons({"nodes": nodes, "nodesLeftOut": 5})
+    pending = {"namespace": "default", "name": "p"}
+    *_, first, second, more = _format_node_reasons({"pod": pending, "nodes": nodes, "nodesLeftOut": 5})
     assert (first.split(), second.split()) == (["10", "nodes:", "full"], ["1", "node:", "odd"])
     assert more.strip() == "and 5 more"
-    assert _format_node_reasons({"nodes": nodes[:10]})[-1].split() == ["n9", "full"]
-    assert _format_node_reasons({"nodes": nodes[:11]})[-1].split() == ["1", "node:", "odd"]
+    assert _format_node_reasons({"pod": pending, "nodes": nodes[:10]})[-1].split() == ["n9", "full"]
+    assert _format_node_reasons({"pod": pending, "nodes": nodes[:11]})[-1].split() == ["1", "node:", "odd"]
 
 
 def test_namespace_defaults_to_kubeconfig_context(server: Kube32, why: RunCommand, tmp_path: Path) -> None:

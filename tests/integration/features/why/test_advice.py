@@ -1,7 +1,11 @@
 """Follow the advice of `why`, and check that it works."""
 
+import re
+
+from kube32_sim.client import DEVICES
 from kube32_sim.cluster.cluster import Cluster
 from tests.support import objects
+from tests.support.commands import RunCommand
 from tests.support.explanations import explain
 
 
@@ -19,3 +23,25 @@ def test_pods_that_overfill_a_board_by_their_default_size_run_once_they_request_
         manifest["spec"]["template"]["spec"]["containers"][0]["resources"] = {"requests": {"memory": "16Ki"}}
         cluster.apply(manifest)
         cluster.wait_for("deployment/web", "rollout")
+
+
+def test_recommended_preview_command_explains_the_pending_pod(run_cli: RunCommand) -> None:
+    with Cluster(clock="virtual") as cluster:
+        cluster.apply(objects.sized_pod("big", "2Mi"), "kube-system")
+        output = run_cli("why", "big", "-n", "kube-system", "--server", cluster.url).stdout
+        (command,) = re.findall(r"`kube32-sim (preview .*?)`", output)
+        assert "memory" in run_cli(*command.split(), "--server", cluster.url).stdout
+
+
+def test_device_has_no_problem_once_it_is_activated_as_advised(run_cli: RunCommand) -> None:
+    with Cluster(clock="virtual") as cluster:
+        spec = {"driver": "chip-temp", "nodeName": "esp32-node-01"}
+        cluster.client.create(DEVICES, "default", {"metadata": {"name": "probe"}, "spec": spec})
+        cluster.advance(2)
+        output = run_cli("why", "device/probe", "--server", cluster.url).stdout
+        assert output.startswith("device/probe in default: Idle")
+        assert "set its spec.activation to Always" in output
+
+        cluster.patch("device/probe", {"spec": {"activation": "Always"}})
+        cluster.advance(5)
+        assert "problems" not in explain(cluster, "Device", "probe")
