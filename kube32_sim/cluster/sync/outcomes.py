@@ -21,8 +21,13 @@ _FIXED_POD_CONDITIONS = (
 _OWNERS_WITH_NEW_NAMES = ("CronJob", "DaemonSet", "Deployment", "Job", "ReplicaSet", "ReplicationController")
 
 
-def find_final_outcome(store: Store, profile: str | None, target: Reference, obj: JsonObject, condition: str) -> str:
-    """Return an outcome such as `Complete` if the cluster itself will never change a condition's result, or else ""."""
+def find_final_outcome(
+    store: Store, profile: str | None, target: Reference, obj: JsonObject, condition: str | None
+) -> str:
+    """Return an outcome such as `Complete` if the cluster itself will never change a condition's result, or else "".
+
+    Without a `condition`, return the outcome of any object that has finished for good.
+    """
     is_upstream = profile == "kubernetes"
     if target.resource == JOBS:
         fixed = _FIXED_UPSTREAM_JOB_CONDITIONS if is_upstream else _FIXED_JOB_CONDITIONS
@@ -33,7 +38,7 @@ def find_final_outcome(store: Store, profile: str | None, target: Reference, obj
         outcome = obj["status"]["phase"]
     else:
         return ""
-    if not outcome or not re.fullmatch(fixed, condition, re.IGNORECASE):
+    if not outcome or (condition is not None and not re.fullmatch(fixed, condition, re.IGNORECASE)):
         return ""
     owners = obj["metadata"].get("ownerReferences") or ()
     may_be_recreated = any(owner["kind"] not in _OWNERS_WITH_NEW_NAMES for owner in owners)

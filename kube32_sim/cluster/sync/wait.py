@@ -249,8 +249,10 @@ class ConditionWaiter:
                 if not has_time_left:
                     message = await self._format_timeout_message(objects, seconds, pacer)
                     hint = '\n  hint: that is the default timeout; to wait longer, pass one such as timeout="2h"'
+                    if self._keyword != "delete" and (outcome := self._describe_final_outcome(objects, None)):
+                        hint = f"\n  hint: {outcome}, so more time is unlikely to help"
                     raise UsageTimeoutError(message + hint if timeout is None else message)
-                if (outcome := self._describe_final_outcome(objects)) and not may_others_act():
+                if (outcome := self._describe_final_outcome(objects, self._condition.text)) and not may_others_act():
                     message = await self._format_failure(objects, f"can no longer be met, because {outcome}")
                     elapsed = f"{format_duration(round(pacer.elapsed))} on the cluster's clock"
                     raise UsageTimeoutError(f"{message}\n  waited: {elapsed}; {_format_real_time(pacer)}")
@@ -286,10 +288,10 @@ class ConditionWaiter:
             return self._condition.is_met(None)
         return all(map(self._condition.is_met, objects))
 
-    def _describe_final_outcome(self, objects: list[JsonObject]) -> str:
+    def _describe_final_outcome(self, objects: list[JsonObject], condition: str | None) -> str:
         store = self._cluster.registry.store
         for obj in objects:
-            outcome = find_final_outcome(store, self._cluster.options.profile, self._target, obj, self._condition.text)
+            outcome = find_final_outcome(store, self._cluster.options.profile, self._target, obj, condition)
             if outcome and not self._condition.is_met(obj):
                 return f"{self._target.resource_type.singular}/{obj['metadata']['name']} has finished as {outcome}"
         return ""

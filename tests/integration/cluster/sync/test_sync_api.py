@@ -385,6 +385,14 @@ def test_warning_of_the_server_is_logged_and_kept(cluster: BlockingCluster, capl
     assert cluster.cluster.log_requests().pop_warnings() == caplog.messages
 
 
+def test_wait_with_a_function_does_not_advise_a_longer_timeout_for_a_failed_job(cluster: BlockingCluster) -> None:
+    template = objects.pod_template("task", restartPolicy="Never", containers=[objects.container(command=["false"])])
+    cluster.apply(objects.with_kind("Job", objects.job("task", template, backoffLimit=0)))
+    with pytest.raises(TimeoutError, match="hint: job/task has finished as Failed") as caught:
+        cluster.wait_for("job/task", lambda job: job["status"].get("succeeded"))
+    assert "wait longer" not in str(caught.value)
+
+
 def test_deployment_timeout_lists_unscheduled_pods() -> None:
     with Cluster(profile="kubernetes", nodes=0, clock="virtual") as cluster:
         cluster.apply(WEB)
