@@ -26,7 +26,7 @@ from kube32_sim.apimachinery.strategy import ObjectReader
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.dialers import Dialer, open_session
 from kube32_sim.apimachinery.util.floats import convert_whole_floats
-from kube32_sim.apimachinery.util.hosts import describe_socket_error
+from kube32_sim.apimachinery.util.hosts import describe_socket_error, parse_address
 from kube32_sim.apis.core.pod.state import is_finished, is_ready, is_terminating
 from kube32_sim.apis.discovery.endpoints import resolve_target_port
 from kube32_sim.apiserver.admission.webhook.review import MAX_RESPONSE_BYTES
@@ -108,6 +108,10 @@ class ServiceResolver(AbstractResolver):
         if not host.endswith(_SERVICE_SUFFIX) or not namespace or "." in namespace:
             return await self._fallback.resolve(host, port, family)
         target_host, target_port = self._resolve_service(namespace, name, port)
+        if address := parse_address(target_host):
+            # A lookup rejects even a loopback address if no other interface has an address of the same family.
+            family = socket.AF_INET if address.version == 4 else socket.AF_INET6
+            return [ResolveResult(hostname=host, host=str(address), port=target_port, family=family, proto=0, flags=0)]
         addresses = await self._fallback.resolve(target_host, target_port, family)
         return [{**entry, "hostname": host} for entry in addresses]
 

@@ -348,7 +348,8 @@ async def test_webhook_is_reachable_through_external_name_service(bare: Cluster)
         assert (await create_error(bare, "b")).endswith(f"tls: failed to verify certificate: {name}")
 
 
-async def test_service_resolver_uses_manual_endpoints() -> None:
+async def test_service_resolver_uses_manual_endpoints(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.delattr("socket.getaddrinfo")  # It would fail on a machine that has only a loopback interface.
     stored: JsonObject = {
         "services": {"spec": {"ports": [{"name": "a", "port": 1}, {"name": "b", "port": 443}]}},
         "endpoints": {
