@@ -92,9 +92,16 @@ def build_kubeconfig(access: Access, name: str = CONTEXT_NAME) -> JsonObject:
     }
 
 
+def _expand_home(path: Path) -> Path:
+    try:
+        return path.expanduser()
+    except RuntimeError:  # A container may run under a user ID that has neither a name nor $HOME.
+        raise KubeconfigError(f"cannot find the home directory for {path}; set HOME, or use --kubeconfig") from None
+
+
 def to_absolute_path(path: Path) -> Path:
     """Return an absolute path. If it contains `..`, resolve its parent, but never the last component."""
-    path = path.expanduser().absolute()
+    path = _expand_home(path).absolute()
     return path.parent.resolve() / path.name if ".." in path.parts else path
 
 
@@ -190,7 +197,7 @@ def find_access(
         return _build_access_from_url(server if "://" in server else f"http://{server}")
     listed = [kubeconfig] if kubeconfig else list(filter(None, environ.get("KUBECONFIG", "").split(os.pathsep)))
     defaults = [KUBECONFIG, KUBECTL_CONFIG] if context else [KUBECONFIG]
-    paths = [path.expanduser() for path in (map(Path, listed) if listed else defaults)]
+    paths = [_expand_home(path) for path in (map(Path, listed) if listed else defaults)]
     present = [path for path in paths if path.exists()]
     if not present and not listed:
         raise KubeconfigError(

@@ -82,7 +82,10 @@ def _build_kubectl_command() -> str:
 
 def _choose_directory(commands: Mapping[str, str]) -> Path:
     """Name the directory after its content, so that test runs with different options do not interfere."""
-    cache = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache")
+    try:
+        cache = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache")
+    except RuntimeError:
+        raise CommandError("cannot find the home directory; set HOME, or use --bin-dir") from None
     digest = hashlib.sha256(repr(commands).encode()).hexdigest()
     return cache / "kube32-sim" / "envtest" / digest[:12]
 
