@@ -6,6 +6,7 @@ Only apiVersion, kind and name are checked here.
 from __future__ import annotations
 
 import os
+import shlex
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -104,7 +105,9 @@ def parse_manifests(values: Iterable[tuple[Any, str]]) -> list[Manifest]:
 def _expand_path(path: str) -> list[str]:
     """Return the sorted manifest files of a directory, or the path itself if it is not a directory."""
     if path.startswith(("http://", "https://")):
-        raise ManifestError(f"{path}: URLs are not supported; try curl -sSL {path} | kube32-sim preview -f -")
+        raise ManifestError(
+            f"{path}: URLs are not supported; try curl -sSL {shlex.quote(path)} | kube32-sim preview -f -"
+        )
     if path == _STDIN or not os.path.isdir(path):
         return [path]
     try:

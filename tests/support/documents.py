@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import re
+import shlex
 import subprocess
 import sys
 from collections.abc import Callable, Iterable, Sequence
@@ -49,7 +50,7 @@ def user_environment(home: Path, kubeconfig: Path) -> dict[str, str]:
 def run(command: str, environment: dict[str, str]) -> str:
     """Run a shell command in the repository root, require success, and return stdout and stderr combined."""
     command = command.replace(
-        "python3 run.py", f"env {PROGRAM_ENV_VAR}='python3 run.py' {sys.executable} -m kube32_sim"
+        "python3 run.py", f"env {PROGRAM_ENV_VAR}='python3 run.py' {shlex.quote(sys.executable)} -m kube32_sim"
     )
     command = command.replace(" wait --for", f" wait --timeout={WAIT_TIMEOUT}s --for")
     result = subprocess.run(

@@ -74,6 +74,11 @@ def test_all_errors_are_reported_together(tmp_path):
     assert errors[3] == "nul\0: embedded null byte"
 
 
+def test_suggested_download_command_quotes_the_url():
+    [error] = problems("https://example.com/app?a=1&b=2")
+    assert "curl -sSL 'https://example.com/app?a=1&b=2' |" in error
+
+
 def test_empty_documents_are_skipped(tmp_path):
     text = f"# first\n---\n---\n{POD.format('a')}--- # and more\n\n---\nnull\n---\n{POD.format('b')}---\n"
     assert [(item.name, item.source.rpartition(", ")[2]) for item in read(tmp_path, text)] == [

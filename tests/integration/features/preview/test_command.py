@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import shlex
 import subprocess
 import sys
 from functools import partial
@@ -189,7 +190,7 @@ def test_admission_failure_sets_exit_code(
 @pytest.mark.slow
 def test_broken_pipe_prints_no_traceback(files: Path) -> None:
     (files / "ops.json").write_text(json.dumps([["pending"]] * 100_000))
-    command_line = f"{sys.executable} -m kube32_sim preview --operations ops.json | head -c 1"
+    command_line = f"{shlex.quote(sys.executable)} -m kube32_sim preview --operations ops.json | head -c 1"
     environment = command_environment()
     process = subprocess.run(
         command_line, cwd=files, env=environment, shell=True, capture_output=True, text=True, check=False

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 import shutil
 import subprocess
 import sys
@@ -20,7 +21,8 @@ from tests.support.waiting import WAIT_TIMEOUT, eventually
 from tests.support.wire import connected
 
 BARE: dict[str, Any] = {"nodes": 0, "port": 0, "controllers": "none"}
-SERVE = f"{sys.executable} -m kube32_sim serve --port 0 --nodes 0 --kubeconfig config --store sqlite:disk/store 2>&1"
+PYTHON = shlex.quote(sys.executable)
+SERVE = f"{PYTHON} -m kube32_sim serve --port 0 --nodes 0 --kubeconfig config --store sqlite:disk/store 2>&1"
 MOUNT = "mkdir disk && mount -t tmpfs -o size=SIZE tmpfs disk"
 
 
