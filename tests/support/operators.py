@@ -70,6 +70,7 @@ def running_operator(kubeconfig: Path, *arguments: str, log: str = "operator") -
     """Run `python ARGUMENTS` for the duration of the block, with its output in `<log>.log`."""
     path = kubeconfig.parent / f"{log}.log"
     environment = command_environment(KUBECONFIG=str(kubeconfig), PYTHONUNBUFFERED="1")
+    environment.setdefault("USER", "operator")  # kopf fails under a user ID without a name.
     with path.open("wb") as output:
         process = subprocess.Popen(
             [sys.executable, *arguments],

@@ -17,5 +17,8 @@ spec:
         - name: operator
           image: example.com/blinky-operator:1.0
           args: [--standalone, --namespace=default, "--liveness=http://0.0.0.0:18032/healthz"]
+          env:
+            - name: POD_ID  # Otherwise, kopf identifies itself by the user's name, and fails if the user has none.
+              valueFrom: {fieldRef: {fieldPath: metadata.name}}
           readinessProbe:
             httpGet: {port: 18032, path: /healthz}

@@ -109,7 +109,8 @@ def test_informer_recovers_from_interrupted_watch(server: Server, http: Http, en
     assert get_rule_hits(http)["cut"] > 1
 
 
-async def test_kopf_operator_handles_all_objects_despite_faults() -> None:
+async def test_kopf_operator_handles_all_objects_despite_faults(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("USER", "operator")  # kopf fails under a user ID without a name.
     async with Cluster(nodes=0, controllers="none") as cluster:
         kopf_match = {"userAgents": ["kopf/*"]}
         cluster.faults.set(
