@@ -132,7 +132,8 @@ class ResourceModel:
         capacity_is_allocatable: Scores are relative to allocatable, so crediting a pod also raises the capacity.
         load_order: Sort key that recovers the binding order of stored pods, if the order matters.
         related_kinds: The kinds besides Node and Pod that the algorithm reads.
-        constant_resources: The resources from which no node is taken to subtract its pods, whatever its annotations.
+        constant_resources: The resources from which no node is taken to subtract its pods. A node's annotations
+            can add others.
     """
 
     policy: SchedulingPolicy
@@ -303,7 +304,7 @@ class SchedulerCache:
         self.position += 1
 
     def put_node(self, obj: JsonObject, revision: int) -> None:
-        constant = self.model.constant_resources or list_constant_resources(obj)
+        constant = (*self.model.constant_resources, *list_constant_resources(obj))
         indexes = tuple(index for index, name in enumerate(self.model.resources) if name in constant)
         self.set_node(NodeInfo(self.model.read_node(obj), revision, reports_free_resources(obj), indexes))
 

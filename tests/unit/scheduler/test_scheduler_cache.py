@@ -2,9 +2,11 @@
 
 import random
 from collections import Counter
+from dataclasses import replace
 
 import pytest
 
+from kube32_sim.apis.core.node_state import MEMORY_FREE_ANNOTATION
 from kube32_sim.kestrel import ranking, selection
 from kube32_sim.kestrel.filters import evaluate_node, format_fit_error
 from kube32_sim.kestrel.models import PodSpec
@@ -13,7 +15,7 @@ from kube32_sim.scheduler.cache import SchedulerCache, needs_scheduling
 from kube32_sim.scheduler.interface import Decision
 from kube32_sim.scheduler.kestrel.algorithm import KestrelAlgorithm
 from kube32_sim.scheduler.kube32.algorithm import Kube32Algorithm
-from kube32_sim.scheduler.kube32.model import KUBE32, compute_pod_request, read_node
+from kube32_sim.scheduler.kube32.model import KUBE32, compute_pod_request, index_amounts_by_name, read_node
 from tests.support.scheduling_objects import container, defaulted_pod, stored_node
 from tests.support.seeds import seeds
 
@@ -301,3 +303,17 @@ def test_rolled_back_node_report_subtracts_its_pods_again(mode):
     assert algorithm.decide(PodSpec(request)).node is None
     cache.drop_pod("default/a")
     assert algorithm.decide(PodSpec(request)).node == "n"
+
+
+def test_constant_resources_of_the_model_and_of_the_node_both_apply():
+    cache = SchedulerCache(replace(Kube32Algorithm().cache.model, constant_resources=("esp32.io/gpio",)))
+    pod = defaulted_pod("p", {"memory": "40Ki", "esp32.io/gpio": "3"}, nodeName="n")
+    pod["status"] = {"phase": "Running"}
+    node = stored_node("n", allocatable=NODE_RESOURCES)
+    node["metadata"]["annotations"] = {MEMORY_FREE_ANNOTATION: "60Ki"}
+    cache.put_pod(pod, 1)
+    cache.put_node(node, 2)
+
+    free = index_amounts_by_name(cache.table.nodes["n"].free)
+    assert free["esp32.io/gpio"] == 7
+    assert free["memory"] == 60 * 1024
