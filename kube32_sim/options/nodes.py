@@ -24,6 +24,7 @@ BOARDS = (
     "esp32-s3-psram8",
     "esp32-c3",
     "esp32-c6",
+    # Add new boards here. A board's position determines the IP addresses of its nodes.
     "linux",
 )
 """Names of the built-in node types. The boards are defined in `kubelet/boards.toml`."""
@@ -34,7 +35,8 @@ DEFAULT_NODE_COUNT = 2
 DEFAULT_BOARD = "generic"
 DEFAULT_WORKER_BOARD = "cardputer"
 NODE_PREFIX = "esp32-node-"
-MAX_BOARDS = 32768  # limited by pod subnets; divided equally among board types in a mixed cluster
+MAX_BOARDS = 32768  # limited by pod subnets
+MAX_BOARDS_PER_TYPE = 3276  # in a mixed cluster; changing it would change the addresses of stored nodes
 MAX_LINUX_NODES = 16384  # limited by pod subnets
 
 RENEWALS_PER_LEASE = 3

@@ -31,6 +31,7 @@ from kube32_sim.options.nodes import (
     DEFAULT_WORKER_BOARD,
     LINUX,
     MAX_BOARDS,
+    MAX_BOARDS_PER_TYPE,
     MAX_LINUX_NODES,
     NODE_PREFIX,
     PROFILES,
@@ -642,7 +643,7 @@ def _check_nodes(options: ServeOptions) -> None:
     maximum = MAX_LINUX_NODES if _resolve_node_types(options)[1] == LINUX else MAX_BOARDS
     if isinstance(count, int) and not 0 <= count <= maximum:
         raise OptionError(format_invalid_value("--nodes", count, f"must be between 0 and {maximum}"))
-    share = MAX_BOARDS // len(BOARDS) if len(counts.keys() - {LINUX}) > 1 else MAX_BOARDS
+    share = MAX_BOARDS_PER_TYPE if len(counts.keys() - {LINUX}) > 1 else MAX_BOARDS
     for kind, node_count in counts.items():
         if kind not in known:
             raise OptionError(format_invalid_value("--nodes", count, f'node type "{kind}" {format_choices(known)}'))

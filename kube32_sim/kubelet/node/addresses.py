@@ -11,17 +11,20 @@ import zlib
 from collections.abc import Container
 
 from kube32_sim.options import BOARDS, LINUX, NODE_PREFIX
+from kube32_sim.options.nodes import MAX_BOARDS_PER_TYPE
 
 BOARD_CIDR_COUNT = 32768  # /24 subnets in 10.128.0.0/9
 MACHINE_CIDR_COUNT = 16384  # /24 subnets in 100.64.0.0/10
 POD_ADDRESSES_PER_NODE = 254
 
+_NODE_IP_COUNT = 256 * 250  # the addresses that `format_node_ip` can return
 _BOARD_PREFIXES = [NODE_PREFIX, *(f"{name}-" for name in BOARDS if name != LINUX)]
 
 
 def compute_node_cidr_index(name: str, *, linux: bool = False) -> int:
     """Return a node's subnet index: 0 to 32767 for boards, and the next 16384 values for Linux nodes.
 
+    Board types for which the first range has no room follow the Linux nodes.
     A node named `linux-N` counts as a Linux node even if `linux` is false.
     """
     prefix = name.rstrip("0123456789")
@@ -31,7 +34,10 @@ def compute_node_cidr_index(name: str, *, linux: bool = False) -> int:
     if linux:
         return BOARD_CIDR_COUNT + (zlib.crc32(prefix.encode()) + number) % MACHINE_CIDR_COUNT
     if prefix in _BOARD_PREFIXES:
-        first = _BOARD_PREFIXES.index(prefix) * (BOARD_CIDR_COUNT // len(_BOARD_PREFIXES))
+        first = _BOARD_PREFIXES.index(prefix) * MAX_BOARDS_PER_TYPE
+        if first + MAX_BOARDS_PER_TYPE > BOARD_CIDR_COUNT:
+            # Skip the Linux nodes, and one more range, because the last one before them is incomplete.
+            return (first + MACHINE_CIDR_COUNT + MAX_BOARDS_PER_TYPE + number) % _NODE_IP_COUNT
         # The default names count from 1, as in `esp32-node-01`, and the others from 0.
         return (first + number - (prefix == NODE_PREFIX)) % BOARD_CIDR_COUNT
     return (zlib.crc32(prefix.encode()) + number) % BOARD_CIDR_COUNT

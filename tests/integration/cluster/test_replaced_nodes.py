@@ -129,7 +129,8 @@ async def test_unknown_type_gets_a_warning_and_can_be_corrected():
     async with Cluster(nodes=0, clock="virtual", board_file=CLONE / "examples/boards.toml") as cluster:
         (warning,) = await send(cluster, "POST", "", described_node(NAME, "esp32c3"))
         assert "unknown type" in warning
-        assert "esp32-c3, esp32-c6, linux, weather-station" in warning
+        assert "esp32-c3, esp32-c6, " in warning
+        assert ", linux, weather-station" in warning
         await cluster.settle()
         assert await send(cluster, "PATCH", f"/{NAME}", described_node(NAME, "weather-station")) == []
         assert await read_board(cluster) == ("weather-station", "176Ki", "9")

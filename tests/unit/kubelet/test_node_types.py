@@ -80,6 +80,12 @@ def test_board_types_have_stable_address_ranges() -> None:
     assert [addresses.compute_node_cidr_index(name) for name in names] == [0, 99, 3276, 16380, 29485]
 
 
+def test_new_board_type_gets_its_own_addresses_and_moves_no_others(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(addresses, "_BOARD_PREFIXES", [*addresses._BOARD_PREFIXES[:10], "new-"])
+    names = ("generic-0", "esp32-c6-3275", "linux-16383", "new-0", "new-32767")
+    assert [addresses.compute_node_cidr_index(name) for name in names] == [3276, 32759, 49151, 52420, 21187]
+
+
 def test_transition_time_changes_only_with_status() -> None:
     free = C3.compute_allocatable()
     node = {"metadata": {}, "status": C3_BUILDER.build_heartbeat_patch(free, None, 100.0)}

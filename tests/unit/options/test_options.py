@@ -235,7 +235,7 @@ def test_unset_node_timings_follow_the_profile_and_the_set_ones(
 
 
 def test_node_ips_and_pod_cidrs_are_unique_at_maximum_size() -> None:
-    share = MAX_BOARDS // len(BOARDS)
+    share = 3276
     mix = [f"{kind}={MAX_LINUX_NODES if kind == LINUX else share}" for kind in BOARDS]
     for options in (ServeOptions(nodes=MAX_BOARDS), ServeOptions(nodes=",".join(mix))):
         numbers = [compute_node_cidr_index(name) for name, _ in options.boards]
