@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import gc
+import logging
 import os
 import signal
 from collections.abc import AsyncIterator, Callable, Iterator
@@ -16,6 +17,7 @@ import pytest_asyncio
 from hypothesis import HealthCheck, given, settings, strategies
 
 from kube32_sim.storage import gc_pause
+from tests.support import programs
 from tests.support.commands import run_cli  # noqa: F401 - a fixture
 from tests.support.cpu_times import (  # noqa: F401 - hooks
     pytest_runtest_setup,
@@ -49,8 +51,9 @@ os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")  # Its idle threads spin in e
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    """Run a fifth of each property test's examples in the default suite."""
-    if is_default_suite(config):
+    """Run a fifth of each property test's examples in the default suite, unless a profile is selected."""
+    config.pluginmanager.register(programs)  # It has a hook that reports the missing programs.
+    if is_default_suite(config) and not config.getoption("--hypothesis-profile"):
         settings.load_profile("quick")
 
 
@@ -70,6 +73,12 @@ def _initialize_hypothesis(_: None) -> None:
 
 def pytest_collection() -> None:
     _initialize_hypothesis()  # It scans the heap, which is still small.
+
+
+@pytest.fixture(autouse=True, scope="session")
+def capture_progress_messages() -> None:
+    """Remove the plugin's handler that prints long waits to the terminal, because tests provoke them on purpose."""
+    logging.getLogger("kube32_sim.progress").handlers.clear()
 
 
 @pytest.fixture(autouse=True)

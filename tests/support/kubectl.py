@@ -11,7 +11,7 @@ import threading
 import time
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
@@ -26,7 +26,8 @@ class Kubectl:
     kubeconfig: Path
     home: Path
     namespace: str = "default"
-    binary: str = ""
+    # A missing kubectl must skip the test now, because the test may later call it from another thread.
+    binary: str = field(default_factory=DEFAULT_KUBECTL.path)
     minor: int = 0
 
     def __call__(self, *arguments: str, stdin: str | None = None, **environment: str) -> str:
@@ -119,7 +120,7 @@ class Kubectl:
         if arguments[:1] == ("wait",):  # Replace kubectl's default of 30s. A later --timeout takes precedence.
             arguments = ("wait", f"--timeout={WAIT_TIMEOUT}s", *arguments[1:])
         return [
-            self.binary or DEFAULT_KUBECTL.path(),
+            self.binary,
             f"--kubeconfig={self.kubeconfig}",
             f"--namespace={self.namespace}",
             *arguments,

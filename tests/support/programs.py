@@ -3,8 +3,8 @@
 The programs are conda-forge builds at pinned versions. py-rattler installs them into `.tools/`, so neither conda nor
 root is needed. `run.py test` installs them in advance; under plain pytest, each is installed on first use.
 
-Without conda-forge, a recent kubectl on `PATH` is used instead, and the tests that need another program are skipped.
-`run.py test --all`, and therefore CI, allows neither.
+Without conda-forge, a recent kubectl on `PATH` is used instead, and the tests that need a missing program are skipped.
+`run.py test --all` and CI allow neither.
 """
 
 from __future__ import annotations
@@ -28,11 +28,12 @@ TOOLS = CLONE / ".tools"
 SINGLE_THREADED = {"GOMAXPROCS": "1"}
 """Environment for Go clients. Their idle threads spin, which adds half to the CPU time of `kubectl get`."""
 REQUIRE_PROGRAMS = "KUBE32_SIM_REQUIRE_PROGRAMS"
-"""If this variable is set, a test fails unless the pinned version of its program can be installed."""
+"""If this variable or `CI` is set, a test fails unless the pinned version of its program can be installed."""
 CONTROL_PLANE_DIRECTORY = "KUBE32_SIM_CONTROL_PLANE"
 """This variable names a directory whose etcd and Kubernetes servers replace the pinned ones."""
 OLDEST_SUITABLE_KUBECTL = 32
 NODE_PROJECT = CLONE / "tests" / "e2e" / "clients" / "node"
+_NOT_INSTALLED = "could not be installed from conda-forge"
 
 
 @dataclass(frozen=True)
@@ -64,9 +65,9 @@ class Program:
         if not self.stamp.exists() and (error := _install_in_subprocess(self)):
             if self == DEFAULT_KUBECTL and (link := link_own_kubectl()):
                 return str(link)
-            if self == DEFAULT_KUBECTL or os.environ.get(REQUIRE_PROGRAMS):
+            if _are_programs_required():
                 pytest.fail(error, pytrace=False)
-            pytest.skip(f"{self.executable} {self.version} could not be installed from conda-forge")
+            pytest.skip(f"{self.executable} {self.version} {_NOT_INSTALLED}")
         return str(self.prefix / ("" if self.platform == "win-64" else "bin") / self.executable)
 
 
@@ -94,6 +95,24 @@ ALL = {
 }
 
 
+def _are_programs_required() -> bool:
+    return bool(os.environ.get(REQUIRE_PROGRAMS) or os.environ.get("CI"))
+
+
+def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
+    """Say in one line how many tests were skipped for a missing program, and how to run them."""
+    reasons = "\n".join(str(report.longrepr) for report in terminalreporter.getreports("skipped"))
+    missing = re.findall(rf"(\S+) \S+ {_NOT_INSTALLED}", reasons)
+    if not missing:
+        return
+    count = "1 test was" if len(missing) == 1 else f"{len(missing)} tests were"
+    remedy = "run `python3 run.py test` with access to conda-forge"
+    if "kubectl" in missing:
+        remedy += f", or install kubectl 1.{OLDEST_SUITABLE_KUBECTL} or newer on PATH for the tests that need only that"
+    names = ", ".join(sorted(set(missing)))
+    terminalreporter.line(f"{count} skipped because a program could not be installed ({names}); {remedy}", yellow=True)
+
+
 def node() -> str:
     """Return the path of Node.js, after installing the locked npm packages of `NODE_PROJECT`."""
     executable = NODE.path()
@@ -114,7 +133,7 @@ def link_own_kubectl() -> Path | None:
     Tests put its directory first on `PATH`. The link keeps them from also preferring its neighbors, such as a Python.
     """
     found = shutil.which("kubectl")
-    if found is None or os.environ.get(REQUIRE_PROGRAMS):
+    if found is None or _are_programs_required():
         return None
     result = subprocess.run([found, "version", "--client"], capture_output=True, text=True, check=False)
     version = re.search(r"v1\.(\d+)\.", result.stdout)
@@ -132,7 +151,7 @@ def link_own_kubectl() -> Path | None:
 
 def _describe_remedy(program: Program) -> str:
     remedy = "Check the network connection, and that conda-forge has this version for your platform."
-    if program != DEFAULT_KUBECTL or os.environ.get(REQUIRE_PROGRAMS):
+    if program != DEFAULT_KUBECTL or _are_programs_required():
         return remedy
     if link := link_own_kubectl():
         return f"Using the kubectl on PATH instead: {link.resolve()}"

@@ -3,7 +3,7 @@
 import grimp
 import pytest
 
-from tests.support.servers import CLONE
+from tests.support.servers import CLONE, run_python
 from tests.support.suites import mark_unsampled_cases
 
 
@@ -53,3 +53,9 @@ def test_code_map_names_every_test_file_of_a_kube32_controller(module: str) -> N
     paths = [path.relative_to(CLONE).as_posix() for path in CLONE.glob(f"tests/*/controllers/kube32/test_{module}*.py")]
     assert paths
     assert [path for path in paths if path not in code_map] == []
+
+
+def test_pytest_without_the_test_tools_names_the_command_to_use() -> None:
+    result = run_python("-c", "import sys, pytest; sys.modules['xdist'] = None; sys.exit(pytest.main())", __file__)
+    assert result.returncode == pytest.ExitCode.USAGE_ERROR
+    assert "such as xdist; run `python3 run.py test`" in result.stderr

@@ -53,6 +53,7 @@ def test_methods_raise_only_documented_errors(kube32_factory: Callable[..., Kube
 
 
 @pytest.mark.kube32(clock="virtual")
+@pytest.mark.filterwarnings("ignore:fault rule busy .* injected nothing")
 def test_fault_scenario_can_be_applied_repeatedly(kube32: Kube32) -> None:
     for code in (503, 429):
         kube32.apply(scenario(rule("busy", {"status": code}, {"verbs": ["list"]})))

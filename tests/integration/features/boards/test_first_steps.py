@@ -31,6 +31,7 @@ async def test_oversized_deployment_gets_the_hint_on_creation_in_why_and_in_the_
     assert scaled.json()["status"]["readyReplicas"] == 0, "kube32 does not omit zero counts"
 
 
+@pytest.mark.filterwarnings("ignore:.*more than any board has")
 def test_wait_for_repeats_the_hint(kube32):
     kube32.apply(objects.with_kind("Pod", wasm_pod(requests={"memory": "128Mi"})))
     with pytest.raises(TimeoutError, match="more than any board has"):
