@@ -59,7 +59,7 @@ async def test_startup_fails_on_read_only_disk(tmp_path: Path, exists: bool) -> 
             pass
     copied = "cp store disk/store; " if exists else ""
     code, lines = run_in_mount_namespace(
-        tmp_path, f"{MOUNT.replace('SIZE', '5m')}; {copied}mount -o remount,ro disk; {SERVE}"
+        tmp_path, f"{MOUNT.replace('SIZE', '5m')}; {copied}mount -o remount,bind,ro disk; {SERVE}"
     )
     assert (code, len(lines)) == (1, 1), lines
     assert (
