@@ -25,7 +25,6 @@ from kube32_sim.client import NODES
 from kube32_sim.cluster import advance, pacing
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.cluster.sync import BlockingCluster
-from kube32_sim.features.external_kubelets import progress_log
 from kube32_sim.options import OptionError
 from tests.support.kubelet_script import Script
 from tests.support.objects import named_pod, with_kind
@@ -470,7 +469,6 @@ def test_constantly_busy_thread_is_named_once_and_then_ignored(
     monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
     monkeypatch.setattr(processes, "MAX_BUSY_THREAD", 0.2)
-    monkeypatch.setattr(progress_log, "handlers", [])  # The plugin's handler would print the notice.
     with build_cluster() as kube32, urlopen(kube32.url + WATCH_NODES), repeat_in_thread(lambda: compute(0.05), 0):
         kube32.fault(BOARD, "stopped")
         kube32.advance("20s")
