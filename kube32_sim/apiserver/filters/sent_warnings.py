@@ -11,8 +11,14 @@ from kube32_sim.apimachinery.redaction import is_sensitive_path
 from kube32_sim.apimachinery.util.warning_headers import parse_warning_headers
 from kube32_sim.apimachinery.warning_log import WarningLog
 
-# These warnings name only fields and resources. Others may come from a webhook or policy, which can quote any value.
-_PREFIXES_WITHOUT_VALUES = ("unknown field ", "duplicate field ", "kube32 does not serve ")
+# The server composes these warnings without a Secret's data. Others may come from a webhook or policy that quotes it.
+_PREFIXES_WITHOUT_VALUES = (
+    "unknown field ",
+    "duplicate field ",
+    "kube32 ",
+    "stringData: kube32 ",
+    "tls: failed to find any PEM data ",
+)
 _WITHHELD = "a warning is not logged because it may quote a secret; to see it, repeat the request with kubectl"
 
 

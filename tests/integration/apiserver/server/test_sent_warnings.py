@@ -1,5 +1,7 @@
 """Test that the server logs the warnings that its clients do not show."""
 
+import pytest
+
 from kube32_sim.cluster.cluster import Cluster
 from tests.support import objects
 from tests.support.wire import request_once
@@ -23,6 +25,23 @@ async def test_warning_that_a_middleware_adds_is_logged(caplog) -> None:
         await request_once(cluster.port, "POST", "/apis/apps/v1/namespaces/default/statefulsets", objects.workload("a"))
     (line,) = caplog.messages
     assert "--profile kubernetes" in line
+
+
+@pytest.mark.parametrize(
+    ("strict", "fields", "text"),
+    [
+        (True, {}, "stringData: kube32 does not convert it"),
+        (False, {"metadata": {"generateName": "s-"}}, "does not support generateName"),
+        (False, {"datta": "hunter"}, 'unknown field "datta"'),
+        (False, {"type": "kubernetes.io/tls"}, "failed to find any PEM data"),
+    ],
+)
+async def test_own_warning_about_a_secret_is_logged(caplog, strict, fields, text) -> None:
+    secret = objects.manifest("Secret", "s", stringData={"tls.crt": "hunter", "tls.key": "hunter"}) | fields
+    async with Cluster(clock="virtual", nodes=0, strict=strict) as cluster:
+        await request_once(cluster.port, "POST", "/api/v1/namespaces/default/secrets", secret)
+    assert text in caplog.text
+    assert "hunter" not in caplog.text
 
 
 async def test_warning_of_a_policy_about_a_secret_is_withheld(caplog) -> None:
