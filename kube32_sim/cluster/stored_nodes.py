@@ -73,6 +73,9 @@ async def apply_fleet(client: Client, store: Store, nodes: Mapping[str, JsonObje
             elif has_changed or _is_switched_off(stored.get_object(), node):
                 await _update(client, stored.get_object(), node, profile.load_node_types())
     except ApiError as error:
+        # Some edits may have been made. An empty digest makes the next start check them, even if the file is restored.
+        unconfirmed = {name: "" for name in nodes if digests[name] != previous.get(name)}
+        await _add_record(store, _FLEET, previous | unconfirmed)
         raise OptionError(f"--nodes: {error.message}; correct the file and start again") from error
     await _add_record(store, _FLEET, digests)
 

@@ -110,6 +110,16 @@ def test_edit_of_an_immutable_field_is_a_usage_error(start):
         observe_bay(start(NORTH | {"spec": {"providerID": "other"}}))
 
 
+def test_restoring_the_file_undoes_an_edit_that_failed_halfway(start):
+    observe_bay(start(NORTH, PUMP))
+    with pytest.raises(OptionError):
+        observe_bay(start(SOUTH, described_node("door", "esp32-c3"), PUMP | {"spec": {"providerID": "other"}}))
+    with start(NORTH, PUMP) as cluster:
+        cluster.advance("1m")
+        assert get_labels(cluster.get("node/bay"))["zone"] == "north"
+        assert not is_node_ready(cluster.get("node/door"))
+
+
 @pytest.mark.parametrize("text", ["{", '{"metadata": {"labels": 1}}'])
 def test_edit_ignores_an_invalid_last_applied_annotation(start, text):
     with start(NORTH) as cluster:
