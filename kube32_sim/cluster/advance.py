@@ -12,7 +12,7 @@ from kube32_sim.apimachinery.util.clock_driver import ClockDriver
 from kube32_sim.apimachinery.util.durations import format_duration
 from kube32_sim.apimachinery.util.metrics import stopwatch
 from kube32_sim.apimachinery.util.ticking_clock import TickingClock
-from kube32_sim.cluster.pacing import OtherPrograms
+from kube32_sim.cluster.pacing import OtherPrograms, find_startup_sleep
 from kube32_sim.cluster.quiet import wait_until_quiet
 
 if TYPE_CHECKING:
@@ -90,13 +90,17 @@ class AdvancePacer:
     async def begin(self) -> None:
         """Wait for the programs that are still starting, or reacting to what happened before the advance."""
         programs = self._programs
-        quiet = programs.reaction_time if programs.is_starting(self._code) else 0.0
+        starting = programs.list_starting(self._code)
         if not self._is_remote:
             programs.note_started(self._code)
+        quiet = programs.reaction_time if starting else 0.0
         if self._has_news():
             quiet = max(quiet, MIN_QUIET, self._clients.last_activity + programs.reaction_time - stopwatch())
         if quiet:
             await self._wait(quiet)
+            sleep = find_startup_sleep(starting)
+            if sleep >= quiet and self._seconds_left > 0:
+                await self._wait(sleep)
         programs.handled_activity = self._clients.last_activity
 
     def get_pause_time(self) -> float:

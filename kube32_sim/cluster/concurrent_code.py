@@ -9,6 +9,7 @@ import threading
 from collections.abc import Iterable
 from contextvars import ContextVar
 from queue import SimpleQueue
+from types import FrameType
 from typing import Any
 
 from kube32_sim.storage.gc_pause import pause_gc
@@ -28,6 +29,7 @@ _OWN_THREADS = (THREAD_NAME, "sqlite")
 _RUNNER_MODULES = ("anyio._backends.", "ipykernel.")  # Their tasks only run a test or a notebook's cell.
 _OWN_MODULES = ("kube32_sim.", "kube32_controllers.", "aiohttp.web")
 _POOL_MODULE = "concurrent.futures.thread"
+_SLEEP_ARGUMENTS = {("threading", "wait"): "timeout", ("asyncio.tasks", "sleep"): "delay"}  # by module and function
 _SOCKET_MODULES = ("socket", "ssl", "httpcore._backends.sync", "aiohttp.streams", "asyncio.streams")
 
 
@@ -37,38 +39,48 @@ def list_other_tasks() -> frozenset[asyncio.Task[Any]]:
         tasks = asyncio.all_tasks() - {asyncio.current_task()}
     except RuntimeError:
         return frozenset()
-    return frozenset(task for task in tasks if not _get_module(task.get_coro()).startswith(_RUNNER_MODULES))
+    return frozenset(task for task in tasks if not _get_task_module(task).startswith(_RUNNER_MODULES))
 
 
 def list_tasks_beside_cluster() -> set[asyncio.Task[Any]]:
     """Return the user's other tasks in the cluster's event loop, which `async with Cluster()` shares with them."""
     if threading.current_thread().name == THREAD_NAME:
         return set()
-    return {task for task in list_other_tasks() if not _get_module(task.get_coro()).startswith(_OWN_MODULES)}
+    return {task for task in list_other_tasks() if not _get_task_module(task).startswith(_OWN_MODULES)}
 
 
-def _get_module(coroutine: object) -> str:
-    frame = getattr(coroutine, "cr_frame", None)
+def _get_module(frame: FrameType | None) -> str:
     return "" if frame is None else str(frame.f_globals.get("__name__"))
 
 
-def _get_running_module(thread: threading.Thread) -> str:
-    # Python 3.11 can deadlock if it collects garbage while it lists the frames.
-    with pause_gc():
-        frame = sys._current_frames().get(thread.ident or 0)
-    return "" if frame is None else str(frame.f_globals.get("__name__"))
+def _get_task_module(task: asyncio.Task[Any]) -> str:
+    return _get_module(getattr(task.get_coro(), "cr_frame", None))
 
 
-def may_be_reading_watch(code: Code) -> bool:
-    """Return whether a thread or task waits for a response, as opposed to sleeping. That is unknown for a process."""
+def _find_innermost_frame(code: Code) -> FrameType | None:
+    """Return where a thread or task is running or waiting. That is unknown for a process."""
     if isinstance(code, int):
-        return False
+        return None
     if isinstance(code, threading.Thread):
-        return _get_running_module(code) in _SOCKET_MODULES
+        # Python 3.11 can deadlock if it collects garbage while it lists the frames.
+        with pause_gc():
+            return sys._current_frames().get(code.ident or 0)
     coroutine: Any = code.get_coro()
     while hasattr(getattr(coroutine, "cr_await", None), "cr_frame"):
         coroutine = coroutine.cr_await
-    return _get_module(coroutine) in _SOCKET_MODULES
+    return getattr(coroutine, "cr_frame", None)
+
+
+def may_be_reading_watch(code: Code) -> bool:
+    """Return whether code is known to wait for a response, as opposed to sleeping."""
+    return _get_module(_find_innermost_frame(code)) in _SOCKET_MODULES
+
+
+def get_sleep_duration(code: Code) -> float:
+    """Return the seconds that were passed to the `Event.wait` or `asyncio.sleep` in which code is waiting, or 0."""
+    frame = _find_innermost_frame(code)
+    argument = None if frame is None else _SLEEP_ARGUMENTS.get((_get_module(frame), frame.f_code.co_name))
+    return float(frame.f_locals.get(argument) or 0) if frame and argument else 0.0
 
 
 def classify_pool_workers() -> tuple[set[threading.Thread], set[threading.Thread]]:
@@ -79,7 +91,8 @@ def classify_pool_workers() -> tuple[set[threading.Thread], set[threading.Thread
         if getattr(getattr(thread, "_target", None), "__module__", None) == _POOL_MODULE:
             # A worker that has just been given a function may not have woken up yet.
             has_work = any(isinstance(each, SimpleQueue) and each.qsize() for each in getattr(thread, "_args", ()))
-            (busy if has_work or _get_running_module(thread) != _POOL_MODULE else idle).add(thread)
+            is_running = _get_module(_find_innermost_frame(thread)) != _POOL_MODULE
+            (busy if has_work or is_running else idle).add(thread)
     return busy, idle
 
 

@@ -26,6 +26,7 @@ from kube32_sim.cluster.concurrent_code import (
     CodeAtStart,
     classify_pool_workers,
     describe_blocking_call,
+    get_sleep_duration,
     list_tasks_beside_cluster,
     may_be_reading_watch,
 )
@@ -112,12 +113,12 @@ class OtherPrograms:
         tasks = list_tasks_beside_cluster() - self._tasks_at_start
         return (self._code_at_start.list_newer_code() | tasks | busy_workers) - idle_workers
 
-    def is_starting(self, code: set[Code]) -> bool:
-        """Return whether any of `code` has yet to be given time to connect."""
-        return not code <= self._started_code
+    def list_starting(self, code: set[Code]) -> set[Code]:
+        """Return the part of `code` that has yet to be given time to connect."""
+        return code - self._started_code
 
     def note_started(self, code: set[Code]) -> None:
-        if self.is_starting(code):
+        if self.list_starting(code):  # New code may poll what the test has read before.
             self._missed_polls.clear()
         self._started_code = code
 
@@ -170,6 +171,11 @@ class OtherPrograms:
             warn(self.kubelets.blocking_call)
 
 
+def find_startup_sleep(starting: set[Code]) -> float:
+    """Return the seconds for which new code may sleep before its first poll, as `while not stop.wait(1)` does."""
+    return max((seconds for seconds in map(get_sleep_duration, starting) if seconds <= MAX_POLL_INTERVAL), default=0.0)
+
+
 def _report_busy_code(name: str) -> None:
     progress_log.warning(
         "%s uses the CPU without a break, so advances no longer wait for it; if it is the program under test, set "
@@ -212,7 +218,8 @@ class WaitPacer:
         self._is_repeated = is_repeated
         self._warn = warn
         self._has_checked_tasks = False
-        self._startup_seconds = programs.reaction_time if isinstance(clock, TickingClock) else 0.0
+        self._awaits_startup = isinstance(clock, TickingClock) and programs.reaction_time > 0
+        self._idle_seconds = 0.0  # of the code that is starting
         self._sampled_at = stopwatch()
         self._real = RealClock()
         self._driver = ClockDriver(clock, skip_idle=skip_idle)
@@ -264,7 +271,7 @@ class WaitPacer:
         if not self._has_checked_tasks and self._programs.describe():
             self._has_checked_tasks = True
             self._programs.report_blocked_tasks(self._warn)
-        if self._startup_seconds > 0:
+        if self._awaits_startup:
             self._count_startup_time()
         real_time_left = self._get_real_time_left()
         now = clock.now()
@@ -319,17 +326,19 @@ class WaitPacer:
             return 1.0
         if self._programs.is_following:
             return MAX_SPEEDUP
-        return 1.0 if self._startup_seconds > 0 else inf
+        return 1.0 if self._awaits_startup else inf
 
     def _count_startup_time(self) -> None:
-        """Count down the idle time that new code gets to send its first request, in which no time is skipped."""
+        """Count the idle time that new code gets to send its first request, in which no time is skipped."""
         programs = self._programs
         code = programs.list_code()
-        if programs.is_following or not programs.is_starting(code):
-            self._startup_seconds = 0.0
+        starting = programs.list_starting(code)
+        if programs.is_following or not starting:
+            self._awaits_startup = False
             return
         now = stopwatch()
-        self._startup_seconds -= min(programs.subtract_computing(now - self._sampled_at), MAX_IDLE_SAMPLE)
+        idle = min(programs.subtract_computing(now - self._sampled_at), MAX_IDLE_SAMPLE)
+        self._idle_seconds += idle
         self._sampled_at = now
-        if self._startup_seconds <= 0:
+        if idle and self._idle_seconds >= programs.reaction_time + find_startup_sleep(starting):
             programs.note_started(code)

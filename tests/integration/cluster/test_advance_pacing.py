@@ -197,6 +197,33 @@ def test_poller_sees_an_outage_and_its_end(interval: float) -> None:
         assert kube32.cluster.log_requests().pop_warnings() == []
 
 
+def test_thread_that_waits_before_its_first_poll_sees_a_failure() -> None:
+    seen: list[str] = []
+
+    def poll() -> None:
+        while "Unknown" not in seen and not threading.Event().wait(0.8):
+            seen.append(read_readiness(kube32))
+
+    with build_cluster() as kube32:
+        kube32.fault(BOARD, "stopped")
+        threading.Thread(target=poll, daemon=True).start()
+        kube32.advance("20s")
+        assert "Unknown" in seen
+
+
+async def test_task_that_sleeps_before_it_connects_sees_an_outage() -> None:
+    confirmed: list[str] = []
+
+    async def start_late() -> None:
+        await asyncio.sleep(0.8)
+        await confirm_failures(cluster.url, confirmed)
+
+    async with build_cluster() as cluster, run_task(start_late()):
+        await start_outage(cluster)
+        await cluster.advance("3m")
+        assert confirmed == ["Unknown"]
+
+
 def test_program_is_not_idle_while_it_writes() -> None:
     confirmed = []
 
