@@ -108,16 +108,25 @@ def to_absolute_path(path: Path) -> Path:
 def write_kubeconfig(path: Path, access: Access) -> Path:
     """Write a simulator's kubeconfig with mode 0600 and return its absolute path.
 
+    The contexts that the user has added or renamed are kept, and so is the choice of one as the current context.
+
     Raises:
         KubeconfigError: The existing file is neither empty nor a simulator's kubeconfig, or cannot be written.
     """
     path = to_absolute_path(path)
     check_kubeconfig_path(path)
-    clusters = _index_entries(load_kubeconfig(path), "clusters", "cluster", path) if path.exists() else {}
-    old_server = clusters.get(CONTEXT_NAME, {}).get("server")
+    old = load_kubeconfig(path) if path.exists() else {}
+    old_server = _index_entries(old, "clusters", "cluster", path).get(CONTEXT_NAME, {}).get("server")
     if old_server and old_server != access.server:
         log.warning("overwriting %s, which pointed to %s; it now points to %s", path, old_server, access.server)
-    save_kubeconfig(path, build_kubeconfig(access), check_content=_check_own_kubeconfig)
+    document = build_kubeconfig(access)
+    for name, context in _index_entries(old, "contexts", "context", path).items():
+        if name != CONTEXT_NAME:
+            document["contexts"].append({"name": name, "context": context})
+        # A current context without a cluster would lead kubectl to localhost:8080.
+        if name == old.get("current-context") and context.get("cluster"):
+            document["current-context"] = name
+    save_kubeconfig(path, document, check_content=_check_own_kubeconfig)
     return path
 
 
@@ -148,13 +157,22 @@ def _check_any_kubeconfig(stream: BinaryIO) -> str | None:
 
 
 def _check_own_kubeconfig(stream: BinaryIO) -> str | None:
-    """Accept only a kubeconfig that a simulator has written, and to which the user has added no entries."""
+    """Accept only a kubeconfig that a simulator has written, and to which the user has added only contexts for it."""
     document = _parse_whole_kubeconfig(stream) or {}
     for section in _SECTIONS:
-        names = [str(entry.get("name")) if isinstance(entry, dict) else "?" for entry in document.get(section) or ()]
+        entries = [each for each in document.get(section) or () if section != "contexts" or not _is_own_context(each)]
+        names = [str(entry.get("name")) if isinstance(entry, dict) else "?" for entry in entries]
         if others := [name for name in names if name != CONTEXT_NAME]:
             return f"contains other {section} ({', '.join(others)})"
     return None if document.get("clusters") else "is not a simulator's kubeconfig"
+
+
+def _is_own_context(entry: object) -> bool:
+    """Return whether an entry is a context that names no cluster or user other than the simulator's."""
+    match entry:
+        case {"name": str(), "context": dict(context)}:
+            return all(context.get(key) in (CONTEXT_NAME, "", None) for key in ("cluster", "user"))
+    return False
 
 
 def save_kubeconfig(path: Path, document: JsonObject, *, check_content: ContentCheck = _check_any_kubeconfig) -> None:

@@ -89,6 +89,25 @@ def test_own_kubeconfig_is_replaced_after_the_user_has_chosen_a_namespace(tmp_pa
     assert read_access([tmp_path / "config"]).server == "http://127.0.0.1:2"
 
 
+@pytest.mark.parametrize(
+    ("context", "current"),
+    [
+        ({"cluster": "kube32-sim", "user": "kube32-sim", "namespace": "a"}, "dev"),
+        ({"cluster": "kube32-sim", "user": ""}, "dev"),
+        ({"cluster": "", "user": "", "namespace": "a"}, "kube32-sim"),
+    ],
+)
+def test_context_that_the_user_has_added_is_kept(tmp_path: Path, context: dict[str, str], current: str) -> None:
+    path = tmp_path / "config"
+    path.write_text(f"{OWN_CLUSTER}contexts: [{{name: dev, context: {context}}}]\ncurrent-context: dev")
+    write_kubeconfig(path, Access("http://127.0.0.1:2"))
+    write_kubeconfig(path, Access("http://127.0.0.1:3"))
+    document = yaml.safe_load(path.read_text())
+    assert document["contexts"][1:] == [{"name": "dev", "context": context}]
+    assert document["current-context"] == current
+    assert read_access([path]).server == "http://127.0.0.1:3"
+
+
 def test_an_empty_file_is_overwritten(tmp_path: Path) -> None:
     (tmp_path / "config").touch()
     write_kubeconfig(tmp_path / "config", Access("http://127.0.0.1:2"))
@@ -106,7 +125,10 @@ def test_an_empty_file_is_overwritten(tmp_path: Path) -> None:
         "apiVersion: v1\nkind: ConfigMap",
         "kind: Config\nusers: [{name: ann, user: {token: abc}}]",
         f"{OWN_CLUSTER}users: [{{name: ann, user: {{token: abc}}}}]",
-        f"{OWN_CLUSTER}contexts: [{{name: dev, context: {{cluster: kube32-sim}}}}]",
+        f"{OWN_CLUSTER}contexts: [{{name: dev, context: {{cluster: kube32-sim, user: ann}}}}]",
+        f"{OWN_CLUSTER}contexts: [{{name: dev, context: {{cluster: production, user: kube32-sim}}}}]",
+        f"{OWN_CLUSTER}contexts: [{{name: dev, context: text}}]",
+        "contexts: [{name: dev, context: {cluster: kube32-sim, user: kube32-sim}}]",
         f"{OWN_CLUSTER}notes: mine",
         f"{OWN_CLUSTER}---\nkind: ConfigMap",
         f"clusters: [{{name: production}}]\n{OWN_CLUSTER}",
