@@ -108,7 +108,7 @@ class HttpClient:
         self._timeout = timeout
         self._watches: set[aiohttp.ClientResponse] = set()
         self._log_reachability = log_reachability
-        self._reachable = True
+        self._outage_errors: set[type[Exception]] = set()  # the kinds that were logged since the last response
         headers = {"User-Agent": f"{program}/{VERSION} (kube32-sim)", "Accept": JSON}
         if access.token:
             headers["Authorization"] = f"Bearer {access.token}"
@@ -199,7 +199,7 @@ class HttpClient:
             async with asyncio.timeout(self._timeout):
                 return await self._send("GET", path, query, timeout=STREAM_TIMEOUT)
         except TimeoutError as error:
-            self._set_reachable(False, _describe_error(error))
+            self._log_unreachable(error)
             raise UnreachableError(f"GET {self._base}{path}: {_describe_error(error)}") from error
 
     async def create(
@@ -297,9 +297,11 @@ class HttpClient:
                 response.release()
                 plugin.invalidate(credential)
         except (aiohttp.ClientError, TimeoutError, OSError, ValueError, ExecPluginError) as error:
-            self._set_reachable(False, _describe_error(error))
+            self._log_unreachable(error)
             raise UnreachableError(f"{method} {self._base}{path}: {_describe_error(error)}") from error
-        self._set_reachable(True)
+        if self._outage_errors:
+            self._outage_errors.clear()
+            log.info("%s is reachable again", self._base)
         return response
 
     async def _check_server(self) -> None:
@@ -333,13 +335,20 @@ class HttpClient:
             self._plugin_tls = {credential.certificate: _create_ssl_context(access)}
         return self._plugin_tls[credential.certificate]
 
-    def _set_reachable(self, reachable: bool, reason: str = "") -> None:
-        was_reachable = self._reachable
-        self._reachable = reachable
-        if self._log_reachability and was_reachable and not reachable:
-            log.warning("%s is unreachable: %s; retrying", self._base, reason)
-        elif self._log_reachability and reachable and not was_reachable:
-            log.info("%s is reachable again", self._base)
+    def _log_unreachable(self, error: Exception) -> None:
+        """Log each kind of error once in an outage, because a server that was down may return with another fault."""
+        if not self._log_reachability or type(error) in self._outage_errors:
+            return
+        self._outage_errors.add(type(error))
+        if isinstance(error, aiohttp.ClientConnectorCertificateError):
+            log.warning(
+                "the certificate of %s is not trusted: %s; a simulator without --store gets a new certificate at each "
+                "start, so restart this command with the server's current kubeconfig",
+                self._base,
+                getattr(error.certificate_error, "verify_message", error.certificate_error),
+            )
+        else:
+            log.warning("%s is unreachable: %s; retrying", self._base, _describe_error(error))
 
 
 def _to_payload(body: JsonObject) -> bytes | io.BytesIO:

@@ -250,6 +250,21 @@ async def test_tls_requires_trusted_ca_and_valid_token() -> None:
             assert caught.value.code == 401
 
 
+async def test_new_certificate_after_an_outage_is_logged_once_with_the_remedy(caplog: pytest.LogCaptureFixture) -> None:
+    async with Cluster(nodes=0, clock="virtual", tls_self_signed=True) as first:
+        access, port = first.access, first.port
+    async with HttpClient(access, log_reachability=True) as client:
+        with pytest.raises(UnreachableError):
+            await client.list(NODES)
+        async with Cluster(nodes=0, clock="virtual", tls_self_signed=True, port=port):
+            for _ in range(2):
+                with pytest.raises(UnreachableError):
+                    await client.list(NODES)
+    refused, untrusted = (record.message for record in caplog.records if record.name == "kube32_sim.client.http")
+    assert "Connection refused" in refused
+    assert "new certificate at each start, so restart this command" in untrusted
+
+
 def test_invalid_client_certificate_leaves_no_temporary_file(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("tempfile.tempdir", str(tmp_path))
     with pytest.raises(ssl.SSLError):
