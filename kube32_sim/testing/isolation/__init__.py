@@ -64,7 +64,7 @@ class Isolation:
         self.clusters = UserClusters()
         self._config = config
         self._defaults = Defaults(config.option, has_private_home=self._has_private_home)
-        self._guard = Guard(self.clusters, lambda: self._defaults.target.kubeconfig)
+        self._guard = Guard(self.clusters, lambda: self._defaults.target.kubeconfig, partial(add_warning, config))
         self._guard.first_advice = _AUTO_ADVICE if setting is None else ""
         self._has_begun = False
         self._items: list[pytest.Item] = []  # including those that are deselected later
@@ -96,6 +96,8 @@ class Isolation:
         """Set where the defaults lead while no fixture has a cluster. None means nowhere."""
         if self._has_begun:
             self._defaults.set_process_target(target)
+            if target is not None:  # The clusters that the kind stand-in has just written to this file must last.
+                self._guard.backups.discard(str(target.kubeconfig))
 
     def allow(self, cluster: BlockingCluster) -> None:
         """Allow connections to a cluster that the plugin has just started, and begin isolation if necessary."""
@@ -172,6 +174,7 @@ class Isolation:
     def pytest_runtest_setup(self) -> Generator[None, Any, None]:
         if self._has_begun:
             self._guard.has_seen_io = False
+            self._guard.backups.undo_mistakes()
             self._defaults.repair()
             # The suite may have imported more libraries since the last test.
             self._guard.install()

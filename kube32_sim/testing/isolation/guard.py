@@ -14,12 +14,14 @@ from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
 from functools import partial, wraps
 from os import environ  # Subprocesses inherit these variables even while a test has replaced `os.environ`.
+from os.path import basename, expanduser, join  # A test may mock these in `os.path`.
 from pathlib import Path
 from socket import socket as Socket  # noqa: N812 - pytest-socket replaces `socket.socket` while tests run.
 from string import Template
 from subprocess import Popen
 from typing import Any
 
+from kube32_sim.testing.isolation.backups import KubeconfigBackups
 from kube32_sim.testing.isolation.user_clusters import NOWHERE_ADDRESS, UserClusters, parse_address
 
 REMEDIES = (
@@ -45,11 +47,13 @@ class Guard:
         has_seen_io: The current test has used the network or started a program.
     """
 
-    def __init__(self, clusters: UserClusters, get_kubeconfig: Callable[[], Path]) -> None:
+    def __init__(self, clusters: UserClusters, get_kubeconfig: Callable[[], Path], warn: Callable[[str], None]) -> None:
         """`get_kubeconfig` returns the simulator's kubeconfig, for a subprocess that needs one."""
         self.first_advice = ""
         self.has_seen_io = False
+        self.backups = KubeconfigBackups(clusters)
         self._clusters = clusters
+        self._warn = warn
         self._get_kubeconfig = get_kubeconfig
         self._refusals: list[str] = []
         self._exported: dict[str, str] = {}  # `os.environ` does not show a direct call of `os.putenv`.
@@ -121,12 +125,22 @@ class Guard:
         variables = {os.fsdecode(name): os.fsdecode(value) for name, value in given.items()}
         directory = os.fsdecode(named.get("cwd") or "")
         kubeconfigs = self._clusters.note_variables(variables, directory)
-        if not kubeconfigs or self._clusters.find_in_files(kubeconfigs):
+        own = str(self._get_kubeconfig())
+        cluster = self._clusters.find_in_files(kubeconfigs)
+        replaced = [path for path in kubeconfigs if path != own] if cluster else []
+        self.backups.prepare_for_program(own, is_substitute=bool(replaced))
+        if chosen := [path for path in replaced if path not in self._clusters.inherited_kubeconfigs]:
+            self._warn(
+                f"a subprocess got the simulator's kubeconfig instead of {', '.join(chosen)}, because its KUBECONFIG "
+                f"led to {cluster}, and that could be a real cluster; to use a made-up kubeconfig, pass its path, as "
+                "with --kubeconfig, and do not put it in KUBECONFIG"
+            )
+        if cluster or not kubeconfigs:
             # Check this file too, because a command such as `aws eks update-kubeconfig` may have added a cluster.
-            kubeconfigs = [str(self._get_kubeconfig())]
-            named["env"] = variables = variables | {"KUBECONFIG": kubeconfigs[0]}
+            kubeconfigs = [own]
+            named["env"] = variables = variables | {"KUBECONFIG": own}
         args = list(args) if isinstance(args, Iterator) else args
-        paths = [os.path.join(directory, path) for path in _list_paths(args, variables)]
+        paths = [join(directory, path) for path in _list_paths(args, variables)]
         if cluster := self._clusters.find_in_files(kubeconfigs + paths):
             self._refuse(f"a subprocess was given the kubeconfig of {cluster}")
         start(process, args, **named)
@@ -185,9 +199,9 @@ def _list_paths(args: Any, variables: Mapping[str, str]) -> set[str]:
     """Return the paths that `Popen`'s arguments may name: alone, as in `--kubeconfig=F`, or within a shell command."""
     is_command_line = isinstance(args, str | bytes | os.PathLike)
     words = set(map(os.fsdecode, [args] if is_command_line else args))
-    if is_command_line or any(os.path.basename(word) in _SHELLS for word in words):
+    if is_command_line or any(basename(word) in _SHELLS for word in words):
         for command in list(words):
             words.update(_QUOTE.split(command), _SHELL_SEPARATOR.split(_QUOTE.sub("", command)))
     words |= {path for word in words for path in word.partition("=")[2].split(os.pathsep)}
-    variables = {"HOME": os.path.expanduser("~"), **variables}
+    variables = {"HOME": expanduser("~"), **variables}
     return words | {Template(re.sub("^~", "${HOME}", word)).safe_substitute(variables) for word in words}

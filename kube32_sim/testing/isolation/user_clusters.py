@@ -2,6 +2,9 @@
 
 They are the servers and proxy URLs in the files directly in `~/.kube` and in every file that $KUBECONFIG has named, and
 the address in $KUBERNETES_SERVICE_HOST. A port that this process has bound is never the user's.
+
+This code runs in the middle of tests that mock functions such as `os.path.isfile`. It must neither call nor believe
+those mocks, so it imports file functions by name, and avoids those that call others, as `realpath` does.
 """
 
 from __future__ import annotations
@@ -13,7 +16,10 @@ import socket
 from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from functools import cache
-from pathlib import Path
+from io import FileIO
+from os import getcwd, listdir, stat
+from os.path import expanduser, join, normpath
+from stat import S_ISREG
 from urllib.parse import urlsplit
 
 from kube32_sim.apimachinery.util.hosts import format_url_host
@@ -29,7 +35,7 @@ _LOOPBACK_ALIASES = ("0.0.0.0", "::", "::1")
 
 def split_kubeconfigs(text: str) -> list[str]:
     """Return the paths in a value of $KUBECONFIG."""
-    return [os.path.expanduser(path) for path in text.split(os.pathsep) if path]
+    return [expanduser(path) for path in text.split(os.pathsep) if path]
 
 
 class UserClusters:
@@ -39,20 +45,22 @@ class UserClusters:
 
     Attributes:
         home: The user's home directory, even if $HOME is a private one.
-        initial_kubeconfigs: `~/.kube/config`, and the files that $KUBECONFIG named when the user started pytest.
+        inherited_kubeconfigs: The files that $KUBECONFIG named when the user started pytest.
+        initial_kubeconfigs: Those, and `~/.kube/config`.
         named_kubeconfigs: Those, and the files that the variable has named since.
     """
 
     def __init__(self) -> None:
-        home = os.path.expanduser("~")
+        home = expanduser("~")
         self.named_kubeconfigs: set[str] = set()
         self._servers: dict[int, dict[str, str]] = {}  # descriptions by port and host
         self._bound_hosts: dict[int, frozenset[str]] = {}  # by port
-        initial = [*self.note_variables(os.environ), os.path.join(home, ".kube", "config")]
+        initial = self.note_variables(os.environ)
         self._sources = os.environ.get(_SOURCES_VARIABLE) or json.dumps([home, initial, _get_service_url(os.environ)])
-        self.home, self.initial_kubeconfigs, service_url = json.loads(self._sources)
+        self.home, self.inherited_kubeconfigs, service_url = json.loads(self._sources)
+        self.initial_kubeconfigs = [*self.inherited_kubeconfigs, join(self.home, ".kube", "config")]
         self.named_kubeconfigs.update(self.initial_kubeconfigs)
-        self._directories = {os.path.join(path, ".kube") for path in (home, self.home)}
+        self._directories = {join(path, ".kube") for path in (home, self.home)}
         self._add_server(service_url, "$KUBERNETES_SERVICE_HOST")
 
     def export_sources(self) -> None:
@@ -62,9 +70,9 @@ class UserClusters:
     def note_variables(self, variables: Mapping[str, str], directory: str = "") -> list[str]:
         """Remember what the environment of a process in `directory` selects, and return the paths in its KUBECONFIG."""
         self._add_server(_get_service_url(variables), "$KUBERNETES_SERVICE_HOST")
-        paths = [os.path.join(directory, path) for path in split_kubeconfigs(variables.get("KUBECONFIG", ""))]
+        paths = [join(directory, path) for path in split_kubeconfigs(variables.get("KUBECONFIG", ""))]
         with suppress(OSError):  # A test may have removed the current directory.
-            paths = list(map(os.path.abspath, paths))
+            paths = [normpath(join(getcwd(), path)) for path in paths]
         self.named_kubeconfigs.update(paths)
         return paths
 
@@ -102,9 +110,9 @@ class UserClusters:
 
     def find_in_files(self, paths: Iterable[str]) -> str | None:
         """Find a cluster in those of the paths that lead to a kubeconfig of the user's. Other files are not read."""
-        files = set(map(os.path.realpath, filter(os.path.isfile, paths)))
-        for path in filter(os.path.isfile, self._list_kubeconfigs()):
-            for url in _read_urls(path) if os.path.realpath(path) in files else ():
+        files = set(map(_identify_file, paths))
+        for path in self._list_kubeconfigs():
+            for url in _read_urls(path) if _identify_file(path) in files else ():
                 self._add_server(url, path)
                 if (address := parse_address(url)) and self.find_by_address(*address):
                     return _describe_server(url, path)
@@ -115,7 +123,7 @@ class UserClusters:
         paths = set(self.named_kubeconfigs)
         for directory in self._directories:
             with suppress(OSError):
-                paths.update(os.path.join(directory, name) for name in os.listdir(directory))
+                paths.update(join(directory, name) for name in listdir(directory))
         return sorted(paths)
 
     def _add_server(self, url: str, source: str) -> None:
@@ -153,12 +161,21 @@ def _resolve(host: str) -> frozenset[str]:
     return frozenset()
 
 
+def _identify_file(path: str) -> tuple[int, ...] | None:
+    """Return a value that all paths of a file share until it changes, or None if there is no regular file."""
+    with suppress(OSError, ValueError):
+        status = stat(path)
+        if S_ISREG(status.st_mode):
+            return status.st_dev, status.st_ino, status.st_size, status.st_mtime_ns
+    return None
+
+
 def _read_urls(path: str) -> list[str]:
     """Return the servers and proxy URLs in a kubeconfig, or nothing if it is missing or unreadable."""
     with suppress(OSError):
-        if os.path.isfile(path):  # Reading a pipe could block, and would take its content from the code under test.
-            status = os.stat(path)
-            return _scan_urls(path, (status.st_ino, status.st_size, status.st_mtime_ns))
+        # Reading a pipe could block, and would take its content from the code under test.
+        if version := _identify_file(path):
+            return _scan_urls(path, version)
     return []
 
 
@@ -169,7 +186,7 @@ def _scan_urls(path: str, version: object) -> list[str]:
 
     urls = []
     # Invalid YAML and every unexpected shape only end the search, and one bad entry does not hide the others.
-    with Path(path).open("rb") as file, suppress(Exception):
+    with FileIO(path) as file, suppress(Exception):
         for entry in next(yaml.load_all(file, getattr(yaml, "CSafeLoader", yaml.SafeLoader)))["clusters"]:
             with suppress(Exception):
                 urls += [entry["cluster"].get("server"), entry["cluster"].get("proxy-url")]

@@ -393,6 +393,43 @@ def test_kubeconfig_of_a_conftest_is_set_back(suite: Suite, production: Kube32, 
     )
 
 
+EDITED_KUBECONFIGS = """
+from helpers import *
+
+def configure(arguments, **variables):
+    subprocess.run(["kubectl", "config", *arguments.split()], env=os.environ | variables, check=True)
+
+@pytest.fixture(scope="module", autouse=True)
+def namespace(kube32_session):
+    configure("set-context --current --namespace=chosen")
+
+def test_edits_a_temporary_file():
+    configure("set-cluster a --server=https://127.0.0.1:1", KUBECONFIG="made-up")
+    configure("set-cluster b --server=https://127.0.0.1:2", KUBECONFIG="made-up")
+    configure("set-context --current --namespace=mistake", KUBECONFIG="made-up")
+
+def test_adds_a_cluster_to_the_simulators_file():
+    configure(f"set-cluster kube32-sim --server={REAL_URL}")
+
+def test_passes_the_path_of_a_made_up_file():
+    configure("set-cluster a --server=https://127.0.0.1:1 --kubeconfig=passed")
+    configure("set-cluster a --server=https://127.0.0.1:2 --kubeconfig=passed")
+    assert server("passed") == "https://127.0.0.1:2"
+
+def test_later(kube32_session):
+    subprocess.run(["kubectl", "get", "secrets"], check=True)
+    assert kube32_session.requests("list", "secrets")[0].namespace == "chosen"
+"""
+
+
+@pytest.mark.usefixtures("production")
+def test_replaced_kubeconfig_gets_a_warning_and_mistaken_edits_do_not_reach_later_tests(suite: Suite) -> None:
+    suite.write(test_it=EDITED_KUBECONFIGS)
+    result = suite.run()
+    result.assert_outcomes(passed=4, warnings=1)
+    result.stdout.fnmatch_lines(["*::test_edits_a_temporary_file", "*instead of */made-up, *pass its path*"])
+
+
 USERS_FILE_LATER = """
 from helpers import *
 

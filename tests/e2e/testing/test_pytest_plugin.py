@@ -250,6 +250,7 @@ def test_nothing_is_imported():
         "kube32_sim.testing.clusters",
         "kube32_sim.testing.environment",
         "kube32_sim.testing.isolation",
+        "kube32_sim.testing.isolation.backups",
         "kube32_sim.testing.isolation.defaults",
         "kube32_sim.testing.isolation.guard",
         "kube32_sim.testing.isolation.user_clusters",

@@ -27,7 +27,12 @@ PRINT_KUBECONFIG = ["sh", "-c", 'echo "$KUBECONFIG"']
 
 
 @pytest.fixture
-def guard(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Guard:
+def warnings() -> list[str]:
+    return []
+
+
+@pytest.fixture
+def guard(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, warnings: list[str]) -> Guard:
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("HOME", str(tmp_path))
     monkeypatch.setenv("KUBECONFIG", os.pathsep.join(["missing", "other", "config"]))
@@ -35,7 +40,7 @@ def guard(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Guard:
     monkeypatch.setenv("KUBERNETES_SERVICE_PORT", "6")
     # The guard never removes its patches, so let `monkeypatch` make them.
     monkeypatch.setattr("kube32_sim.testing.isolation.guard.setattr", monkeypatch.setattr, raising=False)
-    return Guard(UserClusters(), lambda: Path("simulator"))
+    return Guard(UserClusters(), lambda: Path("simulator"), warnings.append)
 
 
 @pytest.fixture
@@ -221,6 +226,40 @@ def test_program_gets_the_simulators_kubeconfig(guard: Guard, env: dict[str, str
     assert subprocess.check_output(PRINT_KUBECONFIG, env=env) == b"simulator\n"
     assert (os.environ if env is None else env) == before
     assert guard.pop_refusals() == ""
+
+
+@pytest.mark.parametrize("env", [None, {}, {"KUBECONFIG": "new"}], ids=["inherited", "unset", "harmless"])
+def test_no_warning_unless_a_choice_is_replaced(guard: Guard, warnings: list[str], env: dict[str, str] | None) -> None:
+    protect(guard, "https://prod.invalid")
+    subprocess.run(["true"], env=env, check=True)
+    assert warnings == []
+
+
+@pytest.mark.parametrize(
+    "function",
+    [
+        *(f"os.path.{name}" for name in ("isfile", "expanduser", "abspath", "realpath", "join", "basename")),
+        *("os.stat", "os.listdir", "os.getcwd", "pathlib.Path.open", "builtins.open"),
+    ],
+)
+def test_mock_of_a_file_function_is_neither_called_nor_believed(guard: Guard, function: str) -> None:
+    protect(guard, "https://prod.invalid")
+    write_kubeconfig("new", "https://staging.invalid")
+    with patch(function, return_value=False) as mock:
+        os.environ["KUBECONFIG"] = "~/new"
+        output = subprocess.check_output(PRINT_KUBECONFIG, executable="/bin/sh")
+    mock.assert_not_called()
+    assert output == b"simulator\n"
+
+
+def test_backup_is_not_written_through_a_link_to_the_users_file(guard: Guard) -> None:
+    Path("simulator").touch()
+    protect(guard, "https://prod.invalid")
+    subprocess.run(["true"], check=True)
+    Path("simulator").unlink()
+    Path("simulator").symlink_to("config")
+    guard.backups.undo_mistakes()
+    assert "prod.invalid" in Path("config").read_text()
 
 
 def test_program_does_not_inherit_a_kubeconfig_from_putenv(guard: Guard) -> None:

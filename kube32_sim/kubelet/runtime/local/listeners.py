@@ -1,4 +1,7 @@
-"""Find out which processes listen on the host's TCP ports."""
+"""Find out which processes listen on the host's TCP ports.
+
+The pytest plugin asks this while a test may have mocked `open` or `os.listdir`, so file functions are imported by name.
+"""
 
 from __future__ import annotations
 
@@ -8,6 +11,8 @@ import struct
 import sys
 from collections.abc import Collection, Iterable
 from contextlib import suppress
+from io import FileIO
+from os import listdir, readlink
 from typing import TYPE_CHECKING, NamedTuple
 
 from kube32_sim.apimachinery.util.hosts import normalize_host
@@ -61,8 +66,8 @@ def _read_socket_tables() -> dict[str, tuple[str, int]]:
     """Return the address and port of each listening socket, by the name that it has among a process's files."""
     sockets = {}
     for family, table in ((socket.AF_INET, "tcp"), (socket.AF_INET6, "tcp6")):
-        with suppress(FileNotFoundError), open(f"/proc/net/{table}", encoding="ascii") as file:
-            for fields in map(str.split, file):
+        with suppress(FileNotFoundError), FileIO(f"/proc/net/{table}") as file:
+            for fields in map(str.split, file.readall().decode().splitlines()):
                 if fields[3] == _LISTEN:
                     address, port = fields[1].split(":")
                     sockets[f"socket:[{fields[9]}]"] = (_parse_address(family, address), int(port, 16))
@@ -91,9 +96,9 @@ def _parse_address(family: int, text: str) -> str:
 def _list_open_files(pid: int) -> list[str]:
     names = []
     with suppress(OSError):
-        for descriptor in os.listdir(f"/proc/{pid}/fd"):
+        for descriptor in listdir(f"/proc/{pid}/fd"):
             with suppress(OSError):
-                names.append(os.readlink(f"/proc/{pid}/fd/{descriptor}"))
+                names.append(readlink(f"/proc/{pid}/fd/{descriptor}"))
     return names
 
 
