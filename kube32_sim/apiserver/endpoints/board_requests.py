@@ -81,6 +81,36 @@ def get_patch_content_type(context: RequestContext) -> str:
     return "application/merge-patch+json"
 
 
+def check_misplaced_pod_status(context: RequestContext, data: bytes) -> None:
+    """Warn about a patch that reports a status to the pod itself, where it is dropped.
+
+    Raises:
+        ApiError: 415 if it is sent as `application/json`. The usual message would only lead to another media type.
+    """
+    if not context.resource_type.lenient or context.resource_type.kind != "Pod" or context.info.subresource:
+        return
+    patch = _parse_merge_patch(data)
+    if not patch.get("status"):
+        return
+    advice = (
+        "a patch of the pod itself cannot change its status; send it to /api/v1/namespaces/NAMESPACE/pods/NAME/status"
+    )
+    if context.request.content_type == "application/json":
+        raise errors.ApiError(415, "UnsupportedMediaType", f"415: Unsupported Media Type; {advice}", {})
+    # A client that edits a pod often sends back the status that it has read, and does not mean to change it.
+    if patch.keys().isdisjoint(("metadata", "spec")):
+        context.warnings.append(advice)
+
+
+def _parse_merge_patch(data: bytes) -> JsonObject:
+    """Return a patch that is a JSON object, or else {}. The patcher reports any error."""
+    try:
+        patch = orjson.loads(data)
+    except orjson.JSONDecodeError:
+        return {}
+    return patch if isinstance(patch, dict) else {}
+
+
 def route_node_status_patch(registry: Registry, request: WriteRequest, data: bytes) -> WriteRequest:
     """Return the request, adjusted so that a Node patch that contains `status` also writes the status.
 
@@ -91,11 +121,8 @@ def route_node_status_patch(registry: Registry, request: WriteRequest, data: byt
     """
     if request.resource_type.kind != "Node" or request.subresource:
         return request
-    try:
-        patch = orjson.loads(data)
-    except orjson.JSONDecodeError:
-        return request  # The patcher reports the error.
-    if not isinstance(patch, dict) or not patch.get("status"):
+    patch = _parse_merge_patch(data)
+    if not patch.get("status"):
         return request
     authorize(registry.authorizer, request.user, _build_attributes(request, "patch", "status"))
     return request._replace(subresource="status") if len(patch) == 1 else request._replace(with_status=True)

@@ -385,6 +385,7 @@ class ResourceHandler:
         self, context: RequestContext, resource_type: ResourceType
     ) -> tuple[Patcher | ApplyConfiguration, options.WriteOptions]:
         data = await read_body(context.request)
+        board_requests.check_misplaced_pod_status(context, data)
         patcher = Patcher(data, board_requests.get_patch_content_type(context), resource_type)
         # A few copy operations can produce a large object.
         context.input_size = LARGE_INPUT_BYTES if patcher.kind == "json" and b'"copy"' in data else len(data)

@@ -169,6 +169,23 @@ async def test_rejected_patch_of_a_board_names_the_profile_that_accepts_it(clust
     assert "--profile kube32" in response.json()["message"]
 
 
+@pytest.mark.parametrize("options", [{}, {"strict": True}], ids=["default", "strict"])
+async def test_status_in_a_patch_of_the_pod_itself_is_pointed_to_the_subresource(send):
+    refused = await send("PATCH", POD, pod_status())
+    assert refused.status == 415
+    assert refused.json()["message"].endswith("/pods/NAME/status")
+    dropped = await send("PATCH", POD, pod_status(), Content_Type="application/merge-patch+json")
+    assert dropped.json()["status"]["phase"] == "Pending"
+    assert "/pods/NAME/status" in dropped.header("warning")
+
+
+async def test_pod_that_is_sent_back_whole_gets_no_warning_about_its_status(send):
+    whole = (await send("GET", POD)).json()
+    response = await send("PATCH", POD, whole, Content_Type="application/merge-patch+json")
+    assert response.status == 200
+    assert not response.header("warning")
+
+
 async def test_empty_log_has_a_warning_until_the_board_uploads_a_line(cluster, send):
     await send("PATCH", f"{POD}/status", pod_status())
     response = await request_once(cluster.port, "GET", f"{POD}/log")
