@@ -16,6 +16,7 @@ from http.client import HTTPConnection, HTTPException
 LEASES = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases"
 PODS = "/api/v1/pods?fieldSelector=spec.nodeName%3Dshelf"
 READY = [{"type": "Ready", "status": "True"}]
+BUFFER_SIZES = {f"reads-{size}-kib": size * 1024 for size in (1, 2, 3, 4, 8)}
 STATUS_FLAWS = {
     "no-ip": {"podIP": ""},
     "no-container-status": {"containerStatuses": []},
@@ -87,6 +88,8 @@ class Kubelet:
             self.send("DELETE", path, {"gracePeriodSeconds": 0}, tolerate=[404])
 
     def start(self, path, pod):
+        if self.flaw == "starts-nothing":
+            return
         (container,) = pod["spec"]["containers"]
         if self.flaw == "needs-resources" and "requests" not in container["resources"]:
             sys.exit("KeyError: 'requests'")
@@ -95,7 +98,12 @@ class Kubelet:
         status |= STATUS_FLAWS.get(self.flaw, {})
         if pod["spec"]["restartPolicy"] == "Never" and self.flaw != "never-succeeds":
             status = {"phase": "Succeeded"}
-        self.send("PUT", f"{path}/status", pod | {"status": status}, tolerate=[404, 409])
+        self.send(
+            "PUT",
+            path if self.flaw == "no-subresource" else f"{path}/status",
+            pod | {"status": status},
+            tolerate=[404, 409],
+        )
         if self.flaw == "has-seven-slots" and len(self.running) == 7:
             self.send("PATCH", "/api/v1/namespaces/kube-system/pods/twin/status", {"status": {"phase": "Failed"}})
         self.ever_started.add(self.get_key(pod))
@@ -105,7 +113,7 @@ class Kubelet:
     def sync(self):
         """List the pods, as a script that polls does each time."""
         path = PODS.replace("/pods", "/namespaces/default/pods") if self.flaw == "only-default" else PODS
-        pods = json.loads(self.send("GET", path).read(4096 if self.flaw == "reads-4-kib" else None))["items"]
+        pods = json.loads(self.send("GET", path).read(BUFFER_SIZES.get(self.flaw)))["items"]
         if self.flaw != "keeps-vanished":
             self.running &= set(map(self.get_key, pods))
         for pod in pods[:1] if self.flaw == "first-pod-only" else pods:

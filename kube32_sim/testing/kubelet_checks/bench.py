@@ -38,6 +38,7 @@ class Bench:
         name: The name of the script's node, once it has registered.
         expected: What the latest step waited for.
         lease_seconds: The duration of the node's Lease when `poll` last saw it. It outlasts the Lease's deletion.
+        has_started_pod: `poll` has seen a pod that was Running or had Succeeded.
     """
 
     def __init__(self, cluster: Cluster, script: Script | None, timeout: float | None) -> None:
@@ -48,6 +49,7 @@ class Bench:
         self.name = ""
         self.expected = "the command starts"
         self.lease_seconds = DEFAULT_LEASE_SECONDS
+        self.has_started_pod = False
         self._timeout = timeout
 
     def find(self, resource: GroupResource, name: str = "", namespace: str = "") -> JsonObject:
@@ -97,6 +99,8 @@ class Bench:
         deadline = clock.monotonic() + seconds
         while self.exit_code is None:
             self.lease_seconds = get_nested(self.lease, "spec.leaseDurationSeconds") or self.lease_seconds
+            phases = (get_nested(each.get_object(), "status.phase") for each in self.cluster.store.list(PODS))
+            self.has_started_pod = self.has_started_pod or any(phase in ("Running", "Succeeded") for phase in phases)
             if condition():
                 return True
             if clock.monotonic() >= deadline:

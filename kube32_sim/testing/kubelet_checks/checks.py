@@ -20,7 +20,11 @@ from kube32_sim.features.faults.scenario import MAX_LATENCY
 from kube32_sim.features.why.diagnosis import reports_first_container_ready
 from kube32_sim.scheduler.cache import HOSTNAME_LABEL
 from kube32_sim.testing.kubelet_checks.bench import MAX_LEASE_SECONDS, Bench, CheckError
-from kube32_sim.testing.kubelet_checks.evidence import explain_rejected_write, explain_unparsed_request
+from kube32_sim.testing.kubelet_checks.evidence import (
+    explain_misplaced_status,
+    explain_rejected_write,
+    explain_unparsed_request,
+)
 from kube32_sim.testing.kubelet_checks.script import Script
 
 OUTAGE_SECONDS = 8
@@ -64,9 +68,7 @@ async def check_lease(bench: Bench) -> None:
     seconds = _compute_expiry_wait(bench)
     bench.expected = f"the node stays Ready for {seconds}s"
     has_failed = await bench.poll(lambda: not is_node_ready(bench.node), seconds)
-    # A status report can make the node Ready again between two polls, but the Event remains.
-    has_expired = any(event.get("reason") == "NodeNotReady" for event in await bench.api.events("nodes"))
-    if has_failed or has_expired or bench.exit_code is not None:
+    if has_failed or await _has_node_failed(bench) or bench.exit_code is not None:
         is_self_reported = find_condition(bench.node, "Ready").get("status") in ("False", None)
         seen = f"node {bench.name} did not stay Ready with a Lease of {bench.lease_seconds}s"
         raise CheckError(seen, REPORT_READY if is_self_reported else RENEW_LEASE)
@@ -86,11 +88,13 @@ async def check_pod(bench: Bench) -> None:
 
 
 async def check_pods(bench: Bench) -> None:
-    """Make eight pods Ready at once, and run a pod that replaces another of the same name.
+    """Make eight pods Ready at once, run a pod that replaces another of the same name, and keep the node Ready.
 
-    The pods arrive in steps, so that a failure has only one likely cause. The unusual ones come while the list is still
-    short, and the last comes alone, so that a list that is too long is noticed before the replacement.
+    The pods arrive in steps, so that a failure has only one likely cause. The unusual ones come in a list no longer
+    than one that the script has read, and the last comes alone, so that a list that is too long is noticed before the
+    replacement.
     """
+    await _try_ordinary_pods(bench)
     other = _build_pod("twin", SMALL_POD_MEMORY, namespace=OTHER_NAMESPACE)
     remedy = f"use the metadata.namespace of each pod, and GET /api/v1/pods, which has all namespaces: {RUN_PODS}"
     await _run_pods(bench, [(other, remedy)])
@@ -113,6 +117,12 @@ async def check_pods(bench: Bench) -> None:
     if not await bench.expect("eight pods are Ready at once", lambda: count_ready() == 8):
         raise CheckError(f"only {count_ready()} of 8 pods stayed Ready", "keep each pod running until it is deleted")
     await _replace_pod(bench, "web-4")
+    bench.expected = "the node stays Ready while its pods start"
+    if await _has_node_failed(bench):
+        raise CheckError(
+            f"node {bench.name} did not stay Ready while it started its pods, with a Lease of {bench.lease_seconds}s",
+            "renew the Lease between the starts of two pods, or start them without blocking",
+        )
 
 
 async def check_memory(bench: Bench) -> None:
@@ -189,7 +199,7 @@ async def check_reboot(bench: Bench) -> None:
     await _start_script(bench.script)
     remedy = "keep the node's name, and if registering returns 409, PATCH the existing Node and carry on"
     await _expect_renewal(bench, "the script was killed and started again", remedy)
-    await _run_pod(bench)
+    await _run_pod(bench, READ_ALL_PODS)
     if not await bench.expect("both pods use memory", lambda: any(map(lt, _read_free_memory(bench), with_one_pod))):
         raise CheckError(
             f"node {bench.name} had {min(with_one_pod)} bytes free with one pod, and no less with two after a reboot",
@@ -271,6 +281,9 @@ CHECKS: dict[str, Callable[[Bench], Awaitable[None]]] = {
     "eviction": check_eviction,
     "rejoin": check_rejoin,
 }
+# These checks ask for nothing before their first pod, so one that fails without it shows that the script starts none.
+BEGIN_WITH_POD = frozenset(("pod", "pods", "memory", "job", "endpoints", "reboot", "eviction"))
+NEED_POD = BEGIN_WITH_POD | {"daemonset", "outage"}
 
 
 async def _start_script(script: Script) -> None:
@@ -298,12 +311,18 @@ def _explain_missing_node(bench: Bench) -> CheckError:
 async def _expect_ready_node(bench: Bench) -> None:
     if not await bench.expect("the node is Ready", lambda: is_node_ready(bench.node)):
         status = find_condition(bench.node, "Ready").get("status", "missing")
-        remedy = _add_chunk_remedy(bench, REPORT_READY) if bench.exit_code is not None else REPORT_READY
+        remedy = _add_list_remedy(bench, REPORT_READY) if bench.exit_code is not None else REPORT_READY
         raise (
             explain_rejected_write(bench, NODES)
             or _explain_spelling(f"the Ready condition of node {bench.name}", status, "True")
             or CheckError(f"the Ready condition of node {bench.name} is {status}", remedy)
         )
+
+
+async def _has_node_failed(bench: Bench) -> bool:
+    # A status report can make the node Ready again between two polls, but the Event remains.
+    has_expired = any(event.get("reason") == "NodeNotReady" for event in await bench.api.events("nodes"))
+    return has_expired or not is_node_ready(bench.node)
 
 
 async def _expect_lease(bench: Bench) -> None:
@@ -390,7 +409,7 @@ async def _run_job(bench: Bench) -> None:
     await _create(bench, "batch/v1", "Job", {"backoffLimit": 0, "template": _build_template(exits=True)})
     if not await bench.expect("the Job is Complete", lambda: is_condition_true(bench.find(JOBS), "Complete")):
         remedy = "to complete a Job, report phase Succeeded when a pod whose restartPolicy is not Always has ended"
-        raise _explain_pod(bench, bench.find_pod(), remedy)
+        raise _explain_pod(bench, bench.find_pod(), remedy if bench.has_started_pod else RUN_PODS)
 
 
 async def _run_pod(bench: Bench, remedy: str = RUN_PODS) -> None:
@@ -403,6 +422,18 @@ async def _run_pods(bench: Bench, pods: Sequence[tuple[JsonObject, str]]) -> Non
         await bench.api.create(pod)
     for pod, remedy in pods:
         await _expect_ready_pod(bench, remedy, get_name(pod), pod["metadata"]["namespace"])
+
+
+async def _try_ordinary_pods(bench: Bench) -> None:
+    """Show that the script runs pods at all, and can read a list of two. Leave no pod behind."""
+    await _run_pods(bench, [(_build_pod("ordinary-1", SMALL_POD_MEMORY), RUN_PODS)])
+    await _run_pods(bench, [(_build_pod("ordinary-2", SMALL_POD_MEMORY), READ_ALL_PODS)])
+    for name in ("ordinary-1", "ordinary-2"):
+        await bench.api.delete(f"pod/{name}", grace_period=0)
+    # The second pod's status has made the list longer. If that has crashed the script, no unusual pod must be blamed.
+    remedy = f"{READ_ALL_PODS}; also carry on when a pod vanishes from it"
+    await _run_pods(bench, [(_build_pod("ordinary-3", SMALL_POD_MEMORY), remedy)])
+    await bench.api.delete("pod/ordinary-3", grace_period=0)
 
 
 async def _replace_pod(bench: Bench, name: str) -> None:
@@ -446,10 +477,11 @@ def _explain_pod(bench: Bench, pod: JsonObject, remedy: str) -> CheckError:
         return CheckError(seen, remedy if is_node_ready(bench.node) else f"{RENEW_LEASE}, and {REPORT_READY}")
     readiness = "Ready" if is_condition_true(pod, "Ready") else "not Ready"
     return (
-        explain_rejected_write(bench, PODS)
+        explain_misplaced_status(bench, pod)
+        or explain_rejected_write(bench, PODS)
         or _explain_spelling(f"the phase of {subject}", phase, "Running", "Succeeded")
         or _explain_spelling(f"the Ready condition of {subject}", find_condition(pod, "Ready").get("status"), "True")
-        or CheckError(f"{subject} is {phase} and {readiness}", _add_chunk_remedy(bench, remedy))
+        or CheckError(f"{subject} is {phase} and {readiness}", _add_list_remedy(bench, remedy))
     )
 
 
@@ -460,9 +492,11 @@ def _explain_spelling(subject: str, actual: str | None, *choices: str) -> CheckE
     return None
 
 
-def _add_chunk_remedy(bench: Bench, remedy: str) -> str:
-    """Extend a remedy if the script has been sent chunks, and has never shown that it can read a pod."""
+def _add_list_remedy(bench: Bench, remedy: str) -> str:
+    """Extend a remedy if the script has been sent a list, and has never shown that it can read a pod."""
     has_listed = any((each.verb, each.resource) == ("list", "pods") for each in bench.requests.list_requests())
-    if bench.cluster.options.strict and has_listed and not bench.list_writes(PODS):
-        return f"decode the list of pods, which a board sends with Transfer-Encoding: chunked; then {remedy}"
-    return remedy
+    if not has_listed or bench.list_writes(PODS):
+        return remedy
+    if bench.cluster.options.strict:
+        return f"read and decode the whole list, which a board sends with Transfer-Encoding: chunked; then {remedy}"
+    return f"{remedy}; read the whole list, in which one pod can take 3 KiB" if bench.find_pod() else remedy

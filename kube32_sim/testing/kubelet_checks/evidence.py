@@ -5,7 +5,8 @@ from __future__ import annotations
 import re
 
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.apimachinery.types import GroupResource
+from kube32_sim.apimachinery.group_resources import PODS
+from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.testing.kubelet_checks.bench import WRITE_METHODS, Bench, CheckError
 
 MAX_OUTPUT_LINES = 10
@@ -27,6 +28,20 @@ def explain_rejected_write(bench: Bench, resource: GroupResource) -> CheckError 
             return CheckError(rejection, f"send the header Content-Type: {media_type}")
         if request.code in (400, 403, 405, 422):
             return CheckError(_shorten(request.message), f"correct that, because {rejection}")
+    return None
+
+
+def explain_misplaced_status(bench: Bench, pod: JsonObject) -> CheckError | None:
+    """Explain that the latest report of a pod's status went to the pod itself, if it did."""
+    for request in reversed(bench.list_writes(PODS)):
+        if (request.namespace, request.name) != (pod["metadata"]["namespace"], pod["metadata"]["name"]):
+            continue
+        if request.subresource:
+            break
+        # The body of a JSON patch is a list, and one of an unknown media type has not been decoded.
+        if not isinstance(request.body, dict) or "status" in request.body:
+            line = f"{WRITE_METHODS[request.verb]} {request.uri.partition('?')[0]}"
+            return CheckError(f"{line} cannot change the pod's status", f"use {line}/status")
     return None
 
 

@@ -17,7 +17,7 @@ from kube32_sim.apimachinery.util.hosts import get_client_host, list_remote_host
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import OptionKeywords, ServeOptions
 from kube32_sim.testing.kubelet_checks.bench import DEFAULT_LEASE_SECONDS, Bench, CheckError
-from kube32_sim.testing.kubelet_checks.checks import CHECKS, join
+from kube32_sim.testing.kubelet_checks.checks import BEGIN_WITH_POD, CHECKS, NEED_POD, join
 from kube32_sim.testing.kubelet_checks.evidence import (
     describe_failure,
     explain_rejected_write,
@@ -36,13 +36,35 @@ class CheckResult:
 
 
 @dataclass
+class _PodStarts:
+    """Finds out from the finished checks whether a kubelet starts no pod at all, which is then reported only once."""
+
+    has_started_any: bool = False
+    failed_checks: set[str] = field(default_factory=set)
+
+    def record(self, result: CheckResult, bench: Bench) -> None:
+        self.has_started_any |= bench.has_started_pod
+        if result.result == "Failed" and result.name in BEGIN_WITH_POD:
+            self.failed_checks.add(result.name)
+
+    def rules_out(self, name: str) -> bool:
+        """Return whether a check needs a pod, and the kubelet has been found to start none."""
+        return name in NEED_POD and bool(self.failed_checks) and not self.has_started_any
+
+    def list_repeats(self, names: Sequence[str]) -> list[str]:
+        """Return the checks that are ruled out, except for the first of those that have shown why."""
+        first = next((name for name in names if name in self.failed_checks), None)
+        return [name for name in names if name != first and self.rules_out(name)]
+
+
+@dataclass
 class CheckRunner:
     """One run of checks against a command, whose words may contain `{url}` and `{name}`.
 
     Attributes:
         timeout: The real seconds to wait for each step, or None for the default.
         jobs: The number of checks at a time, or None for all.
-        on_finished: Is called with the name of each check that has run to its end.
+        on_finished: Is called with the name of each check that has run to its end, or is skipped for lack of pods.
     """
 
     command: list[str]
@@ -51,9 +73,10 @@ class CheckRunner:
     strict: bool = False
     on_finished: Callable[[str], None] = lambda name: None
     _join_failures: dict[str, str] = field(default_factory=dict, init=False)
+    _pod_starts: _PodStarts = field(default_factory=_PodStarts, init=False)
 
     async def run(self, names: Sequence[str]) -> list[CheckResult]:
-        """Return the results in order. Of the checks whose script did not join, the first fails and the rest skip."""
+        """Return the results in order. A script that does not join, or starts no pod, fails only one check for it."""
         slots = asyncio.Semaphore(self.jobs or len(names))
 
         async def run_in_turn(name: str) -> CheckResult:
@@ -63,6 +86,7 @@ class CheckRunner:
         async with asyncio.TaskGroup() as group:
             tasks = [group.create_task(run_in_turn(name)) for name in names]
         results = {name: task.result() for name, task in zip(names, tasks, strict=True)}
+        results |= {name: CheckResult(name, "Skipped") for name in self._pod_starts.list_repeats(names)}
         if first := next((name for name in names if name in self._join_failures), None):
             message = self._join_failures[first]
             if self.jobs != 1 and any(each.result != "Skipped" for each in results.values()):
@@ -73,6 +97,9 @@ class CheckRunner:
     async def _run_check(self, name: str) -> CheckResult:
         if self._join_failures:
             return CheckResult(name, "Skipped")
+        if self._pod_starts.rules_out(name):
+            self.on_finished(name)
+            return CheckResult(name, "Skipped")
         async with self._open_bench() as bench:
             try:
                 await join(bench)
@@ -80,6 +107,7 @@ class CheckRunner:
                 self._join_failures[name] = describe_failure(bench, error)
                 return CheckResult(name, "Skipped")
             result = await _run_joined_check(name, bench)
+            self._pod_starts.record(result, bench)
         self.on_finished(name)
         return result
 
@@ -118,7 +146,11 @@ class BoardRunner:
         """
         results = {name: CheckResult(name, "Skipped") for name in names}
         lease_seconds = DEFAULT_LEASE_SECONDS
+        pod_starts = _PodStarts()
         for name in names:
+            if pod_starts.rules_out(name):
+                self.on_finished(name)
+                continue
             async with _build_cluster(
                 strict=self.strict, host=self.host, port=self.port, allow_anonymous=True
             ) as cluster:
@@ -136,6 +168,7 @@ class BoardRunner:
                     results[name] = CheckResult(name, "Failed", describe_failure(bench, error))
                     break
                 results[name] = await _run_joined_check(name, bench)
+                pod_starts.record(results[name], bench)
                 lease_seconds = bench.lease_seconds
             self.on_finished(name)
         return list(results.values())

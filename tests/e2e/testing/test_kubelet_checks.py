@@ -4,7 +4,7 @@ import asyncio
 import json
 import re
 import sys
-from contextlib import suppress
+from contextlib import asynccontextmanager, suppress
 from http.client import HTTPException
 from types import SimpleNamespace
 from unittest.mock import AsyncMock
@@ -51,7 +51,9 @@ POLLING_FLAWS = {
     "no-container-status": ("pod", ["kubectl shows READY 0/1; report status.containerStatuses"]),
     "lowercase-true": ("pod", ['the Ready condition of pod default/check is "true"; write "True"']),
     "first-pod-only": ("pods", ["not Ready; read the whole list"]),
-    "reads-4-kib": ("pods", ["not Ready; read the whole list"]),
+    "reads-1-kib": ("pods", ["read the whole list"]),
+    **{f"reads-{size}-kib": ("pods", ["not Ready; read the whole list"]) for size in (2, 3, 4, 8)},
+    "no-subresource": ("pod", ["use PUT /api/v1/namespaces/default/pods/check/status"]),
     "only-default": ("pods", ["pod kube-system/twin is Pending and not Ready; use the metadata.namespace of each pod"]),
     "needs-resources": ("pods", ["accept a pod without labels and without resources.requests.memory"]),
     "remembers-names": ("pods", ["remember pods by metadata.uid, not by name"]),
@@ -104,7 +106,7 @@ class SteppedBench(Bench):
 
     def __init__(self, cluster, flaw):
         self.kubelet = Kubelet(cluster.url, flaw)
-        script = AsyncMock(exit_code=None, start=lambda: asyncio.to_thread(self.kubelet.register))
+        script = AsyncMock(exit_code=None, output=b"", start=lambda: asyncio.to_thread(self.kubelet.register))
         super().__init__(cluster, script, timeout=6)
 
     def sync_kubelet(self):
@@ -149,6 +151,43 @@ async def test_pods_check_fails_a_kubelet_that_skips_only_the_replacement():
             await run_check("pods", bench)
 
 
+async def test_pods_check_fails_a_kubelet_whose_lease_expires_while_it_starts_pods():
+    loop = asyncio.get_running_loop()
+    async with Cluster(nodes=0, clock="virtual") as cluster:
+        bench = SteppedBench(cluster, "")
+        start = bench.kubelet.start
+
+        def start_slowly(path, pod):
+            start(path, pod)
+            asyncio.run_coroutine_threadsafe(cluster.advance(5), loop).result()
+
+        bench.kubelet.start = start_slowly
+        with pytest.raises(CheckError, match="did not stay Ready while it started its pods"):
+            await run_check("pods", bench)
+
+
+class SteppedRunner(CheckRunner):
+    """Runs each check on a `SteppedBench`. Its command is a list of flaws, one for each check that starts."""
+
+    @asynccontextmanager
+    async def _open_bench(self):
+        flaw = self.command.pop(0)
+        async with Cluster(nodes=0, clock="virtual") as cluster:
+            yield SteppedBench(cluster, flaw)
+
+
+@pytest.mark.parametrize(("first", "jobs"), [("pods", None), ("job", 1)])
+async def test_kubelet_that_starts_no_pod_fails_once(first, jobs):
+    results = await SteppedRunner(["starts-nothing"] * 4, jobs=jobs).run([first, "daemonset", "endpoints", "rejoin"])
+    assert [each.result for each in results] == ["Failed", "Skipped", "Skipped", "Passed"]
+    assert "is Pending and not Ready; list or watch the node's pods" in results[0].message
+
+
+async def test_no_failure_is_hidden_if_any_check_has_seen_a_pod_start():
+    results = await SteppedRunner(["starts-nothing", "no-ip"]).run(["job", "endpoints"])
+    assert [each.result for each in results] == ["Failed", "Failed"]
+
+
 async def create_bench_with_lease(cluster, seconds):
     bench = Bench(cluster, SimpleNamespace(exit_code=None), timeout=None)
     lease = {"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": {"name": "desk"}}
@@ -180,6 +219,7 @@ HEARTBEAT = ("PATCH", "/api/v1/nodes/desk", JSON, READY)
 HEARTBEAT_AS_TEXT = ("PATCH", "/api/v1/nodes/desk", "text/plain", READY)
 LEASE_AS_TEXT = ("PUT", "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases/desk", "text/plain", DESK)
 STATUS_AS_TEXT = ("PATCH", "/api/v1/namespaces/default/pods/check/status", "text/plain", {})
+STATUS_IN_POD = ("PATCH", "/api/v1/namespaces/default/pods/check", JSON, {"status": {"phase": "Running"}})
 LOWERCASE_TRUE = (
     "PATCH",
     "/api/v1/nodes/desk",
@@ -204,6 +244,7 @@ LOWERCASE_TRUE = (
         ("pod", [REGISTER, HEARTBEAT_AS_TEXT], "Content-Type: application/merge-patch"),
         ("lease", [REGISTER, HEARTBEAT, LEASE_AS_TEXT], "leases/desk with 415"),
         ("pod", [REGISTER, HEARTBEAT, STATUS_AS_TEXT], "check/status with 415"),
+        ("pod", [REGISTER, HEARTBEAT, STATUS_IN_POD], "use PATCH /api/v1/namespaces/default/pods/check/status$"),
         ("pod", [REGISTER, HEARTBEAT], "containerStatuses with PATCH /api/v1/namespaces/NAMESPACE/pods/NAME/status"),
         ("pod", [REGISTER, LOWERCASE_TRUE], 'Ready condition of node desk is "true"; write "True"'),
     ],
@@ -257,14 +298,15 @@ async def test_strict_check_suggests_decoding_chunks_to_a_script_that_lists_pods
 async def test_board_is_awaited_without_a_timeout_and_told_once_that_it_did_not_register_again():
     notices = asyncio.Queue()
     runner = BoardRunner("127.0.0.1", 0, timeout=0.001, notify=notices.put_nowait)
-    run = asyncio.create_task(runner.run(["pod", "job", "rejoin"]))
+    run = asyncio.create_task(runner.run(["pod", "job", "lease", "rejoin"]))
     assert await notices.get() == f"Waiting for a board to register at http://127.0.0.1:{runner.port}"
     await request_once(runner.port, "POST", "/api/v1/nodes", DESK, Content_Type="text/plain")
     assert "rejected POST /api/v1/nodes with 415" in await notices.get()
     response = await request_once(runner.port, "POST", "/api/v1/nodes", DESK | READY, Host="laptop.local:6443")
     assert response.status == 201
-    first, second, third = await run
+    first, needs_pod, second, third = await run
     assert first.message.startswith("pod default/check is Pending")
+    assert needs_pod.result == "Skipped"
     assert second.message.startswith("the board did not register again")
     assert third.result == "Skipped"
 
