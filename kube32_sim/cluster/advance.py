@@ -176,8 +176,8 @@ class AdvancePacer:
         self._sampled_at = now
         self._clients.note_deliveries()
         if not self._is_remote:
-            idle = programs.subtract_computing(idle)
             self._code = programs.list_code()  # A program may have started more threads or tasks, or ended.
+            idle = programs.subtract_computing(self._code, idle)
         # With SQLite, watches receive a change only once it is durable.
         is_server_busy = self._clock.task_counter.is_busy or programs.store.durable_revision < programs.store.revision
         if is_server_busy or self._clients.in_progress:

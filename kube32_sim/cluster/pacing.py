@@ -153,7 +153,7 @@ class OtherPrograms:
     def _is_expected(self, read: Read) -> bool:
         return read.idle_seconds <= MAX_POLL_INTERVAL + self.reaction_time
 
-    def subtract_computing(self, seconds: float) -> float:
+    def subtract_computing(self, code: set[Code], seconds: float) -> float:
         """Return the part of the last `seconds` in which no thread or newer child of this process was computing."""
         if self._cpu is None:
             # Import this only for the first pause, so that clusters without other programs start faster.
@@ -161,7 +161,9 @@ class OtherPrograms:
 
             self._cpu = CpuMonitor(self._code_at_start.children, _report_busy_code)
         # The official client imports much of itself on first use, which can take longer than a thread may stay busy.
-        return self._cpu.measure_idle_time(seconds, progress=(self.clients.last_progress, len(sys.modules)))
+        progress = (self.clients.last_progress, len(sys.modules))
+        has_children = any(isinstance(item, int) for item in code)
+        return self._cpu.measure_idle_time(seconds, progress=progress, has_children=has_children)
 
     def report_blocked_tasks(self, warn: Callable[[str], None]) -> None:
         """Warn if the current call keeps the caller's own tasks from following the cluster."""
@@ -337,7 +339,7 @@ class WaitPacer:
             self._awaits_startup = False
             return
         now = stopwatch()
-        idle = min(programs.subtract_computing(now - self._sampled_at), MAX_IDLE_SAMPLE)
+        idle = min(programs.subtract_computing(code, now - self._sampled_at), MAX_IDLE_SAMPLE)
         self._idle_seconds += idle
         self._sampled_at = now
         if idle and self._idle_seconds >= programs.reaction_time + find_startup_sleep(starting):

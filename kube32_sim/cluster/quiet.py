@@ -14,7 +14,7 @@ if TYPE_CHECKING:
 
 DEFAULT_TIMEOUT = 30.0  # real seconds, in addition to the quiet period
 # One sample counts as at most this many seconds. If this process was not scheduled, neither were the clients in it.
-MAX_IDLE_SAMPLE = 0.1
+MAX_IDLE_SAMPLE = 0.125
 
 
 async def wait_until_quiet(

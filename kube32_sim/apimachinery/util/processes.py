@@ -201,12 +201,14 @@ class CpuMonitor:
         self._threads: dict[int, _ThreadHistory] = {}
         self._progress: object = None
 
-    def measure_idle_time(self, seconds: float, *, progress: object) -> float:
+    def measure_idle_time(self, seconds: float, *, progress: object, has_children: bool) -> float:
         """Return the part of the `seconds` since the last call in which no thread used a CPU or waited for one.
 
         A new value of `progress` shows that the computing has had a result, and counts as a break.
         """
-        usages = _read_usage(self._tree.list_members(), ignore_own_thread=True)
+        # Beside a busy thread, each system call must wait for the GIL afterwards, so avoid listing all processes.
+        pids = self._tree.list_members() if has_children else {os.getpid()}
+        usages = _read_usage(pids, ignore_own_thread=True)
         self._threads = {key: self._threads.get(key) or _ThreadHistory(usage.seconds) for key, usage in usages.items()}
         used = {key: usage.seconds - self._threads[key].cpu_seconds for key, usage in usages.items()}
         # Charge each busy thread with the time of all. Python's threads take turns, and would otherwise add up.
