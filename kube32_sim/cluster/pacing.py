@@ -162,8 +162,13 @@ class OtherPrograms:
             self._cpu = CpuMonitor(self._code_at_start.children, _report_busy_code)
         # The official client imports much of itself on first use, which can take longer than a thread may stay busy.
         progress = (self.clients.last_progress, len(sys.modules))
-        has_children = any(isinstance(item, int) for item in code)
-        return self._cpu.measure_idle_time(seconds, progress=progress, has_children=has_children)
+        loop = asyncio.get_running_loop()
+        return self._cpu.measure_idle_time(
+            seconds,
+            progress=progress,
+            has_children=any(isinstance(item, int) for item in code),
+            shares_thread=any(isinstance(item, asyncio.Task) and item.get_loop() is loop for item in code),
+        )
 
     def report_blocked_tasks(self, warn: Callable[[str], None]) -> None:
         """Warn if the current call keeps the caller's own tasks from following the cluster."""

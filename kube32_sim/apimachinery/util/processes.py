@@ -32,6 +32,7 @@ MAX_BUSY_THREAD = 2.5
 MAX_BUSY_PROGRAM = 10.0
 MIN_BREAK = 0.15  # seconds
 MIN_CPU_SECONDS = 0.001  # in one sample; less than this is an error of measurement
+MAX_SERVER_SECONDS = 0.004  # in one sample; the calling thread uses this much CPU time even if its other tasks are idle
 
 
 class _Usage(NamedTuple):
@@ -200,15 +201,21 @@ class CpuMonitor:
         self._on_constant = on_constant
         self._threads: dict[int, _ThreadHistory] = {}
         self._progress: object = None
+        self._own_seconds = 0.0
 
-    def measure_idle_time(self, seconds: float, *, progress: object, has_children: bool) -> float:
+    def measure_idle_time(self, seconds: float, *, progress: object, has_children: bool, shares_thread: bool) -> float:
         """Return the part of the `seconds` since the last call in which no thread used a CPU or waited for one.
 
-        A new value of `progress` shows that the computing has had a result, and counts as a break.
+        A new value of `progress` shows that the computing has had a result, and counts as a break. With
+        `shares_thread`, what the calling thread has computed between the calls counts too.
         """
+        own_seconds = time.thread_time()
         # Beside a busy thread, each system call must wait for the GIL afterwards, so avoid listing all processes.
         pids = self._tree.list_members() if has_children else {os.getpid()}
         usages = _read_usage(pids, ignore_own_thread=True)
+        if shares_thread and own_seconds - self._own_seconds > MAX_SERVER_SECONDS:
+            usages[threading.get_native_id()] = _Usage(os.getpid(), own_seconds, wants_cpu=True)
+        self._own_seconds = time.thread_time()
         self._threads = {key: self._threads.get(key) or _ThreadHistory(usage.seconds) for key, usage in usages.items()}
         used = {key: usage.seconds - self._threads[key].cpu_seconds for key, usage in usages.items()}
         # Charge each busy thread with the time of all. Python's threads take turns, and would otherwise add up.

@@ -224,6 +224,20 @@ async def test_task_that_sleeps_before_it_connects_sees_an_outage() -> None:
         assert confirmed == ["Unknown"]
 
 
+async def test_task_that_computes_in_the_clusters_loop_is_not_idle() -> None:
+    times = []
+
+    async def start_slowly() -> None:
+        for _ in range(150):
+            compute(0.005)
+            await asyncio.sleep(0)
+        times.append(round(cluster.clock.now() - EPOCH))
+
+    async with build_cluster() as cluster, run_task(start_slowly()):
+        await cluster.advance("3m")
+        assert times == [0]
+
+
 def test_program_is_not_idle_while_it_writes() -> None:
     confirmed = []
 
