@@ -108,7 +108,7 @@ def to_absolute_path(path: Path) -> Path:
 def write_kubeconfig(path: Path, access: Access) -> Path:
     """Write a simulator's kubeconfig with mode 0600 and return its absolute path.
 
-    The contexts that the user has added or renamed are kept, and so is the choice of one as the current context.
+    The contexts that the user has added or renamed are kept, and so are the chosen context and namespace.
 
     Raises:
         KubeconfigError: The existing file is neither empty nor a simulator's kubeconfig, or cannot be written.
@@ -123,6 +123,8 @@ def write_kubeconfig(path: Path, access: Access) -> Path:
     for name, context in _index_entries(old, "contexts", "context", path).items():
         if name != CONTEXT_NAME:
             document["contexts"].append({"name": name, "context": context})
+        elif context.get("namespace"):
+            document["contexts"][0]["context"]["namespace"] = context["namespace"]
         # A current context without a cluster would lead kubectl to localhost:8080.
         if name == old.get("current-context") and context.get("cluster"):
             document["current-context"] = name

@@ -81,12 +81,13 @@ def test_path_is_normalized_without_resolving_final_symlink(tmp_path: Path) -> N
     assert to_absolute_path(tmp_path / "a" / ".." / "link") == tmp_path / "link"
 
 
-def test_own_kubeconfig_is_replaced_after_the_user_has_chosen_a_namespace(tmp_path: Path) -> None:
+def test_namespace_that_the_user_has_chosen_is_kept(tmp_path: Path) -> None:
     (tmp_path / "config").write_text(
         f"# mine\n---\n{OWN_CLUSTER}contexts: [{{name: kube32-sim, context: {{namespace: a}}}}]"
     )
     write_kubeconfig(tmp_path / "config", Access("http://127.0.0.1:2"))
-    assert read_access([tmp_path / "config"]).server == "http://127.0.0.1:2"
+    access = read_access([tmp_path / "config"])
+    assert (access.server, access.namespace) == ("http://127.0.0.1:2", "a")
 
 
 @pytest.mark.parametrize(
