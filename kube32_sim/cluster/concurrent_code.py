@@ -12,6 +12,7 @@ from queue import SimpleQueue
 from types import FrameType
 from typing import Any
 
+from kube32_sim.apimachinery.util.unmocked import unmocked_os
 from kube32_sim.storage.gc_pause import pause_gc
 
 THREAD_NAME = "kube32-sim"
@@ -138,7 +139,7 @@ def _list_children(ignored: set[int]) -> set[int]:
 def _list_pids() -> Iterable[int]:
     """Return the IDs of all processes on Linux. If /proc cannot be read, return 0, which stands for any process."""
     try:
-        return [int(name) for name in os.listdir("/proc") if name.isdigit()]
+        return [int(name) for name in unmocked_os.listdir("/proc") if name.isdigit()]
     except OSError:
         return [0]
 

@@ -14,9 +14,11 @@ import time
 from collections.abc import Callable, Collection
 from contextlib import suppress
 from dataclasses import dataclass
+from io import FileIO  # A test may have mocked `open`.
 from typing import TYPE_CHECKING, NamedTuple
 
 from kube32_sim.apimachinery.util.clock import IDLE_POLL_SECONDS, RealClock
+from kube32_sim.apimachinery.util.unmocked import unmocked_os
 
 if TYPE_CHECKING or sys.platform != "linux":
     import psutil
@@ -49,12 +51,12 @@ class _Stat(NamedTuple):
 
 def _read_stat(path: str) -> _Stat | None:
     try:
-        descriptor = os.open(f"{path}/stat", os.O_RDONLY)
+        descriptor = unmocked_os.open(f"{path}/stat", os.O_RDONLY)
         try:
             # Skip to the last parenthesis, because the command name before it may contain spaces and parentheses.
-            fields = os.read(descriptor, 512).rpartition(b")")[2].split()
+            fields = unmocked_os.read(descriptor, 512).rpartition(b")")[2].split()
         finally:
-            os.close(descriptor)
+            unmocked_os.close(descriptor)
         return _Stat(fields[0].decode(), int(fields[1]), int(fields[11]) + int(fields[12]))
     except (OSError, IndexError):  # The process has ended.
         return None
@@ -62,7 +64,7 @@ def _read_stat(path: str) -> _Stat | None:
 
 def _list_ids(directory: str) -> set[int]:
     try:
-        return {int(name) for name in os.listdir(directory) if name.isdecimal()}
+        return {int(name) for name in unmocked_os.listdir(directory) if name.isdecimal()}
     except OSError:
         return set()
 
@@ -85,7 +87,7 @@ def _find_parent(pid: int) -> int | None:
 
 def _read_newest_id() -> bytes | None:
     """Return the ID of the machine's newest process, or None if the system does not tell."""
-    with suppress(OSError), open("/proc/loadavg", "rb", buffering=0) as file:
+    with suppress(OSError), FileIO("/proc/loadavg") as file:
         return file.read().split()[-1]
     return None
 

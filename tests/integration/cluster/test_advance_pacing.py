@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import asyncio
 import json
+import subprocess
+import sys
 import threading
 import time  # noqa: TID251 - the programs under test sleep and compute
 from collections.abc import AsyncIterator, Callable, Coroutine, Iterator
@@ -11,6 +13,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import asynccontextmanager, contextmanager
 from pathlib import Path
 from typing import Any
+from unittest.mock import mock_open, patch
 from urllib.error import HTTPError
 from urllib.request import Request, urlopen
 
@@ -515,6 +518,23 @@ def test_constantly_busy_thread_is_named_once_and_then_ignored(
         kube32.advance("20s")
         assert kube32.cluster.log_requests().pop_warnings() == []
     assert caplog.text.count("thread 'program' uses the CPU without a break") == 1
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="Other systems use psutil.")
+@pytest.mark.parametrize("function", ["builtins.open", "os.listdir", "os.open"])
+def test_advance_does_not_call_a_mock_of_a_file_function(monkeypatch: pytest.MonkeyPatch, function: str) -> None:
+    # The first pause imports this module, while the mock is in place. Both references to it are restored afterwards.
+    monkeypatch.delattr(processes.__name__)
+    monkeypatch.delitem(sys.modules, processes.__name__)
+    with (
+        build_cluster(reaction_time=0.01) as kube32,
+        subprocess.Popen(["cat"], stdin=subprocess.PIPE),
+        urlopen(kube32.url + WATCH_NODES),
+    ):
+        kube32.fault(BOARD, "stopped")
+        with patch(function, mock_open()) as mock:
+            kube32.advance("20s")
+    mock.assert_not_called()
 
 
 def test_advance_warns_once_when_its_real_time_is_used_up(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import json
 import os
+import runpy
 import socket
 import subprocess
 import sys
@@ -19,6 +20,7 @@ import pytest
 import uvloop
 
 from kube32_sim.client.kubeconfig import Access
+from kube32_sim.kubelet.runtime.local import listeners
 from kube32_sim.testing.isolation.defaults import Defaults, Target
 from kube32_sim.testing.isolation.guard import Guard, IsolationError
 from kube32_sim.testing.isolation.user_clusters import NOWHERE, UserClusters
@@ -250,6 +252,14 @@ def test_mock_of_a_file_function_is_neither_called_nor_believed(guard: Guard, fu
         output = subprocess.check_output(PRINT_KUBECONFIG, executable="/bin/sh")
     mock.assert_not_called()
     assert output == b"simulator\n"
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="Other systems use psutil.")
+def test_list_of_own_ports_does_not_keep_a_mock_from_the_time_of_its_import() -> None:
+    with patch("os.listdir", return_value=[]):
+        module = runpy.run_path(listeners.__file__)
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        assert server.getsockname() in module["list_own_listeners"]()
 
 
 def test_backup_is_not_written_through_a_link_to_the_users_file(guard: Guard) -> None:

@@ -1,6 +1,6 @@
 """Find out which processes listen on the host's TCP ports.
 
-The pytest plugin asks this while a test may have mocked `open` or `os.listdir`, so file functions are imported by name.
+The pytest plugin asks this while a test may have mocked `open` or `os.listdir`, so it uses neither.
 """
 
 from __future__ import annotations
@@ -12,10 +12,10 @@ import sys
 from collections.abc import Collection, Iterable
 from contextlib import suppress
 from io import FileIO
-from os import listdir, readlink
 from typing import TYPE_CHECKING, NamedTuple
 
 from kube32_sim.apimachinery.util.hosts import normalize_host
+from kube32_sim.apimachinery.util.unmocked import unmocked_os
 from kube32_sim.kubelet.runtime.local.helper.cleanup import read_children
 
 if TYPE_CHECKING or sys.platform != "linux":
@@ -96,9 +96,9 @@ def _parse_address(family: int, text: str) -> str:
 def _list_open_files(pid: int) -> list[str]:
     names = []
     with suppress(OSError):
-        for descriptor in listdir(f"/proc/{pid}/fd"):
+        for descriptor in unmocked_os.listdir(f"/proc/{pid}/fd"):
             with suppress(OSError):
-                names.append(readlink(f"/proc/{pid}/fd/{descriptor}"))
+                names.append(unmocked_os.readlink(f"/proc/{pid}/fd/{descriptor}"))
     return names
 
 
