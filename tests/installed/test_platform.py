@@ -249,3 +249,24 @@ def test_local_program_reports_its_output(kube32: Kube32) -> None:
     kube32.create(build_pod("exit 1"))
     kube32.wait_for("pod/p", "jsonpath={.status.phase}=Succeeded", timeout="5m")
     assert kube32.logs("pod/p") == "42\n"
+
+
+POLLER = """
+import json, sys, time, urllib.request
+while time.process_time() < 0.5:
+    pass
+while "taints" not in json.load(urllib.request.urlopen(sys.argv[1]))["spec"]:
+    time.sleep(0.2)
+"""
+
+
+# Without /proc, a process that waits for a CPU on a loaded machine looks idle, so allow more time than by default.
+@pytest.mark.kube32(reaction_time="5s")
+def test_advance_lets_a_child_process_see_an_outage(kube32: Kube32) -> None:
+    kube32.fault("esp32-node-02", "partitioned:25s")
+    with subprocess.Popen([sys.executable, "-c", POLLER, f"{kube32.url}/api/v1/nodes/esp32-node-02"]) as poller:
+        try:
+            kube32.advance("1m")
+            assert poller.wait(60) == 0
+        finally:
+            poller.kill()

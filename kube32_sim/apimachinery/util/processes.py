@@ -101,12 +101,14 @@ def adopt_orphans() -> None:
 class ProcessTree:
     """A process and its descendants."""
 
-    def __init__(self, root: int, ignored: Collection[int] = ()) -> None:
-        """Follow `root`. `list_members` leaves out the processes in `ignored`, and their descendants."""
+    def __init__(self, root: int, ignored: Collection[int] | None = None) -> None:
+        """Follow `root`. `list_members` leaves out the processes in `ignored`, and their descendants.
+
+        The default, which saves time for a root that has just started, is the existing processes with a lower ID.
+        """
         self._root = root
         self._members = {root}
-        # A process with a lower ID started before the root, so it cannot be a descendant and need not be examined.
-        self._seen = {pid for pid in _list_processes() if pid < root or pid in ignored}
+        self._seen = {pid for pid in _list_processes() if pid < root} if ignored is None else set(ignored)
         self._newest: bytes | None = None
 
     def list_members(self) -> set[int]:
@@ -126,6 +128,8 @@ class ProcessTree:
 
     def kill(self) -> None:
         """Kill the descendants, and then the process group that the root leads."""
+        if sys.platform == "win32":
+            raise NotImplementedError("Windows has no process groups to kill")
         self._seen = set()
         self._newest = None
         stopped = {os.getpid()}
