@@ -73,6 +73,8 @@ class Kubelet:
             self.running.discard(key)
         elif "deletionTimestamp" in pod["metadata"]:
             self.running.discard(key)
+            if self.flaw == "deletes-slowly":
+                time.sleep(0.3)
             if self.flaw != "never-deletes":
                 self.send("DELETE", path, {"gracePeriodSeconds": 0}, tolerate=[404])
         elif phase == "Running" and self.flaw != "forgets-at-reboot":

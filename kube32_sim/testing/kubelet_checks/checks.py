@@ -444,6 +444,11 @@ async def _replace_pod(bench: Bench, name: str) -> None:
     await bench.api.create(replacement)
     await bench.poll(lambda: not (pod := bench.find_pod(name)) or _is_running_and_ready(pod), bench.timeout / 2)
     if not bench.find_pod(name):  # A script that watches may have deleted it, to finish the deletion of the old one.
+        # That deletion causes another event, and so another DELETE. Run one more pod, to let the script get past both.
+        interim = _build_pod("interim", SMALL_POD_MEMORY)
+        interim["spec"]["nodeName"] = bench.name
+        await _run_pods(bench, [(interim, RUN_PODS)])
+        await bench.api.delete("pod/interim", grace_period=0)
         await bench.api.create(replacement)
     remedy = f"{REMEMBER_UIDS}, and forget those that have vanished, because this pod has replaced one of the same name"
     await _expect_ready_pod(bench, remedy, name)

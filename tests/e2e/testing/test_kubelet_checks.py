@@ -143,6 +143,12 @@ async def test_check_that_needs_no_real_process_fails_a_kubelet_with_its_flaw(fl
         await run_stepped_check(check, flaw)
 
 
+@pytest.mark.slow
+async def test_pods_check_passes_a_watching_script_whose_deletions_arrive_late():
+    (result,) = await CheckRunner([*FLAWED_KUBELET, "deletes-slowly"], WAIT_TIMEOUT).run(["pods"])
+    assert result.result == "Passed", result.message
+
+
 async def test_pods_check_fails_a_kubelet_that_skips_only_the_replacement():
     async with Cluster(nodes=0, clock="virtual") as cluster:
         bench = SteppedBench(cluster, "starts-once")
