@@ -235,7 +235,8 @@ class CpuMonitor:
             if thread.idle_for >= MIN_BREAK:
                 self._threads[key] = _ThreadHistory(usage.seconds, has_rested=True)
             elif is_busy and not thread.is_constant:
-                idle -= seconds if usage.wants_cpu else used[key]
+                seems_to_want_cpu = sys.platform != "linux" and used[key] > COMPUTING_SHARE * seconds
+                idle -= seconds if usage.wants_cpu or seems_to_want_cpu else used[key]
                 thread.busy_for = thread.busy_for + charge if progress == self._progress else 0.0
                 is_child = usage.pid != os.getpid()
                 if thread.busy_for > (MAX_BUSY_PROGRAM if is_child or thread.has_rested else MAX_BUSY_THREAD):

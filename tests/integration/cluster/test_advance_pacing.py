@@ -517,7 +517,8 @@ def test_constantly_busy_thread_is_named_once_and_then_ignored(
         kube32.fault(BOARD, "stopped")
         kube32.advance("20s")
         assert kube32.cluster.log_requests().pop_warnings() == []
-    assert caplog.text.count("thread 'program' uses the CPU without a break") == 1
+    name = "thread 'program'" if sys.platform == "linux" else ""  # Other systems do not tell threads apart.
+    assert caplog.text.count(f"{name} uses the CPU without a break") == 1
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="Other systems use psutil.")
