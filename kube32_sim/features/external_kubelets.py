@@ -247,7 +247,7 @@ class ExternalKubelets(KindHook):
             alternative = (
                 "or report a new lastHeartbeatTime as often"
                 if monitor.counts_status_reports
-                else "because status reports count as heartbeats only with --profile kubernetes"
+                else "because kube32 counts no status report as a heartbeat; to count those, use --profile kubernetes"
             )
             return (
                 f"node {name} failed and has no Lease; its kubelet must create the Lease {name} in namespace "
