@@ -76,6 +76,7 @@ ALLOWED = {
     },
     "kube32_sim/features/faults/middleware.py": {"kube32_sim.apimachinery.util.clock.RealClock"},
     "kube32_sim/features/faults/streams.py": {"kube32_sim.apimachinery.util.clock.RealClock"},
+    "kube32_sim/apimachinery/warning_log.py": {"kube32_sim.apimachinery.util.clock.RealClock"},
     "kube32_sim/apiserver/filters/rejections.py": {"kube32_sim.apimachinery.util.clock.RealClock"},
     "kube32_sim/apiserver/server/tls_acceptor.py": {"kube32_sim.apimachinery.util.clock.RealClock", "asyncio.timeout"},
     "kube32_sim/apiserver/filters/inflight.py": {"call_later", "time", "asyncio.timeout"},

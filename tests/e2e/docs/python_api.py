@@ -22,7 +22,14 @@ This page is generated from the docstrings of the public names, which are [stabl
 [Test with pytest](../how-to/testing.md).
 """
 FIXTURES = ("kube32", "kube32_session", "kube32_factory", "kube32_template")
-INTERNAL = {"EventClient", "HeartbeatClient", "ExecResult.write_to", "Cluster.add_local_rules", "Cluster.log_requests"}
+INTERNAL = {
+    "EventClient",
+    "HeartbeatClient",
+    "ExecResult.write_to",
+    "Cluster.add_local_rules",
+    "Cluster.log_requests",
+    "Cluster.warn",
+}
 """Names that lack an underscore only because other packages of the simulator use them."""
 SHARED_METHODS = {"Cluster.settle", "Cluster.advance", "Cluster.wait_for"}
 _SECTION = re.compile(r"(Args|Attributes|Raises|Returns|Yields):\n(.*)", re.S)
