@@ -64,7 +64,7 @@ _FINAL_CONDITIONS = (*_DECISIONS, "Failed")
 _MAX_DOMAIN_LENGTH = 253
 _MAX_SIGNER_LENGTH = 571
 _PEM_BLOCK = re.compile(
-    r"^-----BEGIN (?P<type>[^-\n]+)-----[ \t\r]*\n(?P<headers>(?:[^-:\n][^:\n]*:.*\n)*+)"
+    r"^-----BEGIN (?P<type>[^-\n]+)-----[ \t\r]*\n(?P<headers>(?>(?:[^-:\n][^:\n]*:.*\n)*))"
     r"(?P<content>[A-Za-z0-9+/=\s]*+)-----END (?P=type)-----",
     re.MULTILINE,
 )

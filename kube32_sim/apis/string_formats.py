@@ -21,7 +21,7 @@ _QUOTED = r'"(?:[^"\\\x00-\x08\x0a-\x1f\x7f]|\\[\x21-\x7e \t\u0080-\U0010ffff])*
 _LOCAL = rf"(?:{_ATOM}(?:\.{_ATOM})*|{_QUOTED})"
 _DOMAIN = rf"(?:{_ATOM}(?:\.{_ATOM})*|\[[0-9A-Fa-f.:]+\])"
 _MAIL_SPACE = r"[ \t]*"
-_PHRASE = rf"(?:(?>{_ATOM}(?:\.++{_ATOM})*\.*|{_QUOTED}){_MAIL_SPACE})*+"
+_PHRASE = rf"(?>(?:(?>{_ATOM}(?:\.++{_ATOM})*\.*|{_QUOTED}){_MAIL_SPACE})*)"
 _ADDRESS = rf"{_MAIL_SPACE}(?:{_LOCAL}{_MAIL_SPACE}@{_MAIL_SPACE}{_DOMAIN}|{_PHRASE}<{_LOCAL}@{_DOMAIN}>){_MAIL_SPACE}"
 
 

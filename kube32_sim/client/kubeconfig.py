@@ -29,7 +29,7 @@ CONTEXT_NAME = "kube32-sim"
 KUBECTL_CONFIG = Path("~/.kube/config")
 _SECTIONS = ("clusters", "users", "contexts", "extensions")
 _FIELDS = frozenset(("apiVersion", "kind", "current-context", "preferences", *_SECTIONS))
-_SECOND_DOCUMENT = re.compile(rb"(?:#.*\n|\s)*+(?s:.+)\n---\s+\S")
+_SECOND_DOCUMENT = re.compile(rb"(?>(?:#.*\n|\s)*)(?s:.+)\n---\s+\S")
 
 log = logging.getLogger(__name__)
 

@@ -51,7 +51,7 @@ _DEVICE_NODES_MSG = f"exactly one of `nodeName`, `nodeSelector`, or `allNodes` i
 _NUMBER = "(0|[1-9][0-9]*+)"
 _WORD = "[0-9A-Za-z-]++"
 _PRERELEASE = f"(?!0[0-9]++(?![A-Za-z-])){_WORD}"  # A numeric part has no leading zeros.
-_SEMVER = rf"{_NUMBER}(\.{_NUMBER}){{2}}(-{_PRERELEASE}(\.{_PRERELEASE})*+)?(\+{_WORD}(\.{_WORD})*+)?"
+_SEMVER = rf"{_NUMBER}(\.{_NUMBER}){{2}}(-{_PRERELEASE}(?>(\.{_PRERELEASE})*))?(\+{_WORD}(?>(\.{_WORD})*))?"
 
 
 def validate_resource_slice(spec: JsonObject, old: JsonObject | None) -> list[FieldError]:

@@ -26,7 +26,7 @@ from kube32_sim.options import OptionError, ServeOptions
 # Token files use Go's CSV dialect without multiline fields. Parsing is strict because an unclosed quote could give one
 # user the groups of the next.
 
-_VALID_QUOTING = re.compile(r'(?: *+(?:"(?:[^"]|"")*+"|[^",]*+)(?:,|$))*+')
+_VALID_QUOTING = re.compile(r'(?>(?: *+(?:"(?>(?:[^"]|"")*)"|[^",]*+)(?:,|$))*)')
 """Matches lines whose quotes enclose whole fields. Python's csv module would accept stray quotes."""
 _CONTROL_CATEGORIES = ("Cc", "Zl", "Zp")  # Unicode control characters and line separators
 
