@@ -27,6 +27,11 @@ def is_tied_to_node(pod: JsonObject) -> bool:
     return is_daemon_pod(pod) or is_custom_daemon_pod or is_mirror_pod(pod)
 
 
+def is_driver_pod(pod: JsonObject) -> bool:
+    """Return whether a pod is the driver of a Device, which can run only on that Device's board."""
+    return (get_controller_of(pod) or {}).get("kind") == "Device"
+
+
 def honors_deletion_cost(pod: JsonObject) -> bool:
     """Return whether the annotation pod-deletion-cost can make a pod's controller choose it when scaling down."""
     return (get_controller_of(pod) or {}).get("kind") in ("ReplicaSet", "ReplicationController")

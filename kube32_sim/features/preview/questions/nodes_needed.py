@@ -20,6 +20,7 @@ from kube32_sim.features.preview.cluster_copy.new_nodes import NodeTemplate, add
 from kube32_sim.features.preview.cluster_copy.opening import open_copy
 from kube32_sim.features.preview.cluster_copy.pod_roles import (
     describe_startup_problem,
+    is_driver_pod,
     is_tied_to_node,
     is_waiting_for_room,
 )
@@ -171,7 +172,10 @@ async def _describe(
     failures = replace(prediction, placements=(), unstarted=0).list_problems()
     failures += await check_containers(cluster, [item.pod.obj for item in retried if item.would_run])
     report_reasons(cluster, failing.values())
-    unhelped = [pod.key for pod in _list_pending(cluster) if _has_movable_pod([pod])]
+    # Another board could still help a driver, if the pods that take its room went there.
+    unhelped = [
+        pod.key for pod in _list_pending(cluster) if _has_movable_pod([pod]) and not is_driver_pod(pod.get_object())
+    ]
     if unhelped and len(new_nodes) >= MAX_NODES:
         cluster.warnings.add(Kind.SEARCH_STOPPED, unhelped, count=len(new_nodes))
         unhelped = []
@@ -199,7 +203,9 @@ def _may_depend_on_order(cluster: ClusterCopy, result: NodesNeeded, new_nodes: M
         is_overfilled = cluster.is_strict or any(
             pod.uid in cluster.experiment.log.created for pod in _list_stuck(cluster)
         )
-        return is_overfilled or (has_affinity and bool(result.unhelped))
+        # A driver starts after its subscribers, which may have filled its board for lack of another.
+        starts_driver = any(is_driver_pod(record.admitted) for record in records)
+        return is_overfilled or starts_driver or (has_affinity and bool(result.unhelped))
     # Without affinity, the pods of one workload fill the nodes alike in any order.
     workloads = {record.workload for record in records if not _is_for_new_node(record, new_nodes)}
     return bool(new_nodes) and (has_affinity or len(workloads) > 1)

@@ -98,6 +98,28 @@ def test_requested_count_does_not_fit_if_it_takes_the_room_of_the_driver(cluster
     assert result.stdout.splitlines()[1].split()[:3] == ["Deployment/app", "3", "2"]
 
 
+def test_nodes_needed_adds_a_board_first_so_that_subscribers_leave_room_for_the_driver(cluster, preview_cluster):
+    manifests = [module("app", "4Ki", SUBSCRIPTION, replicas=3)]
+    result = preview_cluster(cluster, manifests, "--nodes-needed")
+    assert status_of(result)["nodesNeeded"]["total"] == 1
+    assert status_of(result)["nodesNeeded"]["fits"]
+    assert "add the nodes before applying the manifests" in result.stderr
+
+    apply_in_turn(cluster, fleet_node("tap-new-1", "atoms3-lite"), *manifests)
+    assert [pod["status"]["phase"] for pod in cluster.list("pods")] == ["Running"] * 4
+
+
+def test_nodes_needed_does_not_rule_out_that_a_board_would_help_a_driver(cluster, preview_cluster):
+    manifests = [module("app", "48Ki", SUBSCRIPTION)]
+    result = preview_cluster(cluster, manifests, "--nodes-needed", "-o", "table")
+    assert result.exit_code == 1
+    assert result.stdout.startswith(f"These pods would not run, for the reasons below: default/{DRIVER}.")
+
+    # The scheduler breaks a tie by name, so this board gets the subscriber.
+    apply_in_turn(cluster, fleet_node("annex", "atoms3-lite"), *manifests)
+    assert cluster.get(f"pod/{DRIVER}")["status"]["phase"] == "Running"
+
+
 def test_server_without_the_kube32_api_causes_no_warning_about_devices(preview_cluster):
     with Cluster(clock="virtual", profile="kubernetes", nodes="cardputer=1") as cluster:
         result = preview_cluster(cluster, [module("app", "4Ki")], "--profile", "kube32")

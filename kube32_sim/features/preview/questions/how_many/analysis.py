@@ -16,6 +16,7 @@ from kube32_sim.client.manifests import Manifest
 from kube32_sim.features.preview.accounting.audit import Audit
 from kube32_sim.features.preview.accounting.census import take_census
 from kube32_sim.features.preview.accounting.services import iter_service_failures
+from kube32_sim.features.preview.cluster_copy.pod_roles import is_driver_pod
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
 from kube32_sim.features.preview.cluster_copy.stand_ins import get_scale_target, list_autoscalers
 from kube32_sim.features.preview.output.warnings import format_warnings
@@ -304,7 +305,7 @@ def _get_template_name(manifest: Manifest) -> str:
 
 
 def _is_driver(placement: Placement) -> bool:
-    return placement.pod.owner.startswith("Device/")
+    return is_driver_pod(placement.pod.obj)
 
 
 def _adds_pod(placement: Placement) -> bool:
