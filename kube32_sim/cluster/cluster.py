@@ -46,7 +46,12 @@ from kube32_sim.cluster.parts import ClusterCallbacks
 from kube32_sim.cluster.profile import resolve_profile
 from kube32_sim.cluster.quiet import DEFAULT_TIMEOUT, settle_with_clients
 from kube32_sim.cluster.store_factory import to_startup_error
-from kube32_sim.cluster.stored_nodes import apply_fleet, read_fleet_record, record_node_options
+from kube32_sim.cluster.stored_nodes import (
+    apply_fleet,
+    read_fleet_record,
+    record_node_options,
+    warn_about_dropped_nodes,
+)
 from kube32_sim.cluster.wiring import Stoppable
 from kube32_sim.options import OptionError, OptionKeywords, ServeOptions
 from kube32_sim.options.platforms import require_posix
@@ -151,6 +156,7 @@ class Cluster:
         server = await self._start_server()
         if local_rules:
             await self.add_local_rules(local_rules)
+        await warn_about_dropped_nodes(self.store, self.options, fleet)
         # Record the nodes only now, so that a server which cannot listen does not change them.
         await record_node_options(self.store, self.options)
         await self._ensure_default_objects()

@@ -9,7 +9,7 @@ from __future__ import annotations
 import hashlib
 import json
 import logging
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from dataclasses import replace
 from typing import Any
 
@@ -17,6 +17,7 @@ from kube32_sim.apimachinery.leniency import LAST_APPLIED
 from kube32_sim.apimachinery.meta import get_annotations, get_labels, get_name, get_nested
 from kube32_sim.apimachinery.patch.three_way import build_patch
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.terminal import format_noun_and_names
 from kube32_sim.apis.core.node_state import (
     BOARD_LABEL,
     CONTROL_PLANE_LABEL,
@@ -38,6 +39,23 @@ log = logging.getLogger(__name__)
 # The prefixes of the records' keys. A private entry cannot be changed, so each new record gets the next number.
 _OPTIONS = "nodes-"
 _FLEET = "fleet-"
+
+
+async def warn_about_dropped_nodes(store: Store, options: ServeOptions, fleet: Collection[str]) -> None:
+    """Log the Nodes that the last start's count had, but that neither the options nor the `fleet` file name now."""
+    _, record = _find_latest_record(await store.read_private(), _OPTIONS)
+    if not record:
+        return
+    try:
+        previous = replace(options, **record)
+    except OptionError:  # A file that the last start used is gone or has changed, which must not prevent this start.
+        return
+    dropped = dict(previous.boards).keys() - dict(options.boards).keys() - set(fleet)
+    if names := sorted(dropped.intersection(map(get_name, _list_registered_nodes(store)))):
+        log.warning(
+            "the new node options switch off %s; start with the previous options again, or use kubectl delete",
+            format_noun_and_names("node", names),
+        )
 
 
 async def record_node_options(store: Store, options: ServeOptions) -> None:
@@ -76,7 +94,10 @@ async def apply_fleet(client: Client, store: Store, nodes: Mapping[str, JsonObje
         # Some edits may have been made. An empty digest makes the next start check them, even if the file is restored.
         unconfirmed = {name: "" for name in nodes if digests[name] != previous.get(name)}
         await _add_record(store, _FLEET, previous | unconfirmed)
-        raise OptionError(f"--nodes: {error.message}; correct the file and start again") from error
+        raise OptionError(
+            f"--nodes: {error.message}; correct the file and start again "
+            "(its other edits may already have been applied)"
+        ) from error
     await _add_record(store, _FLEET, digests)
 
 

@@ -1,10 +1,12 @@
 """A restart on a store applies the edits of `--nodes FILE`, and keeps the rest of the cluster."""
 
+import re
+
 import pytest
 
 from kube32_sim import Cluster
 from kube32_sim.apimachinery.leniency import LAST_APPLIED
-from kube32_sim.apimachinery.meta import get_annotations, get_labels, is_condition_true
+from kube32_sim.apimachinery.meta import get_annotations, get_labels, get_name, is_condition_true
 from kube32_sim.apis.core.node_state import BOARD_LABEL, CONTROL_PLANE_LABEL, WORKER_LABEL, is_node_ready
 from kube32_sim.apis.sim.annotations import RUNS_AS, TAKEN_OVER
 from kube32_sim.client import NODES
@@ -20,12 +22,12 @@ TAINT = {"key": "wet", "effect": "NoSchedule"}
 
 @pytest.fixture
 def start(tmp_path, monkeypatch):
-    """Return a function that builds a cluster on the test's store, with a file of `entries` or else two boards."""
+    """Return a function that builds a cluster on the test's store, with a file of `entries` or else a `count`."""
     # Generating a key would take most of each test's time, and no test here signs a token.
     monkeypatch.setattr("kube32_sim.cluster.credentials.generate_key_pem", bytes)
 
-    def build(*entries):
-        nodes = write_fleet(tmp_path / "fleet.yaml", *entries) if entries else 2
+    def build(*entries, count=2):
+        nodes = write_fleet(tmp_path / "fleet.yaml", *entries) if entries else count
         return Cluster(clock="virtual", store=f"sqlite:{tmp_path}/state.db", nodes=nodes)
 
     return build
@@ -112,7 +114,7 @@ def test_edit_of_an_immutable_field_is_a_usage_error(start):
 
 def test_restoring_the_file_undoes_an_edit_that_failed_halfway(start):
     observe_bay(start(NORTH, PUMP))
-    with pytest.raises(OptionError):
+    with pytest.raises(OptionError, match="other edits may already have been applied"):
         observe_bay(start(SOUTH, described_node("door", "esp32-c3"), PUMP | {"spec": {"providerID": "other"}}))
     with start(NORTH, PUMP) as cluster:
         cluster.advance("1m")
@@ -143,6 +145,35 @@ def test_board_that_returns_to_the_file_runs_again(start, first, meanwhile, last
         assert is_node_ready(cluster.get("node/bay"))
         assert cluster.get("node/bay")["spec"]["unschedulable"]
         assert is_condition_true(cluster.get("pod/meter"), "Ready")
+
+
+@pytest.mark.parametrize(
+    ("entries", "count", "switched_off"),
+    [
+        ([], 3, []),
+        ([], None, []),
+        ([], 1, ["esp32-node-02"]),
+        ([], "esp32-s3=1", ["esp32-node-01", "esp32-node-02"]),
+        ([described_node("esp32-node-02", "cardputer")], None, ["esp32-node-01"]),
+    ],
+    ids=["more", "restored", "fewer", "by-type", "file"],
+)
+def test_counted_boards_that_other_options_switch_off_are_logged(start, caplog, entries, count, switched_off):
+    with start() as cluster:
+        cluster.advance("10s")
+    with start(*entries, count=count) as cluster:
+        logged = re.findall(r"esp32-node-\d+", caplog.text)
+        cluster.advance("1m")
+        assert [get_name(node) for node in cluster.list("nodes") if not is_node_ready(node)] == switched_off
+    assert logged == switched_off
+
+
+def test_store_starts_with_other_nodes_after_its_board_file_is_gone(start, tmp_path):
+    board_file = tmp_path / "boards.toml"
+    board_file.write_text('[custom]\nmemory = "256Ki"')
+    with Cluster(clock="virtual", store=f"sqlite:{tmp_path}/state.db", nodes="custom=1", board_file=board_file):
+        board_file.unlink()
+    assert is_node_ready(observe_bay(start(NORTH)))
 
 
 def test_board_that_version_0_4_0_left_switched_off_runs_again(start):
