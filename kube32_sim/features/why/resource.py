@@ -23,6 +23,7 @@ from kube32_sim.apimachinery.util.terminal import pluralize
 from kube32_sim.apis import kube32
 from kube32_sim.apis.core.node_state import has_simulated_kubelet
 from kube32_sim.apis.core.pod.state import SCHEDULER_NAMES, is_ready
+from kube32_sim.apis.kube32.devices import get_device_name
 from kube32_sim.apis.sim import API_VERSION, GROUP
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.apiserver.registry.registry import Registry
@@ -259,7 +260,7 @@ class ExplanationResource:
     def _describe_service(self, user: User, service: JsonObject, pods: Sequence[JsonObject]) -> list[str]:
         """Return why a Service lacks ready endpoints. If it belongs to a Device, the Device says why it has no pod."""
         store = self._registry.store
-        name = services.get_device_name(service)
+        name = get_device_name(service)
         if pods or name is None:
             return services.describe_problems(store, service, pods)
         namespace = service["metadata"]["namespace"]

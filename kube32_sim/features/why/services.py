@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from kube32_sim.apimachinery.group_resources import ENDPOINT_SLICES, PODS
-from kube32_sim.apimachinery.meta import get_controller_of, get_name, get_nested
+from kube32_sim.apimachinery.meta import get_name, get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.terminal import format_names, format_noun_and_names, pluralize
 from kube32_sim.apis import kube32
@@ -66,12 +66,6 @@ def describe_problems(store: Store, service: JsonObject, pods: Sequence[JsonObje
     selector = service["spec"]["selector"]
     evidence = describe_label_values("pod", store.list(PODS, namespace), selector)
     return [f"the selector {format_labels(selector)} matches no pod in namespace {namespace}; {evidence}"]
-
-
-def get_device_name(service: JsonObject) -> str | None:
-    """Return the name of the kube32 Device that a Service belongs to, if it belongs to one."""
-    owner = get_controller_of(service)
-    return owner["name"] if owner and (owner["apiVersion"], owner["kind"]) == (kube32.API_VERSION, "Device") else None
 
 
 def describe_device(device: JsonObject, node: StoredObject | None) -> list[str]:

@@ -10,6 +10,7 @@ from kube32_sim.apimachinery.selectors import compile_label_selector
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import is_finished, is_ready, list_container_statuses
 from kube32_sim.apis.core.pod.validation.annotations import MIRROR_POD_ANNOTATION
+from kube32_sim.apis.kube32.devices import get_device_name
 from kube32_sim.kubelet.state.rejection import BUS_IN_USE, INSUFFICIENT_MEMORY
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import StoredObject
@@ -29,7 +30,7 @@ def is_tied_to_node(pod: JsonObject) -> bool:
 
 def is_driver_pod(pod: JsonObject) -> bool:
     """Return whether a pod is the driver of a Device, which can run only on that Device's board."""
-    return (get_controller_of(pod) or {}).get("kind") == "Device"
+    return get_device_name(pod) is not None
 
 
 def honors_deletion_cost(pod: JsonObject) -> bool:

@@ -54,7 +54,7 @@ class NodesNeeded:
 
     Attributes:
         unplaced: The pods that would not run even then.
-        unhelped: Those of them that stayed pending with further nodes of every type.
+        unhelped: Those of them that stayed pending with further nodes of every type, other than drivers.
         failures: The problems of the manifests other than pods without a node.
     """
 
@@ -204,8 +204,10 @@ def _may_depend_on_order(cluster: ClusterCopy, result: NodesNeeded, new_nodes: M
             pod.uid in cluster.experiment.log.created for pod in _list_stuck(cluster)
         )
         # A driver starts after its subscribers, which may have filled its board for lack of another.
-        starts_driver = any(is_driver_pod(record.admitted) for record in records)
-        return is_overfilled or starts_driver or (has_affinity and bool(result.unhelped))
+        has_unplaced_driver = any(
+            is_driver_pod(record.admitted) and record.latest.key in result.unplaced for record in records
+        )
+        return is_overfilled or has_unplaced_driver or (has_affinity and bool(result.unhelped))
     # Without affinity, the pods of one workload fill the nodes alike in any order.
     workloads = {record.workload for record in records if not _is_for_new_node(record, new_nodes)}
     return bool(new_nodes) and (has_affinity or len(workloads) > 1)

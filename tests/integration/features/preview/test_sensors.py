@@ -7,6 +7,7 @@ import pytest
 
 from kube32_sim import Cluster
 from kube32_sim.client import DEVICES
+from kube32_sim.features.preview.cluster_copy.pod_roles import is_driver_pod
 from tests.integration.features.preview.exports import updated, write_export
 from tests.integration.features.preview.helpers import HOSTNAME, named, names_of, preview, status_of
 from tests.support import objects
@@ -177,8 +178,16 @@ def test_manifest_can_repair_a_failed_driver(cluster, preview_cluster):
 
 
 @pytest.mark.parametrize("fields", [{}, {"spec": {}}, {"spec": {"driver": "chip-temp", "nodeSelector": {"a": "b"}}}])
-def test_incomplete_device_in_a_file_does_not_stop_the_preview(passing_preview, fields):
-    passing_preview([TAP, named("kube32.io/v1", "Device", "heat", **fields)], [module("app", "4Ki")])
+def test_incomplete_device_in_a_file_does_not_stop_the_preview(preview_files, fields):
+    result = preview_files([TAP, named("kube32.io/v1", "Device", "heat", **fields)], [module("app", "4Ki")])
+    assert result.exit_code == 0
+    assert names_of(status_of(result)) == ["app-0"]
+
+
+@pytest.mark.parametrize(("api_version", "is_driver"), [("kube32.io/v1", True), ("example.com/v1", False)])
+def test_only_a_device_of_kube32_has_a_driver(api_version, is_driver):
+    owner = {"apiVersion": api_version, "kind": "Device", "name": "heat", "uid": "1", "controller": True}
+    assert is_driver_pod({"metadata": {"ownerReferences": [owner]}}) is is_driver
 
 
 def build_random_fleet(rng):
