@@ -53,7 +53,8 @@ async def warn_about_dropped_nodes(store: Store, options: ServeOptions, fleet: C
     dropped = dict(previous.boards).keys() - dict(options.boards).keys() - set(fleet)
     if names := sorted(dropped.intersection(map(get_name, _list_registered_nodes(store)))):
         log.warning(
-            "the new node options switch off %s; start with the previous options again, or use kubectl delete",
+            "switching off %s, which --nodes no longer includes; "
+            "restart with the previous options, or clean up with kubectl delete node",
             format_noun_and_names("node", names),
         )
 

@@ -168,6 +168,15 @@ def test_counted_boards_that_other_options_switch_off_are_logged(start, caplog, 
     assert logged == switched_off
 
 
+def test_deleted_board_is_not_logged_as_switched_off(start, caplog):
+    with start() as cluster:
+        cluster.fault("node/esp32-node-02")
+        cluster.delete("node/esp32-node-02")
+    caplog.clear()
+    with start(count=1):
+        assert caplog.messages == []
+
+
 def test_store_starts_with_other_nodes_after_its_board_file_is_gone(start, tmp_path):
     board_file = tmp_path / "boards.toml"
     board_file.write_text('[custom]\nmemory = "256Ki"')
