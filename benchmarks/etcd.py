@@ -39,7 +39,7 @@ async def _run_etcd() -> AsyncIterator[Any]:
 
 
 async def _open_store(etcd: Any, prefix: str) -> EtcdStore:
-    from kube32_sim.apimachinery.util.clock import RealClock
+    from kube32_sim.apimachinery.clock.real import RealClock
     from kube32_sim.apis.builtin import build_builtin_table
     from kube32_sim.storage.etcd.store import EtcdStore
 

@@ -12,7 +12,7 @@ from typing import Any
 from benchmarks.clock import build_deployment
 from benchmarks.measurement import Bench, Measurement
 from kube32_sim.cluster.cluster import Cluster
-from kube32_sim.cluster.sync import BlockingCluster
+from kube32_sim.cluster.python_api import BlockingCluster
 
 QUIET_ADVANCES = 200
 

@@ -17,7 +17,7 @@ import yaml
 from benchmarks.measurement import Bench, Measurement
 from kube32_sim import Cluster
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.cluster.sync.operations import ClusterOperations
+from kube32_sim.cluster.python_api.operations import ClusterOperations
 
 Profile = Literal["kube32", "kubernetes"]
 Pair = tuple[float, float]  # the CPU seconds of a workload and of its baseline

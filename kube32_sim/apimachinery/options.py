@@ -10,6 +10,7 @@ import re
 from collections.abc import Sequence
 from dataclasses import dataclass
 
+from kube32_sim.apimachinery.clock.timestamps import parse_time
 from kube32_sim.apimachinery.errors import (
     NON_NEGATIVE_MSG,
     ApiError,
@@ -31,7 +32,6 @@ from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.selectors import EVERYTHING, LabelSelector, parse_label_selector
 from kube32_sim.apimachinery.serializer.decode import DecodeError, decode_value
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import parse_time
 from kube32_sim.apimachinery.util.integers import parse_clamped
 
 _INT = re.compile(r"[+-]?[0-9]+", re.ASCII).fullmatch

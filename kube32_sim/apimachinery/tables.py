@@ -13,9 +13,9 @@ from typing import Any, Literal
 
 import orjson
 
+from kube32_sim.apimachinery.clock.timestamps import parse_time
 from kube32_sim.apimachinery.errors import bad_request
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import parse_time
 
 IncludePolicy = Literal["None", "Metadata", "Object"]
 

@@ -6,8 +6,8 @@ import logging
 from collections import deque
 from math import inf
 
+from kube32_sim.apimachinery.clock.real import RealClock
 from kube32_sim.apimachinery.errors import shorten_message
-from kube32_sim.apimachinery.util.clock import RealClock
 from kube32_sim.apimachinery.util.terminal import escape_unprintable
 
 MAX_LINES_PER_MINUTE = 100

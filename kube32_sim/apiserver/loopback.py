@@ -14,6 +14,7 @@ from typing import Any
 import orjson
 
 from kube32_sim.apimachinery import errors, group_resources
+from kube32_sim.apimachinery.clock.virtual import is_tracked_by_virtual_clock
 from kube32_sim.apimachinery.field_selectors import compile_field_selector
 from kube32_sim.apimachinery.options import parse_delete_options, parse_resource_version
 from kube32_sim.apimachinery.resources import ResourceType
@@ -21,7 +22,6 @@ from kube32_sim.apimachinery.selectors import parse_label_selector
 from kube32_sim.apimachinery.serializer import decode, field_validation
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.users import ADMIN, User
-from kube32_sim.apimachinery.util.clock import is_tracked_by_virtual_clock
 from kube32_sim.apis import conversion
 from kube32_sim.apis.apiextensions.decoding import decode_custom_resource
 from kube32_sim.apiserver.admission.request import UPDATE

@@ -14,8 +14,9 @@ import threading
 from concurrent.futures import Future
 from dataclasses import dataclass, field
 
+from kube32_sim.apimachinery.clock.real import RealClock
+from kube32_sim.apimachinery.clock.timestamps import parse_time
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import RealClock, parse_time
 from kube32_sim.apimachinery.util.key_pairs import load_key_pair
 from kube32_sim.options import CommandError
 

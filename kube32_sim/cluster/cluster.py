@@ -15,9 +15,9 @@ from kube32_controllers.common.node_monitor import NodeMonitorBase
 
 from kube32_sim.apimachinery.group_resources import CLUSTER_ROLES
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
-from kube32_sim.apimachinery.util.clock import cancel_and_wait
 from kube32_sim.apimachinery.util.durations import to_seconds
 from kube32_sim.apimachinery.util.hosts import format_url_host, get_client_host
+from kube32_sim.apimachinery.util.tasks import cancel_and_wait
 from kube32_sim.apimachinery.util.usage_errors import UsageValueError
 from kube32_sim.apiserver.bootstrap import (
     bootstrap,
@@ -33,7 +33,6 @@ from kube32_sim.apiserver.server.exposure import check_exposure
 from kube32_sim.client.kubeconfig import Access, check_kubeconfig_path, write_kubeconfig
 from kube32_sim.client.references import DEFAULT_NAMESPACE
 from kube32_sim.client.runtime.recorder import EventRecorder
-from kube32_sim.cluster.advance import advance_clock
 from kube32_sim.cluster.behavior_file import apply_behaviors, read_behavior_file
 from kube32_sim.cluster.components import Components, build_components
 from kube32_sim.cluster.controller_manager import ControllerManager, create_recorder
@@ -41,10 +40,8 @@ from kube32_sim.cluster.copy_options import derive_copy_options
 from kube32_sim.cluster.dependencies import ClusterDependencies, build_dependencies, copy_dependencies
 from kube32_sim.cluster.leadership import LeaderCandidate
 from kube32_sim.cluster.local_kubelets import LocalKubelets
-from kube32_sim.cluster.pacing import OtherPrograms
 from kube32_sim.cluster.parts import ClusterCallbacks
 from kube32_sim.cluster.profile import resolve_profile
-from kube32_sim.cluster.quiet import DEFAULT_TIMEOUT, settle_with_clients
 from kube32_sim.cluster.store_factory import to_startup_error
 from kube32_sim.cluster.stored_nodes import (
     apply_fleet,
@@ -53,12 +50,15 @@ from kube32_sim.cluster.stored_nodes import (
     warn_about_dropped_nodes,
 )
 from kube32_sim.cluster.wiring import Stoppable
+from kube32_sim.features.pacing.advance import advance_clock
+from kube32_sim.features.pacing.programs import OtherPrograms
+from kube32_sim.features.pacing.quiet import DEFAULT_TIMEOUT, settle_with_clients
 from kube32_sim.options import OptionError, OptionKeywords, ServeOptions
 from kube32_sim.options.platforms import require_posix
 from kube32_sim.storage.interface import StoreUnavailableError
 
 if TYPE_CHECKING:
-    from kube32_sim.cluster.sync import BlockingCluster
+    from kube32_sim.cluster.python_api import BlockingCluster
     from kube32_sim.features.request_log import RequestLog
     from kube32_sim.features.why.upcoming import Forecast
     from kube32_sim.kubelet.runtime.local.rules import LocalRule
@@ -203,7 +203,10 @@ class Cluster:
         self.programs = OtherPrograms(
             clock=self.clock,
             store=self.store,
-            simulation=components.simulation,
+            kubelets=components.simulation.external_kubelets,
+            clients=components.simulation.clients,
+            leases=components.simulation.lease_watches,
+            runtime=components.simulation.runtime,
             handler=self.handler,
             reaction_time=self.options.reaction_time,
         )
@@ -530,7 +533,7 @@ class Cluster:
             TimeoutError: The condition was not met. The message shows the last observed state and related events.
         """
         # A late import saves about 10 ms for `serve`.
-        from kube32_sim.cluster.sync.operations import ClusterOperations
+        from kube32_sim.cluster.python_api.operations import ClusterOperations
 
         return await ClusterOperations(self).wait_for(reference, condition, namespace, timeout=timeout, labels=labels)
 
@@ -543,7 +546,7 @@ class Cluster:
 
     def __enter__(self) -> BlockingCluster:
         # A late import saves about 10 ms for `serve`.
-        from kube32_sim.cluster.sync import BlockingCluster
+        from kube32_sim.cluster.python_api import BlockingCluster
 
         self._blocking = BlockingCluster(self)
         return self._blocking

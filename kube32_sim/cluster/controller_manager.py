@@ -15,9 +15,10 @@ from kube32_controllers.kube32.kestrel_scheduler import KestrelScheduler
 from kube32_controllers.kube32.scheduler import Kube32Scheduler
 
 from kube32_sim.apimachinery.authorization import ALWAYS_ALLOW, Authorizer
+from kube32_sim.apimachinery.clock.base import Clock
+from kube32_sim.apimachinery.clock.real import RealClock
 from kube32_sim.apimachinery.resources import ResourceTable
 from kube32_sim.apimachinery.users import User, build_service_account_user
-from kube32_sim.apimachinery.util.clock import Clock, RealClock
 from kube32_sim.apimachinery.util.metrics import ClusterMetrics, ControllerMetrics, SchedulingMetrics
 from kube32_sim.apis.core.service_account_tokens import SigningKey
 from kube32_sim.apiserver.loopback import LocalClient

@@ -8,12 +8,15 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
 
+from kube32_sim.apimachinery.clock.base import Clock
+from kube32_sim.apimachinery.clock.real import RealClock
+from kube32_sim.apimachinery.clock.ticking import TickingClock
+from kube32_sim.apimachinery.clock.timestamps import parse_time, round_to_micros
+from kube32_sim.apimachinery.clock.virtual import VirtualClock
 from kube32_sim.apimachinery.resources import ResourceTable
 from kube32_sim.apimachinery.users import ADMIN, User
-from kube32_sim.apimachinery.util.clock import Clock, RealClock, VirtualClock, parse_time, round_to_micros
 from kube32_sim.apimachinery.util.hosts import list_certificate_hosts
 from kube32_sim.apimachinery.util.ids import IdGenerator
-from kube32_sim.apimachinery.util.ticking_clock import TickingClock
 from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.apiserver.authentication.authenticator import read_tokens, select_kubeconfig_token
 from kube32_sim.apiserver.authentication.client_certificates import configure_tls, trust_client_ca

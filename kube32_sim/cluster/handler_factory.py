@@ -9,8 +9,8 @@ from functools import partial
 
 from kube32_controllers.kube32.endpoints import COMPUTED_RESOURCES
 
+from kube32_sim.apimachinery.clock.base import Clock
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.apimachinery.util.clock import Clock
 from kube32_sim.apimachinery.warning_log import WarningLog
 from kube32_sim.apiserver.authentication.authenticator import Authenticator
 from kube32_sim.apiserver.authentication.client_certificates import X509Authenticator

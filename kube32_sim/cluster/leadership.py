@@ -11,7 +11,7 @@ import socket
 from collections.abc import Awaitable, Callable
 from typing import TypeVar
 
-from kube32_sim.apimachinery.util.clock import Clock
+from kube32_sim.apimachinery.clock.base import Clock
 from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.apiserver.loopback import LocalClient
 from kube32_sim.client import LEASES

@@ -13,12 +13,13 @@ from contextvars import Context, copy_context
 from dataclasses import replace
 from functools import partial
 
+from kube32_sim.apimachinery.clock.base import Clock
 from kube32_sim.apimachinery.group_resources import NODES
 from kube32_sim.apimachinery.meta import get_annotations
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.users import build_node_user
-from kube32_sim.apimachinery.util.clock import Clock, cancel_and_wait
 from kube32_sim.apimachinery.util.ids import IdGenerator
+from kube32_sim.apimachinery.util.tasks import cancel_and_wait
 from kube32_sim.apis.core.node_state import get_runs_as, get_simulated_node_type, is_node_ready
 from kube32_sim.apis.sim.annotations import RUNS_AS, TAKEN_OVER, get_node_fault
 from kube32_sim.apiserver.loopback import LocalClient

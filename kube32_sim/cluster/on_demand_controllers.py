@@ -7,7 +7,8 @@ from collections.abc import Callable
 from contextvars import Context, copy_context
 from functools import partial
 
-from kube32_sim.apimachinery.util.clock import Clock, cancel_and_wait
+from kube32_sim.apimachinery.clock.base import Clock
+from kube32_sim.apimachinery.util.tasks import cancel_and_wait
 from kube32_sim.client.runtime.runner import ControllerRunner
 from kube32_sim.cluster.controller_descriptor import Triggers
 from kube32_sim.storage.interface import Store

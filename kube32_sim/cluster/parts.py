@@ -8,12 +8,12 @@ from typing import TYPE_CHECKING
 
 from kube32_sim.apimachinery.warning_log import WarningLog
 from kube32_sim.cluster.wiring import ExclusiveRunner
-from kube32_sim.features.client_activity import ClientActivity
 from kube32_sim.features.clock import AdvanceFunc
 from kube32_sim.features.external_kubelets import ExternalKubelets
 from kube32_sim.features.faults.resource import FaultScenarioResource
-from kube32_sim.features.lease_watches import LeaseWatches
 from kube32_sim.features.missing_logs import MissingLogs
+from kube32_sim.features.pacing.client_activity import ClientActivity
+from kube32_sim.features.pacing.lease_watches import LeaseWatches
 from kube32_sim.kubelet.runtime.exec import ContainerExecutor
 from kube32_sim.kubelet.runtime.manager import ContainerRuntime
 

@@ -7,10 +7,12 @@ from dataclasses import replace
 from functools import partial
 from typing import Any
 
+from kube32_sim.apimachinery.clock.base import Clock
+from kube32_sim.apimachinery.clock.timestamps import format_rfc3339_micro
+from kube32_sim.apimachinery.clock.virtual import VirtualClock
 from kube32_sim.apimachinery.group_resources import CRDS, LEASES, PODS
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.users import build_node_user
-from kube32_sim.apimachinery.util.clock import Clock, VirtualClock, format_rfc3339_micro
 from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.apis.core.node_state import LEASE_NAMESPACE

@@ -10,9 +10,9 @@ from functools import partial
 from kube32_controllers.kube32.endpoints import ComputedEndpoints
 
 from kube32_sim.apimachinery.authorization import Authorizer
+from kube32_sim.apimachinery.clock.base import Clock
 from kube32_sim.apimachinery.group_resources import VALIDATING_POLICIES
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import Clock
 from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.apis.sim.container_behaviors import ContainerBehavior
 from kube32_sim.apiserver.admission.webhook.client import WebhookClient

@@ -7,8 +7,8 @@ from dataclasses import replace
 from importlib.util import find_spec
 from typing import Any
 
+from kube32_sim.apimachinery.clock.base import Clock
 from kube32_sim.apimachinery.resources import ResourceTable
-from kube32_sim.apimachinery.util.clock import Clock
 from kube32_sim.cluster.stored_nodes import restore_node_options
 from kube32_sim.options import (
     BASELINE,

@@ -7,14 +7,9 @@ from collections.abc import Awaitable, Callable, Coroutine, Iterable, Mapping
 from typing import TYPE_CHECKING
 
 from kube32_sim.apimachinery import errors
+from kube32_sim.apimachinery.clock.base import Clock, ClockNotVirtualError
+from kube32_sim.apimachinery.clock.timestamps import MAX_TIME, format_rfc3339, format_rfc3339_micro
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import (
-    MAX_TIME,
-    Clock,
-    ClockNotVirtualError,
-    format_rfc3339,
-    format_rfc3339_micro,
-)
 from kube32_sim.apimachinery.util.crashes import BackgroundTaskError
 from kube32_sim.apimachinery.util.durations import parse_duration
 from kube32_sim.apimachinery.util.ids import IdGenerator

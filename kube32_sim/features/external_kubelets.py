@@ -14,16 +14,18 @@ from math import ceil, inf
 
 from kube32_controllers.common.node_monitor import NodeMonitorBase, is_marked_unknown, is_self_reported
 
+from kube32_sim.apimachinery.clock.base import Clock, ClockPauses
+from kube32_sim.apimachinery.clock.driver import ClockDriver
+from kube32_sim.apimachinery.clock.real import RealClock
+from kube32_sim.apimachinery.clock.ticking import TickingClock
+from kube32_sim.apimachinery.clock.timers import Callback
+from kube32_sim.apimachinery.clock.timestamps import parse_optional_time
 from kube32_sim.apimachinery.group_resources import LEASES, NODES
 from kube32_sim.apimachinery.meta import find_condition, get_annotations, get_name, get_nested
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import Clock, ClockPauses, RealClock, parse_optional_time
-from kube32_sim.apimachinery.util.clock_driver import ClockDriver
 from kube32_sim.apimachinery.util.durations import format_duration
 from kube32_sim.apimachinery.util.terminal import format_names
-from kube32_sim.apimachinery.util.ticking_clock import TickingClock
-from kube32_sim.apimachinery.util.timers import Callback
 from kube32_sim.apimachinery.warning_log import WarningLog
 from kube32_sim.apis.core.node_state import LEASE_NAMESPACE, get_simulated_node_type, is_node_ready
 from kube32_sim.apis.sim.annotations import FAULT, get_fault_period, get_node_fault, get_reconnect_time

@@ -14,11 +14,11 @@ from typing import Any
 from aiohttp import hdrs, web
 
 from kube32_sim.apimachinery import paths
+from kube32_sim.apimachinery.clock.base import Clock
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.paths import RequestInfo
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
 from kube32_sim.apimachinery.serializer import field_validation, jsontext, negotiation, yamltext
-from kube32_sim.apimachinery.util.clock import Clock
 from kube32_sim.apimachinery.util.warning_headers import parse_warning_headers
 from kube32_sim.apiserver.endpoints import bodies
 from kube32_sim.apiserver.endpoints.request_context import sanitize_text

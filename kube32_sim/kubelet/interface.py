@@ -9,8 +9,8 @@ from abc import ABC, abstractmethod
 from collections.abc import Callable, Mapping, Sequence
 from typing import NamedTuple
 
+from kube32_sim.apimachinery.clock.base import Clock
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import Clock
 from kube32_sim.apis.sim.annotations import NodeFault
 from kube32_sim.client import Client
 from kube32_sim.kubelet.node.objects import NodeBuilder

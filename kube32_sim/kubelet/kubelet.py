@@ -12,12 +12,13 @@ from functools import partial
 from math import inf
 from typing import Any, Literal, TypeAlias
 
+from kube32_sim.apimachinery.clock.base import Clock
+from kube32_sim.apimachinery.clock.timers import do_nothing
 from kube32_sim.apimachinery.meta import get_namespace_and_name
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import Clock, cancel_and_wait, yield_to_loop
 from kube32_sim.apimachinery.util.ids import IdGenerator
+from kube32_sim.apimachinery.util.tasks import cancel_and_wait, yield_to_loop
 from kube32_sim.apimachinery.util.throttle import WriteThrottle
-from kube32_sim.apimachinery.util.timers import do_nothing
 from kube32_sim.apis.core.pod.requests import Amounts
 from kube32_sim.apis.sim.annotations import NodeFault
 from kube32_sim.client import PODS, Client, UnreachableError, WatchEvent

@@ -8,11 +8,14 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager, suppress
 from functools import partial
 
+from kube32_sim.apimachinery.clock.base import Clock
+from kube32_sim.apimachinery.clock.real import RealClock
+from kube32_sim.apimachinery.clock.virtual import VirtualClock
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.meta import get_labels
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import Clock, RealClock, VirtualClock, cancel_and_wait, yield_to_loop
 from kube32_sim.apimachinery.util.ids import IdGenerator
+from kube32_sim.apimachinery.util.tasks import cancel_and_wait, yield_to_loop
 from kube32_sim.apimachinery.util.throttle import WriteThrottle
 from kube32_sim.apis.sim import FIRMWARE_LABEL
 from kube32_sim.client import CLOCKS, CONTAINER_BEHAVIORS, Client, UnreachableError

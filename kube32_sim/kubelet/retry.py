@@ -6,9 +6,9 @@ import logging
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import AbstractAsyncContextManager
 
+from kube32_sim.apimachinery.clock.base import Clock
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import Clock
 from kube32_sim.client import Client, Resource, UnreachableError, WatchEvent
 
 INITIAL_WATCH_DELAY = 0.25

@@ -8,8 +8,8 @@ from __future__ import annotations
 
 from math import floor, inf
 
-from kube32_sim.apimachinery.util.clock import round_to_micros
-from kube32_sim.apimachinery.util.timers import Callback, do_nothing
+from kube32_sim.apimachinery.clock.timers import Callback, do_nothing
+from kube32_sim.apimachinery.clock.timestamps import round_to_micros
 from kube32_sim.client.runtime.controller import Emit, build_object_reference
 from kube32_sim.client.runtime.recorder import EventRecorder
 from kube32_sim.kubelet.interface import NodeContext, Platform

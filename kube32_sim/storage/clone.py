@@ -7,8 +7,8 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
+from kube32_sim.apimachinery.clock.base import Clock
 from kube32_sim.apimachinery.resources import ResourceTable
-from kube32_sim.apimachinery.util.clock import Clock
 from kube32_sim.storage.memory import Bucket, MemoryStore
 
 

@@ -12,9 +12,9 @@ from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field
 from typing import Literal, NamedTuple
 
+from kube32_sim.apimachinery.clock.timestamps import round_to_micros
 from kube32_sim.apimachinery.group_resources import PODS
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import round_to_micros
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import Event
 

@@ -16,12 +16,12 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from sortedcontainers import SortedDict
 
+from kube32_sim.apimachinery.clock.base import Clock
 from kube32_sim.apimachinery.equality import is_json_equal
 from kube32_sim.apimachinery.group_resources import EVENTS
 from kube32_sim.apimachinery.meta import build_field_reader
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
-from kube32_sim.apimachinery.util.clock import Clock
 from kube32_sim.storage.compression import COMPRESSION_THRESHOLDS, CompressedObject, Compressor
 from kube32_sim.storage.interface import (
     CompactedError,

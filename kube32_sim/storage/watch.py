@@ -17,10 +17,10 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import Any, Protocol
 
+from kube32_sim.apimachinery.clock.activity import ActiveTaskCounter
 from kube32_sim.apimachinery.field_selectors import FieldSelector
 from kube32_sim.apimachinery.selectors import LabelSelector
 from kube32_sim.apimachinery.types import GroupResource
-from kube32_sim.apimachinery.util.clock import ActiveTaskCounter
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import Event, StoredObject
 

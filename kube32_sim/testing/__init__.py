@@ -13,8 +13,8 @@ import sys
 from typing import TYPE_CHECKING, Any, Protocol, Unpack
 
 if TYPE_CHECKING:
-    from kube32_sim.cluster.sync import BlockingCluster as Kube32
-    from kube32_sim.cluster.sync import ClientRequest, ExecRequest, ExecResult, matching
+    from kube32_sim.cluster.python_api import BlockingCluster as Kube32
+    from kube32_sim.cluster.python_api import ClientRequest, ExecRequest, ExecResult, matching
     from kube32_sim.options import OptionKeywords
 
 __all__ = ["ApiWarning", "ClientRequest", "ExecRequest", "ExecResult", "Kube32", "Kube32Factory", "matching"]
@@ -37,7 +37,7 @@ class Kube32Factory(Protocol):
 
 def __getattr__(name: str) -> Any:
     if name in __all__:
-        from kube32_sim.cluster import sync
+        from kube32_sim.cluster import python_api
 
-        return sync.BlockingCluster if name == "Kube32" else getattr(sync, name)
+        return python_api.BlockingCluster if name == "Kube32" else getattr(python_api, name)
     raise AttributeError(f"module {__name__!r} has no attribute {name!r}")

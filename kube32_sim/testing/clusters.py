@@ -23,7 +23,7 @@ from kube32_sim.testing.options import (
 )
 
 if TYPE_CHECKING:
-    from kube32_sim.cluster.sync import BlockingCluster
+    from kube32_sim.cluster.python_api import BlockingCluster
 
 
 @dataclass(slots=True)

@@ -39,7 +39,7 @@ from kube32_sim.testing.options import (
 from kube32_sim.testing.suite import SuiteCluster
 
 if TYPE_CHECKING:
-    from kube32_sim.cluster.sync import BlockingCluster
+    from kube32_sim.cluster.python_api import BlockingCluster
 
 NAME = FIXTURE
 _FAILURE = pytest.StashKey[str]()  # the text of a failed test's report
@@ -228,7 +228,7 @@ def pytest_fixture_setup(request: pytest.FixtureRequest) -> Generator[None, Any,
 def _kube32_loop() -> Iterator[None]:
     """Share one event loop thread among the clusters of all tests."""
     # A late import saves about 600 ms for pytest runs that start no cluster.
-    from kube32_sim.cluster.sync import acquire_loop, release_loop
+    from kube32_sim.cluster.python_api import acquire_loop, release_loop
 
     acquire_loop()
     yield
@@ -309,7 +309,7 @@ def kube32_factory(request: pytest.FixtureRequest, tmp_path: Path, _kube32_loop:
 
 def pytest_assertrepr_compare(op: str, left: object, right: object) -> list[str] | None:
     """List the fields that differ when a comparison with `matching(...)` fails."""
-    module = sys.modules.get("kube32_sim.cluster.sync.matching")
+    module = sys.modules.get("kube32_sim.cluster.python_api.matching")
     if module is None or op != "==":
         return None
     actual, matcher = (left, right) if isinstance(right, module.Matching) else (right, left)

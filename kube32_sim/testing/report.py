@@ -9,13 +9,14 @@ from dataclasses import fields
 from fnmatch import fnmatchcase
 from math import ceil, inf
 
+from kube32_sim.apimachinery.clock.real import RealClock
+from kube32_sim.apimachinery.clock.virtual import VirtualClock
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import RealClock, VirtualClock
 from kube32_sim.apimachinery.util.durations import format_duration
 from kube32_sim.apis.core.pod.state import is_ready
 from kube32_sim.apiserver.endpoints.verbs import READ_VERBS
 from kube32_sim.client import EVENTS, JOBS, NODES, PODS
-from kube32_sim.cluster.sync.wait import (
+from kube32_sim.cluster.python_api.wait import (
     RunningCluster,
     describe_skipped_commands,
     format_event,

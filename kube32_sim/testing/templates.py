@@ -11,8 +11,8 @@ from kube32_sim.apimachinery.meta import get_controller_of, get_name
 from kube32_sim.apimachinery.types import GroupResource
 from kube32_sim.apimachinery.users import User
 from kube32_sim.apis.core.pod.state import is_terminating
-from kube32_sim.cluster.sync import BlockingCluster
-from kube32_sim.cluster.sync.wait import RunningCluster, poll_real_time
+from kube32_sim.cluster.python_api import BlockingCluster
+from kube32_sim.cluster.python_api.wait import RunningCluster, poll_real_time
 from kube32_sim.kubelet.runtime.pod_runtime import PodRuntime
 from kube32_sim.testing.options import FIXTURE, TEMPLATE_FIXTURE
 

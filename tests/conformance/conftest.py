@@ -7,7 +7,7 @@ from collections.abc import Iterator
 import pytest
 
 from kube32_sim import Cluster
-from kube32_sim.cluster.sync.handle import BlockingCluster
+from kube32_sim.cluster.python_api.handle import BlockingCluster
 
 
 @pytest.fixture

@@ -19,7 +19,7 @@ import pytest
 from kubernetes import client, config
 
 from kube32_sim import Cluster
-from kube32_sim.apimachinery.util.clock import format_rfc3339
+from kube32_sim.apimachinery.clock.timestamps import format_rfc3339
 from kube32_sim.testing import Kube32
 
 pytestmark = pytest.mark.filterwarnings("ignore::kube32_sim.testing.ApiWarning")

@@ -11,9 +11,9 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery import quantity
+from kube32_sim.apimachinery.clock.virtual import VirtualClock
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import VirtualClock
 from kube32_sim.client import (
     CONFIG_MAPS,
     DAEMONSETS,

@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from kube32_sim.apimachinery.util.clock import yield_to_loop
+from kube32_sim.apimachinery.util.tasks import yield_to_loop
 from kube32_sim.client import PODS
 from kube32_sim.storage.objects import StoredObject
 

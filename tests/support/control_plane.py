@@ -5,7 +5,7 @@ from contextlib import asynccontextmanager
 from kube32_controllers.common.util.unbinding import UNBIND
 from kube32_controllers.kube32.scheduler import Kube32Scheduler, build_creation_event
 
-from kube32_sim.apimachinery.util.clock import VirtualClock
+from kube32_sim.apimachinery.clock.virtual import VirtualClock
 from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.apis.builtin import build_builtin_table, enable_leniency
 from kube32_sim.apiserver.admission.plugins import AdmissionConfig

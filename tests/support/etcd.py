@@ -127,7 +127,7 @@ class Stores:
 
     async def open(self, **options: float) -> EtcdStore:
         """Open another store with its own resource table and clock."""
-        from kube32_sim.apimachinery.util.clock import RealClock
+        from kube32_sim.apimachinery.clock.real import RealClock
         from kube32_sim.apis.builtin import build_builtin_table
         from kube32_sim.storage.etcd.store import EtcdStore
 

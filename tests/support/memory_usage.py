@@ -34,8 +34,8 @@ BOUNDED = re.compile(
     "|".join(
         re.escape(name)
         for name in (
-            "kube32_sim.apimachinery.util.timers.PeriodicTimerQueue._",
-            "kube32_sim.apimachinery.util.timers.TimerQueue._",  # cancelled timers, until they are the majority
+            "kube32_sim.apimachinery.clock.timers.PeriodicTimerQueue._",
+            "kube32_sim.apimachinery.clock.timers.TimerQueue._",  # cancelled timers, until they are the majority
             "kube32_sim.kestrel.nodes.NodeTable._journal",  # 1,024 entries plus a few per node
             "kube32_sim.apimachinery.managedfields.shapes.Shape.element_cache",  # a size-limited cache
             "kube32_sim.apimachinery.resources.ResourceTable._removed",  # resources.MAX_REMOVED_TYPES

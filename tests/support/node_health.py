@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
+from kube32_sim.apimachinery.clock.timestamps import parse_time
 from kube32_sim.apimachinery.meta import find_condition
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import parse_time
 from kube32_sim.client import LEASES, NODES
 from kube32_sim.cluster.cluster import Cluster
 

@@ -12,7 +12,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import is_ready
 from kube32_sim.client import CONTAINER_BEHAVIORS, EVENTS, PODS
 from kube32_sim.cluster.cluster import Cluster
-from kube32_sim.cluster.sync.operations import ClusterOperations
+from kube32_sim.cluster.python_api.operations import ClusterOperations
 from kube32_sim.storage.objects import Event
 
 

@@ -12,7 +12,7 @@ from collections.abc import Awaitable, Callable
 from inspect import iscoroutine
 from typing import TypeVar
 
-from kube32_sim.apimachinery.util.clock import Clock
+from kube32_sim.apimachinery.clock.base import Clock
 
 T = TypeVar("T")
 

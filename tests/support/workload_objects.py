@@ -7,8 +7,8 @@ from itertools import count
 from kube32_controllers.common.util.pod_control import compute_template_hash
 from kube32_controllers.upstream.daemonset import controller as daemonsets
 
+from kube32_sim.apimachinery.clock.timestamps import format_rfc3339
 from kube32_sim.apimachinery.selectors import EVERYTHING
-from kube32_sim.apimachinery.util.clock import format_rfc3339
 from kube32_sim.client.runtime.controller import Patch
 from tests.support.objects import stored_pod
 

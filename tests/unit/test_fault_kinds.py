@@ -8,7 +8,7 @@ import pytest
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apis.sim.annotations import parse_fault, parse_pod_fault
-from kube32_sim.cluster.sync.operations import ClusterOperations
+from kube32_sim.cluster.python_api.operations import ClusterOperations
 from kube32_sim.fault_kinds import API_FAULTS, NODE_FAULTS, POD_FAULTS, split_fault
 from kube32_sim.features.faults.named import build_effect
 from kube32_sim.testing import Kube32

@@ -13,12 +13,12 @@ from typing import NamedTuple
 
 from kube32_controllers.common.util.pod_conditions import with_condition
 from kube32_controllers.common.util.pod_control import resolve_int_or_percent
+from kube32_sim.apimachinery.clock.timestamps import format_rfc3339, parse_time
 from kube32_sim.apimachinery.errors import qualify_resource
 from kube32_sim.apimachinery.meta import get_annotations, get_controller_of, get_namespaced_name
 from kube32_sim.apimachinery.resources import ResourceTable
 from kube32_sim.apimachinery.selectors import LabelSelector, compile_label_selector
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import format_rfc3339, parse_time
 from kube32_sim.apis.autoscaling.scale import to_scale
 from kube32_sim.apis.core.pod.state import is_ready, is_terminating
 from kube32_sim.apis.kube32 import RESTORE_FROM

@@ -6,8 +6,8 @@ from collections.abc import Iterable
 from functools import lru_cache
 from math import ceil
 
+from kube32_sim.apimachinery.clock.timestamps import parse_optional_time
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import parse_optional_time
 from kube32_sim.client import EVENTS, Resource
 from kube32_sim.client.runtime.controller import Controller, Delete, Lister, ReconcileResult
 from kube32_sim.client.runtime.recorder import TTL

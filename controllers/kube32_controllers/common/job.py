@@ -16,10 +16,10 @@ from kube32_controllers.common.util.pod_control import (
     get_workload_key,
     is_namespace_terminating,
 )
+from kube32_sim.apimachinery.clock.timestamps import format_rfc3339
 from kube32_sim.apimachinery.meta import get_controller_of
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause
-from kube32_sim.apimachinery.util.clock import format_rfc3339
 from kube32_sim.apis.core.pod.state import is_terminating
 from kube32_sim.client import JOBS, PODS, Resource
 from kube32_sim.client.runtime.controller import Action, Controller, Lister, Patch, ReconcileResult

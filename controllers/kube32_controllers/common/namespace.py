@@ -10,12 +10,12 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 
 from kube32_controllers.common.util.source import AllResourcesSource, to_resource
+from kube32_sim.apimachinery.clock.timestamps import format_rfc3339, parse_time
 from kube32_sim.apimachinery.group_resources import PODS
 from kube32_sim.apimachinery.meta import KUBERNETES_FINALIZER
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, build_cause_ref
-from kube32_sim.apimachinery.util.clock import format_rfc3339, parse_time
 from kube32_sim.client import NAMESPACES, Resource
 from kube32_sim.client.runtime.controller import (
     Action,

@@ -8,10 +8,10 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
+from kube32_sim.apimachinery.clock.timestamps import MAX_TIME
 from kube32_sim.apimachinery.meta import get_annotations, get_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause
-from kube32_sim.apimachinery.util.clock import MAX_TIME
 from kube32_sim.apis.sim.annotations import FAULT, FAULT_PERIOD, NO_FAULT, FaultPeriod, get_fault_period, parse_fault
 from kube32_sim.client import NODES, Resource
 from kube32_sim.client.runtime.controller import Controller, Lister, Patch, ReconcileResult

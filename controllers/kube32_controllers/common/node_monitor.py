@@ -13,10 +13,10 @@ from functools import partial
 from math import inf
 from typing import NamedTuple, Protocol
 
+from kube32_sim.apimachinery.clock.timestamps import format_rfc3339, parse_optional_time, parse_time
 from kube32_sim.apimachinery.meta import find_condition, get_conditions, get_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, build_cause_ref
-from kube32_sim.apimachinery.util.clock import format_rfc3339, parse_optional_time, parse_time
 from kube32_sim.apis.core.node_state import LEASE_NAMESPACE
 from kube32_sim.apis.sim.annotations import get_node_fault
 from kube32_sim.client import LEASES, NODES, PODS, Resource

@@ -11,9 +11,9 @@ from heapq import nsmallest
 
 from kube32_controllers.common.util.pod_conditions import build_disruption_condition, with_condition
 from kube32_controllers.common.util.pod_control import get_creation_time
+from kube32_sim.apimachinery.clock.timestamps import format_rfc3339
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, ObjectRef
-from kube32_sim.apimachinery.util.clock import format_rfc3339
 from kube32_sim.apis.core.pod.state import is_finished, is_terminating
 from kube32_sim.client import NODES, PODS, Resource
 from kube32_sim.client.runtime.controller import Action, Controller, Delete, Lister, Patch, ReconcileResult

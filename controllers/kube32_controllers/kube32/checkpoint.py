@@ -9,10 +9,10 @@ from collections.abc import Iterable, Sequence
 
 from kube32_controllers.common.util.status import build_status_patch
 from kube32_controllers.kube32.scheduler import build_scheduled_condition
+from kube32_sim.apimachinery.clock.timestamps import format_rfc3339, parse_optional_time
 from kube32_sim.apimachinery.meta import get_annotations, get_name, is_condition_true
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, build_cause_ref
-from kube32_sim.apimachinery.util.clock import format_rfc3339, parse_optional_time
 from kube32_sim.apis.core.node_state import is_node_ready
 from kube32_sim.apis.core.pod.state import is_finished, is_terminating
 from kube32_sim.apis.kube32 import RESTORE_FROM, WASM_SHA256

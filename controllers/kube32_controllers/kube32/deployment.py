@@ -26,9 +26,9 @@ from kube32_controllers.kube32.workload_controller import (
     is_running_and_ready,
     resize_hash,
 )
+from kube32_sim.apimachinery.clock.timestamps import format_rfc3339
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, build_cause_ref
-from kube32_sim.apimachinery.util.clock import format_rfc3339
 from kube32_sim.apimachinery.util.terminal import pluralize
 from kube32_sim.apis.core.pod.state import is_terminating
 from kube32_sim.client import DEPLOYMENTS, PODS

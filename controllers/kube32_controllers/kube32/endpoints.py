@@ -16,12 +16,13 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from dataclasses import replace
 
+from kube32_sim.apimachinery.clock.base import Clock
 from kube32_sim.apimachinery.group_resources import ENDPOINT_SLICES, ENDPOINTS, NODES, PODS, SERVICES
 from kube32_sim.apimachinery.meta import get_nested
 from kube32_sim.apimachinery.selectors import compile_map_selector
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
-from kube32_sim.apimachinery.util.clock import Clock, yield_to_loop
 from kube32_sim.apimachinery.util.ids import IdGenerator
+from kube32_sim.apimachinery.util.tasks import yield_to_loop
 from kube32_sim.apis.discovery.endpoint_slices import MANAGED_BY, MANAGER, SERVICE_LABEL, build_numbered_slices
 from kube32_sim.apis.discovery.endpoints import (
     KUBERNETES_SERVICE_KEY,

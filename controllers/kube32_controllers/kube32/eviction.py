@@ -11,9 +11,9 @@ from math import inf
 from kube32_controllers.common.node_monitor import COMPONENT
 from kube32_controllers.common.util.pod_conditions import build_disruption_condition
 from kube32_controllers.common.util.unbinding import UNBIND, build_unbound_pod, is_daemon_pod
+from kube32_sim.apimachinery.clock.timestamps import format_rfc3339
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, ObjectRef
-from kube32_sim.apimachinery.util.clock import format_rfc3339
 from kube32_sim.apis.core.pod.state import is_finished, is_terminating
 from kube32_sim.apis.core.taints import NO_EXECUTE, UNREACHABLE, compute_tolerated_seconds
 from kube32_sim.client import PODS

@@ -19,10 +19,10 @@ from kube32_controllers.common.node_monitor import (
     is_marked_unknown,
 )
 from kube32_controllers.kube32.eviction import build_eviction_actions, compute_eviction_time
+from kube32_sim.apimachinery.clock.timestamps import format_rfc3339, parse_optional_time, parse_time
 from kube32_sim.apimachinery.meta import find_condition
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause
-from kube32_sim.apimachinery.util.clock import format_rfc3339, parse_optional_time, parse_time
 from kube32_sim.apis.core.taints import NO_EXECUTE, NO_SCHEDULE, UNREACHABLE
 from kube32_sim.client import NODES
 from kube32_sim.client.runtime.controller import (

@@ -24,10 +24,10 @@ from kube32_controllers.common.scheduler import (
 )
 from kube32_controllers.common.util.pod_conditions import with_condition
 from kube32_controllers.common.util.unbinding import UNBIND, build_unbound_pod, is_daemon_pod
+from kube32_sim.apimachinery.clock.timestamps import format_rfc3339
 from kube32_sim.apimachinery.meta import get_namespaced_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, ObjectRef, record_placement
-from kube32_sim.apimachinery.util.clock import format_rfc3339
 from kube32_sim.apimachinery.util.metrics import stopwatch
 from kube32_sim.apis.core.pod.state import is_terminating
 from kube32_sim.client import PODS

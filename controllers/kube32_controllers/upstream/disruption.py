@@ -7,10 +7,10 @@ from collections.abc import Iterable
 from kube32_controllers.common.disruption import COMPONENT, DELETION_TIMEOUT, DisruptionController
 from kube32_controllers.common.util.pod_conditions import with_condition
 from kube32_controllers.common.util.pod_control import WorkloadKey
+from kube32_sim.apimachinery.clock.timestamps import format_rfc3339, parse_optional_time
 from kube32_sim.apimachinery.meta import get_conditions, get_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause
-from kube32_sim.apimachinery.util.clock import format_rfc3339, parse_optional_time
 from kube32_sim.apis.core.pod.state import is_active
 from kube32_sim.client import PODS, Resource
 from kube32_sim.client.runtime.controller import Action, Emit, Lister, ReconcileResult, Update, build_object_reference

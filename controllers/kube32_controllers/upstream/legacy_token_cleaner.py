@@ -9,10 +9,10 @@ from __future__ import annotations
 from collections.abc import Iterable
 from contextlib import suppress
 
+from kube32_sim.apimachinery.clock.timestamps import format_rfc3339, parse_time
 from kube32_sim.apimachinery.meta import get_annotations, get_labels, get_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, build_cause_ref
-from kube32_sim.apimachinery.util.clock import format_rfc3339, parse_time
 from kube32_sim.apis.core.service_account_tokens import (
     INVALID_SINCE_LABEL,
     LAST_USED_LABEL,

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
+from kube32_sim.apimachinery.clock.timestamps import format_rfc3339
 from kube32_sim.apimachinery.meta import get_conditions, get_name
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import format_rfc3339
 from kube32_sim.client import API_SERVICES, Resource
 from kube32_sim.client.runtime.controller import Controller, Lister, Patch, ReconcileResult
 

@@ -28,10 +28,10 @@ from kube32_controllers.common.pod_garbage_collector import build_failed_status_
 from kube32_controllers.common.util.pod_conditions import build_disruption_condition, with_condition
 from kube32_controllers.common.util.pod_control import build_pod_deletion
 from kube32_controllers.upstream.node_zones import ZoneRateLimiter
+from kube32_sim.apimachinery.clock.timestamps import format_rfc3339, parse_optional_time
 from kube32_sim.apimachinery.meta import find_condition, get_conditions, get_labels, get_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, build_cause_ref
-from kube32_sim.apimachinery.util.clock import format_rfc3339, parse_optional_time
 from kube32_sim.apis.core.node_state import is_node_ready
 from kube32_sim.apis.core.pod import state as pod_state
 from kube32_sim.apis.core.taints import NO_EXECUTE, NO_SCHEDULE, NOT_READY, UNREACHABLE, compute_tolerated_seconds

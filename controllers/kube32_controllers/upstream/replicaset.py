@@ -19,10 +19,10 @@ from kube32_controllers.common.util.pod_control import (
 )
 from kube32_controllers.common.util.pod_summaries import WorkloadPod, list_available_times
 from kube32_controllers.common.util.status import build_status_patch
+from kube32_sim.apimachinery.clock.timestamps import format_rfc3339
 from kube32_sim.apimachinery.meta import get_controller_of
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, build_cause_ref
-from kube32_sim.apimachinery.util.clock import format_rfc3339
 from kube32_sim.apis.core.pod.state import is_active, is_terminating
 from kube32_sim.client import REPLICA_SETS, REPLICATION_CONTROLLERS
 from kube32_sim.client.runtime.controller import Action, Lister, Patch, ReconcileResult, build_object_reference

@@ -15,10 +15,10 @@ from kube32_controllers.upstream.pre_bind import (
     check_volumes_bound,
     plan_pre_bind,
 )
+from kube32_sim.apimachinery.clock.timestamps import format_rfc3339
 from kube32_sim.apimachinery.meta import get_namespaced_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, build_cause_ref
-from kube32_sim.apimachinery.util.clock import format_rfc3339
 from kube32_sim.apis.core.pod.state import SCHEDULER_NAMES
 from kube32_sim.client import PODS
 from kube32_sim.client.runtime.controller import Action, Create, Emit, Lister, ReconcileResult

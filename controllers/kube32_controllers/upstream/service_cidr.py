@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
+from kube32_sim.apimachinery.clock.timestamps import format_rfc3339, parse_time
 from kube32_sim.apimachinery.meta import get_conditions, get_labels, get_name, set_condition
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, build_cause_ref
-from kube32_sim.apimachinery.util.clock import format_rfc3339, parse_time
 from kube32_sim.apis.core.pod.state import is_terminating
 from kube32_sim.apis.ip_validation import Network, parse_cidr_sloppy, parse_ip
 from kube32_sim.apis.networking import IP_ADDRESS_MANAGER_LABEL, SERVICE_CIDR_FINALIZER

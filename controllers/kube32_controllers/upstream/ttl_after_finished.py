@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from kube32_controllers.common.job import COMPONENT, find_finished_condition
+from kube32_sim.apimachinery.clock.timestamps import parse_time
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, build_cause_ref
-from kube32_sim.apimachinery.util.clock import parse_time
 from kube32_sim.client import JOBS, Resource
 from kube32_sim.client.runtime.controller import Controller, Delete, Lister, ReconcileResult
 

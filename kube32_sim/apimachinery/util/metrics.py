@@ -7,7 +7,7 @@ from collections import Counter
 from collections.abc import Sequence
 from typing import Any, Protocol
 
-from kube32_sim.apimachinery.util.clock import RealClock
+from kube32_sim.apimachinery.clock.real import RealClock
 
 stopwatch = RealClock().monotonic
 

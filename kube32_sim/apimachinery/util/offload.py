@@ -17,7 +17,7 @@ from functools import wraps
 from typing import Any, ParamSpec, TypeVar
 from weakref import WeakValueDictionary
 
-from kube32_sim.apimachinery.util.clock import is_tracked_by_virtual_clock
+from kube32_sim.apimachinery.clock.virtual import is_tracked_by_virtual_clock
 from kube32_sim.apimachinery.util.metrics import stopwatch
 
 P = ParamSpec("P")

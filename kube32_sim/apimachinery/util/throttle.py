@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections import deque
 
-from kube32_sim.apimachinery.util.clock import yield_to_loop
+from kube32_sim.apimachinery.util.tasks import yield_to_loop
 
 WRITES_PER_ITERATION = 8  # about 2 ms of work
 

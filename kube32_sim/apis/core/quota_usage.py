@@ -8,11 +8,11 @@ from functools import lru_cache, partial
 from math import inf
 from typing import Any, NamedTuple
 
+from kube32_sim.apimachinery.clock.timestamps import parse_time
 from kube32_sim.apimachinery.errors import qualify_resource
 from kube32_sim.apimachinery.group_resources import CLAIMS, PODS, RESOURCE_CLAIMS, SERVICES
 from kube32_sim.apimachinery.quantity import NANO, Quantity, add, from_nanos, parse, parse_resource_list
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
-from kube32_sim.apimachinery.util.clock import parse_time
 from kube32_sim.apis.core.pod.requests import get_resized_resources
 from kube32_sim.apis.core.pod.resources import ResourceList, compute_pod_requests_and_limits
 from kube32_sim.apis.core.quota_validation import COMPUTE_RESOURCES

@@ -10,9 +10,9 @@ from collections.abc import Callable, Mapping
 from typing import Any, Literal, NamedTuple, cast
 
 from kube32_sim.apimachinery import quantity
+from kube32_sim.apimachinery.clock.timestamps import format_rfc3339_micro, parse_optional_time
 from kube32_sim.apimachinery.meta import get_annotations
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import format_rfc3339_micro, parse_optional_time
 from kube32_sim.apimachinery.util.durations import parse_duration
 from kube32_sim.fault_kinds import (
     NODE_FAULT_SYNTAX,

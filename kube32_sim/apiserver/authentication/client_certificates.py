@@ -11,8 +11,8 @@ from functools import lru_cache
 from pathlib import Path
 from typing import Any, NamedTuple
 
+from kube32_sim.apimachinery.clock.real import RealClock
 from kube32_sim.apimachinery.users import User
-from kube32_sim.apimachinery.util.clock import RealClock
 from kube32_sim.options import OptionError
 
 UID_OID = "1.3.6.1.4.1.57683.2"  # subject attribute that holds the user's UID

@@ -15,10 +15,10 @@ from aiohttp import hdrs, web
 
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.authorization import AuthorizationAttributes
+from kube32_sim.apimachinery.clock.timestamps import format_rfc3339_micro
 from kube32_sim.apimachinery.errors import ignore_api_error
 from kube32_sim.apimachinery.group_resources import ENDPOINT_SLICES, ENDPOINTS
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import format_rfc3339_micro
 from kube32_sim.apiserver.authorization import authorize
 from kube32_sim.apiserver.endpoints.request_context import RequestContext, read_body
 from kube32_sim.apiserver.endpoints.responses import build_response

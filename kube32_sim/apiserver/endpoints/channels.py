@@ -18,8 +18,8 @@ from enum import IntEnum
 import orjson
 from aiohttp import WSMsgType
 
+from kube32_sim.apimachinery.clock.base import Clock
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import Clock
 from kube32_sim.apiserver.endpoints import websockets
 from kube32_sim.apiserver.endpoints.request_context import RequestContext
 from kube32_sim.apiserver.endpoints.responses import encode_websocket_message

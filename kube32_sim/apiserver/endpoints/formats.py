@@ -15,10 +15,10 @@ from typing import Any, Protocol
 import orjson
 
 from kube32_sim.apimachinery import tables
+from kube32_sim.apimachinery.clock.base import Clock
 from kube32_sim.apimachinery.meta import strip_managed_fields
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import Clock
 from kube32_sim.apis import conversion
 from kube32_sim.apiserver.endpoints.responses import LazyList, encode_protobuf_frame, encode_websocket_message
 from kube32_sim.apiserver.registry.field_manager import build_empty_object

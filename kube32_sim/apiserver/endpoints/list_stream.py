@@ -17,8 +17,8 @@ from multidict import CIMultiDict
 
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.serializer.negotiation import NegotiatedFormat
-from kube32_sim.apimachinery.util.clock import yield_to_loop
 from kube32_sim.apimachinery.util.offload import LARGE_INPUT_BYTES, run_on_event_loop, run_step
+from kube32_sim.apimachinery.util.tasks import yield_to_loop
 from kube32_sim.apiserver.endpoints import responses
 from kube32_sim.apiserver.endpoints.formats import JsonFormat, ResponseFormat, build_lazy_list
 from kube32_sim.apiserver.endpoints.responses import (

@@ -10,13 +10,13 @@ from typing import TYPE_CHECKING
 
 import orjson
 
+from kube32_sim.apimachinery.clock.real import RealClock
 from kube32_sim.apimachinery.group_resources import CRDS
 from kube32_sim.apimachinery.paths import Query, RequestInfo
 from kube32_sim.apimachinery.resources import ResourceTable
 from kube32_sim.apimachinery.serializer import negotiation
 from kube32_sim.apimachinery.serializer.negotiation import TEXT_CONTENT_TYPE
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import RealClock
 from kube32_sim.apis.core.service_account_tokens import CONFIGURATION_PATH, JWKS_PATH
 from kube32_sim.apiserver.endpoints import discovery
 from kube32_sim.storage.interface import Store

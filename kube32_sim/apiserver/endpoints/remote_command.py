@@ -9,11 +9,12 @@ from contextlib import ExitStack
 from aiohttp import hdrs, web
 
 from kube32_sim.apimachinery import errors
+from kube32_sim.apimachinery.clock.timestamps import format_rfc3339
 from kube32_sim.apimachinery.options import LogOptions
 from kube32_sim.apimachinery.paths import Query, parse_bool_param
 from kube32_sim.apimachinery.remote_command import KILLED_EXIT_CODE, RemoteCommandError, RemoteCommands
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import format_rfc3339, resolve_future
+from kube32_sim.apimachinery.util.tasks import resolve_future
 from kube32_sim.apiserver.endpoints import websockets
 from kube32_sim.apiserver.endpoints.channels import ChannelConnection, StreamOptions
 from kube32_sim.apiserver.endpoints.log_stream import watch_attempt

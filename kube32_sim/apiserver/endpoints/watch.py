@@ -18,10 +18,11 @@ import orjson
 from aiohttp import HttpVersion11, web
 
 from kube32_sim.apimachinery import errors
+from kube32_sim.apimachinery.clock.real import RealClock
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import GroupResource
 from kube32_sim.apimachinery.users import User
-from kube32_sim.apimachinery.util.clock import RealClock, resolve_future, yield_to_loop
+from kube32_sim.apimachinery.util.tasks import resolve_future, yield_to_loop
 from kube32_sim.apiserver.endpoints.formats import ResponseFormat, WatchEncoder
 from kube32_sim.apiserver.filters.rejections import RejectionCounter
 from kube32_sim.apiserver.registry.lists import WatchConverter, list_page

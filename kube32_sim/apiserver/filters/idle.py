@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 
-from kube32_sim.apimachinery.util.clock import Clock
+from kube32_sim.apimachinery.clock.base import Clock
 from kube32_sim.apiserver.endpoints.request_context import RequestContext
 from kube32_sim.apiserver.filters.inflight import QUEUE_TIMEOUT_DIVISOR, parse_timeout
 

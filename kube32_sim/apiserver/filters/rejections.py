@@ -5,8 +5,8 @@ from __future__ import annotations
 import logging
 from collections import Counter
 
+from kube32_sim.apimachinery.clock.real import RealClock
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.apimachinery.util.clock import RealClock
 
 log = logging.getLogger(__name__)
 

@@ -11,8 +11,9 @@ from itertools import accumulate, chain
 from types import MappingProxyType
 from typing import TYPE_CHECKING
 
+from kube32_sim.apimachinery.clock.base import Clock
+from kube32_sim.apimachinery.clock.real import RealClock
 from kube32_sim.apimachinery.resources import ResourceTable
-from kube32_sim.apimachinery.util.clock import Clock, RealClock
 from kube32_sim.apimachinery.util.metrics import ClusterMetrics, Histogram
 from kube32_sim.apiserver.metrics.requests import RequestMetrics
 from kube32_sim.storage.interface import Store

@@ -12,10 +12,10 @@ from contextlib import suppress
 import orjson
 
 from kube32_sim.apimachinery import errors
+from kube32_sim.apimachinery.clock.base import Clock
 from kube32_sim.apimachinery.group_resources import QUOTAS
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import Clock
 from kube32_sim.apiserver.admission.plugins import AdmissionConfig, quota
 from kube32_sim.apiserver.admission.request import DELETE
 from kube32_sim.apiserver.registry import identity

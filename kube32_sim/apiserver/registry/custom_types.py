@@ -20,15 +20,16 @@ from typing import TYPE_CHECKING
 import orjson
 
 from kube32_sim.apimachinery import errors
+from kube32_sim.apimachinery.clock.base import Clock
 from kube32_sim.apimachinery.errors import ignore_api_error
 from kube32_sim.apimachinery.group_resources import API_SERVICES, CRDS
 from kube32_sim.apimachinery.meta import is_condition_true
 from kube32_sim.apimachinery.options import DeleteOptions
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
-from kube32_sim.apimachinery.util.clock import Clock, cancel_and_wait
 from kube32_sim.apimachinery.util.context_variables import set_temporarily
 from kube32_sim.apimachinery.util.offload import run_on_event_loop
+from kube32_sim.apimachinery.util.tasks import cancel_and_wait
 from kube32_sim.apis.apiextensions.naming import FINALIZER, UsedNames, build_terminating_status, compute_status
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.apiserver.registry.registry import Registry

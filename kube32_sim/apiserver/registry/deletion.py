@@ -6,11 +6,11 @@ from dataclasses import replace
 from typing import Any
 
 from kube32_sim.apimachinery import errors
+from kube32_sim.apimachinery.clock.timestamps import MAX_TIME, format_rfc3339, parse_time
 from kube32_sim.apimachinery.meta import FOREGROUND, ORPHAN
 from kube32_sim.apimachinery.options import DeleteOptions
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import MAX_TIME, format_rfc3339, parse_time
 from kube32_sim.storage.interface import KeyNotFoundError, Store
 from kube32_sim.storage.objects import StoredObject
 

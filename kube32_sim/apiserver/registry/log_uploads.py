@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
+from kube32_sim.apimachinery.clock.timestamps import format_rfc3339
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import format_rfc3339
 from kube32_sim.apiserver.registry.uploads import UploadReader
 from kube32_sim.storage.logs import LogChunk, LogStore, UploadPosition
 

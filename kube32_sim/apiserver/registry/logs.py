@@ -12,11 +12,11 @@ from io import BytesIO
 from typing import Any
 
 from kube32_sim.apimachinery import errors
+from kube32_sim.apimachinery.clock.timestamps import format_rfc3339_micro, parse_time
 from kube32_sim.apimachinery.group_resources import NODES, PODS
 from kube32_sim.apimachinery.meta import get_annotations, get_name
 from kube32_sim.apimachinery.options import LogOptions
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import format_rfc3339_micro, parse_time
 from kube32_sim.apis.core.node_state import reports_free_resources
 from kube32_sim.apis.core.pod.state import is_finished, list_all_container_statuses
 from kube32_sim.apis.sim.annotations import LOG, get_node_fault

@@ -12,10 +12,10 @@ from collections.abc import Callable
 import orjson
 
 from kube32_sim.apimachinery import errors
+from kube32_sim.apimachinery.clock.base import Clock
 from kube32_sim.apimachinery.leniency import run_validation
 from kube32_sim.apimachinery.resources import ResourceTable
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import Clock
 from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.apimachinery.validation.meta import (
     check_name,

@@ -14,14 +14,15 @@ import orjson
 
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.authorization import ALWAYS_ALLOW, Authorizer
+from kube32_sim.apimachinery.clock.base import Clock
 from kube32_sim.apimachinery.group_resources import BLOBS, NAMESPACES
 from kube32_sim.apimachinery.options import DeleteOptions
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
 from kube32_sim.apimachinery.strategy import WriteContext
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
-from kube32_sim.apimachinery.util.clock import Clock, yield_to_loop
 from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.apimachinery.util.offload import LARGE_INPUT_BYTES, run_step
+from kube32_sim.apimachinery.util.tasks import yield_to_loop
 from kube32_sim.apimachinery.validation.meta import check_name
 from kube32_sim.apis import conversion
 from kube32_sim.apis.core.service_account_tokens import SigningKey

@@ -6,9 +6,9 @@ from collections.abc import Callable, Iterator, Mapping
 from typing import NamedTuple
 
 from kube32_sim.apimachinery import gotime
+from kube32_sim.apimachinery.clock.base import Clock
 from kube32_sim.apimachinery.group_resources import NODES, PODS
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
-from kube32_sim.apimachinery.util.clock import Clock
 from kube32_sim.apiserver.registry.uploads import UploadReader, put_and_evict_oldest
 from kube32_sim.storage.interface import Store
 

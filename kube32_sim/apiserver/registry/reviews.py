@@ -7,11 +7,11 @@ from collections.abc import Callable, Sequence
 from typing import NamedTuple, Protocol
 
 from kube32_sim.apimachinery.authorization import AuthorizationAttributes, Authorizer
+from kube32_sim.apimachinery.clock.timestamps import format_rfc3339
 from kube32_sim.apimachinery.errors import FieldError, bad_request, invalid, invalid_value, method_not_allowed
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.users import SERVICE_ACCOUNT_PREFIX, User
-from kube32_sim.apimachinery.util.clock import format_rfc3339
 from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.apis import authorization
 from kube32_sim.apis.core.service_account_tokens import SigningKey, sign_token

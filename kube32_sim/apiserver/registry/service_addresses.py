@@ -9,9 +9,9 @@ from collections.abc import Iterable
 from contextlib import suppress
 from functools import partial
 
+from kube32_sim.apimachinery.clock.base import Clock
 from kube32_sim.apimachinery.group_resources import IP_ADDRESSES, SERVICES
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import Clock
 from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.apis.ip_validation import is_ipv6, parse_ip
 from kube32_sim.apis.networking import IP_ADDRESS_MANAGER_LABEL

@@ -12,10 +12,10 @@ from functools import partial
 import orjson
 
 from kube32_sim.apimachinery import errors
+from kube32_sim.apimachinery.clock.timestamps import format_rfc3339_micro
 from kube32_sim.apimachinery.options import WriteOptions
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import format_rfc3339_micro
 from kube32_sim.apimachinery.validation.meta import check_name
 from kube32_sim.apis.autoscaling import scale
 from kube32_sim.apiserver.admission.request import CREATE

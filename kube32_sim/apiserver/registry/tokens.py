@@ -8,12 +8,12 @@ import secrets
 from collections.abc import Callable, Mapping, Sequence
 
 from kube32_sim.apimachinery import errors
+from kube32_sim.apimachinery.clock.timestamps import format_rfc3339, parse_time
 from kube32_sim.apimachinery.group_resources import NODES, SECRETS, SERVICE_ACCOUNTS
 from kube32_sim.apimachinery.meta import get_labels
 from kube32_sim.apimachinery.strategy import ObjectReader
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.users import User
-from kube32_sim.apimachinery.util.clock import format_rfc3339, parse_time
 from kube32_sim.apis.core import service_account_tokens
 from kube32_sim.apis.core.service_account_tokens import (
     INVALID_SINCE_LABEL,

@@ -15,7 +15,7 @@ from kube32_sim.apimachinery.meta import get_storage_key
 from kube32_sim.apimachinery.options import DeleteOptions
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import yield_to_loop
+from kube32_sim.apimachinery.util.tasks import yield_to_loop
 from kube32_sim.apiserver.registry.deletion import check_preconditions
 from kube32_sim.apiserver.registry.identity import ensure_no_resource_version
 from kube32_sim.apiserver.registry.interfaces import WriteRequest, WriteResult

@@ -17,7 +17,7 @@ from aiohttp import StreamReader, hdrs, web
 from aiohttp.http import RawRequestMessage, StreamWriter
 from multidict import CIMultiDict
 
-from kube32_sim.apimachinery.util.clock import Clock
+from kube32_sim.apimachinery.clock.base import Clock
 from kube32_sim.apiserver.endpoints.request_context import BODY_LIMIT_MARGIN
 from kube32_sim.apiserver.filters.security_headers import add_security_headers
 from kube32_sim.apiserver.filters.sent_warnings import log_sent_warnings

@@ -16,7 +16,7 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
-from kube32_sim.apimachinery.util.clock import to_datetime
+from kube32_sim.apimachinery.clock.timestamps import to_datetime
 from kube32_sim.apimachinery.util.hosts import DEFAULT_HOSTNAMES, normalize_host, parse_address
 
 CA_COMMON_NAME = "kube32-sim-ca"

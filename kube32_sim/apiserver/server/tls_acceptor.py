@@ -17,8 +17,9 @@ from collections.abc import Callable, Coroutine
 from contextlib import suppress
 from typing import Any
 
-from kube32_sim.apimachinery.util.clock import RealClock, cancel_and_wait, resolve_future
+from kube32_sim.apimachinery.clock.real import RealClock
 from kube32_sim.apimachinery.util.hosts import format_url_host
+from kube32_sim.apimachinery.util.tasks import cancel_and_wait, resolve_future
 from kube32_sim.apiserver.filters.rejections import LogRateLimiter
 
 log = logging.getLogger(__name__)

@@ -7,10 +7,12 @@ from collections.abc import Callable, Coroutine
 from contextlib import suppress
 from typing import Any
 
+from kube32_sim.apimachinery.clock.real import RealClock
+from kube32_sim.apimachinery.clock.timestamps import parse_time
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import RealClock, cancel_and_wait, parse_time
 from kube32_sim.apimachinery.util.durations import format_duration
+from kube32_sim.apimachinery.util.tasks import cancel_and_wait
 from kube32_sim.apimachinery.util.terminal import print_stderr
 from kube32_sim.apis.sim import API_VERSION
 from kube32_sim.cli.commands.output import format_document, write_stdout

@@ -6,10 +6,10 @@ import argparse
 from collections.abc import Callable, Coroutine
 from pathlib import Path
 
+from kube32_sim.apimachinery.clock.timestamps import format_rfc3339
 from kube32_sim.apimachinery.errors import ApiError, invalid
 from kube32_sim.apimachinery.meta import get_annotations, get_name
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import format_rfc3339
 from kube32_sim.apimachinery.util.special_files import read_with_timeout
 from kube32_sim.apimachinery.util.terminal import format_table, pluralize, print_stderr
 from kube32_sim.apis.core.node_state import CONTROL_PLANE_LABEL

@@ -5,9 +5,9 @@ from __future__ import annotations
 import argparse
 from collections import Counter
 
+from kube32_sim.apimachinery.clock.timestamps import format_rfc3339, parse_time
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import format_rfc3339, parse_time
 from kube32_sim.apimachinery.util.durations import format_duration
 from kube32_sim.apimachinery.util.terminal import escape_unprintable, format_table, pluralize
 from kube32_sim.apis.sim import API_VERSION

@@ -8,7 +8,7 @@ from typing import Any, Protocol
 
 from kube32_sim.apimachinery.errors import ApiError, bad_request
 from kube32_sim.apimachinery.util.causes import CURRENT_CAUSE, attribute_writes_to
-from kube32_sim.apimachinery.util.clock import yield_to_loop
+from kube32_sim.apimachinery.util.tasks import yield_to_loop
 from kube32_sim.client import Client, Resource
 from kube32_sim.client.runtime.controller import Action, Create, Delete, Emit, Patch, Update
 

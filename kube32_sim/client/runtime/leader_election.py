@@ -18,10 +18,12 @@ from contextlib import AbstractContextManager, AsyncExitStack, nullcontext
 from dataclasses import dataclass, replace
 from typing import Any, TypeVar
 
+from kube32_sim.apimachinery.clock.base import Clock
+from kube32_sim.apimachinery.clock.timestamps import format_rfc3339_micro
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import Clock, cancel_and_wait, format_rfc3339_micro
 from kube32_sim.apimachinery.util.ids import IdGenerator
+from kube32_sim.apimachinery.util.tasks import cancel_and_wait
 from kube32_sim.client import LEASES, Client, find_object
 from kube32_sim.options import ELECTION_JITTER
 from kube32_sim.storage.fencing import acquire_term, fence_writes

@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 
 from kube32_sim.apimachinery.selectors import EVERYTHING, LabelSelector
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import yield_to_loop
+from kube32_sim.apimachinery.util.tasks import yield_to_loop
 from kube32_sim.client import Resource
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import Event, StoredObject

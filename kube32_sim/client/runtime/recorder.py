@@ -14,16 +14,12 @@ from dataclasses import dataclass
 from math import inf
 from types import MappingProxyType
 
+from kube32_sim.apimachinery.clock.base import Clock
+from kube32_sim.apimachinery.clock.timers import Callback, do_nothing
+from kube32_sim.apimachinery.clock.timestamps import format_rfc3339, format_rfc3339_micro
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import (
-    Clock,
-    cancel_and_wait,
-    format_rfc3339,
-    format_rfc3339_micro,
-    yield_to_loop,
-)
-from kube32_sim.apimachinery.util.timers import Callback, do_nothing
+from kube32_sim.apimachinery.util.tasks import cancel_and_wait, yield_to_loop
 from kube32_sim.client import EVENTS, Client, EventClient, UnreachableError
 from kube32_sim.client.runtime.controller import Emit
 from kube32_sim.storage.interface import StoreUnavailableError

@@ -10,8 +10,8 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from math import floor, inf
 
+from kube32_sim.apimachinery.clock.timers import Callback
 from kube32_sim.apimachinery.group_resources import EVENTS
-from kube32_sim.apimachinery.util.timers import Callback
 from kube32_sim.client.runtime.apply import EventSink
 from kube32_sim.client.runtime.controller import Emit
 from kube32_sim.client.runtime.lister import StoreLister

@@ -17,9 +17,10 @@ from heapq import heapify, heappop, heappush
 from math import ceil, floor, inf
 from typing import Any
 
+from kube32_sim.apimachinery.clock.base import Clock
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.apimachinery.util.clock import Clock, cancel_and_wait, yield_to_loop
 from kube32_sim.apimachinery.util.metrics import ControllerMetrics, stopwatch
+from kube32_sim.apimachinery.util.tasks import cancel_and_wait, yield_to_loop
 from kube32_sim.client import PODS, QUOTAS, Client, Resource
 from kube32_sim.client.runtime.apply import EventSink, apply
 from kube32_sim.client.runtime.controller import (

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from kube32_controllers.common.node_monitor import REASON_STATUS_UNKNOWN
 
+from kube32_sim.apimachinery.clock.base import Clock
+from kube32_sim.apimachinery.clock.timestamps import format_rfc3339_micro
 from kube32_sim.apimachinery.group_resources import LEASES, NODES
 from kube32_sim.apimachinery.meta import get_conditions, get_name, get_nested
 from kube32_sim.apimachinery.resources import ResourceType
-from kube32_sim.apimachinery.util.clock import Clock, format_rfc3339_micro
 from kube32_sim.apis.core.node_state import LEASE_NAMESPACE, has_simulated_kubelet
 from kube32_sim.apiserver.registry.write import KindHook, Write
 from kube32_sim.storage.interface import Store

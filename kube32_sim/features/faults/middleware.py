@@ -17,10 +17,10 @@ from aiohttp import web
 
 from kube32_sim.apimachinery import errors, group_resources
 from kube32_sim.apimachinery.authorization import format_forbidden_message
+from kube32_sim.apimachinery.clock.real import RealClock
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.paths import RequestInfo, parse_bool_param
 from kube32_sim.apimachinery.users import User
-from kube32_sim.apimachinery.util.clock import RealClock
 from kube32_sim.apis.sim import GROUP
 from kube32_sim.apiserver.authorization import build_attributes
 from kube32_sim.apiserver.endpoints.request_context import RequestContext, sanitize_text

@@ -15,8 +15,8 @@ import orjson
 from aiohttp import web
 
 from kube32_sim.apimachinery import errors
+from kube32_sim.apimachinery.clock.real import RealClock
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import RealClock
 from kube32_sim.apiserver.endpoints.formats import WatchEncoder
 from kube32_sim.apiserver.endpoints.request_context import ContainerStream, RequestContext
 from kube32_sim.apiserver.endpoints.watch import WatchStream

@@ -12,10 +12,10 @@ from functools import partial
 
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.authorization import AuthorizationAttributes
+from kube32_sim.apimachinery.clock.real import RealClock
 from kube32_sim.apimachinery.errors import FieldError
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import RealClock
 from kube32_sim.apimachinery.util.offload import offload, report_work, run_step
 from kube32_sim.apis.sim import GROUP
 from kube32_sim.apiserver.admission.plugins import AdmissionConfig

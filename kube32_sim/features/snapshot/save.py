@@ -12,11 +12,12 @@ from typing import Protocol
 
 import orjson
 
+from kube32_sim.apimachinery.clock.real import RealClock
+from kube32_sim.apimachinery.clock.timestamps import format_rfc3339
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.group_resources import CRDS
 from kube32_sim.apimachinery.meta import get_annotations, get_name, is_condition_true
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
-from kube32_sim.apimachinery.util.clock import RealClock, format_rfc3339
 from kube32_sim.apis import sim
 from kube32_sim.client import CLOCKS, ENDPOINT_SLICES, ENDPOINTS, Resource, UnreachableError
 from kube32_sim.client.http import build_path

@@ -10,6 +10,7 @@ from collections.abc import Callable, Iterator, Mapping
 from itertools import islice
 from typing import Any, NamedTuple
 
+from kube32_sim.apimachinery.clock.base import Clock
 from kube32_sim.apimachinery.group_resources import (
     AUTOSCALERS,
     CHECKPOINTS,
@@ -29,7 +30,6 @@ from kube32_sim.apimachinery.group_resources import (
 from kube32_sim.apimachinery.meta import get_annotations
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.util.causes import CURRENT_CAUSE, Cause, Placement, pop_placement
-from kube32_sim.apimachinery.util.clock import Clock
 from kube32_sim.apis.sim.annotations import FAULT
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.storage.interface import StoreWriteResult

@@ -17,10 +17,10 @@ from kube32_controllers.kube32.node_lifecycle import NodeLifecycleController
 from kube32_controllers.upstream.job.controller import UpstreamJobController
 from kube32_controllers.upstream.node_lifecycle import NodeTaintController, TaintEvictionController
 
+from kube32_sim.apimachinery.clock.timestamps import MAX_TIME, format_rfc3339, format_rfc3339_micro, parse_time
 from kube32_sim.apimachinery.group_resources import JOBS, NODES
 from kube32_sim.apimachinery.meta import get_name
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import MAX_TIME, format_rfc3339, format_rfc3339_micro, parse_time
 from kube32_sim.apimachinery.util.durations import format_duration
 from kube32_sim.apimachinery.util.terminal import format_noun_and_names
 from kube32_sim.apis.core.node_state import LEASE_NAMESPACE, is_node_ready

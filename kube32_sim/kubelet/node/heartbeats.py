@@ -11,8 +11,8 @@ from collections.abc import Callable
 from functools import partial
 from math import inf
 
-from kube32_sim.apimachinery.util.clock import Clock
-from kube32_sim.apimachinery.util.timers import Callback, do_nothing
+from kube32_sim.apimachinery.clock.base import Clock
+from kube32_sim.apimachinery.clock.timers import Callback, do_nothing
 from kube32_sim.apis.core.pod.requests import Amounts
 from kube32_sim.kubelet.node.status import NodeStatusManager
 from kube32_sim.kubelet.retry import INITIAL_RETRY_DELAY, MAX_RETRY_DELAY, try_call

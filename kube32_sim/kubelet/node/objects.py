@@ -8,9 +8,9 @@ from collections.abc import Mapping
 from functools import lru_cache
 
 from kube32_sim.apimachinery import quantity
+from kube32_sim.apimachinery.clock.timestamps import format_rfc3339, format_rfc3339_micro, parse_time
 from kube32_sim.apimachinery.meta import get_annotations
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import format_rfc3339, format_rfc3339_micro, parse_time
 from kube32_sim.apis import kube32
 from kube32_sim.apis.core.node_state import LEASE_NAMESPACE, get_runs_as
 from kube32_sim.apis.core.node_ttl import TTL_ANNOTATION

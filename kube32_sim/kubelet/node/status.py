@@ -7,10 +7,11 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import Any, NamedTuple
 
+from kube32_sim.apimachinery.clock.base import Clock
+from kube32_sim.apimachinery.clock.timestamps import format_rfc3339, format_rfc3339_micro, parse_time
 from kube32_sim.apimachinery.errors import ApiError, already_exists
 from kube32_sim.apimachinery.meta import strip_managed_fields
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import Clock, format_rfc3339, format_rfc3339_micro, parse_time
 from kube32_sim.apis.core.node_state import LEASE_NAMESPACE, is_node_ready
 from kube32_sim.apis.core.pod.requests import Amounts
 from kube32_sim.apis.sim.annotations import NO_FAULT, NodeFault, get_node_fault, validate_sim_annotations

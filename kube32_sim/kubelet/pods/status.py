@@ -10,9 +10,9 @@ from functools import lru_cache
 from operator import itemgetter
 from typing import NamedTuple
 
+from kube32_sim.apimachinery.clock.timestamps import format_rfc3339
 from kube32_sim.apimachinery.meta import get_conditions
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import format_rfc3339
 from kube32_sim.apimachinery.util.durations import format_duration
 from kube32_sim.apis.core.pod.state import is_finished, is_sidecar
 from kube32_sim.kubelet.runtime.allocated_resources import (

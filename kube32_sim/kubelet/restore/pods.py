@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import NamedTuple
 
+from kube32_sim.apimachinery.clock.timestamps import parse_optional_time
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import parse_optional_time
 from kube32_sim.apis.core.pod.state import is_finished, is_sidecar, is_terminating, list_all_container_statuses
 from kube32_sim.kubelet.pods.restarts import INITIAL_BACKOFF
 from kube32_sim.kubelet.runtime.container_ids import format_imported_id, is_imported

@@ -6,8 +6,8 @@ import asyncio
 from collections.abc import Coroutine, Sequence
 from typing import TYPE_CHECKING, Protocol
 
+from kube32_sim.apimachinery.clock.timers import Callback, do_nothing
 from kube32_sim.apimachinery.remote_command import ProcessStreams
-from kube32_sim.apimachinery.util.timers import Callback, do_nothing
 from kube32_sim.kubelet.runtime import commands, sources, unsimulated
 from kube32_sim.kubelet.runtime.interface import HookKind, HookResult, ProbeKind, ProbeResult, get_hook
 from kube32_sim.kubelet.runtime.pod_handle import PodHandle

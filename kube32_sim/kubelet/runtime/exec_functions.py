@@ -10,9 +10,9 @@ from concurrent.futures import Future
 from contextlib import suppress
 from dataclasses import dataclass, field
 
+from kube32_sim.apimachinery.clock.base import Clock
 from kube32_sim.apimachinery.remote_command import ProcessStreams
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import Clock
 
 MAX_STDIN_BYTES = 64 << 20
 _WRITE_BYTES = 64 << 10

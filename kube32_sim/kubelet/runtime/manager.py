@@ -6,10 +6,11 @@ from collections.abc import Callable, Iterable
 from math import inf
 from typing import TYPE_CHECKING
 
+from kube32_sim.apimachinery.clock.base import Clock
+from kube32_sim.apimachinery.clock.timers import Callback, do_nothing
+from kube32_sim.apimachinery.clock.virtual import VirtualClock
 from kube32_sim.apimachinery.group_resources import CONFIG_MAPS, EVENTS, SECRETS, SERVICES
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import Clock, VirtualClock
-from kube32_sim.apimachinery.util.timers import Callback, do_nothing
 from kube32_sim.apimachinery.warning_log import WarningLog
 from kube32_sim.apis.sim import GROUP
 from kube32_sim.apis.sim.container_behaviors import PLURAL, ContainerBehavior

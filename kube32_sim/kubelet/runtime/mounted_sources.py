@@ -10,8 +10,8 @@ import zlib
 from collections.abc import Iterator, Mapping
 from typing import Literal, NamedTuple
 
+from kube32_sim.apimachinery.clock.timestamps import round_to_micros
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import round_to_micros
 from kube32_sim.apis.core.pod.token_volume import TOKEN_VOLUME_PREFIX
 
 SYNC_SECONDS = 60  # the kubelet's default `syncFrequency`

@@ -9,10 +9,10 @@ from collections.abc import Iterable, Mapping, Sequence
 from functools import lru_cache
 
 from kube32_sim.apimachinery import quantity
+from kube32_sim.apimachinery.clock.timestamps import format_rfc3339
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.meta import get_name, get_nested
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import format_rfc3339
 from kube32_sim.client import NODES, SERVICE_ACCOUNTS, SERVICES, Resource
 from kube32_sim.kubelet.runtime.allocated_resources import build_allocated_pod, is_resize_pending
 from kube32_sim.kubelet.runtime.interface import Environment

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Protocol
 
+from kube32_sim.apimachinery.clock.base import Clock
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import Clock
 from kube32_sim.client import Client
 from kube32_sim.kubelet.runtime.records import AttemptRecord, PodRecord
 from kube32_sim.kubelet.runtime.unsimulated import Notice

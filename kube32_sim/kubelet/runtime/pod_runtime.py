@@ -6,10 +6,10 @@ from collections.abc import Callable, Collection, Iterable, Sequence
 from math import inf
 from typing import TYPE_CHECKING, NamedTuple, Protocol, get_args
 
+from kube32_sim.apimachinery.clock.base import Clock
 from kube32_sim.apimachinery.meta import get_annotations, get_nested
 from kube32_sim.apimachinery.quantity import is_quantity, parse_value
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import Clock
 from kube32_sim.apis.core.pod.state import is_sidecar
 from kube32_sim.apis.sim.annotations import MEMORY_USAGE, is_job_or_hook_pod
 from kube32_sim.apis.sim.container_behaviors import AttemptBehavior, ContainerBehavior, ImagePull

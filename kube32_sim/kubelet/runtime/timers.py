@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from kube32_sim.apimachinery.util.clock import Clock
-from kube32_sim.apimachinery.util.timers import Callback
+from kube32_sim.apimachinery.clock.base import Clock
+from kube32_sim.apimachinery.clock.timers import Callback
 
 
 def call_after_scripts(clock: Clock, when: float, callback: Callback) -> Callback:

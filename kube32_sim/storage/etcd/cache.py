@@ -17,9 +17,10 @@ from typing import Any, NamedTuple
 
 import orjson
 
+from kube32_sim.apimachinery.clock.base import Clock
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
-from kube32_sim.apimachinery.util.clock import Clock, resolve_future
+from kube32_sim.apimachinery.util.tasks import resolve_future
 from kube32_sim.storage.etcd import connection
 from kube32_sim.storage.etcd.guards import GuardManager
 from kube32_sim.storage.etcd.keys import KeyLayout

@@ -14,7 +14,7 @@ import grpc
 from aetcd import rpc
 
 from kube32_sim.apimachinery import errors
-from kube32_sim.apimachinery.util.clock import RealClock
+from kube32_sim.apimachinery.clock.real import RealClock
 from kube32_sim.apimachinery.util.hosts import format_url_host
 from kube32_sim.storage.etcd.requests import CHANNEL_OPTIONS, Message
 from kube32_sim.storage.interface import StoreError, StoreUnavailableError

@@ -18,11 +18,13 @@ from typing import TYPE_CHECKING, Any
 
 import orjson
 
+from kube32_sim.apimachinery.clock.base import Clock
+from kube32_sim.apimachinery.clock.virtual import VirtualClock
 from kube32_sim.apimachinery.equality import is_json_equal
 from kube32_sim.apimachinery.resources import ResourceTable
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
-from kube32_sim.apimachinery.util.clock import Clock, VirtualClock, cancel_and_wait
 from kube32_sim.apimachinery.util.ids import IdGenerator
+from kube32_sim.apimachinery.util.tasks import cancel_and_wait
 from kube32_sim.storage.etcd import requests
 from kube32_sim.storage.etcd.cache import CommittedWrite, ObjectKey, PendingWrite, WatchCache
 from kube32_sim.storage.etcd.connection import EtcdConnection, TlsConfig, sleep

@@ -15,7 +15,7 @@ from aetcd import rpc
 from grpc import aio
 
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.apimachinery.util.clock import resolve_future
+from kube32_sim.apimachinery.util.tasks import resolve_future
 from kube32_sim.storage.etcd import requests
 from kube32_sim.storage.etcd.connection import EtcdConnection, sleep, wait_with_timeout
 from kube32_sim.storage.etcd.keys import KeyLayout

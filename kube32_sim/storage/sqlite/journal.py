@@ -18,8 +18,10 @@ from dataclasses import dataclass, field
 from itertools import islice
 from typing import Protocol
 
+from kube32_sim.apimachinery.clock.base import Clock
+from kube32_sim.apimachinery.clock.real import RealClock
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import Clock, RealClock, resolve_future
+from kube32_sim.apimachinery.util.tasks import resolve_future
 from kube32_sim.storage.interface import StoreUnavailableError
 from kube32_sim.storage.objects import Event
 from kube32_sim.storage.sqlite.file import FileMovedError, StoreFile

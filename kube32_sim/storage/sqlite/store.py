@@ -15,9 +15,11 @@ from typing import TYPE_CHECKING, Any
 import orjson
 from sortedcontainers import SortedDict
 
+from kube32_sim.apimachinery.clock.base import Clock
+from kube32_sim.apimachinery.clock.timestamps import format_rfc3339
+from kube32_sim.apimachinery.clock.virtual import VirtualClock
 from kube32_sim.apimachinery.resources import ResourceTable
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
-from kube32_sim.apimachinery.util.clock import Clock, VirtualClock, format_rfc3339
 from kube32_sim.storage.gc_pause import pause_gc
 from kube32_sim.storage.interface import (
     CompactedError,

@@ -22,9 +22,9 @@ from typing import Any, NamedTuple
 import pytest
 from _pytest.runner import runtestprotocol
 
-from kube32_sim.apimachinery.util.processes import ProcessTree, adopt_orphans
 from kube32_sim.cluster.cluster import Cluster
-from kube32_sim.cluster.sync import BlockingCluster
+from kube32_sim.cluster.python_api import BlockingCluster
+from kube32_sim.features.pacing.processes import ProcessTree, adopt_orphans
 from kube32_sim.testing import ApiWarning
 from kube32_sim.testing.exploration.catches import record_catches
 from kube32_sim.testing.exploration.client_time import cap_socket_timeouts, skip_client_time

@@ -7,7 +7,7 @@ import threading
 import time
 from collections.abc import Callable
 
-from kube32_sim.cluster.concurrent_code import THREAD_NAME
+from kube32_sim.features.pacing.concurrent_code import THREAD_NAME
 
 
 def skip_client_time(seconds: float) -> None:

@@ -11,13 +11,13 @@ from functools import partial
 from math import inf
 from typing import Any, NamedTuple, TypeVar
 
-from kube32_sim.apimachinery.util.clock import VirtualClock
-from kube32_sim.apimachinery.util.clock_driver import ClockDriver
+from kube32_sim.apimachinery.clock.driver import ClockDriver
+from kube32_sim.apimachinery.clock.virtual import VirtualClock
 from kube32_sim.apimachinery.util.crashes import BackgroundTaskError
 from kube32_sim.cluster.cluster import Cluster
-from kube32_sim.cluster.concurrent_code import THREAD_NAME
-from kube32_sim.cluster.sync import BlockingCluster
-from kube32_sim.cluster.sync.operations import ClusterOperations, Objects
+from kube32_sim.cluster.python_api import BlockingCluster
+from kube32_sim.cluster.python_api.operations import ClusterOperations, Objects
+from kube32_sim.features.pacing.concurrent_code import THREAD_NAME
 from kube32_sim.testing.exploration import damage, reactions
 from kube32_sim.testing.exploration.baseline import Baseline
 from kube32_sim.testing.exploration.errors import ErrorRecorder

@@ -15,7 +15,7 @@ from typing import Any
 import pytest
 from _pytest.runner import runtestprotocol
 
-from kube32_sim.apimachinery.util.clock import RealClock
+from kube32_sim.apimachinery.clock.real import RealClock
 from kube32_sim.apimachinery.util.terminal import format_names, pluralize
 from kube32_sim.options import OptionError
 from kube32_sim.options.platforms import require_posix

@@ -9,7 +9,7 @@ from math import inf
 from typing import NamedTuple
 from urllib.parse import parse_qs, urlsplit
 
-from kube32_sim.cluster.sync import ClientRequest
+from kube32_sim.cluster.python_api import ClientRequest
 from kube32_sim.features.faults.scenario import WRITE_VERBS
 from kube32_sim.testing.exploration.outcome import (
     ACTIVE,

@@ -9,7 +9,7 @@ from kube32_sim.apimachinery import group_resources
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.meta import get_nested
 from kube32_sim.client import PODS
-from kube32_sim.cluster.sync import ClientRequest
+from kube32_sim.cluster.python_api import ClientRequest
 from kube32_sim.features.faults.inject import FaultError, inject_node_fault, inject_pod_fault
 from kube32_sim.features.faults.named import build_rule
 from kube32_sim.features.faults.scenario import WatchFault

@@ -22,7 +22,7 @@ from types import CodeType, FrameType
 
 import pytest
 
-from kube32_sim.cluster.sync import ClientRequest
+from kube32_sim.cluster.python_api import ClientRequest
 from kube32_sim.testing.exploration import errors
 from kube32_sim.testing.exploration.errors import get_package, is_in_client_library
 from kube32_sim.testing.exploration.outcome import (

@@ -7,10 +7,11 @@ from collections.abc import Callable
 from contextlib import suppress
 from math import inf
 
-from kube32_sim.apimachinery.util.clock import RealClock, VirtualClock
-from kube32_sim.apimachinery.util.clock_driver import ClockDriver
+from kube32_sim.apimachinery.clock.driver import ClockDriver
+from kube32_sim.apimachinery.clock.real import RealClock
+from kube32_sim.apimachinery.clock.virtual import VirtualClock
 from kube32_sim.apimachinery.util.crashes import BackgroundTaskError
-from kube32_sim.apimachinery.util.processes import ProcessTree, Stopwatch
+from kube32_sim.features.pacing.processes import ProcessTree, Stopwatch
 from kube32_sim.testing.exploration.injector import Injector
 from kube32_sim.testing.exploration.recorder import Recorder
 

@@ -13,7 +13,7 @@ from typing import NamedTuple
 
 import pytest
 
-from kube32_sim.apimachinery.util.processes import ProcessTree, Stopwatch
+from kube32_sim.features.pacing.processes import ProcessTree, Stopwatch
 from kube32_sim.testing.exploration.child import STARTED, RunResult
 from kube32_sim.testing.exploration.cluster import RunPlan
 from kube32_sim.testing.exploration.launchers import Launcher

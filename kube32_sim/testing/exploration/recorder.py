@@ -16,7 +16,7 @@ from kube32_sim.apimachinery.meta import get_nested
 from kube32_sim.apis import sim
 from kube32_sim.apis.core.pod.state import list_all_container_statuses
 from kube32_sim.cluster.cluster import Cluster
-from kube32_sim.cluster.sync import ClientRequest
+from kube32_sim.cluster.python_api import ClientRequest
 from kube32_sim.features.faults.scenario import WRITE_VERBS, WatchFault
 from kube32_sim.kubelet.pods.restarts import should_restart
 from kube32_sim.kubelet.runtime.interface import iter_containers

@@ -30,7 +30,7 @@ from kube32_sim.testing.options import (
 )
 
 if TYPE_CHECKING:
-    from kube32_sim.cluster.sync import BlockingCluster
+    from kube32_sim.cluster.python_api import BlockingCluster
 
 _ISOLATION = pytest.StashKey["Isolation"]()
 _IS_ISOLATED = "kube32_is_isolated"  # An xdist worker sets this in its reports and in its final output.

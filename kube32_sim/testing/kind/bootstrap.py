@@ -5,12 +5,12 @@ from __future__ import annotations
 from dataclasses import replace
 from pathlib import Path
 
-from kube32_sim.apimachinery.util.clock import RealClock
+from kube32_sim.apimachinery.clock.real import RealClock
 from kube32_sim.apis.sim.annotations import RUNS_AS
 from kube32_sim.apiserver.server.certificate_authority import issue_client_certificate
 from kube32_sim.client.kubeconfig import Access
 from kube32_sim.cluster.credentials import ensure_ca
-from kube32_sim.cluster.sync import BlockingCluster
+from kube32_sim.cluster.python_api import BlockingCluster
 from kube32_sim.options import LINUX
 from kube32_sim.testing.kind.config import NodePlan
 

@@ -21,7 +21,7 @@ import pytest
 
 from kube32_sim.apimachinery.serializer import yamltext
 from kube32_sim.client.kubeconfig import Access, build_kubeconfig, save_kubeconfig
-from kube32_sim.cluster.sync import BlockingCluster
+from kube32_sim.cluster.python_api import BlockingCluster
 from kube32_sim.options import OptionError
 from kube32_sim.options.platforms import require_posix
 from kube32_sim.testing.clusters import raise_background_errors, start_cluster

@@ -10,7 +10,7 @@ from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.util.durations import format_duration
 from kube32_sim.apis.core.node_state import LEASE_NAMESPACE
 from kube32_sim.cluster.cluster import Cluster
-from kube32_sim.cluster.sync.operations import ClusterOperations
+from kube32_sim.cluster.python_api.operations import ClusterOperations
 from kube32_sim.features.request_log import ClientRequest
 from kube32_sim.testing.kubelet_checks.script import Script
 

@@ -3,7 +3,7 @@
 import pytest
 
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.cluster.sync.handle import BlockingCluster
+from kube32_sim.cluster.python_api.handle import BlockingCluster
 from tests.conformance.field_cases.helpers import apply_case
 
 

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
+from kube32_sim.apimachinery.clock.timestamps import format_rfc3339
 from kube32_sim.apimachinery.meta import get_name
-from kube32_sim.apimachinery.util.clock import format_rfc3339
 from kube32_sim.apis.core.node_state import PROVIDER
 from kube32_sim.apis.sim.annotations import CPU_USAGE
 from kube32_sim.client import Resource

@@ -24,10 +24,10 @@ from kube32_controllers.common.util.daemons import get_target_node
 from kube32_controllers.common.util.source import to_resource
 
 from kube32_sim import Cluster
+from kube32_sim.apimachinery.clock.timestamps import format_rfc3339
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.meta import get_name
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import format_rfc3339
 from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.client import PODS, Client, Resource
 from kube32_sim.cluster.controller_manager import CONTROLLER_MANAGER

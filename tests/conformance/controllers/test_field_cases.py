@@ -3,7 +3,7 @@
 import pytest
 
 from kube32_sim import Cluster
-from kube32_sim.cluster.sync.handle import BlockingCluster
+from kube32_sim.cluster.python_api.handle import BlockingCluster
 from tests.conformance.field_cases.helpers import apply_case, find_case, list_running
 from tests.support.objects import manifest
 

@@ -5,7 +5,7 @@ The manifests come from bug reports and popular charts. Each is named after the 
 
 from pathlib import Path
 
-from kube32_sim.cluster.sync.handle import BlockingCluster
+from kube32_sim.cluster.python_api.handle import BlockingCluster
 
 
 def find_case(name: str) -> Path:

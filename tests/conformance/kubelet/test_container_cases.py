@@ -7,7 +7,7 @@ import pytest
 from kube32_sim import Cluster
 from kube32_sim.cli import main
 from kube32_sim.client import PODS
-from kube32_sim.cluster.sync.handle import BlockingCluster
+from kube32_sim.cluster.python_api.handle import BlockingCluster
 from tests.conformance.field_cases.helpers import apply_case, find_case
 from tests.support.snapshots import load_files
 

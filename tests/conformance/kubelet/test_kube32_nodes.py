@@ -11,7 +11,7 @@ import yaml
 
 from kube32_sim import Cluster
 from kube32_sim.client import NODES, PODS
-from kube32_sim.cluster.sync import BlockingCluster
+from kube32_sim.cluster.python_api import BlockingCluster
 from tests.support.objects import node, pod, with_kind
 from tests.support.servers import CLONE
 from tests.support.snapshots import load_files

@@ -6,7 +6,7 @@ import yaml
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.cli import main
 from kube32_sim.client import CONFIG_MAPS
-from kube32_sim.cluster.sync.handle import BlockingCluster
+from kube32_sim.cluster.python_api.handle import BlockingCluster
 from tests.conformance.field_cases.helpers import apply_case, find_case, list_running
 from tests.support.pod_cluster import running_pod_cluster
 from tests.support.scripts import execute

@@ -5,7 +5,7 @@ import re
 import pytest
 
 from kube32_sim.cli import main
-from kube32_sim.cluster.sync.handle import BlockingCluster
+from kube32_sim.cluster.python_api.handle import BlockingCluster
 from tests.conformance.field_cases.helpers import apply_case, find_case, list_running
 
 

@@ -11,7 +11,7 @@ import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.cluster.cluster import Cluster
-from kube32_sim.cluster.sync.operations import ClusterOperations
+from kube32_sim.cluster.python_api.operations import ClusterOperations
 from tests.support.kubectl import Kubectl
 from tests.support.objects import deployment_manifest, workload
 from tests.support.waiting import NEVER, eventually

@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.apimachinery.util.clock import parse_time
+from kube32_sim.apimachinery.clock.timestamps import parse_time
 from tests.support.kubectl import Kubectl
 from tests.support.operators import OPERATORS, Operator, kubeconfig_of, running_operator
 from tests.support.waiting import until

@@ -6,7 +6,7 @@ import re
 
 import pytest
 
-from kube32_sim.cluster.sync import AsyncCluster, BlockingCluster
+from kube32_sim.cluster.python_api import AsyncCluster, BlockingCluster
 from tests.support.documents import Page, blocks
 from tests.support.plugin import Suite
 from tests.support.servers import CLONE

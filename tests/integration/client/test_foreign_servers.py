@@ -9,7 +9,7 @@ from aiohttp import web
 from aiohttp.test_utils import RawTestServer
 
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.apimachinery.util.clock import cancel_and_wait
+from kube32_sim.apimachinery.util.tasks import cancel_and_wait
 from kube32_sim.client import NODES
 from kube32_sim.client.http import ForeignServerError, HttpClient
 from kube32_sim.client.kubeconfig import Access

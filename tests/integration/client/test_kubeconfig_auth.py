@@ -13,8 +13,8 @@ from typing import Any
 import pytest
 
 from kube32_sim import Cluster
+from kube32_sim.apimachinery.clock.timestamps import format_rfc3339
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.apimachinery.util.clock import format_rfc3339
 from kube32_sim.cli import main
 from kube32_sim.client import UnreachableError
 from kube32_sim.client.exec_credentials import ExecPlugin, ExecPluginError

@@ -11,8 +11,8 @@ from typing import Any
 import pytest
 import pytest_asyncio
 
+from kube32_sim.apimachinery.clock.timestamps import parse_time
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.apimachinery.util.clock import parse_time
 from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.client import LEASES
 from kube32_sim.client.runtime.leader_election import (

@@ -11,9 +11,10 @@ from typing import Any
 import pytest
 from cryptography import x509
 
+from kube32_sim.apimachinery.clock.real import RealClock
+from kube32_sim.apimachinery.clock.virtual import VirtualClock
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import RealClock, VirtualClock
 from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.apis.core.service_account_tokens import (
     UID_ANNOTATION,

@@ -12,7 +12,8 @@ from typing import Any
 import pytest
 import pytest_asyncio
 
-from kube32_sim.apimachinery.util.clock import EPOCH, parse_time
+from kube32_sim.apimachinery.clock.timestamps import parse_time
+from kube32_sim.apimachinery.clock.virtual import EPOCH
 from kube32_sim.apiserver.endpoints.openapi import handler
 from kube32_sim.client import CLOCKS, LEASES, PODS
 from kube32_sim.cluster.cluster import Cluster

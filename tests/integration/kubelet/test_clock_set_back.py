@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.apimachinery.util.clock import VirtualClock
+from kube32_sim.apimachinery.clock.virtual import VirtualClock
 from kube32_sim.apiserver.loopback import LocalClient
 from kube32_sim.cluster.cluster import Cluster
 from tests.support.node_health import get_ready_condition, get_ready_status, get_renew_time, set_node_fault

@@ -7,7 +7,7 @@ import pytest
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import AUTOSCALERS, DEPLOYMENTS, Resource
-from kube32_sim.cluster.sync.behaviors import build_behavior
+from kube32_sim.cluster.python_api.behaviors import build_behavior
 from tests.support.objects import deployment, pod_template
 from tests.support.pod_cluster import PodCluster, container, sim_annotations
 

@@ -10,7 +10,7 @@ import pytest
 
 from kube32_sim.client import NODES, PODS
 from kube32_sim.cluster.cluster import Cluster
-from kube32_sim.cluster.sync.operations import ClusterOperations
+from kube32_sim.cluster.python_api.operations import ClusterOperations
 from kube32_sim.kubelet.runtime.exec_functions import ExecResult
 from tests.support.apiserver import set_container_state
 from tests.support.exec_sessions import SUCCESS, V4, V5, Output, build_path, get_error, read_output, run, start_pod

@@ -12,9 +12,9 @@ from typing import Any
 import aiohttp
 import pytest
 
+from kube32_sim.apimachinery.clock.timestamps import format_rfc3339, format_rfc3339_micro
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import format_rfc3339, format_rfc3339_micro
 from kube32_sim.apiserver.loopback import LocalClient
 from kube32_sim.client import DEPLOYMENTS, LEASES, NODES, PODS
 from kube32_sim.cluster.cluster import Cluster

@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.apimachinery.util.clock import parse_time
+from kube32_sim.apimachinery.clock.timestamps import parse_time
 from kube32_sim.client import LEASES, NAMESPACES, NODES, PODS
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.kubelet.kubelet import Kubelet

@@ -6,8 +6,9 @@ from pathlib import Path
 
 import pytest
 
+from kube32_sim.apimachinery.clock.real import RealClock
+from kube32_sim.apimachinery.clock.timestamps import parse_time
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import RealClock, parse_time
 from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.client import EVENTS, LEASES, NODES, PODS, SERVICES, Client
 from kube32_sim.client.http import HttpClient

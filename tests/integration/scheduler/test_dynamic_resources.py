@@ -16,7 +16,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.resource.expressions import encode_device, match_device
 from kube32_sim.apis.resource.pod_claims import FINALIZER
 from kube32_sim.client import EXPLANATIONS
-from kube32_sim.cluster.sync.handle import BlockingCluster
+from kube32_sim.cluster.python_api.handle import BlockingCluster
 from tests.conformance.scheduler.results import build_algorithm, put_objects, simulate
 from tests.integration.scheduler.harness import scheduling_message
 from tests.support import objects

@@ -7,7 +7,7 @@ import asyncio
 import pytest
 
 from kube32_sim import Cluster
-from kube32_sim.apimachinery.util.clock import format_rfc3339
+from kube32_sim.apimachinery.clock.timestamps import format_rfc3339
 from kube32_sim.client import DEPLOYMENTS, EVENTS, NODES, PODS
 from tests.support.objects import deployment, pod
 from tests.support.rules.environment import ClusterEnv, MakeEnv, VirtualEnv, condition, events_of, pods_of

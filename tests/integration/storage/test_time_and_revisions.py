@@ -7,8 +7,9 @@ from pathlib import Path
 
 import pytest
 
+from kube32_sim.apimachinery.clock.timestamps import parse_time
+from kube32_sim.apimachinery.clock.virtual import EPOCH
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import EPOCH, parse_time
 from kube32_sim.client import CLOCKS, CONFIG_MAPS, LEASES, NAMESPACES, PODS
 from kube32_sim.client.http import HttpClient
 from tests.support.objects import config_map, pod

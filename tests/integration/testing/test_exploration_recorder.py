@@ -21,7 +21,7 @@ from kube32_sim.apis.core.pod.state import list_all_container_statuses
 from kube32_sim.client import CONFIG_MAPS, JOBS, PODS, ApiError
 from kube32_sim.client.http import HttpClient
 from kube32_sim.cluster.cluster import Cluster
-from kube32_sim.cluster.sync.operations import ClusterOperations
+from kube32_sim.cluster.python_api.operations import ClusterOperations
 from kube32_sim.testing.exploration import observer
 from kube32_sim.testing.exploration.errors import ErrorRecorder
 from kube32_sim.testing.exploration.injector import Injector

@@ -17,9 +17,9 @@ from typing import Any
 
 import pytest
 
+from kube32_sim.apimachinery.clock.real import RealClock
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import RealClock
 from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.client import DAEMONSETS, DEPLOYMENTS, JOBS, NODES, PODS, SERVICES, Client, UnreachableError
 from kube32_sim.client.http import HttpClient

@@ -15,7 +15,7 @@ from pathlib import Path
 
 import pytest
 
-from kube32_sim.apimachinery.util.clock import RealClock
+from kube32_sim.apimachinery.clock.real import RealClock
 from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.storage.sqlite.store import SqliteStore
 from tests.support.crash_clients import DurabilityModel, Writer, list_objects, read, watch

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
+from kube32_sim.apimachinery.clock.timestamps import format_rfc3339_micro, parse_time
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import format_rfc3339_micro, parse_time
 from kube32_sim.client import LEASES, NODES, PODS
 from tests.support.objects import node as node_object
 from tests.support.rules.environment import ClusterEnv

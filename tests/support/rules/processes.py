@@ -15,9 +15,9 @@ from contextlib import ExitStack, asynccontextmanager, contextmanager
 from pathlib import Path
 from typing import Any
 
+from kube32_sim.apimachinery.clock.real import RealClock
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import RealClock
 from kube32_sim.client import LEASES, NAMESPACES, NODES, PODS, Resource
 from kube32_sim.client.http import HttpClient
 from kube32_sim.client.kubeconfig import Access

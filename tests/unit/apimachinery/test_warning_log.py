@@ -3,7 +3,7 @@
 import pytest
 
 from kube32_sim.apimachinery import warning_log
-from kube32_sim.apimachinery.util.clock import RealClock
+from kube32_sim.apimachinery.clock.real import RealClock
 from kube32_sim.apimachinery.warning_log import WarningLog
 
 

@@ -9,8 +9,8 @@ from typing import Any, cast
 
 import pytest
 
+from kube32_sim.apimachinery.clock.virtual import VirtualClock
 from kube32_sim.apimachinery.errors import ApiError, conflict
-from kube32_sim.apimachinery.util.clock import VirtualClock
 from kube32_sim.client import LEASES, PODS, UnreachableError, WatchEvent, failover
 from kube32_sim.client.failover import FAILOVER_TIMEOUT, OUTAGE_FAILOVER_TIMEOUT, FailoverClient
 from kube32_sim.client.http import HttpClient

@@ -6,7 +6,7 @@ from kube32_controllers.common.job import TRACKING_FINALIZER
 from kube32_controllers.upstream.job.pods import INDEX_ANNOTATION
 from kube32_controllers.upstream.job.sync import reconcile_job
 
-from kube32_sim.apimachinery.util.clock import format_rfc3339
+from kube32_sim.apimachinery.clock.timestamps import format_rfc3339
 from kube32_sim.client import JOBS
 from kube32_sim.client.runtime.controller import Delete, Patch
 from tests.support.workload_objects import NOW, owned_pod, template

@@ -1,6 +1,7 @@
 """Build unreachable nodes and tolerations for the node lifecycle tests of both profiles."""
 
-from kube32_sim.apimachinery.util.clock import EPOCH, format_rfc3339
+from kube32_sim.apimachinery.clock.timestamps import format_rfc3339
+from kube32_sim.apimachinery.clock.virtual import EPOCH
 from kube32_sim.apis.core.taints import UNREACHABLE
 from kube32_sim.client.runtime.controller import Emit
 from tests.support.scheduling_objects import stored_node

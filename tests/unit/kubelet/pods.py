@@ -2,7 +2,7 @@
 
 from typing import Any, cast
 
-from kube32_sim.apimachinery.util.clock import VirtualClock
+from kube32_sim.apimachinery.clock.virtual import VirtualClock
 from kube32_sim.client import Client
 from kube32_sim.kubelet.linux import pod_lifecycle
 from kube32_sim.kubelet.runtime.cached_pod import CachedPod

@@ -7,7 +7,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kube32_sim.apimachinery.util.clock import format_rfc3339
+from kube32_sim.apimachinery.clock.timestamps import format_rfc3339
 from kube32_sim.kubelet.board.restore import restore_board_state
 from kube32_sim.kubelet.linux.images import build_image_status
 from kube32_sim.kubelet.linux.restore import restore_pod_state

@@ -7,7 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from kube32_sim.apimachinery.util.clock import Clock, VirtualClock
+from kube32_sim.apimachinery.clock.base import Clock
+from kube32_sim.apimachinery.clock.virtual import VirtualClock
 from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.storage.memory import MemoryStore
 from kube32_sim.storage.sqlite.store import SqliteStore

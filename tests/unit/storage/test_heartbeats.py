@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.apimachinery.util.clock import VirtualClock
+from kube32_sim.apimachinery.clock.virtual import VirtualClock
 from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.storage.memory import MemoryHeartbeatWriter, MemoryStore
 from kube32_sim.storage.objects import Heartbeat, StoredObject

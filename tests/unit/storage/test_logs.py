@@ -9,8 +9,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from kube32_sim.apimachinery.clock.virtual import EPOCH
 from kube32_sim.apimachinery.group_resources import PODS
-from kube32_sim.apimachinery.util.clock import EPOCH
 from kube32_sim.storage import logs
 from kube32_sim.storage.logs import AttemptLog, LogChunk, LogLimits, LogStore, select_last_lines
 from tests.support.objects import with_metadata

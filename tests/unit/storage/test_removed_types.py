@@ -4,8 +4,8 @@ from dataclasses import replace
 
 import pytest
 
+from kube32_sim.apimachinery.clock.virtual import VirtualClock
 from kube32_sim.apimachinery.resources import MAX_REMOVED_TYPES
-from kube32_sim.apimachinery.util.clock import VirtualClock
 from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.storage.interface import CompactedError
 from kube32_sim.storage.memory import MemoryStore

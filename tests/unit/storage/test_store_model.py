@@ -5,7 +5,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from kube32_sim.apimachinery.util.clock import VirtualClock
+from kube32_sim.apimachinery.clock.virtual import VirtualClock
 from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.storage.clone import ClonedStore
 from kube32_sim.storage.interface import CompactedError

@@ -7,8 +7,9 @@ from unittest.mock import Mock
 import pytest
 
 from kube32_sim.apimachinery import selectors
+from kube32_sim.apimachinery.clock.virtual import VirtualClock
 from kube32_sim.apimachinery.field_selectors import compile_field_selector
-from kube32_sim.apimachinery.util.clock import VirtualClock, yield_to_loop
+from kube32_sim.apimachinery.util.tasks import yield_to_loop
 from kube32_sim.apiserver.registry.lists import build_selection
 from kube32_sim.storage.watch import SENDS_PER_ITERATION, Selection, WatchBroadcaster
 from tests.support.seeds import seeds

@@ -10,10 +10,10 @@ from typing import NamedTuple
 
 import orjson
 
+from kube32_sim.apimachinery.clock.timestamps import parse_time
 from kube32_sim.apimachinery.meta import get_controller_of, get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, ObjectRef
-from kube32_sim.apimachinery.util.clock import parse_time
 from kube32_sim.apimachinery.util.ids import ALPHABET
 from kube32_sim.apimachinery.util.integers import parse_clamped
 from kube32_sim.apis.core.pod.state import is_terminating

@@ -13,9 +13,9 @@ from math import inf
 from sys import intern
 
 from kube32_controllers.common.util.pod_control import OwnerGetter, build_owned_pods_query, get_creation_time
+from kube32_sim.apimachinery.clock.timestamps import parse_optional_time
 from kube32_sim.apimachinery.meta import get_annotations, get_controller_of, get_labels
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import parse_optional_time
 from kube32_sim.apimachinery.util.integers import parse_int64
 from kube32_sim.apis.core.pod.state import find_true_ready_condition, is_finished, is_terminating
 from kube32_sim.apis.core.pod.validation.annotations import DELETION_COST

@@ -11,6 +11,7 @@ from kube32_controllers.common.util.status import build_status_patch
 from kube32_controllers.kube32.device.discovery import COMPONENT, is_discovered, iter_detected_chips
 from kube32_controllers.kube32.device.objects import HASH_ANNOTATION, build_pod, build_service
 from kube32_controllers.kube32.ownership import get_controller_or_first_owner
+from kube32_sim.apimachinery.clock.timestamps import format_rfc3339_micro, parse_optional_time
 from kube32_sim.apimachinery.meta import (
     get_annotations,
     get_conditions,
@@ -21,7 +22,6 @@ from kube32_sim.apimachinery.meta import (
 from kube32_sim.apimachinery.selectors import compile_map_selector
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, build_cause_ref
-from kube32_sim.apimachinery.util.clock import format_rfc3339_micro, parse_optional_time
 from kube32_sim.apis.core.node_state import is_node_ready
 from kube32_sim.apis.core.pod.state import is_active, is_finished, is_pending_or_waiting, is_terminating
 from kube32_sim.apis.kube32 import API_VERSION, EVENT_TOPICS

@@ -18,13 +18,13 @@ from kube32_controllers.upstream.autoscaler.replicas import (
     ReplicaProposal,
     summarize_pod,
 )
+from kube32_sim.apimachinery.clock.timestamps import format_rfc3339
 from kube32_sim.apimachinery.errors import ApiError, qualify_resource
 from kube32_sim.apimachinery.meta import get_name
 from kube32_sim.apimachinery.resources import ResourceTable
 from kube32_sim.apimachinery.selectors import LabelSelector, parse_label_selector
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, build_cause_ref
-from kube32_sim.apimachinery.util.clock import format_rfc3339
 from kube32_sim.apis.autoscaling.scale import to_scale
 from kube32_sim.apis.sim.annotations import CPU_USAGE, MEMORY_USAGE
 from kube32_sim.client import (

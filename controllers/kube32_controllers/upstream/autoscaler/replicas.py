@@ -8,9 +8,9 @@ from math import ceil
 from typing import NamedTuple
 
 from kube32_sim.apimachinery import quantity
+from kube32_sim.apimachinery.clock.timestamps import parse_time
 from kube32_sim.apimachinery.meta import find_condition, get_name
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import parse_time
 from kube32_sim.apimachinery.util.integers import MAX_INT32
 from kube32_sim.apis.core.pod.state import is_terminating
 

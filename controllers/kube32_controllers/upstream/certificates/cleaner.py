@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from kube32_controllers.upstream.certificates.requests import COMPONENT, KIND, is_issued
+from kube32_sim.apimachinery.clock.timestamps import parse_time
 from kube32_sim.apimachinery.meta import find_condition, get_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, build_cause_ref
-from kube32_sim.apimachinery.util.clock import parse_time
 from kube32_sim.client import SIGNING_REQUESTS, Resource
 from kube32_sim.client.runtime.controller import Controller, Delete, Lister, ReconcileResult
 

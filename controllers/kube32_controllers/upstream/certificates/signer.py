@@ -19,10 +19,10 @@ from kube32_controllers.upstream.certificates.requests import (
     is_issued,
     with_request_condition,
 )
+from kube32_sim.apimachinery.clock.timestamps import to_datetime
 from kube32_sim.apimachinery.meta import find_condition, get_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, build_cause_ref
-from kube32_sim.apimachinery.util.clock import to_datetime
 from kube32_sim.apis.certificates import parse_request
 from kube32_sim.client import SIGNING_REQUESTS, Resource
 from kube32_sim.client.runtime.controller import Controller, Lister, ReconcileResult, Update

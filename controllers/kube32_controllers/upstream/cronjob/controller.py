@@ -11,10 +11,10 @@ from kube32_controllers.common.util.ownership import build_controller_reference
 from kube32_controllers.common.util.pod_control import filter_owned_pods, is_namespace_terminating
 from kube32_controllers.common.util.status import build_status_patch
 from kube32_controllers.upstream.cronjob.schedule import find_most_recent_time, load_time_zone, parse_schedule
+from kube32_sim.apimachinery.clock.timestamps import format_rfc3339, parse_time, to_datetime
 from kube32_sim.apimachinery.meta import get_controller_of, get_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, build_cause_ref
-from kube32_sim.apimachinery.util.clock import format_rfc3339, parse_time, to_datetime
 from kube32_sim.client import CRON_JOBS, JOBS, Resource
 from kube32_sim.client.runtime.controller import (
     Action,

@@ -9,7 +9,7 @@ from importlib.resources import files
 from math import floor, inf
 from zoneinfo import ZoneInfo
 
-from kube32_sim.apimachinery.util.clock import to_datetime
+from kube32_sim.apimachinery.clock.timestamps import to_datetime
 from kube32_sim.apis.batch.cron import CronField, expand_fields, parse_period, split_time_zone
 
 Schedule = Callable[[float], float]

@@ -10,9 +10,9 @@ from kube32_controllers.upstream.deployment.replica_sets import (
     sum_status_field,
 )
 from kube32_controllers.upstream.replicaset import REPLICA_FAILURE
+from kube32_sim.apimachinery.clock.timestamps import format_rfc3339, parse_time
 from kube32_sim.apimachinery.meta import get_name
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import format_rfc3339, parse_time
 from kube32_sim.apimachinery.util.integers import MAX_INT32
 
 NO_DEADLINE = 2**31 - 1  # this progressDeadlineSeconds disables the deadline

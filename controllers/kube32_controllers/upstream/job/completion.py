@@ -13,8 +13,8 @@ from kube32_controllers.upstream.job.policies import (
     match_pod_failure_policy,
     match_success_policy,
 )
+from kube32_sim.apimachinery.clock.timestamps import parse_time
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import parse_time
 from kube32_sim.apis.batch.indexes import NO_INDEXES, IndexSet, format_indexes, parse_indexes, to_index_set
 
 # The (reason, message) of the outcomes that only Kubernetes has.

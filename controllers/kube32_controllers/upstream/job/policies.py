@@ -6,9 +6,9 @@ from collections.abc import Iterable, Iterator, Sequence
 
 from kube32_controllers.common.util.pod_control import get_creation_time
 from kube32_controllers.upstream.job.pods import JobPods, classify_pods, get_completion_index, is_indexed
+from kube32_sim.apimachinery.clock.timestamps import parse_time
 from kube32_sim.apimachinery.meta import get_conditions, get_nested, get_phase, parse_int_annotation
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import parse_time
 from kube32_sim.apimachinery.util.integers import MAX_INT32
 from kube32_sim.apis.batch.indexes import NO_INDEXES, IndexSet, parse_indexes, to_index_set
 from kube32_sim.apis.core.pod.state import is_terminating

@@ -53,9 +53,9 @@ from kube32_controllers.upstream.job.policies import (
     find_pods_awaiting_replacement,
     has_backoff_limit_per_index,
 )
+from kube32_sim.apimachinery.clock.timestamps import format_rfc3339
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, build_cause_ref
-from kube32_sim.apimachinery.util.clock import format_rfc3339
 from kube32_sim.apis.batch.indexes import IndexSet, to_index_set
 from kube32_sim.apis.core.pod.state import is_ready
 from kube32_sim.client import JOBS

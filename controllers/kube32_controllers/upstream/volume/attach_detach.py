@@ -16,10 +16,10 @@ from kube32_controllers.common.util.status import build_status_patch
 from kube32_controllers.common.volume_protection import PodsByClaim, iter_pod_claim_names
 from kube32_controllers.upstream.node_lifecycle import has_out_of_service_taint
 from kube32_controllers.upstream.volume.provisioner import plan_sidecar_finalizer_removal
+from kube32_sim.apimachinery.clock.timestamps import parse_time
 from kube32_sim.apimachinery.meta import get_name, get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, build_cause_ref
-from kube32_sim.apimachinery.util.clock import parse_time
 from kube32_sim.apis.core.node_state import is_node_ready
 from kube32_sim.apis.core.pod.state import is_finished, is_terminating
 from kube32_sim.apis.csi import UNIQUE_NAME_PREFIX, CSIVolume, find_csi_volume, requires_attachment

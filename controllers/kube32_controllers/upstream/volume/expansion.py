@@ -6,6 +6,7 @@ from collections.abc import Collection, Iterable, Iterator
 
 from kube32_controllers.common.util.status import build_status_patch
 from kube32_controllers.common.volume_protection import PodsByClaim, iter_pod_claim_names
+from kube32_sim.apimachinery.clock.timestamps import format_rfc3339
 from kube32_sim.apimachinery.meta import (
     find_condition,
     get_annotations,
@@ -16,7 +17,6 @@ from kube32_sim.apimachinery.meta import (
 )
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, build_cause_ref
-from kube32_sim.apimachinery.util.clock import format_rfc3339
 from kube32_sim.apis.csi import PROVISIONED_BY, find_csi_volume, format_provisioner_remedy, is_simulated
 from kube32_sim.client import CLAIMS, PODS, VOLUMES, Resource
 from kube32_sim.client.runtime.controller import (

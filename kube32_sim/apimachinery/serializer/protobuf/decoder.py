@@ -13,6 +13,7 @@ from typing import Any
 
 import orjson
 
+from kube32_sim.apimachinery.clock.timestamps import UNIX_EPOCH
 from kube32_sim.apimachinery.serializer.jsontext import MAX_VALUES
 from kube32_sim.apimachinery.serializer.protobuf.envelope import PREFIX, unwrap
 from kube32_sim.apimachinery.serializer.protobuf.messages import (
@@ -25,7 +26,6 @@ from kube32_sim.apimachinery.serializer.protobuf.messages import (
     get_message_fields,
 )
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import UNIX_EPOCH
 
 Reader = Callable[[Any], Any]
 

@@ -9,8 +9,8 @@ from typing import Any
 
 import orjson
 
+from kube32_sim.apimachinery.clock.timestamps import UNIX_EPOCH
 from kube32_sim.apimachinery.serializer.protobuf.messages import EXTENSIONS, META, RUNTIME, Field, get_message_fields
-from kube32_sim.apimachinery.util.clock import UNIX_EPOCH
 
 Writer = Callable[[Any, Any], None]  # takes the message to populate and the JSON value
 

@@ -9,8 +9,8 @@ from decimal import Decimal
 from functools import partial
 from zoneinfo import ZoneInfo
 
+from kube32_sim.apimachinery.clock.timestamps import UNIX_EPOCH
 from kube32_sim.apimachinery.gotime import parse_go_duration
-from kube32_sim.apimachinery.util.clock import UNIX_EPOCH
 from kube32_sim.apimachinery.util.durations import UNITS
 from kube32_sim.apis.cel.functions.declarations import DURATION, TIMESTAMP, build_conversion_error, declare_builtin
 from kube32_sim.apis.cel.values import NANOS_PER_SECOND, Duration, Timestamp, check_int

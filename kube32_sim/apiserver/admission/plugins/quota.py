@@ -8,11 +8,11 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable
 
+from kube32_sim.apimachinery.clock.timestamps import parse_time
 from kube32_sim.apimachinery.group_resources import CLAIMS, PODS, QUOTAS, SERVICES
 from kube32_sim.apimachinery.quantity import add, parse_resource_list, subtract
 from kube32_sim.apimachinery.strategy import WriteContext
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
-from kube32_sim.apimachinery.util.clock import parse_time
 from kube32_sim.apis.core.pod.resources import ResourceList
 from kube32_sim.apis.core.quota_usage import (
     ZERO,

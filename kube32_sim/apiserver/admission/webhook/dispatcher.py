@@ -12,12 +12,12 @@ from typing import Any
 
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.authorization import Authorizer
+from kube32_sim.apimachinery.clock.base import Clock
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.patch import PatchNotApplicableError, apply_json_patch
 from kube32_sim.apimachinery.redaction import is_sensitive
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
 from kube32_sim.apimachinery.strategy import ObjectReader
-from kube32_sim.apimachinery.util.clock import Clock
 from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.apis.conversion import run_with_conversions
 from kube32_sim.apiserver.admission.request import AdmissionRequest

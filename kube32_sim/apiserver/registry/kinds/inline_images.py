@@ -10,12 +10,12 @@ from hashlib import sha256
 import orjson
 
 from kube32_sim.apimachinery import errors
+from kube32_sim.apimachinery.clock.base import Clock
 from kube32_sim.apimachinery.group_resources import BLOBS
 from kube32_sim.apimachinery.leniency import LAST_APPLIED
 from kube32_sim.apimachinery.meta import get_nested
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import Clock
 from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.apimachinery.util.offload import run_on_event_loop
 from kube32_sim.apis.kube32 import WASM_BASE64, WASM_SHA256, WASM_SIZE, is_sha256

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
+from kube32_sim.apimachinery.clock.base import Clock
 from kube32_sim.apimachinery.errors import ApiError, collect_field_errors, invalid
 from kube32_sim.apimachinery.group_resources import IP_ADDRESSES, SERVICE_CIDRS, SERVICES
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import Clock
 from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.apimachinery.util.offload import run_on_event_loop
 from kube32_sim.apis.core.service.validation import validate_cluster_ips

@@ -10,6 +10,7 @@ from collections import defaultdict
 from collections.abc import Collection, Iterator, Sequence
 from functools import cached_property
 
+from kube32_sim.apimachinery.clock.timestamps import format_rfc3339
 from kube32_sim.apimachinery.group_resources import CLAIMS, PODS
 from kube32_sim.apimachinery.meta import (
     get_annotations,
@@ -19,7 +20,6 @@ from kube32_sim.apimachinery.meta import (
     get_nested,
 )
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import format_rfc3339
 from kube32_sim.apis.core.pod.state import list_container_statuses
 from kube32_sim.features.preview.accounting.control_plane_hosts import ControlPlaneHosts
 from kube32_sim.features.preview.accounting.node_health import NodeProblem, find_node_problems

@@ -9,6 +9,7 @@ from dataclasses import dataclass, field
 from kube32_controllers.common.job import TRACKING_FINALIZER
 from kube32_controllers.common.util.pod_control import resolve_int_or_percent
 
+from kube32_sim.apimachinery.clock.timestamps import format_rfc3339
 from kube32_sim.apimachinery.meta import (
     get_conditions,
     get_controller_of,
@@ -19,7 +20,6 @@ from kube32_sim.apimachinery.meta import (
 )
 from kube32_sim.apimachinery.selectors import compile_label_selector
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
-from kube32_sim.apimachinery.util.clock import format_rfc3339
 from kube32_sim.apis.core.pod.state import is_active, is_finished, is_ready, is_terminating
 from kube32_sim.client.manifests import Manifest
 from kube32_sim.features.preview.cluster_copy.injection import Sample

@@ -9,6 +9,8 @@ from contextlib import suppress
 import orjson
 
 from kube32_sim.apimachinery import quantity
+from kube32_sim.apimachinery.clock.timestamps import format_rfc3339, parse_optional_time
+from kube32_sim.apimachinery.clock.virtual import EPOCH
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.group_resources import CRD_KIND
 from kube32_sim.apimachinery.meta import (
@@ -22,7 +24,7 @@ from kube32_sim.apimachinery.meta import (
 )
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import EPOCH, format_rfc3339, parse_optional_time, yield_to_loop
+from kube32_sim.apimachinery.util.tasks import yield_to_loop
 from kube32_sim.apis import conversion
 from kube32_sim.apis.core.node_state import reports_free_resources
 from kube32_sim.apis.core.pod.state import is_active, is_finished, is_terminating, list_container_statuses

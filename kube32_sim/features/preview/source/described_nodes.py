@@ -9,11 +9,11 @@ from collections.abc import Mapping
 from copy import deepcopy
 from dataclasses import replace
 
+from kube32_sim.apimachinery.clock.virtual import EPOCH
 from kube32_sim.apimachinery.meta import find_condition
 from kube32_sim.apimachinery.patch.merge import apply_merge_patch
 from kube32_sim.apimachinery.patch.strategic import apply_strategic_merge_patch
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import EPOCH
 from kube32_sim.apis.core.node_state import get_runs_as, is_node_ready
 from kube32_sim.apis.sim.annotations import get_node_fault
 from kube32_sim.features.preview.results import PreviewError

@@ -14,9 +14,11 @@ from dataclasses import dataclass, field
 from math import ceil
 
 from kube32_sim.apimachinery import errors
+from kube32_sim.apimachinery.clock.real import RealClock
+from kube32_sim.apimachinery.clock.timestamps import MAX_TIME, parse_time
+from kube32_sim.apimachinery.clock.virtual import VirtualClock
 from kube32_sim.apimachinery.errors import ApiError, FieldError
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
-from kube32_sim.apimachinery.util.clock import MAX_TIME, RealClock, VirtualClock, parse_time
 from kube32_sim.apimachinery.util.offload import offload
 from kube32_sim.apimachinery.util.terminal import pluralize
 from kube32_sim.apis.sim import API_VERSION, GROUP

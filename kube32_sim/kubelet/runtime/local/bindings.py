@@ -12,10 +12,10 @@ from functools import partial
 
 import orjson
 
+from kube32_sim.apimachinery.clock.base import Clock
 from kube32_sim.apimachinery.group_resources import PODS
 from kube32_sim.apimachinery.meta import get_annotations
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import Clock
 from kube32_sim.apis.sim import GROUP
 from kube32_sim.apis.sim.container_behaviors import matches_container
 from kube32_sim.kubelet.runtime.interface import iter_containers

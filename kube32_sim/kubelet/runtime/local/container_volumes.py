@@ -10,10 +10,10 @@ from importlib import resources
 from math import inf
 from pathlib import Path, PurePosixPath
 
+from kube32_sim.apimachinery.clock.timers import Callback, do_nothing
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.meta import get_nested
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.timers import Callback, do_nothing
 from kube32_sim.apis.core.pod.token_volume import TOKEN_MOUNT_PATH, should_mount_token
 from kube32_sim.client import SERVICE_ACCOUNTS
 from kube32_sim.client.kubeconfig import Access

@@ -10,8 +10,8 @@ import subprocess
 from contextlib import closing, suppress
 from urllib.parse import urlsplit
 
-from kube32_sim.apimachinery.util.clock import cancel_and_wait
 from kube32_sim.apimachinery.util.hosts import format_url_host, is_loopback
+from kube32_sim.apimachinery.util.tasks import cancel_and_wait
 from kube32_sim.kubelet.runtime.local.helper.main import build_command
 from kube32_sim.kubelet.runtime.local.host_network import build_refusal, connect_socket, get_family
 from kube32_sim.kubelet.runtime.local.process import LaunchError

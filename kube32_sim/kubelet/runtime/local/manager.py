@@ -8,10 +8,11 @@ from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
 from functools import partial
 
+from kube32_sim.apimachinery.clock.base import Clock
+from kube32_sim.apimachinery.clock.real import RealClock
 from kube32_sim.apimachinery.group_resources import CONFIG_MAPS, PODS, SECRETS, SERVICES
 from kube32_sim.apimachinery.meta import get_name
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import Clock, RealClock
 from kube32_sim.apimachinery.util.dialers import Dialer
 from kube32_sim.apis.core.pod.state import is_finished
 from kube32_sim.client.kubeconfig import Access

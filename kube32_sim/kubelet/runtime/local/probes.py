@@ -11,8 +11,8 @@ from urllib.parse import urljoin, urlsplit
 
 import aiohttp
 
+from kube32_sim.apimachinery.clock.real import RealClock
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import RealClock
 from kube32_sim.apimachinery.util.dialers import Dialer, open_session
 from kube32_sim.apimachinery.util.hosts import is_loopback
 from kube32_sim.kubelet.runtime.interface import HookKind, ProbeKind, ProbeResult, find_handler_port, get_hook

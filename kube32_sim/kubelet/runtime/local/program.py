@@ -15,10 +15,10 @@ from pathlib import Path
 from typing import Protocol
 from urllib.parse import urlsplit
 
+from kube32_sim.apimachinery.clock.real import RealClock
 from kube32_sim.apimachinery.meta import get_name, get_nested
 from kube32_sim.apimachinery.remote_command import ProcessStreams
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import RealClock
 from kube32_sim.apimachinery.util.hosts import parse_address
 from kube32_sim.client.kubeconfig import Access, build_kubeconfig
 from kube32_sim.kubelet.runtime.interface import START_ERROR, find_container

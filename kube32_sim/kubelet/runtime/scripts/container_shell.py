@@ -7,8 +7,8 @@ from functools import partial
 from math import inf
 
 from kube32_sim.apimachinery import errors
+from kube32_sim.apimachinery.clock.timers import Callback, do_nothing
 from kube32_sim.apimachinery.remote_command import KILLED_EXIT_CODE, ProcessStreams, RemoteCommandError
-from kube32_sim.apimachinery.util.timers import Callback, do_nothing
 from kube32_sim.kubelet.runtime import unsimulated
 from kube32_sim.kubelet.runtime.container_ids import compute_digest
 from kube32_sim.kubelet.runtime.interface import HookKind, ProbeResult, find_volume

@@ -7,8 +7,8 @@ from collections.abc import Container, Sequence
 from functools import partial
 from math import inf
 
+from kube32_sim.apimachinery.clock.timers import Callback, do_nothing
 from kube32_sim.apimachinery.remote_command import ProcessStreams
-from kube32_sim.apimachinery.util.timers import Callback, do_nothing
 from kube32_sim.apis.core.pod.state import is_terminating
 from kube32_sim.kubelet.runtime import commands
 from kube32_sim.kubelet.runtime.interface import START_ERROR

@@ -8,8 +8,10 @@ from collections.abc import Callable
 from math import inf
 from typing import Protocol
 
-from kube32_sim.apimachinery.util.clock import Clock, Signal, yield_to_loop
-from kube32_sim.apimachinery.util.timers import Callback, do_nothing
+from kube32_sim.apimachinery.clock.activity import Signal
+from kube32_sim.apimachinery.clock.base import Clock
+from kube32_sim.apimachinery.clock.timers import Callback, do_nothing
+from kube32_sim.apimachinery.util.tasks import yield_to_loop
 from kube32_sim.shell import Budget, NotSimulated, Output, Session, Volume
 
 log = logging.getLogger(__name__)

@@ -7,7 +7,7 @@ import pytest
 import yaml
 
 from kube32_sim.cli import main
-from kube32_sim.cluster.sync.handle import BlockingCluster
+from kube32_sim.cluster.python_api.handle import BlockingCluster
 from tests.conformance.field_cases.helpers import apply_case, find_case
 from tests.integration.features.preview.exports import write_export
 from tests.integration.features.preview.helpers import requesting, status_of, web

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from kube32_sim.apimachinery.util.clock import VirtualClock
+from kube32_sim.apimachinery.clock.virtual import VirtualClock
 from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.apiserver.registry.deletion import ensure_deleted
 from kube32_sim.storage.memory import MemoryStore

@@ -6,8 +6,8 @@ import random
 
 import pytest
 
+from kube32_sim.apimachinery.clock.virtual import VirtualClock
 from kube32_sim.apimachinery.selectors import parse_label_selector
-from kube32_sim.apimachinery.util.clock import VirtualClock
 from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.apiserver.registry.lists import build_selection, list_page
 from kube32_sim.storage.memory import MemoryStore

@@ -8,10 +8,10 @@ from typing import Any
 import orjson
 import pytest
 
+from kube32_sim.apimachinery.clock.virtual import VirtualClock
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.field_selectors import parse_field_selector
 from kube32_sim.apimachinery.selectors import parse_label_selector
-from kube32_sim.apimachinery.util.clock import VirtualClock
 from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.apiserver.registry.lists import Page, build_selection, list_page
 from kube32_sim.storage.memory import MemoryStore

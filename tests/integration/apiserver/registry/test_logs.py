@@ -6,10 +6,10 @@ from typing import Any
 
 import pytest
 
+from kube32_sim.apimachinery.clock.virtual import VirtualClock
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.options import LogOptions
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import VirtualClock
 from kube32_sim.apiserver.registry import logs
 from kube32_sim.client import NODES, PODS
 from kube32_sim.cluster.cluster import Cluster

@@ -16,7 +16,7 @@ import pytest
 import pytest_asyncio
 from cryptography.x509.oid import ExtendedKeyUsageOID
 
-from kube32_sim.apimachinery.util.clock import RealClock
+from kube32_sim.apimachinery.clock.real import RealClock
 from kube32_sim.apiserver.authentication.client_certificates import CREDENTIAL_ID_KEY, configure_tls
 from kube32_sim.client.kubeconfig import Access, write_kubeconfig
 from kube32_sim.cluster.cluster import Cluster

@@ -8,7 +8,8 @@ from email.utils import formatdate, parsedate_to_datetime
 import pytest
 import pytest_asyncio
 
-from kube32_sim.apimachinery.util.clock import EPOCH, RealClock
+from kube32_sim.apimachinery.clock.real import RealClock
+from kube32_sim.apimachinery.clock.virtual import EPOCH
 from kube32_sim.cluster.cluster import Cluster
 from tests.support.objects import pod
 from tests.support.wire import RawConnection, connected, request_once

@@ -11,12 +11,12 @@ import aiohttp
 import pytest
 import pytest_asyncio
 
-from kube32_sim.apimachinery.util.clock import yield_to_loop
+from kube32_sim.apimachinery.util.tasks import yield_to_loop
 from kube32_sim.apiserver.endpoints import channels
 from kube32_sim.apiserver.endpoints.watch import SLOW_READER_BYTES
 from kube32_sim.client import PODS
 from kube32_sim.cluster.cluster import Cluster
-from kube32_sim.cluster.sync.operations import ClusterOperations
+from kube32_sim.cluster.python_api.operations import ClusterOperations
 from kube32_sim.testing import ExecResult
 from tests.support.apiserver import bare_cluster, enforce_policy
 from tests.support.exec_sessions import SUCCESS, V4, V5, Output, build_path, get_error, read_output, run, start_pod

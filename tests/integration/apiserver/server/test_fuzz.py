@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.apimachinery.util.clock import VirtualClock
+from kube32_sim.apimachinery.clock.virtual import VirtualClock
 from kube32_sim.client import CONFIG_MAPS
 from kube32_sim.client import NAMESPACES as NAMESPACE_TYPE
 from kube32_sim.cluster.cluster import Cluster

@@ -6,7 +6,7 @@ import json
 
 import pytest
 
-from kube32_sim.apimachinery.util.clock import RealClock
+from kube32_sim.apimachinery.clock.real import RealClock
 from kube32_sim.apiserver.filters import inflight
 from tests.integration.apiserver.server.helpers import (
     MAPS,

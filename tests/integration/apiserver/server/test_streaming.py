@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.apimachinery.util.clock import yield_to_loop
+from kube32_sim.apimachinery.util.tasks import yield_to_loop
 from kube32_sim.apiserver.endpoints import watch
 from kube32_sim.apiserver.server import app
 from kube32_sim.client import CONFIG_MAPS, NAMESPACES, PODS

@@ -7,7 +7,7 @@ import pytest
 from kube32_controllers.common import scheduler
 from kube32_controllers.common.scheduler import BATCH_SIZE, MAX_FAILURES_PER_PASS, build_unschedulable_condition
 
-from kube32_sim.apimachinery.util.clock import yield_to_loop
+from kube32_sim.apimachinery.util.tasks import yield_to_loop
 from kube32_sim.client import EVENTS, PODS
 from tests.support.rules.scheduling import add_node
 from tests.support.scheduling_objects import container, defaulted_pod

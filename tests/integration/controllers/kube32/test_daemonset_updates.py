@@ -7,8 +7,8 @@ from typing import Any
 
 import pytest
 
+from kube32_sim.apimachinery.clock.timestamps import parse_time
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import parse_time
 from kube32_sim.client import DAEMONSETS, PODS
 from tests.support.rules.daemonsets import start, update, wait_for_rollout
 from tests.support.rules.deployments import image_of

@@ -12,9 +12,9 @@ import pytest
 import pytest_asyncio
 from kube32_controllers.kube32 import endpoints as computed_endpoints
 
+from kube32_sim.apimachinery.clock.virtual import VirtualClock
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import VirtualClock
 from kube32_sim.client import ENDPOINT_SLICES, ENDPOINTS, NAMESPACES, PODS, SERVICES, WatchEvent
 from kube32_sim.cluster.cluster import Cluster
 from tests.support.apiserver import list_names, patch_pod_status

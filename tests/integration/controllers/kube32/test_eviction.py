@@ -6,9 +6,9 @@ from typing import Any
 
 import pytest
 
+from kube32_sim.apimachinery.clock.timestamps import parse_time
 from kube32_sim.apimachinery.meta import get_name
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import parse_time
 from kube32_sim.client import DAEMONSETS, DEPLOYMENTS, JOBS, NODES, PODS
 from tests.support.objects import container, pod, pod_spec, pod_template, workload
 from tests.support.rules.environment import (

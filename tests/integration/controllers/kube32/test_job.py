@@ -7,9 +7,9 @@ from collections import Counter
 
 import pytest
 
+from kube32_sim.apimachinery.clock.timestamps import parse_time
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import parse_time
 from kube32_sim.client import DAEMONSETS, JOBS, PODS
 from tests.support.rules import jobs
 from tests.support.rules.deployments import delete_pod

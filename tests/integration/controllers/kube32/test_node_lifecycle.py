@@ -7,8 +7,9 @@ from itertools import pairwise
 
 import pytest
 
+from kube32_sim.apimachinery.clock.timestamps import format_rfc3339, parse_time
+from kube32_sim.apimachinery.clock.virtual import EPOCH
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import EPOCH, format_rfc3339, parse_time
 from kube32_sim.client import EVENTS, LEASES, NODES, PODS
 from tests.support.objects import pod
 from tests.support.rules.environment import ClusterEnv, MakeEnv, condition, events_of, is_ready, pods_of, record, taints

@@ -10,8 +10,8 @@ from pathlib import Path
 
 import pytest
 
+from kube32_sim.apimachinery.clock.timestamps import format_rfc3339_micro, parse_time
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import format_rfc3339_micro, parse_time
 from kube32_sim.client import EVENTS, LEASES, NODES, PODS
 from kube32_sim.cluster.cluster import Cluster
 from tests.support.apiserver import list_names

@@ -8,7 +8,7 @@ from dataclasses import replace
 
 import pytest
 
-from kube32_sim.apimachinery.util.clock import format_rfc3339_micro, parse_time
+from kube32_sim.apimachinery.clock.timestamps import format_rfc3339_micro, parse_time
 from kube32_sim.client import LEASES, NODES, PODS
 from kube32_sim.cluster.controller_manager import ControllerManager
 from tests.support.objects import node as node_object

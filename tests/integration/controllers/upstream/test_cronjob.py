@@ -3,7 +3,7 @@
 import pytest
 from kube32_controllers.upstream.cronjob.controller import SCHEDULED_TIMESTAMP
 
-from kube32_sim.apimachinery.util.clock import format_rfc3339
+from kube32_sim.apimachinery.clock.timestamps import format_rfc3339
 from kube32_sim.client import CRON_JOBS, JOBS
 from kube32_sim.features.why.causal_chain import build_causal_chain
 from kube32_sim.features.why.journal_index import JournalIndex

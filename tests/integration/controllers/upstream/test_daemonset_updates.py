@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from kube32_sim.apimachinery.util.clock import parse_time
+from kube32_sim.apimachinery.clock.timestamps import parse_time
 from kube32_sim.client import CONTROLLER_REVISIONS, DAEMONSETS, PODS
 from tests.support.rules.daemonsets import start, update, wait_for_rollout
 from tests.support.rules.deployments import image_of

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from kube32_sim.apimachinery.util.clock import format_rfc3339, parse_time
+from kube32_sim.apimachinery.clock.timestamps import format_rfc3339, parse_time
 from kube32_sim.client import QUOTAS
 from tests.support.rules.deployments import (
     AVAILABLE,

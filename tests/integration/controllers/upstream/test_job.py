@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
+from kube32_sim.apimachinery.clock.timestamps import format_rfc3339, parse_time
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.apimachinery.util.clock import format_rfc3339, parse_time
 from kube32_sim.client import JOBS, PODS
 from tests.support.rules.environment import ClusterEnv, MakeEnv, condition, events_of, pods_of
 from tests.support.rules.jobs import BACKOFF, REACHED, active, conditions, create, wait_until_finished

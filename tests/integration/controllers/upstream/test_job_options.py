@@ -6,9 +6,9 @@ from typing import Any
 
 import pytest
 
+from kube32_sim.apimachinery.clock.timestamps import format_rfc3339, parse_time
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import format_rfc3339, parse_time
 from kube32_sim.client import JOBS, PODS
 from tests.support.rules.environment import ClusterEnv, MakeEnv, condition, events_of, pods_of
 from tests.support.rules.jobs import REACHED, active, conditions, create, wait_until_finished

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from kube32_sim.apimachinery.util.clock import parse_time
+from kube32_sim.apimachinery.clock.timestamps import parse_time
 from kube32_sim.client import DEPLOYMENTS, ENDPOINTS, PODS, SERVICES
 from tests.support.objects import deployment, pod, service
 from tests.support.rules.environment import ClusterEnv, MakeEnv, condition, events_of, is_ready, pods_of, taints

@@ -6,8 +6,8 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from kube32_sim.apimachinery.clock.virtual import VirtualClock
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import VirtualClock
 from kube32_sim.features.faults.resource import MAX_TRANSCRIPT_ENTRIES, ActiveScenario
 from kube32_sim.features.faults.scenario import RequestAttributes, parse_spec
 from tests.support.faults import rule

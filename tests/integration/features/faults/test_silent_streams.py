@@ -12,7 +12,7 @@ import pytest
 
 from kube32_sim.client import PODS
 from kube32_sim.cluster.cluster import Cluster
-from kube32_sim.cluster.sync.operations import ClusterOperations
+from kube32_sim.cluster.python_api.operations import ClusterOperations
 from tests.support.faults import rule, scenario
 from tests.support.loop_time import skip_time
 from tests.support.objects import container, pod

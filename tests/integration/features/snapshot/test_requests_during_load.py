@@ -14,7 +14,7 @@ import pytest
 
 from kube32_sim import Cluster
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.apimachinery.util.clock import yield_to_loop
+from kube32_sim.apimachinery.util.tasks import yield_to_loop
 from kube32_sim.apiserver.endpoints.verbs import ResourceHandler
 from kube32_sim.apiserver.registry import registry
 from kube32_sim.client import Resource

@@ -11,11 +11,11 @@ from typing import Any
 
 import pytest
 
+from kube32_sim.apimachinery.clock.virtual import VirtualClock
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.apimachinery.util.clock import VirtualClock
 from kube32_sim.client import CONFIG_MAPS, EVENTS, PODS
 from kube32_sim.cluster.cluster import Cluster
-from kube32_sim.cluster.sync.operations import ClusterOperations
+from kube32_sim.cluster.python_api.operations import ClusterOperations
 from kube32_sim.features.strict import surface
 from kube32_sim.features.strict.ignored_fields import describe_ignored_fields
 from kube32_sim.features.strict.warnings import add_board_warning

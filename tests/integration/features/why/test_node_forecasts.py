@@ -7,8 +7,8 @@ from contextlib import closing
 
 import pytest
 
+from kube32_sim.apimachinery.clock.timestamps import parse_time
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.clock import parse_time
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.testing import Kube32
 from tests.support.http import Http

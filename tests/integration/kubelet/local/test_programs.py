@@ -20,7 +20,7 @@ import pytest
 from kube32_sim import Cluster
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import PODS
-from kube32_sim.cluster.sync import wait
+from kube32_sim.cluster.python_api import wait
 from kube32_sim.kubelet.runtime.local import manager, program, view
 from kube32_sim.kubelet.runtime.local import process as supervision
 from kube32_sim.kubelet.runtime.local.janitor import MARKER

@@ -4,7 +4,7 @@ import asyncio
 import sys
 import threading
 
-from kube32_sim.apimachinery.util.clock import VirtualClock
+from kube32_sim.apimachinery.clock.virtual import VirtualClock
 from kube32_sim.apimachinery.util.offload import (
     offload,
     report_work,

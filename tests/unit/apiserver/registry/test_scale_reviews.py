@@ -8,11 +8,11 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery.authorization import ALWAYS_ALLOW
+from kube32_sim.apimachinery.clock.timestamps import parse_time
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.users import User
-from kube32_sim.apimachinery.util.clock import parse_time
 from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.apis.autoscaling.scale import apply_scale, to_scale
 from kube32_sim.apis.core.service_account_tokens import SigningKey, verify_token

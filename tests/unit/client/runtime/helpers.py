@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from kube32_sim.apimachinery.util.clock import EPOCH, VirtualClock
+from kube32_sim.apimachinery.clock.virtual import EPOCH, VirtualClock
 from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.client import CONFIG_MAPS
 from kube32_sim.client.runtime.controller import Controller, ReconcileResult

@@ -5,7 +5,8 @@ import logging
 import pytest
 
 from kube32_sim.apimachinery import errors
-from kube32_sim.apimachinery.util.clock import EPOCH, yield_to_loop
+from kube32_sim.apimachinery.clock.virtual import EPOCH
+from kube32_sim.apimachinery.util.tasks import yield_to_loop
 from kube32_sim.client import CONFIG_MAPS, PODS
 from kube32_sim.client.runtime.apply import apply
 from kube32_sim.client.runtime.controller import (

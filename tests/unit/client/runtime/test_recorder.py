@@ -3,7 +3,7 @@
 import pytest
 
 from kube32_sim.apimachinery import errors
-from kube32_sim.apimachinery.util.clock import EPOCH, VirtualClock
+from kube32_sim.apimachinery.clock.virtual import EPOCH, VirtualClock
 from kube32_sim.client.runtime import recorder as recording
 from kube32_sim.client.runtime.controller import Emit
 from kube32_sim.client.runtime.recorder import EventRecorder

@@ -1,6 +1,6 @@
 """Test that the recorder releases old events."""
 
-from kube32_sim.apimachinery.util.clock import VirtualClock
+from kube32_sim.apimachinery.clock.virtual import VirtualClock
 from kube32_sim.client.runtime.recorder import TTL, EventRecorder, _build_event_key
 from tests.support.events import FakeEventClient, emit
 

@@ -12,7 +12,7 @@ from kube32_controllers.common.util.pod_control import (
 from kube32_controllers.upstream.job.sync import reconcile_job
 from kube32_controllers.upstream.replicaset import ReplicaSetController
 
-from kube32_sim.apimachinery.util.clock import format_rfc3339
+from kube32_sim.apimachinery.clock.timestamps import format_rfc3339
 from kube32_sim.client import PODS, REPLICA_SETS
 from kube32_sim.client.runtime.controller import Create, Delete, Emit, Patch
 from tests.support.workload_objects import (

@@ -9,8 +9,8 @@ from kube32_controllers.common.disruption import (
     summarize_pod,
 )
 
+from kube32_sim.apimachinery.clock.timestamps import format_rfc3339
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.apimachinery.util.clock import format_rfc3339
 from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.apis.kube32 import RESTORE_FROM
 from kube32_sim.client import BUDGETS, DEPLOYMENTS, EVENTS, JOBS, PODS

@@ -5,9 +5,9 @@ from kube32_controllers.common.garbage_collector import PRUNE_THRESHOLD, Garbage
 from kube32_controllers.common.util.pod_control import BURST
 
 from kube32_sim.apimachinery import resources
+from kube32_sim.apimachinery.clock.virtual import VirtualClock
 from kube32_sim.apimachinery.patch.merge import apply_merge_patch
 from kube32_sim.apimachinery.resources import ResourceType
-from kube32_sim.apimachinery.util.clock import VirtualClock
 from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.client import CONFIG_MAPS
 from kube32_sim.client.runtime.controller import Delete, Emit, Patch

@@ -4,7 +4,7 @@ from kube32_controllers.common import namespace as namespace_controller
 from kube32_controllers.common.namespace import RemainingObjects, reconcile_namespace
 from kube32_controllers.common.serviceaccount import SERVICE_ACCOUNTS, ServiceAccountController
 
-from kube32_sim.apimachinery.util.clock import parse_time
+from kube32_sim.apimachinery.clock.timestamps import parse_time
 from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.client import CONFIG_MAPS, NAMESPACES, PODS
 from kube32_sim.client.runtime.controller import Create, Delete, Patch, Update

@@ -7,7 +7,7 @@ import pytest
 from kube32_controllers.common import resource_quota
 from kube32_controllers.common.resource_quota import ResourceQuotaController, reconcile_quota
 
-from kube32_sim.apimachinery.util.clock import VirtualClock
+from kube32_sim.apimachinery.clock.virtual import VirtualClock
 from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.apis.core.quota_usage import get_usage_summarizer
 from kube32_sim.client import DEPLOYMENTS, PODS, QUOTAS, SERVICES

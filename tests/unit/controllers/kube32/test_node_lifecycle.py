@@ -8,7 +8,8 @@ from kube32_controllers.common.node_monitor import NodeObservation, NodeTimeouts
 from kube32_controllers.kube32.eviction import build_evicted_pod, compute_eviction_time
 from kube32_controllers.kube32.node_lifecycle import NodeLifecycleController, reconcile_node
 
-from kube32_sim.apimachinery.util.clock import EPOCH, format_rfc3339, format_rfc3339_micro
+from kube32_sim.apimachinery.clock.timestamps import format_rfc3339, format_rfc3339_micro
+from kube32_sim.apimachinery.clock.virtual import EPOCH
 from kube32_sim.apis.core.taints import UNREACHABLE, compute_tolerated_seconds
 from kube32_sim.client import LEASES, NODES, PODS
 from kube32_sim.client.runtime.controller import Delete, Emit, Patch, ReconcileResult, Update

@@ -3,7 +3,8 @@
 import pytest
 from kube32_controllers.upstream.autoscaler.replicas import PodSummary, ReplicaCalculator, summarize_pod
 
-from kube32_sim.apimachinery.util.clock import EPOCH, format_rfc3339
+from kube32_sim.apimachinery.clock.timestamps import format_rfc3339
+from kube32_sim.apimachinery.clock.virtual import EPOCH
 from tests.support.objects import container, pod
 
 READY = PodSummary("p", "n", active=True, pending=False, unready=False, times=(0, 0), requests={})

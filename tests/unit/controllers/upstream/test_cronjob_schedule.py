@@ -6,7 +6,7 @@ from unittest.mock import Mock
 import pytest
 from kube32_controllers.upstream.cronjob.schedule import find_most_recent_time, parse_schedule
 
-from kube32_sim.apimachinery.util.clock import format_rfc3339, parse_time
+from kube32_sim.apimachinery.clock.timestamps import format_rfc3339, parse_time
 from kube32_sim.apis.batch import cron
 
 

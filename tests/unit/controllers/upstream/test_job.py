@@ -6,7 +6,7 @@ from kube32_controllers.upstream.job.pods import INDEX_ANNOTATION
 from kube32_controllers.upstream.job.sync import reconcile_job
 from kube32_controllers.upstream.ttl_after_finished import reconcile_ttl
 
-from kube32_sim.apimachinery.util.clock import format_rfc3339
+from kube32_sim.apimachinery.clock.timestamps import format_rfc3339
 from kube32_sim.client import JOBS, PODS
 from kube32_sim.client.runtime.controller import Create, Delete, Emit, Patch
 from tests.support.objects import container, with_metadata

@@ -3,7 +3,7 @@
 import pytest
 from kube32_controllers.upstream.job.policies import FAILURE_COUNT_ANNOTATION, WHOLE_JOB, compute_backoff_deadlines
 
-from kube32_sim.apimachinery.util.clock import format_rfc3339
+from kube32_sim.apimachinery.clock.timestamps import format_rfc3339
 from kube32_sim.client.runtime.controller import Create
 from tests.support.workload_objects import NOW, actions_of
 from tests.unit.controllers.job_helpers import job_pod, make_job, step

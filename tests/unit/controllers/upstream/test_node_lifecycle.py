@@ -3,7 +3,7 @@
 from kube32_controllers.common.node_monitor import NodeObservation, NodeTimeouts
 from kube32_controllers.upstream.node_lifecycle import NodeMonitor
 
-from kube32_sim.apimachinery.util.clock import format_rfc3339
+from kube32_sim.apimachinery.clock.timestamps import format_rfc3339
 from kube32_sim.client.runtime.controller import Update
 from tests.support.scheduling_objects import defaulted_pod, stored_node
 from tests.support.workload_objects import actions_of

@@ -6,9 +6,10 @@ from typing import Any
 
 import pytest
 
+from kube32_sim.apimachinery.clock.timestamps import format_rfc3339
+from kube32_sim.apimachinery.clock.virtual import EPOCH
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import ObjectRef
-from kube32_sim.apimachinery.util.clock import EPOCH, format_rfc3339
 from kube32_sim.features.why.causal_chain import EVENT, OBJECT, CausalLink
 from kube32_sim.features.why.resource import derive_links_from_events, derive_links_from_pod, merge_chains
 from tests.support import objects

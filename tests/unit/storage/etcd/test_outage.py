@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 import pytest_asyncio
 
-from kube32_sim.apimachinery.util.clock import RealClock
+from kube32_sim.apimachinery.clock.real import RealClock
 from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.storage.etcd import requests, watcher
 from kube32_sim.storage.etcd.connection import EtcdConnection

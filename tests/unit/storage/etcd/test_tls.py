@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from kube32_sim.apimachinery.util.clock import RealClock
+from kube32_sim.apimachinery.clock.real import RealClock
 from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.cluster.store_factory import open_store
 from kube32_sim.options import EtcdTlsOptions, ServeOptions

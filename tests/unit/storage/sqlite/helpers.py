@@ -2,7 +2,7 @@
 
 from pathlib import Path
 
-from kube32_sim.apimachinery.util.clock import VirtualClock
+from kube32_sim.apimachinery.clock.virtual import VirtualClock
 from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.storage.sqlite.store import SqliteStore
 from tests.support.stores import dump_store

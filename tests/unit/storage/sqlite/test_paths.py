@@ -11,7 +11,8 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.apimachinery.util.clock import RealClock, format_rfc3339
+from kube32_sim.apimachinery.clock.real import RealClock
+from kube32_sim.apimachinery.clock.timestamps import format_rfc3339
 from kube32_sim.client import CONFIG_MAPS
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.storage.sqlite.journal import RETRY_HINT

@@ -13,7 +13,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from kube32_sim.apimachinery.util.clock import VirtualClock
+from kube32_sim.apimachinery.clock.virtual import VirtualClock
 from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.storage.interface import StoreUnavailableError
 from kube32_sim.storage.sqlite.rows import encode_row

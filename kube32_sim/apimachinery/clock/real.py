@@ -1,0 +1,76 @@
+"""The clock that follows the system time."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import Callable
+
+from kube32_sim.apimachinery.clock.base import Clock, ClockNotVirtualError, ClockPauses
+from kube32_sim.apimachinery.clock.timers import (
+    Callback,
+    SkippableWork,
+    do_nothing,
+)
+
+IDLE_POLL_SECONDS = 0.02  # interval for polling a condition on a real clock
+
+
+class RealClock(Clock):
+    """A clock that follows the system time."""
+
+    mode = "Real"
+
+    def now(self) -> float:
+        return time.time()
+
+    def monotonic(self) -> float:
+        return time.monotonic()
+
+    async def sleep(self, seconds: float) -> None:
+        self.task_counter.decrement()
+        try:
+            await asyncio.sleep(seconds)
+        finally:
+            self.task_counter.increment()
+
+    def call_at(self, when: float, callback: Callable[[], None]) -> Callable[[], None]:
+        delay = max(0.0, when - time.time())
+        return asyncio.get_running_loop().call_later(delay, self.crashes.run_timer, callback).cancel
+
+    def call_periodically(
+        self, first: float, period: float, callback: Callback, work: SkippableWork | None = None, node: str = ""
+    ) -> Callback:
+        due = first
+        cancel: Callback = do_nothing
+
+        def fire() -> None:
+            nonlocal due, cancel
+            now = self.now()
+            # Keep the phase, unless the process was suspended or the system clock was changed.
+            due = due + period if abs(now - due) < period else now + period
+            cancel = self.call_at(due, fire)
+            callback()
+
+        def cancel_next() -> None:
+            cancel()
+
+        cancel = self.call_at(due, fire)
+        return cancel_next
+
+    async def wait_until_idle(self) -> None:
+        return
+
+    async def settle(self) -> None:
+        await self.task_counter.wait_until_settled()
+        self.crashes.raise_if_crashed()
+
+    async def advance(self, seconds: float, pauses: ClockPauses | None = None) -> float:
+        raise ClockNotVirtualError
+
+    async def step(self, until: float, *, skip_idle: bool = False) -> bool:
+        self.crashes.raise_if_crashed()
+        if self.now() >= until:
+            return False
+        await asyncio.sleep(min(IDLE_POLL_SECONDS, until - self.now()))
+        return True

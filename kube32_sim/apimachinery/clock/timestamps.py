@@ -1,0 +1,54 @@
+"""Convert between Unix seconds and the formats of Kubernetes' timestamps."""
+
+from __future__ import annotations
+
+from datetime import UTC, datetime, timedelta
+from functools import lru_cache
+
+MAX_TIME = 253_402_300_799.0  # 9999-12-31T23:59:59Z, the latest time that RFC 3339 can represent
+UNIX_EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
+
+
+def to_datetime(seconds: float) -> datetime:
+    """Convert Unix seconds to a time in UTC. On Windows, `datetime.fromtimestamp` fails before 1970 and after 3000."""
+    return UNIX_EPOCH + timedelta(seconds=seconds)
+
+
+def format_rfc3339(seconds: float) -> str:
+    """Format Unix seconds as a metav1.Time, such as `2026-01-01T00:00:00Z`."""
+    return _format_seconds(int(seconds))
+
+
+@lru_cache(maxsize=64)
+def _format_seconds(seconds: int) -> str:
+    return f"{_format_minute(seconds // 60)}{seconds % 60:02d}Z"
+
+
+@lru_cache(maxsize=64)
+def _format_minute(minutes: int) -> str:
+    return to_datetime(minutes * 60).strftime("%Y-%m-%dT%H:%M:")
+
+
+@lru_cache(maxsize=16)
+def format_rfc3339_micro(seconds: float) -> str:
+    """Format Unix seconds as a metav1.MicroTime, such as `2026-01-01T00:00:00.000000Z`."""
+    micros = int(seconds * 1e6 + 0.5)
+    whole = micros // 1_000_000
+    return f"{_format_seconds(whole)[:-1]}.{micros - whole * 1_000_000:06d}Z"
+
+
+def parse_time(text: str) -> float:
+    """Convert an RFC 3339 timestamp to Unix seconds, raising ValueError if it is invalid."""
+    return datetime.fromisoformat(text).timestamp()
+
+
+def parse_optional_time(text: object) -> float | None:
+    try:
+        return parse_time(text) if isinstance(text, str) and text else None
+    except ValueError:
+        return None
+
+
+def round_to_micros(seconds: float) -> float:
+    """Round to microseconds, so that floating-point errors do not accumulate over many steps."""
+    return int(seconds * 1e6 + 0.5) / 1e6

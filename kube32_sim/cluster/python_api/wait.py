@@ -1,0 +1,426 @@
+"""Wait for `kubectl wait --for` conditions, and explain why a condition is not met."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable, Collection, Iterable, Sequence
+from contextlib import closing
+from datetime import timedelta
+from functools import partial
+from typing import TYPE_CHECKING, Protocol
+
+from kube32_sim.apimachinery.clock.base import Clock
+from kube32_sim.apimachinery.clock.real import IDLE_POLL_SECONDS, RealClock
+from kube32_sim.apimachinery.clock.timestamps import format_rfc3339
+from kube32_sim.apimachinery.clock.virtual import VirtualClock
+from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.meta import get_conditions
+from kube32_sim.apimachinery.types import GroupResource, JsonObject
+from kube32_sim.apimachinery.util.durations import format_duration, to_seconds
+from kube32_sim.apimachinery.util.terminal import escape_unprintable
+from kube32_sim.apimachinery.util.usage_errors import UsageTimeoutError, UsageValueError
+from kube32_sim.apis.core.node_state import LEASE_NAMESPACE
+from kube32_sim.apiserver.loopback import LocalClient
+from kube32_sim.apiserver.registry.registry import Registry
+from kube32_sim.apiserver.server.handler import ApiHandler
+from kube32_sim.client import CLOCKS, DEPLOYMENTS, EVENTS, JOBS, LEASES, NODES, PODS, REPLICA_SETS, Resource
+from kube32_sim.client.kubeconfig import Access
+from kube32_sim.client.references import Reference
+from kube32_sim.cluster.python_api.conditions import (
+    ROLLOUT_RESOURCES,
+    find_rollout_failure,
+    format_condition,
+    parse_condition,
+)
+from kube32_sim.cluster.python_api.outcomes import find_final_outcome
+from kube32_sim.features.boards.hints import collect_hints
+from kube32_sim.features.external_kubelets import ExternalKubelets
+from kube32_sim.features.faults.resource import FaultScenarioResource
+from kube32_sim.features.missing_logs import MissingLogs
+from kube32_sim.features.pacing.programs import OtherPrograms
+from kube32_sim.features.pacing.waits import WaitPacer
+from kube32_sim.features.request_log import RequestLog
+from kube32_sim.features.why.diagnosis import PodDiagnoser
+from kube32_sim.features.why.objects import list_pods
+from kube32_sim.kubelet.runtime import unsimulated
+from kube32_sim.kubelet.runtime.exec import ContainerExecutor
+from kube32_sim.kubelet.runtime.explain import (
+    list_local_output,
+    list_local_pods,
+    list_local_program_hints,
+    list_skipped_commands,
+)
+from kube32_sim.kubelet.runtime.manager import ContainerRuntime
+from kube32_sim.options import ServeOptions, get_firmware
+
+if TYPE_CHECKING:
+    from kube32_sim.features.why.upcoming import Forecast
+    from kube32_sim.kubelet.runtime.local.rules import LocalRule
+
+
+MAX_LINES = 10  # per section of a failure message
+
+
+def format_status(obj: JsonObject) -> str:
+    """Format the scalar fields of an object's status on one line."""
+    status = obj.get("status")
+    if not isinstance(status, dict):
+        return ""
+    scalars = ((name, value) for name, value in status.items() if not isinstance(value, list | dict))
+    return ", ".join(f"{name} {value if isinstance(value, str) else json.dumps(value)}" for name, value in scalars)
+
+
+def format_pod_problems(registry: Registry, pods: Sequence[JsonObject]) -> Iterable[str]:
+    """Yield a section for each namespace in which some of the pods fail or are not ready, with their last log lines."""
+    diagnoser = PodDiagnoser(registry)
+    for namespace in sorted({pod["metadata"]["namespace"] for pod in pods}):
+        problems = diagnoser.diagnose(pod for pod in pods if pod["metadata"]["namespace"] == namespace)
+        if problems:
+            yield f"  pods that are not ready or have restarted, in namespace {namespace}:"
+        for problem in problems[:MAX_LINES]:
+            yield f"    {problem.describe()}"
+            yield from (f"      | {line}" for line in problem.log)
+        if len(problems) > MAX_LINES:
+            yield f"    and {len(problems) - MAX_LINES} more"
+
+
+def format_local_output(runtime: ContainerRuntime) -> Iterable[str]:
+    """Yield a section with the last log lines of each local program that is running."""
+    for container, output in list_local_output(runtime).items():
+        yield from format_section(f"log of the local program in pod/{container}", output, last=True)
+
+
+def get_event_time(event: JsonObject) -> str:
+    return str(event.get("lastTimestamp") or event.get("eventTime") or event["metadata"].get("creationTimestamp") or "")
+
+
+def format_event(event: JsonObject) -> str:
+    involved = event.get("involvedObject") or {}
+    count = event.get("count") or (event.get("series") or {}).get("count") or 1
+    times = f" (x{count})" if count > 1 else ""
+    reference = f"{str(involved.get('kind', '')).lower()}/{involved.get('name', '')}"
+    message = event.get("message", "")
+    return f"{get_event_time(event)} {event.get('type', '')} {event.get('reason', '')} {reference}: {message}{times}"
+
+
+def format_section(title: str, lines: Sequence[str], last: bool = False) -> Iterable[str]:
+    """Yield a title and the first `MAX_LINES` lines, or the last ones if `last` is set. Skip an empty section."""
+    if not lines:
+        return
+    yield f"  {title}:"
+    visible = lines[-MAX_LINES:] if last else lines[:MAX_LINES]
+    yield from (f"    {escape_unprintable(line)}" for line in visible)
+    if len(lines) > len(visible):
+        yield f"    and {len(lines) - len(visible)} {'earlier' if last else 'more'}"
+
+
+VIRTUAL_TIMEOUT = 600.0  # default timeout in seconds on a virtual or ticking clock
+REAL_TIMEOUT = 30.0  # default timeout in seconds on the real clock
+LOCAL_TIMEOUT = 60.0  # default limit on the seconds for which local programs hold a wait to real time
+
+
+class RunningCluster(Protocol):
+    """The part of `Cluster` that this package uses."""
+
+    options: ServeOptions
+    clock: Clock
+    registry: Registry
+    missing_logs: MissingLogs
+    client: LocalClient
+    runtime: ContainerRuntime
+    executor: ContainerExecutor
+    external_kubelets: ExternalKubelets
+    faults: FaultScenarioResource
+    handler: ApiHandler
+    programs: OtherPrograms
+    access: Access
+    url: str
+    port: int
+
+    async def start(self) -> None: ...
+
+    async def stop(self) -> None: ...
+
+    async def settle(
+        self, *, quiet: str | float | timedelta | None = None, timeout: str | float | timedelta | None = None
+    ) -> None: ...
+
+    def log_requests(self) -> RequestLog: ...
+
+    def warn(self, subject: str, text: str) -> None: ...
+
+    async def advance(self, duration: str | float | timedelta) -> None: ...
+
+    async def add_local_rules(self, rules: Sequence[LocalRule]) -> None: ...
+
+    def watchers(self, group_resource: GroupResource | None = None) -> int: ...
+
+    def get_last_request_time(self) -> float: ...
+
+    def create_forecast(self) -> Forecast | None: ...
+
+
+def describe_skipped_commands(pods: Iterable[JsonObject], runtime: ContainerRuntime, shown: str) -> Iterable[str]:
+    """Yield a section on the commands, probes and hooks that are not run, other than those that `shown` mentions."""
+    first_pods: dict[str, str] = {}  # by message, which the pods of a workload have in common
+    for pod in pods:
+        for message in list_skipped_commands(pod, runtime):
+            first_pods.setdefault(message, pod["metadata"]["name"])
+    lines = [f"pod/{name}: {message}" for message, name in first_pods.items() if message not in shown]
+    return format_section("commands that are not simulated", lines)
+
+
+async def poll_real_time(condition: Callable[[], object], seconds: float) -> bool:
+    """Poll a condition, and return whether it became true within `seconds` of real time."""
+    real = RealClock()
+    until = real.monotonic() + seconds
+    while not condition():
+        if real.monotonic() >= until:
+            return False
+        await real.step(real.now() + IDLE_POLL_SECONDS)
+    return True
+
+
+def _format_real_time(pacer: WaitPacer) -> str:
+    return f"{pacer.real_elapsed:.1f}s of real time passed"
+
+
+class ConditionWaiter:
+    """Helper that waits until objects meet a condition and reports diagnostics on timeout.
+
+    Args:
+        uid: The UID of the object whose deletion is awaited. By default, it is read when the wait begins.
+    """
+
+    def __init__(
+        self,
+        cluster: RunningCluster,
+        target: Reference,
+        condition: str | Callable[[JsonObject], object],
+        labels: str = "",
+        uid: str = "",
+    ) -> None:
+        self._cluster = cluster
+        self._target = target
+        self._labels = labels
+        self._condition = parse_condition(condition)
+        self._client = cluster.client
+        self._keyword = self._condition.text if isinstance(condition, str) else ""  # A function may have any name.
+        self._original_uids = {uid} if uid and self._keyword == "delete" else set()
+        if self._keyword == "rollout" and target.resource not in ROLLOUT_RESOURCES:
+            raise UsageValueError(
+                f"{target.resource_type.plural} have no rollout: name a Deployment, DaemonSet or StatefulSet, "
+                "or use a condition such as condition=Ready"
+            )
+
+    async def wait(
+        self,
+        timeout: str | float | timedelta | None,
+        *,
+        may_others_act: Callable[[], bool],
+        has_new_code: Callable[[], bool],
+        is_repeated: Callable[[], bool],
+    ) -> list[JsonObject]:
+        """Return the objects once they meet the condition.
+
+        A futile wait ends early unless `may_others_act`. `WaitPacer` describes the other two.
+        """
+        cluster = self._cluster
+        default = VIRTUAL_TIMEOUT if isinstance(cluster.clock, VirtualClock) else REAL_TIMEOUT
+        seconds = default if timeout is None else to_seconds(timeout)
+        programs = cluster.programs
+        warn = partial(cluster.warn, "wait_for")
+        # The condition can depend on a heartbeat or a futile retry only if it is about one of these resources.
+        skip_idle = self._target.resource not in (NODES, LEASES, EVENTS, CLOCKS)
+        pacer = WaitPacer(
+            programs, seconds, warn, skip_idle=skip_idle, has_new_code=has_new_code, is_repeated=is_repeated
+        )
+        deferred = cluster.clock.deferred_writes
+        may_defer = skip_idle and isinstance(cluster.clock, VirtualClock)
+        with closing(pacer), programs.leases.limit_renewals(warn), deferred.allow() if may_defer else deferred.forbid():
+            if self._keyword in ("delete", "rollout") and not self._original_uids:
+                self._original_uids = {obj["metadata"]["uid"] for obj in await self._read(self._labels)}
+            await cluster.settle()
+            has_time_left = True
+            while True:
+                objects = await self._fetch()
+                if self._keyword == "rollout" and (failure := self._find_rollout_failure(objects)):
+                    raise UsageTimeoutError(await self._format_failure(objects, f"failed, because {failure}"))
+                if self._is_met(objects):
+                    if deferred:
+                        await cluster.clock.wait_until_idle()  # This also waits for the deferred writes.
+                    return objects
+                if not has_time_left:
+                    message = await self._format_timeout_message(objects, seconds, pacer)
+                    hint = '\n  hint: that is the default timeout; to wait longer, pass one such as timeout="2h"'
+                    if self._keyword != "delete" and (outcome := self._describe_final_outcome(objects, None)):
+                        hint = f"\n  hint: {outcome}, so more time is unlikely to help"
+                    raise UsageTimeoutError(message + hint if timeout is None else message)
+                if (outcome := self._describe_final_outcome(objects, self._condition.text)) and not may_others_act():
+                    message = await self._format_failure(objects, f"can no longer be met, because {outcome}")
+                    elapsed = f"{format_duration(round(pacer.elapsed))} on the cluster's clock"
+                    raise UsageTimeoutError(f"{message}\n  waited: {elapsed}; {_format_real_time(pacer)}")
+                if timeout is None and pacer.held_seconds >= LOCAL_TIMEOUT:
+                    raise UsageTimeoutError(await self._format_timeout_message(objects, round(pacer.elapsed), pacer))
+                has_time_left = await pacer.step()
+
+    def _find_rollout_failure(self, objects: list[JsonObject]) -> str:
+        if self._target.name and self._original_uids.difference(obj["metadata"]["uid"] for obj in objects):
+            return "the object has been deleted"
+        return "; ".join(filter(None, map(find_rollout_failure, objects)))
+
+    async def _fetch(self) -> list[JsonObject]:
+        """Return the objects that the condition is about."""
+        if self._keyword == "delete":
+            # Follow the original objects: one that is replaced has been deleted, and one that is relabeled has not.
+            return [obj for obj in await self._read(labels="") if obj["metadata"]["uid"] in self._original_uids]
+        return await self._read(self._labels)
+
+    async def _read(self, labels: str) -> list[JsonObject]:
+        target = self._target
+        if not target.name:
+            return (await self._client.list(target.resource, target.namespace, label_selector=labels)).items
+        try:
+            return [await self._client.get(target.resource, target.namespace, target.name)]
+        except ApiError as error:
+            if error.code != 404:
+                raise
+            return []
+
+    def _is_met(self, objects: list[JsonObject]) -> bool:
+        if not objects:
+            return self._condition.is_met(None)
+        return all(map(self._condition.is_met, objects))
+
+    def _describe_final_outcome(self, objects: list[JsonObject], condition: str | None) -> str:
+        store = self._cluster.registry.store
+        for obj in objects:
+            outcome = find_final_outcome(store, self._cluster.options.profile, self._target, obj, condition)
+            if outcome and not self._condition.is_met(obj):
+                return f"{self._target.resource_type.singular}/{obj['metadata']['name']} has finished as {outcome}"
+        return ""
+
+    async def _format_timeout_message(self, objects: list[JsonObject], seconds: float, pacer: WaitPacer) -> str:
+        clock = self._cluster.clock
+        problem = f"was not met within {format_duration(seconds)}"
+        if not isinstance(clock, VirtualClock):  # which includes the ticking clock
+            return await self._format_failure(objects, f"{problem} (real time)")
+        problem += f" (simulated time, now {format_rfc3339(clock.now())}; {_format_real_time(pacer)})"
+        message = await self._format_failure(objects, problem)
+        if pacer.waited_for:
+            return f"{message}\n  waited in real time for {pacer.waited_for}"
+        if clock.speed and not objects:
+            return f"{message}\n  did not wait in real time, because no other program was using the cluster"
+        return message
+
+    async def _format_failure(self, objects: list[JsonObject], problem: str) -> str:
+        self._cluster.clock.deferred_writes.flush()  # The forecast depends on the last heartbeats.
+        lines = [f"{self._target.display_name}: {self._condition.text} {problem}"]
+        waiting = [obj for obj in objects if not self._condition.is_met(obj)]
+        if not objects:
+            lines += await self._describe_missing()
+        for obj in waiting[:3]:
+            lines += await self._diagnose(obj, named=len(objects) > 1)
+        if len(waiting) > 3:
+            lines.append(f"  and {len(waiting) - 3} more")
+        lines += self._describe_local_programs({obj["metadata"]["uid"] for obj in objects})
+        lines += [f"  hint: {hint}" for hint in list_local_program_hints(self._cluster.runtime)]
+        return "\n".join(lines)
+
+    def _describe_local_programs(self, described: Collection[str]) -> Iterable[str]:
+        """Yield the failures and logs of local programs, because a wait often depends on one of them."""
+        runtime = self._cluster.runtime
+        pods = [pod for pod in list_local_pods(runtime) if pod["metadata"]["uid"] not in described]
+        yield from format_pod_problems(self._cluster.registry, pods)
+        yield from format_local_output(runtime)
+
+    async def _describe_missing(self) -> list[str]:
+        target = self._target
+        listed = await self._client.list(target.resource, target.namespace)
+        names = ", ".join(obj["metadata"]["name"] for obj in listed.items[:10]) or "none"
+        with_labels = f" with labels {self._labels}" if self._labels else ""
+        lines = [f"  last seen: no matching object{with_labels}; existing objects: {names}"]
+        if not self._cluster.watchers():
+            lines.append(
+                "  no external client is watching; if an operator creates the object, check that it is running"
+            )
+        return lines
+
+    async def _diagnose(self, obj: JsonObject, *, named: bool) -> list[str]:
+        prefix = f"{obj['metadata']['name']}: " if named else ""
+        lines = [f"  last seen: {prefix}{self._condition.describe(obj)}"]
+        if status := format_status(obj):
+            lines.append(f"  status: {status}")
+        lines += format_section("conditions", [format_condition(condition) for condition in get_conditions(obj)])
+        pods = await self._list_owned_pods(obj)
+        subjects = [obj] if self._target.resource == PODS else pods
+        if self._target.resource in ROLLOUT_RESOURCES:
+            # A late import saves about 10 ms at startup, because this loads the controllers of both profiles.
+            from kube32_sim.features.why import workloads
+
+            nodes = self._cluster.registry.store.list(NODES.group_resource)
+            upstream = self._cluster.options.profile == "kubernetes"
+            problems = workloads.describe_problems(self._target.resource_type.kind, obj, pods, nodes, upstream=upstream)
+            lines += format_section("problems", problems)
+        lines += format_pod_problems(self._cluster.registry, subjects)
+        hints = collect_hints(
+            self._cluster.registry.store,
+            subjects,
+            self._cluster.options.profile,
+            get_firmware(self._cluster.options.firmware),
+        )
+        lines += [f"  hint: {hint}" for hint in hints]
+        lines += self._describe_upcoming(obj, subjects)
+        uids = {obj["metadata"]["uid"], *(pod["metadata"]["uid"] for pod in pods)}
+        events = await self._client.list(EVENTS, obj["metadata"].get("namespace", ""))
+        related = [
+            event
+            for event in events.items
+            if event.get("involvedObject", {}).get("uid") in uids or self._is_event_for(event, obj)
+        ]
+        lines += format_section(
+            "events", sorted(format_event(event) for event in related if not unsimulated.is_notice(event)), last=True
+        )
+        lines += describe_skipped_commands(subjects, self._cluster.runtime, "\n".join(lines))
+        return lines
+
+    def _describe_upcoming(self, obj: JsonObject, pods: list[JsonObject]) -> list[str]:
+        """Return a section on what is due next for an object and its pods, and hints about their failed nodes."""
+        forecast = self._cluster.create_forecast()
+        if forecast is None:
+            return []
+        store = self._cluster.registry.store
+        resource = self._target.resource
+        nodes = forecast.list_nodes_of(pods)
+        names_node = resource == NODES or (resource == LEASES and obj["metadata"]["namespace"] == LEASE_NAMESPACE)
+        if names_node and (stored := store.get(NODES.group_resource, obj["metadata"]["name"])):
+            nodes = [stored.get_object()]
+            pods = list_pods(store, "Node", stored)
+        upcoming = forecast.describe(nodes=nodes, jobs=[obj] if resource == JOBS else [], pods=pods)
+        hints = [f"  hint: {hint}" for hint in forecast.explain_failures(nodes)]
+        return [*format_section("due next", upcoming), *hints]
+
+    def _is_event_for(self, event: JsonObject, obj: JsonObject) -> bool:
+        """Return whether an event refers to the object by kind and name. Node events do not carry the node's UID."""
+        involved = event.get("involvedObject") or {}
+        same_kind = involved.get("kind") == self._target.resource_type.kind
+        return bool(same_kind and involved.get("name") == obj["metadata"]["name"])
+
+    async def _list_owned_pods(self, obj: JsonObject) -> list[JsonObject]:
+        namespace = obj["metadata"].get("namespace", "")
+        uid = obj["metadata"]["uid"]
+        if not namespace or self._target.resource == PODS:
+            return []
+        uids = {uid}
+
+        async def list_owned(resource: Resource) -> list[JsonObject]:
+            items = (await self._client.list(resource, namespace)).items
+            return [
+                item
+                for item in items
+                if any(ref["uid"] in uids for ref in item["metadata"].get("ownerReferences") or ())
+            ]
+
+        if self._target.resource == DEPLOYMENTS:
+            uids.update(item["metadata"]["uid"] for item in await list_owned(REPLICA_SETS))
+        return await list_owned(PODS)

@@ -1,0 +1,182 @@
+"""Decide how fast the clock may move during a wait, so that other programs can follow."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from math import inf
+
+from kube32_sim.apimachinery.clock.driver import ClockDriver
+from kube32_sim.apimachinery.clock.real import RealClock
+from kube32_sim.apimachinery.clock.ticking import TickingClock
+from kube32_sim.apimachinery.clock.timestamps import MAX_TIME, round_to_micros
+from kube32_sim.apimachinery.clock.virtual import VirtualClock
+from kube32_sim.apimachinery.util.metrics import stopwatch
+from kube32_sim.features.pacing.programs import RECENT_SECONDS, OtherPrograms, find_startup_sleep
+from kube32_sim.features.pacing.quiet import MAX_IDLE_SAMPLE
+
+MAX_SPEEDUP = 20.0  # simulated seconds per real second while other programs follow; they react in about 50 ms
+MAX_REAL_WAIT = 60.0  # real seconds for which a wait on a ticking clock gives other programs time to act
+SHORT_REAL_WAIT = 5.0  # replaces it if the caller repeats a wait for as long as it may still succeed
+RESERVED_SHARE = 1 / 6  # simulated seconds that are kept back for each real second that other programs have left
+UNHURRIED_SECONDS = 5.0  # the end of a wait on a virtual clock, which passes in real time while local programs run
+EXPIRY_MARGIN = 0.001  # seconds before a node's expiry at which the clock waits for evidence
+
+
+class WaitPacer:
+    """Chooses the ceiling and the speed of the clock for each step of one wait. Call `close` when the wait ends.
+
+    Args:
+        timeout: Seconds on the cluster's clock.
+        skip_idle: The wait cannot depend on heartbeats or other routine work.
+        has_new_code: Returns whether the caller has started a thread, task or process, which may be about to connect.
+        is_repeated: Returns whether the caller would repeat the wait after a timeout, and so gives real time itself.
+
+    Attributes:
+        held_seconds: For how long local programs have held the clock to real time.
+        waited_for: Describes the last program that was given real time, or is "".
+    """
+
+    def __init__(
+        self,
+        programs: OtherPrograms,
+        timeout: float,
+        warn: Callable[[str], None],
+        *,
+        skip_idle: bool,
+        has_new_code: Callable[[], bool],
+        is_repeated: Callable[[], bool],
+    ) -> None:
+        clock = programs.clock
+        self.held_seconds = 0.0
+        self.waited_for = ""
+        self._clock = clock
+        self._programs = programs
+        self._skip_idle = skip_idle
+        self._has_new_code = has_new_code
+        self._is_repeated = is_repeated
+        self._warn = warn
+        self._has_checked_tasks = False
+        self._awaits_startup = isinstance(clock, TickingClock) and programs.reaction_time > 0
+        self._idle_seconds = 0.0  # of the code that is starting
+        self._sampled_at = stopwatch()
+        self._real = RealClock()
+        self._driver = ClockDriver(clock, skip_idle=skip_idle)
+        self._driver.set_ceiling(clock.now())  # A fast clock could pass the timeout before the first step.
+        self._start = clock.now()
+        self._until = round_to_micros(min(self._start + timeout, MAX_TIME))
+        self._real_start = self._real.monotonic()
+        self._real_until = self._real_start + min(timeout, MAX_REAL_WAIT)
+        self._wait_notice = ""
+
+    @property
+    def elapsed(self) -> float:
+        """The seconds that have passed on the cluster's clock."""
+        return self._clock.now() - self._start
+
+    @property
+    def real_elapsed(self) -> float:
+        return self._real.monotonic() - self._real_start
+
+    def close(self) -> None:
+        """Let a ticking clock run freely again."""
+        self._driver.set_ceiling(inf)
+
+    async def step(self) -> bool:
+        """Move the clock or let real time pass, and return False when the wait has timed out."""
+        clock = self._clock
+        step_start = self._real.monotonic()
+        is_held = isinstance(clock, VirtualClock) and self._programs.needs_real_time
+        if isinstance(clock, TickingClock):
+            has_time_left = await self._step_ticking_clock(clock)
+        elif isinstance(clock, VirtualClock):
+            is_ending = self._until - clock.now() <= UNHURRIED_SECONDS
+            speed = 1.0 if is_ending and self._programs.has_local_program else self._get_speed_limit()
+            self._driver.set_speed(speed)
+            has_time_left = await self._driver.step(self._until)
+        else:
+            has_time_left = await self._driver.step(self._until)
+        if is_held:
+            self.held_seconds += self._real.monotonic() - step_start
+        return has_time_left
+
+    async def _step_ticking_clock(self, clock: TickingClock) -> bool:
+        """Skip ahead as far as that cannot harm another program, or else let the clock tick for a moment.
+
+        What a program does often takes effect only after some cluster time, as when it creates a Deployment. While
+        programs have real time left, the clock therefore skips ahead only to get to work that is due, and stays short
+        of the timeout. It also does not skip past the expiry of an external node that has yet to show a heartbeat.
+        """
+        if not self._has_checked_tasks and self._programs.describe():
+            self._has_checked_tasks = True
+            self._programs.report_blocked_tasks(self._warn)
+        if self._awaits_startup:
+            self._count_startup_time()
+        real_time_left = self._get_real_time_left()
+        now = clock.now()
+        expiry = self._programs.kubelets.get_unproven_expiry(self._real_start)
+        self._programs.kubelets.report_dead_kubelets()
+        limit = round_to_micros(min(self._until - real_time_left * RESERVED_SHARE, expiry - EXPIRY_MARGIN))
+        has_work = not self._skip_idle or clock.has_work_due(limit)
+        if now < limit and (has_work or not real_time_left):
+            speed = self._get_speed_limit() if has_work or self._programs.needs_real_time else inf
+            if real_time_left and not self._skip_idle:
+                # Heartbeats are always due in such a wait, so it would use up its timeout at once. A kubelet script
+                # that is still starting would then find that the pods of its node have been evicted.
+                speed = min(speed, MAX_SPEEDUP)
+            self._driver.set_ceiling(limit)
+            self._driver.set_speed(speed)
+            if not await self._driver.step(limit) and real_time_left:
+                await self._driver.pause()  # The limit moves with real time, so this would otherwise be a busy loop.
+            return True
+        # A node that has already outlived its expiry fails whenever its real timeout ends, so the clock need not stop.
+        # It is held to real speed, because a fast clock would use up the wait's timeout before that node has failed.
+        stop_at = expiry - EXPIRY_MARGIN if now < expiry else self._start + self.real_elapsed
+        self._driver.set_ceiling(min(self._until - real_time_left, stop_at))
+        has_time_left = real_time_left > 0 or now < self._until
+        if has_time_left:
+            self._driver.set_speed(inf)  # The driver must not make up for this pause afterwards.
+            if not self._wait_notice:
+                self._wait_notice = self._programs.kubelets.announce_long_wait(
+                    self._real_start, now + 2 * EXPIRY_MARGIN
+                )
+            await self._driver.pause()
+        await clock.settle()
+        return has_time_left
+
+    def _get_real_time_left(self) -> float:
+        """Return the real seconds for which the wait must go on, because another program could still act."""
+        if self._is_repeated():
+            self._real_until = min(self._real_until, self._real.monotonic() + SHORT_REAL_WAIT)
+        seconds = self._real_until - self._real.monotonic()
+        program = self._describe_program() if seconds > 0 else None
+        self.waited_for = program or self.waited_for
+        return seconds if program else 0.0
+
+    def _describe_program(self) -> str | None:
+        program = self._programs.describe()
+        if program is None and self.real_elapsed < RECENT_SECONDS and self._has_new_code():
+            return "a thread, task or process that had not sent a request"
+        return program
+
+    def _get_speed_limit(self) -> float:
+        """Return the most simulated seconds that may pass per real second."""
+        if self._programs.needs_real_time:
+            return 1.0
+        if self._programs.is_following:
+            return MAX_SPEEDUP
+        return 1.0 if self._awaits_startup else inf
+
+    def _count_startup_time(self) -> None:
+        """Count the idle time that new code gets to send its first request, in which no time is skipped."""
+        programs = self._programs
+        code = programs.list_code()
+        starting = programs.list_starting(code)
+        if programs.is_following or not starting:
+            self._awaits_startup = False
+            return
+        now = stopwatch()
+        idle = min(programs.subtract_computing(code, now - self._sampled_at), MAX_IDLE_SAMPLE)
+        self._idle_seconds += idle
+        self._sampled_at = now
+        if idle and self._idle_seconds >= programs.reaction_time + find_startup_sleep(starting):
+            programs.note_started(code)
