@@ -92,9 +92,9 @@ jobs:
           for _ in {1..60}; do [[ -e kubeconfig ]] && break; sleep 1; done
           kubectl --kubeconfig kubeconfig apply -f manifests/blinky.yaml
           kubectl --kubeconfig kubeconfig wait --for=condition=Available deployment/blinky
-      - name: Test local programs and exploration
+      - name: Test local programs
         if: runner.os == 'macOS'
         # The test that is left out needs etcd, whose pinned version conda-forge may not have for macOS.
         run: >-
           python run.py test --all -k "not etcd" tests/integration/kubelet/local/test_{programs,requests}.py
-          tests/unit/testing tests/e2e/testing/test_exploration.py
+          tests/unit/testing tests/unit/features/pacing

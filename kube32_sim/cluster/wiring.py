@@ -114,13 +114,6 @@ class FaultMiddleware:
         return fail_discovery_in_outage(self._faults.active, request, info, user)
 
     async def _track_stream(self, handler: HandlerFunc, context: RequestContext, accept: str) -> Any:
-        if self._faults.create_watch_fault is not None and context.info.verb == "watch" and context.stream is None:
-            # Import this only when it is needed, so that clusters without faults start faster.
-            from kube32_sim.features.faults.streams import FaultyStream
-
-            context.stream = partial(
-                FaultyStream, self._faults.create_watch_fault(), self._faults.ensure_active(), context
-            )
         self._open_streams.add(context)
         try:
             return await handler(context, accept)

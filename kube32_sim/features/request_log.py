@@ -7,7 +7,6 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Awaitable, Callable
-from contextlib import AbstractAsyncContextManager, nullcontext
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -78,8 +77,6 @@ class RequestLog:
         latest_activity: The last request that started or ended, apart from streams that stay open and Lease renewals.
         activity_count: Increases whenever `latest_activity` is set.
         in_progress: The number of such requests that have not been answered yet.
-        interceptor: Takes a request and its Authorization header, and returns a context in which to serve the
-            request. The response is sent after that context exits.
     """
 
     def __init__(self, table: ResourceTable, clock: Clock) -> None:
@@ -88,7 +85,6 @@ class RequestLog:
         self.latest_activity: ClientRequest | None = None
         self.activity_count = 0
         self.in_progress = 0
-        self.interceptor: Callable[[ClientRequest, str], AbstractAsyncContextManager[None]] | None = None
         self._table = table
         self._clock = clock
         self._entries: deque[_Entry] = deque()
@@ -134,16 +130,14 @@ class RequestLog:
         if is_activity:
             self._note_activity(entry.request)
         self.in_progress += is_awaited
-        authorization = request.headers.get(hdrs.AUTHORIZATION, "")
-        async with nullcontext() if self.interceptor is None else self.interceptor(entry.request, authorization):
-            try:
-                response = await handler(request)
-            finally:
-                self.in_progress -= is_awaited
-                if is_awaited:
-                    self._note_activity(entry.request)
-            await self._record_body(entry, request, info)
-            self._record_response(entry.request, response)
+        try:
+            response = await handler(request)
+        finally:
+            self.in_progress -= is_awaited
+            if is_awaited:
+                self._note_activity(entry.request)
+        await self._record_body(entry, request, info)
+        self._record_response(entry.request, response)
         return response
 
     def _note_activity(self, request: ClientRequest) -> None:

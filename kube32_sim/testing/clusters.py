@@ -13,7 +13,6 @@ import pytest
 from kube32_sim.options import OptionError
 from kube32_sim.testing.isolation import ensure_isolation
 from kube32_sim.testing.options import (
-    RUN_PLUGIN,
     SESSION_FIXTURE,
     TEMPLATE_FIXTURE,
     build_options,
@@ -64,8 +63,6 @@ def start_cluster(
     isolation = ensure_isolation(config)
     settings = {name: isolation.expand_home(text) for name, text in read_settings(config).items()}
     markers = [resolve_paths(config, marker) for marker in markers]
-    run = config.pluginmanager.get_plugin(RUN_PLUGIN)
-    is_explored = run is not None and fixture == run.fixture
     try:
         if template is None:
             unstarted = Cluster(build_options(settings, markers, kubeconfig))
@@ -73,7 +70,7 @@ def start_cluster(
             unstarted = original.copy(**merge_markers(markers), kubeconfig=kubeconfig)
         else:
             raise OptionError(f"it must return a cluster such as {SESSION_FIXTURE}, or None, but returned {template!r}")
-        cluster: BlockingCluster = run.start_cluster(unstarted) if run and is_explored else unstarted.__enter__()
+        cluster = unstarted.__enter__()
     except (OptionError, StoreError) as error:
         context = "" if template is None else f"cannot start a copy of {TEMPLATE_FIXTURE}: "
         raise pytest.UsageError(context + replace_flags(str(error), fixture)) from None

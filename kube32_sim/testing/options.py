@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import argparse
 import os
 from collections.abc import Collection, Iterable, Mapping
 from pathlib import Path
@@ -10,7 +9,6 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.apimachinery.util.durations import parse_duration
 from kube32_sim.options import SERVE_OPTIONS, OptionError, ServeOptions, format_invalid_value
 from kube32_sim.options.declaration import check_option_names
 from kube32_sim.options.values import CountsOrFile, File, Group
@@ -18,10 +16,8 @@ from kube32_sim.options.values import CountsOrFile, File, Group
 FIXTURE = "kube32"
 SESSION_FIXTURE = "kube32_session"
 TEMPLATE_FIXTURE = "kube32_template"
-ACCEPT_MARKER = "kube32_accept"
 ISOLATE_SETTING = "kube32_isolate"
 PRIVATE_HOME_SETTING = "kube32_private_home"
-RUN_PLUGIN = "kube32-run"  # registered only in the process of an exploration's run
 SUITE_PLUGIN = "kube32-suite"  # registered only with --kube32-cluster
 KIND_PLUGIN = "kube32-kind"  # registered only with --kube32-kind
 WARNINGS = pytest.StashKey[list[str]]()
@@ -139,55 +135,3 @@ def add_options(parser: pytest.Parser) -> None:
         help="Put a stand-in for the kind command first on PATH, so that a suite that creates its own kind clusters "
         "gets simulated ones, without Docker.",
     )
-    group.addoption(
-        "--kube32-explore",
-        action="store_true",
-        help="Rerun each test that uses the kube32 fixture or --kube32-cluster once for each fault, and report hangs, "
-        "crashes, abandoned work, leaks, duplicates and wrong results. With -v, list the verdict of each fault.",
-    )
-    group.addoption("--kube32-fault", metavar="ID", help="Repeat the run with one fault. Works with -s and --pdb.")
-    group.addoption(
-        "--kube32-explore-budget",
-        type=_parse_budget,
-        metavar="DURATION",
-        help="Real time for the whole session, such as 10m. Each test starts faults only during its share of it. "
-        "Suspected failures are still confirmed, and every test runs at least once. Default: no limit.",
-    )
-    group.addoption(
-        "--kube32-explore-jobs",
-        type=_parse_count,
-        metavar="N",
-        help="Number of runs at a time. Use 1 if the tests share a database or port. Default: 8 for each CPU.",
-    )
-    group.addoption(
-        "--kube32-explore-max-runs",
-        type=_parse_count,
-        metavar="N",
-        help="Try only the N most promising faults of each test. Default: all.",
-    )
-    group.addoption(
-        "--kube32-explore-timeout",
-        type=_parse_timeout,
-        metavar="DURATION",
-        help="Time after which a run counts as hung, such as 90s, or 0 for no limit. "
-        "Default: 15s more than twice the time without faults, and 65s more in the run that confirms a finding.",
-    )
-
-
-def _parse_count(text: str) -> int:
-    if not text.isdecimal() or int(text) < 1:
-        raise argparse.ArgumentTypeError(f"must be a positive integer, not {text!r}")
-    return int(text)
-
-
-def _parse_timeout(text: str) -> float:
-    try:
-        return parse_duration(text)
-    except ValueError as error:
-        raise argparse.ArgumentTypeError(str(error)) from None
-
-
-def _parse_budget(text: str) -> float:
-    if (seconds := _parse_timeout(text)) <= 0:
-        raise argparse.ArgumentTypeError(f"must be a positive duration such as 10m, not {text!r}")
-    return seconds

@@ -25,10 +25,8 @@ from kube32_sim.testing import ApiWarning, Kube32Factory
 from kube32_sim.testing.clusters import CLUSTERS, raise_background_errors, start_cluster
 from kube32_sim.testing.isolation import ensure_isolation
 from kube32_sim.testing.options import (
-    ACCEPT_MARKER,
     FIXTURE,
     KIND_PLUGIN,
-    RUN_PLUGIN,
     SETTINGS,
     SUITE_PLUGIN,
     TEMPLATE_FIXTURE,
@@ -86,11 +84,6 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 def pytest_configure(config: pytest.Config) -> None:
     text = "kube32(**options): configure the kube32 fixture's cluster with fields of kube32_sim.ServeOptions"
     config.addinivalue_line("markers", text)
-    text = (
-        f"{ACCEPT_MARKER}(*patterns, fields=(), reason=''): accept the findings of --kube32-explore whose fault IDs "
-        "match, and ignore fields such as status.retries in the final state"
-    )
-    config.addinivalue_line("markers", text)
     config.stash.setdefault(CLUSTERS, [])
     ensure_isolation(config)  # If a conftest.py loads the plugin, the earlier hook is not called.
     for flag, plugin in (("--kube32-cluster", SUITE_PLUGIN), ("--kube32-kind", KIND_PLUGIN)):
@@ -99,14 +92,6 @@ def pytest_configure(config: pytest.Config) -> None:
                 f"{flag} must set KUBECONFIG before any conftest.py is imported, but the plugin was loaded later; "
                 f"add -p {__name__}"
             )
-    if config.option.kube32_explore_budget is not None and not config.option.kube32_explore:
-        raise pytest.UsageError("--kube32-explore-budget has no effect without --kube32-explore; add that option")
-    explores = config.option.kube32_explore or config.option.kube32_fault is not None
-    if explores and not config.pluginmanager.has_plugin(RUN_PLUGIN):
-        # Import this only on request, because it loads the whole simulator, which would slow down every pytest run.
-        from kube32_sim.testing.exploration.explorer import Explorer
-
-        config.pluginmanager.register(Explorer(config), "kube32-explorer")
 
 
 def pytest_runtest_setup(item: pytest.Item) -> None:
@@ -125,8 +110,7 @@ def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, Any, None]:
     if has_run and item.get_closest_marker(NAME) and _HAS_USED_MARKERS not in item.stash:
         text = f"@pytest.mark.{NAME}: this test starts no cluster, so the marker has no effect; add the {NAME} fixture"
         add_warning(item.config, text)
-    run = item.config.pluginmanager.get_plugin(RUN_PLUGIN)
-    if not report.failed or (run is not None and not run.is_shown):
+    if not report.failed:
         return
     for entry in item.config.stash[CLUSTERS]:
         has_requests = entry.cluster.cluster.log_requests().count > entry.first_request

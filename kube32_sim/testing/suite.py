@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-import os
 import shutil
-import sys
 import tempfile
 from collections.abc import Generator
 from functools import partial
@@ -19,7 +17,7 @@ from kube32_sim.testing.isolation.defaults import Target
 from kube32_sim.testing.options import SESSION_FIXTURE
 
 # This attribute of a test's report says whether the cluster has received requests. It is stored there because reports
-# are what xdist workers and fault exploration's runs send back to the main pytest process.
+# are what xdist workers send back to the main pytest process.
 HAS_REQUESTS = "kube32_has_requests"
 NO_REQUESTS = (
     "kube32-sim: no request arrived at the cluster of --kube32-cluster. If these tests use Kubernetes, they load "
@@ -28,12 +26,7 @@ NO_REQUESTS = (
 
 
 class SuiteCluster:
-    """Runs the `kube32_session` cluster from before the first conftest.py is imported until pytest exits.
-
-    Attributes:
-        environment: The environment variables before any conftest.py could change them.
-        import_path: The value of `sys.path` at that time.
-    """
+    """Runs the `kube32_session` cluster from before the first conftest.py is imported until pytest exits."""
 
     def __init__(self, config: pytest.Config) -> None:
         """Start the cluster. Raise `pytest.UsageError` if its settings are invalid."""
@@ -48,8 +41,6 @@ class SuiteCluster:
         isolation.isolate_process(Target(self.cluster.kubeconfig, self.cluster.cluster.access))
         # Exit handlers need a kubeconfig that still exists, or kubectl would try localhost:8080.
         config.add_cleanup(partial(isolation.retarget_process, None))
-        self.environment = dict(os.environ)
-        self.import_path = list(sys.path)
         self._has_run_tests = False
         self._has_requests = False
 

@@ -185,13 +185,6 @@ We ran the unchanged test suites of four projects on version 0.3.0, with [`--kub
 Of the 23 kr8s tests that did not pass, nine need port forwarding, which is not simulated. Another ten need kind's
 credentials, and pass if you use [`--kube32-kind`](../how-to/kind.md) instead.
 
-We tuned [fault exploration](../how-to/explore.md) on seven projects: Airflow, ClusterSecret, Dagster, kr8s,
-KubeSpawner, luigi and the Python client. We explored one test of each project with up to 40 faults, and got 13 reports.
-Nine were distinct bugs, two were duplicates, one was a false alarm, and one could not be reproduced.
-
-We then tried exploration on two new projects, Calrissian and prefect-kubernetes, where all three reports were bugs. In
-both trials, we judged the reports by reading the projects' source. No maintainer has confirmed them.
-
 ## Served resources
 
 The simulator serves all generally available Kubernetes resources. In the table, parentheses show a resource's

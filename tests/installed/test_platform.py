@@ -231,15 +231,10 @@ def test_kubelet_script_of_the_readme_joins_the_cluster(kube32: Kube32) -> None:
 
 
 @pytest.mark.skipif(sys.platform != "win32", reason="these features work on this platform")
-def test_unavailable_features_are_refused_in_one_sentence(
-    kube32: Kube32, folder: Path, capsys: pytest.CaptureFixture[str]
-) -> None:
+def test_unavailable_features_are_refused_in_one_sentence(kube32: Kube32, folder: Path) -> None:
     with pytest.raises(ValueError, match="local programs cannot run on Windows"):
         kube32.run_locally(image="operator")
     assert b"cannot run on Windows" in run_command("envtest", "--bin-dir", folder).stderr
-    plugin = ["--disable-plugin-autoload", "-p", "kube32_sim.testing.plugin"]  # Finding plugins is slow under Wine.
-    assert pytest.main([*plugin, "--kube32-explore", str(folder)]) == pytest.ExitCode.USAGE_ERROR
-    assert "fault exploration cannot run on Windows" in capsys.readouterr().err
 
 
 @pytest.mark.skipif(sys.platform == "win32", reason="Windows has no local programs")

@@ -15,9 +15,7 @@ from tests.support.servers import CLONE
 SETTINGS = "[pytest]\nasyncio_default_fixture_loop_scope = function\n"
 _UNUSED_PLUGINS = ("schemathesis", "cacheprovider", "hypothesispytest", "pytest-kind", "pytest-kubernetes")
 DISABLED_PLUGINS = tuple(f"-pno:{name}" for name in _UNUSED_PLUGINS)
-_OWN_PLUGINS = ["rare_collections"]
-if "COVERAGE_PROCESS_CONFIG" in os.environ:
-    _OWN_PLUGINS.append("exploration_coverage")
+_OWN_PLUGIN = "rare_collections"
 
 
 def install_entry_points(directory: Path) -> Path:
@@ -40,9 +38,8 @@ class Suite:
         self._pytester = pytester
         folders = (CLONE, CLONE / "controllers", install_entry_points(entry))
         self.distribution = next(entry.glob("*.dist-info"))
-        for name in _OWN_PLUGINS:
-            shutil.copy(Path(__file__).with_name(f"{name}.py"), entry)
-        monkeypatch.setenv("PYTEST_PLUGINS", ",".join(_OWN_PLUGINS))  # With -p, reports would mention them.
+        shutil.copy(Path(__file__).with_name(f"{_OWN_PLUGIN}.py"), entry)
+        monkeypatch.setenv("PYTEST_PLUGINS", _OWN_PLUGIN)  # With -p, reports would mention it.
         monkeypatch.setenv("PYTHONPATH", os.pathsep.join(map(str, folders)), prepend=os.pathsep)
         monkeypatch.setenv("PATH", str(Path(DEFAULT_KUBECTL.path()).parent), prepend=os.pathsep)
         for name in ("KUBECONFIG", "KUBECACHEDIR", "PYTEST_ADDOPTS"):

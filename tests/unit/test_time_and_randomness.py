@@ -68,9 +68,6 @@ ALLOWED = {
     "kube32_sim/apiserver/endpoints/watch.py": {"kube32_sim.apimachinery.clock.real.RealClock", "asyncio.timeout"},
     "kube32_sim/testing/report.py": {"kube32_sim.apimachinery.clock.real.RealClock"},
     "kube32_sim/testing/kind/bootstrap.py": {"kube32_sim.apimachinery.clock.real.RealClock"},
-    "kube32_sim/testing/exploration/explorer.py": {"kube32_sim.apimachinery.clock.real.RealClock"},
-    "kube32_sim/testing/exploration/observer.py": {"threading.Timer"},  # It only recognizes a test's timers.
-    "kube32_sim/testing/exploration/pacer.py": {"kube32_sim.apimachinery.clock.real.RealClock"},
     "kube32_sim/features/pacing/processes.py": {
         "kube32_sim.apimachinery.clock.real.RealClock",
         "time.process_time",

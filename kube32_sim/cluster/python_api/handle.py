@@ -187,12 +187,10 @@ class BlockingCluster:
         cluster: The underlying `Cluster`. Pass its coroutines to `run`.
     """
 
-    _operations_class = ClusterOperations
-
     def __init__(self, cluster: RunningCluster) -> None:
         """Start the cluster. Errors from `Cluster.start` propagate and leave nothing running."""
         self.cluster = cluster
-        self.operations = self._operations_class(cluster)
+        self.operations = ClusterOperations(cluster)
         self._temp_dir: str | None = None
         self._closed = False
         self._loop = acquire_loop()

@@ -688,7 +688,6 @@ class ClusterOperations:
             timeout,
             may_others_act=self._may_others_act,
             has_new_code=lambda: bool(self._code_at_start.list_newer_code()),
-            is_repeated=self._repeats_waits,
         )
         await self.cluster.registry.store.persist_time(self.cluster.clock.now())
         return objects
@@ -713,10 +712,6 @@ class ClusterOperations:
         # A thread that is older than the cluster, such as a worker of a global pool, counts once any client has acted.
         old_threads = set() if self.cluster.log_requests().count else self._code_at_start.threads
         return bool(self.cluster.watchers() or self.cluster.runtime.local_programs) or has_concurrent_code(old_threads)
-
-    def _repeats_waits(self) -> bool:
-        """Return whether a subclass decides by itself for how long a wait that has timed out is repeated."""
-        return False
 
     async def wait_for_watch(self, kind: str, timeout: str | float | timedelta = 10.0) -> None:
         """Wait until an external client, such as a newly started operator, watches a resource type.

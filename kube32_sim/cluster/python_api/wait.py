@@ -219,7 +219,6 @@ class ConditionWaiter:
         *,
         may_others_act: Callable[[], bool],
         has_new_code: Callable[[], bool],
-        is_repeated: Callable[[], bool],
     ) -> list[JsonObject]:
         """Return the objects once they meet the condition.
 
@@ -232,9 +231,7 @@ class ConditionWaiter:
         warn = partial(cluster.warn, "wait_for")
         # The condition can depend on a heartbeat or a futile retry only if it is about one of these resources.
         skip_idle = self._target.resource not in (NODES, LEASES, EVENTS, CLOCKS)
-        pacer = WaitPacer(
-            programs, seconds, warn, skip_idle=skip_idle, has_new_code=has_new_code, is_repeated=is_repeated
-        )
+        pacer = WaitPacer(programs, seconds, warn, skip_idle=skip_idle, has_new_code=has_new_code)
         deferred = cluster.clock.deferred_writes
         may_defer = skip_idle and isinstance(cluster.clock, VirtualClock)
         with closing(pacer), programs.leases.limit_renewals(warn), deferred.allow() if may_defer else deferred.forbid():

@@ -1,4 +1,4 @@
-"""Build fault rules from the short names that `api_fault` and fault exploration share."""
+"""Build fault rules from the short names that `api_fault` takes."""
 
 from __future__ import annotations
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import hashlib
 from collections import deque
-from collections.abc import Callable, Iterable
+from collections.abc import Iterable
 from dataclasses import dataclass
 from itertools import count
 from typing import TYPE_CHECKING, NamedTuple
@@ -209,13 +209,10 @@ class FaultScenarioResource:
 
     Attributes:
         active: None while no scenario is set.
-        create_watch_fault: Returns the fault for a watch that no rule disrupts, and is called in the request's task.
-            Fault exploration uses it to choose an event long after the watch was opened.
     """
 
     def __init__(self, clock: Clock, table: ResourceTable) -> None:
         self.active: ActiveScenario | None = None
-        self.create_watch_fault: Callable[[], WatchFault] | None = None
         self._table = table
         self._clock = clock
         self._obj: JsonObject = {}
@@ -223,7 +220,7 @@ class FaultScenarioResource:
         self._unused_removed_rules: deque[str] = deque(maxlen=MAX_TRANSCRIPT_ENTRIES)
 
     def list_objects(self) -> Iterable[JsonObject]:
-        if self.active is not None and self._obj:
+        if self.active is not None:
             yield {**self._obj, "metadata": dict(self._obj["metadata"]), "status": self.active.build_status()}
 
     async def post(self, request: WriteRequest, obj: JsonObject) -> JsonObject:
@@ -279,15 +276,6 @@ class FaultScenarioResource:
             self._generation += 1
         return {"apiVersion": API_VERSION, "kind": KIND, **created, "status": active.build_status()}
 
-    def ensure_active(self) -> ActiveScenario:
-        """Return the active scenario, or else activate one without rules, which the API does not show."""
-        # A late import saves about 6 ms for clusters without API faults.
-        from kube32_sim.features.faults.scenario import Scenario
-
-        if self.active is None:
-            self.active = ActiveScenario(Scenario(0, ()), self._clock)
-        return self.active
-
     def add_rule(self, rule: JsonObject) -> str:
         """Name a rule, append it to the scenario without resetting the other rules, and return its name.
 
@@ -299,7 +287,7 @@ class FaultScenarioResource:
         taken = {other["name"] for other in rules}
         name = next(name for number in count(1) if (name := f"fault-{number}") not in taken)
         spec = {**spec, "rules": [*rules, {"name": name, **rule}]}
-        if self.active is None or not self._obj:
+        if self.active is None:
             self.set({"spec": spec})
         else:
             self.active.add_rule(self._parse(NAME, spec).rules[-1])

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from fnmatch import fnmatchcase
 from typing import Any, Literal, NamedTuple, get_args
@@ -14,7 +14,6 @@ from kube32_sim.apimachinery.serializer.field_validation import STRICT
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.durations import parse_duration
 from kube32_sim.apis.sim import GROUP, VERSION
-from kube32_sim.storage.objects import StoredObject
 
 WRITE_VERBS = ("create", "update", "patch", "delete", "deletecollection")
 Verb = Literal["get", "list", "watch", "create", "update", "patch", "delete", "deletecollection"]
@@ -69,7 +68,6 @@ class WatchFault:
         delay: How late the watch sends each event.
         before_event: The watch ends instead of sending this event, counted from 1.
         event_type: If set, `events` and `before_event` count only the events of this type.
-        event_filter: If set, they count only the events whose type and object it accepts. No rule can express this.
     """
 
     events: int | None = None
@@ -80,10 +78,6 @@ class WatchFault:
     delay: float = 0.0
     before_event: int | None = None
     event_type: str = ""
-    event_filter: Callable[[str, StoredObject], bool] | None = None
-
-    def selects_event(self, kind: str, stored: StoredObject) -> bool:
-        return self.event_type in ("", kind) and (self.event_filter is None or self.event_filter(kind, stored))
 
     @property
     def counts_events(self) -> bool:

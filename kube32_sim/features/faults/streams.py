@@ -66,7 +66,7 @@ class _LimitedEncoder:
     def encode(self, kind: str, stored: StoredObject, *, first: bool = False) -> bytes:
         if self._remaining == 0:
             self._has_dropped_event = True
-        elif self._fault.selects_event(kind, stored):
+        elif self._fault.event_type in ("", kind):
             self._remaining -= 1
             if self._remaining == 0:
                 self._has_dropped_event = self._fault.before_event is not None

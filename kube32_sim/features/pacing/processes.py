@@ -1,13 +1,11 @@
-"""Measure and kill a process together with its descendants.
+"""Measure whether the threads and descendants of this process are computing.
 
 On Linux, this reads /proc, which is fast and shows whether a thread wants a CPU. Elsewhere, it uses psutil.
 """
 
 from __future__ import annotations
 
-import ctypes
 import os
-import signal
 import sys
 import threading
 import time
@@ -17,17 +15,13 @@ from dataclasses import dataclass
 from io import FileIO  # A test may have mocked `open`.
 from typing import TYPE_CHECKING, NamedTuple
 
-from kube32_sim.apimachinery.clock.real import IDLE_POLL_SECONDS, RealClock
+from kube32_sim.apimachinery.clock.real import IDLE_POLL_SECONDS
 from kube32_sim.apimachinery.util.unmocked import unmocked_os
 
 if TYPE_CHECKING or sys.platform != "linux":
     import psutil
 
-PR_SET_CHILD_SUBREAPER = 36
-# The time between two samples counts as at most this many seconds. A longer gap means that the sampling process was not
-# running either, so the gap must not count against the test.
-MAX_INTERVAL = 0.2
-COMPUTING_SHARE = 0.2  # of one CPU; where thread states are unknown, a tree that uses more than this is computing
+COMPUTING_SHARE = 0.2  # of one CPU; where thread states are unknown, a process that uses more than this is computing
 # A thread is constantly busy once it has computed for this many seconds without a break. One that has been idle
 # before is probably reacting, and gets longer. So does a child process, which may still be loading its libraries.
 MAX_BUSY_THREAD = 2.5
@@ -92,23 +86,14 @@ def _read_newest_id() -> bytes | None:
     return None
 
 
-def adopt_orphans() -> None:
-    """Make this process the parent of its orphaned descendants, so that daemons stay in its tree."""
-    if sys.platform == "linux":
-        ctypes.CDLL(None).prctl(PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
-
-
 class ProcessTree:
     """A process and its descendants."""
 
-    def __init__(self, root: int, ignored: Collection[int] | None = None) -> None:
-        """Follow `root`. `list_members` leaves out the processes in `ignored`, and their descendants.
-
-        The default, which saves time for a root that has just started, is the existing processes with a lower ID.
-        """
+    def __init__(self, root: int, ignored: Collection[int]) -> None:
+        """Follow `root`. `list_members` leaves out the processes in `ignored`, and their descendants."""
         self._root = root
         self._members = {root}
-        self._seen = {pid for pid in _list_processes() if pid < root} if ignored is None else set(ignored)
+        self._seen = set(ignored)
         self._newest: bytes | None = None
 
     def list_members(self) -> set[int]:
@@ -125,64 +110,6 @@ class ProcessTree:
             members |= children
         self._members = members
         return members
-
-    def kill(self) -> None:
-        """Kill the descendants, and then the process group that the root leads."""
-        if sys.platform == "win32":
-            raise NotImplementedError("Windows has no process groups to kill")
-        self._seen = set()
-        self._newest = None
-        stopped = {os.getpid()}
-        # Stop them all first, so that none can start another.
-        while running := self.list_members() - stopped:
-            for pid in running:
-                _send_signal(pid, signal.SIGSTOP)
-            stopped |= running
-        for pid in stopped - {os.getpid()}:
-            _send_signal(pid, signal.SIGKILL)
-        _send_signal(-self._root, signal.SIGKILL)
-
-
-def _send_signal(pid: int, number: int) -> None:
-    with suppress(ProcessLookupError, PermissionError):
-        os.kill(pid, number)
-
-
-class Stopwatch:
-    """Measures the time that a process tree would have taken on a machine with nothing else to do.
-
-    While a thread wants a CPU, only the CPU time that the tree gets counts. Otherwise, real time counts.
-
-    Attributes:
-        elapsed: The seconds up to the last sample.
-        is_computing: Whether a thread wanted a CPU at the last sample.
-    """
-
-    def __init__(self, tree: ProcessTree, *, ignore_own_thread: bool = False) -> None:
-        """Start measuring. With `ignore_own_thread`, leave out the thread that calls `sample`."""
-        self.elapsed = 0.0
-        self.is_computing = True
-        self._tree = tree
-        self._ignore_own_thread = ignore_own_thread
-        self._clock = RealClock()
-        self._sampled_at = self._clock.monotonic()
-        self._cpu_seconds: dict[int, float] = {}
-
-    def sample(self) -> float:
-        """Update the attributes, and return the seconds since the previous sample."""
-        now = self._clock.monotonic()
-        seconds = min(now - self._sampled_at, MAX_INTERVAL)
-        self._sampled_at = now
-        usages = _read_usage(self._tree.list_members(), self._ignore_own_thread)
-        cpu_seconds = {key: usage.seconds for key, usage in usages.items()}
-        used = sum(total - self._cpu_seconds.get(key, 0) for key, total in cpu_seconds.items())
-        self._cpu_seconds = cpu_seconds
-        wants_cpu = any(usage.wants_cpu for usage in usages.values())
-        self.is_computing = wants_cpu if sys.platform == "linux" else used > COMPUTING_SHARE * seconds
-        if self.is_computing:
-            seconds = min(seconds, max(0, used))
-        self.elapsed += seconds
-        return seconds
 
 
 @dataclass(slots=True)
@@ -218,7 +145,7 @@ class CpuMonitor:
         own_seconds = time.thread_time()
         # Beside a busy thread, each system call must wait for the GIL afterwards, so avoid listing all processes.
         pids = self._tree.list_members() if has_children else {os.getpid()}
-        usages = _read_usage(pids, ignore_own_thread=True)
+        usages = _read_usage(pids)
         if shares_thread and own_seconds - self._own_seconds > MAX_SERVER_SECONDS:
             usages[threading.get_native_id()] = _Usage(os.getpid(), own_seconds, wants_cpu=True)
         self._own_seconds = time.thread_time()
@@ -250,10 +177,10 @@ def _describe_thread(native_id: int) -> str:
     return next((f"thread {each.name!r}" for each in threading.enumerate() if each.native_id == native_id), "a thread")
 
 
-def _read_usage(pids: set[int], ignore_own_thread: bool) -> dict[int, _Usage]:
-    """Return the use of the CPU by thread ID on Linux, and by process ID elsewhere."""
+def _read_usage(pids: set[int]) -> dict[int, _Usage]:
+    """Return the use of the CPU by thread ID on Linux, and by process ID elsewhere, without the calling thread."""
     if sys.platform == "linux":
-        ignored = {threading.get_native_id()} if ignore_own_thread else set()
+        ignored = {threading.get_native_id()}
         ticks_per_second = os.sysconf("SC_CLK_TCK")
         return {
             thread: _Usage(pid, stat.cpu_ticks / ticks_per_second, wants_cpu=stat.state == "R")
@@ -265,7 +192,7 @@ def _read_usage(pids: set[int], ignore_own_thread: bool) -> dict[int, _Usage]:
     by_process = {}
     for pid in pids:
         if pid == os.getpid():
-            by_process[pid] = _Usage(pid, time.process_time() - (time.thread_time() if ignore_own_thread else 0))
+            by_process[pid] = _Usage(pid, time.process_time() - time.thread_time())
         else:
             with suppress(psutil.Error):
                 times = psutil.Process(pid).cpu_times()

@@ -16,7 +16,6 @@ from kube32_sim.features.pacing.quiet import MAX_IDLE_SAMPLE
 
 MAX_SPEEDUP = 20.0  # simulated seconds per real second while other programs follow; they react in about 50 ms
 MAX_REAL_WAIT = 60.0  # real seconds for which a wait on a ticking clock gives other programs time to act
-SHORT_REAL_WAIT = 5.0  # replaces it if the caller repeats a wait for as long as it may still succeed
 RESERVED_SHARE = 1 / 6  # simulated seconds that are kept back for each real second that other programs have left
 UNHURRIED_SECONDS = 5.0  # the end of a wait on a virtual clock, which passes in real time while local programs run
 EXPIRY_MARGIN = 0.001  # seconds before a node's expiry at which the clock waits for evidence
@@ -29,7 +28,6 @@ class WaitPacer:
         timeout: Seconds on the cluster's clock.
         skip_idle: The wait cannot depend on heartbeats or other routine work.
         has_new_code: Returns whether the caller has started a thread, task or process, which may be about to connect.
-        is_repeated: Returns whether the caller would repeat the wait after a timeout, and so gives real time itself.
 
     Attributes:
         held_seconds: For how long local programs have held the clock to real time.
@@ -44,7 +42,6 @@ class WaitPacer:
         *,
         skip_idle: bool,
         has_new_code: Callable[[], bool],
-        is_repeated: Callable[[], bool],
     ) -> None:
         clock = programs.clock
         self.held_seconds = 0.0
@@ -53,7 +50,6 @@ class WaitPacer:
         self._programs = programs
         self._skip_idle = skip_idle
         self._has_new_code = has_new_code
-        self._is_repeated = is_repeated
         self._warn = warn
         self._has_checked_tasks = False
         self._awaits_startup = isinstance(clock, TickingClock) and programs.reaction_time > 0
@@ -145,8 +141,6 @@ class WaitPacer:
 
     def _get_real_time_left(self) -> float:
         """Return the real seconds for which the wait must go on, because another program could still act."""
-        if self._is_repeated():
-            self._real_until = min(self._real_until, self._real.monotonic() + SHORT_REAL_WAIT)
         seconds = self._real_until - self._real.monotonic()
         program = self._describe_program() if seconds > 0 else None
         self.waited_for = program or self.waited_for

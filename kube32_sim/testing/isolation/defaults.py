@@ -108,7 +108,7 @@ class Defaults:
         self._variables = self._read_variables()  # as this class last left them
         self._outdated = set(self._variables.items())  # the values that `repair` resets
         self._hosts: WeakKeyDictionary[Any, str] = WeakKeyDictionary()  # of the configurations that were created here
-        self._directories: dict[int, Path] = {}  # by process ID, because exploration's forks run at the same time
+        self._directories: dict[int, Path] = {}  # by process ID, because a fork must not change its parent's files
         # Exit handlers run in reverse order. Register this one early, so that those of the suite still find the files.
         atexit.register(self._remove_directory)
 

@@ -64,7 +64,7 @@ class UserClusters:
         self._add_server(service_url, "$KUBERNETES_SERVICE_HOST")
 
     def export_sources(self) -> None:
-        """Tell xdist workers and exploration's runs about the user's environment, which they do not inherit."""
+        """Tell xdist workers about the user's environment, which they do not inherit."""
         os.environ[_SOURCES_VARIABLE] = self._sources
 
     def note_variables(self, variables: Mapping[str, str], directory: str = "") -> list[str]:

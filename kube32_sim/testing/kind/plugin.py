@@ -55,9 +55,6 @@ class KindStandIn:
     """Serves `kind` commands, one at a time, from before any conftest.py is imported until the process exits."""
 
     def __init__(self, config: pytest.Config) -> None:
-        options = config.known_args_namespace
-        if options.kube32_explore or options.kube32_fault is not None:
-            raise pytest.UsageError("--kube32-kind cannot be used with --kube32-explore or --kube32-fault")
         try:
             require_posix("--kube32-kind")
         except OptionError as error:
@@ -74,7 +71,7 @@ class KindStandIn:
         self._directory = Path(tempfile.mkdtemp(prefix="kube32-kind-", dir=parent))
         atexit.register(shutil.rmtree, self._directory, ignore_errors=True)
         self._default_kubeconfig = self._directory / "kubeconfig"
-        if not options.kube32_cluster:
+        if not config.known_args_namespace.kube32_cluster:
             self._default_kubeconfig.write_text(NOWHERE_KUBECONFIG)
             self._isolation.isolate_process(Target(self._default_kubeconfig))
         self._program = self._install_program()

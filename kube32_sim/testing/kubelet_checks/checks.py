@@ -212,7 +212,8 @@ async def check_outage(bench: Bench) -> None:
     await bench.wait_for_main_loop()
     await bench.api.api_fault("*", "*", "outage", f"{OUTAGE_SECONDS}s")
     await _expect_injection(bench)
-    await bench.poll(lambda: not bench.cluster.faults.ensure_active().has_outage, inf)
+    faults = bench.cluster.faults
+    await bench.poll(lambda: faults.active is None or not faults.active.has_outage, inf)
     remedy = "catch connection errors, and retry every few seconds on a new connection"
     await _expect_renewal(bench, f"the server reset all connections for {OUTAGE_SECONDS}s", remedy)
     await _run_pod(bench, f"start again after a connection error or a 410: {RUN_PODS}")

@@ -39,8 +39,6 @@ OTHER_SHELL_LINES = (
     "python3 kubelet.py",  # test_walkthroughs.py starts scripts.
     "python3 examples/",
     "etcd ",  # test_scaling.py
-    "pytest examples/exploration --kube32-explore",  # test_planted_bugs.py
-    "pytest --kube32-explore --kube32-explore-budget=",  # test_exploration_session.py
     "pytest --kube32-cluster ",  # test_testing_document.py
     "export KUBEBUILDER_ASSETS=",  # The tests of the envtest command stand in for these two.
     "go test ",

@@ -660,24 +660,6 @@ def test_cluster_option_isolates_the_process_and_its_workers(suite: Suite, produ
     result.stdout.fnmatch_lines(["_* test_attempt *", REFUSAL.format(production)])
 
 
-EXPLORED = """
-from helpers import *
-
-def test_attempt(kube32):
-    assert server() == server("~/.kube/config") == kube32.url
-    try_to_reach()
-"""
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize("options", [("-okube32_private_home=true",), ("--kube32-cluster",)])
-def test_runs_of_exploration_are_isolated(suite: Suite, production: Kube32, options: tuple[str, ...]) -> None:
-    suite.write(test_it=EXPLORED)
-    result = suite.run("--kube32-explore", "--kube32-explore-jobs=1", *options)
-    result.assert_outcomes(failed=1)
-    result.stdout.fnmatch_lines([REFUSAL.format(production)])
-
-
 DISABLED = """
 from helpers import *
 

@@ -162,8 +162,3 @@ def test_defaults(verb, kube32_session):
 def test_defaults_follow_kind_and_return_to_the_suite_cluster(suite: Suite) -> None:
     suite.write(test_it=BESIDE_SUITE_CLUSTER)
     suite.run("--kube32-kind", "--kube32-cluster").assert_outcomes(passed=2)
-
-
-@pytest.mark.slow
-def test_exploration_is_refused(suite: Suite) -> None:
-    suite.run("--kube32-kind", "--kube32-explore").stderr.fnmatch_lines(["ERROR: --kube32-kind cannot be used with *"])

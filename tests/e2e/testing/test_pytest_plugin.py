@@ -288,13 +288,6 @@ def test_pytest_does_not_rewrite_the_simulator(suite: Suite) -> None:
 
 
 @pytest.mark.slow
-def test_budget_without_exploration_is_a_usage_error(suite: Suite) -> None:
-    result = suite.run("--kube32-explore-budget=10m")
-    assert result.ret == pytest.ExitCode.USAGE_ERROR
-    result.stderr.fnmatch_lines(["ERROR: --kube32-explore-budget has no effect without --kube32-explore*"])
-
-
-@pytest.mark.slow
 def test_plugin_can_be_disabled(suite: Suite) -> None:
     suite.write(test_left_out="def test_it(kube32): ...")
     result = suite.run("-p", "no:kube32_sim")

@@ -100,13 +100,6 @@ def idle(kube32_template, monkeypatch):
 
 def test_operator_never_watches(idle, kube32): ...
 """
-EXPLORED = """
-import urllib.request
-
-def test_explored(kube32):
-    url = f"{kube32.url}/apis/apps/v1/namespaces/default/deployments/web"
-    urllib.request.urlopen(urllib.request.Request(url, method="DELETE")).close()
-"""
 
 
 @pytest.fixture
@@ -124,13 +117,6 @@ def test_each_test_gets_its_own_copy(suite: Suite, options: tuple[str, ...]) -> 
     assert "copy of kube32_template: it must return a cluster" in output
     assert "cluster of the kube32 fixture" in output
     assert "cluster of the kube32_session fixture" not in output
-
-
-@pytest.mark.slow
-def test_exploration_injects_faults_into_the_copy(suite: Suite) -> None:
-    suite.write(test_it=EXAMPLE + EXPLORED)
-    result = suite.run("-v", "-k", "test_explored", "--kube32-explore", "--kube32-explore-max-runs=2")
-    result.stdout.fnmatch_lines(["*test_explored: 2 faults*", "*delete*deployments*"])
 
 
 @pytest.mark.slow

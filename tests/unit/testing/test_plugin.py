@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import warnings
-from argparse import ArgumentError, ArgumentParser, Namespace
 from pathlib import Path
 from unittest.mock import Mock
 
@@ -11,7 +10,7 @@ import pytest
 
 from kube32_sim.options import OptionError
 from kube32_sim.testing import ApiWarning, matching, plugin
-from kube32_sim.testing.options import add_options, build_options
+from kube32_sim.testing.options import build_options
 from tests.support.objects import named_pod
 
 
@@ -37,32 +36,6 @@ def test_closest_marker_overrides_other_markers_and_settings(tmp_path: Path) -> 
 def test_invalid_option_is_rejected(settings: dict[str, str], marker: dict[str, object], message: str) -> None:
     with pytest.raises(OptionError, match=message):
         build_options(settings, [marker], Path("kubeconfig"))
-
-
-def parse_flag(flag: str) -> Namespace:
-    parser = ArgumentParser(exit_on_error=False)
-    group = Mock(addoption=parser.add_argument)
-    add_options(Mock(getgroup=Mock(return_value=group)))
-    return parser.parse_args([flag])
-
-
-@pytest.mark.parametrize(
-    ("flag", "message"),
-    [
-        ("--kube32-explore-budget=-5m", "such as"),
-        ("--kube32-explore-budget=0", "must be a positive duration"),
-        ("--kube32-explore-jobs=0", "must be a positive integer"),
-        ("--kube32-explore-max-runs=all", "must be a positive integer"),
-    ],
-)
-def test_invalid_limit_of_exploration_is_rejected(flag: str, message: str) -> None:
-    with pytest.raises(ArgumentError, match=message):
-        parse_flag(flag)
-
-
-def test_exploration_accepts_one_job_and_no_timeout() -> None:
-    assert parse_flag("--kube32-explore-jobs=1").kube32_explore_jobs == 1
-    assert parse_flag("--kube32-explore-timeout=0").kube32_explore_timeout == 0
 
 
 def marked_item(*fixtures: str) -> Mock:

@@ -531,7 +531,6 @@ async def test_python_api_sets_and_clears_faults(bare: Cluster, wire: RawConnect
 
 
 async def test_unused_rules_are_reported_even_after_their_removal(bare: Cluster, wire: RawConnection) -> None:
-    assert bare.faults.ensure_active()  # Fault exploration starts with a scenario that has no rules.
     assert (await wire("GET", SCENARIO)).status == 404
     bare.faults.add_rule(build_rule("create", "configmaps", "conflict"))
     assert 'on resourcequotas "injected-quota"' in (await create(wire, "a")).json()["message"]

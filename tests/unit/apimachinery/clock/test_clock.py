@@ -212,11 +212,12 @@ async def test_first_crash_of_a_task_or_timer_is_raised(caplog: pytest.LogCaptur
     assert caplog.messages == ['the background task "worker" crashed', "a timer crashed"]
 
 
-async def test_driver_stops_at_the_timer_that_fulfills_its_condition() -> None:
+async def test_driver_fires_one_timer_in_each_step() -> None:
     clock, fired = VirtualClock(), []
     clock.call_periodically(EPOCH + 1, 2, lambda: fired.append(clock.now() - EPOCH))
     driver = ClockDriver(clock)
-    await driver.skip(60, lambda: len(fired) == 2)
+    assert await driver.step(EPOCH + 60)
+    assert await driver.step(EPOCH + 60)
     assert clock.now() == EPOCH + 3
     assert await driver.step(EPOCH + 5)
     assert not await driver.step(EPOCH + 6)

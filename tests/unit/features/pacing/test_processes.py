@@ -1,27 +1,23 @@
-"""Test how exploration finds and measures the processes of a run."""
+"""Test how an advance finds the descendants of a process."""
 
 from __future__ import annotations
 
+import os
+import signal
 import subprocess
 
-from kube32_sim.features.pacing.processes import ProcessTree, Stopwatch
+from kube32_sim.features.pacing.processes import ProcessTree
 from tests.support.waiting import until
 
 
-def test_stopwatch_notices_when_a_new_descendant_starts_computing() -> None:
-    script = "read line; (while :; do :; done) & wait"
+def test_tree_notices_a_new_descendant() -> None:
+    script = "read line; sleep 600 & wait"
     with subprocess.Popen(["sh", "-c", script], stdin=subprocess.PIPE, start_new_session=True) as shell:
         assert shell.stdin is not None
-        tree = ProcessTree(shell.pid)
-        stopwatch = Stopwatch(tree)
-
-        def is_computing() -> bool:
-            stopwatch.sample()
-            return stopwatch.is_computing
-
+        tree = ProcessTree(shell.pid, ignored=())
         try:
-            until(lambda: not is_computing(), "the shell waits for its input")
+            assert tree.list_members() == {shell.pid}
             shell.stdin.close()
-            until(lambda: len(tree.list_members()) == 2 and is_computing(), "the subshell computes")
+            until(lambda: len(tree.list_members()) == 2, "the tree includes the shell's child")
         finally:
-            tree.kill()
+            os.killpg(shell.pid, signal.SIGKILL)
