@@ -17,7 +17,7 @@ from kube32_sim.cluster.python_api import BlockingCluster
 QUIET_ADVANCES = 200
 
 
-def _start_watch(cluster: BlockingCluster, kind: str) -> None:
+def start_watch(cluster: BlockingCluster, kind: str) -> None:
     """Read a watch of `pods`, `nodes` or `leases` in a thread, until the cluster stops."""
     from kubernetes import client, watch  # The other benchmarks do not need the official client.
 
@@ -55,7 +55,7 @@ def time_eviction(*watched: str, is_busy: bool = False) -> float:
         cluster.apply(build_deployment(1))
         (pod,) = cluster.wait_for("pods", "condition=Ready")
         for kind in watched:
-            _start_watch(cluster, kind)
+            start_watch(cluster, kind)
         if is_busy:
             threading.Thread(target=_spin, args=(cluster,), daemon=True).start()
         cluster.fault(pod["spec"]["nodeName"], "stopped")
@@ -66,14 +66,14 @@ def time_quiet_hour(*watched: str) -> float:
     """Return the mean real seconds of an hour in which nothing changes, once the watchers have started."""
     with Cluster(clock="ticking", nodes=12) as cluster:
         for kind in watched:
-            _start_watch(cluster, kind)
+            start_watch(cluster, kind)
         cluster.advance("2h")
         return sum(_time_advance(cluster, "1h") for _ in range(QUIET_ADVANCES)) / QUIET_ADVANCES
 
 
 def time_watched_leases() -> float:
     with Cluster(clock="ticking", nodes=12) as cluster:
-        _start_watch(cluster, "leases")
+        start_watch(cluster, "leases")
         return _time_advance(cluster, "24h")
 
 

@@ -491,13 +491,14 @@ class Cluster:
             await self.clock.settle()
             return
         quiet_seconds = to_seconds(quiet)
-        await settle_with_clients(
-            settle=self.clock.settle,
-            has_undelivered_events=self.handler.streams.has_unsent_events,
-            requests=self.log_requests(),
-            quiet=quiet_seconds,
-            timeout=quiet_seconds + DEFAULT_TIMEOUT if timeout is None else to_seconds(timeout),
-        )
+        with self.clock.track_caller_wait():
+            await settle_with_clients(
+                settle=self.clock.settle,
+                has_undelivered_events=self.handler.streams.has_unsent_events,
+                requests=self.log_requests(),
+                quiet=quiet_seconds,
+                timeout=quiet_seconds + DEFAULT_TIMEOUT if timeout is None else to_seconds(timeout),
+            )
 
     async def advance(self, duration: str | float | timedelta) -> None:
         """Advance a virtual or ticking clock and run all work that becomes due.

@@ -8,6 +8,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
 
+from kube32_sim.apimachinery.clock import process
 from kube32_sim.apimachinery.clock.base import Clock
 from kube32_sim.apimachinery.clock.real import RealClock
 from kube32_sim.apimachinery.clock.ticking import TickingClock
@@ -90,6 +91,11 @@ def _build_clock(options: ServeOptions, start: float | None = None) -> Clock:
         start = parse_time(str(options.start_time))
     if options.clock == "ticking":
         return TickingClock(start, options.clock_speed)
+    if options.clock == "shared":
+        from kube32_sim.apimachinery.clock.shared import SharedClock  # Only a project with that setting loads this.
+
+        assert process.installed is not None
+        return SharedClock(process.installed, start)
     if options.start_time == "now":
         start = RealClock().now() // 1  # Keep timers on whole seconds, as with the default start time.
     return VirtualClock() if start is None else VirtualClock(start)

@@ -106,7 +106,7 @@ def _list_clock_middleware(options: ServeOptions, simulation: SimulationParts) -
     """Return the middleware that lets clients follow a simulated clock. It must also see the delays of API faults."""
     if options.clock == "ticking":
         return [simulation.clients.wrap, simulation.lease_watches.wrap]
-    return [simulation.lease_watches.wrap] if options.clock == "virtual" else []
+    return [simulation.lease_watches.wrap] if options.clock != "real" else []
 
 
 def _list_middleware(profile: Profile, registry: Registry, faults: FaultMiddleware) -> list[Middleware]:

@@ -13,6 +13,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.crashes import BackgroundTaskError
 from kube32_sim.apimachinery.util.durations import parse_duration
 from kube32_sim.apimachinery.util.ids import IdGenerator
+from kube32_sim.apimachinery.util.usage_errors import UsageTimeoutError
 from kube32_sim.apis.sim import API_VERSION, FIRMWARE_LABEL, GROUP, PROFILE_LABEL, SCHEDULER_LABEL
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.client import CLOCKS
@@ -115,6 +116,8 @@ class ClockResource:
             return reached
         except ValueError:  # a concurrent advance moved the clock too close to MAX_TIME
             raise _build_out_of_range_error(f"{seconds:g}s") from None
+        except UsageTimeoutError as error:  # Something holds a shared clock, such as the client itself.
+            raise errors.conflict(GROUP, CLOCKS.plural, NAME, str(error)) from None
         except BackgroundTaskError as error:
             raise errors.internal_error(str(error)) from None
         except asyncio.CancelledError:

@@ -40,6 +40,7 @@ _FAILURE_HINTS = {
         "node {name} failed because its Lease was not renewed for {timeout}; a script that does not renew in the "
         "background has to renew its Lease between advances that are shorter than that"
     ),
+    "Shared": "node {name} failed because its Lease was not renewed for {timeout}",
     "Virtual": (
         "node {name} failed because its Lease was not renewed for {timeout} of cluster time; on a virtual clock, "
         "a script has to renew its Lease between advances that are shorter than that"

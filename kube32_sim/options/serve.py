@@ -11,6 +11,7 @@ from datetime import datetime, timedelta
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Literal, TypeAlias, TypedDict, Unpack, get_args
 
+from kube32_sim.apimachinery.clock import process
 from kube32_sim.apimachinery.util.hosts import is_loopback
 from kube32_sim.options.admission import parse_admission_plugins
 from kube32_sim.options.declaration import Option, OptionSet, Section, get_options
@@ -73,7 +74,7 @@ from kube32_sim.options.values import (
 ProfileName: TypeAlias = Literal["kube32", "kubernetes"]
 FirmwareName: TypeAlias = Literal["baseline", "0.1"]
 SchedulerName: TypeAlias = Literal["kube32", "kestrel", "kubernetes"]
-ClockMode: TypeAlias = Literal["real", "virtual", "ticking"]
+ClockMode: TypeAlias = Literal["real", "virtual", "ticking", "shared"]
 UnsimulatedMode: TypeAlias = Literal["assume", "fail"]
 
 SCHEDULER_PROFILES = get_args(SchedulerName)
@@ -217,7 +218,8 @@ class ServeOptions(OptionSet):
     clock: str = Option(
         Choice(get_args(ClockMode), "MODE"),
         help="Clock mode: real, virtual or ticking. A virtual clock moves only when it is advanced, for example by "
-        "`clock advance`. A ticking clock moves by itself and can also be advanced.",
+        "`clock advance`. A ticking clock moves by itself and can also be advanced. In pytest's settings, shared puts "
+        "the test process on the cluster's clock.",
         default="real",
         section=Section.SIMULATION,
         common=True,
@@ -666,6 +668,11 @@ def _check_profiles(options: ServeOptions) -> None:
 
 
 def _check_clock(options: ServeOptions) -> None:
+    if options.clock == "shared" and process.installed is None:
+        raise OptionError(
+            f"--clock shared works only in a pytest run whose settings have `{process.SETTING}`, because Python must "
+            "be patched before any test is imported; add that setting, or use --clock ticking"
+        )
     if options.clock_speed != 1 and options.clock != "ticking":
         raise OptionError(f"--clock-speed requires --clock ticking, not {options.clock}")
     if options.start_time is not None and options.clock == "real":

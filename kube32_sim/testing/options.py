@@ -19,6 +19,7 @@ TEMPLATE_FIXTURE = "kube32_template"
 ISOLATE_SETTING = "kube32_isolate"
 PRIVATE_HOME_SETTING = "kube32_private_home"
 SUITE_PLUGIN = "kube32-suite"  # registered only with --kube32-cluster
+SHARED_CLOCK_PLUGIN = "kube32-shared-clock"  # registered only with kube32_clock = shared
 KIND_PLUGIN = "kube32-kind"  # registered only with --kube32-kind
 WARNINGS = pytest.StashKey[list[str]]()
 RESERVED_OPTIONS = {
@@ -87,6 +88,15 @@ def _parse_setting(name: str, text: str) -> Any:
         return SETTINGS[name].type.parse(text)
     except ValueError as error:
         raise OptionError(format_invalid_value(f"kube32_{name}", text, str(error))) from None
+
+
+def wants_shared_clock(config: pytest.Config) -> bool:
+    """Return whether the settings choose the shared clock. Raise `pytest.UsageError` if they name an unknown one."""
+    text = str(config.getini(f"{FIXTURE}_clock"))
+    try:
+        return bool(text) and _parse_setting("clock", text) == "shared"
+    except OptionError as error:
+        raise pytest.UsageError(str(error)) from None
 
 
 def read_switch(config: pytest.Config, name: str, *, default: bool | None) -> bool | None:

@@ -28,11 +28,13 @@ from kube32_sim.testing.options import (
     FIXTURE,
     KIND_PLUGIN,
     SETTINGS,
+    SHARED_CLOCK_PLUGIN,
     SUITE_PLUGIN,
     TEMPLATE_FIXTURE,
     WARNINGS,
     add_options,
     add_warning,
+    wants_shared_clock,
 )
 from kube32_sim.testing.suite import SuiteCluster
 
@@ -66,6 +68,7 @@ def pytest_sessionstart(session: pytest.Session) -> None:
 
 @pytest.hookimpl(tryfirst=True)  # Run before any conftest.py, which may import the simulator or create a client.
 def pytest_load_initial_conftests(early_config: pytest.Config) -> None:
+    _ensure_shared_clock(early_config)
     ensure_isolation(early_config)
     if early_config.known_args_namespace.kube32_kind:
         from kube32_sim.testing.kind.plugin import KindStandIn  # This loads the whole simulator.
@@ -73,6 +76,13 @@ def pytest_load_initial_conftests(early_config: pytest.Config) -> None:
         early_config.pluginmanager.register(KindStandIn(early_config), KIND_PLUGIN)
     if early_config.known_args_namespace.kube32_cluster:
         early_config.pluginmanager.register(SuiteCluster(early_config), SUITE_PLUGIN)
+
+
+def _ensure_shared_clock(config: pytest.Config) -> None:
+    if wants_shared_clock(config) and not config.pluginmanager.has_plugin(SHARED_CLOCK_PLUGIN):
+        from kube32_sim.testing.shared_clock.plugin import SharedClockPlugin  # Only this setting may load the package.
+
+        config.pluginmanager.register(SharedClockPlugin(config), SHARED_CLOCK_PLUGIN)
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -85,7 +95,9 @@ def pytest_configure(config: pytest.Config) -> None:
     text = "kube32(**options): configure the kube32 fixture's cluster with fields of kube32_sim.ServeOptions"
     config.addinivalue_line("markers", text)
     config.stash.setdefault(CLUSTERS, [])
-    ensure_isolation(config)  # If a conftest.py loads the plugin, the earlier hook is not called.
+    # If a conftest.py loads the plugin, the earlier hook is not called.
+    _ensure_shared_clock(config)
+    ensure_isolation(config)
     for flag, plugin in (("--kube32-cluster", SUITE_PLUGIN), ("--kube32-kind", KIND_PLUGIN)):
         if config.getoption(flag) and not config.pluginmanager.has_plugin(plugin):
             raise pytest.UsageError(

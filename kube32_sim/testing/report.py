@@ -46,7 +46,7 @@ SLOW_CLOCK_HINT = (
 MIN_CLOCK_DIFFERENCE = 2.0  # seconds between the cluster's clock and the system's that can explain a failure
 LEASE_AGE_HINT = (
     "a client has read Leases, and the cluster's clock is {difference} {direction} the system's, so an age that is "
-    "computed from datetime.now() is wrong. Run that code inside `with time_machine.travel(kube32.now):`"
+    "computed from datetime.now() is wrong. To put that code on the cluster's clock, set `kube32_clock = shared`"
 )
 RUNS_HINT = (
     "each of {count} pods used only runs[0] of {behavior}, because runs counts the restarts of one pod, or the pods of "
@@ -198,7 +198,7 @@ def _describe_slow_clock(
     clock = cluster.clock
     reads = [request for request in requests if request.verb in ("get", "list", "watch")]
     is_waiting = len(reads) >= MIN_POLLS or any(request.verb == "watch" for request in reads)
-    if not isinstance(clock, VirtualClock) or not clock.speed or not is_waiting:
+    if clock.mode != "Ticking" or not is_waiting:
         return ""
     waited = clock.now() - reads[0].time
     durations = [seconds for container in containers for seconds in _list_durations(cluster, *container)]
@@ -214,7 +214,7 @@ def _describe_clock_difference(cluster: RunningCluster, requests: Iterable[Clien
     """Return a hint if a client may have compared a Lease with the system time, which the cluster's clock has left."""
     has_read_leases = any(request.resource == "leases" and request.verb in READ_VERBS for request in requests)
     lead = cluster.clock.now() - RealClock().now()
-    if not has_read_leases or abs(lead) < MIN_CLOCK_DIFFERENCE:
+    if not has_read_leases or cluster.clock.mode == "Shared" or abs(lead) < MIN_CLOCK_DIFFERENCE:
         return None
     direction = "ahead of" if lead > 0 else "behind"
     return LEASE_AGE_HINT.format(difference=format_duration(round(abs(lead))), direction=direction)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Coroutine, Iterator
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager, nullcontext
 from contextvars import ContextVar, copy_context
 from typing import Any, Protocol
 
@@ -158,6 +158,10 @@ class Clock(ABC):
 
         With `skip_idle`, one step also covers all heartbeats and routine work up to the next other timer.
         """
+
+    def track_caller_wait(self) -> AbstractContextManager[None]:
+        """Return a context for a wait that Python code has asked for. A shared clock skips time in it."""
+        return nullcontext()
 
     def new_signal(self) -> Signal:
         return Signal(self.task_counter)

@@ -31,6 +31,10 @@ class DeferredWrites:
     def is_allowed(self) -> bool:
         return self._allowing > 0 and not self._forbidding
 
+    @property
+    def is_forbidden(self) -> bool:
+        return self._forbidding > 0
+
     def add(self, write: Callable[[], None], node: str = "") -> None:
         """Have the next flush call `write` once. Without `node`, only a flush of all writes does."""
         self._pending.setdefault(node, {})[write] = None

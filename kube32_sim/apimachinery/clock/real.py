@@ -6,6 +6,7 @@ import asyncio
 import time
 from collections.abc import Callable
 
+from kube32_sim.apimachinery.clock import process
 from kube32_sim.apimachinery.clock.base import Clock, ClockNotVirtualError, ClockPauses
 from kube32_sim.apimachinery.clock.timers import (
     Callback,
@@ -17,12 +18,13 @@ IDLE_POLL_SECONDS = 0.02  # interval for polling a condition on a real clock
 
 
 class RealClock(Clock):
-    """A clock that follows the system time."""
+    """A clock that follows the system time. If the process shares a cluster's clock, durations follow that instead."""
 
     mode = "Real"
 
     def now(self) -> float:
-        return time.time()
+        # Under a shared clock, `time.time` shows that clock. Certificates, for example, still need the real date.
+        return time.time() if process.installed is None else process.installed.get_system_date()
 
     def monotonic(self) -> float:
         return time.monotonic()
@@ -35,7 +37,7 @@ class RealClock(Clock):
             self.task_counter.increment()
 
     def call_at(self, when: float, callback: Callable[[], None]) -> Callable[[], None]:
-        delay = max(0.0, when - time.time())
+        delay = max(0.0, when - self.now())
         return asyncio.get_running_loop().call_later(delay, self.crashes.run_timer, callback).cancel
 
     def call_periodically(

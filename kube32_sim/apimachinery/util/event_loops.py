@@ -7,6 +7,8 @@ import socket
 import sys
 from typing import Any
 
+from kube32_sim.apimachinery.clock import process
+
 # ERROR_UNEXP_NET_ERR, ERROR_NETNAME_DELETED, ERROR_CONNECTION_ABORTED, WSAECONNABORTED, WSAECONNRESET and WSAENOTCONN
 _WINDOWS_DISCONNECT_CODES = (59, 64, 1236, 10053, 10054, 10057)
 
@@ -31,9 +33,11 @@ if sys.platform == "win32":
 
 
 def create_event_loop() -> asyncio.AbstractEventLoop:
-    """Return a new event loop. Except on Windows, it is uvloop's faster one, if that is installed."""
+    """Return a new event loop. It is uvloop's faster one, except on Windows or with a shared clock."""
     loop: asyncio.AbstractEventLoop
-    if sys.platform == "win32":
+    if process.installed is not None:
+        loop = asyncio.SelectorEventLoop()  # Only this loop's timers and waits follow a shared clock.
+    elif sys.platform == "win32":
         # The selector loop, which some test suites make the default, fails with more than 512 sockets.
         loop = asyncio.ProactorEventLoop(_Proactor())
     else:

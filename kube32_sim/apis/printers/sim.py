@@ -31,7 +31,7 @@ COLUMNS = {
     (sim.GROUP, "Clock"): build_columns(
         _build_clock_cells,
         NAME,
-        build_string_column("Mode", "Real, Virtual or Ticking. A virtual clock moves only when it is advanced."),
+        build_string_column("Mode", "Real, Virtual, Ticking or Shared. A virtual clock moves only if advanced."),
         build_string_column("Now", "The current time of the clock."),
     ),
     (sim.GROUP, "NodeForecast"): build_columns(

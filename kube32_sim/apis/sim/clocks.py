@@ -15,7 +15,8 @@ from kube32_sim.apis.sim.schema_helpers import (
 
 _MODE = (
     "Real follows the wall clock. "
-    "Virtual moves only when it is advanced. Ticking moves by itself and can also be advanced."
+    "Virtual moves only when it is advanced. Ticking moves by itself and can also be advanced. "
+    "Shared is the clock of a pytest process, and skips ahead while that is idle."
 )
 _NOW = "The current time on this clock."
 

@@ -8,16 +8,19 @@ import inspect
 import shutil
 import tempfile
 from collections.abc import Callable, Coroutine, Mapping, Sequence
+from contextlib import AbstractContextManager
 from contextvars import copy_context
 from datetime import datetime
 from functools import wraps
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Concatenate, NoReturn, ParamSpec, TypeVar
 
+from kube32_sim.apimachinery.clock import process
+from kube32_sim.apimachinery.clock.process import ProcessClock, Program, ProgramSource
 from kube32_sim.apimachinery.clock.timestamps import to_datetime
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.util.terminal import suggest
-from kube32_sim.apimachinery.util.usage_errors import UsageError, UsageTypeError
+from kube32_sim.apimachinery.util.usage_errors import UsageError, UsageTypeError, UsageValueError
 from kube32_sim.apiserver.loopback import LocalClient
 from kube32_sim.client.kubeconfig import to_absolute_path, write_kubeconfig
 from kube32_sim.client.models import convert_models
@@ -250,6 +253,49 @@ class BlockingCluster:
             coroutine.close()
             raise RuntimeError("this cluster is closed")
         return self._loop.run(coroutine)
+
+    def start(self, program: ProgramSource, *args: object) -> Program:
+        """Run a function, a coroutine function or a Python script in a thread, and return once it first waits.
+
+        This needs `kube32_clock = shared` in pytest's settings. If the program raises an exception, or exits with a
+        status other than 0, the test fails with its traceback. The program is stopped at its next wait when the test
+        or fixture that started it ends, or when you call `stop()` on the result.
+
+        Args:
+            program: A script runs as `__main__`. Its path is relative to the current directory, or else to the
+                directory of pytest's configuration file.
+            args: The arguments of the function, or the rest of the script's `sys.argv`.
+
+        Raises:
+            ValueError: The cluster is on another clock, or the script does not exist.
+        """
+        __tracebackhide__ = True
+        try:
+            return self._get_process_clock("start").start_program(program, args)
+        except UsageError as error:
+            raise _prepare_error(error, self.operations) from None
+
+    def real_time(self) -> AbstractContextManager[None]:
+        """Return a context in which the shared clock skips no time, as in `with kube32.real_time():`.
+
+        Use it around code that sleeps while it waits for something outside, such as a file or a database.
+
+        Raises:
+            ValueError: The cluster is on another clock.
+        """
+        __tracebackhide__ = True
+        try:
+            return self._get_process_clock("real_time").forbid_skipping()
+        except UsageError as error:
+            raise _prepare_error(error, self.operations) from None
+
+    def _get_process_clock(self, method: str) -> ProcessClock:
+        if process.installed is None or self.options.clock != "shared":
+            raise UsageValueError(
+                f"{method}() needs the shared clock, but this cluster's is {self.options.clock}; put "
+                f"`{process.SETTING}` in pytest's settings, and choose no other clock in a marker"
+            )
+        return process.installed
 
     @property
     def is_closed(self) -> bool:

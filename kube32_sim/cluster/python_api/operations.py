@@ -717,11 +717,13 @@ class ClusterOperations:
         """Wait until an external client, such as a newly started operator, watches a resource type.
 
         Raises:
-            TimeoutError: No watch was opened within `timeout` of real time.
+            TimeoutError: No watch was opened within `timeout`, which is real time unless the clock is shared.
         """
         group_resource = find_type(self.cluster.registry.table, kind).group_resource
         seconds = to_seconds(timeout)
-        if not await poll_real_time(lambda: self.cluster.watchers(group_resource), seconds):
+        with self.cluster.clock.track_caller_wait():
+            is_watched = await poll_real_time(lambda: self.cluster.watchers(group_resource), seconds)
+        if not is_watched:
             message = f"timed out after {seconds:g}s waiting for an external client to watch {kind}"
             hints = [f"  hint: {hint}" for hint in list_local_program_hints(self.cluster.runtime)]
             raise UsageTimeoutError("\n".join([message, *hints]))

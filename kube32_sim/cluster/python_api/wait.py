@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import json
 from collections.abc import Callable, Collection, Iterable, Sequence
-from contextlib import closing
+from contextlib import ExitStack
 from datetime import timedelta
 from functools import partial
-from typing import TYPE_CHECKING, Protocol
+from typing import TYPE_CHECKING, Protocol, TypeAlias, cast
 
 from kube32_sim.apimachinery.clock.base import Clock
 from kube32_sim.apimachinery.clock.real import IDLE_POLL_SECONDS, RealClock
@@ -54,9 +54,11 @@ from kube32_sim.kubelet.runtime.manager import ContainerRuntime
 from kube32_sim.options import ServeOptions, get_firmware
 
 if TYPE_CHECKING:
+    from kube32_sim.apimachinery.clock.shared import SharedClock, SharedWait
     from kube32_sim.features.why.upcoming import Forecast
     from kube32_sim.kubelet.runtime.local.rules import LocalRule
 
+Pacer: TypeAlias = "WaitPacer | SharedWait"
 
 MAX_LINES = 10  # per section of a failure message
 
@@ -181,7 +183,7 @@ async def poll_real_time(condition: Callable[[], object], seconds: float) -> boo
     return True
 
 
-def _format_real_time(pacer: WaitPacer) -> str:
+def _format_real_time(pacer: Pacer) -> str:
     return f"{pacer.real_elapsed:.1f}s of real time passed"
 
 
@@ -231,10 +233,20 @@ class ConditionWaiter:
         warn = partial(cluster.warn, "wait_for")
         # The condition can depend on a heartbeat or a futile retry only if it is about one of these resources.
         skip_idle = self._target.resource not in (NODES, LEASES, EVENTS, CLOCKS)
-        pacer = WaitPacer(programs, seconds, warn, skip_idle=skip_idle, has_new_code=has_new_code)
         deferred = cluster.clock.deferred_writes
         may_defer = skip_idle and isinstance(cluster.clock, VirtualClock)
-        with closing(pacer), programs.leases.limit_renewals(warn), deferred.allow() if may_defer else deferred.forbid():
+        with ExitStack() as stack:
+            pacer: Pacer
+            if cluster.clock.mode == "Shared":
+                shared = cast("SharedClock", cluster.clock)
+                programs.report_blocked_tasks(warn)
+                stack.callback(programs.store.subscribe(lambda _: shared.wake_waiters()))
+                pacer = shared.begin_wait(seconds)
+            else:
+                stack.enter_context(programs.leases.limit_renewals(warn))
+                pacer = WaitPacer(programs, seconds, warn, skip_idle=skip_idle, has_new_code=has_new_code)
+            stack.callback(pacer.close)
+            stack.enter_context(deferred.allow() if may_defer else deferred.forbid())
             if self._keyword in ("delete", "rollout") and not self._original_uids:
                 self._original_uids = {obj["metadata"]["uid"] for obj in await self._read(self._labels)}
             await cluster.settle()
@@ -297,7 +309,7 @@ class ConditionWaiter:
                 return f"{self._target.resource_type.singular}/{obj['metadata']['name']} has finished as {outcome}"
         return ""
 
-    async def _format_timeout_message(self, objects: list[JsonObject], seconds: float, pacer: WaitPacer) -> str:
+    async def _format_timeout_message(self, objects: list[JsonObject], seconds: float, pacer: Pacer) -> str:
         clock = self._cluster.clock
         problem = f"was not met within {format_duration(seconds)}"
         if not isinstance(clock, VirtualClock):  # which includes the ticking clock
@@ -306,7 +318,7 @@ class ConditionWaiter:
         message = await self._format_failure(objects, problem)
         if pacer.waited_for:
             return f"{message}\n  waited in real time for {pacer.waited_for}"
-        if clock.speed and not objects:
+        if clock.mode == "Ticking" and not objects:
             return f"{message}\n  did not wait in real time, because no other program was using the cluster"
         return message
 

@@ -42,6 +42,9 @@ async def advance_clock(
     clock = programs.clock
     # A test may let a node fail on purpose, so the reason is only logged for it.
     report_failures = warn if is_remote else log.warning
+    if clock.mode == "Shared":  # Programs run on this clock, so they need no pauses.
+        programs.report_blocked_tasks(warn)
+        return await clock.advance(seconds)
     with programs.leases.limit_renewals(warn):
         if not isinstance(clock, TickingClock) or seconds <= 0:
             return await programs.kubelets.advance(seconds, report_failures)

@@ -32,7 +32,7 @@ from kube32_sim.testing.kind.bootstrap import bootstrap
 from kube32_sim.testing.kind.command import KindError
 from kube32_sim.testing.kind.config import DEFAULT_NAME, plan_cluster
 from kube32_sim.testing.kind.kubeconfigs import edit_kubeconfig
-from kube32_sim.testing.options import SESSION_FIXTURE, SUITE_PLUGIN, add_warning
+from kube32_sim.testing.options import SESSION_FIXTURE, SUITE_PLUGIN, add_warning, wants_shared_clock
 
 KIND_VERSION = "0.32.0"
 _OPTIONS = {"profile": "kubernetes", "tls_self_signed": True, "nodes": 0}
@@ -154,7 +154,9 @@ class KindStandIn:
             raise KindError(f'node(s) already exist for a cluster with the name "{plan.name}"')
         kubeconfig = Path(tempfile.mkdtemp(dir=self._directory), "kubeconfig")
         # Like `kube32_session`, these clusters are configured by settings, so their errors need the same hints.
-        cluster = start_cluster(self._config, SESSION_FIXTURE, [_OPTIONS], kubeconfig, kind_name=plan.name)
+        # A process can follow only one shared clock, and the others would stand still.
+        options = {**_OPTIONS, "clock": "ticking"} if wants_shared_clock(self._config) else _OPTIONS
+        cluster = start_cluster(self._config, SESSION_FIXTURE, [options], kubeconfig, kind_name=plan.name)
         try:
             access = bootstrap(cluster, plan.nodes)
             self._clusters[plan.name] = _KindCluster(cluster, access, [node.name for node in plan.nodes])
