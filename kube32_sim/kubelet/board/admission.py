@@ -34,7 +34,6 @@ from kube32_sim.kubelet.state.pod import AdvanceResult, create_pod_state
 from kube32_sim.kubelet.state.rejection import (
     BUS_IN_USE,
     CAPABILITY_FAILURE,
-    FIREWALL_PREFIX,
     INSUFFICIENT_MEMORY,
     RETRY_SECONDS,
     Rejection,
@@ -137,7 +136,7 @@ class BoardLedger(ResourceLedger):
         except BusInUseError as error:
             return Rejection(BUS_IN_USE, f"{error}; retrying every {RETRY_SECONDS[BUS_IN_USE]:g} s")
         except FirewallError as error:
-            return Rejection(CAPABILITY_FAILURE, f"{FIREWALL_PREFIX}{error}")
+            return Rejection(CAPABILITY_FAILURE, f"Capability Admission Rejected: {error}", detail=str(error))
         if claims.needs_card and not self._total.get(CARD_RESOURCE):
             return Rejection(CAPABILITY_FAILURE, "the pod's volume needs a microSD card, but the node has none")
         return grant

@@ -17,7 +17,13 @@ from kube32_sim.kubelet.pods.transitions import reject_pod
 from kube32_sim.kubelet.pods.worker import PodWorker
 from kube32_sim.kubelet.runtime import unsimulated
 from kube32_sim.kubelet.state.pod import AdvanceResult, ContainerState, PodLifecycleEvent, PodState, create_pod_state
-from kube32_sim.kubelet.state.rejection import CONFIG_ERROR, CREATE_ERROR, FAILED_SANDBOX, Rejection
+from kube32_sim.kubelet.state.rejection import (
+    CONFIG_ERROR,
+    CREATE_ERROR,
+    FAILED_SANDBOX,
+    Rejection,
+    build_admission_rejection,
+)
 
 _OS_LABEL = "kubernetes.io/os"
 
@@ -62,13 +68,13 @@ def check_os_and_taints(pod: JsonObject, node: JsonObject | None) -> Rejection |
     if node is None:
         return None
     if get_labels(pod).get(_OS_LABEL) not in (None, get_labels(node).get(_OS_LABEL, "linux")):
-        message = f"Pod was rejected: Failed to admit pod as the `{_OS_LABEL}` label doesn't match node label"
-        return Rejection("PodOSSelectorNodeLabelDoesNotMatch", message)
+        message = f"Failed to admit pod as the `{_OS_LABEL}` label doesn't match node label"
+        return build_admission_rejection("PodOSSelectorNodeLabelDoesNotMatch", message)
     for taint in (node.get("spec") or {}).get("taints") or ():
         is_exempt = taint.get("effect") != "NoExecute" or MIRROR_POD_ANNOTATION in get_annotations(pod)
         if not is_exempt and not is_tolerated(taint, pod["spec"].get("tolerations")):
             problem = "Predicate TaintToleration failed: node(s) had taints that the pod didn't tolerate"
-            return Rejection("TaintToleration", f"Pod was rejected: {problem}")
+            return build_admission_rejection("TaintToleration", problem)
     return None
 
 

@@ -18,7 +18,7 @@ from kube32_sim.apis.sim.annotations import NodeFault
 from kube32_sim.kubelet.runtime.interface import DiskUsage, iter_containers
 from kube32_sim.kubelet.runtime.usage import PodUsage
 from kube32_sim.kubelet.state.pod import Termination
-from kube32_sim.kubelet.state.rejection import Rejection
+from kube32_sim.kubelet.state.rejection import Rejection, build_admission_rejection
 
 StarvedResource = Literal["memory", "ephemeral-storage"]
 
@@ -33,15 +33,15 @@ _DISK_THRESHOLD_PERCENT = 10
 def check_node_condition(pod: JsonObject, fault: NodeFault) -> Rejection | None:
     """Return a rejection if a node with the given fault does not admit a new pod."""
     if fault.kind == "shutdown":
-        return Rejection("NodeShutdown", "Pod was rejected: Pod was rejected as the node is shutting down.")
+        return build_admission_rejection("NodeShutdown", "Pod was rejected as the node is shutting down.")
     if fault.kind not in STARVED_RESOURCES or is_critical(pod):
         return None
     if fault.kind == "disk-pressure":
-        return Rejection(EVICTED, "Pod was rejected: The node had condition: [DiskPressure]. ")
+        return build_admission_rejection(EVICTED, "The node had condition: [DiskPressure]. ")
     taint = {"key": "node.kubernetes.io/memory-pressure", "effect": "NoSchedule"}
     if compute_qos_class(pod["spec"]) != "BestEffort" or is_tolerated(taint, pod["spec"].get("tolerations")):
         return None
-    return Rejection(EVICTED, "Pod was rejected: The node had condition: [MemoryPressure]. ")
+    return build_admission_rejection(EVICTED, "The node had condition: [MemoryPressure]. ")
 
 
 def measure_usage(pod: JsonObject, resource: StarvedResource, usage: PodUsage, disk: DiskUsage) -> int:

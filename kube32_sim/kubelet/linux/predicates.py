@@ -15,7 +15,7 @@ from kube32_sim.apis.sim.annotations import ALLOWED_UNSAFE_SYSCTLS
 from kube32_sim.kubelet.node_types import NodeType
 from kube32_sim.kubelet.pods.ledger import IGNORED_RESOURCES, ResourceLedger, build_out_of_resource_rejection
 from kube32_sim.kubelet.state.grant import ResourceGrant
-from kube32_sim.kubelet.state.rejection import Rejection
+from kube32_sim.kubelet.state.rejection import Rejection, build_admission_rejection
 from kube32_sim.scheduler.kubernetes.model import ANY_ADDRESS, HostPort, KubernetesPod, read_pod
 from kube32_sim.scheduler.kubernetes.requests import parse_amounts
 
@@ -48,13 +48,13 @@ class PredicateLedger(ResourceLedger):
             return grant
         pod_os = (pod["spec"].get("os") or {}).get("name")
         if pod_os and pod_os != (node["metadata"].get("labels") or {}).get("kubernetes.io/os", "linux"):
-            message = "Pod was rejected: Failed to admit pod as the OS field doesn't match node OS"
-            return Rejection("PodOSNotSupported", message)
+            message = "Failed to admit pod as the OS field doesn't match node OS"
+            return build_admission_rejection("PodOSNotSupported", message)
         for sysctl in (pod["spec"].get("securityContext") or {}).get("sysctls") or ():
             if not _is_sysctl_allowed(name := sysctl["name"].replace("/", "."), node):
                 remedy = f"kube32-sim: to allow it, list it in the node's {ALLOWED_UNSAFE_SYSCTLS} annotation"
-                message = f'Pod was rejected: forbidden sysctl: "{name}" not allowlisted ({remedy})'
-                return Rejection("SysctlForbidden", message)
+                message = f'forbidden sysctl: "{name}" not allowlisted ({remedy})'
+                return build_admission_rejection("SysctlForbidden", message)
         allocatable = get_nested(node, "status.allocatable") or {}
         limits = {
             name: allocatable[name] for name in IGNORED_RESOURCES if name in grant.amounts and name in allocatable
@@ -97,4 +97,4 @@ def _ports_conflict(first: HostPort, second: HostPort) -> bool:
 
 
 def _build_rejection(predicate: str, reason: str) -> Rejection:
-    return Rejection(predicate, f"Pod was rejected: Predicate {predicate} failed: {reason}")
+    return build_admission_rejection(predicate, f"Predicate {predicate} failed: {reason}")

@@ -12,7 +12,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.requests import Amounts, compute_effective_pod_requests, get_container_requests_or_limits
 from kube32_sim.kubelet.node_types import NodeType
 from kube32_sim.kubelet.state.grant import ResourceGrant, Unit
-from kube32_sim.kubelet.state.rejection import Rejection
+from kube32_sim.kubelet.state.rejection import Rejection, build_admission_rejection
 
 # The basic ledger does not limit these resources. `PredicateLedger` does, under the `kubernetes` profile.
 IGNORED_RESOURCES = ("cpu", "ephemeral-storage", "pods")
@@ -78,4 +78,4 @@ def _get_advertised_amount(node: JsonObject, name: str) -> int:
 
 def build_out_of_resource_rejection(name: str, requested: int, used: int, capacity: int) -> Rejection:
     numbers = f"requested: {requested}, used: {used}, capacity: {capacity}"
-    return Rejection(f"OutOf{name}", f"Pod was rejected: Node didn't have enough resource: {name}, {numbers}")
+    return build_admission_rejection(f"OutOf{name}", f"Node didn't have enough resource: {name}, {numbers}")

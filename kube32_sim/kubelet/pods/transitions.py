@@ -24,7 +24,7 @@ def reject_pod(state: PodState, rejection: Rejection, now: float) -> AdvanceResu
     if reason in (CAPABILITY_FAILURE, CONFIG_ERROR, IMAGE_ERROR):
         event = PodLifecycleEvent("Warning", "Failed", f"Error: {rejection.message}")
     else:
-        event = PodLifecycleEvent("Warning", reason, rejection.message.removeprefix("Pod was rejected: "))
+        event = PodLifecycleEvent("Warning", reason, rejection.detail or rejection.message)
     if reason not in RETRY_SECONDS:
         return AdvanceResult(state._replace(failure=rejection, is_terminal=True, blocked=None, admit_at=None), (event,))
     if rejection.awaits_attachment:

@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 BUS_IN_USE = "BusInUse"
 CAPABILITY_FAILURE = "CapabilityAdmissionFailed"
-FIREWALL_PREFIX = "Capability Admission Rejected: "
 CONFIG_ERROR = "CreateContainerConfigError"
 CREATE_ERROR = "CreateContainerError"
 IMAGE_ERROR = "ErrImagePull"
@@ -40,6 +39,7 @@ class Rejection:
 
     A pod that `awaits_attachment` gets no Event, and is admitted again as soon as its volumes are attached.
     `until` is the Unix time at which the cause ends by itself, if it does.
+    `detail` is the message without its prefix, if it has one such as "Pod was rejected: ".
     """
 
     reason: str
@@ -47,9 +47,15 @@ class Rejection:
     container: str = ""
     awaits_attachment: bool = False
     until: float | None = None
+    detail: str = field(default="", compare=False)
 
     @property
     def summary(self) -> str:
         """The rejection reason, followed by the detailed cause in parentheses if it concerns hardware."""
-        cause = self.message.removeprefix(FIREWALL_PREFIX)
+        cause = self.detail or self.message
         return f"{self.reason} ({cause})" if self.reason in (CAPABILITY_FAILURE, BUS_IN_USE) else self.reason
+
+
+def build_admission_rejection(reason: str, detail: str) -> Rejection:
+    """Return a rejection in the words of upstream's kubelet, whose status adds a prefix to the text of the Event."""
+    return Rejection(reason, f"Pod was rejected: {detail}", detail=detail)
