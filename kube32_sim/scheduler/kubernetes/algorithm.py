@@ -57,6 +57,10 @@ class KubernetesAlgorithm(SchedulingAlgorithm):
         """Return the weighted scores by plugin and feasible node. Plugins that skip the pod are absent."""
         return self._evaluator.compute_plugin_scores(spec)
 
+    def list_shortages(self, spec: PodSpec) -> dict[str, list[str]]:
+        """Map each node that rejects the pod for lack of resources to the names of those resources."""
+        return self._evaluator.list_shortages(spec)
+
     def find_preemption(self, spec: PodSpec, nominated: Node | None = None) -> Nomination | None:
         decision = self.decide(spec, nominated)
         return (decision.nominated, decision.victims) if decision.nominated else None

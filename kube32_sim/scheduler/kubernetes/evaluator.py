@@ -113,10 +113,18 @@ class CycleEvaluator:
         diagnosis = self._evaluate(spec).diagnosis
         rows = self._snapshot.rows
         return {
-            name: ", ".join(reason for nodes, reason, _ in diagnosis.rejections if nodes[rows[name]])
+            name: ", ".join(reason for nodes, reason, _, _ in diagnosis.rejections if nodes[rows[name]])
             for name in names
             if not diagnosis.feasible[rows[name]]
         }
+
+    def list_shortages(self, spec: PodSpec) -> dict[str, list[str]]:
+        """Map each node that rejects the pod for lack of resources to the names of those resources."""
+        shortages: dict[str, list[str]] = {}
+        for nodes, _, _, resource in self._evaluate(spec).diagnosis.rejections:
+            for name in compress(self._snapshot.names, nodes.tolist()) if resource else ():
+                shortages.setdefault(name, []).append(resource)
+        return shortages
 
     def list_nodes_with_score(self, spec: PodSpec, score: int) -> list[str]:
         evaluation = self._evaluate(spec)

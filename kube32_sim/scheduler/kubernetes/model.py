@@ -53,6 +53,8 @@ from kube32_sim.scheduler.kubernetes.requests import (
 
 RESOURCES = ("cpu", "memory")
 ANY_ADDRESS = "0.0.0.0"
+UNTOLERATED_TAINT = "node(s) had untolerated taint(s)"
+AFFINITY_MISMATCH = "node(s) didn't match Pod's node affinity/selector"
 RELATED_KINDS = {
     NAMESPACES: "Namespace",
     SERVICES: "Service",

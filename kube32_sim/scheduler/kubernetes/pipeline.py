@@ -109,9 +109,9 @@ class Diagnosis:
     def reject(self, rejections: Iterable[Rejection]) -> None:
         """Record the result of one filter for the nodes that are still feasible."""
         candidates = self.feasible
-        for nodes, reason, resolvable in rejections:
+        for nodes, reason, resolvable, resource in rejections:
             if np.count_nonzero(nodes):
-                self.rejections.append(Rejection(nodes & candidates, reason, resolvable))
+                self.rejections.append(Rejection(nodes & candidates, reason, resolvable, resource))
                 self.feasible = self.feasible & ~nodes
 
     def select_resolvable_nodes(self) -> Mask:
@@ -126,7 +126,7 @@ class Diagnosis:
         if self.pre_filter_reason:
             return f"0/{len(self.feasible)} nodes are available: {self.pre_filter_reason}."
         counts = Counter[str]()
-        for nodes, reason, _ in self.rejections:
+        for nodes, reason, _, _ in self.rejections:
             counts[reason] += int(np.count_nonzero(nodes))
         return format_fit_error(counts, len(self.feasible))
 

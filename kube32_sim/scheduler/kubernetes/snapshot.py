@@ -41,11 +41,15 @@ class PodChange(NamedTuple):
 
 
 class Rejection(NamedTuple):
-    """Nodes that a filter rejects for one reason. `resolvable` means that evicting pods might help."""
+    """Nodes that a filter rejects for one reason.
+
+    `resolvable` means that evicting pods might help. `resource` is set if the nodes have too little of that resource.
+    """
 
     nodes: Mask
     reason: str
     resolvable: bool = False
+    resource: str = ""
 
 
 class Topology(NamedTuple):

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
@@ -189,11 +188,9 @@ def count_shortages(scheduler: DryRunScheduler, obj: JsonObject) -> dict[str, in
     """Count, per resource, the otherwise eligible nodes that have too little of it for a pod."""
     request = scheduler.get_request(obj)
     shortages = Counter[str]()
-    if scheduler.is_upstream:
-        for reasons in scheduler.algorithm.run_filters(
-            scheduler.get_spec(obj), scheduler.table.nodes.values()
-        ).values():
-            shortages.update(re.findall(r"(?:Insufficient|Too many) ([^,]+)", reasons))
+    if isinstance(scheduler.algorithm, KubernetesAlgorithm):
+        by_node = scheduler.algorithm.list_shortages(scheduler.get_spec(obj))
+        shortages.update(resource for name in scheduler.table.nodes for resource in by_node.get(name, ()))
         return dict(shortages.most_common())
     for node in scheduler.table.nodes.values():
         if not find_static_rejection_reason(scheduler.policy, request, node):

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Hashable
+from collections.abc import Collection, Hashable
 from functools import lru_cache
 
 from kube32_sim.apimachinery import quantity
@@ -21,6 +21,7 @@ from kube32_sim.scheduler.cache import ResourceModel, needs_scheduling
 from kube32_sim.scheduler.interface import SchedulingAlgorithm
 from kube32_sim.scheduler.kestrel.translation.resources import NANOS_PER_UNIT
 from kube32_sim.scheduler.kubernetes.algorithm import KubernetesAlgorithm
+from kube32_sim.scheduler.kubernetes.model import AFFINITY_MISMATCH, UNTOLERATED_TAINT
 from kube32_sim.scheduler.policy_algorithm import PolicyAlgorithm
 
 
@@ -104,26 +105,27 @@ class PluginEvaluator(NodeEvaluator):
         rejected = self._algorithm.run_filters(spec, nodes.values())
         scores = self._algorithm.compute_plugin_scores(spec)
         totals = {name: sum(by_node[name] for by_node in scores.values()) for name in nodes if not rejected.get(name)}
+        shortages = self._algorithm.list_shortages(spec) if rejected else {}
         results = []
         for name in select_best_nodes(nodes, totals, selected, limit) if 0 < limit < len(nodes) else sorted(nodes):
             node = nodes[name]
             if reason := rejected.get(name):
-                results.append(NodeResult(name, reason, detail=self._describe_rejection(reason, spec.request, node)))
+                detail = self._describe_filter(reason, shortages.get(name, ()), spec.request, node)
+                results.append(NodeResult(name, reason, detail=detail))
                 continue
             plugins = {plugin: by_node[name] for plugin, by_node in scores.items()}
             free = self._compute_percentages(spec.request, node)
             results.append(NodeResult(name, "", totals[name], free, plugins=tuple(plugins.items())))
         return tuple(results)
 
-    def _describe_rejection(self, reason: str, request: Request, node: Node) -> str:
-        if "taint" in reason or "selector" in reason:
-            return super()._describe_rejection(
-                REASON_TAINT if "taint" in reason else REASON_NODE_SELECTOR, request, node
-            )
+    def _describe_filter(self, reason: str, shortages: Collection[str], request: Request, node: Node) -> str:
+        if reason in (UNTOLERATED_TAINT, AFFINITY_MISMATCH):
+            kestrel_reason = REASON_TAINT if reason == UNTOLERATED_TAINT else REASON_NODE_SELECTOR
+            return self._describe_rejection(kestrel_reason, request, node)
         return "; ".join(
             "{} {} requested, {} free of {}".format(resource, *(_format_amount(resource, value) for value in amounts))
             for resource, *amounts in zip(self._model.resources, request.amounts, node.free, node.capacity, strict=True)
-            if f"Insufficient {resource}" in reason
+            if resource in shortages
         )
 
 

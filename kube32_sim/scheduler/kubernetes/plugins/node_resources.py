@@ -47,11 +47,11 @@ def filter_resources(cycle: SchedulingCycle) -> Iterator[Rejection]:
         allocatable = cycle.snapshot.map_nodes(_get_allocatable_amount, resource)
         insufficient = allocatable - cycle.sum_pods(_get_requested_amount, resource) < amount
         if resource == "pods":
-            yield Rejection(insufficient, "Too many pods", resolvable=True)
+            yield Rejection(insufficient, "Too many pods", resolvable=True, resource=resource)
         elif np.count_nonzero(insufficient):
             too_small = allocatable < amount
-            yield Rejection(too_small, f"Insufficient {resource}")
-            yield Rejection(insufficient & ~too_small, f"Insufficient {resource}", resolvable=True)
+            yield Rejection(too_small, f"Insufficient {resource}", resource=resource)
+            yield Rejection(insufficient & ~too_small, f"Insufficient {resource}", resolvable=True, resource=resource)
 
 
 def _is_ignored(resource: str, ignored: frozenset[str]) -> bool:
