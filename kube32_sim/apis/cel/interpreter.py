@@ -20,7 +20,7 @@ from kube32_sim.apis.cel.budget import (
 )
 from kube32_sim.apis.cel.descriptors import KUBERNETES_TYPES
 from kube32_sim.apis.cel.functions import RUNTIME_OVERLOADS
-from kube32_sim.apis.cel.messages import LIMIT_EXCEEDED, EvaluationError
+from kube32_sim.apis.cel.messages import LIMIT_EXCEEDED, CostLimitError, EvaluationError
 from kube32_sim.apis.cel.runtime_cost import CALL_COSTS, LIST_COST, MAP_COST, RESOLVED_CALL_COSTS
 from kube32_sim.apis.cel.tree import (
     Call,
@@ -87,7 +87,7 @@ def evaluate(root: Evaluator, variables: Mapping[str, Any], budget: EvaluationBu
         result = _try_evaluate(root, frame)
         frame.check_cost()
     except (LimitExceededError, RecursionError):
-        raise EvaluationError(LIMIT_EXCEEDED) from None
+        raise CostLimitError(LIMIT_EXCEEDED) from None
     finally:
         CURRENT_BUDGET.reset(token)
         budget.cost -= frame.cost

@@ -11,12 +11,14 @@ class CompileError(ValueError):
     """An expression is invalid or has the wrong type. The message omits `compilation failed: `."""
 
     stage = "compilation"
+    message_stage = "messageExpression compilation"  # the stage of a CRD rule's messageExpression
 
 
 class InstantiationError(CompileError):
     """An expression has a constant that upstream rejects when it builds the program, after type checking."""
 
     stage = "program instantiation"
+    message_stage = "messageExpression instantiation"
 
 
 class LibraryMissingError(CompileError):
@@ -31,6 +33,10 @@ class LibraryMissingError(CompileError):
 
 class EvaluationError(ValueError):
     """An expression failed during evaluation. The message matches cel-go, such as `no such key: x`."""
+
+
+class CostLimitError(EvaluationError):
+    """An evaluation was canceled, because it exceeded the cost limit of one call."""
 
 
 _STATUS_CODE_PREFIX = re.compile(r"^[A-Z_]+: ")

@@ -34,7 +34,7 @@ from kube32_sim.apis.cel.environment import (
     OptionalValue,
     Program,
 )
-from kube32_sim.apis.cel.messages import LIMIT_EXCEEDED
+from kube32_sim.apis.cel.messages import CostLimitError
 from kube32_sim.apis.cel.types import DYN, build_optional_type
 
 # Rules were type-checked when the CRD was stored. Declaring `self` as `dyn` here lets CRDs share compiled programs.
@@ -283,7 +283,7 @@ class _RuleEvaluator:
             if self._budget.is_exhausted:
                 self._abort(path, node.type, OUT_OF_BUDGET_MSG)
             if isinstance(result, EvaluationError):
-                self._add_evaluation_error(path, node.type, rule, str(result))
+                self._add_evaluation_error(path, node.type, rule, result)
             elif result is not True:
                 self._add_violation(node, path, rule, new, variables, correlation)
 
@@ -299,11 +299,12 @@ class _RuleEvaluator:
         self.errors.append(invalid_value(path, kind, detail))
         raise _CostBudgetExceededError
 
-    def _add_evaluation_error(self, path: str, kind: str, rule: CompiledRule, error: str) -> None:
-        if error.startswith("no such overload"):
+    def _add_evaluation_error(self, path: str, kind: str, rule: CompiledRule, error: EvaluationError) -> None:
+        # Upstream, too, selects this wording by the start of the message.
+        if str(error).startswith("no such overload"):
             reason = f"'{error}': call arguments did not match a supported operator, function or macro signature"
             self.errors.append(invalid_value(path, kind, f"{reason} for rule: {rule.display_name}"))
-        elif error == LIMIT_EXCEEDED:
+        elif isinstance(error, CostLimitError):
             reason = f"'{error}': no further validation rules will be run due to call cost exceeds limit"
             self._abort(path, kind, f"{reason} for rule: {rule.display_name}")
         else:
@@ -323,7 +324,7 @@ class _RuleEvaluator:
         message = "" if rule.message is None else self._run_program(rule.message, variables)
         if self._budget.is_exhausted:
             self._abort(path, node.type, OUT_OF_BUDGET_MSG.replace("validation", "messageExpression evaluation", 1))
-        if isinstance(message, EvaluationError) and str(message) == LIMIT_EXCEEDED:
+        if isinstance(message, CostLimitError):
             reason = "no further validation rules will be run due to call cost exceeds limit for messageExpression"
             self._abort(path, node.type, f'{reason}: "{rule.rule["messageExpression"]}"')
         target = self.ratcheted if correlation.should_ratchet and not rule.uses_old_self else self.errors

@@ -17,7 +17,7 @@ from kube32_sim.apis.cel.cost_sizes import Cardinality, CostBudget, SizedType, b
 from kube32_sim.apis.cel.environment import CompileError, Environment
 from kube32_sim.apis.cel.rules import validate_value
 from kube32_sim.apis.cel.schema_types import to_cel_type
-from kube32_sim.apis.cel.types import BOOL, STRING, CelType, build_optional_type
+from kube32_sim.apis.cel.types import BOOL, STRING, build_optional_type
 
 _NO_TYPE = f"failed to retrieve type information for {RULES}"
 
@@ -41,7 +41,7 @@ class _SchemaNode(NamedTuple):
 
 
 class _CompilationResult(NamedTuple):
-    """An expression's worst-case cost, its compile error (or ""), and whether it uses `oldSelf`."""
+    """An expression's worst-case cost, its error (or ""), and whether it uses `oldSelf`."""
 
     cost: int
     error: str
@@ -113,11 +113,10 @@ def _check_rule(
     node: _SchemaNode, compiler: _RuleCompiler, rule: JsonObject, path: str, budget: CostBudget
 ) -> list[FieldError]:
     optional = bool(rule.get("optionalOldSelf"))
-    compiled = compiler.compile(rule["rule"], BOOL, optional=optional)
+    compiled = compiler.compile(rule["rule"], is_message=False, optional=optional)
     errors = budget.add_rule(f"{path}.rule", compiled.cost, compiler.sized, node.cardinality)
     if compiled.error:
-        detail = "cel expression must evaluate to a bool" if compiled.error == _WRONG_TYPE else compiled.error
-        errors.append(invalid_value(f"{path}.rule", format_rule(rule), detail))
+        errors.append(invalid_value(f"{path}.rule", format_rule(rule), compiled.error))
     elif rule.get("messageExpression"):
         errors += _check_message_expression(compiler, rule, f"{path}.messageExpression", budget, optional=optional)
     if compiled.uses_old_self and node.uncorrelated_list_path:
@@ -134,15 +133,10 @@ def _check_rule(
 def _check_message_expression(
     compiler: _RuleCompiler, rule: JsonObject, path: str, budget: CostBudget, *, optional: bool
 ) -> list[FieldError]:
-    compiled = compiler.compile(rule["messageExpression"], STRING, optional=optional)
+    compiled = compiler.compile(rule["messageExpression"], is_message=True, optional=optional)
     if not compiled.error:
         return budget.add_message_expression(path, compiled.cost)
-    if compiled.error == _WRONG_TYPE:
-        return [invalid_value(path, format_rule(rule), "messageExpression must evaluate to a string")]
-    return [invalid_value(path, format_rule(rule), f"messageExpression {compiled.error.removeprefix('program ')}")]
-
-
-_WRONG_TYPE = "wrong type"
+    return [invalid_value(path, format_rule(rule), compiled.error)]
 
 
 class _RuleCompiler:
@@ -154,12 +148,15 @@ class _RuleCompiler:
         self._plain = Environment({"self": kind, "oldSelf": kind})
         self._optional = Environment({"self": kind, "oldSelf": build_optional_type(kind)})
 
-    def compile(self, source: str, returns: CelType, *, optional: bool) -> _CompilationResult:
+    def compile(self, source: str, *, is_message: bool, optional: bool) -> _CompilationResult:
+        """Compile a rule or, if `is_message` is true, its messageExpression."""
         environment = self._optional if optional else self._plain
         try:
             kind, tree = environment.compile_to_tree(source)
         except CompileError as error:
-            return _CompilationResult(0, f"{error.stage} failed: {error}", False)
-        if kind != returns:
-            return _CompilationResult(0, _WRONG_TYPE, False)
+            return _CompilationResult(0, f"{error.message_stage if is_message else error.stage} failed: {error}", False)
+        if is_message and kind != STRING:
+            return _CompilationResult(0, "messageExpression must evaluate to a string", False)
+        if not is_message and kind != BOOL:
+            return _CompilationResult(0, "cel expression must evaluate to a bool", False)
         return _CompilationResult(estimate_cost(tree, self.sized).max, "", tree.refers_to("oldSelf"))
