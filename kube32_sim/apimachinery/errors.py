@@ -6,12 +6,13 @@ to a response. Messages follow apimachinery's `pkg/api/errors` and `pkg/util/val
 
 from __future__ import annotations
 
+import dataclasses
 import json
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from contextvars import ContextVar
 from dataclasses import dataclass
-from typing import Any
+from typing import Any, Literal
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.floats import format_float
@@ -28,12 +29,14 @@ MAX_CAUSES_LENGTH = 96 << 10  # all causes together
 class FieldError:
     """A validation error for one field.
 
-    `reason` is one of the `FieldValue…` strings used in `Status.details.causes[].reason`.
+    `reason` is one of the `FieldValue…` strings used in `Status.details.causes[].reason`. `invalid_value` also sets
+    `detail`, which is the message without the type of error and the value.
     """
 
     reason: str
     field: str
     message: str
+    detail: str = dataclasses.field(default="", compare=False, repr=False)
 
     def __post_init__(self) -> None:
         collector = _error_collector.get()
@@ -112,7 +115,7 @@ def required(field: str, detail: str = "") -> FieldError:
 
 
 def invalid_value(field: str, value: Any, detail: str) -> FieldError:
-    return FieldError("FieldValueInvalid", field, _format_message("Invalid value", value, detail))
+    return FieldError("FieldValueInvalid", field, _format_message("Invalid value", value, detail), detail)
 
 
 def not_supported(field: str, value: Any, supported: Iterable[str]) -> FieldError:
@@ -156,10 +159,12 @@ class ApiError(Exception):
         headers: Additional response headers, such as Retry-After.
         warnings: Messages to send in Warning headers.
         limit: If the request exceeded a server limit, the name of that limit, which is usually a flag. Otherwise "".
+        denied_by: Whether an exceeded ResourceQuota or an admission webhook denied the request. A Status lacks this.
     """
 
     warnings: Sequence[str] = ()
     limit = ""
+    denied_by: Literal["quota", "webhook"] | None = None
 
     def __init__(
         self,

@@ -7,7 +7,6 @@ from collections.abc import Callable
 from kube32_sim.apimachinery.errors import (
     FieldError,
     forbidden_field,
-    format_go_value,
     invalid_value,
     not_supported,
     required,
@@ -328,10 +327,7 @@ def collect_cidrs(policy: JsonObject) -> frozenset[str]:
 
 def validate_ip_address_name(name: str) -> list[str]:
     """Return the reasons why a name is not a canonical IP address."""
-    return [
-        error.message.removeprefix(f"Invalid value: {format_go_value(name)}: ")
-        for error in validate_canonical_ip(name, "")
-    ]
+    return [error.detail for error in validate_canonical_ip(name, "")]
 
 
 def validate_ip_address(obj: JsonObject) -> list[FieldError]:

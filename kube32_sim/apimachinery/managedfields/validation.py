@@ -10,7 +10,6 @@ from kube32_sim.apimachinery.managedfields.compare import build_path_element
 from kube32_sim.apimachinery.managedfields.fieldset import format_path
 from kube32_sim.apimachinery.managedfields.shapes import FREE_SHAPE, KEYED, MAP, SET, Shape
 
-DUPLICATE_MSG = "duplicate entries for key"
 _SCALARS: dict[str, tuple[type, ...]] = {
     "string": (str,),
     "boolean": (bool,),
@@ -19,7 +18,7 @@ _SCALARS: dict[str, tuple[type, ...]] = {
 }
 
 
-def validate_value(shape: Shape, value: Any, path: str = "") -> list[str]:
+def validate_value(shape: Shape, value: Any, path: str = "", *, allow_duplicates: bool = False) -> list[str]:
     """Return error messages for undeclared fields, wrong types and duplicate list items.
 
     As in upstream, validation of a map stops at its first unknown field, and of a list at its first item without keys.
@@ -27,9 +26,9 @@ def validate_value(shape: Shape, value: Any, path: str = "") -> list[str]:
     if value is None:
         return []
     if shape.kind == MAP or shape.expected_type == "map":
-        return _validate_map(shape, value, path)
+        return _validate_map(shape, value, path, allow_duplicates)
     if shape.kind in (KEYED, SET) or shape.expected_type == "list":
-        return _validate_list(shape, value, path)
+        return _validate_list(shape, value, path, allow_duplicates)
     return _validate_scalar(shape.expected_type, value, path) if shape.expected_type else []
 
 
@@ -37,7 +36,7 @@ def _prefix_with_path(path: str, reason: str) -> str:
     return f"{path}: {reason}" if path else reason
 
 
-def _validate_map(shape: Shape, value: Any, path: str) -> list[str]:
+def _validate_map(shape: Shape, value: Any, path: str, allow_duplicates: bool) -> list[str]:
     if not isinstance(value, dict):
         return [_prefix_with_path(path, f"expected map, got &{{{gotext.format_value(value)}}}")]
     errors: list[str] = []
@@ -46,7 +45,7 @@ def _validate_map(shape: Shape, value: Any, path: str) -> list[str]:
         child_path = f"{path}.{name}"
         if child is None:
             return [*errors, _prefix_with_path(child_path, "field not declared in schema")]
-        errors += validate_value(child, item, child_path)
+        errors += validate_value(child, item, child_path, allow_duplicates=allow_duplicates)
     return errors
 
 
@@ -62,11 +61,11 @@ def _validate_scalar(expects: str, value: Any, path: str) -> list[str]:
     return [_prefix_with_path(path, f"expected {expected}, got &{{{gotext.format_value(value)}}}")]
 
 
-def _validate_list(shape: Shape, values: Any, path: str) -> list[str]:
+def _validate_list(shape: Shape, values: Any, path: str, allow_duplicates: bool) -> list[str]:
     if not isinstance(values, list):
         return [_prefix_with_path(path, f"expected list, got &{{{gotext.format_value(values)}}}")]
     if shape.kind not in (KEYED, SET):
-        return _validate_items(shape, values, path)
+        return _validate_items(shape, values, path, allow_duplicates)
     errors: list[str] = []
     seen: set[str] = set()
     for index, value in enumerate(values):
@@ -78,16 +77,20 @@ def _validate_list(shape: Shape, values: Any, path: str) -> list[str]:
                 _prefix_with_path(path, f"element {index}: {reason or _format_missing_keys_message(shape)}"),
             ]
         key = format_path((element,))
-        if element in seen:
-            errors.append(_prefix_with_path(path, f"{DUPLICATE_MSG} {key}"))
+        if element in seen and not allow_duplicates:
+            errors.append(_prefix_with_path(path, f"duplicate entries for key {key}"))
         seen.add(element)
-        errors += validate_value(shape.item or FREE_SHAPE, value, path + key)
+        errors += validate_value(shape.item or FREE_SHAPE, value, path + key, allow_duplicates=allow_duplicates)
     return errors
 
 
-def _validate_items(shape: Shape, values: Sequence[Any], path: str) -> list[str]:
+def _validate_items(shape: Shape, values: Sequence[Any], path: str, allow_duplicates: bool) -> list[str]:
     item = shape.item or FREE_SHAPE
-    return [error for index, value in enumerate(values) for error in validate_value(item, value, f"{path}[{index}]")]
+    return [
+        error
+        for index, value in enumerate(values)
+        for error in validate_value(item, value, f"{path}[{index}]", allow_duplicates=allow_duplicates)
+    ]
 
 
 def _find_item_type_error(shape: Shape, value: Any) -> str | None:

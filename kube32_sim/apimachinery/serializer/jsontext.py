@@ -36,6 +36,10 @@ class JsonError(ValueError):
     """Invalid JSON. The message matches Go."""
 
 
+class TooDeepError(JsonError):
+    """A document is nested too deeply."""
+
+
 class NumberOverflowError(JsonError):
     """A number such as `1e999`, which is too large for a float. orjson would write it as null."""
 
@@ -64,7 +68,7 @@ def encode_within_limits(value: Any) -> bytes:
     try:
         encoded = orjson.dumps([[[[[[[[[[[[value]]]]]]]]]]]])[DEPTH_HEADROOM:-DEPTH_HEADROOM]
     except (orjson.JSONEncodeError, RecursionError):
-        raise JsonError(MAX_DEPTH_MSG) from None
+        raise TooDeepError(MAX_DEPTH_MSG) from None
     if len(encoded) > 2 * MAX_VALUES and count_values(value) > MAX_VALUES:
         raise JsonError(f"the document contains more than {MAX_VALUES} values")
     return encoded
@@ -165,7 +169,7 @@ def _loads_slow(
     except json.JSONDecodeError as error:
         raise JsonError(_format_go_error(text, error)) from None
     except RecursionError:
-        raise JsonError(MAX_DEPTH_MSG) from None
+        raise TooDeepError(MAX_DEPTH_MSG) from None
 
 
 def _replace_surrogates(value: Any) -> Any:

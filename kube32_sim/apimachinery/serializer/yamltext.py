@@ -62,6 +62,10 @@ class YamlError(ValueError):
     """The input is invalid YAML or cannot be represented as JSON."""
 
 
+class NotFiniteError(YamlError):
+    """The input is valid YAML, but contains `.inf` or `.nan`, which JSON lacks."""
+
+
 @dataclass(slots=True)
 class AliasBudget:
     """The estimated number of bytes that aliases may expand to. The documents of a stream can share one budget."""
@@ -367,7 +371,7 @@ def _is_plain_string(text: str) -> bool:
 def _resolve_number(text: str) -> Any:
     """Return the number that Go reads from an unquoted scalar, or else the text, as for `1.2.3` and `8e41234`."""
     if text in _NOT_FINITE:
-        raise YamlError(f"json: unsupported value: {text.lower().replace('.', '').replace('inf', 'Inf')}")
+        raise NotFiniteError(f"json: unsupported value: {text.lower().replace('.', '').replace('inf', 'Inf')}")
     # Go ignores all underscores, except in a number that starts with a dot, where they must be between digits.
     digits = _DIGIT_SEPARATOR.sub("", text) if text[0] == "." else text.replace("_", "")
     if _INTEGER.fullmatch(digits):

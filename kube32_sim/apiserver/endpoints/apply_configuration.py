@@ -9,12 +9,7 @@ from kube32_sim.apimachinery.redaction import is_sensitive, redact_message
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.serializer import field_validation as strictness
 from kube32_sim.apimachinery.serializer import jsontext, yamltext
-from kube32_sim.apimachinery.serializer.decode import (
-    MAX_DEPTH_MSG,
-    DecodeError,
-    build_undecodable_body_error,
-    decode_value,
-)
+from kube32_sim.apimachinery.serializer.decode import DecodeError, build_undecodable_body_error, decode_value
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.floats import convert_whole_floats
 from kube32_sim.apis.apiextensions.decoding import decode_custom_resource
@@ -28,7 +23,7 @@ def _parse(data: bytes) -> tuple[Any, list[str]]:
             if not jsontext.may_have_duplicate_keys(data, jsontext.encode_within_limits(value)):
                 return convert_whole_floats(value), []  # Upstream parses even JSON as YAML, where `2.0` becomes `2`.
     except jsontext.JsonError as error:
-        if str(error) == MAX_DEPTH_MSG:
+        if isinstance(error, jsontext.TooDeepError):
             raise _build_malformed_body_error(error) from None
     try:
         value, duplicates = yamltext.loads(data)
@@ -39,7 +34,8 @@ def _parse(data: bytes) -> tuple[Any, list[str]]:
 
 
 def _build_malformed_body_error(error: Exception) -> errors.ApiError:
-    prefix = "error converting YAML to JSON: " if str(error).startswith("yaml: ") else ""
+    is_from_json = isinstance(error, (jsontext.JsonError, yamltext.NotFiniteError))
+    prefix = "" if is_from_json else "error converting YAML to JSON: "
     return errors.bad_request(f"error decoding YAML: {prefix}{error}")
 
 

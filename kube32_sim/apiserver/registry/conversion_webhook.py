@@ -16,8 +16,7 @@ from kube32_sim.apimachinery.validation.meta import validate_annotations, valida
 from kube32_sim.apis.admissionregistration import REVIEW_VERSIONS
 from kube32_sim.apis.apiextensions.version import CrdState, CustomVersion
 from kube32_sim.apis.conversion import ConversionFailedError
-from kube32_sim.apiserver.admission.webhook.client import WebhookUnreachableError
-from kube32_sim.apiserver.admission.webhook.review import InvalidResponseError, decode_review
+from kube32_sim.apiserver.admission.webhook.review import InvalidResponseError, WebhookError, decode_review
 from kube32_sim.apiserver.registry.interfaces import merge_converted_metadata
 from kube32_sim.apiserver.registry.registry import Registry
 
@@ -67,8 +66,8 @@ class ConversionWebhook:
         try:
             converted = _check_object(sent, await self._call(sent, target.api_version), target.api_version)
             return convert_whole_floats(target.prune(converted)[0])
-        except (WebhookUnreachableError, InvalidResponseError) as error:
-            reason = f"failed: {str(error).removeprefix('failed to call webhook: ')}"
+        except WebhookError as error:
+            reason = f"failed: {error.reason}"
         except DecodeError as error:
             reason = f"returned invalid object: {error}"
         except _InvalidObjectError as error:

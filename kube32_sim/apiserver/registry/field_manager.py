@@ -52,7 +52,7 @@ from kube32_sim.apimachinery.managedfields.shapes import (
     get_schemaless_resource_shape,
 )
 from kube32_sim.apimachinery.managedfields.update import ManagedWrite, reconcile_with_schema, track_create, track_update
-from kube32_sim.apimachinery.managedfields.validation import DUPLICATE_MSG, validate_value
+from kube32_sim.apimachinery.managedfields.validation import validate_value
 from kube32_sim.apimachinery.meta import get_annotations, get_managed_fields, strip_managed_fields
 from kube32_sim.apimachinery.redaction import SENSITIVE_KINDS, redact_message
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
@@ -516,7 +516,7 @@ def _validate_configuration(shape: Shape, version: str, kind: str, config: JsonO
 
 
 def _validate_live_object(shape: Shape, version: str, kind: str, live: JsonObject) -> None:
-    if messages := [message for message in validate_value(shape, live) if DUPLICATE_MSG not in message]:
+    if messages := validate_value(shape, live, allow_duplicates=True):
         raise errors.bad_request(
             f"failed to create typed live object {_describe_mismatch(version, kind, live, messages)}"
         )

@@ -31,6 +31,10 @@ _WAITING_DESCRIPTIONS = {
 }
 
 
+class ContainerWaitingError(errors.ApiError):
+    """A container has no log, because it has not started yet."""
+
+
 @dataclass(frozen=True, slots=True)
 class AttemptIdentity:
     """Identifies one attempt of a container, as its pod's status shows it."""
@@ -220,7 +224,9 @@ def _select_attempt(pod: JsonObject, container: str, previous: bool) -> tuple[in
     if previous:
         raise errors.bad_request(f"previous terminated {subject} not found")
     reason = (state.get("waiting") or {}).get("reason") or "ContainerCreating"
-    raise errors.bad_request(f"{subject} is waiting to start: {_WAITING_DESCRIPTIONS.get(reason, reason)}")
+    raise ContainerWaitingError(
+        400, "BadRequest", f"{subject} is waiting to start: {_WAITING_DESCRIPTIONS.get(reason, reason)}"
+    )
 
 
 def had_started(earlier: JsonObject, pod: JsonObject, options: LogOptions) -> bool:

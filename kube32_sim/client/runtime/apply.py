@@ -71,7 +71,7 @@ async def _apply(actions: Iterable[Action], client: Client, recorder: EventSink)
             except ApiError as error:
                 if action.failure_event is None or error.reason == "Conflict":
                     raise
-                recorder.record(_format_event(action.failure_event, "", error.message))
+                recorder.record(_format_event(action.failure_event, "", error))
                 failures.setdefault((action.resource, action.namespace, "update"), error)
         elif isinstance(action, Patch):
             await _patch(action, client, next(iter(failures.values()), None))
@@ -92,10 +92,10 @@ async def _create(action: Create, client: Client, recorder: EventSink) -> bool:
             return True
         events = (action.failure_event,) if isinstance(action.failure_event, Emit) else action.failure_event
         for event in events or ():
-            recorder.record(_format_event(event, action.obj["metadata"].get("name", ""), error.message))
+            recorder.record(_format_event(event, action.obj["metadata"].get("name", ""), error))
         raise
     if action.success_event is not None:
-        recorder.record(_format_event(action.success_event, created.get("metadata", {}).get("name", ""), ""))
+        recorder.record(_format_event(action.success_event, created.get("metadata", {}).get("name", ""), None))
     return False
 
 
@@ -122,8 +122,9 @@ def _substitute_error(value: Any, error: str) -> Any:
     return [_substitute_error(item, error) for item in value] if isinstance(value, list) else value
 
 
-def _format_event(emit: Emit, name: str, error: str) -> Emit:
-    return replace(emit, message=emit.message.replace("{name}", name).replace("{error}", error))
+def _format_event(emit: Emit, name: str, error: ApiError | None) -> Emit:
+    message = emit.message.replace("{name}", name).replace("{error}", error.message if error else "")
+    return replace(emit, message=message, is_quota_denial=error is not None and error.denied_by == "quota")
 
 
 async def _delete(action: Delete, client: Client, recorder: EventSink) -> bool:
@@ -135,7 +136,7 @@ async def _delete(action: Delete, client: Client, recorder: EventSink) -> bool:
     except ApiError as error:
         if error.reason not in ("NotFound", "Conflict"):
             if action.failure_event is not None:
-                recorder.record(_format_event(action.failure_event, action.name, error.message))
+                recorder.record(_format_event(action.failure_event, action.name, error))
             raise
         return error.reason == "Conflict"
     if action.success_event is not None:

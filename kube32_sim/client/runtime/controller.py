@@ -122,6 +122,7 @@ class Emit:
         type: Normal or Warning.
         component: The event's source, such as `deployment-controller`.
         action: Set for a component that uses events.k8s.io upstream. The event then has that API's fields too.
+        is_quota_denial: Whether the event reports a request that exceeded a ResourceQuota. It is not stored.
     """
 
     involved_object: JsonObject
@@ -130,6 +131,7 @@ class Emit:
     message: str
     component: str
     action: str = field(default="", compare=False)
+    is_quota_denial: bool = field(default=False, compare=False)
 
 
 Action = Create | Delete | Update | Patch | Emit

@@ -49,7 +49,7 @@ MAX_PAUSE_SECONDS = 3.0  # A reconciliation also seems slow if the process was s
 REVISIT_SECONDS = 2.0  # how long a pass works on waiting keys before it returns to those that have changed again
 MANY_PODS = 32  # from this number on, recounting pods after every change is too expensive
 INITIAL_BACKOFF, MAX_BACKOFF = 0.01, 60.0  # seconds; doubles after each failure of a key
-QUOTED_NAME = re.compile('"[^"]*"')  # ignored when comparing errors, as generated names differ on every attempt
+QUOTED_NAME = re.compile(' ?"[^"]*"')  # ignored when comparing errors, as generated names differ on every attempt
 CLOCK_JUMP_THRESHOLD = 0.5  # seconds; a larger backward jump invalidates all due times
 INTERVAL_EPSILON = 1e-5  # rounding tolerance, as a fraction of the interval
 
@@ -393,7 +393,7 @@ class ControllerRunner:
             backoff = self._requeue_with_backoff(key, now, result.requeue_at)
             if backoff == MAX_BACKOFF and _is_rejected_by_stored_objects(error):
                 self._mark_futile(key, now, backoff, deadline=result.requeue_at)
-                if "exceeded quota: " in error.message and key not in self._cancel_triggers:
+                if error.denied_by == "quota" and key not in self._cancel_triggers:
                     self._retry_when_quota_changes(key)
         except Exception as error:
             level = logging.ERROR if self._record_error(key, repr(error)) else logging.DEBUG
@@ -438,10 +438,10 @@ class ControllerRunner:
     def _record_error(self, key: str, message: str) -> bool:
         """Record a key's latest error, and return whether it differs from the key's previous error.
 
-        The first quoted name in each message is ignored, because generated names change with every attempt.
+        The first quoted name in each message is left out, because generated names change with every attempt.
         """
         previous = self._logged_errors.get(key)
-        self._logged_errors[key] = QUOTED_NAME.sub('""', message, count=1)
+        self._logged_errors[key] = QUOTED_NAME.sub("", message, count=1)
         return not self._is_silent and previous != self._logged_errors[key]
 
     def _enforce_object_limit(self, action: Action) -> Action:
@@ -477,7 +477,7 @@ class ControllerRunner:
 
 def _is_rejected_by_stored_objects(error: ApiError) -> bool:
     """Return whether a request fails until an object changes, such as a quota. A webhook may change its mind."""
-    return error.reason in ("Forbidden", "Invalid") and "admission webhook" not in error.message
+    return error.reason in ("Forbidden", "Invalid") and error.denied_by != "webhook"
 
 
 def _is_expected_error(error: ApiError) -> bool:

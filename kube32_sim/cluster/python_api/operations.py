@@ -613,11 +613,11 @@ class ClusterOperations:
         request = WriteRequest(find_type(registry.table, "pods"), namespace, pod["metadata"]["name"])
         try:
             contents = logs.read(registry, request, options)
-        except ApiError as error:
-            if "is waiting to start" in error.message:
-                wait = f'kube32.wait_for("pod/{request.name}", "jsonpath={{.status.phase}}=Succeeded")'
-                error.add_note(f"  hint: logs() does not wait; first call {wait}, or wait for Running")
-            raise
+        except logs.ContainerWaitingError as waiting:
+            error = ApiError(waiting.code, waiting.reason, waiting.message)  # The subclass is not public.
+            wait = f'kube32.wait_for("pod/{request.name}", "jsonpath={{.status.phase}}=Succeeded")'
+            error.add_note(f"  hint: logs() does not wait; first call {wait}, or wait for Running")
+            raise error from None
         warnings = self.cluster.missing_logs.list_warnings(namespace, request.name, options)
         self._warn(request.resource_type, request.name, warnings)
         return b"".join(chunk.text for chunk in contents.chunks).decode(errors="replace") if contents else ""

@@ -117,6 +117,7 @@ class Placement:
         node_results: Per-node results before preemption, if details were requested.
         note: A kubelet rejection or a later preemption, or "".
         omitted: Number of node results that `limit_results` dropped.
+        skips_scheduler: Whether the pod has its node without a decision of the scheduler. `message` then says why.
     """
 
     pod: CandidatePod
@@ -128,6 +129,7 @@ class Placement:
     node_results: tuple[NodeResult, ...] = ()
     note: str = ""
     omitted: int = 0
+    skips_scheduler: bool = False
 
     @property
     def would_run(self) -> bool:
@@ -143,6 +145,7 @@ class Prediction:
         rejections: One line for each reason why the API server would reject an object.
         failures: Problems that neither a placement nor an outcome shows, such as a hook that cannot run.
         unstarted: Number of pods that get a node, but that its kubelet would not start.
+        quota_rejections: Number of `rejections` that are due to an exceeded ResourceQuota.
     """
 
     placements: Sequence[Placement]
@@ -151,6 +154,7 @@ class Prediction:
     rejections: Sequence[str] = ()
     failures: Sequence[str] = ()
     unstarted: int = 0
+    quota_rejections: int = 0
 
     def list_failing_pods(self) -> list[str]:
         """Return `namespace/name` of each pod that would not run on the node that it is given, if any."""

@@ -9,7 +9,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import cache, partial
-from typing import Any
+from typing import Any, NamedTuple
 
 from kube32_sim.apimachinery.errors import FieldError, invalid, invalid_value
 from kube32_sim.apimachinery.group_resources import (
@@ -32,7 +32,13 @@ from kube32_sim.version import KUBERNETES_MINOR
 
 # A check takes a pod spec and returns `reason (detail)` in upstream's wording, or "" if the pod complies.
 
-Check = Callable[[JsonObject], str]
+
+class _Violation(NamedTuple):
+    reason: str
+    detail: str
+
+
+Check = Callable[[JsonObject], _Violation | None]
 
 
 def _split_words(*lines: str) -> frozenset[str]:
@@ -51,12 +57,13 @@ LEVELS = ("baseline", "restricted")
 
 def format_violations(spec: JsonObject, level: str, version: str = "latest") -> str:
     """Describe all of a pod spec's violations of `level` in one string, which is empty if there are none."""
-    return ", ".join(text for check in _select_checks(level, version) if (text := check(spec)))
+    violations = (check(spec) for check in _select_checks(level, version))
+    return ", ".join(f"{violation.reason} ({violation.detail})" for violation in violations if violation)
 
 
 def list_forbidden_reasons(spec: JsonObject, level: str, version: str = "latest") -> list[str]:
     """Return the reasons why a pod spec violates `level`, without the details."""
-    return [text.partition(" (")[0] for check in _select_checks(level, version) if (text := check(spec))]
+    return [violation.reason for check in _select_checks(level, version) if (violation := check(spec))]
 
 
 def _iter_containers(spec: JsonObject) -> Iterator[JsonObject]:
@@ -89,20 +96,20 @@ def _format_violators(spec: JsonObject, violates: Callable[[JsonObject], object]
     return " and ".join(setters)
 
 
-def _format_violation(reason: str, *details: str) -> str:
+def _build_violation(reason: str, *details: str) -> _Violation | None:
     given = [detail for detail in details if detail]
-    return f"{reason} ({'; '.join(given)})" if given else ""
+    return _Violation(reason, "; ".join(given)) if given else None
 
 
 def _format_detail(violators: str, text: str) -> str:
     return f"{violators} {text}" if violators else ""
 
 
-def _check_app_armor(spec: JsonObject) -> str:
+def _check_app_armor(spec: JsonObject) -> _Violation | None:
     violators = _format_violators(
         spec, lambda owner: (_get_security_context(owner).get("appArmorProfile") or {}).get("type") == "Unconfined"
     )
-    return _format_violation(
+    return _build_violation(
         "forbidden AppArmor profile", _format_detail(violators, 'must not set AppArmor profile type to "Unconfined"')
     )
 
@@ -119,31 +126,31 @@ def _check_added_capabilities(spec: JsonObject, allowed: frozenset[str]) -> str:
     return _format_detail(violators, f"must not include {_join_quoted(names)} in securityContext.capabilities.add")
 
 
-def _check_capabilities_baseline(spec: JsonObject) -> str:
-    return _format_violation("non-default capabilities", _check_added_capabilities(spec, _DEFAULT_CAPABILITIES))
+def _check_capabilities_baseline(spec: JsonObject) -> _Violation | None:
+    return _build_violation("non-default capabilities", _check_added_capabilities(spec, _DEFAULT_CAPABILITIES))
 
 
-def _check_host_namespaces(spec: JsonObject) -> str:
+def _check_host_namespaces(spec: JsonObject) -> _Violation | None:
     shared = [f"{field}=true" for field in ("hostNetwork", "hostPID", "hostIPC") if spec.get(field)]
-    return _format_violation("host namespaces", ", ".join(shared))
+    return _build_violation("host namespaces", ", ".join(shared))
 
 
-def _check_host_path_volumes(spec: JsonObject) -> str:
+def _check_host_path_volumes(spec: JsonObject) -> _Violation | None:
     names = [volume.get("name", "") for volume in spec.get("volumes") or () if "hostPath" in volume]
-    return _format_violation(
+    return _build_violation(
         "hostPath volumes", f"{_pluralize('volume', len(names))} {_join_quoted(names)}" if names else ""
     )
 
 
-def _check_host_ports(spec: JsonObject) -> str:
+def _check_host_ports(spec: JsonObject) -> _Violation | None:
     violators = [c for c in _iter_containers(spec) if any(port.get("hostPort") for port in c.get("ports") or ())]
     if not violators:
-        return ""
+        return None
     ports = sorted(
         {str(port["hostPort"]) for container in violators for port in container["ports"] if port.get("hostPort")}
     )
     verb = "uses" if len(violators) == 1 else "use"
-    return _format_violation(
+    return _build_violation(
         "hostPort", f"{_format_containers(violators)} {verb} {_pluralize('hostPort', len(ports))} {', '.join(ports)}"
     )
 
@@ -155,25 +162,25 @@ def _collect_handler_hosts(container: JsonObject) -> set[str]:
     return {action["host"] for action in actions if action.get("host")}
 
 
-def _check_handler_hosts(spec: JsonObject) -> str:
+def _check_handler_hosts(spec: JsonObject) -> _Violation | None:
     violators = [container for container in _iter_containers(spec) if _collect_handler_hosts(container)]
     if not violators:
-        return ""
+        return None
     hosts = sorted(set().union(*(_collect_handler_hosts(container) for container in violators)))
     verb = "uses" if len(violators) == 1 else "use"
     word = _pluralize("probe or lifecycle host", len(hosts))
     violators.sort(key=lambda container: str(container.get("name", "")))
-    return _format_violation(
+    return _build_violation(
         "probe or lifecycle host", f"{_format_containers(violators)} {verb} {word} {_join_quoted(hosts)}"
     )
 
 
-def _check_privileged(spec: JsonObject) -> str:
+def _check_privileged(spec: JsonObject) -> _Violation | None:
     violators = _format_violators(spec, lambda container: _get_security_context(container).get("privileged"), pod=False)
-    return _format_violation("privileged", _format_detail(violators, "must not set securityContext.privileged=true"))
+    return _build_violation("privileged", _format_detail(violators, "must not set securityContext.privileged=true"))
 
 
-def _check_proc_mount(spec: JsonObject) -> str:
+def _check_proc_mount(spec: JsonObject) -> _Violation | None:
     kinds = sorted(
         {_get_security_context(container).get("procMount", "Default") for container in _iter_containers(spec)}
         - {"Default"}
@@ -181,12 +188,12 @@ def _check_proc_mount(spec: JsonObject) -> str:
     violators = _format_violators(
         spec, lambda container: _get_security_context(container).get("procMount", "Default") != "Default", pod=False
     )
-    return _format_violation(
+    return _build_violation(
         "procMount", _format_detail(violators, f"must not set securityContext.procMount to {_join_quoted(kinds)}")
     )
 
 
-def _check_se_linux(allowed: Sequence[str], spec: JsonObject) -> str:
+def _check_se_linux(allowed: Sequence[str], spec: JsonObject) -> _Violation | None:
     def get_options(owner: JsonObject) -> JsonObject:
         options: JsonObject = _get_security_context(owner).get("seLinuxOptions") or {}
         return options
@@ -202,61 +209,61 @@ def _check_se_linux(allowed: Sequence[str], spec: JsonObject) -> str:
         f"{key} may not be set" for key in ("user", "role") if any(get_options(owner).get(key) for owner in owners)
     ]
     text = f"set forbidden securityContext.seLinuxOptions: {'; '.join(details)}"
-    return _format_violation("seLinuxOptions", _format_detail(_format_violators(spec, violates), text))
+    return _build_violation("seLinuxOptions", _format_detail(_format_violators(spec, violates), text))
 
 
 def _is_unconfined(owner: JsonObject) -> bool:
     return bool((_get_security_context(owner).get("seccompProfile") or {}).get("type") == "Unconfined")
 
 
-def _check_seccomp_baseline(spec: JsonObject) -> str:
+def _check_seccomp_baseline(spec: JsonObject) -> _Violation | None:
     text = 'must not set securityContext.seccompProfile.type to "Unconfined"'
-    return _format_violation("seccompProfile", _format_detail(_format_violators(spec, _is_unconfined), text))
+    return _build_violation("seccompProfile", _format_detail(_format_violators(spec, _is_unconfined), text))
 
 
-def _check_sysctls(allowed: frozenset[str], spec: JsonObject) -> str:
+def _check_sysctls(allowed: frozenset[str], spec: JsonObject) -> _Violation | None:
     names = [sysctl.get("name", "") for sysctl in _get_security_context(spec).get("sysctls") or ()]
-    return _format_violation("forbidden sysctls", ", ".join(name for name in names if name not in allowed))
+    return _build_violation("forbidden sysctls", ", ".join(name for name in names if name not in allowed))
 
 
-def _check_host_process(spec: JsonObject) -> str:
+def _check_host_process(spec: JsonObject) -> _Violation | None:
     violators = _format_violators(
         spec, lambda owner: (_get_security_context(owner).get("windowsOptions") or {}).get("hostProcess")
     )
-    return _format_violation(
+    return _build_violation(
         "hostProcess", _format_detail(violators, "must not set securityContext.windowsOptions.hostProcess=true")
     )
 
 
-def _check_privilege_escalation(spec: JsonObject) -> str:
+def _check_privilege_escalation(spec: JsonObject) -> _Violation | None:
     violators = _format_violators(
         spec, lambda container: _get_security_context(container).get("allowPrivilegeEscalation") is not False, pod=False
     )
     text = "must set securityContext.allowPrivilegeEscalation=false"
-    return _format_violation("allowPrivilegeEscalation != false", _format_detail(violators, text))
+    return _build_violation("allowPrivilegeEscalation != false", _format_detail(violators, text))
 
 
-def _check_capabilities_restricted(spec: JsonObject) -> str:
+def _check_capabilities_restricted(spec: JsonObject) -> _Violation | None:
     missing_drop = _format_violators(
         spec, lambda container: "ALL" not in _get_capabilities(container, "drop"), pod=False
     )
     text = 'must set securityContext.capabilities.drop=["ALL"]'
     added = _check_added_capabilities(spec, frozenset(("NET_BIND_SERVICE",)))
-    return _format_violation("unrestricted capabilities", _format_detail(missing_drop, text), added)
+    return _build_violation("unrestricted capabilities", _format_detail(missing_drop, text), added)
 
 
-def _check_restricted_volumes(spec: JsonObject) -> str:
+def _check_restricted_volumes(spec: JsonObject) -> _Violation | None:
     forbidden = [volume for volume in spec.get("volumes") or () if not volume.keys() & _SAFE_VOLUMES]
     if not forbidden:
-        return ""
+        return None
     kinds = sorted({kind for volume in forbidden for kind in volume if kind != "name"})
     head = f"{_pluralize('volume', len(forbidden))} {_join_quoted(volume.get('name', '') for volume in forbidden)}"
     verb = "uses" if len(forbidden) == 1 else "use"
     text = f"{head} {verb} restricted volume {_pluralize('type', len(kinds))} {_join_quoted(kinds)}"
-    return _format_violation("restricted volume types", text)
+    return _build_violation("restricted volume types", text)
 
 
-def _check_run_as_non_root(spec: JsonObject) -> str:
+def _check_run_as_non_root(spec: JsonObject) -> _Violation | None:
     violators = _format_violators(spec, lambda owner: _get_security_context(owner).get("runAsNonRoot") is False)
     unset = [
         container
@@ -266,31 +273,31 @@ def _check_run_as_non_root(spec: JsonObject) -> str:
     text = _format_detail(violators, "must not set securityContext.runAsNonRoot=false")
     if not violators and unset and not _get_security_context(spec).get("runAsNonRoot"):
         text = f"pod or {_format_containers(unset)} must set securityContext.runAsNonRoot=true"
-    return _format_violation("runAsNonRoot != true", text)
+    return _build_violation("runAsNonRoot != true", text)
 
 
-def _check_run_as_user(spec: JsonObject) -> str:
+def _check_run_as_user(spec: JsonObject) -> _Violation | None:
     violators = _format_violators(spec, lambda owner: _get_security_context(owner).get("runAsUser") == 0)
-    return _format_violation("runAsUser=0", _format_detail(violators, "must not set runAsUser=0"))
+    return _build_violation("runAsUser=0", _format_detail(violators, "must not set runAsUser=0"))
 
 
-def _check_seccomp_restricted(spec: JsonObject) -> str:
+def _check_seccomp_restricted(spec: JsonObject) -> _Violation | None:
     violation = _check_seccomp_baseline(spec)
     unset = [
         container for container in _iter_containers(spec) if "seccompProfile" not in _get_security_context(container)
     ]
     if not violation and unset and "seccompProfile" not in _get_security_context(spec):
         text = 'must set securityContext.seccompProfile.type to "RuntimeDefault" or "Localhost"'
-        return _format_violation("seccompProfile", f"pod or {_format_containers(unset)} {text}")
+        return _build_violation("seccompProfile", f"pod or {_format_containers(unset)} {text}")
     return violation
 
 
 def _skip_on_windows(check: Check) -> Check:
-    return lambda spec: "" if (spec.get("os") or {}).get("name") == "windows" else check(spec)
+    return lambda spec: None if (spec.get("os") or {}).get("name") == "windows" else check(spec)
 
 
 def _skip_in_user_namespace(check: Check) -> Check:
-    return lambda spec: "" if spec.get("hostUsers") is False else check(spec)
+    return lambda spec: None if spec.get("hostUsers") is False else check(spec)
 
 
 @cache

@@ -102,7 +102,9 @@ def _check_limits(
             f"exceeded quota: {quota['metadata']['name']}, requested: {_format_amounts(exceeded, requested)}, "
             f"used: {_format_amounts(exceeded, used)}, limited: {_format_amounts(exceeded, hard)}"
         )
-        raise build_forbidden_error(context, obj, reason)
+        error = build_forbidden_error(context, obj, reason)
+        error.denied_by = "quota"
+        raise error
 
 
 def _format_amounts(names: Iterable[str], amounts: ResourceList) -> str:

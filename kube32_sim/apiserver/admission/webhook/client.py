@@ -29,7 +29,7 @@ from kube32_sim.apimachinery.util.floats import convert_whole_floats
 from kube32_sim.apimachinery.util.hosts import describe_socket_error, parse_address
 from kube32_sim.apis.core.pod.state import is_finished, is_ready, is_terminating
 from kube32_sim.apis.discovery.endpoints import resolve_target_port
-from kube32_sim.apiserver.admission.webhook.review import MAX_RESPONSE_BYTES
+from kube32_sim.apiserver.admission.webhook.review import MAX_RESPONSE_BYTES, WebhookError
 from kube32_sim.options import WebhookRoutes
 from kube32_sim.storage.interface import Store
 from kube32_sim.version import VERSION
@@ -38,7 +38,7 @@ HTTPS_PORT = 443
 _SERVICE_SUFFIX = ".svc"
 
 
-class WebhookUnreachableError(Exception):
+class WebhookUnreachableError(WebhookError):
     """A webhook could not be called. The message uses Go's wording if there is an equivalent."""
 
 
@@ -297,7 +297,7 @@ class WebhookClient:
                 return response.status, await _read_limited_body(response)
         except (aiohttp.ClientError, TimeoutError, OSError, ValueError, WebhookUnreachableError) as error:
             raise WebhookUnreachableError(
-                f'failed to call webhook: Post "{url}": {format_connection_error(error, url)}'
+                f'Post "{url}": {format_connection_error(error, url)}', context="failed to call webhook"
             ) from None
 
     def _get_session(self) -> aiohttp.ClientSession:

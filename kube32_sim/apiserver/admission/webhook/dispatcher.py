@@ -22,7 +22,7 @@ from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.apis.conversion import run_with_conversions
 from kube32_sim.apiserver.admission.request import AdmissionRequest
 from kube32_sim.apiserver.admission.webhook import review
-from kube32_sim.apiserver.admission.webhook.client import WebhookClient, WebhookUnreachableError
+from kube32_sim.apiserver.admission.webhook.client import WebhookClient
 from kube32_sim.apiserver.admission.webhook.configuration import (
     MUTATING,
     VALIDATING,
@@ -188,7 +188,7 @@ class StoreWebhookDispatcher:
             return review.AdmissionResponse(True, {}, None, (f'skipped admission webhook "{hook.name}": {reason}',))
         try:
             return await self._call(hook, request, resource_type, mutating=mutating)
-        except (WebhookUnreachableError, review.InvalidResponseError) as error:
+        except review.WebhookError as error:
             redact = isinstance(error, review.InvalidResponseError) and is_sensitive(request.resource_type)
             reason = "the webhook returned an invalid response" if redact else str(error)
             if not hook.fail_open:

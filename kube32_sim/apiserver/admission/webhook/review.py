@@ -29,7 +29,19 @@ UNKNOWN_VERSIONS = (
 _MAX_ERROR_BODY_BYTES = 2048
 
 
-class InvalidResponseError(Exception):
+class WebhookError(Exception):
+    """A call to a webhook failed.
+
+    Attributes:
+        reason: The message without `context`, which upstream puts before it only for admission webhooks.
+    """
+
+    def __init__(self, reason: str, *, context: str = "") -> None:
+        super().__init__(f"{context}: {reason}" if context else reason)
+        self.reason = reason
+
+
+class InvalidResponseError(WebhookError):
     """A webhook returned an HTTP error or a malformed response."""
 
 
@@ -68,7 +80,7 @@ def parse_response(code: int, data: bytes, uid: str, version: str, *, mutating: 
 
 
 def _build_failed_call_error(reason: str) -> InvalidResponseError:
-    return InvalidResponseError(f"failed to call webhook: {reason}")
+    return InvalidResponseError(reason, context="failed to call webhook")
 
 
 def _build_invalid_response_error(reason: str) -> InvalidResponseError:
@@ -237,4 +249,6 @@ def build_denied_error(name: str, status: JsonObject) -> ApiError:
         f": {message}" if message else " without explanation"
     )
     status_code = code if isinstance(code, int) and 400 <= code <= 599 else 400
-    return ApiError(status_code, reason, text, details if isinstance(details, dict) else None)
+    error = ApiError(status_code, reason, text, details if isinstance(details, dict) else None)
+    error.denied_by = "webhook"
+    return error

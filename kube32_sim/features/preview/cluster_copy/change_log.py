@@ -102,7 +102,7 @@ class ChangeLog:
         refusals: The first reason why each standalone pod got no node, if pods are scheduled on creation.
         preemptors: The `namespace/name` of the pod that preempted each victim.
         replacements: The pod that replaces each victim or failed pod.
-        failed_creates: The error of each controller whose latest attempt to create a pod or claim failed.
+        failed_creates: The event of each controller whose latest attempt to create a pod or claim failed.
         denied_by_quota: The workloads to which a quota denied a pod.
         delayed_by_quota: The workloads that created a pod after a quota had denied one.
         pod_warnings: The latest Warning event about each pod from its kubelet or from the attach/detach controller.
@@ -120,7 +120,7 @@ class ChangeLog:
     refusals: dict[str, SchedulingRecord] = field(default_factory=dict)
     preemptors: dict[str, str] = field(default_factory=dict)
     replacements: dict[str, str] = field(default_factory=dict)
-    failed_creates: dict[str, str] = field(default_factory=dict)
+    failed_creates: dict[str, Emit] = field(default_factory=dict)
     denied_by_quota: set[Workload] = field(default_factory=set)
     delayed_by_quota: dict[Workload, None] = field(default_factory=dict)
     pod_warnings: dict[str, str] = field(default_factory=dict)
@@ -141,8 +141,8 @@ class ChangeLog:
         if emit.reason != "FailedCreate":
             return
         owner = emit.involved_object
-        self.failed_creates[owner.get("uid", "")] = emit.message
-        if "exceeded quota" in emit.message:
+        self.failed_creates[owner.get("uid", "")] = emit
+        if emit.is_quota_denial:
             self.denied_by_quota.add(find_owner_workload(self.store, owner["namespace"], owner))
 
     def observe_warning(self, event: JsonObject) -> None:
@@ -182,7 +182,7 @@ class ChangeLog:
         if victims := self._unreplaced.get(workload):
             self.replacements[victims.popleft()] = stored.uid
         for owner in stored.owners:
-            if "exceeded quota" in self.failed_creates.pop(owner, ""):
+            if (failure := self.failed_creates.pop(owner, None)) and failure.is_quota_denial:
                 self.delayed_by_quota[workload] = None
 
     def observe_attempt(self, pod: JsonObject, info: PodInfo) -> None:

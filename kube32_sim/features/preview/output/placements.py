@@ -16,7 +16,6 @@ from kube32_sim.features.preview.results import NodeResult, Placement, Predictio
 
 NONE = "<none>"
 # The table omits a message with this prefix, because it only repeats the pod and the node.
-ASSIGNED_PREFIX = "Successfully assigned "
 
 Row = Sequence[str]
 
@@ -74,7 +73,7 @@ def _format_message(placement: Placement) -> str:
     """Return the MESSAGE column: why the pod has no node, or any ties, evictions and notes."""
     if not placement.node:
         return placement.message
-    notes = [] if placement.message.startswith(ASSIGNED_PREFIX) else [placement.message.removesuffix(".")]
+    notes = [placement.message.removesuffix(".")] if placement.skips_scheduler else []
     if placement.tied:
         others = [name for name in placement.tied if name != placement.node]
         notes.append(f"tied with {abbreviate_names(others)}, first by name")

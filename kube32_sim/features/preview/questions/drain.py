@@ -163,8 +163,9 @@ def _describe_refusal(cluster: ClusterCopy, node: str, pod: JsonObject) -> Block
 
 def _describe_denial(cluster: ClusterCopy, node: str, pod: JsonObject, error: ApiError) -> BlockedPod:
     message = "; ".join(cause["message"] for cause in (error.details or {}).get("causes") or ()) or error.message
-    budgets = list_budgets(cluster.store, pod) if error.code == 429 or "PodDisruptionBudget" in message else []
-    if not budgets:
+    budgets = list_budgets(cluster.store, pod)
+    # The Eviction API answers 429 if a pod's only budget forbids the eviction, and 500 if the pod has several budgets.
+    if not (budgets and error.code == 429) and not (len(budgets) > 1 and error.code == 500):
         return BlockedPod(get_namespaced_name(pod), node, "", message)
     names = ", ".join(budget.key for budget in budgets)
     for budget in budgets:

@@ -322,7 +322,8 @@ def _with_line_path(number: int, field_error: FieldError) -> FieldError:
 
 def _build_invalid_error(field_errors: list[FieldError]) -> ApiError:
     error = errors.invalid(GROUP, KIND, "", field_errors[:MAX_REPORTED])
-    error.message = error.message.replace('"" ', "", 1)
+    # An import has no name, so leave out the empty one.
+    error.message = f"{KIND}.{GROUP} is invalid: {errors.format_aggregate(field_errors[:MAX_REPORTED])}"
     return error
 
 

@@ -115,6 +115,7 @@ class Applier:
     Attributes:
         applied: Each accepted manifest, with its object as it was stored.
         rejections: One line per problem.
+        quota_rejections: Number of `rejections` that are due to an exceeded ResourceQuota.
     """
 
     def __init__(self, cluster: ClusterCopy) -> None:
@@ -127,6 +128,7 @@ class Applier:
         )
         self.applied: list[tuple[Manifest, JsonObject]] = []
         self.rejections: list[str] = []
+        self.quota_rejections = 0
 
     def find_type(self, manifest: Manifest) -> ResourceType | None:
         resource_type = self._cluster.registry.table.get_by_kind(manifest.group, manifest.version, manifest.kind)
@@ -168,6 +170,7 @@ class Applier:
                 self.rejections += str(error).split("\n")
             except ApiError as error:
                 self.rejections += [f"{manifest.display_name}: {text}" for text in _describe_error(error)]
+                self.quota_rejections += error.denied_by == "quota"
             self._report_server_warnings(manifest)
             scopes = {"Namespace": manifest.name, "ResourceQuota": manifest.namespace, CRD_KIND: CRD_KIND}
             if manifest.kind in scopes:

@@ -66,9 +66,9 @@ class PlacementReporter:
             if uid not in replacements and not record.is_outdated and not is_transient:
                 placements.append(self._describe(record.admitted, record.latest, record.workload))
         denied: set[str] = set()
-        for uid, message in log.failed_creates.items():
+        for uid, failure in log.failed_creates.items():
             if self._cluster.experiment.failed_pods[uid] < MAX_FAILED_PODS:
-                placements += self._iter_denied(uid, message, denied)
+                placements += self._iter_denied(uid, failure.message, denied)
         stranded = [victim.pod for placement in placements for victim in placement.victims if not victim.node]
         self._cluster.warnings.add(Kind.VICTIM_STRANDED, stranded)
         return placements
@@ -113,6 +113,7 @@ class PlacementReporter:
                 None,
                 get_skip_reason(pod, self._cluster.scheduler.cache.model),
                 note=self._check_startup(pod),
+                skips_scheduler=True,
             )
 
         victims = tuple(map(self._describe_victim, record.victims))
@@ -143,8 +144,7 @@ class PlacementReporter:
         # If the scheduler has no complaint, a node fits. The pod is then pending because its binding is rejected,
         # or because a volume or device is not provisioned.
         if not message and (error := self._cluster.list_controller_errors().get(("scheduler", key))):
-            # Controllers blank the first quoted name in the errors that they keep, so drop the empty quotes.
-            message = "the binding would fail: " + error.replace(' ""', "", 1)
+            message = f"the binding would fail: {error}"
         return self._log.evaluate(info, "", None, message or "the pod's volumes or devices would not be provisioned")
 
     def _describe_victim(self, victim: JsonObject) -> Victim:

@@ -201,6 +201,7 @@ class Application:
             rejections=applier.rejections,
             failures=failures,
             unstarted=reporter.unstarted,
+            quota_rejections=applier.quota_rejections,
         )
 
 

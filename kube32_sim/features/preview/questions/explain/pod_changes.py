@@ -75,7 +75,7 @@ class ProposedChange:
     def sort_key(self) -> tuple[int, float, int, str]:
         """A key that sorts by kind, then by smallest reduction, then by most nodes."""
         # Tolerating a cordon or a failed node is a workaround, so it comes after the repair of that node.
-        if self.kind == "toleration" and any(key in self.text for key in _REPAIRABLE_TAINTS):
+        if self.kind == "toleration" and self.after["key"] in _REPAIRABLE_TAINTS:
             return CHANGE_KINDS.index("ready"), 1.0, -len(self.nodes), self.text
         return CHANGE_KINDS.index(self.kind), self.reduction, -len(self.nodes), self.text
 

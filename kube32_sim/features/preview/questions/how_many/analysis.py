@@ -44,7 +44,6 @@ ALWAYS_CONFIRMED = 250
 # A count is confirmed by creating up to about this many pods in the copy. Beyond that, it rests on the scheduler alone,
 # and quotas, volumes and admission policies are not checked.
 MAX_CONFIRMED = 4000
-_QUOTA_ERROR = "exceeded quota"
 
 
 class CapacityAnalysis:
@@ -110,7 +109,7 @@ class CapacityAnalysis:
         (sample,) = self._scale(manifest, 1)
         async with self._cluster.trial(keep_warnings=True):
             prediction = await predict(self._cluster, [sample])
-        if any(_QUOTA_ERROR not in line for line in prediction.rejections):
+        if len(prediction.rejections) > prediction.quota_rejections:
             raise PreviewError("\n".join(prediction.rejections))
         for failure in prediction.failures:
             name = f"{sample.kind}/{sample.name}"
