@@ -287,9 +287,10 @@ def _replace_managed_taints(old: _Taints, desired: Sequence[tuple[str, str]], no
 
 def _build_taint_patch(node: JsonObject, old: _Taints, new: _Taints) -> Patch:
     name = get_name(node)
-    added = " and ".join(":".join(pair) for pair in new if pair not in old)
-    reason = "Tainted" if UNREACHABLE in added else "TaintsUpdated"
-    message = f"node {name} was tainted {added}" if added else f"a taint of node {name} no longer applies"
+    added = [pair for pair in new if pair not in old]
+    reason = "Tainted" if any(key == UNREACHABLE for key, _ in added) else "TaintsUpdated"
+    names = " and ".join(map(":".join, added))
+    message = f"node {name} was tainted {names}" if added else f"a taint of node {name} no longer applies"
     # The patch replaces the whole list, so it must fail if a client has changed the taints meanwhile.
     patch = {
         "metadata": {"resourceVersion": node["metadata"]["resourceVersion"]},

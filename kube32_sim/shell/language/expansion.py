@@ -149,7 +149,7 @@ async def _expand_parameter(shell: Shell, part: Parameter, *, will_split: bool) 
             return await _use_operand(shell, part, will_split=will_split)
         value = "" if operator.endswith("+") and not sign else value
     elif value is None and "u" in shell.options:
-        raise _create_unset_error(shell, part.name, "parameter not set")
+        raise _create_unset_error(shell, part.name)
     elif operator:
         value = await _transform(shell, part, value)
     if not isinstance(value, list):
@@ -227,15 +227,14 @@ async def _use_operand(shell: Shell, part: Parameter, *, will_split: bool) -> li
     return [Piece(text, "quoted" if part.is_quoted else "expanded")]
 
 
-def _create_unset_error(shell: Shell, name: str, problem: str) -> Exit:
+def _create_unset_error(shell: Shell, name: str, problem: str = "") -> Exit:
     if is_name(name) and not shell.process.is_environment_complete and shell.variables.find(name) is None:
         raise NotSimulated(f"it requires the variable {redact(name)}, which the image might set")
     in_bash = 1 if "e" in shell.options else shell.unset_status
     status = shell.dialects.choose("the exit code for an unset variable", ash=2, dash=2, bash=in_bash)
     if status is None:
         raise unsupported("the exit code for an unset variable in a pipeline")
-    if shell.dialects.is_bash and problem == "parameter not set":
-        problem = "unbound variable"
+    problem = problem or ("unbound variable" if shell.dialects.is_bash else "parameter not set")
     return shell.create_fatal_error(f"{name}: {problem}", status)
 
 
@@ -246,7 +245,7 @@ async def _transform(shell: Shell, part: Parameter, value: Value) -> Value:
     if operator == "indirect" and value and (is_name(value) or is_digits(value)):
         result = shell.get_variable(value) if is_name(value) else _read_special(shell, value)
         if result is None and "u" in shell.options:
-            raise _create_unset_error(shell, value, "parameter not set")
+            raise _create_unset_error(shell, value)
         return result
     if operator in ("indirect", "keys"):
         raise unsupported(f"this use of ${{!{redact(part.name)}}}")

@@ -199,7 +199,7 @@ class AttachDetachController(Controller):
                 error = error or f"timed out waiting for {waited_for}"
                 failure = f'AttachVolume.Attach failed for volume "{key}" : {error}'
         # A Multi-Attach error is reported once, although its wording changes when the other pods are gone.
-        summary = failure.partition(" Volume is already")[0]
+        summary = "Multi-Attach" if failure and attachment is None else failure
         if summary and summary != state.reported:
             plan.actions += _build_events(pods, "Warning", "FailedAttachVolume", failure)
         state.reported = summary
