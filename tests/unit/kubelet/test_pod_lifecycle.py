@@ -12,7 +12,7 @@ from kube32_sim.kubelet.linux.pod_lifecycle import POWER_LOSS_FAILURE, fail_afte
 from kube32_sim.kubelet.pods.transitions import reject_pod
 from kube32_sim.kubelet.runtime.unsimulated import STDIN_ONCE_SECONDS
 from kube32_sim.kubelet.state.pod import AdvanceResult, PodLifecycleEvent, ProbeState, create_pod_state
-from kube32_sim.kubelet.state.rejection import Rejection
+from kube32_sim.kubelet.state.rejection import Rejection, build_admission_rejection
 from tests.unit.kubelet.pods import T0, advance, deleted, exited, pending_pod, reasons, running_flags, simulate, start
 
 PREPARE = {"name": "prepare", "image": "prepare:1"}
@@ -205,7 +205,7 @@ def test_active_deadline_fails_pod() -> None:
 
 
 def test_rejected_pod_starts_no_containers() -> None:
-    rejection = Rejection("OutOfmemory", "Pod was rejected: Node didn't have enough resource: memory, requested: 2")
+    rejection = build_admission_rejection("OutOfmemory", "Node didn't have enough resource: memory, requested: 2")
     step = reject_pod(create_pod_state(pending_pod(), T0), rejection, T0)
     state = step.state
     assert state.is_terminal

@@ -7,6 +7,7 @@ import pytest
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.clock.virtual import EPOCH
 from kube32_sim.apimachinery.util.tasks import yield_to_loop
+from kube32_sim.apiserver.admission.webhook.review import build_denied_error
 from kube32_sim.client import CONFIG_MAPS, PODS
 from kube32_sim.client.runtime.apply import apply
 from kube32_sim.client.runtime.controller import (
@@ -20,7 +21,7 @@ from kube32_sim.client.runtime.controller import (
 )
 from kube32_sim.client.runtime.lister import StoreLister
 from kube32_sim.client.runtime.retries import FutileRetries
-from kube32_sim.client.runtime.runner import DelayingQueue
+from kube32_sim.client.runtime.runner import DelayingQueue, _is_rejected_by_stored_objects
 from kube32_sim.storage.interface import StoreUnavailableError
 from tests.support.objects import pod
 from tests.unit.client.runtime.helpers import FakeClient, FakeController
@@ -110,6 +111,7 @@ async def test_trigger_requeues_its_key_and_is_canceled_when_replaced_or_stopped
 async def test_quota_change_in_its_namespace_ends_the_backoff_of_a_rejected_key(env):
     await env.put("a")
     env.client.fails["create"] = errors.forbidden("", "pods", "p", "exceeded quota: q")
+    env.client.fails["create"].denied_by = "quota"
     controller = FakeController(lambda key, now: ReconcileResult((Create(PODS, "d", pod("p")),)))
     env.run(controller, None)
     await env.clock.advance(100.0)
@@ -434,3 +436,9 @@ async def test_futile_retries_are_skipped_in_whole_periods_until_an_object_chang
     assert env.client.calls[2:] == [("repeat", "Failed", 3)]
     await env.put("a")
     assert list(retries.skip_until(100)) == []
+
+
+def test_only_a_webhook_may_change_its_denial_without_a_change_to_an_object():
+    denial = build_denied_error("check.example.com", {"code": 403, "reason": "Forbidden"})
+    assert not _is_rejected_by_stored_objects(denial)
+    assert _is_rejected_by_stored_objects(errors.forbidden("", "pods", "p", "a policy replaces the admission webhook"))
