@@ -179,6 +179,23 @@ def test_only_linux_node_reserves_memory_beyond_container_requests(cache, labels
     assert cache.table.nodes["n"].free[0] == free_kib * 1024
 
 
+def test_pod_with_init_containers_keeps_its_other_amounts_on_an_ordinary_node(cache):
+    allocatable = {"memory": "100Ki", **{f"esp32.io/{name}": "10" for name in ("psram", "gpio", "i2c", "uart")}}
+    requests = {"esp32.io/psram": "1", "esp32.io/gpio": "2", "esp32.io/i2c": "3", "esp32.io/uart": "4"}
+    cache.put_node(stored_node("n", allocatable=allocatable, labels={"kubernetes.io/os": "linux"}), 1)
+    cache.put_pod(defaulted_pod("a", requests, node_name="n", initContainers=[container({"memory": "50Ki"})]), 2)
+    assert dict(zip(cache.model.resources, cache.table.nodes["n"].free, strict=True)) == {
+        "memory": 50 * 1024,
+        "esp32.io/psram": 9,
+        "esp32.io/gpio": 8,
+        "esp32.io/i2c": 7,
+        "esp32.io/uart": 6,
+        "esp32.io/adc": 0,
+        "esp32.io/rmt-tx": 0,
+        "esp32.io/rmt-rx": 0,
+    }
+
+
 def test_assumed_pod_holds_its_memory_across_updates_until_it_is_unassumed(cache):
     cache.put_node(stored_node("n", allocatable=NODE_RESOURCES), 1)
     cache.put_pod(defaulted_pod("a"), 2)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import random
 from collections import Counter
 from collections.abc import AsyncIterator
@@ -442,3 +443,26 @@ async def test_name_of_a_numbered_slice_passes_to_a_new_service_and_back(cluster
     await make_ready(cluster, "p1")
     await cluster.client.delete(SERVICES, "default", "s-1")
     assert [item["metadata"]["name"] for item in await slices(cluster, "s")] == ["s", "s-1"]
+
+
+@pytest.mark.parametrize("resource", [ENDPOINTS, ENDPOINT_SLICES], ids=["endpoints", "slices"])
+async def test_reader_waits_for_a_refresh_in_progress(cluster: Cluster, monkeypatch, resource) -> None:
+    await cluster.client.create(SERVICES, "default", service("s", {"app": "x"}))
+    await run_pod(cluster, "p", "10.0.0.1")
+    is_writing = asyncio.Event()
+    may_write = asyncio.Event()
+    create = cluster.store.create
+
+    async def create_slowly(*args: Any, **kwargs: Any) -> Any:
+        is_writing.set()
+        await may_write.wait()
+        return await create(*args, **kwargs)
+
+    monkeypatch.setattr(cluster.store, "create", create_slowly)
+    first = asyncio.create_task(cluster.client.list(resource, "default"))
+    await is_writing.wait()
+    second = asyncio.create_task(cluster.client.list(resource, "default"))
+    await asyncio.sleep(0)  # Let the second read begin.
+    may_write.set()
+    assert len((await first).items) == 1
+    assert len((await second).items) == 1

@@ -259,3 +259,11 @@ async def test_pods_are_reclaimed_in_order_of_their_missing_nodes(plane):
     keys = plane.scheduler.sweep(plane.view, plane.clock.now())
     names = [key.removeprefix("default/") for key in keys if key]
     assert names == ["p9", "p8", "p7", "p6", "p5", "p4", "p3", "p2", "p1", "p0"]
+
+
+@pytest.mark.rule("S26")
+async def test_pod_is_not_reclaimed_if_its_node_appears_after_the_sweep(plane):
+    await plane.client.create(PODS, "default", objects.pod("p", spec={"nodeName": "a"}))
+    assert "default/p" in plane.scheduler.sweep(plane.view, plane.clock.now())
+    await add_node(plane, "a")
+    assert plane.scheduler.reconcile("default/p", plane.view, plane.clock.now()).actions == ()
