@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from math import inf
+from typing import NamedTuple
 
 from kube32_controllers.common.node_monitor import (
     COMPONENT,
@@ -34,7 +35,14 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, build_cause_ref
 from kube32_sim.apis.core.node_state import is_node_ready
 from kube32_sim.apis.core.pod import state as pod_state
-from kube32_sim.apis.core.taints import NO_EXECUTE, NO_SCHEDULE, NOT_READY, UNREACHABLE, compute_tolerated_seconds
+from kube32_sim.apis.core.taints import (
+    NO_EXECUTE,
+    NO_SCHEDULE,
+    NOT_READY,
+    UNREACHABLE,
+    compute_tolerated_seconds,
+    is_tolerated,
+)
 from kube32_sim.client import NODES, PODS, Resource
 from kube32_sim.client.runtime.controller import (
     Action,
@@ -278,8 +286,8 @@ def _find_failure_taint(taints: _Taints) -> JsonObject:
 def _replace_managed_taints(old: _Taints, desired: Sequence[tuple[str, str]], now: float) -> _Taints:
     new = {pair: taint for pair, taint in old.items() if pair not in _MANAGED_TAINTS or pair in desired}
     for name, effect in desired:
-        # Upstream keeps its eviction timers when one failure taint replaces the other. Here, tolerations count
-        # from timeAdded so that they survive restarts, and so the new taint takes over that time.
+        # Deadlines stay when one failure taint replaces the other. After a restart, they are computed from timeAdded,
+        # so the new taint takes over that time.
         since = _find_failure_taint(old).get("timeAdded") if effect == NO_EXECUTE else None
         new.setdefault((name, effect), {"key": name, "effect": effect, "timeAdded": since or format_rfc3339(now)})
     return new
@@ -299,79 +307,100 @@ def _build_taint_patch(node: JsonObject, old: _Taints, new: _Taints) -> Patch:
     return Patch(NODES, "", name, patch, cause=build_node_cause(node, reason, message))
 
 
+class _Deadline(NamedTuple):
+    """The Unix time at which a pod is evicted, or infinity, and the taint that has set that time."""
+
+    time: float
+    taint_key: str
+
+
 class TaintEvictionController(Controller):
-    """Deletes pods that do not tolerate, or no longer tolerate, a NoExecute taint of their node."""
+    """Deletes pods that do not tolerate, or no longer tolerate, a NoExecute taint of their node.
+
+    As in Kubernetes, a pod's deadline is set once, and later changes to taints or tolerations do not move it. It is
+    canceled if the node loses all NoExecute taints, or if the pod tolerates them forever. A pod that does not tolerate
+    one of them at all is evicted at once.
+    """
 
     watches = (NODES, PODS)
 
     def __init__(self) -> None:
-        self._first_seen: dict[str, dict[str, float]] = {}  # by node name and taint key
-        self._pending: dict[str, list[JsonObject]] = {}  # references to the pods that await eviction, by node name
+        # These are the pods of each tainted node, by UID, with a reference that outlives the pod.
+        self._deadlines: dict[str, dict[str, tuple[_Deadline, JsonObject]]] = {}
+        self._untainted: set[str] = set()  # nodes in `_deadlines` that have had no NoExecute taint in the meantime
 
     def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
+        name = get_name(obj) if resource == NODES else obj["spec"].get("nodeName")
+        if resource == NODES and _list_no_execute_taints(obj):
+            return (name,)
+        if name not in self._deadlines:
+            return ()
+        # A removed taint cancels the deadlines even if another controller has put it back before `reconcile` runs.
         if resource == NODES:
-            return (obj["metadata"]["name"],) if _get_taints(obj) else ()
-        node = obj["spec"].get("nodeName")
-        return (node,) if node in self._first_seen else ()
+            self._untainted.add(name)
+        return (name,)
 
     def reconcile(self, key: str, lister: Lister, now: float) -> ReconcileResult:
-        node = lister.get(NODES, "", key) or {}
-        previous = self._first_seen.pop(key, {})
-        taints = [taint for taint in _get_taints(node) if taint["effect"] == NO_EXECUTE]
-        pending = {pod["uid"]: pod for pod in self._pending.pop(key, ())}
-        if not taints:
-            if not node:  # The pod garbage collector deletes the pods of a deleted node.
-                return ReconcileResult()
-            return ReconcileResult(
-                tuple(_build_eviction_event(pod, "Cancelling deletion of") for pod in pending.values())
-            )
-        seen = _compute_taint_times(taints, previous, now)
-        self._first_seen[key] = seen
-        out_of_service = not is_node_ready(node) and has_out_of_service_taint(node)
+        node = lister.get(NODES, "", key)
+        old = self._deadlines.pop(key, {})
+        was_untainted = key in self._untainted
+        self._untainted.discard(key)
+        if node is None:  # The pod garbage collector deletes the pods of a deleted node.
+            return ReconcileResult()
+        kept = {} if was_untainted else old
+        new: dict[str, tuple[_Deadline, JsonObject]] = {}
         actions: list[Action] = []
+        if taints := _list_no_execute_taints(node):
+            self._deadlines[key] = new
+        out_of_service = not is_node_ready(node) and has_out_of_service_taint(node)
         requeue_at = inf
-        for pod in lister.list_by_field(PODS, "spec.nodeName", key):
+        for pod in lister.list_by_field(PODS, "spec.nodeName", key) if taints else ():
+            uid = pod["metadata"]["uid"]
             if pod_state.is_terminating(pod):
                 if out_of_service:
                     actions += _plan_force_deletion(pod, node)
-                if reference := pending.pop(pod["metadata"]["uid"], None):
-                    self._pending.setdefault(key, []).append(reference)
+                if uid in kept:
+                    new[uid] = kept[uid]
                 continue
-            due, taint_key = min(_iter_eviction_times(pod, taints, seen, now))
-            if due < inf:
-                pending.pop(pod["metadata"]["uid"], None)
-            if due <= now:
-                actions += _plan_eviction(pod, node, taint_key, now)
-            elif due < inf:
-                self._pending.setdefault(key, []).append(build_object_reference("v1", "Pod", pod))
-                requeue_at = min(requeue_at, due)
-        # The other pods that awaited eviction are gone, or now tolerate the taints forever.
-        actions += (_build_eviction_event(pod, "Cancelling deletion of") for pod in pending.values())
-        return ReconcileResult(tuple(actions), None if requeue_at == inf else requeue_at)
+            deadline = _compute_deadline(pod, taints, kept[uid][0] if uid in kept else None, now)
+            new[uid] = (deadline, build_object_reference("v1", "Pod", pod))
+            if deadline.time <= now:
+                actions += _plan_eviction(pod, node, deadline.taint_key, now)
+            else:
+                requeue_at = min(requeue_at, deadline.time)
+        cancellations = (
+            _build_eviction_event(reference, "Cancelling deletion of")
+            for uid, (deadline, reference) in old.items()
+            if now < deadline.time < inf and (was_untainted or uid not in new or new[uid][0] != deadline)
+        )
+        return ReconcileResult((*cancellations, *actions), None if requeue_at == inf else requeue_at)
 
-    def get_eviction_time(self, pod: JsonObject, node: JsonObject, now: float) -> float:
-        """Return the Unix time at which the node's present taints evict a pod, or infinity."""
-        taints = [taint for taint in _get_taints(node) if taint["effect"] == NO_EXECUTE]
-        seen = _compute_taint_times(taints, self._first_seen.get(get_name(node), {}), now)
-        return min((time for time, _ in _iter_eviction_times(pod, taints, seen, now)), default=inf)
-
-
-def _compute_taint_times(taints: Iterable[JsonObject], known: Mapping[str, float], now: float) -> dict[str, float]:
-    """Return the Unix time from which the tolerations of each taint count, by its key."""
-    return {
-        taint["key"]: min(now, known.get(taint["key"]) or _get_node_failure_taint_time(taint) or now)
-        for taint in taints
-    }
+    def forecast_eviction_time(self, pod: JsonObject, node: JsonObject, unreachable_at: float, now: float) -> float:
+        """Return the Unix time of a pod's eviction, or infinity, if its node is also tainted at `unreachable_at`."""
+        known, _ = self._deadlines.get(get_name(node), {}).get(pod["metadata"]["uid"], (None, None))
+        time = _compute_deadline(pod, _list_no_execute_taints(node), known, now).time
+        if time < inf and is_tolerated({"key": UNREACHABLE, "effect": NO_EXECUTE}, pod["spec"].get("tolerations")):
+            return time
+        return min(time, unreachable_at + compute_tolerated_seconds(pod))
 
 
-def _iter_eviction_times(
-    pod: JsonObject, taints: Iterable[JsonObject], seen: Mapping[str, float], now: float
-) -> Iterator[tuple[float, str]]:
-    """Yield the Unix time at which each taint evicts a pod, with the taint's key."""
-    bound_at = min(now, _get_binding_time(pod))
+def _list_no_execute_taints(node: JsonObject) -> list[JsonObject]:
+    return [taint for taint in _get_taints(node) if taint["effect"] == NO_EXECUTE]
+
+
+def _compute_deadline(pod: JsonObject, taints: Iterable[JsonObject], known: _Deadline | None, now: float) -> _Deadline:
+    """Return a pod's deadline. `known` is the previous result, or None if the pod or the taints are new."""
+    deadlines = []
     for taint in taints:
-        start = max(seen[taint["key"]], bound_at)  # A pod that arrives later still gets its full toleration.
-        yield start + compute_tolerated_seconds(pod, taint["key"], taint.get("value", "")), taint["key"]
+        if not is_tolerated(taint, pod["spec"].get("tolerations")):
+            return _Deadline(now, taint["key"])
+        start = now
+        if known is None and (added := _get_node_failure_taint_time(taint)):
+            start = min(now, max(added, _get_binding_time(pod)))  # A pod that arrives later gets its full toleration.
+        seconds = compute_tolerated_seconds(pod, taint["key"], taint.get("value", ""))
+        deadlines.append(_Deadline(start + seconds, taint["key"]))
+    earliest = min(deadlines, default=_Deadline(inf, ""))
+    return known if known is not None and known.time < inf and earliest.time < inf else earliest
 
 
 def _get_node_failure_taint_time(taint: JsonObject) -> float | None:

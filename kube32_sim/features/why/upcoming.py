@@ -25,7 +25,7 @@ from kube32_sim.apimachinery.util.durations import format_duration
 from kube32_sim.apimachinery.util.terminal import format_noun_and_names
 from kube32_sim.apis.core.node_state import LEASE_NAMESPACE, is_node_ready
 from kube32_sim.apis.core.pod.state import is_terminating
-from kube32_sim.apis.core.taints import NO_EXECUTE, UNREACHABLE, compute_tolerated_seconds
+from kube32_sim.apis.core.taints import NO_EXECUTE, UNREACHABLE
 from kube32_sim.apis.sim.annotations import get_fault_period, get_node_fault, get_reconnect_time
 from kube32_sim.client.runtime.controller import Controller
 from kube32_sim.features.external_kubelets import MAX_HINTS, ExternalKubelets
@@ -225,7 +225,7 @@ class Forecast:
         evictor = self._controllers.find_controller(TaintEvictionController)
         if evictor is None or is_terminating(pod):
             return inf
-        return min(evictor.get_eviction_time(pod, node, self._now), tainted_at + compute_tolerated_seconds(pod))
+        return evictor.forecast_eviction_time(pod, node, tainted_at, self._now)
 
     def _iter_container_backoffs(self, pod: JsonObject) -> Iterator[_Entry]:
         for container, time in self._list_backoffs(pod).items():
