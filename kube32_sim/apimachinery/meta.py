@@ -181,3 +181,9 @@ def get_phase(obj: JsonObject) -> str:
 
 def list_or_empty(value: Any) -> list[Any]:
     return value if isinstance(value, list) else []
+
+
+def get_event_time(event: JsonObject) -> str:
+    """Return when a core/v1 Event last occurred, in whole seconds so that the times of both Event APIs sort alike."""
+    paths = ("series.lastObservedTime", "lastTimestamp", "eventTime", "metadata.creationTimestamp")
+    return next((f"{time[:19]}Z" for path in paths if (time := get_nested(event, path))), "")

@@ -14,6 +14,7 @@ from typing import Any
 import orjson
 
 from kube32_sim.apimachinery import errors, group_resources
+from kube32_sim.apimachinery.clock.timestamps import format_rfc3339
 from kube32_sim.apimachinery.clock.virtual import is_tracked_by_virtual_clock
 from kube32_sim.apimachinery.field_selectors import compile_field_selector
 from kube32_sim.apimachinery.options import parse_delete_options, parse_resource_version
@@ -350,10 +351,8 @@ class LocalClient(EventClient, HeartbeatClient):
         del event["apiVersion"], event["kind"]
         await self._event_writer.create(request, event)
 
-    async def repeat_event(self, namespace: str, name: str, fields: JsonObject) -> None:
-        request = self._build_request(self._resolve_type(EVENTS), namespace, name)._replace(
-            time=fields["lastTimestamp"]
-        )
+    async def repeat_event(self, namespace: str, name: str, fields: JsonObject, time: float) -> None:
+        request = self._build_request(self._resolve_type(EVENTS), namespace, name)._replace(time=format_rfc3339(time))
         await self._registry.patch(request, lambda current: orjson.loads(orjson.dumps(current | fields)))
 
     async def update(self, resource: Resource, namespace: str, obj: JsonObject, *, subresource: str = "") -> JsonObject:

@@ -260,8 +260,8 @@ class EventClient(ABC):
         """Store an Event from `recorder.build_event`, which must not be used again. Raise ApiError like `create`."""
 
     @abstractmethod
-    async def repeat_event(self, namespace: str, name: str, fields: JsonObject) -> None:
-        """Set top-level fields of an Event, as if at their `lastTimestamp`. Raise ApiError like `patch`."""
+    async def repeat_event(self, namespace: str, name: str, fields: JsonObject, time: float) -> None:
+        """Set top-level fields of an Event, as if at the Unix time `time`. Raise ApiError like `patch`."""
 
 
 class HeartbeatClient(ABC):

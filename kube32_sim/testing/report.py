@@ -11,6 +11,7 @@ from math import ceil, inf
 
 from kube32_sim.apimachinery.clock.real import RealClock
 from kube32_sim.apimachinery.clock.virtual import VirtualClock
+from kube32_sim.apimachinery.meta import get_event_time
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.durations import format_duration
 from kube32_sim.apis.core.pod.state import is_ready
@@ -23,7 +24,6 @@ from kube32_sim.cluster.python_api.wait import (
     format_local_output,
     format_pod_problems,
     format_section,
-    get_event_time,
 )
 from kube32_sim.features.boards.hints import collect_hints
 from kube32_sim.features.request_log import ClientRequest

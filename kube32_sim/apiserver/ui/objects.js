@@ -134,9 +134,10 @@ export function eventRecord(event) {
   const { kind = "", namespace = "", name = "" } = event.involvedObject ?? {};
   const warning = event.type === "Warning";
   const count = event.series?.count ?? event.count ?? 1;
+  const last = event.series?.lastObservedTime ?? event.lastTimestamp;
   return {
     uid: event.metadata.uid,
-    time: event.lastTimestamp ?? event.eventTime ?? event.firstTimestamp ?? event.metadata.creationTimestamp,
+    time: last ?? event.eventTime ?? event.firstTimestamp ?? event.metadata.creationTimestamp,
     warning,
     title: (warning ? "Warning: " : "") + (event.reason ?? ""),
     about: { kind, namespace, name },

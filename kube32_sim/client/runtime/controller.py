@@ -121,7 +121,7 @@ class Emit:
         involved_object: The ObjectReference of the involved object.
         type: Normal or Warning.
         component: The event's source, such as `deployment-controller`.
-        action: Set for a component that uses events.k8s.io upstream. The event then has that API's fields too.
+        action: Set for a component that uses events.k8s.io upstream. The event then has only that API's fields.
         is_quota_denial: Whether the event reports a request that exceeded a ResourceQuota. It is not stored.
     """
 

@@ -74,23 +74,21 @@ def build_event(emit: Emit, name: str, first_seen: float, last_seen: float, coun
         "involvedObject": {name: value for name, value in emit.involved_object.items() if value},
         "reason": emit.reason,
         "message": emit.message,
-        "source": source,
-        "firstTimestamp": format_rfc3339(first_seen),
-        "lastTimestamp": format_rfc3339(last_seen),
-        "count": count,
+        **({"source": {}} if emit.action else {"source": source, "firstTimestamp": format_rfc3339(first_seen)}),
+        **_build_repetition(emit, count, last_seen),
         "type": emit.type,
         "reportingComponent": emit.component,
         "reportingInstance": host,
         "eventTime": None,
     }
     if emit.action:
-        event["action"] = emit.action
+        event |= {"action": emit.action, "firstTimestamp": None, "lastTimestamp": None}
         event["eventTime"] = format_rfc3339_micro(first_seen)
         event["reportingInstance"] = f"{emit.component}-kube32-sim"
         event["message"] = _truncate_note(emit.message)
     if not emit.message:
         del event["message"]
-    return event | _build_series(emit, count, last_seen)
+    return event
 
 
 def _truncate_note(message: str) -> str:
@@ -101,9 +99,11 @@ def _truncate_note(message: str) -> str:
     return encoded[: MAX_NOTE_BYTES - len(suffix)].decode(errors="ignore") + suffix
 
 
-def _build_series(emit: Emit, count: int, last_seen: float) -> JsonObject:
-    """Return the field with which events.k8s.io counts repetitions, or nothing if the event does not need it."""
-    if not emit.action or count == 1:
+def _build_repetition(emit: Emit, count: int, last_seen: float) -> JsonObject:
+    """Return the fields that count an event's occurrences. events.k8s.io has its own, and only from the second on."""
+    if not emit.action:
+        return {"lastTimestamp": format_rfc3339(last_seen), "count": count}
+    if count == 1:
         return {}
     return {"series": {"count": count, "lastObservedTime": format_rfc3339_micro(last_seen)}}
 
@@ -287,12 +287,11 @@ class EventRecorder:
 
         If the Event was deleted, the entry is reset to a single occurrence.
         """
-        patch = {"count": entry.count, "lastTimestamp": format_rfc3339(entry.last_seen)}
-        patch |= _build_series(emit, entry.count, entry.last_seen)
+        patch = _build_repetition(emit, entry.count, entry.last_seen)
         client = self._select_client(emit)
         try:
             if isinstance(client, EventClient):
-                await client.repeat_event(_get_event_namespace(emit), entry.name, patch)
+                await client.repeat_event(_get_event_namespace(emit), entry.name, patch, entry.last_seen)
             else:
                 await client.patch(EVENTS, _get_event_namespace(emit), entry.name, patch)
         except ApiError as error:

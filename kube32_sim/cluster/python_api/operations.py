@@ -14,6 +14,7 @@ from typing import Any, Literal, Unpack
 import orjson
 
 from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.meta import get_event_time
 from kube32_sim.apimachinery.options import LogOptions
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.selectors import compile_label_selector
@@ -49,7 +50,6 @@ from kube32_sim.cluster.python_api.wait import (
     RunningCluster,
     format_event,
     format_section,
-    get_event_time,
     poll_real_time,
 )
 from kube32_sim.fault_kinds import ApiFaultName, NodeFaultName, PodFaultName

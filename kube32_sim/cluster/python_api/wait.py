@@ -14,7 +14,7 @@ from kube32_sim.apimachinery.clock.real import IDLE_POLL_SECONDS, RealClock
 from kube32_sim.apimachinery.clock.timestamps import format_rfc3339
 from kube32_sim.apimachinery.clock.virtual import VirtualClock
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.apimachinery.meta import get_conditions
+from kube32_sim.apimachinery.meta import get_conditions, get_event_time
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.util.durations import format_duration, to_seconds
 from kube32_sim.apimachinery.util.terminal import escape_unprintable
@@ -90,10 +90,6 @@ def format_local_output(runtime: ContainerRuntime) -> Iterable[str]:
     """Yield a section with the last log lines of each local program that is running."""
     for container, output in list_local_output(runtime).items():
         yield from format_section(f"log of the local program in pod/{container}", output, last=True)
-
-
-def get_event_time(event: JsonObject) -> str:
-    return str(event.get("lastTimestamp") or event.get("eventTime") or event["metadata"].get("creationTimestamp") or "")
 
 
 def format_event(event: JsonObject) -> str:

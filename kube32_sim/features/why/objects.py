@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 
 from kube32_sim.apimachinery.group_resources import NODES, PODS
-from kube32_sim.apimachinery.meta import get_annotations, get_conditions, get_controller_of, get_name
+from kube32_sim.apimachinery.meta import get_annotations, get_conditions, get_controller_of, get_event_time, get_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.terminal import format_noun_and_names, pluralize
 from kube32_sim.apis.core.node_state import get_node_type_name, has_simulated_kubelet, reports_free_resources
@@ -173,7 +173,7 @@ def describe_events(events: Sequence[JsonObject]) -> list[str]:
     """Return a line for each of the latest warning Events."""
     # NodeNotReady repeats the Ready condition, and would remain a problem after the node has recovered.
     warnings = [event for event in events if event.get("type") == "Warning" and event.get("reason") != "NodeNotReady"]
-    warnings.sort(key=lambda event: event.get("lastTimestamp") or event["metadata"].get("creationTimestamp") or "")
+    warnings.sort(key=get_event_time)
     lines = (join_details(f"Event {event.get('reason', '')}", event.get("message")) for event in warnings)
     return list(dict.fromkeys(lines))[-MAX_PROBLEMS:]
 

@@ -19,15 +19,12 @@ pytestmark = pytest.mark.slow
 EVENT_APIS = (EVENTS, Resource("events.k8s.io", "v1", "events"))
 REASONS = ("SuccessfulCreate", "Scheduled", "FailedScheduling")
 COMPARED_VALUES = ("type", "action", "reportingComponent", "reportingController")
-# The simulated scheduler also sets these deprecated fields, as docs/reference/kube-scheduler.md says.
-DEPRECATED_FIELDS = ("source", "count", "firsttimestamp", "lasttimestamp")
 
 
 def describe(event: JsonObject) -> JsonObject:
     """Return the fields that are set, with the values that must be equal."""
     fields = {name: value if name in COMPARED_VALUES else "set" for name, value in event.items() if value}
-    ignored = ("apiversion", "kind", "series", *(DEPRECATED_FIELDS if event.get("action") else ()))
-    return {name: value for name, value in fields.items() if name.lower().removeprefix("deprecated") not in ignored}
+    return {name: value for name, value in fields.items() if name not in ("apiVersion", "kind", "series")}
 
 
 async def provoke_events(client: Client) -> dict[tuple[str, str], JsonObject]:

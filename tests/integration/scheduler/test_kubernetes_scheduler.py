@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from kube32_sim import Cluster
-from kube32_sim.apimachinery.meta import find_condition
+from kube32_sim.apimachinery.meta import find_condition, get_event_time
 from kube32_sim.client import (
     BUDGETS,
     CLAIMS,
@@ -63,11 +63,27 @@ async def test_unschedulable_pod_is_retried_on_change_or_after_five_minutes(harn
         "preemption: 0/1 nodes are available: 1 Preemption is not helpful for scheduling."
     )
     assert scheduling_message(await harness.get("p")) == message
-    assert [(event["message"], event["count"]) for event in await harness.events("FailedScheduling")] == [(message, 1)]
+    assert [event["message"] for event in await harness.events("FailedScheduling")] == [message]
     await harness.cluster.advance(2)
-    assert [event["count"] for event in await harness.events("FailedScheduling")] == [2]
+    assert [event["series"]["count"] for event in await harness.events("FailedScheduling")] == [2]
     await harness.node("n2", cpu="4")
     assert await placements(harness, "p") == ["n2"]
+
+
+async def test_events_lack_the_deprecated_fields(harness: SchedulerHarness) -> None:
+    await harness.pod("p", cpu="3")
+    await harness.cluster.advance(301)
+    await harness.node("n2", cpu="4")
+    assert await placements(harness, "p") == ["n2"]
+    (failed,) = await harness.events("FailedScheduling")
+    (scheduled,) = await harness.events("Scheduled")
+    for event in (failed, scheduled):
+        assert event["source"] == {}
+        assert event["firstTimestamp"] is None
+        assert event["lastTimestamp"] is None
+        assert "count" not in event
+    assert "series" not in scheduled
+    assert get_event_time(failed) == failed["series"]["lastObservedTime"].partition(".")[0] + "Z"
 
 
 async def test_explanation_lists_rejection_reason_per_node(harness: SchedulerHarness) -> None:

@@ -66,7 +66,7 @@ async def test_pod_uses_profile_of_its_scheduler_name(scheduler: str, expected: 
     async with start_harness(profile="kubernetes", scheduler_config=config) as harness:
         assert await place_two_pods(harness, scheduler) == expected
         events = await harness.events("Scheduled")
-        assert [event["source"]["component"] for event in events] == [scheduler for node in expected if node]
+        assert [event["reportingComponent"] for event in events] == [scheduler for node in expected if node]
 
 
 async def test_copy_keeps_config_after_file_is_deleted(tmp_path: Path) -> None:
