@@ -21,8 +21,14 @@ def derive_copy_options(template: ServeOptions, overrides: Mapping[str, Any]) ->
     inherited = replace(template, **defaults, port=0)
     for name in _FIXED:
         value = getattr(inherited, name)
-        if name in overrides and SERVE_OPTIONS[name].resolve(overrides[name]) != value:
+        if name in overrides and _changes_store(inherited, name, overrides[name]):
             raise OptionError(
                 f"a copy cannot change {name} from {value!r} to {overrides[name]!r}; set it for the template"
             )
     return replace(inherited, **overrides)
+
+
+def _changes_store(options: ServeOptions, name: str, value: Any) -> bool:
+    if name == "profile":  # A restart can change between kube32 and kestrel, which differ only in the scheduler.
+        return ServeOptions(profile=value).base_profile != options.base_profile
+    return bool(SERVE_OPTIONS[name].resolve(value) != getattr(options, name))

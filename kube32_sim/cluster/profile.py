@@ -1,6 +1,7 @@
 """Define the `kube32` and `kubernetes` profiles, which select the system that a cluster simulates.
 
-The `cluster` package resolves the profile and passes the relevant settings to each component.
+The `cluster` package resolves the profile and passes the relevant settings to each component. `--profile kestrel` is
+no third profile, but `kube32` with Kestrel's scheduler.
 """
 
 from __future__ import annotations
@@ -138,11 +139,11 @@ def resolve_profile(options: ServeOptions) -> Profile:
     base = KUBERNETES if options.profile == KUBERNETES.name else KUBE32
     selection = select_controllers(options.controllers, base.name, CONTROLLERS, UNSIMULATED_CONTROLLERS)
     controllers = {row.name: row for row in selection.enabled}
-    if options.scheduler_profile not in (None, KUBE32.scheduler) and "scheduler" not in controllers:
-        raise OptionError(
-            f"--scheduler-profile {options.scheduler_profile} requires the scheduler, which --controllers disables"
-        )
-    scheduler = options.scheduler_profile or base.scheduler
+    selected = "kestrel" if options.profile == "kestrel" else options.scheduler_profile
+    if selected not in (None, KUBE32.scheduler) and "scheduler" not in controllers:
+        flag = "--scheduler-profile" if options.scheduler_profile else "--profile"
+        raise OptionError(f"{flag} {selected} requires the scheduler, which --controllers disables")
+    scheduler = selected or base.scheduler
     if options.scheduler_config is not None:
         if "scheduler" not in controllers:
             raise OptionError("--scheduler-config requires the scheduler, which --controllers disables")

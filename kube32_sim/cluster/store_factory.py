@@ -72,7 +72,7 @@ def _encode_profile(options: ServeOptions) -> bytes:
     With a single entry, replicas agree on both, and a version that knows no firmware refuses the store.
     """
     firmware = "" if get_firmware(options.firmware) is BASELINE else f"/{options.firmware}"
-    return f"{options.profile or DEFAULT_PROFILE}{firmware}".encode()
+    return f"{options.base_profile}{firmware}".encode()
 
 
 def _apply_stored_profile(options: ServeOptions, record: bytes) -> ServeOptions:
@@ -84,7 +84,7 @@ def _apply_stored_profile(options: ServeOptions, record: bytes) -> ServeOptions:
     profile, _, name = (record.decode() or DEFAULT_PROFILE).partition("/")
     firmware = (name or BASELINE.name) if profile == DEFAULT_PROFILE else None
     stored = f"the {profile} profile"
-    if options.profile not in (None, profile):
+    if options.profile is not None and options.base_profile != profile:
         option = f"--profile {options.profile}"
     elif options.strict and profile != DEFAULT_PROFILE:
         option = "--strict"
@@ -92,7 +92,7 @@ def _apply_stored_profile(options: ServeOptions, record: bytes) -> ServeOptions:
         option = f"--firmware {options.firmware}"
         stored = f"the {firmware} firmware" if firmware else stored
     else:
-        return replace(options, profile=profile, firmware=firmware)
+        return replace(options, profile=options.profile or profile, firmware=firmware)
     raise StoreError(
         f"{option} conflicts with --store {options.store}, which has {stored}; omit {option} or use another store"
     )

@@ -29,13 +29,13 @@ from kube32_sim.options.nodes import (
     BOARDS,
     DEFAULT_BOARD,
     DEFAULT_NODE_COUNT,
+    DEFAULT_PROFILE,
     DEFAULT_WORKER_BOARD,
     LINUX,
     MAX_BOARDS,
     MAX_BOARDS_PER_TYPE,
     MAX_LINUX_NODES,
     NODE_PREFIX,
-    PROFILES,
     RENEWALS_PER_LEASE,
     HeartbeatConfig,
     get_default_node_type,
@@ -71,7 +71,7 @@ from kube32_sim.options.values import (
     Time,
 )
 
-ProfileName: TypeAlias = Literal["kube32", "kubernetes"]
+ProfileName: TypeAlias = Literal["kube32", "kestrel", "kubernetes"]
 FirmwareName: TypeAlias = Literal["baseline", "0.1"]
 SchedulerName: TypeAlias = Literal["kube32", "kestrel", "kubernetes"]
 ClockMode: TypeAlias = Literal["real", "virtual", "ticking", "shared"]
@@ -195,8 +195,9 @@ class ServeOptions(OptionSet):
         section=Section.NODES,
     ).field()
     profile: str | None = Option(
-        Choice(PROFILES),
-        help="System to simulate: kube32 or kubernetes.",
+        Choice(get_args(ProfileName)),
+        help="System to simulate: kube32 (ESP32 boards), kestrel (kube32 with Kestrel's scheduling rules, which add "
+        "CPU, taints, affinity and preemption) or kubernetes (Linux nodes).",
         default_text="the profile of an existing store, or kube32",
         section=Section.SIMULATION,
         common=True,
@@ -466,6 +467,11 @@ class ServeOptions(OptionSet):
         _check_replica_options(self)
 
     @property
+    def base_profile(self) -> str:
+        """The profile that stores and snapshots remember. `kestrel` is `kube32` with another scheduler."""
+        return "kubernetes" if self.profile == "kubernetes" else DEFAULT_PROFILE
+
+    @property
     def heartbeat(self) -> HeartbeatConfig:
         """The heartbeat timing. An unset Lease duration or renewal interval is derived from the other."""
         lease = self.node_lease_duration_seconds
@@ -655,6 +661,13 @@ def _check_nodes(options: ServeOptions) -> None:
 
 
 def _check_profiles(options: ServeOptions) -> None:
+    if options.profile == "kestrel" and (
+        options.scheduler_config or options.scheduler_profile not in (None, "kestrel")
+    ):
+        other = "--scheduler-config" if options.scheduler_config else f"--scheduler-profile {options.scheduler_profile}"
+        raise OptionError(
+            f"--profile kestrel and {other} select different schedulers; omit one, or use --profile kube32"
+        )
     if options.scheduler_config is not None and options.scheduler_profile not in (None, "kubernetes"):
         raise OptionError(
             f"--scheduler-config requires --scheduler-profile kubernetes, not {options.scheduler_profile}"

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from kube32_sim.cli.arguments.flags import add_flag, add_serve_flags
 from kube32_sim.cli.arguments.parser import SERVER_LOOKUP_HELP, Commands, add_command, add_replica_options
-from kube32_sim.options import DEFAULT_PROFILE, PROFILES, SERVE_OPTIONS
+from kube32_sim.options import DEFAULT_PROFILE, SERVE_OPTIONS
 
 
 def add_parser(commands: Commands) -> None:
@@ -30,14 +30,12 @@ def add_parser(commands: Commands) -> None:
         metavar="N",
         help="Number of nodes. Multiple nodes are named NAME-0, NAME-1 and so on. (default: %(default)s)",
     )
-    parser.add_argument(
-        "--profile",
-        choices=PROFILES,
-        default=DEFAULT_PROFILE,
-        metavar="NAME",
-        help="Kubelet behavior to simulate: kube32 or kubernetes. Should match the server's --profile. "
-        "(default: %(default)s)",
+    profile = SERVE_OPTIONS["profile"]._replace(
+        help="Kubelet behavior to simulate: kube32, kestrel (the same as kube32) or kubernetes. Should match the "
+        "server's --profile.",
+        default_text=DEFAULT_PROFILE,
     )
+    add_flag(parser, "profile", profile)
     firmware = SERVE_OPTIONS["firmware"]._replace(default_text="baseline; should match the server's --firmware")
     add_flag(parser, "firmware", firmware)
     parser.add_argument(

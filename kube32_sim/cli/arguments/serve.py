@@ -28,6 +28,7 @@ def add_parser(commands: Commands) -> None:
             "Start a cluster with two nodes": "",
             "Start five C3 boards on a free port": "--port 0 --kubeconfig ./kubeconfig --nodes 5 --board esp32-c3",
             "Mix node types": "--nodes esp32-s3=20,esp32-c3=5",
+            "Schedule with taints, affinity and preemption": "--profile kestrel",
             "Persist objects across restarts": "--store sqlite:cluster.db",
             "Accept authenticated remote clients": "--host 0.0.0.0 --tls-self-signed --token-file tokens.csv",
             "Simulate only a Kubernetes API server": "--profile kubernetes --controllers none --nodes 0",

@@ -40,14 +40,14 @@ def _build_kubelet_runner(parsed: argparse.Namespace) -> Work:
         raise OptionError(
             format_invalid_value("--name", parsed.name, "must be a lowercase RFC 1123 subdomain such as node-1")
         )
-    heartbeat = ServeOptions(
+    options = ServeOptions(
         profile=parsed.profile,
         firmware=parsed.firmware,
         node_lease_duration_seconds=parsed.node_lease_duration_seconds,
         node_status_update_frequency=parsed.node_status_update_frequency,
         lease_interval=parsed.lease_interval,
-    ).heartbeat
-    rules = KUBELET_RULES_BY_PROFILE[parsed.profile]._replace(firmware=get_firmware(parsed.firmware))
+    )
+    rules = KUBELET_RULES_BY_PROFILE[options.base_profile]._replace(firmware=get_firmware(parsed.firmware))
     servers = find_servers(parsed.server, parsed.kubeconfig, context=parsed.context)
 
     async def run_all_kubelets() -> None:
@@ -55,7 +55,7 @@ def _build_kubelet_runner(parsed: argparse.Namespace) -> Work:
         from kube32_sim.kubelet.process import run_kubelets
 
         await run_kubelets(
-            servers, names, board, heartbeat, node_types, rules, allow_real_cluster=parsed.allow_real_cluster
+            servers, names, board, options.heartbeat, node_types, rules, allow_real_cluster=parsed.allow_real_cluster
         )
 
     return run_all_kubelets

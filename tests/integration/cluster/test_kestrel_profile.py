@@ -1,0 +1,88 @@
+"""Test that the profile `kestrel` is `kube32` with Kestrel's scheduler, wherever a profile is selected."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from kube32_sim import Cluster
+from kube32_sim.cli.arguments import build_parser
+from kube32_sim.cli.arguments.serve import build_serve_options
+from kube32_sim.client import PODS
+from kube32_sim.options import OptionError
+from kube32_sim.storage.interface import StoreError
+from tests.support.objects import named_pod, pod
+
+KESTREL = {"profile": "kestrel", "clock": "virtual"}
+
+
+async def counts_cpu(cluster: Cluster) -> bool:
+    """Return whether the scheduler refuses a pod for its CPU request, which kube32's ignores."""
+    created = await cluster.client.create(PODS, "default", pod("large", requests={"cpu": "100"}))
+    await cluster.client.delete(PODS, "default", "large")
+    await cluster.advance("1m")
+    return "nodeName" not in created["spec"]
+
+
+@pytest.mark.parametrize("options", [{}, {"strict": True}, {"firmware": "0.1"}, {"scheduler_profile": "kestrel"}])
+async def test_serve_option_selects_kestrel_for_boards(options: dict[str, Any]) -> None:
+    parsed = build_serve_options(build_parser().parse_args(["serve", "--profile", "kestrel"]))
+    async with Cluster(parsed, port=0, clock="virtual", **options) as cluster:
+        assert cluster.profile.name == "kube32"
+        assert await counts_cpu(cluster)
+
+
+@pytest.mark.kube32(profile="kestrel")
+def test_marker_selects_kestrel_for_boards(kube32) -> None:
+    kube32.patch("node/esp32-node-01", {"spec": {"taints": [{"key": "a", "effect": "NoSchedule"}]}})
+    assert kube32.create(named_pod("p"))["spec"]["nodeName"] == "esp32-node-02"
+
+
+@pytest.mark.parametrize(
+    ("options", "message"),
+    [
+        ({"scheduler_profile": "kube32"}, "--profile kestrel and --scheduler-profile kube32 select different"),
+        ({"scheduler_config": {}}, "--profile kestrel and --scheduler-config select different"),
+        ({"controllers": "none"}, "--profile kestrel requires the scheduler"),
+    ],
+)
+def test_conflict_names_the_option_that_was_given(options: dict[str, Any], message: str) -> None:
+    with pytest.raises(OptionError, match=message):
+        Cluster(**KESTREL, **options)
+
+
+@pytest.mark.parametrize(
+    ("first", "second", "uses_kestrel"),
+    [("kestrel", "kestrel", True), ("kube32", "kestrel", True), ("kestrel", "kube32", False), ("kestrel", None, False)],
+)
+async def test_store_is_shared_with_kube32(first: Any, second: Any, uses_kestrel: bool, tmp_path: Path) -> None:
+    store = f"sqlite:{tmp_path / 'store'}"
+    async with Cluster(profile=first, clock="virtual", store=store):
+        pass
+    async with Cluster(profile=second, clock="virtual", store=store) as cluster:
+        assert await counts_cpu(cluster) is uses_kestrel
+
+
+async def test_store_of_kubernetes_is_refused(tmp_path: Path) -> None:
+    store = f"sqlite:{tmp_path / 'store'}"
+    async with Cluster(profile="kubernetes", clock="virtual", store=store):
+        pass
+    with pytest.raises(StoreError, match=r"--profile kestrel conflicts with .* the kubernetes profile"):
+        await Cluster(**KESTREL, store=store).start()
+
+
+@pytest.mark.parametrize(
+    ("profile", "overrides", "uses_kestrel"),
+    [("kestrel", {}, True), ("kube32", {"profile": "kestrel"}, True), ("kestrel", {"profile": "kube32"}, False)],
+)
+async def test_copy_keeps_or_changes_the_scheduler(profile: Any, overrides: dict[str, Any], uses_kestrel: bool) -> None:
+    async with Cluster(profile=profile, clock="virtual") as template, template.copy(**overrides) as copy:
+        assert await counts_cpu(copy) is uses_kestrel
+
+
+async def test_copy_of_kubernetes_cannot_change_to_kestrel() -> None:
+    async with Cluster(profile="kubernetes", clock="virtual") as template:
+        with pytest.raises(OptionError, match="cannot change profile from 'kubernetes' to 'kestrel'"):
+            template.copy(profile="kestrel")
