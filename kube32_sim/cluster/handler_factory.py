@@ -38,8 +38,10 @@ from kube32_sim.features.kubectl_hints import KubectlHints
 from kube32_sim.features.snapshot.handback import wrap_with_handback
 from kube32_sim.features.status_refusals import wrap_with_refusal_log
 from kube32_sim.features.strict.filter import StrictFilter
+from kube32_sim.features.strict.ignored_fields import WarningRules
 from kube32_sim.features.strict.warnings import wrap_with_warnings
 from kube32_sim.options import ServeOptions
+from kube32_sim.scheduler.algorithms import load_algorithm
 from kube32_sim.storage.watch import WatchBroadcaster
 
 
@@ -112,7 +114,8 @@ def _list_clock_middleware(options: ServeOptions, simulation: SimulationParts) -
 def _list_middleware(profile: Profile, registry: Registry, faults: FaultMiddleware) -> list[Middleware]:
     middleware: list[Middleware] = [faults.wrap]
     if profile.api.warn_about_boards:
-        middleware.append(partial(wrap_with_warnings, registry.blobs))
+        rules = WarningRules(load_algorithm(profile.scheduler), strict=profile.api.strict)
+        middleware.append(partial(wrap_with_warnings, registry.blobs, rules))
     return middleware
 
 

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from typing import Any
+from typing import Any, NamedTuple
 
 from kube32_sim.apimachinery.group_resources import DAEMONSETS, DEPLOYMENTS, JOBS, NODES, PODS
 from kube32_sim.apimachinery.meta import get_nested, list_or_empty
 from kube32_sim.apimachinery.types import GroupResource
+from kube32_sim.scheduler.interface import SchedulingAlgorithm
 
 _POD_FIELDS = dict.fromkeys(
     (
@@ -60,31 +61,65 @@ _DEFAULTS = {
 """Server-side defaults, which cause no warning when a client sends back an object that it has read."""
 _COUNTED_RESOURCES = ("memory", "esp32.io/", "esp.io/")
 _MAX_LISTED = 5
+_PRIORITY_FIELDS = ("priority", "priorityClassName")
 
 
-def describe_ignored_fields(group_resource: GroupResource, body: Any) -> list[str]:
+class WarningRules(NamedTuple):
+    """The settings of a server that decide which fields get a warning."""
+
+    scheduler: type[SchedulingAlgorithm]
+    strict: bool = False
+
+
+class Differences(NamedTuple):
+    """The warnings about one write, and whether this server also ignores one of their fields or the whole object."""
+
+    messages: list[str]
+    is_ignored_here: bool = False
+
+
+def describe_ignored_fields(group_resource: GroupResource, body: Any, rules: WarningRules) -> Differences:
     """Return warnings about fields that kube32 ignores and unquoted quantities that it counts as 0.
 
-    `body` is an object, a merge patch or a JSON Patch.
+    `body` is an object, a merge patch or a JSON Patch. A field that the server's scheduler honors is named only in
+    strict mode.
     """
-    fields: list[str] = []
+    fields: list[tuple[str, bool]] = []  # each path, and whether the scheduler honors it
     numbers: list[str] = []
     for obj in map(_expand_operation, body) if isinstance(body, list) else (body,):
         defaults = _DEFAULTS if get_nested(obj, "metadata.uid") else {}
         spec = get_nested(obj, "spec")
-        fields += _find_ignored_fields(spec, IGNORED_FIELDS[group_resource], "spec", defaults)
+        for path, value in _find_ignored_fields(spec, IGNORED_FIELDS[group_resource], "spec", defaults):
+            fields.append((path, _is_honored(group_resource, path, value, rules.scheduler)))
         if group_resource == NODES:
-            fields += (
-                ["spec.taints"] if any(map(_is_scheduling_taint, list_or_empty(get_nested(spec, "taints")))) else []
-            )
+            for taint in filter(_is_scheduling_taint, list_or_empty(get_nested(spec, "taints"))):
+                fields.append(("spec.taints", taint["effect"] in rules.scheduler.honored_taint_effects))
             numbers += _find_unquoted_quantities(get_nested(obj, "status"), "capacity", "allocatable")
         else:
             for container in list_or_empty(get_nested(get_nested(spec, "template.spec") or spec, "containers")):
                 numbers += _find_unquoted_quantities(get_nested(container, "resources"), "requests", "limits")
-    messages = [f"real kube32 ignores {_format_names(fields)}"] if fields else []
+    named = [path for path, is_honored in fields if rules.strict or not is_honored]
+    messages = [f"real kube32 ignores {_format_names(named)}"] if named else []
     if numbers:
         messages.append(f"kube32 counts an unquoted number as 0, so you must quote {_format_names(numbers)}")
-    return messages
+    return Differences(messages, is_ignored_here=not all(is_honored for _, is_honored in fields))
+
+
+def _is_honored(group_resource: GroupResource, path: str, value: Any, scheduler: type[SchedulingAlgorithm]) -> bool:
+    name = path.rpartition(".")[2]
+    # A DaemonSet's controller binds its pods itself. The scheduler reads only their priority, to choose victims.
+    if group_resource == DAEMONSETS and name not in _PRIORITY_FIELDS:
+        return False
+    return name in scheduler.honored_fields and _is_within(value, scheduler.honored_fields[name])
+
+
+def _is_within(value: Any, tree: Mapping[str, Any] | None) -> bool:
+    """Return whether a value sets only fields of `tree`, whose leaves are None."""
+    if tree is None or not isinstance(value, dict | list):
+        return True
+    if isinstance(value, list):
+        return all(_is_within(item, tree) for item in value)
+    return all(name in tree and _is_within(child, tree[name]) for name, child in value.items() if child)
 
 
 def _format_names(names: list[str]) -> str:
@@ -92,14 +127,16 @@ def _format_names(names: list[str]) -> str:
     return ", ".join(unique[:_MAX_LISTED]) + (" and more" if len(unique) > _MAX_LISTED else "")
 
 
-def _find_ignored_fields(obj: Any, tree: Mapping[str, Any], path: str, defaults: Mapping[str, object]) -> Iterator[str]:
+def _find_ignored_fields(
+    obj: Any, tree: Mapping[str, Any], path: str, defaults: Mapping[str, object]
+) -> Iterator[tuple[str, Any]]:
     for name, value in obj.items() if isinstance(obj, dict) else ():
         if name not in tree:
             continue
         if tree[name] is not None:
             yield from _find_ignored_fields(value, tree[name], f"{path}.{name}", defaults)
         elif value not in (None, "", [], {}, _NEUTRAL_VALUES.get(name), defaults.get(name)):
-            yield f"{path}.{name}"
+            yield f"{path}.{name}", value
 
 
 def _find_unquoted_quantities(obj: Any, *sections: str) -> Iterator[str]:

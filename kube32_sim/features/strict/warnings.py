@@ -17,19 +17,19 @@ from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.util.warning_headers import parse_warning_headers
 from kube32_sim.apis.core.pod.validation.containers import PROBES
 from kube32_sim.apis.kube32 import WASM_SHA256, WASM_SIZE, is_sha256
-from kube32_sim.apis.unreconciled_kinds import WARNING_PREFIX
+from kube32_sim.apis.unreconciled_kinds import UNRECONCILED_KINDS, WARNING_PREFIX
 from kube32_sim.apiserver.endpoints.request_context import HandlerFunc, RequestContext
 from kube32_sim.apiserver.endpoints.responses import build_warning_header
 from kube32_sim.apiserver.endpoints.verbs import READ_VERBS
 from kube32_sim.apiserver.registry.kinds.inline_images import BlobStore
 from kube32_sim.features.strict import surface
-from kube32_sim.features.strict.ignored_fields import IGNORED_FIELDS, describe_ignored_fields
+from kube32_sim.features.strict.ignored_fields import IGNORED_FIELDS, Differences, WarningRules, describe_ignored_fields
 
 _HARDWARE_RESOURCE = re.compile(rb'"(?:requests|limits)":\{[^{}]*"(?:esp32\.io|esp\.io|hardware\.kube32\.io)/')
 
 
 def wrap_with_warnings(
-    blobs: BlobStore, handler: HandlerFunc, endpoint: Endpoint, target: RequestTarget
+    blobs: BlobStore, rules: WarningRules, handler: HandlerFunc, endpoint: Endpoint, target: RequestTarget
 ) -> HandlerFunc:
     """Wrap a request handler so that it warns about differences from real kube32."""
     if endpoint.verb in READ_VERBS or not target.resource_type.is_stored:
@@ -42,11 +42,11 @@ def wrap_with_warnings(
             return response
         if isinstance(response, web.Response) and isinstance(response.body, bytes):
             data = await context.request.read() if surface.has_object_body(context) else b""
-            messages = _find_differences(context, data, response.body)
+            messages, is_ignored_here = _find_differences(context, data, response.body, rules)
             if data and has_pod_spec and b"wasm" in response.body:
                 messages += _find_wasm_config_errors(None if "dryRun" in context.query else blobs, response.body)
             if messages:
-                _add_warning(response, messages, response.body)
+                _add_warning(response, Differences(messages, is_ignored_here), response.body)
         return response
 
     return handle_write
@@ -58,24 +58,28 @@ def add_board_warning(
     resource_type: ResourceType,
     body: JsonObject,
     stored: JsonObject,
+    *,
     blobs: BlobStore | None,
+    rules: WarningRules,
 ) -> list[str]:
     """Return the registry's `warnings` about an in-process write, with the one that it would also get over HTTP."""
     group_resource = resource_type.group_resource
     result = orjson.dumps(stored)
     error = surface.check_write(verb, resource_type, body) or _check_stored_size(group_resource, result)
     messages = _describe_rejection(error)
+    ignored = Differences([], is_ignored_here=group_resource in UNRECONCILED_KINDS)
     if group_resource in IGNORED_FIELDS:
-        messages += (*describe_ignored_fields(group_resource, body), *_find_wasm_config_errors(blobs, result))
-    return _merge_warnings(warnings, messages, result) if messages else list(warnings)
+        ignored = describe_ignored_fields(group_resource, body, rules)
+        messages += (*ignored.messages, *_find_wasm_config_errors(blobs, result))
+    return _merge_warnings(warnings, ignored._replace(messages=messages), result) if messages else list(warnings)
 
 
-def _find_differences(context: RequestContext, data: bytes, result: bytes) -> list[str]:
+def _find_differences(context: RequestContext, data: bytes, result: bytes, rules: WarningRules) -> Differences:
     request = context.request
     info = context.info
     group_resource = context.resource_type.group_resource
     error = surface.check_route(request, info) or surface.check_request_size(request, info)
-    messages = []
+    ignored = Differences([], is_ignored_here=group_resource in UNRECONCILED_KINDS)
     if data.startswith(b"k8s\0"):  # Decoding protobuf again is expensive.
         needs_body = error is None and (group_resource in IGNORED_FIELDS or b'"generateName"' in result)
     else:
@@ -84,10 +88,10 @@ def _find_differences(context: RequestContext, data: bytes, result: bytes) -> li
         body = surface.parse_body(context, data)
         error = error or surface.check_body(info, body)
         if group_resource in IGNORED_FIELDS:
-            messages = describe_ignored_fields(group_resource, body)
+            ignored = describe_ignored_fields(group_resource, body, rules)
     if error is None and data:
         error = _check_stored_size(group_resource, result)
-    return _describe_rejection(error) + messages
+    return ignored._replace(messages=_describe_rejection(error) + ignored.messages)
 
 
 def _check_stored_size(group_resource: GroupResource, result: bytes) -> ApiError | None:
@@ -124,16 +128,18 @@ def _find_wasm_config_errors(blobs: BlobStore | None, result: bytes) -> Iterator
             yield f"{WASM_SIZE} should be {size}, the size of the stored module"
 
 
-def _add_warning(response: web.Response, messages: list[str], result: bytes) -> None:
+def _add_warning(response: web.Response, differences: Differences, result: bytes) -> None:
     warnings = parse_warning_headers(response.headers.popall("Warning", ()))
-    response.headers.extend([build_warning_header(text) for text in _merge_warnings(warnings, messages, result)])
+    response.headers.extend([build_warning_header(text) for text in _merge_warnings(warnings, differences, result)])
 
 
-def _merge_warnings(warnings: Sequence[str], messages: list[str], result: bytes) -> list[str]:
-    """Return `warnings` and one more, which joins `messages` and, unless the object uses pins, names another profile.
+def _merge_warnings(warnings: Sequence[str], differences: Differences, result: bytes) -> list[str]:
+    """Return `warnings` and one more, which joins the messages of `differences`.
 
-    A warning that no controller reconciles the kind becomes part of the new one.
+    A warning that no controller reconciles the kind becomes part of the new one. The `kubernetes` profile is advised
+    only if this server ignores a field or the whole object, and never for an object that uses pins.
     """
-    advice = [] if _HARDWARE_RESOURCE.search(result) else ["use --profile kubernetes to simulate Kubernetes"]
     merged = [text for text in warnings if text.startswith(WARNING_PREFIX)]
-    return [*(text for text in warnings if text not in merged), "; ".join(messages + advice + merged)]
+    needs_kubernetes = differences.is_ignored_here and not _HARDWARE_RESOURCE.search(result)
+    advice = ["use --profile kubernetes to simulate Kubernetes"] if needs_kubernetes else []
+    return [*(text for text in warnings if text not in merged), "; ".join(differences.messages + advice + merged)]

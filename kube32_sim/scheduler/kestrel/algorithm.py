@@ -2,14 +2,22 @@
 
 from __future__ import annotations
 
+from kube32_sim.apis.core.pod import REQUIRED
 from kube32_sim.kestrel.bindings import get_eviction_sort_key
 from kube32_sim.kestrel.models import NODE, ZONE, Node, PodSpec
 from kube32_sim.kestrel.preemption import PreemptionEvaluator
+from kube32_sim.kestrel.specs import TAINT_EFFECTS
 from kube32_sim.scheduler.cache import HOSTNAME_LABEL, ZONE_LABEL, PodInfo, SchedulerCache
 from kube32_sim.scheduler.interface import Nomination
 from kube32_sim.scheduler.kestrel.model import MODEL
 from kube32_sim.scheduler.kestrel.translation.affinity import NAMESPACE
 from kube32_sim.scheduler.policy_algorithm import PolicyAlgorithm
+
+_REQUIRED_TERMS = {REQUIRED: {"labelSelector": {"matchLabels": None}, "namespaces": None, "topologyKey": None}}
+_HONORED_FIELDS = {
+    "affinity": {"podAffinity": _REQUIRED_TERMS, "podAntiAffinity": _REQUIRED_TERMS},
+    **dict.fromkeys(("preemptionPolicy", "priority", "priorityClassName", "schedulingGates")),
+}
 
 
 class KestrelAlgorithm(PolicyAlgorithm):
@@ -17,6 +25,8 @@ class KestrelAlgorithm(PolicyAlgorithm):
 
     name = "kestrel"
     model = MODEL
+    honored_fields = _HONORED_FIELDS
+    honored_taint_effects = TAINT_EFFECTS
 
     def __init__(self) -> None:
         super().__init__()

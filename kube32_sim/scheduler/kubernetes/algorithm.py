@@ -26,6 +26,13 @@ class KubernetesAlgorithm(SchedulingAlgorithm):
 
     name = "kubernetes"
     model = MODEL
+    honored_fields = dict.fromkeys(
+        (
+            *("affinity", "preemptionPolicy", "priority", "priorityClassName", "resourceClaims", "resources"),
+            *("schedulerName", "schedulingGates", "topologySpreadConstraints"),
+        )
+    )
+    honored_taint_effects = ("NoSchedule", "NoExecute", "PreferNoSchedule")
 
     def __init__(self, config: SchedulerConfig = DEFAULT_CONFIG) -> None:
         self.config = config

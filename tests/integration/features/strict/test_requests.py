@@ -17,8 +17,9 @@ from kube32_sim.client import CONFIG_MAPS, EVENTS, PODS
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.cluster.python_api.operations import ClusterOperations
 from kube32_sim.features.strict import surface
-from kube32_sim.features.strict.ignored_fields import describe_ignored_fields
+from kube32_sim.features.strict.ignored_fields import WarningRules, describe_ignored_fields
 from kube32_sim.features.strict.warnings import add_board_warning
+from kube32_sim.scheduler.kube32.algorithm import Kube32Algorithm
 from tests.support.objects import (
     config_map,
     config_map_manifest,
@@ -116,7 +117,7 @@ async def test_only_kube32_profile_adds_one_warning(profile: str) -> None:
         ignored = await api("POST", f"{APPS}/deployments", deployment("d", paused=True, minReadySeconds=1))
         for response in (ignored, *await send_rejected_writes(api)):
             assert response.status in (200, 201), response
-            mentions = ["--profile kubernetes" in text for text in response.headers.get("warning", ())]
+            mentions = ["kube32 " in text for text in response.headers.get("warning", ())]
             assert mentions == [True] if profile == "kube32" else not any(mentions), response.headers
 
 
@@ -136,7 +137,9 @@ async def test_requests_and_in_process_writes_get_the_same_warning(message: str,
         (warning,) = response.headers["warning"]
         assert message in warning
         pods = cluster.registry.table.get_by_group_resource(PODS.group_resource)
-        (warning,) = add_board_warning([], "create", pods, obj, response.json(), cluster.registry.blobs)
+        (warning,) = add_board_warning(
+            [], "create", pods, obj, response.json(), blobs=cluster.registry.blobs, rules=WarningRules(Kube32Algorithm)
+        )
         assert message in warning
 
 
@@ -167,7 +170,7 @@ async def test_requests_and_in_process_writes_get_the_same_warning(message: str,
 )
 def test_warning_names_ignored_fields(resource: str, body: Any, expected: str) -> None:
     group, _, plural = resource.rpartition("/")
-    messages = describe_ignored_fields((group, plural), body)
+    messages = describe_ignored_fields((group, plural), body, WarningRules(Kube32Algorithm)).messages
     assert [message[-len(expected) :] for message in messages] == ([expected] if expected else [])
 
 

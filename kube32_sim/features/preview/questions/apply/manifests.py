@@ -33,6 +33,7 @@ from kube32_sim.features.preview.source.decoding import decode_strictly, describ
 from kube32_sim.features.preview.source.described_nodes import complete_node, index_node_types
 from kube32_sim.features.preview.source.kinds import WORKLOAD_KINDS, get_kind_key, is_custom_group
 from kube32_sim.features.preview.warnings import Kind
+from kube32_sim.features.strict.ignored_fields import WarningRules
 from kube32_sim.features.strict.surface import PERSISTED_RESOURCES, check_write
 from kube32_sim.features.strict.warnings import add_board_warning
 from kube32_sim.kubelet.node_types import NodeType
@@ -229,8 +230,15 @@ class Applier:
             result = await self._client.patch(resource, manifest.namespace, manifest.name, patch, kind=kind)
         self.applied.append((manifest, result))
         if not cluster.is_upstream:
+            rules = WarningRules(type(cluster.scheduler.algorithm), strict=cluster.is_strict)
             self._received_warnings = add_board_warning(
-                self._received_warnings, verb, resource_type, manifest.obj, result, cluster.registry.blobs
+                self._received_warnings,
+                verb,
+                resource_type,
+                manifest.obj,
+                result,
+                blobs=cluster.registry.blobs,
+                rules=rules,
             )
 
     def _decode(self, manifest: Manifest, resource_type: ResourceType) -> JsonObject:

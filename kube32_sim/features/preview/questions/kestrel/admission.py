@@ -130,12 +130,14 @@ def _admit(
     ]
     if lenient:
         # A late import saves about 300 ms for previews of files.
+        from kube32_sim.features.strict.ignored_fields import WarningRules
         from kube32_sim.features.strict.warnings import add_board_warning
 
         # Only the copy can tell whether a board could load a module that is not built in.
         if get_image(pod).startswith("wasm://") and find_module_source(pod).kind != "embedded":
             return None
-        texts = add_board_warning(texts, "create", POD, manifest.obj, pod, None)
+        rules = WarningRules(KestrelAlgorithm, strict=state.is_strict)
+        texts = add_board_warning(texts, "create", POD, manifest.obj, pod, blobs=None, rules=rules)
     for text in texts:
         state.warnings.add(Kind.SERVER, f"Pod/{manifest.name}", text=text)
     return pod

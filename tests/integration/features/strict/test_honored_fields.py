@@ -1,0 +1,94 @@
+"""Test that warnings about the fields that kube32 ignores follow the server's scheduler."""
+
+from __future__ import annotations
+
+import json
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from kube32_sim import Cluster
+from tests.support.objects import deployment, named_pod, node, pod, pod_template
+from tests.support.servers import CLONE
+from tests.support.wire import request_once
+
+ADVICE = "; use --profile kubernetes to simulate Kubernetes"
+APPS = "/apis/apps/v1/namespaces/default"
+PODS = "/api/v1/namespaces/default/pods"
+TERM = {"topologyKey": "kubernetes.io/hostname", "labelSelector": {"matchLabels": {"app": "a"}}}
+REQUIRED = {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [TERM]}}
+PREFERRED = {
+    "podAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": [{"weight": 1, "podAffinityTerm": TERM}]}
+}
+SPREAD = [{"maxSkew": 1, "topologyKey": "kubernetes.io/hostname", "whenUnsatisfiable": "DoNotSchedule"}]
+DAEMONS = {"selector": {"matchLabels": {"app": "a"}}, "template": pod_template("a", affinity=REQUIRED)}
+WRITES = {
+    "required": (PODS, pod("p", spec={"affinity": REQUIRED})),
+    "preferred": (PODS, pod("p", spec={"affinity": PREFERRED})),
+    "priority": (PODS, pod("p", spec={"priorityClassName": "system-node-critical"})),
+    "gates": (PODS, pod("p", spec={"schedulingGates": [{"name": "a"}]})),
+    "spread": (PODS, pod("p", spec={"topologySpreadConstraints": SPREAD})),
+    "taint": ("/api/v1/nodes", node("a") | {"spec": {"taints": [{"key": "a", "effect": "NoSchedule"}]}}),
+    "soft-taint": ("/api/v1/nodes", node("a") | {"spec": {"taints": [{"key": "a", "effect": "PreferNoSchedule"}]}}),
+    "paused": (f"{APPS}/deployments", deployment("a", 0, paused=True, template=pod_template("a", affinity=REQUIRED))),
+    "daemons": (f"{APPS}/daemonsets", {"metadata": {"name": "a"}, "spec": DAEMONS}),
+    "rejected": ("/api/v1/namespaces/default/configmaps", {"metadata": {"generateName": "a-"}}),
+}
+
+
+async def get_warning(write: str, **options: Any) -> str:
+    """Return the text of the warning about real kube32 that a write gets, or ""."""
+    async with Cluster(clock="virtual", **options) as cluster:
+        response = await request_once(cluster.port, "POST", *WRITES[write])
+    assert response.status == 201, response
+    return "".join(header.split('"')[1] for header in response.headers.get("warning", ()) if "real " in header)
+
+
+@pytest.mark.parametrize(
+    ("scheduler", "write"),
+    [
+        *(("kestrel", write) for write in ("required", "priority", "gates", "taint")),
+        *(("kubernetes", write) for write in ("required", "preferred", "spread", "soft-taint")),
+    ],
+)
+async def test_honored_field_gets_no_warning(scheduler: str, write: str) -> None:
+    assert await get_warning(write, scheduler_profile=scheduler) == ""
+
+
+@pytest.mark.parametrize(
+    ("scheduler", "write", "field"),
+    [
+        ("kube32", "required", "spec.affinity"),
+        ("kube32", "taint", "spec.taints"),
+        ("kestrel", "preferred", "spec.affinity"),
+        ("kestrel", "spread", "spec.topologySpreadConstraints"),
+        ("kestrel", "soft-taint", "spec.taints"),
+        ("kestrel", "paused", "spec.paused"),
+        ("kestrel", "daemons", "spec.template.spec.affinity"),
+    ],
+)
+async def test_field_that_is_not_honored_gets_a_warning_with_advice(scheduler: str, write: str, field: str) -> None:
+    assert await get_warning(write, scheduler_profile=scheduler) == f"real kube32 ignores {field}{ADVICE}"
+
+
+@pytest.mark.parametrize(("write", "field"), [("required", "spec.affinity"), ("taint", "spec.taints")])
+async def test_strict_mode_names_an_honored_field_without_advice(write: str, field: str) -> None:
+    assert await get_warning(write, scheduler_profile="kestrel", strict=True) == f"real kube32 ignores {field}"
+
+
+async def test_write_that_only_real_boards_reject_gets_no_advice() -> None:
+    assert (await get_warning("rejected")).endswith("so real boards would reject this request")
+
+
+def test_kestrel_preview_of_a_workload_does_not_warn_about_affinity(run_cli) -> None:
+    result = run_cli("preview", "--profile", "kestrel", "--nodes", "2", "-f", CLONE / "examples/spread.yaml")
+    assert result.exit_code == 0
+    assert result.stderr == ""
+
+
+def test_kestrel_preview_of_a_pod_does_not_warn_about_affinity(run_cli, tmp_path: Path) -> None:
+    (tmp_path / "pod.json").write_text(json.dumps(named_pod("p", affinity=REQUIRED)))
+    result = run_cli("preview", "--profile", "kestrel", "--nodes", "2", "-f", tmp_path / "pod.json")
+    assert result.exit_code == 0
+    assert result.stderr == ""
