@@ -61,8 +61,9 @@ def parse_pod_params(value: Any) -> PodParams:
 
 
 def _validate_fields(value: Any, minimums: dict[str, int], *others: str) -> None:
-    if type(value) is not dict or value.keys() != {"prefix", *minimums, *others}:
-        raise InvalidParamsError(f"must be an object with exactly the keys {', '.join(('prefix', *minimums, *others))}")
+    keys = ("prefix", *minimums, *others)
+    if type(value) is not dict or value.keys() != set(keys):
+        raise InvalidParamsError(f"spec: must be an object with exactly the keys {', '.join(keys)}")
     if type(value["prefix"]) is not str or not value["prefix"]:
         raise InvalidParamsError("prefix: must be a non-empty string")
     for name, minimum in minimums.items():

@@ -12,6 +12,7 @@ from kube32_sim.kestrel.generator import InvalidParamsError, compute_fingerprint
 from kube32_sim.kestrel.specs import InvalidSpecError, parse_node, parse_pod
 
 ProgressCallback = Callable[[int], None]  # receives the number of steps completed since the last call
+InvalidCallback = Callable[[int, str], None]  # receives the index of an invalid operation, and what is wrong with it
 
 INVALID_ARGUMENTS = "error: invalid arguments"
 UNKNOWN_OPERATION = "error: unknown operation"
@@ -31,18 +32,37 @@ class OperationError(Exception):
     """An operation was rejected without changing anything. The message is returned as the operation's result."""
 
 
-def run(operations: Sequence[Any], progress: ProgressCallback | None = None) -> list[Any]:
+class InvalidOperationError(OperationError):
+    """An operation is malformed. `problem` says how, because the contract fixes the result."""
+
+    def __init__(self, result: str, problem: str) -> None:
+        super().__init__(result)
+        self.problem = problem
+
+
+def run(
+    operations: Sequence[Any], progress: ProgressCallback | None = None, *, on_invalid: InvalidCallback | None = None
+) -> list[Any]:
     """Run a list of Kestrel scheduling operations, starting from a cluster with no nodes or pods.
 
     Args:
         operations: Decoded JSON lists of the form `[name, *arguments]`. They are not modified.
         progress: Called with the number of pods, nodes or other operations processed since the last call.
+        on_invalid: Called with the index of each malformed operation, and a message that names the wrong field.
 
     Returns:
         One JSON value per operation. A failed operation changes nothing and returns a string ``error: ...``.
     """
     runner = OperationRunner(progress or (lambda done: None))
-    return [runner.perform(operation) for operation in operations]
+    results = []
+    for index, operation in enumerate(operations):
+        try:
+            results.append(runner.perform(operation))
+        except OperationError as error:
+            results.append(str(error))
+            if on_invalid is not None and isinstance(error, InvalidOperationError):
+                on_invalid(index, error.problem)
+    return results
 
 
 def count_steps(operations: Sequence[Any]) -> int:
@@ -70,29 +90,28 @@ class OperationRunner:
         self._progress = progress
 
     def perform(self, operation: Any) -> Any:
-        """Run one operation and return its result or error string."""
+        """Run one operation and return its result, or raise OperationError."""
         if not isinstance(operation, list) or not operation or not isinstance(operation[0], str):
-            return INVALID_ARGUMENTS
+            raise InvalidOperationError(
+                INVALID_ARGUMENTS, 'must be a list that starts with a name, such as ["pending"]'
+            )
         name, *arguments = operation
         if name not in OPERATIONS:
-            return UNKNOWN_OPERATION
+            raise InvalidOperationError(UNKNOWN_OPERATION, f"{name!r} is not one of {', '.join(OPERATIONS)}")
         method, arity = OPERATIONS[name]
         if len(arguments) != arity:
-            return INVALID_ARGUMENTS
-        try:
-            result = method(self, *arguments)
-        except OperationError as error:
-            result = str(error)
+            problem = f"the number of arguments of {name} must be {arity}, not {len(arguments)}"
+            raise InvalidOperationError(INVALID_ARGUMENTS, problem)
         if method not in BULK_OPERATIONS:
             self._progress(1)
-        return result
+        return method(self, *arguments)
 
     def add_node(self, name: Any, spec: Any) -> bool:
         _check_name(name)
         try:
             node = parse_node(name, spec)
-        except InvalidSpecError:
-            raise OperationError(INVALID_NODE) from None
+        except InvalidSpecError as error:
+            raise InvalidOperationError(INVALID_NODE, f"node {name!r}: {error}") from None
         if name in self._cluster.table.nodes:
             raise OperationError(NODE_EXISTS)
         self._cluster.add_node(node)
@@ -102,8 +121,8 @@ class OperationRunner:
         _check_name(name)
         try:
             parsed = parse_pod(spec)
-        except InvalidSpecError:
-            raise OperationError(INVALID_POD) from None
+        except InvalidSpecError as error:
+            raise InvalidOperationError(INVALID_POD, f"pod {name!r}: {error}") from None
         if name in self._cluster.pods:
             raise OperationError(POD_EXISTS)
         outcome = self._cluster.submit(name, parsed)
@@ -129,7 +148,7 @@ class OperationRunner:
 
     def list_events(self, count: Any) -> list[str]:
         if type(count) is not int or count < 0:
-            raise OperationError(INVALID_ARGUMENTS)
+            raise InvalidOperationError(INVALID_ARGUMENTS, "the number of events must be an integer of at least 0")
         log = self._cluster.log
         return log[max(0, len(log) - count) :]
 
@@ -139,8 +158,8 @@ class OperationRunner:
     def bulk_add_nodes(self, value: Any) -> int:
         try:
             params = generator.parse_node_params(value)
-        except InvalidParamsError:
-            raise OperationError(INVALID_ARGUMENTS) from None
+        except InvalidParamsError as error:
+            raise InvalidOperationError(INVALID_ARGUMENTS, str(error)) from None
         if _has_name_conflict(params.prefix, params.count, self._cluster.table.nodes):
             raise OperationError(NODE_EXISTS)
         for node in generator.generate_nodes(params):
@@ -151,8 +170,8 @@ class OperationRunner:
     def bulk_submit(self, value: Any) -> dict[str, Any]:
         try:
             params = generator.parse_pod_params(value)
-        except InvalidParamsError:
-            raise OperationError(INVALID_ARGUMENTS) from None
+        except InvalidParamsError as error:
+            raise InvalidOperationError(INVALID_ARGUMENTS, str(error)) from None
         cluster = self._cluster
         if _has_name_conflict(params.prefix, params.count, cluster.pods):
             raise OperationError(POD_EXISTS)
@@ -205,7 +224,7 @@ OPERATIONS: dict[str, tuple[Callable[..., Any], int]] = {
 
 def _check_name(name: Any) -> None:
     if not isinstance(name, str) or not name:
-        raise OperationError(INVALID_ARGUMENTS)
+        raise InvalidOperationError(INVALID_ARGUMENTS, "name: must be a non-empty string")
 
 
 def _has_name_conflict(prefix: str, count: int, names: dict[str, Any]) -> bool:

@@ -6,9 +6,12 @@ Booleans and floats are not accepted as integers, and null is not the same as an
 
 from __future__ import annotations
 
-from typing import Any
+from collections.abc import Callable
+from typing import Any, TypeVar
 
 from kube32_sim.kestrel.models import TOPOLOGIES, Amounts, Labels, Node, PodSpec, Taint, Term, Toleration, build_request
+
+T = TypeVar("T")
 
 TAINT_EFFECTS = ("NoSchedule", "NoExecute")
 PREEMPTION_POLICIES = ("PreemptLowerPriority", "Never")
@@ -26,8 +29,8 @@ def parse_node(name: str, spec: Any) -> Node:
     fields = _require_object(spec, "spec", _NODE_KEYS, _NODE_REQUIRED)
     capacity = (_require_int(fields["cpu"], "cpu", 1), _require_int(fields["mem"], "mem", 1))
     zone = _require_str(fields["zone"], "zone", allow_empty=False)
-    labels = dict(_parse_labels(fields, "labels"))
-    taints = tuple(map(_parse_taint, _get_list(fields, "taints")))
+    labels = dict(_parse_labels(fields.get("labels", {}), "labels"))
+    taints = _parse_list(fields.get("taints", []), "taints", _parse_taint)
     return Node(name, zone, labels, taints, capacity, capacity)
 
 
@@ -37,16 +40,16 @@ def parse_pod(spec: Any) -> PodSpec:
     amounts = _parse_requests(fields["requests"])
     _check_limits(fields, amounts)
     priority = _require_int(fields["priority"], "priority", None) if "priority" in fields else 0
-    selector = _parse_labels(fields, "selector")
-    labels = _parse_labels(fields, "labels")
-    tolerations = tuple(map(_parse_toleration, _get_list(fields, "tolerations")))
+    selector = _parse_labels(fields.get("selector", {}), "selector")
+    labels = _parse_labels(fields.get("labels", {}), "labels")
+    tolerations = _parse_list(fields.get("tolerations", []), "tolerations", _parse_toleration)
     affinity = _require_object(fields.get("affinity", {}), "affinity", frozenset(("pod_affinity", "pod_anti_affinity")))
     return PodSpec(
         build_request(amounts, selector, tolerations),
         priority,
         labels,
-        tuple(map(_parse_term, _get_list(affinity, "pod_affinity"))),
-        tuple(map(_parse_term, _get_list(affinity, "pod_anti_affinity"))),
+        _parse_list(affinity.get("pod_affinity", []), "affinity.pod_affinity", _parse_term),
+        _parse_list(affinity.get("pod_anti_affinity", []), "affinity.pod_anti_affinity", _parse_term),
         _require_one_of(fields.get("preemption", PREEMPTION_POLICIES[0]), "preemption", PREEMPTION_POLICIES)
         == PREEMPTION_POLICIES[0],
     )
@@ -60,68 +63,68 @@ def _parse_requests(value: Any) -> Amounts:
 def _check_limits(fields: dict[str, Any], amounts: Amounts) -> None:
     limits = _require_object(fields.get("limits", {}), "limits", frozenset(("cpu", "mem")))
     for name, minimum in zip(("cpu", "mem"), amounts, strict=True):
-        if name in limits:
-            _require_int(limits[name], f"limits.{name}", minimum)
+        if name in limits and _require_int(limits[name], f"limits.{name}", None) < minimum:
+            raise InvalidSpecError(f"limits.{name}: must be at least requests.{name}")
 
 
-def _parse_taint(value: Any) -> Taint:
-    fields = _require_object(value, "taints", frozenset(("key", "value", "effect")), ("key", "effect"))
+def _parse_taint(value: Any, path: str) -> Taint:
+    fields = _require_object(value, path, frozenset(("key", "value", "effect")), ("key", "effect"))
     return Taint(
-        _require_str(fields["key"], "taints.key", allow_empty=False),
-        _require_str(fields.get("value", ""), "taints.value"),
-        _require_one_of(fields["effect"], "taints.effect", TAINT_EFFECTS),
+        _require_str(fields["key"], f"{path}.key", allow_empty=False),
+        _require_str(fields.get("value", ""), f"{path}.value"),
+        _require_one_of(fields["effect"], f"{path}.effect", TAINT_EFFECTS),
     )
 
 
-def _parse_toleration(value: Any) -> Toleration:
-    fields = _require_object(value, "tolerations", frozenset(("key", "operator", "value", "effect")))
+def _parse_toleration(value: Any, path: str) -> Toleration:
+    fields = _require_object(value, path, frozenset(("key", "operator", "value", "effect")))
     toleration = Toleration(
-        _require_str(fields.get("key", ""), "tolerations.key"),
-        _require_one_of(fields.get("operator", "Equal"), "tolerations.operator", ("Equal", "Exists")),
-        _require_str(fields.get("value", ""), "tolerations.value"),
-        _require_one_of(fields.get("effect", ""), "tolerations.effect", ("", *TAINT_EFFECTS)),
+        _require_str(fields.get("key", ""), f"{path}.key"),
+        _require_one_of(fields.get("operator", "Equal"), f"{path}.operator", ("Equal", "Exists")),
+        _require_str(fields.get("value", ""), f"{path}.value"),
+        _require_one_of(fields.get("effect", ""), f"{path}.effect", ("", *TAINT_EFFECTS)),
     )
     if toleration.operator == "Equal" and not toleration.key:
-        raise InvalidSpecError("tolerations.key: must not be empty unless the operator is Exists")
+        raise InvalidSpecError(f"{path}.key: must not be empty unless the operator is Exists")
     if toleration.operator == "Exists" and toleration.value:
-        raise InvalidSpecError("tolerations.value: must be empty when the operator is Exists")
+        raise InvalidSpecError(f"{path}.value: must be empty when the operator is Exists")
     return toleration
 
 
-def _parse_term(value: Any) -> Term:
-    fields = _require_object(value, "affinity", frozenset(("match", "topology")), ("match", "topology"))
-    return Term(_parse_labels(fields, "match"), _require_one_of(fields["topology"], "topology", TOPOLOGIES))
+def _parse_term(value: Any, path: str) -> Term:
+    fields = _require_object(value, path, frozenset(("match", "topology")), ("match", "topology"))
+    return Term(
+        _parse_labels(fields["match"], f"{path}.match"),
+        _require_one_of(fields["topology"], f"{path}.topology", TOPOLOGIES),
+    )
 
 
 def _require_object(value: Any, field: str, keys: frozenset[str], required: tuple[str, ...] = ()) -> dict[str, Any]:
     if type(value) is not dict:
         raise InvalidSpecError(f"{field}: must be an object")
     if not value.keys() <= keys:
-        raise InvalidSpecError(f"{field}: unknown key {min(value.keys() - keys)!r}")
+        raise InvalidSpecError(f"{field}: unknown key {min(value.keys() - keys)!r}; use {', '.join(sorted(keys))}")
     for key in required:
         if key not in value:
             raise InvalidSpecError(f"{field}: {key!r} is missing")
     return value
 
 
-def _get_list(fields: dict[str, Any], key: str) -> list[Any]:
-    value = fields.get(key, [])
+def _parse_list(value: Any, field: str, parse_item: Callable[[Any, str], T]) -> tuple[T, ...]:
     if type(value) is not list:
-        raise InvalidSpecError(f"{key}: must be a list")
-    return value
+        raise InvalidSpecError(f"{field}: must be a list")
+    return tuple(parse_item(item, f"{field}[{index}]") for index, item in enumerate(value))
 
 
-def _parse_labels(fields: dict[str, Any], key: str) -> Labels:
-    value = fields.get(key, {})
+def _parse_labels(value: Any, field: str) -> Labels:
     if type(value) is not dict or not all(type(text) is str for text in value.values()):
-        raise InvalidSpecError(f"{key}: must be an object with string values")
+        raise InvalidSpecError(f"{field}: must be an object with string values")
     return tuple(sorted(value.items()))
 
 
 def _require_int(value: Any, field: str, minimum: int | None) -> int:
     if type(value) is not int or (minimum is not None and value < minimum):
-        # Omit the minimum, which may exceed Python's digit limit for string conversion.
-        raise InvalidSpecError(f"{field}: must be an integer in the allowed range")
+        raise InvalidSpecError(f"{field}: must be an integer{'' if minimum is None else f' of at least {minimum}'}")
     return value
 
 

@@ -135,13 +135,16 @@ def _check_operations_options(parsed: argparse.Namespace) -> None:
 
 
 def run_operations(parsed: argparse.Namespace) -> int:
-    """Run a file of Kestrel operations and print the results."""
+    """Run a file of Kestrel operations and print the results. Explain each malformed operation on stderr."""
     # A late import saves about 20 ms for the other kinds of preview.
     from kube32_sim.kestrel.operations import count_steps, run
 
     operations = read_operations(parsed.operations)
+    problems: dict[int, str] = {}
     with show_progress_bar(count_steps(operations), "operations") as progress:
-        results = run(operations, progress)
+        results = run(operations, progress, on_invalid=problems.__setitem__)
+    for index, problem in problems.items():
+        print_stderr(f"Operation {index + 1} of {len(operations)} is invalid: {problem}")
     if parsed.output == "yaml":
         write_stdout(yamltext.dumps(results))
     else:

@@ -59,6 +59,49 @@ def test_operations_option_prints_results_as_json(tmp_path: Path, run_cli) -> No
     assert run_cli("preview", "--operations", tmp_path / "ops.json") == CommandResult(0, stdout='[true, "n"]\n')
 
 
+NODE = {"cpu": 1, "mem": 1, "zone": "a"}
+POD = {"requests": {"cpu": 2, "mem": 2}}
+INVALID_OPERATIONS = {
+    "node 'm': cpu: must be an integer of at least 1": (["add_node", "m", NODE | {"cpu": 0}], "invalid node spec"),
+    "node 'm': taints[0]: 'effect' is missing": (
+        ["add_node", "m", NODE | {"taints": [{"key": "a"}]}],
+        "invalid node spec",
+    ),
+    "pod 'p': requests: unknown key 'memory'; use cpu, mem": (
+        ["submit", "p", {"requests": {"memory": 1}}],
+        "invalid pod spec",
+    ),
+    "pod 'p': limits.cpu: must be at least requests.cpu": (
+        ["submit", "p", POD | {"limits": {"cpu": 1}}],
+        "invalid pod spec",
+    ),
+    "pod 'p': affinity.pod_affinity[0].topology: must be one of": (
+        ["submit", "p", POD | {"affinity": {"pod_affinity": [{"match": {}, "topology": "rack"}]}}],
+        "invalid pod spec",
+    ),
+    "zones: must be an integer of at least 1": (
+        ["bulk_nodes", {"prefix": "n", "count": 1, "zones": 0, "cpu": 1, "mem": 1}],
+        "invalid arguments",
+    ),
+    "spec: must be an object with exactly the keys prefix, count, seed": (["bulk_submit", {}], "invalid arguments"),
+    "name: must be a non-empty string": (["submit", "", POD], "invalid arguments"),
+    "the number of events must be an integer": (["events", -1], "invalid arguments"),
+    "the number of arguments of where must be 1, not 0": (["where"], "invalid arguments"),
+    "must be a list that starts with a name": ("pending", "invalid arguments"),
+    "'add' is not one of add_node, submit": (["add"], "unknown operation"),
+}
+
+
+@pytest.mark.parametrize("problem", INVALID_OPERATIONS)
+def test_operations_option_says_what_is_wrong_with_an_invalid_operation(problem: str, tmp_path: Path, run_cli) -> None:
+    operation, error = INVALID_OPERATIONS[problem]
+    (tmp_path / "ops.json").write_text(json.dumps([["submit", "unplaced", POD], operation]))
+    result = run_cli("preview", "--operations", tmp_path / "ops.json")
+    assert result.exit_code == 0
+    assert result.json() == ["error: unschedulable", f"error: {error}"]
+    assert result.stderr.startswith(f"Operation 2 of 2 is invalid: {problem}")
+
+
 def test_operations_option_reads_stdin_and_prints_yaml(monkeypatch: pytest.MonkeyPatch, run_cli) -> None:
     monkeypatch.setattr(sys, "stdin", io.TextIOWrapper(io.BytesIO(json.dumps(REPLAY).encode()), "latin-1"))
     assert run_cli("preview", "--operations", "-", "-o", "yaml") == CommandResult(0, stdout='- true\n- "n"\n')
