@@ -16,7 +16,7 @@ from kube32_sim.apimachinery.util.hosts import (
     list_remote_hosts,
 )
 from kube32_sim.cli.arguments import PROGRAM_ENV_VAR
-from kube32_sim.options import DEFAULT_PROFILE, LINUX, ServeOptions
+from kube32_sim.options import BASELINE, DEFAULT_PROFILE, LINUX, ServeOptions, get_firmware
 
 MAX_ADDRESSES = 3
 
@@ -39,7 +39,8 @@ def format_banner(options: ServeOptions, node_types: list[str], url: str, port: 
     ]
     if is_wildcard_address(options.host):
         lines.append(_format_remote_access_hint(options, scheme, port))
-    lines.append(_format_profile(options, node_types) + (f"; firmware {options.firmware}" if options.firmware else ""))
+    firmware = "" if get_firmware(options.firmware) is BASELINE else f"; firmware {options.firmware}"
+    lines.append(_format_profile(options, node_types) + firmware)
     lease = options.heartbeat.lease_seconds
     timeout = options.not_ready_timeout
     if options.profile != "kubernetes" and node_types and timeout is not None and math.ceil(timeout) != lease:
@@ -64,7 +65,7 @@ def _format_profile(options: ServeOptions, node_types: list[str]) -> str:
     nodes = ", ".join(f"{count} {node_type}" for node_type, count in counts.items())
     if LINUX in counts or "imported" in counts:
         return f"Profile: {profile}, with nodes: {nodes}"
-    return f"Profile: {profile}, with ESP32 microcontroller boards as nodes: {nodes}"
+    return f"Profile: {profile}, with ESP32 microcontroller boards as nodes, by type: {nodes}"
 
 
 def _format_remote_access_hint(options: ServeOptions, scheme: str, port: int) -> str:

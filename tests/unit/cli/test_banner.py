@@ -47,7 +47,7 @@ def test_loopback_banner_shows_url_kubeconfig_and_ui() -> None:
     first = "kube32-sim is serving on http://127.0.0.1:1"
     kubectl_line = "kubectl: export KUBECONFIG=/k && kubectl get nodes"
     ui_line = "Web UI:  http://127.0.0.1:1/ui/  in a browser"
-    profile_line = "Profile: kube32, with ESP32 microcontroller boards as nodes: 1 generic, 1 cardputer"
+    profile_line = "Profile: kube32, with ESP32 microcontroller boards as nodes, by type: 1 generic, 1 cardputer"
     assert banner_lines() == [first, kubectl_line, ui_line, profile_line]
     clock_line = "The clock is virtual. To advance it, run:  kube32-sim clock advance 10s"
     assert banner_lines(clock="virtual") == [first, kubectl_line, ui_line, profile_line, clock_line]
@@ -90,3 +90,7 @@ def test_banner_uses_generic_hint_if_remote_hostname_is_unknown(monkeypatch: pyt
 
 def test_banner_names_the_firmware() -> None:
     assert banner_lines(firmware="0.1")[3].endswith("1 cardputer; firmware 0.1")
+
+
+def test_banner_leaves_out_the_default_firmware() -> None:
+    assert "firmware" not in banner_lines(firmware="baseline")[3]
