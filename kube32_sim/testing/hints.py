@@ -1,4 +1,4 @@
-"""Reword messages that name a flag of `serve`, for a cluster that pytest configures."""
+"""Give remedies in pytest's terms: reword messages that name a flag of `serve`, and explain a fixture's scope."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from functools import partial
 from kube32_sim.options import SERVE_OPTIONS
 from kube32_sim.options.declaration import Option, get_options
 from kube32_sim.options.values import Boolean, Choice, Group, TextList
-from kube32_sim.testing.options import FIXTURE, SESSION_FIXTURE
+from kube32_sim.testing.options import FIXTURE, SESSION_FIXTURE, TEMPLATE_FIXTURE
 
 _FLAG = r"--[a-z][a-z-]*"
 # Reports also quote the logs and commands of containers, whose flags must stay as they are.
@@ -20,6 +20,19 @@ _REMEDY = re.compile(
 _MENTION = re.compile(rf"{_QUOTATION}|(?<![\w/-])(?P<flag>{_FLAG})(?: (?P<value>\w+(?:\.\d+)?))?", re.MULTILINE)
 _MARKER = re.compile(rf"@pytest\.mark\.{FIXTURE}\((\w+)=True\)")
 _BOARD_FLAGS = "with --nodes or --board-file"
+# Pytest has no exception class for this error, so only its text identifies it.
+_SCOPE_MISMATCH = re.compile(rf"ScopeMismatch: .* function scoped fixture ({FIXTURE}|{FIXTURE}_factory) with")
+
+
+def explain_scope_mismatch(failure: str) -> str | None:
+    """Return a remedy if a failure's text says that a longer-lived fixture has asked for a cluster of one test."""
+    if (match := _SCOPE_MISMATCH.match(failure)) is None:
+        return None
+    return (
+        f"hint: {match[1]} lasts for only one test. In a fixture with a wider scope, use {SESSION_FIXTURE}, which is "
+        "one cluster for the whole run. To give each test its own copy of a prepared cluster, "
+        f"override {TEMPLATE_FIXTURE}."
+    )
 
 
 def reword_hints(text: str, fixture: str = FIXTURE) -> str:

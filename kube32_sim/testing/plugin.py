@@ -124,6 +124,10 @@ def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, Any, None]:
         add_warning(item.config, text)
     if not report.failed:
         return
+    from kube32_sim.testing.hints import explain_scope_mismatch  # Only a failure needs this module.
+
+    if hint := explain_scope_mismatch(report.longreprtext):
+        report.sections.append(("kube32-sim", hint))
     for entry in item.config.stash[CLUSTERS]:
         has_requests = entry.cluster.cluster.log_requests().count > entry.first_request
         is_used = entry.fixture in getattr(item, "fixturenames", ()) or (

@@ -53,6 +53,31 @@ def test_hints_name_the_marker_and_waits_allow_for_concurrent_code(suite: Suite)
     result = suite.run()
     result.assert_outcomes(passed=1, failed=1, errors=1)
     remedy = 'for Linux nodes, use @pytest.mark.kube32(profile="kubernetes")'
-    invalid = 'invalid value "k8s" for profile: must be one of kube32, kubernetes'
+    invalid = 'invalid value "k8s" for profile: must be one of kube32, kestrel, kubernetes'
     result.stdout.fnmatch_lines([invalid, f"E *hint: *{remedy}", f"  hint: *{remedy}", f"*ApiWarning: *{remedy}"])
     assert "--profile" not in result.stdout.str()
+
+
+WIDER_SCOPES = """
+import pytest
+
+@pytest.fixture(scope="module")
+def app(kube32): ...
+
+@pytest.fixture(scope="session")
+def fleet(kube32_factory): ...
+
+@pytest.fixture(scope="module")
+def folder(tmp_path): ...
+
+def test_app(app): ...
+def test_fleet(fleet): ...
+def test_folder(folder): ...
+"""
+
+
+def test_fixture_with_a_wider_scope_is_told_about_kube32_session(suite: Suite) -> None:
+    suite.write(test_scopes=WIDER_SCOPES)
+    result = suite.run()
+    result.assert_outcomes(errors=3)
+    assert [line.split()[1] for line in result.outlines if "use kube32_session" in line] == ["kube32", "kube32_factory"]
