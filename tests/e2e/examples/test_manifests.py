@@ -6,6 +6,7 @@ from typing import Any
 
 import pytest
 import yaml
+from kubernetes import config, utils
 
 from tests.support.kubectl import Kubectl
 from tests.support.servers import CLONE, running_server
@@ -82,3 +83,8 @@ def test_manifest_has_header_comment_with_kubectl_commands(path: Path) -> None:
     assert text.startswith("# ")
     assert "# Try:\n" in text
     assert "kubectl" in text
+
+
+def test_official_client_creates_the_whole_directory(kube32) -> None:
+    utils.create_from_directory(config.new_client_from_config(), str(MANIFESTS))
+    assert kube32.get("deployment/blinky")["spec"]["replicas"] == 3
