@@ -30,7 +30,6 @@ DOCUMENTS = sorted(
         *CLONE.glob("docs/**/*.md"),
         *CLONE.glob("benchmarks/*.md"),
         CLONE / "controllers/README.md",
-        CLONE / "manifests/README.md",
     ]
 )
 GENERATED_PAGES = {"commands", "python-api"}
@@ -93,7 +92,7 @@ def test_python_blocks_are_run_or_quote_an_example() -> None:
     examples = strip_indentation("".join(path.read_text(encoding="utf-8") for path in CLONE.glob("examples/**/*.py")))
     others = [page for page, block in list_blocks("python") if strip_indentation(block) not in examples]
     assert [page for page in others if page not in PAGES_WHOSE_PYTHON_RUNS] == []
-    assert others.count("README") == 3, "only the two tests and the kubelet script are run"
+    assert others.count("README") == 4, "only the two tests, the kubelet script and Kestrel's example are run"
 
 
 def strip_indentation(code: str) -> str:
@@ -149,7 +148,19 @@ def test_readme_pytest_example_passes(tmp_path: Path) -> None:
     (tmp_path / "pytest.ini").write_text(settings, encoding="utf-8")
     (tmp_path / "test_example.py").write_text(source, encoding="utf-8")
     environment = user_environment(tmp_path, tmp_path / "none")
-    assert "2 passed" in run("cd && python -m pytest -q --basetemp=temp test_example.py", environment)
+    output = run("cd && python -m pytest -q --basetemp=temp test_example.py", environment)
+    assert "2 passed" in output
+    assert "warning" not in output.lower()
+
+
+def test_readme_kestrel_example_prints_the_result_in_its_comment(capsys: pytest.CaptureFixture[str]) -> None:
+    [source] = (block for block in blocks(Page("README.md").text, "python") if "kube32_sim.kestrel" in block)
+    exec(source, {})
+    assert f"# {capsys.readouterr().out}" == source.splitlines(keepends=True)[-1]
+
+
+def test_readme_commands_print_no_warning() -> None:
+    assert "Warning" not in "".join(blocks(Page("README.md").text, "console"))
 
 
 @pytest.mark.slow

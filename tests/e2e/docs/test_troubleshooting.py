@@ -38,6 +38,16 @@ def test_polling_on_virtual_clock(kube32):
     api = client.CoreV1Api(config.new_client_from_config())
     assert "Running" in [api.read_namespaced_pod("etl", "default").status.phase for _ in range(3)]
 
+@pytest.fixture(scope="module")
+def shared(kube32): ...
+
+def test_fixture_of_a_module(shared): ...
+
+def test_loop_over_volumes(kube32):
+    kube32.apply(POD)
+    pod = client.CoreV1Api(config.new_client_from_config()).read_namespaced_pod("etl", "default")
+    assert [volume.name for volume in pod.spec.volumes] == []
+
 @pytest.mark.kube32(clock="virtual")
 def test_blocking_wait_in_coroutine(kube32):
     async def main():
