@@ -5,12 +5,13 @@ from __future__ import annotations
 import os
 from collections.abc import Collection, Iterable, Mapping
 from pathlib import Path
-from typing import Any
+from typing import Any, get_args
 
 import pytest
 
 from kube32_sim.options import SERVE_OPTIONS, OptionError, ServeOptions, format_invalid_value
 from kube32_sim.options.declaration import check_option_names
+from kube32_sim.options.serve import ClockMode
 from kube32_sim.options.values import CountsOrFile, File, Group
 
 FIXTURE = "kube32"
@@ -93,10 +94,9 @@ def _parse_setting(name: str, text: str) -> Any:
 def wants_shared_clock(config: pytest.Config) -> bool:
     """Return whether the settings choose the shared clock. Raise `pytest.UsageError` if they name an unknown one."""
     text = str(config.getini(f"{FIXTURE}_clock"))
-    try:
-        return bool(text) and _parse_setting("clock", text) == "shared"
-    except OptionError as error:
-        raise pytest.UsageError(str(error)) from None
+    if text and text not in (modes := get_args(ClockMode)):
+        raise pytest.UsageError(format_invalid_value(f"{FIXTURE}_clock", text, f"must be one of {', '.join(modes)}"))
+    return text == "shared"
 
 
 def read_switch(config: pytest.Config, name: str, *, default: bool | None) -> bool | None:

@@ -262,8 +262,8 @@ class BlockingCluster:
         or fixture that started it ends, or when you call `stop()` on the result.
 
         Args:
-            program: A script runs as `__main__`. Its path is relative to the current directory, or else to the
-                directory of pytest's configuration file.
+            program: A script runs as `__main__`. Its path is relative to the current directory, or to pytest's
+                root directory.
             args: The arguments of the function, or the rest of the script's `sys.argv`.
 
         Raises:
