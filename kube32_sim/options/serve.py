@@ -11,7 +11,6 @@ from datetime import datetime, timedelta
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Literal, TypeAlias, TypedDict, Unpack, get_args
 
-from kube32_sim.apimachinery.clock import process
 from kube32_sim.apimachinery.util.hosts import is_loopback
 from kube32_sim.options.admission import parse_admission_plugins
 from kube32_sim.options.declaration import Option, OptionSet, Section, get_options
@@ -681,11 +680,14 @@ def _check_profiles(options: ServeOptions) -> None:
 
 
 def _check_clock(options: ServeOptions) -> None:
-    if options.clock == "shared" and process.installed is None:
-        raise OptionError(
-            f"--clock shared works only in a pytest run whose settings have `{process.SETTING}`, because Python must "
-            "be patched before any test is imported; add that setting, or use --clock ticking"
-        )
+    if options.clock == "shared":
+        from kube32_sim.apimachinery.clock import process  # Every pytest run imports this module, so keep it light.
+
+        if process.installed is None:
+            raise OptionError(
+                f"--clock shared works only in a pytest run whose settings have `{process.SETTING}`, because Python "
+                "must be patched before any test is imported; add that setting, or use --clock ticking"
+            )
     if options.clock_speed != 1 and options.clock != "ticking":
         raise OptionError(f"--clock-speed requires --clock ticking, not {options.clock}")
     if options.start_time is not None and options.clock == "real":
