@@ -33,12 +33,13 @@ DOCUMENTS = sorted(
     ]
 )
 GENERATED_PAGES = {"commands", "python-api"}
-PAGES_WHOSE_PYTHON_RUNS = {"README", "kestrel", "library", "pytest", "testing"}
+PAGES_WHOSE_PYTHON_RUNS = {"README", "api-errors", "kestrel", "library", "pytest", "testing"}
 OTHER_SHELL_LINES = (
     "python3 kubelet.py",  # test_walkthroughs.py starts scripts.
     "python3 examples/",
     "etcd ",  # test_scaling.py
     "pytest --kube32-cluster ",  # test_testing_document.py
+    "API_FAULT=",  # test_api_fault_recipe.py
     "export KUBEBUILDER_ASSETS=",  # The tests of the envtest command stand in for these two.
     "go test ",
     "python3 run.py test",  # CI runs the equivalent of these three.
