@@ -1,4 +1,4 @@
-"""Sphinx configuration. CONTRIBUTING.md has the build command."""
+"""Sphinx configuration. docs/contributing/maintenance.md has the build command."""
 
 import re
 

@@ -1,1 +1,1 @@
-"""Regenerate the data files and recordings of the repository. CONTRIBUTING.md says when to run each tool."""
+"""Regenerate the data files and recordings of the repository. See docs/contributing/maintenance.md."""

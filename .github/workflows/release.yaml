@@ -1,4 +1,5 @@
-# Publish the distributions that CI has tested as a GitHub release. CONTRIBUTING.md lists the steps before this one.
+# Publish the distributions that CI has tested as a GitHub release.
+# docs/contributing/maintenance.md lists the steps before this one.
 name: Release
 
 on:

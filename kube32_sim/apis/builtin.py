@@ -1,6 +1,6 @@
 """Define the built-in resource types: all GA types of Kubernetes, plus those of kube32 and the simulator.
 
-Groups are listed in kube-apiserver's discovery order. CONTRIBUTING.md explains how to add a type.
+Groups are listed in kube-apiserver's discovery order. docs/contributing/recipes.md explains how to add a type.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Declare the options of `kube32-sim serve` and `Cluster`. See "Add a serve option" in CONTRIBUTING.md."""
+"""Declare the options of `kube32-sim serve` and `Cluster`. To add one, see docs/contributing/recipes.md."""
 
 from __future__ import annotations
 

@@ -41,7 +41,7 @@ def version_table() -> str:
             "The scheduler and controllers of the `kubernetes` profile are compared with it."
         ),
         ", ".join(f"1.{minor}" for minor in programs.KUBECTL): "The tested releases of kubectl. `exec` needs 1.31.",
-        f"1.{KUBERNETES_MINOR + 1}": "Not served. It is the example in CONTRIBUTING.md of moving to a new release.",
+        f"1.{KUBERNETES_MINOR + 1}": "Not served. See [how to move to it](../contributing/maintenance.md).",
     }
     return "| Version | What it is |\n| --- | --- |\n" + "".join(f"| {key} | {text} |\n" for key, text in rows.items())
 

@@ -26,7 +26,7 @@ mount -t proc proc "$1/proc" && shift && exec "$@"
 
 def _find(name: str) -> Path:
     path = shutil.which(name, path=_SYSTEM_PATH)
-    assert path, f"{name} is missing; see CONTRIBUTING.md"
+    assert path, f"{name} is missing; see docs/contributing/tests.md"
     return Path(path)
 
 

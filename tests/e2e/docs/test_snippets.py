@@ -68,9 +68,17 @@ def test_relative_links_resolve() -> None:
     assert [(path.name, link) for path, link in links if not link_resolves(path, link)] == []
 
 
+def test_first_page_for_contributors_stays_short() -> None:
+    assert (CLONE / "CONTRIBUTING.md").stat().st_size <= 6000, "move the details to docs/contributing/"
+
+
 def list_blocks(language: str) -> list[tuple[str, str]]:
-    """Return the name of the page and the text of each block in a language, except on generated pages."""
-    pages = [path for path in (CLONE / "README.md", *CLONE.glob("docs/**/*.md")) if path.stem not in GENERATED_PAGES]
+    """Return the name of the page and the text of each block in a language.
+
+    Leave out generated pages, and the pages for contributors, whose blocks change the repository.
+    """
+    pages = {CLONE / "README.md", *CLONE.glob("docs/**/*.md")} - set(CLONE.glob("docs/contributing/*.md"))
+    pages = {path for path in pages if path.stem not in GENERATED_PAGES}
     return [(path.stem, block) for path in sorted(pages) for block in blocks(Page(path).text, language)]
 
 
