@@ -101,5 +101,5 @@ def test_age(kube32, skip, path):
     )
     result = suite.run()
     result.assert_outcomes(failed=3)
-    result.stdout.re_match_lines([r".*the cluster's clock is (6m|5m5).* ahead of the system's.*time_machine\.travel"])
+    result.stdout.re_match_lines([r".*the cluster's clock is (6m|5m5).* ahead of the system's.*kube32_clock = shared"])
     assert result.stdout.str().count("a client has read Leases") == 1
