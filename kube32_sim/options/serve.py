@@ -239,14 +239,14 @@ class ServeOptions(OptionSet):
     ).field()
     start_time: str | None = Option(
         Time(),
-        help="Time at which the virtual or ticking clock of a new cluster starts: an RFC 3339 time or `now`.",
-        default_text="2026-01-01T00:00:00Z, or now with a ticking clock",
+        help="Time at which a new cluster's clock starts, unless it is real: an RFC 3339 time or `now`.",
+        default_text="2026-01-01T00:00:00Z, or now with a ticking or shared clock",
         section=Section.SIMULATION,
     ).field()
     seed: int | None = Option(
         Integer(),
         help="Seed that makes generated names and UIDs reproducible.",
-        default_text="random, or 0 with a virtual or ticking clock",
+        default_text="random with the real clock, otherwise 0",
         section=Section.SIMULATION,
     ).field()
     faults: Path | None = Option(

@@ -47,7 +47,7 @@ def build_definitions() -> dict[str, JsonObject]:
     clocks = build_list_schema("Clock")
     advance = build_kind_schema(
         "ClockAdvance",
-        "Advances a virtual or ticking clock. The request returns once all work due by the new time has run.",
+        "Advances any clock but the real one. The request returns once all work due by the new time has run.",
         spec=describe_sim_ref("ClockAdvanceSpec", "The amount by which to advance the clock."),
         status=describe_sim_ref("ClockStatus", "The state of the clock after advancing."),
     )

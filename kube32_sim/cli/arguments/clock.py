@@ -18,7 +18,7 @@ def add_parser(commands: Commands) -> None:
         "clock",
         "Show or advance the clock of a running simulator",
         usage="ACTION [OPTION]...",
-        details=["Only a virtual or ticking clock (see `serve --clock`) can be advanced."],
+        details=["The real clock, which is the default of `serve --clock`, cannot be advanced."],
         examples={"Show the current time": "show", "Skip five minutes": "advance 5m"},
     )
     actions = add_action_subparsers(parser)
@@ -26,7 +26,7 @@ def add_parser(commands: Commands) -> None:
         add_action(
             actions,
             "show",
-            "Show the clock mode (real, virtual or ticking) and the current time",
+            "Show the clock mode (real, virtual, ticking or shared) and the current time",
             usage="[OPTION]...",
             examples={"Show the current time": "", "Print the Clock object": "-o yaml"},
         )

@@ -114,7 +114,7 @@ class ClusterOperations:
         """Let the simulated controllers and nodes finish their pending work, without advancing the clock.
 
         To also wait for your own clients, such as an operator, pass `quiet`. The call then returns once they have
-        received all watch events and stopped sending requests.
+        received all watch events and stopped sending requests. On the shared clock, both durations are cluster time.
 
         Args:
             quiet: How long clients must be silent, in real time, such as `"500ms"`. Lease renewals are ignored.
@@ -134,6 +134,9 @@ class ClusterOperations:
 
         A kubelet script cannot send heartbeats during the time that is skipped. Before a long jump, the fixtures'
         default clock therefore waits for one more heartbeat. If that arrives in time, the node stays Ready.
+
+        On the shared clock, an advance is a sleep, during which your programs keep running. It raises TimeoutError if
+        no time can be skipped for a real minute.
         """
         await self.cluster.advance(duration)
 
@@ -455,8 +458,8 @@ class ClusterOperations:
         - `expire-before:DELETED` expires the watch instead of sending the first deletion. Both `-before` faults take
           either an event's number or its type.
 
-        Durations are in real time. If you leave one out, as in `"slow"`, it defaults to the value shown above. The
-        exception is a plain `"reset"`, which resets the connection at once.
+        Durations are in real time, unless the clock is shared. If you leave one out, as in `"slow"`, it defaults to the
+        value shown above. The exception is a plain `"reset"`, which resets the connection at once.
 
         Args:
             verb: A verb such as `create` or `watch`, or `*`.
@@ -652,7 +655,7 @@ class ClusterOperations:
         waits in real time instead.
 
         Your own operator or kubelet script needs real time to react. While one is active, `timeout="20s"` therefore
-        also allows it 20 real seconds. This allowance is at most one minute, and does not apply with `clock="virtual"`.
+        also allows it 20 real seconds. This allowance is at most one minute, and only the ticking clock gives it.
 
         To wait for several objects, pass a type, as in `wait_for("pods", "condition=Ready", labels="app=web")`. The
         wait ends when at least one such pod exists and all of them are Ready.
