@@ -33,7 +33,7 @@ DOCUMENTS = sorted(
     ]
 )
 GENERATED_PAGES = {"commands", "python-api"}
-PAGES_WHOSE_PYTHON_RUNS = {"README", "api-errors", "kestrel", "library", "pytest", "testing"}
+PAGES_WHOSE_PYTHON_RUNS = {"README", "api-errors", "external-kubelet", "kestrel", "library", "pytest", "testing"}
 OTHER_SHELL_LINES = (
     "python3 kubelet.py",  # test_walkthroughs.py starts scripts.
     "python3 examples/",
@@ -101,7 +101,8 @@ def test_python_blocks_are_run_or_quote_an_example() -> None:
     examples = strip_indentation("".join(path.read_text(encoding="utf-8") for path in CLONE.glob("examples/**/*.py")))
     others = [page for page, block in list_blocks("python") if strip_indentation(block) not in examples]
     assert [page for page in others if page not in PAGES_WHOSE_PYTHON_RUNS] == []
-    assert others.count("README") == 4, "only the two tests, the kubelet script and Kestrel's example are run"
+    assert others.count("README") == 5, "only the three tests, the kubelet script and Kestrel's example are run"
+    assert others.count("external-kubelet") == 1, "only the test of renewals is run"
 
 
 def strip_indentation(code: str) -> str:

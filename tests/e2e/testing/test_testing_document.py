@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import re
+import shutil
 
 import pytest
 
 from kube32_sim.cluster.python_api import AsyncCluster, BlockingCluster
-from tests.support.documents import Page, blocks
+from tests.support.documents import Page, blocks, find_missing_lines
 from tests.support.plugin import Suite
 from tests.support.servers import CLONE
 
@@ -16,6 +17,7 @@ pytestmark = pytest.mark.slow
 
 DOCUMENT = Page("docs/how-to/testing.md").text + Page("docs/reference/pytest.md").text
 EXAMPLES = CLONE / "examples/testing"
+KUBELET_GUIDE = Page("docs/how-to/external-kubelet.md").text
 
 
 def example_sources() -> str:
@@ -25,9 +27,53 @@ def example_sources() -> str:
 def test_guide_code_blocks_pass(suite: Suite) -> None:
     (settings,) = blocks(DOCUMENT, "toml")
     suite.settings(re.sub(r'^\[.*\]$|"', "", settings, flags=re.M).join(("[pytest]\n", "\n")))
-    tests = blocks(DOCUMENT, "python")
+    tests = [block for block in blocks(DOCUMENT, "python") if "kube32.start(" not in block]
     suite.write(**{f"test_document_{number}": text for number, text in enumerate(tests)})
     suite.run("--asyncio-mode=strict").assert_outcomes(passed=len(tests))
+
+
+def test_guide_example_of_the_shared_clock_passes(suite: Suite) -> None:
+    [settings] = blocks(DOCUMENT, "ini")
+    [test] = (block for block in blocks(DOCUMENT, "python") if "kube32.start(" in block)
+    suite.settings(settings)
+    suite.write(test_guide=test)
+    suite.run("-pno:asyncio").assert_outcomes(passed=1)
+
+
+def test_readme_tests_pass_on_the_shared_clock(suite: Suite) -> None:
+    readme = Page("README.md").text
+    [settings] = blocks(readme, "ini")
+    [added_setting] = re.findall(r"add the line `(.*?)` to `pytest.ini`", readme)
+    first_test, second_test, script, script_test = blocks(readme, "python")[:4]
+    suite.settings(settings + added_setting)
+    suite.write(test_led=first_test + second_test, kubelet=script, test_kubelet=script_test)
+    suite.run().assert_outcomes(passed=3)
+
+
+def write_kubelet_guide_project(suite: Suite, *, interval: str) -> None:
+    [settings] = blocks(KUBELET_GUIDE, "ini")
+    renewals, methods = blocks(KUBELET_GUIDE, "python")
+    suite.settings(settings)
+    suite.write(test_renewals=renewals.replace('"--interval", "1"', f'"--interval", "{interval}"'), test_calls=methods)
+    shutil.copy(CLONE / "examples/esp32_kubelet.py", suite.home)
+
+
+def test_kubelet_guide_passes_a_script_that_renews_in_time(suite: Suite) -> None:
+    write_kubelet_guide_project(suite, interval="1")
+    suite.run("-pno:asyncio").assert_outcomes(passed=2)
+
+
+def test_kubelet_guide_fails_a_script_that_renews_too_slowly(suite: Suite) -> None:
+    write_kubelet_guide_project(suite, interval="4")
+    result = suite.run("-pno:asyncio", "test_renewals.py")
+    result.assert_outcomes(failed=1)
+    result.stdout.fnmatch_lines(["E *assert 'NodeNotReady' not in*"])
+    [quote] = (block for block in blocks(KUBELET_GUIDE, "text") if block.startswith("hint:"))
+    assert find_missing_lines(quote, result.stdout.str()) == []
+
+
+def test_aiohttp_kubelet_passes_its_own_test(suite: Suite) -> None:
+    suite.run("-pno:asyncio", str(CLONE / "examples/aiohttp_kubelet")).assert_outcomes(passed=1)
 
 
 def test_command_of_kind_guide_provides_a_cluster(suite: Suite) -> None:
