@@ -83,7 +83,7 @@ def _render_object(name: str, value: Any) -> Iterator[str]:
         yield from _render_docstring(value)
         return
     if fields := [f"{field}: {ast.unparse(kind)}" for field, kind in _find_fields(value)]:
-        yield _format_code("\n".join(fields))
+        yield _format_code("\n".join(fields).replace("'", '"'))  # ruff formats this page, and uses double quotes.
     yield from _render_docstring(value)
     for member_name, member in vars(value).items():
         if member_name.startswith("_") or f"{name}.{member_name}" in INTERNAL | SHARED_METHODS:
