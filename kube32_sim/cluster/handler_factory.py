@@ -36,7 +36,7 @@ from kube32_sim.features.boards.external_faults import wrap_with_node_faults
 from kube32_sim.features.boards.overcommit import OvercommitDetector
 from kube32_sim.features.kubectl_hints import KubectlHints
 from kube32_sim.features.snapshot.handback import wrap_with_handback
-from kube32_sim.features.status_refusals import wrap_with_refusal_log
+from kube32_sim.features.status_reports import StatusReports
 from kube32_sim.features.strict.filter import StrictFilter
 from kube32_sim.features.strict.ignored_fields import WarningRules
 from kube32_sim.features.strict.warnings import wrap_with_warnings
@@ -81,6 +81,8 @@ def build_handlers(
         has_crashed=lambda: deps.clock.crashes.has_crashed,
     )
     fault_middleware = FaultMiddleware(simulation.faults, registry.store)
+    # Refusals have a log of their own, so that a flood of warnings cannot hide them.
+    reports = StatusReports(registry, WarningLog())
     handler = ApiHandler(
         registry=registry,
         broadcaster=broadcaster,
@@ -96,9 +98,10 @@ def build_handlers(
             *_list_middleware(profile, registry, fault_middleware),
             simulation.missing_logs.wrap,
         ],
-        inner_middleware=_list_inner_middleware(profile, backend, simulation),
+        inner_middleware=[reports.wrap, *_list_inner_middleware(profile, backend, simulation)],
         request_filter=StrictFilter(registry, non_resource_handler) if profile.api.strict else None,
         intercept_non_resource=fault_middleware.intercept_non_resource,
+        observe_refusal=reports.observe_refusal,
     )
     handler.warning_log = simulation.warning_log
     return handler, non_resource_handler
@@ -122,8 +125,6 @@ def _list_middleware(profile: Profile, registry: Registry, faults: FaultMiddlewa
 def _list_inner_middleware(profile: Profile, backend: ApiBackend, simulation: SimulationParts) -> list[Middleware]:
     store = backend.registry.store
     middleware: list[Middleware] = [
-        # Refusals have a log of their own, so that a flood of warnings cannot hide them.
-        partial(wrap_with_refusal_log, backend.registry, WarningLog()),
         partial(wrap_with_node_faults, store, simulation.external_kubelets.note_rejected_request),
         partial(
             wrap_with_handback,

@@ -29,6 +29,9 @@ from kube32_sim.apiserver.registry.log_uploads import upload_log
 from kube32_sim.apiserver.registry.registry import Registry
 
 MAX_UPLOAD_BYTES = 512 * 1024
+MISPLACED_STATUS_WARNING = (
+    "a patch of the pod itself cannot change its status; send it to /api/v1/namespaces/NAMESPACE/pods/NAME/status"
+)
 _USER_AGENT = "kubelet/v1.33.0"
 _MAX_WARNING_BYTES = 512  # half of the buffer into which a board reads the response head
 _JSON_PATCH_TARGETS = frozenset((("Lease", ""), ("Node", ""), ("Node", "status"), ("Pod", "status")))
@@ -89,21 +92,20 @@ def check_misplaced_pod_status(context: RequestContext, data: bytes) -> None:
     """
     if not context.resource_type.lenient or context.resource_type.kind != "Pod" or context.info.subresource:
         return
-    patch = _parse_merge_patch(data)
+    patch = parse_json_object(data)
     if not patch.get("status"):
         return
-    advice = (
-        "a patch of the pod itself cannot change its status; send it to /api/v1/namespaces/NAMESPACE/pods/NAME/status"
-    )
     if context.request.content_type == "application/json":
-        raise errors.ApiError(415, "UnsupportedMediaType", f"415: Unsupported Media Type; {advice}", {})
+        raise errors.ApiError(
+            415, "UnsupportedMediaType", f"415: Unsupported Media Type; {MISPLACED_STATUS_WARNING}", {}
+        )
     # A client that edits a pod often sends back the status that it has read, and does not mean to change it.
     if patch.keys().isdisjoint(("metadata", "spec")):
-        context.warnings.append(advice)
+        context.warnings.append(MISPLACED_STATUS_WARNING)
 
 
-def _parse_merge_patch(data: bytes) -> JsonObject:
-    """Return a patch that is a JSON object, or else {}. The patcher reports any error."""
+def parse_json_object(data: bytes) -> JsonObject:
+    """Return a body that is a JSON object, or else {}. The decoder or the patcher reports any error."""
     try:
         patch = orjson.loads(data)
     except orjson.JSONDecodeError:
@@ -121,7 +123,7 @@ def route_node_status_patch(registry: Registry, request: WriteRequest, data: byt
     """
     if request.resource_type.kind != "Node" or request.subresource:
         return request
-    patch = _parse_merge_patch(data)
+    patch = parse_json_object(data)
     if not patch.get("status"):
         return request
     authorize(registry.authorizer, request.user, _build_attributes(request, "patch", "status"))

@@ -49,7 +49,7 @@ from kube32_sim.apiserver.registry.kinds.services import ServiceAllocationHook
 from kube32_sim.apiserver.registry.planner import Planner
 from kube32_sim.apiserver.registry.prepare import Preparer
 from kube32_sim.apiserver.registry.reader import StoreObjectReader, read_latest
-from kube32_sim.apiserver.registry.refused_reports import RefusedReports
+from kube32_sim.apiserver.registry.report_problems import ReportProblems
 from kube32_sim.apiserver.registry.resource_metrics import ResourceMetrics
 from kube32_sim.apiserver.registry.update_queue import UpdateQueue
 from kube32_sim.apiserver.registry.virtual_resources import VirtualRegistry
@@ -131,7 +131,7 @@ class Registry:
         self.pod_binding = extensions.pod_binding
         self.service_allocation = extensions.service_allocation
         self.logs = LogStore(store)
-        self.refused_reports = RefusedReports()
+        self.report_problems = ReportProblems()
         self.metrics = extensions.metrics
         self.rules = rules
         self.virtual = VirtualRegistry(store)

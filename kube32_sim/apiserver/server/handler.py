@@ -87,6 +87,9 @@ Middleware = Callable[[HandlerFunc, Endpoint, RequestTarget], HandlerFunc]
 NonResourceInterceptor = Callable[[web.BaseRequest, RequestInfo, User], web.Response | None]
 """Answers an authorized non-resource request in place of the server, or returns None."""
 
+RefusalObserver = Callable[[web.BaseRequest, RequestInfo, ApiError], Awaitable[None]]
+"""Observes the error that answers a request, even one that is not authenticated or authorized."""
+
 
 class RequestObserver(Protocol):
     """Observes every request, and the response as the client receives it."""
@@ -111,12 +114,13 @@ class RequestFilter(Protocol):
 
 
 class _RequestInfoHolder:
-    """Holder that passes a request's RequestInfo to the metrics recorder. `info` stays None until routing succeeds."""
+    """Holder that passes a request's RequestInfo out of `_dispatch`, even if that raises an error."""
 
-    __slots__ = ("info",)
+    __slots__ = ("info", "is_routed")
 
     def __init__(self) -> None:
         self.info: RequestInfo | None = None
+        self.is_routed = False
 
 
 @memoize_short_strings
@@ -166,6 +170,7 @@ class ApiHandler:
         inner_middleware: Sequence[Middleware] = (),
         request_filter: RequestFilter | None = None,
         intercept_non_resource: NonResourceInterceptor = lambda request, info, user: None,
+        observe_refusal: RefusalObserver | None = None,
     ) -> None:
         """Build the handler chain. The first item of each list of middleware is the outermost.
 
@@ -191,6 +196,7 @@ class ApiHandler:
         self._max_body_bytes = limits.max_request_body_bytes
         self._filter = request_filter
         self._intercept_non_resource = intercept_non_resource
+        self._observe_refusal = observe_refusal
         self._middleware = [*middleware, self.inflight.wrap, *inner_middleware]
         self._router = Router(registry.table, self._build_handler)
 
@@ -227,6 +233,8 @@ class ApiHandler:
             except ApiError as error:
                 if request.writer.output_size:
                     raise
+                if self._observe_refusal is not None and holder.info is not None:
+                    await self._observe_refusal(request, holder.info, error)
                 response = self._build_error_response(error, accept)
             except web.HTTPRequestEntityTooLarge:
                 too_large = build_body_too_large_error(self._max_body_bytes, request.path)
@@ -244,7 +252,8 @@ class ApiHandler:
                 request.transport.abort()
             message = "internal error in the simulator; see its log for details"
             response = self._build_error_response(ApiError(503, "ServiceUnavailable", message), "")
-        self._request_metrics.record(holder.info, request.method, response.status, stopwatch() - started)
+        routed = holder.info if holder.is_routed else None
+        self._request_metrics.record(routed, request.method, response.status, stopwatch() - started)
         return response
 
     def _build_error_response(self, error: ApiError, accept: str) -> web.Response:
@@ -256,6 +265,7 @@ class ApiHandler:
         if len(request.headers) > MAX_HEADERS:  # Older aiohttp versions ignore their `max_headers` setting.
             raise build_too_many_headers_error()
         path, query, info, attributes = _parse_request_line(f"{request.method} {request.rel_url.raw_path_qs}")
+        holder.info = info
         if info.kind == "other" and is_ui_path(path):
             self.authenticator.check_origin(request)
             return serve_file(request, path)
@@ -274,8 +284,7 @@ class ApiHandler:
         else:
             authorize(authorizer, user, attributes)
         if info.kind != "resource":
-            if info.kind != "other":
-                holder.info = info
+            holder.is_routed = info.kind != "other"
             if (intercepted := self._intercept_non_resource(request, info, user)) is not None:
                 return intercepted
             return await self._handle_non_resource(request, info, query, accept)
@@ -289,7 +298,7 @@ class ApiHandler:
             reject_aggregated(self._registry.store, info)
             return build_plain_not_found_response()
         context = RequestContext(request, info, query, user, route.target)
-        holder.info = info
+        holder.is_routed = True
         warnings = route.warnings
         for text in warnings:
             context.stream_headers.add(*build_warning_header(text))

@@ -1,6 +1,6 @@
 """Say what is wrong with pods, for `why`, the dashboard, pytest's failure report and the timeouts of `wait_for`.
 
-The diagnosis uses the pod, its node, its Events, its logs and the reason why a report of its status was refused.
+The diagnosis uses the pod, its node, its Events, its logs and what went wrong with the reports of its status.
 """
 
 from __future__ import annotations
@@ -24,6 +24,7 @@ from kube32_sim.apis.core.pod.state import is_finished, is_ready, is_terminating
 from kube32_sim.apiserver.registry import logs
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.apiserver.registry.registry import Registry
+from kube32_sim.features.why.reported_status import READY_CONDITION, describe_pod_mistakes
 from kube32_sim.scheduler.cache import HOSTNAME_LABEL, get_scheduled_condition
 from kube32_sim.storage.objects import StoredObject
 
@@ -119,13 +120,15 @@ class PodDiagnoser:
             ]
         if phase == "Pending" and not pod["spec"].get("nodeName"):
             return [self._diagnose_unscheduled(pod)]
+        mistakes = [Problem(name, join_details(phase, text)) for text in describe_pod_mistakes(self._registry, pod)]
         if status.get("reason"):  # The states of the containers only follow from this, as after an eviction.
-            return [Problem(name, join_details(phase, status["reason"], status.get("message")), status["reason"])]
+            message = join_details(phase, status["reason"], status.get("message"))
+            return [Problem(name, message, status["reason"]), *mistakes]
         problems = [problem for entry in _list_containers(pod) if (problem := self._diagnose_container(pod, *entry))]
-        if refusal := self._registry.refused_reports.find_reason(pod):
-            problems.append(Problem(name, join_details(phase, refusal)))
-        if problems:
-            return problems
+        if mistakes and phase == "Running" and not find_condition(pod, "Ready"):  # Fixing them may not be enough.
+            mistakes.append(Problem(name, join_details(phase, self._explain_unready(pod))))
+        if problems or mistakes:
+            return problems + mistakes
         if is_ready(pod):
             return _diagnose_missing_status(pod)
         if phase == "Pending" and not status.get("podIP"):
@@ -171,7 +174,8 @@ class PodDiagnoser:
         if node is None and "list nodes" not in self.missing_permissions:
             return f"node {name} does not exist, so no kubelet reports the pod"
         if pod["status"].get("phase") == "Running" or pod["status"].get("containerStatuses"):
-            return f"not ready: the kubelet of node {name} has not reported the pod's Ready condition"
+            text = f"not ready: the kubelet of node {name} has not reported the pod's Ready condition"
+            return f"{text}; status.conditions needs {READY_CONDITION}"
         text = f"the kubelet of node {name} has not reported the pod's status"
         if node is None or node.summarize(has_simulated_kubelet):
             return text

@@ -15,6 +15,7 @@ from kube32_sim.apis.printers.helpers import get_condition_status
 from kube32_sim.apis.sim.annotations import FAULT, parse_fault
 from kube32_sim.features.why import services
 from kube32_sim.features.why.diagnosis import get_pinned_node, join_details
+from kube32_sim.features.why.reported_status import CONDITION_STATUSES
 from kube32_sim.kubelet.runtime.interface import is_wasm_container
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import StoredObject
@@ -94,7 +95,8 @@ def describe_conditions(kind: str, obj: JsonObject) -> Iterator[str]:
         name = condition.get("type", "")
         is_true = condition.get("status") == "True"
         is_alarm = name in _HEALTHY_WHEN_FALSE or name.endswith("Pressure")
-        if (is_true and is_alarm) or (not is_true and name in _HEALTHY_WHEN_TRUE):
+        is_understood = condition.get("status") in CONDITION_STATUSES  # `reported_status.py` describes the others.
+        if (is_true and is_alarm) or (is_understood and not is_true and name in _HEALTHY_WHEN_TRUE):
             yield join_details(
                 f"{name} is {condition.get('status')}", condition.get("reason"), condition.get("message")
             )

@@ -5,6 +5,7 @@ from __future__ import annotations
 import difflib
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
+from itertools import islice
 from math import floor, inf
 from typing import Any
 
@@ -34,6 +35,7 @@ from kube32_sim.features.why.causal_chain import EVENT, OBJECT, CausalLink, buil
 from kube32_sim.features.why.diagnosis import PodDiagnoser, Problem, get_pinned_node, reports_first_container_ready
 from kube32_sim.features.why.journal import CREATED, Journal
 from kube32_sim.features.why.journal_index import RESOURCE_BY_KIND, JournalIndex
+from kube32_sim.features.why.reported_status import describe_node_mistakes
 from kube32_sim.features.why.upcoming import Forecast
 from kube32_sim.kubelet.runtime.explain import explain_containers
 from kube32_sim.kubelet.runtime.manager import ContainerRuntime
@@ -220,9 +222,12 @@ class ExplanationResource:
     def _add_problems(self, status: JsonObject, user: User, target: ObjectRef, stored: StoredObject) -> None:
         """Add what is wrong with an object, using only the pods, Events and nodes that the user may list."""
         store = self._registry.store
-        refusal = self._registry.refused_reports.find_reason(stored.get_object())
-        status["problems"] = [refusal] if refusal else []
-        status["hints"] = objects.describe_missing_heartbeat(stored.get_object()) if target.kind == "Node" else []
+        if target.kind == "Node":
+            status["problems"] = describe_node_mistakes(self._registry, stored.get_object())
+            status["hints"] = objects.describe_missing_heartbeat(stored.get_object())
+        else:
+            status["problems"] = self._registry.report_problems.describe(stored.get_object())
+            status["hints"] = []
         if self._may_list(user, "pods", target.namespace):
             pods = objects.list_pods(store, target.kind, stored)
             if target.kind == "Service":
@@ -241,6 +246,7 @@ class ExplanationResource:
             status["problems"] += self._describe_claims(user, target.namespace, pods)
             if self._may_list(user, "nodes"):
                 self._add_node_findings(status, pods)
+                status["hints"] += self._describe_misreported_nodes(pods if target.kind != "Node" else ())
         else:
             pods = []
             status["notes"].append("the state of the pods requires permission to list pods")
@@ -314,6 +320,17 @@ class ExplanationResource:
         status["hints"] += collect_hints(store, pods, self._profile, self._firmware)
         status["hints"] += objects.describe_container_images(store, pods)
 
+    def _describe_misreported_nodes(self, pods: Sequence[JsonObject]) -> list[str]:
+        """Return the mistakes in the statuses of scripts' nodes, if one of the pods is waiting for a node."""
+        nodes = self._registry.store.list(NODES) if any(map(self._is_pending, pods)) else ()
+        lines = (
+            f"node {node.name}: {mistake}"
+            for node in nodes
+            if not node.summarize(has_simulated_kubelet)
+            for mistake in describe_node_mistakes(self._registry, node.get_object())
+        )
+        return list(islice(lines, objects.MAX_PROBLEMS))
+
     def _explain_pod(self, request: WriteRequest, target: ObjectRef) -> JsonObject:
         """Return the status fields for a pod."""
         pod_read = AuthorizationAttributes("get", "", "v1", "pods", "", target.namespace, target.name)
@@ -352,6 +369,7 @@ class ExplanationResource:
             status["containers"] = [entry for entry in self._explain_containers(pod) if entry["name"] not in explained]
         if pod is not None and may_list:
             self._add_node_findings(status, [pod])
+            status["hints"] += self._describe_misreported_nodes([pod])
         if pod is not None:
             self._add_forecast(status, request.user, "Pod", pod, [pod])
         return {name: value for name, value in status.items() if value or name == "causes"}
