@@ -111,13 +111,10 @@ class PodDiagnoser:
         name = get_name(pod)
         status = pod.get("status") or {}
         phase = status.get("phase", "Pending")
+        if is_terminating(pod):  # The exit codes of its containers may only follow from the deletion.
+            return [Problem(name, join_details("being deleted", self._explain_deletion(pod)))]
         if phase == "Succeeded":
             return []
-        if is_terminating(pod) and not is_finished(pod):
-            hook_failures = (event["message"] for event in self._list_events(pod, "FailedPreStopHook"))
-            return [
-                Problem(name, join_details("being deleted", next(hook_failures, "") or self._explain_deletion(pod)))
-            ]
         if phase == "Pending" and not pod["spec"].get("nodeName"):
             return [self._diagnose_unscheduled(pod)]
         mistakes = [Problem(name, join_details(phase, text)) for text in describe_pod_mistakes(self._registry, pod)]
@@ -182,14 +179,18 @@ class PodDiagnoser:
         return f"{text}; it must list the pods with spec.nodeName={name}, and write their status subresource"
 
     def _explain_deletion(self, pod: JsonObject) -> str:
-        """Return what a terminating pod waits for, or "" if a simulated kubelet is stopping it."""
-        metadata = pod["metadata"]
-        if metadata.get("finalizers") and not metadata.get("deletionGracePeriodSeconds"):
-            return f"waiting for {format_noun_and_names('finalizer', metadata['finalizers'])}"
+        """Return what a terminating pod waits for, or "" if that is only a simulated kubelet that is stopping it."""
+        if holder := describe_finalizer_wait(pod):
+            return holder
+        clauses = [event["message"] for event in self._list_events(pod, "FailedPreStopHook")][:1]
         node = self._read_node(pod["spec"].get("nodeName", ""))
-        if node is None or (node.summarize(has_simulated_kubelet) and node.summarize(is_node_ready)):
-            return ""
-        return f"waiting for the kubelet of node {node.name} to stop it and delete it with gracePeriodSeconds=0"
+        if node is not None and not (node.summarize(has_simulated_kubelet) and node.summarize(is_node_ready)):
+            clauses.append(
+                f"waiting for the kubelet of node {node.name} to stop it and delete it with gracePeriodSeconds=0"
+            )
+        if (finalizers := pod["metadata"].get("finalizers")) and PODS not in self._registry.rules.without_finalizers:
+            clauses.append(f"once it has stopped, it will wait for {format_noun_and_names('finalizer', finalizers)}")
+        return "; ".join(clauses)
 
     def _read_node(self, name: str) -> StoredObject | None:
         is_readable = name and self._is_allowed(AuthorizationAttributes("list", "", "v1", "nodes"), "list nodes")
@@ -286,6 +287,14 @@ class PodDiagnoser:
         if not allowed:
             self.missing_permissions.add(permission)
         return allowed
+
+
+def describe_finalizer_wait(obj: JsonObject) -> str | None:
+    """Name the finalizers of a deleted object, if nothing else holds it."""
+    metadata = obj["metadata"]
+    if not is_terminating(obj) or not metadata.get("finalizers") or metadata.get("deletionGracePeriodSeconds"):
+        return None
+    return f"waiting for {format_noun_and_names('finalizer', metadata['finalizers'])}"
 
 
 def get_pinned_node(pod: JsonObject) -> str:

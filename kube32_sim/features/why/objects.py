@@ -14,7 +14,7 @@ from kube32_sim.apis.kube32 import modules
 from kube32_sim.apis.printers.helpers import get_condition_status
 from kube32_sim.apis.sim.annotations import FAULT, parse_fault
 from kube32_sim.features.why import services
-from kube32_sim.features.why.diagnosis import get_pinned_node, join_details
+from kube32_sim.features.why.diagnosis import describe_finalizer_wait, get_pinned_node, join_details
 from kube32_sim.features.why.reported_status import CONDITION_STATUSES
 from kube32_sim.kubelet.runtime.interface import is_wasm_container
 from kube32_sim.storage.interface import Store
@@ -22,6 +22,7 @@ from kube32_sim.storage.objects import StoredObject
 
 KINDS = ("Deployment", "ReplicaSet", "StatefulSet", "DaemonSet", "Job", "Service", "Node", "Device")
 MAX_PROBLEMS = 10  # of each sort
+_REMOVE_FINALIZERS = '{"metadata":{"finalizers":null}}'
 _HEALTHY_WHEN_TRUE = ("Ready", "Available", "Progressing")
 _HEALTHY_WHEN_FALSE = ("Failed", "FailureTarget", "ReplicaFailure", "Suspended", "NetworkUnavailable")
 
@@ -151,6 +152,24 @@ def describe_failed_pods(pods: Iterable[JsonObject], *, upstream: bool) -> list[
         f"{remedy}: `kubectl delete pod -n {namespace} {' '.join(names[:MAX_PROBLEMS])}`"
         + (f", and {len(names) - MAX_PROBLEMS} more" if len(names) > MAX_PROBLEMS else "")
         for (remedy, namespace), names in groups.items()
+    ]
+
+
+def describe_finalizer_remedies(kind: str, objs: Iterable[JsonObject]) -> list[str]:
+    """Say how to release those objects of one kind that only their finalizers hold."""
+    commands: dict[str, list[str]] = {}
+    lines = []
+    for obj in filter(describe_finalizer_wait, objs):
+        metadata = obj["metadata"]
+        if metadata["finalizers"] == ["foregroundDeletion"]:
+            lines = ["the finalizer foregroundDeletion is removed when the object's dependents are gone"]
+        else:
+            option = f" -n {metadata['namespace']}" if metadata.get("namespace") else ""
+            commands.setdefault(f"kubectl patch {kind.lower()}{option}", []).append(get_name(obj))
+    return lines + [
+        "a finalizer stays until the controller that added it removes it; start that controller, or skip its cleanup "
+        f"with `{command} {' '.join(names[:MAX_PROBLEMS])} --type=merge -p '{_REMOVE_FINALIZERS}'`"
+        for command, names in commands.items()
     ]
 
 

@@ -23,7 +23,7 @@ from kube32_sim.apimachinery.util.causes import ObjectRef, build_cause_ref
 from kube32_sim.apimachinery.util.terminal import pluralize
 from kube32_sim.apis import kube32
 from kube32_sim.apis.core.node_state import has_simulated_kubelet
-from kube32_sim.apis.core.pod.state import SCHEDULER_NAMES, is_ready
+from kube32_sim.apis.core.pod.state import SCHEDULER_NAMES, is_ready, is_terminating
 from kube32_sim.apis.kube32.devices import get_device_name
 from kube32_sim.apis.sim import API_VERSION, GROUP
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
@@ -32,7 +32,13 @@ from kube32_sim.apiserver.registry.virtual_resources import authorize_read
 from kube32_sim.features.boards.hints import collect_hints, describe_memory_needs
 from kube32_sim.features.why import claims, objects, services, workloads
 from kube32_sim.features.why.causal_chain import EVENT, OBJECT, CausalLink, build_causal_chain, collapse_history
-from kube32_sim.features.why.diagnosis import PodDiagnoser, Problem, get_pinned_node, reports_first_container_ready
+from kube32_sim.features.why.diagnosis import (
+    PodDiagnoser,
+    Problem,
+    describe_finalizer_wait,
+    get_pinned_node,
+    reports_first_container_ready,
+)
 from kube32_sim.features.why.journal import CREATED, Journal
 from kube32_sim.features.why.journal_index import RESOURCE_BY_KIND, JournalIndex
 from kube32_sim.features.why.reported_status import describe_node_mistakes
@@ -129,7 +135,7 @@ MAX_SUGGESTIONS, MAX_COMPARED_NAMES = 3, 2000  # for "did you mean"; fuzzy match
 
 def _may_have_problem_for(kind: str, pod: JsonObject) -> bool:
     """Return whether a pod's problems belong in the explanation of an object of another kind."""
-    if kind not in ("Node", "Service") or not is_ready(pod):
+    if kind not in ("Node", "Service") or not is_ready(pod) or is_terminating(pod):
         return True
     # A missing container status is the fault of the node's kubelet, and does not affect a Service. That a pod has
     # restarted and recovered affects a Service, and says nothing about the node.
@@ -228,6 +234,9 @@ class ExplanationResource:
         else:
             status["problems"] = self._registry.report_problems.describe(stored.get_object())
             status["hints"] = []
+        if holder := describe_finalizer_wait(stored.get_object()):
+            status["problems"].insert(0, f"being deleted: {holder}")
+            status["hints"] += objects.describe_finalizer_remedies(target.kind, [stored.get_object()])
         if self._may_list(user, "pods", target.namespace):
             pods = objects.list_pods(store, target.kind, stored)
             if target.kind == "Service":
@@ -301,6 +310,7 @@ class ExplanationResource:
         if omitted := len(problems) - len(shown):
             status["problems"].append(f"and {pluralize(omitted, 'more problem')} with pods")
         status["hints"] += objects.describe_failed_pods(pods, upstream=self._profile == "kubernetes")
+        status["hints"] += objects.describe_finalizer_remedies("Pod", pods)
         status["logs"] = [
             {"pod": problem.pod, "container": problem.container, "lines": problem.log}
             for problem in shown
@@ -358,7 +368,7 @@ class ExplanationResource:
         status["notes"] = notices
         status["problems"] = []
         status["hints"] = []
-        if pod is not None and (pod["spec"].get("nodeName") or is_daemon_pod(pod)):
+        if pod is not None and (pod["spec"].get("nodeName") or is_daemon_pod(pod) or is_terminating(pod)):
             problems = self._add_diagnosis(status, request.user, [pod])
             if problems and problems[0].reason and "deletionTimestamp" not in pod["metadata"]:
                 status["summary"] += f" ({problems[0].reason})"

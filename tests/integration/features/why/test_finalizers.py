@@ -1,0 +1,93 @@
+"""Test that `why` names the finalizers that hold an object or its pods."""
+
+from collections.abc import Iterator
+
+import pytest
+
+from kube32_sim.client import DAEMONSETS, DEVICES, NODES, PODS
+from kube32_sim.cluster.cluster import Cluster
+from tests.support import objects
+from tests.support.explanations import explain
+
+HOLD = ["example.com/hold"]
+WAITING = "being deleted: waiting for finalizer example.com/hold"
+
+
+@pytest.fixture(params=["kube32", "kubernetes"])
+def cluster(request: pytest.FixtureRequest) -> Iterator[Cluster]:
+    with Cluster(clock="virtual", nodes=1, profile=request.param) as started:
+        yield started
+
+
+def build_workload(kind: str, **template_metadata: object) -> dict:
+    template = objects.pod_template("web", restartPolicy="Never" if kind == "Job" else "Always")
+    template["metadata"] |= template_metadata
+    if kind == "Job":
+        return objects.with_kind(kind, objects.job("web", template))
+    return objects.workload("web", template=template) | {"apiVersion": "apps/v1", "kind": kind}
+
+
+@pytest.mark.parametrize("kind", ["DaemonSet", "Deployment", "Job"])
+def test_ended_pod_of_a_workload_is_explained_by_its_finalizer(cluster: Cluster, kind: str) -> None:
+    cluster.apply(build_workload(kind, finalizers=HOLD))
+    cluster.advance(5)
+    (pod,) = cluster.list("pods")
+    name = pod["metadata"]["name"]
+    cluster.delete(f"pod/{name}")
+    cluster.advance(40)
+
+    status = explain(cluster, "Pod", name)
+    assert status["problems"] == [WAITING]
+    assert f"`kubectl patch pod -n default {name} --type=merge" in status["hints"][0]
+    assert f"pod {name}: {WAITING}" in explain(cluster, kind, "web")["problems"]
+    assert f"pod {name}: {WAITING}" in explain(cluster, "Node", pod["spec"]["nodeName"])["problems"]
+
+
+@pytest.mark.parametrize("kind", ["DaemonSet", "Deployment", "Job", "Node", "ReplicaSet", "Service", "StatefulSet"])
+def test_deleted_object_is_explained_by_its_own_finalizer(cluster: Cluster, kind: str) -> None:
+    others = {"Node": objects.node("web"), "Service": objects.service("web", None)}
+    body = others[kind] | {"apiVersion": "v1", "kind": kind} if kind in others else build_workload(kind)
+    cluster.apply(objects.with_metadata(body, finalizers=HOLD))
+    assert "finalizer" not in str(explain(cluster, kind, "web").get("problems"))
+
+    cluster.delete(f"{kind.lower()}/web")
+    status = explain(cluster, kind, "web")
+    assert status["problems"][0] == WAITING
+    assert f"`kubectl patch {kind.lower()} " in status["hints"][0]
+
+
+def test_deleted_device_is_explained_by_its_finalizer() -> None:
+    with Cluster(clock="virtual") as cluster:
+        spec = {"driver": "chip-temp", "nodeName": "esp32-node-01"}
+        cluster.client.create(DEVICES, "default", {"metadata": {"name": "probe", "finalizers": HOLD}, "spec": spec})
+        cluster.delete("device/probe")
+        assert explain(cluster, "Device", "probe")["problems"][0] == WAITING
+
+
+def test_pod_without_a_node_is_explained_by_its_finalizer(cluster: Cluster) -> None:
+    cluster.client.create(PODS, "default", objects.pod("p", spec={"nodeSelector": {"a": "b"}}, finalizers=HOLD))
+    cluster.delete("pod/p")
+    assert explain(cluster, "Pod", "p")["problems"] == [WAITING]
+
+
+def test_foreground_deletion_is_not_to_be_skipped(cluster: Cluster) -> None:
+    cluster.apply(build_workload("DaemonSet", finalizers=HOLD))
+    cluster.advance(5)
+    cluster.client.delete(DAEMONSETS, "default", "web", options={"propagationPolicy": "Foreground"})
+    cluster.advance(40)
+    hints = explain(cluster, "DaemonSet", "web")["hints"]
+    assert hints[0] == "the finalizer foregroundDeletion is removed when the object's dependents are gone"
+    assert "kubectl patch pod" in hints[1]
+
+
+@pytest.mark.parametrize(("strict", "is_named"), [(False, True), (True, False)])
+def test_pod_that_its_kubelet_must_stop_names_its_finalizer_unless_that_is_ignored(
+    strict: bool, is_named: bool
+) -> None:
+    with Cluster(clock="virtual", nodes=0, strict=strict) as cluster:
+        cluster.client.create(NODES, "", objects.node("desk"))
+        cluster.client.create(PODS, "default", objects.pod("p", spec={"nodeName": "desk"}, finalizers=HOLD))
+        cluster.delete("pod/p")
+        (problem,) = explain(cluster, "Pod", "p")["problems"]
+        assert "waiting for the kubelet of node desk" in problem
+        assert ("example.com/hold" in problem) == is_named
