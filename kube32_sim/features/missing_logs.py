@@ -9,12 +9,11 @@ from collections.abc import Callable
 
 from aiohttp import web
 
-from kube32_sim.apimachinery.group_resources import LEASES, NODES, PODS
+from kube32_sim.apimachinery.group_resources import LEASES, PODS
 from kube32_sim.apimachinery.meta import get_annotations, get_name, get_nested
 from kube32_sim.apimachinery.options import LogOptions, parse_log_options
 from kube32_sim.apimachinery.paths import Endpoint, RequestTarget
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.core.node_state import has_simulated_kubelet
 from kube32_sim.apis.sim.annotations import LOG
 from kube32_sim.apiserver.endpoints.request_context import HandlerFunc, RequestContext
 from kube32_sim.apiserver.registry import logs
@@ -55,14 +54,15 @@ class MissingLogs:
         """Return why this server may lack a part of a pod's log, or an empty list if it has all of it."""
         store = self._registry.store
         pod = store.get(PODS, f"{namespace}/{name}")
-        if pod is not None and LOG in get_annotations(pod.get_object()):
+        expects_upload = pod is not None and logs.expects_upload(self._registry, pod.get_object())
+        if pod is not None and LOG in get_annotations(pod.get_object()) and not expects_upload:
             return []  # This log is part of the stored pod.
         if self._is_leader() is False:
             lease = store.get(LEASES, self._lease_key)
             holder = (lease and get_nested(lease.get_object(), "spec.holderIdentity")) or ""
             address = holder.partition("_")[0] or "none is elected yet"
             return [f"this replica has only the logs that were uploaded to it; ask the leader ({address}) for others"]
-        if pod is not None and (warning := self._explain_missing_upload(pod.get_object())):
+        if pod is not None and expects_upload and (warning := self._explain_missing_upload(pod.get_object())):
             return [warning]
         if pod is None or pod.uid not in self._earlier_pods:
             return []
@@ -70,15 +70,11 @@ class MissingLogs:
         return [LOST_WARNING] if logs.had_started(earlier, pod.get_object(), options) else []
 
     def _explain_missing_upload(self, pod: JsonObject) -> str | None:
-        """Return a warning if a pod's kubelet is a script or a board that has not uploaded the pod's log."""
-        node = self._registry.store.get(NODES, pod["spec"].get("nodeName", ""))
-        accepts_uploads = self._registry.table.get_by_group_resource(PODS).lenient
-        if node is None or node.summarize(has_simulated_kubelet) or not accepts_uploads:
-            return None
+        """Return a warning if a pod's kubelet has not uploaded the pod's log."""
         if self._registry.logs.get(pod, pod["spec"]["containers"][0]["name"]) is not None:
             return None
         return (
-            f"the kubelet of node {node.name} has uploaded no log for this pod since the server started; it must POST "
-            f'lines such as {{"epoch":1,"seq":1,"m":"hello"}} to /api/v1/namespaces/{pod["metadata"]["namespace"]}'
-            f"/pods/{get_name(pod)}/log"
+            f"the kubelet of node {pod['spec']['nodeName']} has uploaded no log for this pod since the server started; "
+            'it must POST lines such as {"epoch":1,"seq":1,"m":"hello"} to '
+            f"/api/v1/namespaces/{pod['metadata']['namespace']}/pods/{get_name(pod)}/log"
         )

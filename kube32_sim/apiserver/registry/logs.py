@@ -1,7 +1,8 @@
 """Read a container's log.
 
 The pod's status determines which attempts exist. The text is what a board uploaded, or else the `sim.kube32.io/log`
-annotation, which every attempt logs at its start, or else what the simulated container wrote to the log store.
+annotation, which every attempt logs at its start, or else what the simulated container wrote to the log store. The
+annotation does not apply if the pod's kubelet is expected to upload the log.
 """
 
 from __future__ import annotations
@@ -17,7 +18,7 @@ from kube32_sim.apimachinery.group_resources import NODES, PODS
 from kube32_sim.apimachinery.meta import get_annotations, get_name
 from kube32_sim.apimachinery.options import LogOptions
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.core.node_state import reports_free_resources
+from kube32_sim.apis.core.node_state import has_simulated_kubelet, reports_free_resources
 from kube32_sim.apis.core.pod.state import is_finished, list_all_container_statuses
 from kube32_sim.apis.sim.annotations import LOG, get_node_fault
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
@@ -72,7 +73,7 @@ def read(registry: Registry, request: WriteRequest, options: LogOptions) -> LogC
     container = resolve_container(pod, request.name, options.container)
     stored = registry.logs.get(pod, container)
     uploaded = stored is not None and stored.upload is not None
-    annotation = None if uploaded else get_annotations(pod).get(LOG)
+    annotation = None if uploaded or expects_upload(registry, pod) else get_annotations(pod).get(LOG)
     if stored is not None and uploaded:
         log = stored.previous if options.previous else stored.current
         if log is None:  # After an exit, `current` holds the previous run until the next run logs a line.
@@ -133,6 +134,13 @@ class LogFormatter:
             text += line
             self._at_line_start = line.endswith(b"\n")
         return bytes(text)
+
+
+def expects_upload(registry: Registry, pod: JsonObject) -> bool:
+    """Return whether a pod's kubelet is a script or a board, and the server accepts the logs that those upload."""
+    node = registry.store.get(NODES, pod["spec"].get("nodeName", ""))
+    accepts_uploads = registry.table.get_by_group_resource(PODS).lenient
+    return accepts_uploads and node is not None and not node.summarize(has_simulated_kubelet)
 
 
 def check_node_exists(registry: Registry, pod: JsonObject) -> None:

@@ -186,7 +186,9 @@ async def test_pod_that_is_sent_back_whole_gets_no_warning_about_its_status(send
     assert not response.header("warning")
 
 
-async def test_empty_log_has_a_warning_until_the_board_uploads_a_line(cluster, send):
+@pytest.mark.parametrize("annotations", [{}, {"sim.kube32.io/log": "led on"}])
+async def test_empty_log_has_a_warning_until_the_board_uploads_a_line(cluster, send, annotations):
+    await send("PATCH", POD, {"metadata": {"annotations": annotations}}, Content_Type="application/merge-patch+json")
     await send("PATCH", f"{POD}/status", pod_status())
     response = await request_once(cluster.port, "GET", f"{POD}/log")
     assert response.body == b""
