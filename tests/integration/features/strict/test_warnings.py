@@ -100,6 +100,15 @@ async def test_node_status_gets_a_warning_only_for_a_partial_put(api):
     assert "replaces the whole Node" in (await api("PUT", f"{NODE}/status", partial)).header("Warning")
 
 
+@pytest.mark.parametrize("body", [{}, {"metadata": {}}])
+async def test_put_of_a_node_status_without_metadata_gets_the_warning_and_keeps_the_metadata(api, body):
+    node = (await api("GET", NODE)).json()
+    response = await api("PUT", f"{NODE}/status", body | {"status": node["status"]})
+    assert "replaces the whole Node" in response.header("Warning")
+    assert response.json()["metadata"]["uid"] == node["metadata"]["uid"]
+    assert response.json()["metadata"]["labels"] == node["metadata"]["labels"]
+
+
 @pytest.mark.parametrize(("cluster", "count"), [(True, 1), (False, 0)], indirect=["cluster"])
 async def test_python_client_is_reminded_once_when_it_reads_nodes_or_pods(api, caplog, count):
     agent = "OpenAPI-Generator/33.1.0/python"
