@@ -118,5 +118,6 @@ class SimResources:
             profile=self.options.profile,
             forecast=self.callbacks.create_forecast(),
             firmware=self.profile.firmware,
+            default_toleration_seconds=self.options.default_toleration_seconds,
         )
         return await explanations.explain(request, obj)

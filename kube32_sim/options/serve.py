@@ -326,7 +326,8 @@ class ServeOptions(OptionSet):
     ).field()
     eviction_timeout: float | None = Option(
         Kube32Duration(),
-        help="Time until a failed node is tainted NoExecute, including the not-ready timeout.",
+        help="Time until a failed node is tainted NoExecute, including the not-ready timeout. Its pods move "
+        "--default-toleration-seconds later.",
         default_text="30s, or the not-ready timeout with --profile kubernetes",
         section=Section.NODE_FAILURE,
         common=True,
@@ -336,6 +337,7 @@ class ServeOptions(OptionSet):
         help="Seconds that pods tolerate a failed node's NoExecute taint, unless they set their own toleration.",
         default=300,
         section=Section.NODE_FAILURE,
+        common=True,
     ).field()
     service_cluster_ip_range: str = Option(
         Text("CIDR"),

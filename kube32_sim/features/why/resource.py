@@ -24,6 +24,7 @@ from kube32_sim.apimachinery.util.terminal import pluralize
 from kube32_sim.apis import kube32
 from kube32_sim.apis.core.node_state import has_simulated_kubelet
 from kube32_sim.apis.core.pod.state import SCHEDULER_NAMES, is_ready, is_terminating
+from kube32_sim.apis.core.taints import compute_tolerated_seconds
 from kube32_sim.apis.kube32.devices import get_device_name
 from kube32_sim.apis.sim import API_VERSION, GROUP
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
@@ -154,7 +155,10 @@ class ExplanationResource:
         profile: str | None = None,
         forecast: Forecast | None = None,
         firmware: Firmware = BASELINE,
+        *,
+        default_toleration_seconds: int = 0,
     ) -> None:
+        self._default_toleration_seconds = default_toleration_seconds
         self._firmware = firmware
         self._forecast = forecast
         self._profile = profile
@@ -300,6 +304,14 @@ class ExplanationResource:
         lines = self._forecast.describe(nodes=nodes, jobs=[obj] if kind == "Job" else [], pods=pods)
         status["upcoming"] = lines[: objects.MAX_PROBLEMS]
         status["notes"] += self._forecast.explain_failures(nodes)
+        seconds = self._default_toleration_seconds
+        tolerating = [pod for pod in pods if compute_tolerated_seconds(pod) == seconds > 0]
+        was_tainted = any(cause.get("reason") == "Tainted" for cause in status["causes"])
+        if any(was_tainted or self._forecast.is_eviction_due(nodes, pod) for pod in tolerating):
+            status["hints"].append(
+                f"by default, a pod stays on a failed node for {seconds}s after the node is tainted NoExecute; to move "
+                "new pods sooner, lower the server's --default-toleration-seconds, or give them their own tolerations"
+            )
 
     def _add_diagnosis(self, status: JsonObject, user: User, pods: Sequence[JsonObject]) -> list[Problem]:
         """Add the problems of some pods, with their logs and remedies, and return the problems."""

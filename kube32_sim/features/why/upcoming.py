@@ -88,6 +88,14 @@ class Forecast:
                 entries.append((period.end, line))
         return [line for _, line in sorted(entries)]
 
+    def is_eviction_due(self, nodes: Iterable[JsonObject], pod: JsonObject) -> bool:
+        """Return whether a pod will be evicted from one of the nodes, unless that node recovers."""
+        return any(
+            self._forecast_eviction_time(pod, node, self._forecast_taint_time(node)) < get_reconnect_time(node)
+            for node in nodes
+            if get_name(node) == pod["spec"].get("nodeName")
+        )
+
     def list_nodes_of(self, pods: Iterable[JsonObject]) -> list[JsonObject]:
         """Return the existing nodes to which the pods are bound."""
         names = sorted({pod["spec"].get("nodeName", "") for pod in pods})

@@ -2,6 +2,8 @@
 
 import re
 
+import pytest
+
 from kube32_sim.client import DEVICES
 from kube32_sim.cluster.cluster import Cluster
 from tests.support import objects
@@ -45,3 +47,22 @@ def test_device_has_no_problem_once_it_is_activated_as_advised(run_cli: RunComma
         cluster.patch("device/probe", {"spec": {"activation": "Always"}})
         cluster.advance(5)
         assert "problems" not in explain(cluster, "Device", "probe")
+
+
+@pytest.mark.parametrize("elapsed", ["10s", "6m"])
+def test_slow_eviction_names_the_default_toleration(elapsed: str) -> None:
+    with Cluster(clock="virtual", not_ready_timeout="3s", eviction_timeout="6s") as cluster:
+        toleration = {"operator": "Exists", "effect": "NoExecute", "tolerationSeconds": 200}
+        cluster.apply(objects.named_pod("plain", nodeName="esp32-node-01"))
+        cluster.apply(objects.named_pod("own", nodeName="esp32-node-01", tolerations=[toleration]))
+        assert "toleration" not in str(explain(cluster, "Pod", "plain").get("hints"))
+
+        cluster.fault("esp32-node-01", "stopped")
+        cluster.advance(elapsed)
+        assert "for 300s after the node is tainted" in explain(cluster, "Pod", "plain")["hints"][-1]
+        assert "--default-toleration-seconds" in explain(cluster, "Pod", "plain")["hints"][-1]
+        assert "toleration" not in str(explain(cluster, "Pod", "own").get("hints"))
+
+
+def test_short_help_of_serve_lists_the_default_toleration(run_cli: RunCommand) -> None:
+    assert "--default-toleration-seconds N" in run_cli("serve", "--help").stdout

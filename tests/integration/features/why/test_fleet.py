@@ -125,7 +125,8 @@ def test_failed_node_and_its_pods_are_explained_until_it_recovers(fleet: Cluster
     assert "pod p: the status is stale, because esp32-node-02 is unreachable" in status["problems"]
     assert "tainted node.kubernetes.io/unreachable:NoExecute" in status["problems"]
     assert any(problem.startswith("Ready is Unknown") for problem in status["problems"])
-    assert "hints" not in status
+    (hint,) = status["hints"]
+    assert "--default-toleration-seconds" in hint
     fleet.heal(WORKER)
     fleet.patch(f"node/{WORKER}", {"spec": {"unschedulable": False}})
     fleet.advance(30)
