@@ -7,6 +7,10 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
+from kube32_sim.apimachinery.group_resources import NODES
+from kube32_sim.apis.core.node_state import CONTROL_PLANE_LABEL
+from kube32_sim.storage.interface import Store
+
 EXAMPLES = {
     "set_behavior": (
         r'set_behavior(image="etl:*", duration="3s", exit_code=0, log="first\nsecond\n")',
@@ -20,15 +24,15 @@ EXAMPLES = {
     "fault": (
         'fault("pod/web", "evict")',
         'fault("pod/web", "crash", 3)  # its running container exits with 3; also "oom"',
-        'fault("node/linux-0", "stopped")  # the node is lost until heal("node/linux-0")',
+        'fault("node/NODE", "stopped")  # the node is lost until heal("node/NODE")',
     ),
-    "heal": ('heal("node/linux-0")',),
+    "heal": ('heal("node/NODE")',),
     "api_fault": ('api_fault(verb="create", resource="pods", fault=503, times=2)',),
     "apply": ('apply({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "jobs"}})',),
     "create": ('create({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "jobs"}})',),
     "get": ('get("pod/web", namespace="default")["status"]["phase"]',),
     "list": ('list("pods", labels="app=web")',),
-    "patch": ('patch("node/linux-0", {"metadata": {"labels": {"gpu": "yes"}}})',),
+    "patch": ('patch("node/NODE", {"metadata": {"labels": {"gpu": "yes"}}})',),
     "delete": ('delete("pod/web", grace_period=0)',),
     "wait_for": (
         'wait_for("pod/web", "jsonpath={.status.phase}=Running", timeout="2h")',
@@ -44,7 +48,7 @@ EXAMPLES = {
     "on_exec": (r'on_exec(lambda request: "ok\n" if request.command[0] == "psql" else None)',),
     "run_locally": ('run_locally(image="operator:*", command=["python", "operator.py"])',),
 }
-"""The examples of each method that takes arguments. The first is the most typical."""
+"""The examples of each method that takes arguments. The first is the most typical. NODE is a node's name."""
 
 OVERVIEW = (
     *EXAMPLES["fault"],
@@ -53,7 +57,10 @@ OVERVIEW = (
 """The calls for which users most often guess a method of another name."""
 
 
-def format_examples(examples: Iterable[str]) -> str:
-    """Return the lines to append to an error message, or "" if there are no examples."""
-    lines = "".join(f"\n    kube32.{example}" for example in examples)
+def format_examples(examples: Iterable[str], store: Store) -> str:
+    """Return the lines to append to an error message, or "" if there are no examples. They name a node of `store`."""
+    # This runs outside the cluster's thread, so copy the nodes before that thread can change them.
+    nodes = list(store.list_unordered(NODES))
+    node = min(nodes, key=lambda node: (CONTROL_PLANE_LABEL in node.labels, node.name)).name if nodes else "NAME"
+    lines = "".join(f"\n    kube32.{example.replace('NODE', node)}" for example in examples)
     return f"\n  for example:{lines}" if lines else ""

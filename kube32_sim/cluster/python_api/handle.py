@@ -60,7 +60,7 @@ def _call_operation(
 
 def _prepare_error(error: Exception, operations: ClusterOperations, method: str = "", hint: str = "") -> Exception:
     if isinstance(error, TypeError | ValueError):
-        hint += format_examples(EXAMPLES.get(method, ()))
+        hint += format_examples(EXAMPLES.get(method, ()), operations.cluster.registry.store)
     if len(error.args) == 1 and isinstance(error.args[0], str):
         error.args = (operations.reword_hints(error.args[0]) + hint,)
     if type(error).__module__ == UsageError.__module__:
@@ -218,7 +218,9 @@ class BlockingCluster:
             # A name that only ends like a method, such as `fail_requests`, means something else.
             hint = suggest(name, [known for known in public if known[0] == name[:1]])
             hint = hint or f"; it has {', '.join(public)}"
-            raise AttributeError(f"the cluster has no attribute {name!r}{hint}{format_examples(OVERVIEW)}")
+            if "aio" in vars(self):  # Otherwise the cluster has not started, and has no store.
+                hint += format_examples(OVERVIEW, self.cluster.registry.store)
+            raise AttributeError(f"the cluster has no attribute {name!r}{hint}")
 
     async def _start(self) -> None:
         await self.cluster.start()

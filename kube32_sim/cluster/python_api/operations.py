@@ -400,9 +400,7 @@ class ClusterOperations:
         self, target: str, fault: str | None, labels: str, container: str = "", namespace: str = DEFAULT_NAMESPACE
     ) -> None:
         if not isinstance(target, str):
-            raise UsageTypeError(
-                f'node must be the name of a node, such as "esp32-node-02", not {type(target).__name__}'
-            )
+            raise UsageTypeError(f"node must be the name of a node, not {type(target).__name__}")
         await self._wait_until_idle()
         # The client is not strict, so that a full store accepts faults.
         client = self.cluster.client.with_identity(FIELD_MANAGER, warn=self._warn)

@@ -51,7 +51,7 @@ def cluster(request: pytest.FixtureRequest) -> Iterator[Kube32]:
         ('assert_object("pod/missing", {})', AssertionError, "pod/missing in default does not exist"),
         ('assert_object("pod/task", {"kind": "Job"})', AssertionError, 'actual:   "Pod"\n  events:\n'),
         ("create([POD, POD])", ValueError, "takes one object, not 2"),
-        ("fault(POD)", TypeError, 'node must be the name of a node, such as "esp32-node-02", not dict'),
+        ("fault(POD)", TypeError, "node must be the name of a node, not dict"),
         ('fault("linux-9")', ApiError, 'nodes "linux-9" not found'),
         ('fault("linux-0", 5)', ValueError, "invalid fault 5: must be one of"),
         ('fault("linux-0", "burnt")', FaultError, "invalid fault 'burnt': must be one of partitioned, partitioned:"),
@@ -62,7 +62,7 @@ def cluster(request: pytest.FixtureRequest) -> Iterator[Kube32]:
         ("get(POD)", TypeError, 'a reference must be a string such as "pod/web", not dict'),
         ('get("podz/p")', ValueError, "unknown resource type 'podz'"),
         ('get("pod/task", 3)', TypeError, "namespace must be a string"),
-        ("heal(POD)", TypeError, 'node must be the name of a node, such as "esp32-node-02", not dict'),
+        ("heal(POD)", TypeError, "node must be the name of a node, not dict"),
         ('heal("pod/task")', ValueError, "cannot heal pod/task"),
         ("list(PODS)", TypeError, 'a resource type must be a string such as "pods"'),
         ('list("pods", labels={"app": "web"})', TypeError, "labels must be a selector"),
@@ -162,7 +162,18 @@ def test_example_runs(example: str) -> None:
         cluster.wait_for(cluster.apply(with_metadata(POD, name="web", labels={"app": "web"})), "condition=Ready")
         if example.startswith("wait_for_watch"):
             cluster.cluster.watchers = lambda group_resource=None: 1  # type: ignore[method-assign]
-        exec(f"kube32.{example}", {"kube32": cluster})
+        exec(f"kube32.{example.replace('NODE', 'linux-0')}", {"kube32": cluster})
+
+
+@pytest.mark.parametrize(
+    ("nodes", "name"), [(2, "esp32-node-02"), ("esp32-c3=1", "esp32-c3-0"), ("linux=2", "linux-0"), (0, "NAME")]
+)
+def test_examples_name_a_node_of_the_cluster(nodes: int | str, name: str) -> None:
+    with Cluster(clock="virtual", nodes=nodes) as cluster:
+        for call in ("fault()", "heal(1)", "patch()", "kill_node()"):
+            with pytest.raises((TypeError, AttributeError)) as caught:
+                exec(f"kube32.{call}", {"kube32": cluster})
+            assert set(re.findall(r'"node/(.*?)"', str(caught.value))) == {name}
 
 
 def test_invalid_nodes_option_shows_a_form_that_works() -> None:
