@@ -155,7 +155,7 @@ def _describe_program(spec: JsonObject, behavior: ContainerBehavior | None, *, h
 def _describe_skipped_command(
     pod: JsonObject, spec: JsonObject, kind: ContainerKind, behavior: ContainerBehavior | None, obstacle: str
 ) -> str:
-    skipped = unsimulated.describe_skipped_command(behavior, obstacle)
+    skipped = unsimulated.describe_skipped_command(spec, behavior, obstacle)
     if kind == "container" and RUN_SECONDS in get_annotations(pod):
         return skipped
     if behavior is not None and any(run.duration is not None for run in behavior.runs):

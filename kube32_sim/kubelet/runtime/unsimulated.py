@@ -106,14 +106,15 @@ def is_release_hook(obj: JsonObject) -> bool:
 
 def describe_assumed_duration(seconds: float) -> str:
     if seconds == inf:
-        return "by default it runs until it is stopped"
+        return "by default the container just reports Running until it is stopped"
     return "by default it exits with 0 " + (f"after {format_duration(seconds)}" if seconds else "at once")
 
 
-def describe_skipped_command(behavior: ContainerBehavior | None, obstacle: str) -> str:
+def describe_skipped_command(spec: JsonObject, behavior: ContainerBehavior | None, obstacle: str) -> str:
     if behavior is not None and behavior.script is not None:
         return f"its script from {behavior.display_name} is not run: {obstacle}"
-    return f"its command is not run: {obstacle}"
+    subject = "its command" if spec.get("command") or spec.get("args") else "the program in its image"
+    return f"{subject} is not run: {obstacle}"
 
 
 def format_command_notice(spec: JsonObject, record: AttemptRecord, outcome: str) -> Notice:
@@ -122,7 +123,7 @@ def format_command_notice(spec: JsonObject, record: AttemptRecord, outcome: str)
     image = spec.get("image", "")
     # Name the command as well as the image. Equal warnings are shown only once, which would hide other commands.
     selector = f'image "{image}"' + (f" or the command {_quote(command)}" if command else "")
-    skipped = describe_skipped_command(record.behavior, record.obstacle)
+    skipped = describe_skipped_command(spec, record.behavior, record.obstacle)
     if record.behavior is None:
         remedy = (
             f"use a ContainerBehavior that matches the {selector}; in a test, first call "

@@ -39,7 +39,7 @@ def test_why_command_prints_causal_chain(server: Kube32, why: RunCommand) -> Non
     assert result.stderr == ""
     head, _, created, creator, scheduled, binding, _, container, hint = result.stdout.splitlines()
     assert hint.startswith("Hint: real boards run only WebAssembly")
-    assert container.startswith("Container c: its command is not run: the image's entrypoint is unknown")
+    assert container.startswith("Container c: the program in its image is not run: the image's entrypoint is unknown")
     assert head.startswith("pod/one in default: ")
     assert created.startswith("  1  2026-01-01T00:00:00Z (0s ago)  Created: this pod, by system:admin, revision ")
     assert creator.startswith("     created by ")

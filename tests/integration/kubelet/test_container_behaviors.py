@@ -163,7 +163,7 @@ async def test_why_names_the_source_and_why_a_command_is_not_run() -> None:
     assert pause["message"] == "its pause image waits until it is stopped"
     assert "by default" not in etl["message"] + annotated["message"]
     assert server["message"].startswith("its command is not run: ")
-    assert server["message"].endswith("; by default it runs until it is stopped")
+    assert server["message"].endswith("; by default the container just reports Running until it is stopped")
 
 
 @pytest.mark.parametrize("pods", ["kubernetes"], indirect=True)

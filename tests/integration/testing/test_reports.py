@@ -100,6 +100,8 @@ def test_report_names_a_behavior_that_matches_no_container(
 def test_timeout_and_report_say_why_a_bare_pod_never_finishes() -> None:
     with Cluster(profile="kubernetes", clock="virtual", nodes=1) as cluster:
         cluster.create(run_once_pod("task", command=["python", "app.py"]))
-        with pytest.raises(TimeoutError, match=r"its command is not run: .*python.*runs until it is stopped"):
+        with pytest.raises(
+            TimeoutError, match=r"its command is not run: .*python.*reports Running until it is stopped"
+        ):
             cluster.wait_for("pod/task", "jsonpath={.status.phase}=Succeeded")
         assert "its command is not run" in get_report(cluster).splitlines()[-1]
