@@ -101,7 +101,10 @@ def describe_ignored_fields(group_resource: GroupResource, body: Any, rules: War
     named = [path for path, is_honored in fields if rules.strict or not is_honored]
     messages = [f"real kube32 ignores {_format_names(named)}"] if named else []
     if numbers:
-        messages.append(f"kube32 counts an unquoted number as 0, so you must quote {_format_names(numbers)}")
+        messages.append(
+            "the simulator counts an unquoted number, but real kube32 reads it as 0; for real boards, you must quote "
+            + _format_names(numbers)
+        )
     return Differences(messages, is_ignored_here=not all(is_honored for _, is_honored in fields))
 
 

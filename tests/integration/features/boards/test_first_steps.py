@@ -46,6 +46,12 @@ async def test_pod_with_pins_is_never_sent_to_the_kubernetes_profile(api):
     assert not any("--profile" in warning for warning in warnings)
 
 
+async def test_node_with_an_unquoted_number_is_not_sent_to_the_kubernetes_profile(api):
+    response = await api("POST", "/api/v1/nodes", objects.node("desk", capacity={"esp32.io/gpio": 20}))
+    assert "must quote esp32.io/gpio" in response.header("Warning")
+    assert "--profile" not in response.header("Warning")
+
+
 async def test_no_hint_if_the_pod_fits_an_empty_board_or_a_linux_node_exists(cluster, api):
     for name in ("first", "second"):
         assert not (await api("POST", POD_PATH, wasm_pod(name, requests={"memory": "1540Ki"}))).header("Warning")

@@ -154,6 +154,12 @@ async def test_requests_and_in_process_writes_get_the_same_warning(message: str,
         ("nodes", {"spec": {"taints": [{"key": "a", "effect": "NoSchedule"}]}}, "spec.taints"),
         ("nodes", {"spec": {"taints": [{"key": "a", "effect": "PreferNoSchedule"}]}}, "spec.taints"),
         ("nodes", {"status": {"allocatable": {"memory": 1024, "esp32.io/gpio": 0}}}, "must quote memory"),
+        (
+            "nodes",
+            {"status": {"capacity": {"esp32.io/gpio": 20}}},
+            "the simulator counts an unquoted number, but real kube32 reads it as 0; for real boards, you must "
+            "quote esp32.io/gpio",
+        ),
         ("pods", [{"op": "replace", "path": "/spec/containers/0/resources/limits/esp.io~1i2c", "value": 1}], "i2c"),
         ("apps/deployments", deployment("d", revisionHistoryLimit=10), "spec.revisionHistoryLimit"),
         ("nodes", {"spec": {"taints": [{"key": "node.kubernetes.io/unreachable", "effect": "NoSchedule"}]}}, ""),
