@@ -117,7 +117,10 @@ class PodDiagnoser:
             return []
         if phase == "Pending" and not pod["spec"].get("nodeName"):
             return [self._diagnose_unscheduled(pod)]
-        mistakes = [Problem(name, join_details(phase, text)) for text in describe_pod_mistakes(self._registry, pod)]
+        mistakes = [
+            Problem(name, join_details(phase, text), cause=text.replace(f'"{name}"', ""))  # A refusal quotes the name.
+            for text in describe_pod_mistakes(self._registry, pod)
+        ]
         if status.get("reason"):  # The states of the containers only follow from this, as after an eviction.
             message = join_details(phase, status["reason"], status.get("message"))
             return [Problem(name, message, status["reason"]), *mistakes]

@@ -138,6 +138,8 @@ def _may_have_problem_for(kind: str, pod: JsonObject) -> bool:
     """Return whether a pod's problems belong in the explanation of an object of another kind."""
     if kind not in ("Node", "Service") or not is_ready(pod) or is_terminating(pod):
         return True
+    if pod["status"].get("phase") != "Running":  # Its kubelet has misspelled the phase, or left it out.
+        return True
     # A missing container status is the fault of the node's kubelet, and does not affect a Service. That a pod has
     # restarted and recovered affects a Service, and says nothing about the node.
     return reports_first_container_ready(pod) == (kind == "Service")

@@ -194,3 +194,16 @@ def test_forbidden_write_that_is_no_report_is_not_explained(guarded) -> None:
     assert patch(guarded, NODE, {"metadata": {"labels": {"a": "b"}}}, Authorization="Bearer script") == 403
     assert patch(guarded, "/apis/unknown.io/v1/widgets/a/status", {}, Authorization="Bearer script") == 403
     assert list_problems(guarded, "Node", "desk") == []
+
+
+def test_pods_whose_reports_are_forbidden_share_a_line(guarded) -> None:
+    guarded.client.create(PODS, "default", pod("meter2", spec={"nodeName": "desk"}))
+    for path in (POD, f"{POD}2"):
+        patch(guarded, f"{path}/status", {"status": {}}, Authorization="Bearer script")
+    (problem,) = explain(guarded, "Node", "desk")["problems"]
+    assert problem.endswith("; likewise pod meter2")
+
+
+def test_node_shows_the_misspelled_phase_of_a_ready_pod(desk) -> None:
+    patch(desk, f"{POD}/status", {"status": RUNNING | {"phase": "running"}})
+    assert 'status.phase is "running"' in explain(desk, "Node", "desk")["problems"][0]
