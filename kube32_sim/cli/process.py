@@ -10,6 +10,7 @@ from contextlib import suppress
 
 from kube32_sim.apimachinery.types import Work
 from kube32_sim.apimachinery.util.event_loops import create_event_loop
+from kube32_sim.cli.background_output import write_in_background
 
 log = logging.getLogger(__name__)
 
@@ -18,7 +19,11 @@ LOG_FORMAT = "%(asctime)s %(levelname)s %(name)s: %(message)s"
 
 
 def run_until_stopped(work: Work) -> None:
-    """Run `work` until it finishes or the process receives SIGTERM or SIGINT, which counts as a clean exit."""
+    """Run `work` until it finishes or the process receives SIGTERM or SIGINT, which counts as a clean exit.
+
+    From now until the process exits, writing to `sys.stderr` never blocks.
+    """
+    sys.stderr = write_in_background(sys.stderr)
     logging.basicConfig(stream=sys.stderr, level=logging.INFO, format=LOG_FORMAT)
     _raise_open_file_limit()
     try:

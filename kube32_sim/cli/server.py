@@ -6,9 +6,11 @@ import asyncio
 import gc
 import logging
 import os
+import sys
 from contextlib import AsyncExitStack
 from dataclasses import replace
 
+from kube32_sim.cli.background_output import drain_stderr, write_in_background
 from kube32_sim.cli.banner import format_banner
 from kube32_sim.client.kubeconfig import to_absolute_path
 from kube32_sim.cluster.cluster import Cluster
@@ -41,6 +43,7 @@ async def serve(options: ServeOptions) -> None:
                     "KUBE32_API_TOKEN is set, but only kube32 uses it; to require a token here, use --token-file"
                 )
             node_types = list_simulated_types(cluster.options, cluster.store, cluster.profile.load_node_types())
-            # Print all lines in one write, so that closing the pipe after the first line cannot stop the server.
-            print("\n".join(format_banner(cluster.options, node_types, cluster.url, cluster.port, path)), flush=True)
+            await asyncio.to_thread(drain_stderr)  # Whoever sees the ready line must also see the startup's warnings.
+            banner = "\n".join(format_banner(cluster.options, node_types, cluster.url, cluster.port, path))
+            print(f"{banner}\n", end="", file=write_in_background(sys.stdout), flush=True)
         await asyncio.get_running_loop().create_future()
