@@ -132,7 +132,11 @@ class ApiServer:
         self.addresses = [str(listener.getsockname()[0]) for listener in sockets]
         if context is not None:
             self._tls_acceptor = TlsAcceptor(
-                server, context, allows_plain_http=allows_plain_http, silence_timeout=self._limits.read_header_timeout
+                server,
+                context,
+                self._handler.rejections,
+                allows_plain_http=allows_plain_http,
+                silence_timeout=self._limits.read_header_timeout,
             )
             for listener in sockets:
                 self._tls_acceptor.listen(listener.dup(), LISTEN_BACKLOG)

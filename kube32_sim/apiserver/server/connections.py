@@ -83,6 +83,8 @@ class Connection(web.RequestHandler):
         connections = self._connections
         connections.count += 1
         connections.expect_headers(self)
+        # If this connection has taken the last file descriptor, uvloop will close the next ones without any notice.
+        connections.rejections.check_open_files()
         if connections.count > connections.limits.max_connections:
             maximum = connections.limits.max_connections
             option = format_flag_name("max_connections")

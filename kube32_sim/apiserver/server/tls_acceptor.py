@@ -20,7 +20,7 @@ from typing import Any
 from kube32_sim.apimachinery.clock.real import RealClock
 from kube32_sim.apimachinery.util.hosts import format_url_host
 from kube32_sim.apimachinery.util.tasks import cancel_and_wait, resolve_future
-from kube32_sim.apiserver.filters.rejections import LogRateLimiter
+from kube32_sim.apiserver.filters.rejections import OUT_OF_FILES_ERRNOS, LogRateLimiter, RejectionCounter
 
 log = logging.getLogger(__name__)
 
@@ -46,12 +46,14 @@ class TlsAcceptor:
         self,
         factory: Callable[[], asyncio.Protocol],
         context: ssl.SSLContext,
+        rejections: RejectionCounter,
         *,
         allows_plain_http: bool,
         silence_timeout: float,
     ) -> None:
         self._factory = factory
         self._context = context
+        self._rejections = rejections
         self._allows_plain_http = allows_plain_http
         self._silence_timeout = silence_timeout
         self._log_limiter = LogRateLimiter(log)
@@ -81,7 +83,10 @@ class TlsAcceptor:
             except ConnectionError:  # The client has already left.
                 continue
             except OSError as error:
-                self._log_limiter.warn("accept", f"failed to accept a connection: {error}")
+                if error.errno in OUT_OF_FILES_ERRNOS:
+                    self._rejections.check_open_files()
+                else:
+                    self._log_limiter.warn("accept", f"failed to accept a connection: {error}")
                 await RealClock().sleep(ACCEPT_RETRY_DELAY)
             else:
                 self._spawn(self._handshake(sock), sock)

@@ -176,3 +176,18 @@ async def test_server_keeps_serving_when_out_of_file_descriptors(tmp_path: Path)
         )
         assert await asyncio.to_thread(later.get, "/readyz") == "ok"
         later.close()
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("options", [(), ("--tls-self-signed",)], ids=["plain", "tls"])
+async def test_server_says_once_that_it_is_out_of_file_descriptors(tmp_path: Path, options: tuple[str, ...]) -> None:
+    with running_server(tmp_path, "--nodes", "0", *options) as server:
+        limit = len(os.listdir(f"/proc/{server.pid}/fd")) + 10
+        resource.prlimit(server.pid, resource.RLIMIT_NOFILE, (limit, limit))
+        async with AsyncExitStack() as stack:
+            for _ in range(50):
+                await stack.enter_async_context(connected(urlsplit(server.url).port or 0))
+            await eventually(server.log.read_text, "the server logs a warning")
+    (warning,) = (line for line in server.log.read_text().splitlines() if "WARNING" in line)
+    assert "too many open files" in warning
+    assert "ulimit -n" in warning
