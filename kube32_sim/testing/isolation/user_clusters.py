@@ -72,7 +72,9 @@ class UserClusters:
         self._add_server(_get_service_url(variables), "$KUBERNETES_SERVICE_HOST")
         paths = [join(directory, path) for path in split_kubeconfigs(variables.get("KUBECONFIG", ""))]
         with suppress(OSError):  # A test may have removed the current directory.
-            paths = [normpath(join(getcwd(), path)) for path in paths]
+            paths = [join(getcwd(), path) for path in paths]
+        # After a symbolic link, `..` is the parent of the link's target, and `normpath` would name another file.
+        paths = [path if os.pardir in path.split(os.sep) else normpath(path) for path in paths]
         self.named_kubeconfigs.update(paths)
         return paths
 

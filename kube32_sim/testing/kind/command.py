@@ -35,6 +35,11 @@ class _Parser(argparse.ArgumentParser):
         raise KindError(message)
 
 
+def _to_absolute_path(path: str) -> str:
+    """Return an absolute path. Unlike `os.path.abspath`, keep `..`, which may follow a symbolic link."""
+    return str(Path(path).absolute())
+
+
 def parse_request(arguments: list[str]) -> argparse.Namespace:
     """Parse a command line, and add what the server needs from this process's environment, directory and input."""
     parser = _Parser(add_help=False, allow_abbrev=False)
@@ -50,13 +55,13 @@ def parse_request(arguments: list[str]) -> argparse.Namespace:
     if words[0] == "load":
         parser.add_argument("images", nargs="+")
     elif request.command == "export logs":
-        parser.add_argument("directory", nargs="?", type=os.path.abspath)
+        parser.add_argument("directory", nargs="?", type=_to_absolute_path)
     parser.set_defaults(name=os.environ.get("KIND_CLUSTER_NAME"), kubeconfig=None, config=None)
     if unknown := parser.parse_known_intermixed_args(words[2:], request)[1]:
         raise KindError(f'"{unknown[0]}" is not simulated for "kind {request.command}"')
 
     paths = [request.kubeconfig] if request.kubeconfig else os.environ.get("KUBECONFIG", "").split(os.pathsep)
-    request.kubeconfigs = [os.path.abspath(path) for path in paths if path] or [os.path.expanduser("~/.kube/config")]
+    request.kubeconfigs = [_to_absolute_path(path) for path in paths if path] or [os.path.expanduser("~/.kube/config")]
     if request.config:
         request.config = sys.stdin.read() if request.config == "-" else Path(request.config).read_text("utf-8")
     return request

@@ -272,6 +272,15 @@ def test_backup_is_not_written_through_a_link_to_the_users_file(guard: Guard) ->
     assert "prod.invalid" in Path("config").read_text()
 
 
+@pytest.mark.parametrize(("directory", "path"), [(".", "link/../kubeconfig"), ("link", "../kubeconfig")])
+def test_kubeconfig_is_found_above_the_target_of_a_symbolic_link(guard: Guard, directory: str, path: str) -> None:
+    Path("home/project").mkdir(parents=True)
+    Path("link").symlink_to("home/project")
+    write_kubeconfig("home/kubeconfig")
+    guard.install()
+    assert subprocess.check_output(PRINT_KUBECONFIG, cwd=directory, env={"KUBECONFIG": path}) == b"simulator\n"
+
+
 def test_program_does_not_inherit_a_kubeconfig_from_putenv(guard: Guard) -> None:
     protect(guard, "https://prod.invalid")
     os.environ["KUBECONFIG"] = "missing"

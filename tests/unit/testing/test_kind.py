@@ -57,6 +57,15 @@ def test_invalid_configuration_is_rejected(tmp_path: Path, text: str, message: s
         plan_cluster(parse_request(["create", "cluster", f"--config={tmp_path}/kind.yaml"]))
 
 
+def test_paths_lead_above_the_target_of_a_symbolic_link(tmp_path: Path) -> None:
+    (tmp_path / "home/project").mkdir(parents=True)
+    (tmp_path / "link").symlink_to("home/project")
+    path = f"{tmp_path}/link/../file"
+    (kubeconfig,) = parse_request(["create", "cluster", f"--kubeconfig={path}"]).kubeconfigs
+    assert Path(kubeconfig).resolve() == tmp_path / "home/file"
+    assert Path(parse_request(["export", "logs", path]).directory).resolve() == tmp_path / "home/file"
+
+
 def test_special_file_is_not_replaced_by_a_kubeconfig(tmp_path: Path) -> None:
     os.mkfifo(tmp_path / "pipe")
     edit_kubeconfig(tmp_path / "pipe", "kind-kind", Access("https://localhost"))
