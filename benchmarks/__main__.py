@@ -82,6 +82,7 @@ BENCHMARKS: dict[str, Benchmark] = {
     "flapping": repeated_work.measure_flapping,
     "queued-pods": repeated_work.measure_queued_pods,
     "rollouts": repeated_work.measure_rollouts,
+    "rollout-after-read": repeated_work.measure_rollout_after_read,
     "profiles": profiles.compare_profiles,
     "rbac": rbac.measure_decisions,
     "preview-api": previews.measure_previews,

@@ -17,6 +17,7 @@ import yaml
 from benchmarks.measurement import Bench, Measurement
 from kube32_sim import Cluster
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.client import ENDPOINT_SLICES, ENDPOINTS, Resource
 from kube32_sim.cluster.python_api.operations import ClusterOperations
 
 Profile = Literal["kube32", "kubernetes"]
@@ -225,6 +226,36 @@ async def time_pod_replacement(profile: Profile, replicas: int) -> float:
         await operations.apply(build_workload("Deployment", "app:2", **spec))
         seconds = await time_cpu(cluster.advance(20))
         return seconds / int((await operations.get("deployment/app"))["status"]["updatedReplicas"])
+
+
+async def measure_rollout_after_read(bench: Bench) -> list[Measurement]:
+    """Compare a rollout of 2,000 pods behind a Service after one read of its endpoints, and without any."""
+    replicas = 4 if bench.quick else 2000
+    results = []
+    for resource in (ENDPOINTS, ENDPOINT_SLICES):
+        await time_rollout_behind_service(resource, 2, 1)  # Keep imports out of the measurement.
+        pairs = await repeat_pair(bench, partial(time_rollout_behind_service, resource, replicas), (1, 0))
+        title = f"a rollout of {replicas:,} pods, after one read of {resource.plural} over none"
+        results.append(compare(f"rollout-after-{resource.plural}", title, "kube32", pairs, 1.15))
+    return results
+
+
+async def time_rollout_behind_service(resource: Resource, replicas: int, reads: int) -> float:
+    """Return the CPU seconds for replacing all pods, after a client has listed a resource `reads` times."""
+    spec = {"selector": {"app": "app"}, "ports": [{"port": 80}]}
+    service = {"apiVersion": "v1", "kind": "Service", "metadata": {"name": "app"}, "spec": spec}
+    async with create_cluster("kube32", 1 + replicas // 15) as cluster:
+        operations = ClusterOperations(cluster)
+        await operations.apply([service, build_workload("Deployment", "app:1", replicas=replicas)])
+        await cluster.advance(60)
+        for _ in range(reads):
+            await cluster.client.list(resource, "default")
+        await operations.apply(build_workload("Deployment", "app:2", replicas=replicas))
+        seconds = await time_cpu(cluster.advance("1h"))
+        status = (await operations.get("deployment/app"))["status"]
+        if status["updatedReplicas"] != replicas:
+            raise RuntimeError(f"the rollout did not finish: {status}")
+        return seconds
 
 
 async def time_new_statefulset(profile: Profile, replicas: int) -> float:

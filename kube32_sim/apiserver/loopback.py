@@ -259,8 +259,8 @@ class LocalClient(EventClient, HeartbeatClient):
         resource_type = self._resolve_type(resource, "watch")
         selection = _parse_selection(resource_type, namespace, label_selector, field_selector)
         since = parse_resource_version(resource_version)
-        await self._registry.ensure_fresh(resource_type)
         await self._registry.wait_for_revision(since)
+        await self._registry.ensure_fresh(resource_type)
         queue: deque[tuple[str, StoredObject] | None] = deque()
         signal = self._registry.clock.new_signal()
 

@@ -75,6 +75,7 @@ def build_backend(
         profile=profile,
         deps=deps,
         authorizer=_build_authorizer(options, deps),
+        broadcasters={broadcaster, http_broadcaster},
         pod_binding=pod_binding,
         has_scheduler=scheduler is not None,
         runs_locally=runs_locally,

@@ -44,6 +44,7 @@ from kube32_sim.kubelet.runtime.usage import simulate_usage
 from kube32_sim.options import ServeOptions, parse_webhook_routes
 from kube32_sim.options.admission import UNSIMULATED_PLUGINS
 from kube32_sim.storage.interface import Store
+from kube32_sim.storage.watch import WatchBroadcaster
 
 log = logging.getLogger(__name__)
 
@@ -54,6 +55,7 @@ def build_registry(
     profile: Profile,
     deps: ClusterDependencies,
     authorizer: Authorizer,
+    broadcasters: set[WatchBroadcaster],
     pod_binding: PodBindingHook | None,
     has_scheduler: bool,
     extra_hooks: Sequence[KindHook] = (),
@@ -63,6 +65,7 @@ def build_registry(
     """Build a registry. The caller must stop its `dynamic_admission` on shutdown.
 
     Args:
+        broadcasters: All broadcasters of the store, whose watchers need computed resources to be kept up to date.
         pod_binding: None unless the scheduler binds pods when they are created.
         extra_hooks: Additional steps for writes.
         instead_of_webhooks: If set, no webhook is ever called. It answers for each matching admission webhook.
@@ -94,7 +97,9 @@ def build_registry(
         webhook_client=None if instead_of_webhooks else webhook_client,
         pod_binding=pod_binding,
         computed=(
-            ComputedEndpoints(store, clock, ids, uses_pod_port=uses_pod_port) if api.computed_endpoints else None
+            ComputedEndpoints(store, broadcasters, clock, ids, uses_pod_port=uses_pod_port)
+            if api.computed_endpoints
+            else None
         ),
         service_allocation=None if api.strict else _build_service_allocation(options, store, clock, ids),
         extra_hooks=[*hooks, *extra_hooks],

@@ -335,6 +335,9 @@ class MemoryStore:
                 past[event.stored.key] = event.previous
         return past
 
+    def get_oldest_revision(self, group_resource: GroupResource) -> int:
+        return self.get_bucket(group_resource).oldest_revision
+
     def list_events_since(self, group_resource: GroupResource, revision: int) -> Sequence[Event]:
         bucket = self.get_bucket(group_resource)
         if revision < bucket.oldest_revision:

@@ -230,6 +230,9 @@ class WatchBroadcaster:
         """The latest revision that watchers can see. After `flush`, live watchers have received all events up to it."""
         return self._store.durable_revision if self._durable_only else self._store.revision
 
+    def has_watchers(self, group_resource: GroupResource) -> bool:
+        return group_resource in self._groups
+
     def count_watchers(self) -> int:
         return sum(
             len(g.watchers) for scopes in self._groups.values() for groups in scopes.values() for g in groups.values()

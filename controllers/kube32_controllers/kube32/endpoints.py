@@ -2,7 +2,8 @@
 
 a Service or pod changes    its Services are marked as outdated (`_on_service_changed`, `_on_pod_changed`)
 a client reads              the outdated objects are computed first (`ensure_fresh`)
-after the first read        they are computed right after each change (`_sync`), so that a watch can replay it
+after a read                they are computed right after each change (`_sync`), so that a watch can replay it
+the read leaves the history that stops until the next read, unless a watch is open
 
 The results are stored like any other object, so lists, watches and resourceVersions work as usual. Which pods are
 listed, and whether as ready, is decided in `kube32_sim.apis.discovery.endpoints`.
@@ -33,6 +34,7 @@ from kube32_sim.apis.discovery.endpoints import (
 )
 from kube32_sim.storage.interface import CompactedError, KeyExistsError, KeyNotFoundError, Store, StoreUnavailableError
 from kube32_sim.storage.objects import Event, StoredObject
+from kube32_sim.storage.watch import WatchBroadcaster
 
 log = logging.getLogger(__name__)
 
@@ -104,6 +106,7 @@ class ComputedEndpoints:
     def __init__(
         self,
         store: Store,
+        broadcasters: Iterable[WatchBroadcaster],
         clock: Clock,
         ids: IdGenerator,
         *,
@@ -111,6 +114,7 @@ class ComputedEndpoints:
     ) -> None:
         self._uses_pod_port = uses_pod_port
         self._store = store
+        self._broadcasters = tuple(broadcasters)
         self._locks = {group_resource: asyncio.Lock() for group_resource in COMPUTED_RESOURCES}
         self._clock = clock
         self._ids = ids
@@ -119,8 +123,9 @@ class ComputedEndpoints:
         self._slices: dict[str, set[str]] = {}
         self._service_uids: dict[str, str] = {}  # the Service that each Endpoints object was built for
         self._dirty: dict[GroupResource, dict[str, None]] = {ENDPOINTS: {}, ENDPOINT_SLICES: {}}
-        self._read_resources: dict[GroupResource, None] = {}
-        # Changes before a resource's first read leave no events. This holds the revision of the last such change.
+        # These resources are kept up to date. Each has the last revision at which a client read or watched it.
+        self._last_reads: dict[GroupResource, int] = {}
+        # Changes to the other resources leave no events. This holds the revision of the last such change.
         self._replayable_since = dict.fromkeys(COMPUTED_RESOURCES, 0)
         self._scheduled = False
         self._writing = False
@@ -211,36 +216,52 @@ class ComputedEndpoints:
     def _mark_dirty(self, key: str, group_resources: Iterable[GroupResource] = COMPUTED_RESOURCES) -> None:
         for group_resource in group_resources:
             self._dirty[group_resource][key] = None
-            if group_resource not in self._read_resources:
+            if group_resource not in self._last_reads:
                 self._replayable_since[group_resource] = self._store.revision
         self._schedule_sync()
 
     def _schedule_sync(self) -> None:
         """Schedule a refresh of the resources that a client has read, and may therefore watch."""
-        if not self._scheduled and self._read_resources:
+        if not self._scheduled and self._last_reads:
             self._scheduled = True
             self._clock.spawn(self._sync(), "computed endpoints")
 
     async def _sync(self) -> None:
         self._scheduled = False
-        for group_resource in tuple(self._read_resources):
+        for group_resource in COMPUTED_RESOURCES:
+            self._forget_expired_read(group_resource)
+            if group_resource not in self._last_reads:
+                continue
             try:
                 await self.refresh(group_resource)
             except StoreUnavailableError as error:
                 log.warning("failed to update %s for watchers, will retry: %s", group_resource[1], error)
                 self._clock.call_at(self._clock.now() + RETRY_INTERVAL, self._schedule_sync)
+            if self._is_watched(group_resource):
+                self._last_reads[group_resource] = self._store.revision
+
+    def _is_watched(self, group_resource: GroupResource) -> bool:
+        return any(broadcaster.has_watchers(group_resource) for broadcaster in self._broadcasters)
+
+    def _forget_expired_read(self, group_resource: GroupResource) -> None:
+        """Stop keeping a resource up to date if no watch is open, and a watch from its last read would expire."""
+        oldest = self._store.get_oldest_revision(group_resource)
+        if self._last_reads.get(group_resource, oldest) < oldest and not self._is_watched(group_resource):
+            del self._last_reads[group_resource]
+            self._replayable_since[group_resource] = self._store.revision
 
     async def ensure_fresh(self, group_resource: GroupResource) -> str:
-        """Refresh a computed resource before a read or a watch, and keep it up to date from now on.
+        """Refresh a computed resource before a read or a watch, and keep it up to date while a watch may follow.
 
         Return a staleness warning if the store is unavailable, otherwise an empty string.
         """
         if group_resource in self.group_resources:
-            self._read_resources[group_resource] = None
             try:
                 await self.refresh(group_resource)
             except StoreUnavailableError as error:
                 return f"{group_resource[1]} may be out of date: {error.message}"
+            finally:
+                self._last_reads[group_resource] = self._store.revision
         return ""
 
     def check_replayable(self, group_resource: GroupResource, revision: int) -> None:

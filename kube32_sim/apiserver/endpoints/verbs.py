@@ -245,10 +245,10 @@ class ResourceHandler:
         name = context.info.name
         opts = options.parse_list_options(context.query, resource_type, watch=True, name=name)
         response_format = self._select_format(context, is_list=False)
-        context.stale_reason = await self._registry.ensure_fresh(resource_type) or context.stale_reason
         version = opts.resource_version
         initial = opts.send_initial_events
         await self._registry.wait_for_revision(version)
+        context.stale_reason = await self._registry.ensure_fresh(resource_type) or context.stale_reason
         if initial is not None:
             since, send_initial = (None, True) if initial else (version or None, False)
         else:

@@ -98,7 +98,10 @@ class ComputedResources(Protocol):
     group_resources: frozenset[GroupResource]
 
     async def ensure_fresh(self, group_resource: GroupResource) -> str:
-        """Bring a resource up to date before a read. Return a warning if it is still stale, otherwise ""."""
+        """Bring a resource up to date before a read. Return a warning if it is still stale, otherwise "".
+
+        A watch must be registered before its task next yields, because only a watched resource is sure to stay fresh.
+        """
 
     def check_replayable(self, group_resource: GroupResource, revision: int) -> None:
         """Raise CompactedError if the stored events may lack a change that was made after `revision`."""

@@ -7,7 +7,9 @@ from urllib.request import urlopen
 import pytest
 
 from kube32_sim import Cluster
+from kube32_sim.apimachinery.group_resources import ENDPOINT_SLICES, ENDPOINTS
 from tests.conformance.field_cases.helpers import apply_case
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.parametrize(
     "path", ["/api/v1/endpoints", "/apis/discovery.k8s.io/v1/endpointslices"], ids=["endpoints", "slices"]
@@ -77,3 +79,60 @@ def test_watch_expires_if_an_outage_has_left_the_history(cluster, path):
     cluster.advance("1h")
     with open_watch(cluster, path, version) as watch:
         assert json.loads(watch.readline())["object"]["code"] == 410
+
+
+def count_writes_during_outage(cluster, path):
+    """Cause an outage, and return how often Endpoints or EndpointSlices were stored meanwhile."""
+    events = []
+    cluster.cluster.store.subscribe(events.append, [ENDPOINT_SLICES if "slices" in path else ENDPOINTS])
+    cause_outage(cluster)
+    return len(events)
+
+
+def outlast_history(cluster):
+    """Change the endpoints, and let that change leave the history."""
+    cause_outage(cluster)
+    cluster.advance("1h")
+
+
+def test_changes_are_not_stored_once_the_last_read_has_left_the_history(cluster, path):
+    read_version(cluster, path)
+    outlast_history(cluster)
+    assert count_writes_during_outage(cluster, path) == 0
+
+
+def test_watch_expires_if_an_outage_was_not_stored(cluster, path):
+    read_version(cluster, path)
+    outlast_history(cluster)
+    version = read_version(cluster, "/api/v1/pods")
+    cause_outage(cluster)
+    with open_watch(cluster, path, version) as watch:
+        assert json.loads(watch.readline())["object"]["code"] == 410
+
+
+def test_another_read_lets_watches_replay_again(cluster, path):
+    read_version(cluster, path)
+    outlast_history(cluster)
+    cause_outage(cluster)
+    version = read_version(cluster, path)
+    cause_outage(cluster)
+    with open_watch(cluster, path, version) as watch:
+        assert list_readiness(cluster, watch) == [False, True]
+
+
+def test_open_watch_outlasts_the_history(cluster, path):
+    with open_watch(cluster, path, read_version(cluster, path)) as watch:
+        outlast_history(cluster)
+        cause_outage(cluster)
+        assert list_readiness(cluster, watch) == [False, True, False, True]
+
+
+def test_long_watch_replays_the_outage_that_it_missed_while_reconnecting(cluster, path):
+    with open_watch(cluster, path, read_version(cluster, path)) as watch:
+        outlast_history(cluster)
+        watch.readline()
+        version = json.loads(watch.readline())["object"]["metadata"]["resourceVersion"]
+    until(lambda: cluster.cluster.watchers() == 0, "the server has noticed the end of the watch")
+    cause_outage(cluster)
+    with open_watch(cluster, path, version) as watch:
+        assert list_readiness(cluster, watch) == [False, True]
