@@ -11,7 +11,7 @@ import binascii
 import logging
 import os
 import re
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
 from pathlib import Path
@@ -130,6 +130,18 @@ def write_kubeconfig(path: Path, access: Access) -> Path:
             document["current-context"] = name
     save_kubeconfig(path, document, check_content=_check_own_kubeconfig)
     return path
+
+
+def warn_about_missing_namespaces(path: Path, namespaces: Collection[str]) -> None:
+    """Log each context of a simulator's kubeconfig that selects none of the cluster's `namespaces`."""
+    for name, context in _index_entries(load_kubeconfig(path), "contexts", "context", path).items():
+        if (namespace := str(context.get("namespace") or "")) and namespace not in namespaces:
+            log.warning(
+                'context %(name)s in %(path)s selects the namespace "%(namespace)s", which this cluster does not have; '
+                "run `kubectl create namespace %(namespace)s`, or "
+                "`kubectl config set-context %(name)s --namespace=default`",
+                {"name": name, "path": path, "namespace": namespace},
+            )
 
 
 def check_kubeconfig_path(path: Path) -> None:

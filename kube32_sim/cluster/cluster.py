@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, TypeVar, Unpack, cast
 
 from kube32_controllers.common.node_monitor import NodeMonitorBase
 
-from kube32_sim.apimachinery.group_resources import CLUSTER_ROLES
+from kube32_sim.apimachinery.group_resources import CLUSTER_ROLES, NAMESPACES
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.util.durations import to_seconds
 from kube32_sim.apimachinery.util.hosts import format_url_host, get_client_host
@@ -30,7 +30,7 @@ from kube32_sim.apiserver.registry.custom_types import API_SERVER_MANAGER
 from kube32_sim.apiserver.registry.policies import sync_policy_statuses
 from kube32_sim.apiserver.server.app import ApiServer
 from kube32_sim.apiserver.server.exposure import check_exposure
-from kube32_sim.client.kubeconfig import Access, check_kubeconfig_path, write_kubeconfig
+from kube32_sim.client.kubeconfig import Access, check_kubeconfig_path, warn_about_missing_namespaces, write_kubeconfig
 from kube32_sim.client.references import DEFAULT_NAMESPACE
 from kube32_sim.client.runtime.recorder import EventRecorder
 from kube32_sim.cluster.behavior_file import apply_behaviors, read_behavior_file
@@ -321,7 +321,8 @@ class Cluster:
         # This also makes all earlier writes durable, which they must be before a client is told to connect.
         await self.store.persist_time(self.clock.now())
         if self.options.kubeconfig is not None:
-            write_kubeconfig(self.options.kubeconfig, self.access)
+            path = write_kubeconfig(self.options.kubeconfig, self.access)
+            warn_about_missing_namespaces(path, {stored.name for stored in self.store.list(NAMESPACES)})
         self._ready = True
         # Start last, so that a slow startup does not use up simulated time.
         self.clock.start()
