@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import AsyncIterator, Callable, Iterable, Mapping, Sequence
 from contextlib import asynccontextmanager, nullcontext
+from dataclasses import replace
 from functools import partial
 from typing import Any
 
@@ -107,6 +108,7 @@ class LocalClient(EventClient, HeartbeatClient):
         self._shared_results = shared_results
         self._field_manager = field_manager
         self._event_writer = OwnEventWriter(registry)
+        self._dry_run = False
 
     def with_identity(
         self,
@@ -134,6 +136,12 @@ class LocalClient(EventClient, HeartbeatClient):
         client._event_writer = self._event_writer
         return client
 
+    def with_dry_run(self) -> LocalClient:
+        """Return a client whose writes are admitted and validated, but not stored."""
+        client = self.with_identity(self._field_manager)
+        client._dry_run = True
+        return client
+
     def _resolve_type(self, resource: Resource, verb: str = "") -> ResourceType:
         """Look up a resource type. Raise 404 if it is unknown, or 405 if it is virtual and lacks `verb`."""
         resource_type = self._registry.table.get_by_path(resource.group, resource.version, resource.plural)
@@ -148,7 +156,14 @@ class LocalClient(EventClient, HeartbeatClient):
     ) -> WriteRequest:
         scope = namespace if resource_type.namespaced else ""
         request = WriteRequest(
-            resource_type, scope, name, subresource, user=self._user, manager=self._field_manager, strict=self._strict
+            resource_type,
+            scope,
+            name,
+            subresource,
+            dry_run=self._dry_run,
+            user=self._user,
+            manager=self._field_manager,
+            strict=self._strict,
         )
         self._flush_heartbeats(resource_type, scope, name)
         return request if self._warn is None else request._replace(warn=partial(self._warn, resource_type, name))
@@ -427,6 +442,8 @@ class LocalClient(EventClient, HeartbeatClient):
     ) -> JsonObject:
         resource_type = self._resolve_type(resource)
         delete_options = parse_delete_options({}, dict(options) if options is not None else None)
+        if self._dry_run:
+            delete_options = replace(delete_options, dry_run=True)
         backend = self._registry if resource_type.is_stored else self._registry.virtual
         result = await backend.delete(self._build_request(resource_type, namespace, name), delete_options)
         if result.removed and not resource_type.strategy.returns_deleted_object:

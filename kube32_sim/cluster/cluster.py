@@ -45,6 +45,7 @@ from kube32_sim.cluster.profile import resolve_profile
 from kube32_sim.cluster.store_factory import to_startup_error
 from kube32_sim.cluster.stored_nodes import (
     apply_fleet,
+    check_fleet,
     read_fleet_record,
     record_node_options,
     warn_about_dropped_nodes,
@@ -156,6 +157,9 @@ class Cluster:
         server = await self._start_server()
         if local_rules:
             await self.add_local_rules(local_rules)
+        # A memory store is discarded if the start fails, so it needs no protection from a refused file.
+        if fleet and self.options.store_config.kind != "memory":
+            await check_fleet(self.client.with_dry_run(), self.store, fleet, self.profile)
         await warn_about_dropped_nodes(self.store, self.options, fleet)
         # Record the nodes only now, so that a server which cannot listen does not change them.
         await record_node_options(self.store, self.options)

@@ -9,7 +9,7 @@ from __future__ import annotations
 import hashlib
 import json
 import logging
-from collections.abc import Collection, Mapping
+from collections.abc import Callable, Collection, Mapping
 from dataclasses import replace
 from typing import Any
 
@@ -69,6 +69,14 @@ async def record_node_options(store: Store, options: ServeOptions) -> None:
     await _add_record(store, _OPTIONS, record)
 
 
+async def check_fleet(dry_run_client: Client, store: Store, nodes: Mapping[str, JsonObject], profile: Profile) -> None:
+    """Raise OptionError if the server would refuse one of the edits that `apply_fleet` would make."""
+    try:
+        await _make_edits(dry_run_client, store, nodes, profile, warn=lambda _: None)
+    except ApiError as error:
+        raise OptionError(f"--nodes: {error.message}; correct the file and start again") from error
+
+
 async def apply_fleet(client: Client, store: Store, nodes: Mapping[str, JsonObject], profile: Profile) -> None:
     """Apply what has changed in `--nodes FILE` since the last start, so that a restart undoes no other changes.
 
@@ -77,22 +85,10 @@ async def apply_fleet(client: Client, store: Store, nodes: Mapping[str, JsonObje
     previous = await read_fleet_record(store)
     digests = {name: _compute_digest(node) for name, node in nodes.items()}
     try:
-        for name in sorted(previous.keys() - nodes.keys()):
-            if store.get(NODES.group_resource, name) is not None:
-                await client.patch(NODES, "", name, {"metadata": {"annotations": {RUNS_AS: None}}})
-                log.warning("node %s has left --nodes and is switched off; to remove it, use kubectl delete", name)
-        for name, node in nodes.items():
-            stored = store.get(NODES.group_resource, name)
-            has_changed = digests[name] != previous.get(name)
-            if stored is None and has_changed:
-                await _create(client, node)
-            elif stored is None:
-                log.warning("node %s was deleted and stays away; to bring it back, use kubectl apply", name)
-            # Version 0.4.0 recorded that an entry had returned, but left its Node switched off.
-            elif has_changed or _is_switched_off(stored.get_object(), node):
-                await _update(client, stored.get_object(), node, profile.load_node_types())
+        await _make_edits(client, store, nodes, profile, warn=log.warning)
     except ApiError as error:
-        # Some edits may have been made. An empty digest makes the next start check them, even if the file is restored.
+        # An edit can pass `check_fleet` and still fail, for example if the edits before it have filled a strict store.
+        # An empty digest makes the next start check each edit, even if the file is restored.
         unconfirmed = {name: "" for name in nodes if digests[name] != previous.get(name)}
         await _add_record(store, _FLEET, previous | unconfirmed)
         raise OptionError(
@@ -102,19 +98,58 @@ async def apply_fleet(client: Client, store: Store, nodes: Mapping[str, JsonObje
     await _add_record(store, _FLEET, digests)
 
 
+async def _make_edits(
+    client: Client, store: Store, nodes: Mapping[str, JsonObject], profile: Profile, *, warn: Callable[[str], None]
+) -> None:
+    """Write the Nodes whose entries have been removed, added or changed since the last start."""
+    previous = await read_fleet_record(store)
+    for name in sorted(previous.keys() - nodes.keys()):
+        stored = store.get(NODES.group_resource, name)
+        if stored is not None and RUNS_AS in get_annotations(stored.get_object()):
+            await client.patch(NODES, "", name, {"metadata": {"annotations": {RUNS_AS: None}}})
+            warn(f"node {name} has left --nodes and is switched off; to remove it, use kubectl delete")
+    for name, node in nodes.items():
+        stored = store.get(NODES.group_resource, name)
+        has_changed = _compute_digest(node) != previous.get(name)
+        if stored is None and has_changed:
+            await _create(client, node)
+        elif stored is None:
+            warn(f"node {name} was deleted and stays away; to bring it back, use kubectl apply")
+        # Version 0.4.0 recorded that an entry had returned, but left its Node switched off.
+        elif has_changed or _is_switched_off(stored.get_object(), node):
+            await _update(client, stored.get_object(), node, profile.load_node_types(), warn=warn)
+
+
 def _is_switched_off(current: JsonObject, entry: JsonObject) -> bool:
-    """Return whether a Node was applied from an entry and has lost its simulated kubelet, but not to a real one."""
+    """Return whether a Node was applied from this entry and has lost its simulated kubelet, but not to a real one."""
     annotations = get_annotations(current)
     was_given_back = TAKEN_OVER in get_annotations(entry) and TAKEN_OVER not in annotations
-    return RUNS_AS not in annotations and LAST_APPLIED in annotations and not was_given_back
+    return RUNS_AS not in annotations and _compute_digest(current) == _compute_digest(entry) and not was_given_back
 
 
-async def _update(client: Client, current: JsonObject, entry: JsonObject, node_types: Mapping[str, NodeType]) -> None:
-    """Patch a Node to follow its entry, or replace it if the entry has another type."""
+def _is_simulated(node: JsonObject) -> bool:
+    """Return whether a Node belongs to a simulated kubelet, even one that is switched off."""
+    return bool(get_simulated_node_type(node) or get_annotations(node).keys() & {RUNS_AS, TAKEN_OVER})
+
+
+async def _update(
+    client: Client,
+    current: JsonObject,
+    entry: JsonObject,
+    node_types: Mapping[str, NodeType],
+    *,
+    warn: Callable[[str], None],
+) -> None:
+    """Patch a Node to follow its entry. If the entry has another type, replace the Node, unless it is a real one."""
     name = get_name(entry)
     old_type, new_type = _describe_type(current, node_types), _describe_type(entry, node_types)
-    if old_type != new_type:
-        log.warning("node %s is replaced, because --nodes changes its type from %s to %s", name, old_type, new_type)
+    if old_type != new_type and not _is_simulated(current):
+        warn(
+            f"node {name} is not simulated, so its entry in --nodes is ignored; "
+            "rename the entry, or delete the Node and apply the file with kubectl"
+        )
+    elif old_type != new_type:
+        warn(f"node {name} is replaced, because --nodes changes its type from {old_type} to {new_type}")
         await client.delete(NODES, "", name)
         await _create(client, entry)
     elif _compute_digest(current) == _compute_digest(entry):

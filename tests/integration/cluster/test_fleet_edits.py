@@ -1,5 +1,6 @@
 """A restart on a store applies the edits of `--nodes FILE`, and keeps the rest of the cluster."""
 
+import json
 import re
 
 import pytest
@@ -13,10 +14,12 @@ from kube32_sim.client import NODES
 from kube32_sim.options import OptionError
 from tests.support.fleets import described_node, write_fleet
 from tests.support.objects import sized_pod, with_metadata
+from tests.support.policies import binding, policy
 
 NORTH = described_node("bay", "esp32-c3", {"zone": "north"})
 SOUTH = described_node("bay", "esp32-c3", {"zone": "south"})
 PUMP = described_node("pump", "esp32-s3")
+DOOR = described_node("door", "esp32-c3")
 TAINT = {"key": "wet", "effect": "NoSchedule"}
 
 
@@ -42,6 +45,29 @@ def observe_bay(cluster):
 
 def patch_bay(cluster, **patch):
     cluster.client.patch(NODES, "", "bay", patch)
+
+
+def describe_nodes(cluster):
+    return [
+        (node["metadata"]["uid"], get_labels(node), get_annotations(node).get(RUNS_AS), node["spec"])
+        for node in cluster.list("nodes")
+    ]
+
+
+def deny_nodes(cluster, condition):
+    """Make an admission policy deny the writes to Nodes that meet a CEL condition."""
+    rule = {"operations": ["CREATE", "UPDATE"], "apiGroups": [""], "apiVersions": ["v1"], "resources": ["nodes"]}
+    version = {"apiVersion": "admissionregistration.k8s.io/v1"}
+    cluster.apply(policy(f"!({condition})", rules=[rule]) | version | {"kind": "ValidatingAdmissionPolicy"})
+    cluster.apply(binding() | version | {"kind": "ValidatingAdmissionPolicyBinding"})
+
+
+def replace_bay_by_a_real_board(cluster):
+    """Delete the Node named bay, and create an ordinary one as `kubectl apply` does. Return its UID."""
+    cluster.delete("node/bay")
+    manifest = {"apiVersion": "v1", "kind": "Node", "metadata": {"name": "bay"}}
+    applied = with_metadata(manifest, annotations={LAST_APPLIED: json.dumps(manifest)})
+    return cluster.client.create(NODES, "", applied)["metadata"]["uid"]
 
 
 def exported_board(*, ready="True", memory="90Ki"):
@@ -112,10 +138,42 @@ def test_edit_of_an_immutable_field_is_a_usage_error(start):
         observe_bay(start(NORTH | {"spec": {"providerID": "other"}}))
 
 
+def test_refused_file_changes_no_node(start):
+    with start(NORTH, DOOR, PUMP) as cluster:
+        patch_bay(cluster, metadata={"labels": {"owner": "ann"}}, spec={"unschedulable": True})
+        before = describe_nodes(cluster)
+    edited = (described_node("bay", "esp32-c6"), described_node("new", "esp32-c3"))
+    with pytest.raises(OptionError, match=r"spec\.providerID.*correct the file and start again$"):
+        observe_bay(start(*edited, PUMP | {"spec": {"providerID": "other"}}))
+    with start(count=None) as cluster:
+        assert describe_nodes(cluster) == before
+
+
+def test_board_is_kept_if_its_replacement_would_be_refused(start):
+    with start(NORTH) as cluster:
+        deny_nodes(cluster, "request.operation == 'CREATE'")
+        before = describe_nodes(cluster)
+    with pytest.raises(OptionError, match="denied request"):
+        observe_bay(start(described_node("bay", "esp32-c6")))
+    with start(count=None) as cluster:
+        assert describe_nodes(cluster) == before
+
+
+def test_refused_file_does_not_switch_off_the_counted_boards(start):
+    with start() as cluster:
+        deny_nodes(cluster, "request.name == 'bay'")
+    with pytest.raises(OptionError, match="denied request"):
+        observe_bay(start(NORTH))
+    with start(count=None) as cluster:
+        cluster.advance("1m")
+        assert [is_node_ready(node) for node in cluster.list("nodes")] == [True, True]
+
+
 def test_restoring_the_file_undoes_an_edit_that_failed_halfway(start):
-    observe_bay(start(NORTH, PUMP))
+    with start(NORTH, PUMP) as cluster:
+        deny_nodes(cluster, "request.name == 'pump' && 'zone' in object.metadata.labels && !request.dryRun")
     with pytest.raises(OptionError, match="other edits may already have been applied"):
-        observe_bay(start(SOUTH, described_node("door", "esp32-c3"), PUMP | {"spec": {"providerID": "other"}}))
+        observe_bay(start(SOUTH, DOOR, with_metadata(PUMP, labels={"zone": "south"})))
     with start(NORTH, PUMP) as cluster:
         cluster.advance("1m")
         assert get_labels(cluster.get("node/bay"))["zone"] == "north"
@@ -195,6 +253,29 @@ def test_board_that_was_given_back_to_its_own_kubelet_is_not_taken_again(start):
     with start(exported_board()) as cluster:
         patch_bay(cluster, metadata={"annotations": {RUNS_AS: None, TAKEN_OVER: None}})
     assert RUNS_AS not in get_annotations(observe_bay(start(exported_board())))
+
+
+@pytest.mark.parametrize("entry", [NORTH, SOUTH, PUMP], ids=["unchanged", "edited", "removed"])
+def test_real_board_that_has_taken_the_name_of_an_entry_is_left_alone(start, caplog, entry):
+    with start(NORTH) as cluster:
+        uid = replace_bay_by_a_real_board(cluster)
+    node = observe_bay(start(entry))
+    assert node["metadata"]["uid"] == uid
+    assert RUNS_AS not in get_annotations(node)
+    assert "switched off" not in caplog.text
+
+
+def test_new_entry_with_the_name_of_a_real_board_is_logged_and_skipped(start, caplog):
+    with start(count=0) as cluster:
+        uid = cluster.apply({"apiVersion": "v1", "kind": "Node", "metadata": {"name": "bay"}})[0]["metadata"]["uid"]
+    assert observe_bay(start(NORTH))["metadata"]["uid"] == uid
+    assert "node bay is not simulated, so its entry in --nodes is ignored" in caplog.text
+
+
+def test_export_that_returns_with_another_type_is_replaced(start):
+    observe_bay(start(exported_board()))
+    observe_bay(start(PUMP))
+    assert get_labels(observe_bay(start(NORTH)))[BOARD_LABEL] == "esp32-c3"
 
 
 def test_newer_export_updates_the_resources_and_health_of_the_same_node(start):
