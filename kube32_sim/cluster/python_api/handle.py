@@ -196,6 +196,7 @@ class BlockingCluster:
         self.operations = ClusterOperations(cluster)
         self._temp_dir: str | None = None
         self._closed = False
+        self._programs: list[Program] = []
         self._loop = acquire_loop()
         try:
             self._loop.run(self._start())
@@ -237,6 +238,8 @@ class BlockingCluster:
         """Stop the cluster and release its port. Repeated calls have no effect."""
         if self._closed:
             return
+        for program in self._programs:  # They would otherwise fail for the loss of their server.
+            program.stop()
         self._closed = True
         atexit.unregister(self.close)
         try:
@@ -273,9 +276,10 @@ class BlockingCluster:
         """
         __tracebackhide__ = True
         try:
-            return self._get_process_clock("start").start_program(program, args)
+            self._programs.append(started := self._get_process_clock("start").start_program(program, args))
         except UsageError as error:
             raise _prepare_error(error, self.operations) from None
+        return started
 
     def real_time(self) -> AbstractContextManager[None]:
         """Return a context in which the shared clock skips no time, as in `with kube32.real_time():`.

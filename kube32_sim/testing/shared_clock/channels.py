@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import selectors
 import socket
 import sys
@@ -79,8 +80,9 @@ class Channel:
         self._local: Any = None
         try:
             connection = RawSocket(type=_KEEP_MODE, fileno=source) if isinstance(source, int) else source
-        except OSError:  # It is a pipe. If that leads to a child process, the process holds the clock.
-            self._is_internal = True
+        except OSError:
+            # A serial port or a terminal leads outside. If a pipe leads to a child, that process holds the clock.
+            self._is_internal = isinstance(source, int) and not os.isatty(source)
             return
         with suppress(OSError):  # A listener has no peer.
             self._local = connection.getsockname()
