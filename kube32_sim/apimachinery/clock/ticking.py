@@ -9,6 +9,7 @@ from math import inf
 
 from kube32_sim.apimachinery.clock.real import RealClock
 from kube32_sim.apimachinery.clock.timestamps import MAX_TIME, round_to_micros
+from kube32_sim.apimachinery.clock.uptime import Uptime
 from kube32_sim.apimachinery.clock.virtual import VirtualClock
 from kube32_sim.apimachinery.util.tasks import cancel_and_wait, yield_to_loop
 
@@ -23,6 +24,7 @@ class TickingClock(VirtualClock):
 
     Timers fire as on a `VirtualClock`: in order, at their exact times, and after the work of the previous timer has
     finished. If the CPU cannot keep up, the clock falls behind and catches up later. No timeout expires as a result.
+    Real time in which the process is suspended does not pass at all.
 
     Args:
         start: Unix time to start at, or None for the system time.
@@ -36,8 +38,9 @@ class TickingClock(VirtualClock):
         self._real = RealClock()
         super().__init__(round_to_micros(self._real.now()) if start is None else start)
         self.speed = speed
+        self.uptime = Uptime(self._real)
         self._starts_at_system_time = start is None
-        self._offset = 0.0  # the time that the clock should show, minus the scaled monotonic time
+        self._offset = 0.0  # the time that the clock should show, minus the scaled uptime
         self._limit = -inf  # `now` does not pass this time: the next timer, or -inf while the clock is held
         self._limit_changed = asyncio.Event()
         self._ceilings: dict[object, float] = {}  # by owner; `_ceiling` is the lowest of them
@@ -48,7 +51,8 @@ class TickingClock(VirtualClock):
     def start(self) -> None:
         if self._starts_at_system_time:
             self.jump_forward(self._real.now())
-        self._offset = self._now + self._paused_seconds - self.speed * self._real.monotonic()
+        self.uptime.start()
+        self._offset = self._now + self._paused_seconds - self.speed * self.uptime.read()
         self._task = asyncio.get_running_loop().create_task(self._run(), name="ticking clock")
         self.crashes.watch(self._task)
         self._release()
@@ -57,6 +61,7 @@ class TickingClock(VirtualClock):
         task = self._task
         self._task = None
         self._hold()
+        self.uptime.stop()
         await cancel_and_wait(task)
 
     def now(self) -> float:
@@ -73,7 +78,7 @@ class TickingClock(VirtualClock):
         return min(MAX_TIME, max(self._ceiling, self._now), self._get_free_running_time())
 
     def _get_free_running_time(self) -> float:
-        return round_to_micros(self._offset - self._paused_seconds + self.speed * self._real.monotonic())
+        return round_to_micros(self._offset - self._paused_seconds + self.speed * self.uptime.read())
 
     def set_ceiling(self, owner: object, time: float) -> None:
         """Keep the clock from ticking or stepping past a Unix time, until `owner` sets another. Infinity removes it.

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import asyncio
 import math
+from types import SimpleNamespace
 from unittest.mock import AsyncMock, Mock
 
 import pytest
 
-from kube32_sim.apimachinery.clock import ticking
+from kube32_sim.apimachinery.clock import ticking, uptime
 from kube32_sim.apimachinery.clock.driver import ClockDriver
 from kube32_sim.apimachinery.clock.real import RealClock
 from kube32_sim.apimachinery.clock.timestamps import MAX_TIME, format_rfc3339, format_rfc3339_micro, parse_time
@@ -227,6 +228,7 @@ async def test_driver_fires_one_timer_in_each_step() -> None:
 async def test_ticking_clock_follows_real_time_except_at_its_ceiling(monkeypatch: pytest.MonkeyPatch) -> None:
     real, fired = VirtualClock(0), []
     monkeypatch.setattr(ticking, "RealClock", lambda: real)
+    monkeypatch.setattr(uptime, "PULSE_SECONDS", 100)  # A jump of the real clock would otherwise be a suspension.
     clock = ticking.TickingClock(start=100, speed=2)
     clock.start()
     clock.call_at(101, lambda: fired.append(clock.now()))
@@ -244,3 +246,16 @@ async def test_ticking_clock_follows_real_time_except_at_its_ceiling(monkeypatch
     await clock.stop()
     real.jump_forward(99)
     assert clock.now() == 117
+
+
+@pytest.mark.parametrize(("cpu_seconds", "expected"), [(0, 1), (30, 30)])
+async def test_uptime_leaves_out_a_suspension_but_not_a_long_computation(
+    cpu_seconds: float, expected: float, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    real = VirtualClock(0)
+    monkeypatch.setattr(uptime, "time", SimpleNamespace(process_time=lambda: cpu_seconds if real.now() else 0))
+    clock = uptime.Uptime(real)
+    clock.start()
+    real.jump_forward(30)
+    assert clock.read() == expected
+    clock.stop()
