@@ -84,18 +84,21 @@ class ExternalKubelets(KindHook):
     Attributes:
         wait_notice: Explains why the current advance is taking long, or is "".
         blocking_call: Explains how the last advance or wait kept the caller's tasks from running, if it did.
+        read_uptime: Reads the real clock on which heartbeats are timed. It stops while the server is suspended.
     """
 
     def __init__(self, store: Store, clock: Clock, warning_log: WarningLog) -> None:
         self.wait_notice = ""
         self.blocking_call: str | None = None
+        self.read_uptime = clock.uptime.read if isinstance(clock, TickingClock) else RealClock().monotonic
         self._warning_log = warning_log
         self._store = store
         self._clock = clock
         self._driver = ClockDriver(clock)
         self._real = RealClock()
         self._monitor: NodeMonitorBase | None = None
-        self._last_heartbeats: dict[str, float] = {}  # by node name, on the monotonic real clock
+        self._last_heartbeats: dict[str, float] = {}  # by node name, from `read_uptime`
+        self._longest_intervals: dict[str, float] = {}  # between two heartbeats, by node name
         self._recovery_deadlines: dict[str, float] = {}  # by node name, on the same clock; see `_awaits_recovery`
         self._credited_times: dict[str, float] = {}  # by node name; see `get_credited_time`
         self._repeats_renew_time: dict[str, bool] = {}  # by node name, for the last write of its Lease
@@ -111,7 +114,7 @@ class ExternalKubelets(KindHook):
         if self._clock.mode == "Ticking":
             # After a restart, the kubelets of the stored nodes get one timeout in which to reconnect.
             alive = (stored.name for stored in self._store.list(NODES) if not stored.summarize(is_marked_unknown))
-            self._last_heartbeats = dict.fromkeys(alive, self._real.monotonic())
+            self._last_heartbeats = dict.fromkeys(alive, self.read_uptime())
 
     async def stop(self) -> None:
         """End an advance that is waiting for evidence."""
@@ -145,7 +148,10 @@ class ExternalKubelets(KindHook):
 
     def note_heartbeat(self, name: str) -> None:
         """Record that the external kubelet of a node has just shown that it is running."""
-        self._last_heartbeats[name] = self._real.monotonic()
+        now = self.read_uptime()
+        interval = now - self._last_heartbeats.get(name, now)
+        self._longest_intervals[name] = max(interval, self._longest_intervals.get(name, 0.0))
+        self._last_heartbeats[name] = now
         if self._seen_in_jump is not None:
             self._seen_in_jump.add(name)
 
@@ -165,7 +171,7 @@ class ExternalKubelets(KindHook):
             return 0.0
         if self._monitor.has_local_kubelet(get_name(node)):
             return 0.0
-        return max(0.0, last_heartbeat + self._monitor.get_timeout(node) - self._real.monotonic())
+        return max(0.0, last_heartbeat + self._monitor.get_timeout(node) - self.read_uptime())
 
     def get_credited_time(self, name: str) -> float:
         """Return the latest Unix time of a heartbeat that the node's objects do not show, or -inf.
@@ -213,7 +219,7 @@ class ExternalKubelets(KindHook):
 
     def note_rejected_request(self, node: JsonObject) -> None:
         """Record that a node's fault has rejected a request of its kubelet, which is therefore still running."""
-        self._extend_recovery_deadline(node, self._real.monotonic())
+        self._extend_recovery_deadline(node, self.read_uptime())
 
     def _extend_recovery_deadline(self, node: JsonObject, last_seen: float) -> None:
         if self._monitor is not None and self._clock.mode == "Ticking":
@@ -228,7 +234,7 @@ class ExternalKubelets(KindHook):
         the evidence is a status report too. The wait ends one timeout after its last heartbeat or rejected request.
         """
         stored = self._store.get(NODES, name)
-        if stored is None or self._recovery_deadlines[name] <= self._real.monotonic():
+        if stored is None or self._recovery_deadlines[name] <= self.read_uptime():
             del self._recovery_deadlines[name]
             return False
         node = stored.get_object()
@@ -272,8 +278,8 @@ class ExternalKubelets(KindHook):
     def get_unproven_expiry(self, since: float) -> float:
         """Return the earliest Unix time that the clock cannot skip past without evidence, or infinity.
 
-        That is the first expiry among the kubelets that count as alive, but have sent no heartbeat after `since` on the
-        monotonic real clock. It is in the past while a healed node has yet to recover.
+        That is the first expiry among the kubelets that count as alive, but have sent no heartbeat after the uptime
+        `since`. It is in the past while a healed node has yet to recover.
         """
         return min(self._get_unproven_expiries(since).values(), default=inf)
 
@@ -288,14 +294,14 @@ class ExternalKubelets(KindHook):
     def announce_long_wait(self, since: float, until: float) -> str:
         """Log which nodes keep the clock from reaching the Unix time `until`, and return that message.
 
-        Do nothing and return "" if there are none, or during the first `QUIET_WAIT` seconds after `since`.
+        Do nothing and return "" during the first `QUIET_WAIT` seconds after `since`, or if no heartbeat is overdue.
         """
-        now = self._real.monotonic()
+        now = self.read_uptime()
         expiries = self._get_unproven_expiries(since) if now >= since + QUIET_WAIT else {}
         seconds_left = {
             name: max(self.get_real_time_left(stored.get_object()), self._recovery_deadlines.get(name, now) - now)
             for name, expiry in sorted(expiries.items())
-            if expiry <= until and (stored := self._store.get(NODES, name))
+            if expiry <= until and self._is_overdue(name, since) and (stored := self._store.get(NODES, name))
         }
         if not seconds_left:
             return ""
@@ -311,6 +317,11 @@ class ExternalKubelets(KindHook):
         progress_log.warning("%s", notice)
         return notice
 
+    def _is_overdue(self, name: str, since: float) -> bool:
+        """Return whether a kubelet has been silent for longer than ever before, and than boards usually are."""
+        interval = max(QUIET_WAIT, self._longest_intervals.get(name, 0.0))
+        return self.read_uptime() > self._last_heartbeats.get(name, since) + interval + MAX_REQUEST_DELAY
+
     def _iter_tracked_nodes(self) -> Iterator[JsonObject]:
         """Yield the nodes that have sent a heartbeat, and forget those that are gone or now have a local kubelet."""
         for name in tuple(self._last_heartbeats):
@@ -318,6 +329,7 @@ class ExternalKubelets(KindHook):
             if stored is None or self._monitor is None or self._monitor.has_local_kubelet(name):
                 del self._last_heartbeats[name]
                 self._credited_times.pop(name, None)
+                self._longest_intervals.pop(name, None)
             else:
                 yield stored.get_object()
 
@@ -345,7 +357,7 @@ class ExternalKubelets(KindHook):
         A kubelet that a timed or flapping fault has cut off can give evidence only once it is online again. The clock
         is therefore advanced to that time first.
         """
-        since = self._real.monotonic()
+        since = self.read_uptime()
         await self._wait_for_evidence(clock, seconds, since)
         if not self._last_heartbeats and not self._recovery_deadlines:
             return seconds
@@ -364,8 +376,10 @@ class ExternalKubelets(KindHook):
         if self.get_unproven_expiry(since) <= clock.now() + seconds:
             self._driver.set_ceiling(clock.now())
             await clock.settle()  # This also starts the kubelets of nodes that have just been imported.
+            notice = ""
             while self.get_unproven_expiry(since) <= clock.now() + seconds:
-                self.wait_notice = self.wait_notice or self.announce_long_wait(since, clock.now() + seconds)
+                notice = notice or self.announce_long_wait(since, clock.now() + seconds)
+                self.wait_notice = notice or self.wait_notice
                 await self._driver.pause()
                 if self.is_stopped:
                     raise RuntimeError("the cluster was stopped while an advance waited for a node's heartbeat")
