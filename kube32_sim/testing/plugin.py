@@ -160,6 +160,7 @@ def pytest_runtest_teardown(item: pytest.Item) -> None:
     for entry in clusters:
         request_log = entry.cluster.cluster.log_requests()
         entry.first_request = request_log.count
+        entry.cluster.cluster.programs.has_skipped_timers = False
         texts += map(entry.cluster.operations.reword_hints, request_log.pop_warnings())
         if entry.cluster.is_closed:
             # If a fault rule matched no request, the test has passed without exercising the failure that it is about.

@@ -9,6 +9,7 @@ from dataclasses import fields
 from fnmatch import fnmatchcase
 from math import ceil, inf
 
+from kube32_sim.apimachinery.clock.process import SETTING
 from kube32_sim.apimachinery.clock.real import RealClock
 from kube32_sim.apimachinery.clock.virtual import VirtualClock
 from kube32_sim.apimachinery.meta import get_event_time
@@ -47,6 +48,10 @@ MIN_CLOCK_DIFFERENCE = 2.0  # seconds between the cluster's clock and the system
 LEASE_AGE_HINT = (
     "a client has read Leases, and the cluster's clock is {difference} {direction} the system's, so an age that is "
     "computed from datetime.now() is wrong. To put that code on the cluster's clock, set `kube32_clock = shared`"
+)
+TIMERS_HINT = (
+    "the cluster's clock skipped time beside a thread or task of the test, but their own sleeps and timers were not "
+    f"skipped. To skip those too, use the pytest setting {SETTING}"
 )
 RUNS_HINT = (
     "each of {count} pods used only runs[0] of {behavior}, because runs counts the restarts of one pod, or the pods of "
@@ -101,6 +106,8 @@ async def describe_cluster(cluster: RunningCluster, first_request: int, failure:
         lines.append(f"  hint: {hint}")
     if lease_hint := _describe_clock_difference(cluster, requests):
         lines.append(f"  hint: {lease_hint}")
+    if cluster.programs.has_skipped_timers:
+        lines.append(f"  hint: {TIMERS_HINT}")
     if activity := _find_wait_on_frozen_clock(cluster, requests):
         lines.append(f"  hint: {FROZEN_CLOCK_HINT.format(activity=activity)}")
     lines += [f"  hint: {text}" for text in cluster.faults.describe_unused_rules()]

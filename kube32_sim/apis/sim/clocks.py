@@ -26,7 +26,7 @@ def build_definitions() -> dict[str, JsonObject]:
         "The mode and current time of a clock.",
         {
             "message": describe_string(
-                "If an advance has waited five seconds for heartbeats from external kubelets, this names their nodes."
+                "If an advance has waited five seconds for external kubelets or other programs, this names them."
             ),
             "mode": describe_string(_MODE),
             "now": describe_ref(f"{META}.MicroTime", _NOW),

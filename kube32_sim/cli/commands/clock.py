@@ -66,7 +66,7 @@ def _build_advance_call(seconds: float) -> ClientCall:
 
 
 async def _explain_long_wait(client: Client, real_clock: RealClock) -> None:
-    """Print the server's message if the advance keeps waiting for a node."""
+    """Print the server's message if the advance keeps waiting for a node or a program."""
     await real_clock.sleep(QUIET_WAIT)
     with suppress(ApiError):  # A user may be allowed to advance the clock, but not to read it.
         while not (message := (await _get_clock(client))["status"].get("message")):

@@ -56,7 +56,7 @@ from kube32_sim.fault_kinds import ApiFaultName, NodeFaultName, PodFaultName
 from kube32_sim.features.faults.inject import inject_node_fault, inject_pod_fault, select_nodes
 from kube32_sim.features.faults.named import build_rule
 from kube32_sim.features.faults.scenario import VERBS, Verb
-from kube32_sim.features.pacing.concurrent_code import CodeAtStart, has_concurrent_code
+from kube32_sim.features.pacing.concurrent_code import has_concurrent_code
 from kube32_sim.features.request_log import ClientRequest
 from kube32_sim.features.strict import surface
 from kube32_sim.kubelet.runtime.exec_functions import ExecFunction
@@ -82,7 +82,6 @@ class ClusterOperations:
     def __init__(self, cluster: RunningCluster) -> None:
         self.cluster = cluster
         self.reword_hints: Callable[[str], str] = str
-        self._code_at_start = CodeAtStart()
 
     @property
     def _client(self) -> LocalClient:
@@ -688,7 +687,6 @@ class ClusterOperations:
         objects = await waiter.wait(
             timeout,
             may_others_act=self._may_others_act,
-            has_new_code=lambda: bool(self._code_at_start.list_newer_code()),
         )
         await self.cluster.registry.store.persist_time(self.cluster.clock.now())
         return objects
@@ -711,7 +709,7 @@ class ClusterOperations:
     def _may_others_act(self) -> bool:
         """Return whether other code may use the API during a wait, for example to recreate a failed Job."""
         # A thread that is older than the cluster, such as a worker of a global pool, counts once any client has acted.
-        old_threads = set() if self.cluster.log_requests().count else self._code_at_start.threads
+        old_threads = set() if self.cluster.log_requests().count else self.cluster.programs.threads_at_start
         return bool(self.cluster.watchers() or self.cluster.runtime.local_programs) or has_concurrent_code(old_threads)
 
     async def wait_for_watch(self, kind: str, timeout: str | float | timedelta = 10.0) -> None:

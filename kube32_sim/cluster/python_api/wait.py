@@ -216,11 +216,10 @@ class ConditionWaiter:
         timeout: str | float | timedelta | None,
         *,
         may_others_act: Callable[[], bool],
-        has_new_code: Callable[[], bool],
     ) -> list[JsonObject]:
         """Return the objects once they meet the condition.
 
-        A futile wait ends early unless `may_others_act`. `WaitPacer` describes the other two.
+        A futile wait ends early unless `may_others_act`.
         """
         cluster = self._cluster
         default = VIRTUAL_TIMEOUT if isinstance(cluster.clock, VirtualClock) else REAL_TIMEOUT
@@ -239,8 +238,9 @@ class ConditionWaiter:
                 stack.callback(programs.store.subscribe(lambda _: shared.wake_waiters()))
                 pacer = shared.begin_wait(seconds)
             else:
+                stack.enter_context(programs.track_blocked_caller())
                 stack.enter_context(programs.leases.limit_renewals(warn))
-                pacer = WaitPacer(programs, seconds, warn, skip_idle=skip_idle, has_new_code=has_new_code)
+                pacer = WaitPacer(programs, seconds, warn, skip_idle=skip_idle)
             stack.callback(pacer.close)
             stack.enter_context(deferred.allow() if may_defer else deferred.forbid())
             if self._keyword in ("delete", "rollout") and not self._original_uids:

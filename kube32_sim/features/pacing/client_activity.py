@@ -7,10 +7,12 @@ from __future__ import annotations
 
 import asyncio
 import re
+import sys
 from collections import defaultdict
 from dataclasses import dataclass
 from functools import partial
 from math import inf
+from weakref import WeakKeyDictionary
 
 import orjson
 from aiohttp import hdrs, web
@@ -24,6 +26,8 @@ from kube32_sim.apis.core.node_state import LEASE_NAMESPACE
 from kube32_sim.apiserver.endpoints.request_context import HandlerFunc, RequestContext
 from kube32_sim.apiserver.endpoints.verbs import READ_VERBS
 from kube32_sim.features.boards.external_faults import is_from_kubelet, is_kubelet_work
+from kube32_sim.features.pacing.processes import list_children
+from kube32_sim.features.pacing.senders import Sender, pop_sender
 from kube32_sim.features.strict.surface import is_exempt
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import Event
@@ -47,20 +51,27 @@ class Read:
         subject: What must change for the response to differ.
         revision: The store's revision when the request began, or when the watch ended.
         time: When the request ended, on the monotonic real clock.
+        is_confirmed: It arrived while the test was blocked, or repeats a read that did. So it is not the test's own.
+        is_repeated: It has come again while an advance would still have waited for it.
         is_periodic: It has been repeated although nothing had changed, so it is no reaction to a watch event.
         failures: How often in a row it has ended in a server error or a lost connection.
         idle_seconds: For how long since then advances have paused while all programs were idle.
+        is_missed: An advance has given up waiting for it.
     """
 
     key: ReadKey
     connection: asyncio.BaseTransport | None
+    sender: Sender
     subject: Subject
     revision: int
     time: float
     is_watch: bool
+    is_confirmed: bool
+    is_repeated: bool
     is_periodic: bool = False
     failures: int = 0
     idle_seconds: float = 0.0
+    is_missed: bool = False
 
 
 def _changes_only_timestamps(event: Event) -> bool:
@@ -74,9 +85,13 @@ def _encode_without_times(obj: JsonObject) -> bytes:
     return _TIMESTAMPS.sub(b"", orjson.dumps({**obj, "metadata": metadata}, option=orjson.OPT_SORT_KEYS))
 
 
+def get_user_agent(context: RequestContext) -> str:
+    return context.request.headers.get(hdrs.USER_AGENT, "")
+
+
 def _build_read_key(context: RequestContext) -> ReadKey:
     selectors = (*context.query.get("labelSelector", ()), *context.query.get("fieldSelector", ()))
-    return (context.request.headers.get(hdrs.USER_AGENT, ""), context.info.path, *selectors)
+    return (get_user_agent(context), context.info.path, *selectors)
 
 
 def _find_subject(context: RequestContext) -> Subject:
@@ -102,34 +117,45 @@ class ClientActivity:
         last_activity: When a client last wrote, or received something new, on the monotonic real clock.
         in_progress: The number of unanswered requests, other than streams and polls that will show nothing new.
         last_progress: When a client last wrote, or read some of its watch's backlog, on the same clock.
+        last_writer: The User-Agent of the last write that was activity.
+        blocked_calls: The number of advances and waits that the test is blocked in.
+        streams: The open watches, followed logs and sessions.
+        kubelets: The User-Agent and the sender of each node's last Lease renewal, if the test has started that code.
     """
 
     def __init__(self, store: Store) -> None:
         self.last_activity = -inf
         self.last_progress = -inf
         self.in_progress = 0
+        self.last_writer = ""
+        self.blocked_calls = 0
+        self.streams: dict[RequestContext, Sender] = {}
+        self.kubelets: dict[str, tuple[str, Sender]] = {}
         self._store = store
         self._streams: defaultdict[GroupResource, set[RequestContext]] = defaultdict(set)
+        self._senders: WeakKeyDictionary[asyncio.Task[None], Sender] = WeakKeyDictionary()  # by the connection's task
         self._reads: dict[ReadKey, list[Read]] = {}  # one for each connection; the oldest key is first
         self._changes: dict[Subject, int] = {}  # the revision of the last change, by subject
         self._is_subscribed = False
         self._backlog_bytes = 0
         self._last_poll = -inf
+        # On other systems, the check would slow down the start of every cluster, so all children count as new.
+        self._children_at_start = list_children() if sys.platform == "linux" else set()
 
-    def list_streams(self) -> list[RequestContext]:
-        """Return the open watches, followed logs and sessions."""
-        return [context for contexts in self._streams.values() for context in contexts]
+    def list_new_children(self) -> set[int]:
+        """Return the IDs of the child processes that are newer than the cluster, and so may be its clients."""
+        return list_children() - self._children_at_start
 
     def note_deliveries(self) -> None:
         """Count it as activity if events are on their way to a client, unless it has stopped reading its watch."""
-        watches = [each.watch for each in self.list_streams() if each.watch and not each.is_silent]
+        watches = [each.watch for each in self.streams if each.watch and not each.is_silent]
         backlogs = [watch.get_backlog_bytes() for watch in watches if watch.has_unsent_events()]
         # Without a backlog, the server itself is holding the events back, as for a fault or a conversion webhook.
         if 0 in backlogs or sum(backlogs) < self._backlog_bytes:
             self.last_activity = self.last_progress = stopwatch()
         self._backlog_bytes = sum(backlogs)
 
-    def list_reads(self, since: float) -> list[Read]:
+    def list_reads(self, since: float = -inf) -> list[Read]:
         """Return the reads that ended after a time on the monotonic real clock, and have not been repeated since."""
         return [read for reads in self._reads.values() for read in reads if read.time > since]
 
@@ -146,6 +172,8 @@ class ClientActivity:
 
     async def _handle(self, handler: HandlerFunc, context: RequestContext, accept: str) -> web.StreamResponse:
         info = context.info
+        self._note_sender(context)
+        self._note_kubelet(context)
         if not _is_from_program(context):
             return await handler(context, accept)
         is_session = info.subresource in ("exec", "attach")
@@ -159,7 +187,29 @@ class ClientActivity:
         is_followed = context.query.get("follow", ("0",))[0].lower() not in ("0", "false")
         if info.verb == "watch" or is_session or is_followed:
             return await self._handle_stream(handler, context, accept)
+        if not self.blocked_calls and self._get_sender(context).is_main_thread:  # This is the test itself.
+            return await handler(context, accept)
         return await self._handle_read(handler, context, accept)
+
+    def _note_sender(self, context: RequestContext) -> None:
+        """Record who has sent a request, if that is known. Every request must pass here, to use up its audit event."""
+        connection = context.request.task
+        peer = context.request.get_extra_info("peername")
+        if sender := peer and pop_sender(peer[1]):
+            self._senders[connection] = sender
+        elif (opener := self._senders.get(connection)) and not opener.is_process:
+            self._senders[connection] = opener._replace(is_certain=False)
+
+    def _get_sender(self, context: RequestContext) -> Sender:
+        connection = context.request.task
+        if connection not in self._senders:  # It comes from another process.
+            self._senders[connection] = Sender(frozenset(self.list_new_children()))
+        return self._senders[connection]
+
+    def _note_kubelet(self, context: RequestContext) -> None:
+        is_renewal = context.info.namespace == LEASE_NAMESPACE and context.info.verb in ("update", "patch")
+        if is_renewal and (sender := self._get_sender(context)).code and not sender.is_main_thread:
+            self.kubelets[context.info.name] = get_user_agent(context), sender
 
     async def _handle_write(self, handler: HandlerFunc, context: RequestContext, accept: str) -> web.StreamResponse:
         revision = self._store.revision
@@ -172,6 +222,7 @@ class ClientActivity:
             is_routine = self._is_unchanged_since(revision) and stopwatch() < self._last_poll + POLL_ROUND_SECONDS
             if not is_routine and not await is_kubelet_work(self._store, context):
                 self.last_activity = self.last_progress = stopwatch()
+                self.last_writer = get_user_agent(context)
 
     def _is_unchanged_since(self, revision: int) -> bool:
         return self._changes.get(None, 0) <= revision
@@ -191,7 +242,7 @@ class ClientActivity:
             raise
         finally:
             self.in_progress -= shows_news
-            read = self._add_read(context, revision)
+            read = self._add_read(context, revision, previous)
             if shows_news:
                 self.last_activity = read.time
             if previous is not None:
@@ -211,12 +262,14 @@ class ClientActivity:
             self.last_activity = stopwatch()
         streams = self._streams[context.resource_type.group_resource]
         streams.add(context)
+        self.streams[context] = self._get_sender(context)
         try:
             return await handler(context, accept)
         finally:
             streams.remove(context)
+            del self.streams[context]
             if context.info.verb == "watch":
-                self._add_read(context, self._store.revision)
+                self._add_read(context, self._store.revision, previous)
 
     def _find_previous_read(self, context: RequestContext) -> Read | None:
         """Return the read that a request repeats. The same read on another open connection may be another program's."""
@@ -230,15 +283,21 @@ class ClientActivity:
             self._reads[previous.key].remove(previous)
         return previous
 
-    def _add_read(self, context: RequestContext, revision: int) -> Read:
+    def _add_read(self, context: RequestContext, revision: int, previous: Read | None) -> Read:
         self._remove_previous_read(context)
+        sender = self._get_sender(context)
+        repeated = previous if previous and not previous.is_missed else None
         read = Read(
             key=_build_read_key(context),
             connection=context.request.transport,
+            # Whoever sends the same read again on a connection is taken to be who sent it there before.
+            sender=previous.sender if previous and previous.sender == sender._replace(is_certain=True) else sender,
             subject=_find_subject(context),
             revision=revision,
             time=stopwatch(),
             is_watch=context.info.verb == "watch",
+            is_confirmed=self.blocked_calls > 0 or bool(repeated and repeated.is_confirmed),
+            is_repeated=repeated is not None,
         )
         self._reads[read.key] = [*self._reads.pop(read.key, ()), read]
         if len(self._reads) > MAX_READS:

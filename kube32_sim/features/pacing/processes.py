@@ -1,4 +1,4 @@
-"""Measure whether the threads and descendants of this process are computing.
+"""List the descendants of this process, and measure whether they and its threads are computing.
 
 On Linux, this reads /proc, which is fast and shows whether a thread wants a CPU. Elsewhere, it uses psutil.
 """
@@ -9,17 +9,14 @@ import os
 import sys
 import threading
 import time
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Iterable
 from contextlib import suppress
 from dataclasses import dataclass
 from io import FileIO  # A test may have mocked `open`.
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 from kube32_sim.apimachinery.clock.real import IDLE_POLL_SECONDS
 from kube32_sim.apimachinery.util.unmocked import unmocked_os
-
-if TYPE_CHECKING or sys.platform != "linux":
-    import psutil
 
 COMPUTING_SHARE = 0.2  # of one CPU; where thread states are unknown, a process that uses more than this is computing
 # A thread is constantly busy once it has computed for this many seconds without a break. One that has been idle
@@ -43,17 +40,20 @@ class _Stat(NamedTuple):
     cpu_ticks: int
 
 
+def _read_file(path: str) -> bytes | None:
+    """Return the content of a file in /proc, or None if it is missing, as when its process has ended."""
+    with suppress(OSError), FileIO(path) as file:
+        return file.read()
+    return None
+
+
 def _read_stat(path: str) -> _Stat | None:
-    try:
-        descriptor = unmocked_os.open(f"{path}/stat", os.O_RDONLY)
-        try:
-            # Skip to the last parenthesis, because the command name before it may contain spaces and parentheses.
-            fields = unmocked_os.read(descriptor, 512).rpartition(b")")[2].split()
-        finally:
-            unmocked_os.close(descriptor)
-        return _Stat(fields[0].decode(), int(fields[1]), int(fields[11]) + int(fields[12]))
-    except (OSError, IndexError):  # The process has ended.
+    """Return the state of a process or thread, or None if it has ended, even if nobody has collected its exit code."""
+    # Skip to the last parenthesis, because the command name before it may contain spaces and parentheses.
+    fields = (_read_file(f"{path}/stat") or b"").rpartition(b")")[2].split()
+    if not fields or fields[0] == b"Z":
         return None
+    return _Stat(fields[0].decode(), int(fields[1]), int(fields[11]) + int(fields[12]))
 
 
 def _list_ids(directory: str) -> set[int]:
@@ -63,53 +63,32 @@ def _list_ids(directory: str) -> set[int]:
         return set()
 
 
-def _list_processes() -> set[int]:
-    if sys.platform == "linux":
-        return _list_ids("/proc")
-    return set(psutil.pids())
+def list_children(pid: int = 0) -> set[int]:
+    """Return the IDs of the running children of a process, which by default is this one."""
+    pid = pid or os.getpid()
+    if sys.platform != "linux":
+        import psutil  # Import this only when it is needed, so that clusters start faster.
+
+        children = set()
+        with suppress(psutil.Error):
+            for child in psutil.Process(pid).children():
+                with suppress(psutil.Error):
+                    if child.status() != psutil.STATUS_ZOMBIE:
+                        children.add(child.pid)
+        return children
+    try:
+        # Most tests have no child at all, which one system call shows. WNOWAIT leaves an exit code to its owner.
+        os.waitid(os.P_ALL, 0, os.WEXITED | os.WNOHANG | os.WNOWAIT)
+    except ChildProcessError:
+        return set()
+    lists = [_read_file(f"/proc/{pid}/task/{thread}/children") for thread in _list_ids(f"/proc/{pid}/task")]
+    # A kernel can be built without these files. All processes must then be examined.
+    ids = _list_ids("/proc") if set(lists) == {None} else map(int, b"".join(filter(None, lists)).split())
+    return {each for each in ids if (stat := _read_stat(f"/proc/{each}")) and stat.parent == pid}
 
 
-def _find_parent(pid: int) -> int | None:
-    """Return the ID of a process's parent, or None if the process has ended."""
-    if sys.platform == "linux":
-        stat = _read_stat(f"/proc/{pid}")
-        return stat.parent if stat else None
-    with suppress(psutil.Error):
-        return int(psutil.Process(pid).ppid())
-    return None
-
-
-def _read_newest_id() -> bytes | None:
-    """Return the ID of the machine's newest process, or None if the system does not tell."""
-    with suppress(OSError), FileIO("/proc/loadavg") as file:
-        return file.read().split()[-1]
-    return None
-
-
-class ProcessTree:
-    """A process and its descendants."""
-
-    def __init__(self, root: int, ignored: Collection[int]) -> None:
-        """Follow `root`. `list_members` leaves out the processes in `ignored`, and their descendants."""
-        self._root = root
-        self._members = {root}
-        self._seen = set(ignored)
-        self._newest: bytes | None = None
-
-    def list_members(self) -> set[int]:
-        """Return the process IDs. Each process on the machine is examined only once, because this runs often."""
-        newest = _read_newest_id()
-        if newest is not None and newest == self._newest and len(self._members) == 1:
-            return self._members
-        self._newest = newest
-        current = _list_processes()
-        parents = {pid: _find_parent(pid) for pid in current - self._seen}
-        self._seen = current
-        members = (self._members & current) | {self._root}
-        while children := {pid for pid, parent in parents.items() if parent in members} - members:
-            members |= children
-        self._members = members
-        return members
+def _list_tree(roots: Iterable[int]) -> set[int]:
+    return {pid for root in roots for pid in (root, *_list_tree(list_children(root)))}
 
 
 @dataclass(slots=True)
@@ -125,27 +104,23 @@ class CpuMonitor:
     """Measures when the other threads and the descendants of this process are idle, apart from those that never are.
 
     Args:
-        ignored: The IDs of child processes to leave out.
-        on_constant: Is called with a description of each thread or process that turns out to be constantly busy.
+        on_constant: Is called with each thread or process ID that turns out to be constantly busy.
     """
 
-    def __init__(self, ignored: Collection[int], on_constant: Callable[[str], None]) -> None:
-        self._tree = ProcessTree(os.getpid(), ignored)
+    def __init__(self, on_constant: Callable[[threading.Thread | int], None]) -> None:
         self._on_constant = on_constant
         self._threads: dict[int, _ThreadHistory] = {}
         self._progress: object = None
         self._own_seconds = 0.0
 
-    def measure_idle_time(self, seconds: float, *, progress: object, has_children: bool, shares_thread: bool) -> float:
+    def measure_idle_time(self, seconds: float, *, progress: object, children: list[int], shares_thread: bool) -> float:
         """Return the part of the `seconds` since the last call in which no thread used a CPU or waited for one.
 
         A new value of `progress` shows that the computing has had a result, and counts as a break. With
         `shares_thread`, what the calling thread has computed between the calls counts too.
         """
         own_seconds = time.thread_time()
-        # Beside a busy thread, each system call must wait for the GIL afterwards, so avoid listing all processes.
-        pids = self._tree.list_members() if has_children else {os.getpid()}
-        usages = _read_usage(pids)
+        usages = _read_usage({os.getpid(), *_list_tree(children)})
         if shares_thread and own_seconds - self._own_seconds > MAX_SERVER_SECONDS:
             usages[threading.get_native_id()] = _Usage(os.getpid(), own_seconds, wants_cpu=True)
         self._own_seconds = time.thread_time()
@@ -168,13 +143,9 @@ class CpuMonitor:
                 is_child = usage.pid != os.getpid()
                 if thread.busy_for > (MAX_BUSY_PROGRAM if is_child or thread.has_rested else MAX_BUSY_THREAD):
                     thread.is_constant = True
-                    self._on_constant(f"process {usage.pid}" if is_child else _describe_thread(key))
+                    self._on_constant(next((t for t in threading.enumerate() if t.native_id == key), usage.pid))
         self._progress = progress
         return max(0.0, idle)
-
-
-def _describe_thread(native_id: int) -> str:
-    return next((f"thread {each.name!r}" for each in threading.enumerate() if each.native_id == native_id), "a thread")
 
 
 def _read_usage(pids: set[int]) -> dict[int, _Usage]:
@@ -186,8 +157,10 @@ def _read_usage(pids: set[int]) -> dict[int, _Usage]:
             thread: _Usage(pid, stat.cpu_ticks / ticks_per_second, wants_cpu=stat.state == "R")
             for pid in pids
             for thread in _list_ids(f"/proc/{pid}/task") - ignored
-            if (stat := _read_stat(f"/proc/{pid}/task/{thread}")) and stat.state != "Z"
+            if (stat := _read_stat(f"/proc/{pid}/task/{thread}"))
         }
+    import psutil
+
     # macOS shows the threads of another process only to root, and reports even a sleeping process as running.
     by_process = {}
     for pid in pids:

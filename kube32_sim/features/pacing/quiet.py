@@ -13,6 +13,7 @@ if TYPE_CHECKING:
     from kube32_sim.features.request_log import RequestLog
 
 DEFAULT_TIMEOUT = 30.0  # real seconds, in addition to the quiet period
+MIN_QUIET = 2 * IDLE_POLL_SECONDS  # real seconds; enough to see whether a program is still computing
 # One sample counts as at most this many seconds. If this process was not scheduled, neither were the clients in it.
 MAX_IDLE_SAMPLE = 0.125
 

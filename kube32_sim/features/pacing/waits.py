@@ -6,13 +6,11 @@ from collections.abc import Callable
 from math import inf
 
 from kube32_sim.apimachinery.clock.driver import ClockDriver
-from kube32_sim.apimachinery.clock.real import RealClock
 from kube32_sim.apimachinery.clock.ticking import TickingClock
 from kube32_sim.apimachinery.clock.timestamps import MAX_TIME, round_to_micros
 from kube32_sim.apimachinery.clock.virtual import VirtualClock
 from kube32_sim.apimachinery.util.metrics import stopwatch
-from kube32_sim.features.pacing.programs import RECENT_SECONDS, OtherPrograms, find_startup_sleep
-from kube32_sim.features.pacing.quiet import MAX_IDLE_SAMPLE
+from kube32_sim.features.pacing.programs import RECENT_SECONDS, OtherPrograms
 
 MAX_SPEEDUP = 20.0  # simulated seconds per real second while other programs follow; they react in about 50 ms
 MAX_REAL_WAIT = 60.0  # real seconds for which a wait on a ticking clock gives other programs time to act
@@ -27,7 +25,6 @@ class WaitPacer:
     Args:
         timeout: Seconds on the cluster's clock.
         skip_idle: The wait cannot depend on heartbeats or other routine work.
-        has_new_code: Returns whether the caller has started a thread, task or process, which may be about to connect.
 
     Attributes:
         held_seconds: For how long local programs have held the clock to real time.
@@ -41,7 +38,6 @@ class WaitPacer:
         warn: Callable[[str], None],
         *,
         skip_idle: bool,
-        has_new_code: Callable[[], bool],
     ) -> None:
         clock = programs.clock
         self.held_seconds = 0.0
@@ -49,18 +45,16 @@ class WaitPacer:
         self._clock = clock
         self._programs = programs
         self._skip_idle = skip_idle
-        self._has_new_code = has_new_code
         self._warn = warn
         self._has_checked_tasks = False
         self._awaits_startup = isinstance(clock, TickingClock) and programs.reaction_time > 0
-        self._idle_seconds = 0.0  # of the code that is starting
         self._sampled_at = stopwatch()
-        self._real = RealClock()
+        self._read_uptime = programs.kubelets.read_uptime
         self._driver = ClockDriver(clock, skip_idle=skip_idle)
         self._driver.set_ceiling(clock.now())  # A fast clock could pass the timeout before the first step.
         self._start = clock.now()
         self._until = round_to_micros(min(self._start + timeout, MAX_TIME))
-        self._real_start = self._real.monotonic()
+        self._real_start = self._read_uptime()
         self._real_until = self._real_start + min(timeout, MAX_REAL_WAIT)
         self._wait_notice = ""
 
@@ -71,7 +65,7 @@ class WaitPacer:
 
     @property
     def real_elapsed(self) -> float:
-        return self._real.monotonic() - self._real_start
+        return self._read_uptime() - self._real_start
 
     def close(self) -> None:
         """Let a ticking clock run freely again."""
@@ -80,7 +74,7 @@ class WaitPacer:
     async def step(self) -> bool:
         """Move the clock or let real time pass, and return False when the wait has timed out."""
         clock = self._clock
-        step_start = self._real.monotonic()
+        step_start = self._read_uptime()
         is_held = isinstance(clock, VirtualClock) and self._programs.needs_real_time
         if isinstance(clock, TickingClock):
             has_time_left = await self._step_ticking_clock(clock)
@@ -92,7 +86,7 @@ class WaitPacer:
         else:
             has_time_left = await self._driver.step(self._until)
         if is_held:
-            self.held_seconds += self._real.monotonic() - step_start
+            self.held_seconds += self._read_uptime() - step_start
         return has_time_left
 
     async def _step_ticking_clock(self, clock: TickingClock) -> bool:
@@ -141,14 +135,14 @@ class WaitPacer:
 
     def _get_real_time_left(self) -> float:
         """Return the real seconds for which the wait must go on, because another program could still act."""
-        seconds = self._real_until - self._real.monotonic()
+        seconds = self._real_until - self._read_uptime()
         program = self._describe_program() if seconds > 0 else None
         self.waited_for = program or self.waited_for
         return seconds if program else 0.0
 
     def _describe_program(self) -> str | None:
         program = self._programs.describe()
-        if program is None and self.real_elapsed < RECENT_SECONDS and self._has_new_code():
+        if program is None and self.real_elapsed < RECENT_SECONDS and self._programs.list_new_code():
             return "a thread, task or process that had not sent a request"
         return program
 
@@ -169,8 +163,5 @@ class WaitPacer:
             self._awaits_startup = False
             return
         now = stopwatch()
-        idle = min(programs.subtract_computing(code, now - self._sampled_at), MAX_IDLE_SAMPLE)
-        self._idle_seconds += idle
+        programs.count_startup_time(code, starting, programs.subtract_computing(code, now - self._sampled_at))
         self._sampled_at = now
-        if idle and self._idle_seconds >= programs.reaction_time + find_startup_sleep(starting):
-            programs.note_started(code)

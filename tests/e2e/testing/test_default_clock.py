@@ -94,3 +94,44 @@ def test_long_wait_for_a_heartbeat_is_shown_despite_capturing(suite: Suite) -> N
     result = suite.run("--log-level=ERROR", "-o", "kube32_not_ready_timeout=10m", "-o", "kube32_eviction_timeout=20m")
     result.assert_outcomes(passed=1)
     result.stderr.fnmatch_lines(["kube32-sim: the clock is waiting for a heartbeat from node desk, *"])
+
+
+DEBOUNCED_TESTS = """
+import threading
+
+import pytest
+
+
+@pytest.fixture
+def timer():
+    timer = threading.Timer(300, print)
+    yield timer
+    timer.cancel()
+    timer.join()
+
+
+def test_beside_a_timer(kube32_session, timer):
+    timer.start()
+    kube32_session.advance("6m")
+    assert timer.finished.is_set()
+
+
+def test_alone(kube32_session):
+    kube32_session.advance("6m")
+    assert False
+
+
+def test_without_a_skip(kube32_session, timer):
+    timer.start()
+    kube32_session.wait_for("node/esp32-node-01", "create")
+    assert timer.finished.is_set()
+"""
+
+
+@pytest.mark.slow
+def test_failure_after_a_skip_beside_a_thread_names_the_shared_clock(suite: Suite) -> None:
+    suite.write(test_debounced=DEBOUNCED_TESTS)
+    result = suite.run("-o", "kube32_reaction_time=0")
+    result.assert_outcomes(failed=3)
+    result.stdout.fnmatch_lines(["*_ test_beside_a_timer _*", "*timers were not skipped*", "*_ test_alone _*"])
+    assert result.stdout.str().count("kube32_clock = shared") == 1

@@ -8,22 +8,20 @@ import subprocess
 import sys
 import threading
 import time  # noqa: TID251 - the programs under test sleep and compute
-from collections.abc import AsyncIterator, Callable, Coroutine, Iterator
+from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import asynccontextmanager, contextmanager
+from contextlib import suppress
 from pathlib import Path
+from queue import Empty, SimpleQueue
 from typing import Any
 from unittest.mock import mock_open, patch
 from urllib.error import HTTPError
-from urllib.request import Request, urlopen
+from urllib.request import urlopen
 
 import aiohttp
 import pytest
 
 from kube32_sim.apimachinery.clock.virtual import EPOCH
-from kube32_sim.apimachinery.meta import find_condition
-from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apimachinery.util.tasks import cancel_and_wait
 from kube32_sim.client import NODES
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.cluster.python_api import BlockingCluster
@@ -31,37 +29,25 @@ from kube32_sim.features.pacing import advance, processes, programs, waits
 from kube32_sim.options import OptionError
 from tests.support.kubelet_script import Script
 from tests.support.objects import named_pod, with_kind
+from tests.support.pacing import (
+    BOARD,
+    annotate,
+    build_cluster,
+    get_readiness,
+    read_readiness,
+    repeat_in_thread,
+    run_task,
+)
 from tests.support.waiting import NEVER, WAIT_TIMEOUT, eventually, until
 
-BOARD = "esp32-node-02"
 ADVANCE = "/apis/sim.kube32.io/v1alpha1/clocks/cluster/advance"
 WATCH_NODES = "/api/v1/nodes?watch=1"
-
-
-def build_cluster(**options: Any) -> Cluster:
-    """Build a cluster whose clock does not noticeably move by itself."""
-    return Cluster(clock="ticking", clock_speed=1e-9, start_time="2026-01-01T00:00:00Z", **options)
-
-
-def get_readiness(node: JsonObject) -> str:
-    return str(find_condition(node, "Ready")["status"])
-
-
-def read_readiness(kube32: BlockingCluster, name: str = BOARD) -> str:
-    with urlopen(f"{kube32.url}/api/v1/nodes/{name}") as response:
-        return get_readiness(json.load(response))
 
 
 async def start_outage(cluster: Cluster, name: str = BOARD) -> None:
     await cluster.client.patch(
         NODES, "", name, {"metadata": {"annotations": {"sim.kube32.io/fault": "partitioned:80s"}}}
     )
-
-
-def annotate(kube32: BlockingCluster, value: object) -> None:
-    body = json.dumps({"metadata": {"annotations": {"note": str(value)}}}).encode()
-    headers = {"Content-Type": "application/merge-patch+json"}
-    urlopen(Request(f"{kube32.url}/api/v1/namespaces/default", body, headers, method="PATCH")).close()
 
 
 def start_watcher(kube32: BlockingCluster, on_failure: Callable[[], object]) -> None:
@@ -82,33 +68,6 @@ def compute(seconds: float) -> None:
         pass
 
 
-@contextmanager
-def repeat_in_thread(step: Callable[[], object], interval: float) -> Iterator[None]:
-    stop = threading.Event()
-
-    def run() -> None:
-        step()
-        while not stop.wait(interval):
-            step()
-
-    thread = threading.Thread(target=run, name="program")
-    thread.start()
-    try:
-        yield
-    finally:
-        stop.set()
-        thread.join()
-
-
-@asynccontextmanager
-async def run_task(program: Coroutine[Any, Any, None]) -> AsyncIterator[None]:
-    task = asyncio.create_task(program)
-    try:
-        yield
-    finally:
-        await cancel_and_wait(task)
-
-
 async def confirm_failures(url: str, confirmed: list[str], delay: float = 0.03) -> None:
     """Watch the Nodes, and read each one that has failed again after a delay."""
     async with aiohttp.ClientSession(url) as http, http.get(WATCH_NODES) as watch:
@@ -118,20 +77,6 @@ async def confirm_failures(url: str, confirmed: list[str], delay: float = 0.03) 
                 await asyncio.sleep(delay)
                 async with http.get(f"/api/v1/nodes/{node['metadata']['name']}") as response:
                     confirmed.append(get_readiness(await response.json()))
-
-
-@pytest.fixture
-def pauses(monkeypatch: pytest.MonkeyPatch) -> list[float]:
-    """Record the seconds since the cluster's start at which advances pause."""
-    times: list[float] = []
-    wait = advance.AdvancePacer._wait
-
-    async def record(self: advance.AdvancePacer, quiet: float) -> None:
-        times.append(round(self._clock.now() - EPOCH))
-        await wait(self, quiet)
-
-    monkeypatch.setattr(advance.AdvancePacer, "_wait", record)
-    return times
 
 
 @pytest.mark.parametrize(("profile", "node"), [("kube32", BOARD), ("kubernetes", "linux-1")])
@@ -200,11 +145,21 @@ def test_poller_sees_an_outage_and_its_end(interval: float) -> None:
         assert kube32.cluster.log_requests().pop_warnings() == []
 
 
-def test_thread_that_waits_before_its_first_poll_sees_a_failure() -> None:
+def wait_on_queue(seconds: float) -> None:
+    with suppress(Empty):
+        SimpleQueue[None]().get(timeout=seconds)
+
+
+@pytest.mark.parametrize(
+    "sleep",
+    [time.sleep, *(pytest.param(each, marks=pytest.mark.slow) for each in (wait_on_queue, threading.Event().wait))],
+)
+def test_thread_that_sleeps_before_its_first_poll_sees_a_failure(sleep: Callable[[float], object]) -> None:
     seen: list[str] = []
 
     def poll() -> None:
-        while "Unknown" not in seen and not threading.Event().wait(0.8):
+        while "Unknown" not in seen:
+            sleep(0.6)
             seen.append(read_readiness(kube32))
 
     with build_cluster() as kube32:
@@ -363,6 +318,7 @@ def test_program_in_a_pool_that_is_older_than_the_cluster_is_waited_for() -> Non
             kube32.fault(BOARD, "partitioned:25s")
             kube32.advance("3m")
             assert program.done()
+            assert kube32.cluster.log_requests().pop_warnings() == []
 
 
 def test_wait_skips_no_time_while_a_program_starts() -> None:
@@ -392,7 +348,7 @@ def test_watcher_of_leases_gets_a_pause_when_a_node_fails(pauses: list[float]) -
 
 def test_wait_slows_down_for_a_poller(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(waits, "MAX_SPEEDUP", 1e-9)
-    monkeypatch.setattr(programs, "MAX_POLL_AGE", NEVER)
+    monkeypatch.setattr(programs, "RECENT_SECONDS", NEVER)
     seen = []
     with build_cluster() as kube32, repeat_in_thread(lambda: seen.append(read_readiness(kube32)), 0.1):
         kube32.apply(named_pod("p"))
@@ -402,6 +358,7 @@ def test_wait_slows_down_for_a_poller(monkeypatch: pytest.MonkeyPatch) -> None:
         assert kube32.now.timestamp() < EPOCH + 1
 
 
+@pytest.mark.usefixtures("short_interval")
 def test_pauses_add_no_cluster_time() -> None:
     with Cluster(clock="ticking", nodes=0) as kube32, repeat_in_thread(lambda: None, NEVER):
         lead = kube32.now.timestamp() - time.time()
@@ -440,6 +397,7 @@ async def test_change_outside_a_watchs_selector_causes_no_pause(pauses: list[flo
     assert pauses == [0]
 
 
+@pytest.mark.usefixtures("short_interval")
 @pytest.mark.parametrize(("short_periods", "count"), [(10, 4), (0, 3)])
 async def test_close_changes_share_a_pause(
     short_periods: int, count: int, pauses: list[float], monkeypatch: pytest.MonkeyPatch
@@ -481,18 +439,7 @@ def test_script_that_polls_its_pods_is_no_poller(pauses: list[float]) -> None:
         kube32.fault(BOARD, "stopped")
         with repeat_in_thread(sync, 0.05):
             kube32.advance("6m")
-    assert pauses == [0]
-
-
-def test_tests_own_read_is_waited_for_only_once(pauses: list[float], monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(programs, "MAX_POLL_INTERVAL", 0.1)
-    monkeypatch.setattr(programs, "MAX_POLL_AGE", NEVER)
-    with build_cluster() as kube32, repeat_in_thread(lambda: None, NEVER):
-        for _ in range(3):
-            read_readiness(kube32)
-            kube32.fault(BOARD, "partitioned:25s")
-            kube32.advance("1m")
-    assert pauses == [0]
+    assert set(pauses) <= {0}  # The thread gets time to start, unless it has already renewed the Lease.
 
 
 @pytest.mark.parametrize("options", [{"clock": "virtual"}, {"clock": "ticking", "reaction_time": 0}])
@@ -523,10 +470,8 @@ def test_constantly_busy_thread_is_named_once_and_then_ignored(
 
 @pytest.mark.skipif(sys.platform != "linux", reason="Other systems use psutil.")
 @pytest.mark.parametrize("function", ["builtins.open", "os.listdir", "os.open"])
-def test_advance_does_not_call_a_mock_of_a_file_function(monkeypatch: pytest.MonkeyPatch, function: str) -> None:
-    # The first pause imports this module, while the mock is in place. Both references to it are restored afterwards.
-    monkeypatch.delattr(processes.__name__)
-    monkeypatch.delitem(sys.modules, processes.__name__)
+@pytest.mark.usefixtures("short_interval")
+def test_advance_does_not_call_a_mock_of_a_file_function(function: str) -> None:
     with (
         build_cluster(reaction_time=0.01) as kube32,
         subprocess.Popen(["cat"], stdin=subprocess.PIPE),

@@ -18,6 +18,7 @@ import pytest
 
 from kube32_sim.apimachinery.clock.real import RealClock
 from kube32_sim.apimachinery.clock.timestamps import format_rfc3339, format_rfc3339_micro, parse_time
+from kube32_sim.apimachinery.clock.uptime import PULSE_SECONDS
 from kube32_sim.apimachinery.clock.virtual import EPOCH
 from kube32_sim.apimachinery.meta import find_condition
 from kube32_sim.apimachinery.types import JsonObject
@@ -33,6 +34,8 @@ from tests.support import kubelet_script
 from tests.support.node_health import set_node_fault
 from tests.support.objects import job, node, pod, pod_template
 from tests.support.waiting import NEVER, eventually
+
+pytestmark = pytest.mark.usefixtures("short_interval")  # Most scripts here are tasks that do not use HTTP.
 
 PROFILES = ("kube32", "kubernetes")
 CRAWL = 1e-9  # a speed at which the clock does not noticeably move by itself
@@ -196,6 +199,7 @@ async def test_long_wait_for_a_heartbeat_is_announced_once(
 ) -> None:
     printed: list[str] = []
     monkeypatch.setattr(external_kubelets, "QUIET_WAIT", 0)
+    monkeypatch.setattr(external_kubelets, "MAX_REQUEST_DELAY", 0)
     monkeypatch.setattr(clock_command, "QUIET_WAIT", 0)
     monkeypatch.setattr(clock_command, "print_stderr", printed.append)
     monkeypatch.setattr(waits, "MAX_REAL_WAIT", 0)
@@ -216,6 +220,34 @@ async def test_long_wait_for_a_heartbeat_is_announced_once(
         assert re.search(r'from node desk, for up to (1h|5\dm).* fault\("desk", "stopped"\)', message)
         assert printed == ([f"kube32-sim: {message}"] if operation == "command" else [])
         assert not cluster.external_kubelets.wait_notice
+
+
+@pytest.mark.parametrize(("earlier", "silence", "is_announced"), [(0, 5.5, False), (20, 20.5, False), (20, 22, True)])
+async def test_wait_for_a_heartbeat_is_announced_only_once_it_is_overdue(
+    earlier: float, silence: float, is_announced: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    now = 0.0
+    async with build_cluster(LONG) as cluster:
+        monkeypatch.setattr(cluster.external_kubelets, "read_uptime", lambda: now)
+        await register(cluster)
+        now = earlier
+        await renew(cluster)
+        now = earlier + silence
+        assert bool(cluster.external_kubelets.announce_long_wait(since=earlier, until=EPOCH + 3600)) == is_announced
+
+
+@pytest.mark.parametrize("profile", PROFILES)
+async def test_suspending_the_server_neither_moves_the_clock_nor_fails_a_script(
+    profile: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async with cluster_with_script(LONG, profile=profile, clock_speed=1) as (cluster, failures):
+        monotonic = RealClock.monotonic
+        monkeypatch.setattr(RealClock, "monotonic", lambda clock: monotonic(clock) + 10 * LONG)
+        assert cluster.external_kubelets.list_live_nodes() == ["desk"]
+        resumed_at = cluster.clock.now()
+        await eventually(lambda: cluster.clock.now() > resumed_at + PULSE_SECONDS, "the clock ticks again")
+        assert cluster.clock.now() < EPOCH + LONG
+        assert not failures
 
 
 async def test_renewal_that_repeats_the_time_of_the_paused_clock_counts() -> None:
@@ -370,14 +402,14 @@ async def test_jump_after_a_long_fault_waits_for_a_script_that_kept_trying(monke
         await asyncio.to_thread(script.register)
         await cluster.client.create(PODS, "default", pod("p", spec={"nodeName": "desk"}))
         await set_node_fault(cluster, "desk", "partitioned")
-        monotonic = RealClock.monotonic
-        monkeypatch.setattr(RealClock, "monotonic", lambda clock: monotonic(clock) + 2 * LONG)
+        read_uptime = cluster.external_kubelets.read_uptime
+        monkeypatch.setattr(cluster.external_kubelets, "read_uptime", lambda: read_uptime() + 2 * LONG)
         with pytest.raises(AssertionError, match="partitioned by an injected fault"):
             await asyncio.to_thread(script.renew)
         await cluster.advance("2m")
         await set_node_fault(cluster, "desk", None)
 
-        assert cluster.external_kubelets.get_unproven_expiry(REAL_CLOCK.monotonic()) < cluster.clock.now()
+        assert cluster.external_kubelets.get_unproven_expiry(read_uptime() + 2 * LONG) < cluster.clock.now()
         advance = asyncio.create_task(cluster.advance("10m"))
         await asyncio.wait([advance], timeout=0.1)
         assert not advance.done()

@@ -5,19 +5,34 @@ from __future__ import annotations
 import os
 import signal
 import subprocess
+import sys
 
-from kube32_sim.features.pacing.processes import ProcessTree
+import pytest
+
+from kube32_sim.features.pacing import processes
+from kube32_sim.features.pacing.processes import list_children
 from tests.support.waiting import until
 
 
-def test_tree_notices_a_new_descendant() -> None:
+@pytest.mark.parametrize("has_lists", [True, False])
+def test_new_child_of_another_process_is_listed(has_lists: bool, monkeypatch: pytest.MonkeyPatch) -> None:
+    if not has_lists:
+        read_file = processes._read_file
+        monkeypatch.setattr(processes, "_read_file", lambda path: None if "children" in path else read_file(path))
     script = "read line; sleep 600 & wait"
     with subprocess.Popen(["sh", "-c", script], stdin=subprocess.PIPE, start_new_session=True) as shell:
         assert shell.stdin is not None
-        tree = ProcessTree(shell.pid, ignored=())
         try:
-            assert tree.list_members() == {shell.pid}
+            assert list_children(shell.pid) == set()
             shell.stdin.close()
-            until(lambda: len(tree.list_members()) == 2, "the tree includes the shell's child")
+            until(lambda: len(list_children(shell.pid)) == 1, "the shell's child is listed")
         finally:
             os.killpg(shell.pid, signal.SIGKILL)
+
+
+def test_child_that_has_exited_is_not_listed_and_keeps_its_exit_code() -> None:
+    with subprocess.Popen([sys.executable, "-I", "-S", "-c", "input()"], stdin=subprocess.PIPE) as child:
+        assert child.pid in list_children()
+        os.kill(child.pid, signal.SIGKILL)
+        until(lambda: child.pid not in list_children(), "the child has exited")
+        assert child.wait() == -signal.SIGKILL

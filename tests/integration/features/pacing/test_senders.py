@@ -1,0 +1,313 @@
+"""Test that an advance tells a program's reads from the test's own, and says whom it waits for or leaves behind."""
+
+from __future__ import annotations
+
+import asyncio
+import ssl
+import subprocess
+import sys
+import threading
+from collections.abc import Awaitable, Callable, Iterator
+from contextlib import closing, contextmanager
+from http.client import HTTPConnection
+from itertools import count
+from typing import Any
+from urllib.request import urlopen
+
+import aiohttp
+import httpx
+import pytest
+
+from kube32_sim.cli.commands import clock as clock_command
+from kube32_sim.client import CLOCKS
+from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.python_api import BlockingCluster
+from kube32_sim.features.pacing import advance
+from tests.support.kubelet_script import Script, run_in_process
+from tests.support.pacing import BOARD, annotate, build_cluster, read_readiness, repeat_in_thread, run_task
+from tests.support.waiting import NEVER, WAIT_TIMEOUT, eventually, until
+
+PATHS = ("/api/v1/nodes", f"/api/v1/nodes/{BOARD}", "/api/v1/nodes/esp32-node-01")
+READ_ONCE = "import sys, urllib.request; urllib.request.urlopen(sys.argv[1]).read()"
+POLL_AFTER_SLEEPING = """
+import sys, time, urllib.request
+while time.sleep(0.6) or b"taints" not in urllib.request.urlopen(sys.argv[1]).read():
+    pass
+"""
+
+
+def pop_warnings(kube32: BlockingCluster) -> list[str]:
+    return kube32.cluster.log_requests().pop_warnings()
+
+
+def has_read(kube32: BlockingCluster) -> bool:
+    return any(request.code for request in kube32.requests("get", "nodes"))
+
+
+@contextmanager
+def run_python(source: str, url: str) -> Iterator[subprocess.Popen[bytes]]:
+    with subprocess.Popen([sys.executable, "-I", "-S", "-c", source, url], stdin=subprocess.PIPE) as process:
+        try:
+            yield process
+        finally:
+            process.kill()
+
+
+def read_with_urllib(url: str) -> None:
+    urlopen(url).close()
+
+
+def read_in_process(url: str) -> None:
+    with run_python(READ_ONCE, url) as process:
+        assert process.wait() == 0
+
+
+async def read_with_aiohttp(url: str) -> None:
+    async with aiohttp.ClientSession() as http, http.get(url):
+        pass
+
+
+async def read_with_httpx(url: str) -> None:
+    async with httpx.AsyncClient(verify=False) as http:
+        await http.get(url)
+
+
+async def read_in_worker(url: str) -> None:
+    await asyncio.to_thread(read_with_urllib, url)
+
+
+@pytest.mark.usefixtures("short_interval")
+@pytest.mark.parametrize("read", [read_with_urllib, pytest.param(read_in_process, marks=pytest.mark.slow)])
+def test_own_reads_beside_an_unrelated_thread_cause_no_pause(read: Callable[[str], None], pauses: list[float]) -> None:
+    with build_cluster() as kube32, repeat_in_thread(lambda: None, NEVER), run_python("input()", ""):
+        for path in PATHS:
+            read(kube32.url + path)
+            kube32.fault(BOARD, "partitioned:25s")
+            kube32.advance("1m")
+        assert pop_warnings(kube32) == []
+    assert pauses == [0]  # This one lets the thread and the process start.
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("short_interval")
+@pytest.mark.parametrize("read", [read_with_aiohttp, read_with_httpx, read_in_worker])
+async def test_own_reads_beside_an_unrelated_task_cause_no_pause(
+    read: Callable[[str], Awaitable[None]], pauses: list[float]
+) -> None:
+    with build_cluster() as kube32:
+        async with run_task(asyncio.sleep(NEVER)):
+            for path in PATHS:
+                await read(kube32.url + path)
+                await kube32.aio.fault(BOARD, "partitioned:25s")
+                await kube32.aio.advance("1m")
+        assert pop_warnings(kube32) == []
+    assert pauses == [0]
+
+
+@pytest.mark.usefixtures("short_interval")
+def test_own_read_over_tls_is_not_attributed_to_a_child_process(pauses: list[float]) -> None:
+    with build_cluster(tls_self_signed=True) as kube32, run_python("input()", ""):
+        context = ssl.create_default_context(cadata=kube32.cluster._credentials.ca_text)
+        headers = {"Authorization": f"Bearer {kube32.cluster.access.token}"}
+        httpx.get(kube32.url + PATHS[0], verify=context, headers=headers).raise_for_status()
+        kube32.fault(BOARD, "stopped")
+        kube32.advance("1m")
+        assert pop_warnings(kube32) == []
+    assert pauses == [0]
+
+
+@pytest.mark.usefixtures("short_interval")
+def test_own_read_on_a_programs_connection_is_no_poll(pauses: list[float]) -> None:
+    with build_cluster() as kube32, httpx.Client(base_url=kube32.url, verify=False) as http:
+        has_connected = threading.Event()
+        with repeat_in_thread(lambda: (http.get("/api/v1/secrets"), has_connected.set()), NEVER):
+            assert has_connected.wait(WAIT_TIMEOUT)
+            http.get(PATHS[0])
+            kube32.fault(BOARD, "stopped")
+            kube32.advance("1m")
+        assert pop_warnings(kube32) == []
+    assert pauses == [0]
+
+
+@pytest.mark.slow
+def test_poller_on_the_tests_connection_sees_an_outage() -> None:
+    seen = []
+    with build_cluster() as kube32, httpx.Client(base_url=kube32.url, verify=False) as http:
+        http.get("/api/v1/secrets")
+        with repeat_in_thread(lambda: seen.append("taints" in http.get(PATHS[1]).json()["spec"]), 0.6):
+            until(lambda: seen, "the first poll")
+            kube32.fault(BOARD, "partitioned:25s")
+            kube32.advance("1m")
+    assert True in seen
+
+
+@pytest.mark.slow
+def test_child_process_that_sleeps_before_its_first_poll_sees_an_outage() -> None:
+    with build_cluster() as kube32, run_python(POLL_AFTER_SLEEPING, kube32.url + PATHS[1]) as poller:
+        kube32.fault(BOARD, "partitioned:25s")
+        kube32.advance("1m")
+        assert poller.poll() == 0
+        assert pop_warnings(kube32) == []
+
+
+def test_script_that_has_renewed_its_lease_gets_no_time_to_start(pauses: list[float]) -> None:
+    with build_cluster() as kube32, run_in_process(kube32.port, lease_seconds=100, renews=True):
+        until(lambda: kube32.requests("update", "leases"), "the script renews its Lease")
+        kube32.advance("1m")
+    assert pauses == []
+
+
+@pytest.mark.usefixtures("short_interval")
+def test_slow_poller_in_a_thread_is_reported_once(caplog: pytest.LogCaptureFixture) -> None:
+    with build_cluster() as kube32, repeat_in_thread(lambda: read_readiness(kube32), NEVER):
+        until(lambda: has_read(kube32), "the first poll")
+        kube32.fault(BOARD, "partitioned:25s")
+        kube32.advance("3m")
+        (warning,) = pop_warnings(kube32)
+    assert f"left behind: thread 'program' read /api/v1/nodes/{BOARD}" in warning
+    assert "kube32_clock = shared" in warning
+    assert caplog.text.count("left behind") == 1
+
+
+@pytest.mark.usefixtures("short_interval")
+def test_slow_poller_in_a_child_process_is_reported() -> None:
+    with (
+        run_python("input()", ""),  # This one is older than the cluster, so it cannot be the sender.
+        build_cluster() as kube32,
+        run_python(f"{READ_ONCE}; input()", kube32.url + PATHS[1]) as poller,
+    ):
+        until(lambda: has_read(kube32), "the first poll")
+        kube32.fault(BOARD, "partitioned:25s")
+        kube32.advance("3m")
+        (warning,) = pop_warnings(kube32)
+    assert "left behind: process" in warning
+    assert f"process {poller.pid} " in warning
+
+
+@pytest.mark.usefixtures("short_interval")
+@pytest.mark.parametrize("read", [read_with_aiohttp, read_with_httpx])
+async def test_slow_poller_in_a_task_is_reported(read: Callable[[str], Awaitable[None]]) -> None:
+    has_polled = asyncio.Event()
+
+    async def poll() -> None:
+        await read(kube32.url + PATHS[1])
+        has_polled.set()
+        await asyncio.sleep(NEVER)
+
+    with build_cluster() as kube32:
+        async with run_task(poll()):
+            await has_polled.wait()
+            await kube32.aio.fault(BOARD, "partitioned:25s")
+            await kube32.aio.advance("3m")
+        (warning,) = pop_warnings(kube32)
+    assert "left behind: task" in warning
+
+
+@pytest.mark.slow
+async def test_slow_poller_that_reads_in_a_worker_during_the_advance_is_reported() -> None:
+    async def poll() -> None:
+        await eventually(lambda: kube32.cluster.programs.clients.blocked_calls, "the advance begins")
+        await read_in_worker(kube32.url + PATHS[1])
+        await asyncio.sleep(NEVER)
+
+    with build_cluster() as kube32:
+        async with run_task(poll()):
+            await kube32.aio.fault(BOARD, "partitioned:25s")
+            await kube32.aio.advance("3m")
+        (warning,) = pop_warnings(kube32)
+    assert "left behind" in warning
+
+
+@pytest.mark.usefixtures("short_interval")
+def test_slow_poller_is_not_reported_if_nothing_changes() -> None:
+    with build_cluster() as kube32, repeat_in_thread(lambda: read_readiness(kube32), NEVER):
+        until(lambda: has_read(kube32), "the first poll")
+        kube32.advance("1h")
+        assert pop_warnings(kube32) == []
+
+
+@pytest.mark.usefixtures("short_interval")
+def test_poller_that_has_ended_is_not_reported() -> None:
+    with build_cluster() as kube32, repeat_in_thread(lambda: None, NEVER):
+        with repeat_in_thread(lambda: read_readiness(kube32), 0.02):
+            kube32.advance("1m")
+        kube32.fault(BOARD, "stopped")
+        kube32.advance("1m")
+        assert pop_warnings(kube32) == []
+
+
+@pytest.mark.usefixtures("short_interval")
+@pytest.mark.parametrize("activity", ["watch", "poll", "renew"])
+def test_single_read_of_a_program_that_still_follows_the_cluster_is_not_reported(activity: str) -> None:
+    def send(path: str) -> None:
+        with closing(HTTPConnection("127.0.0.1", kube32.port)) as connection:
+            connection.request("GET", path)
+            response = connection.getresponse()
+            while response.read(1) and not stop.is_set():
+                pass
+
+    stop = threading.Event()
+    with build_cluster(reaction_time="1s" if activity == "poll" else "250ms") as kube32:
+        script = Script(kube32.port, lease_seconds=100)
+        script.register()
+        steps: dict[str, Callable[[], None]] = {
+            "watch": lambda: send("/api/v1/secrets?watch=1&timeoutSeconds=1"),
+            "poll": lambda: send("/api/v1/secrets"),
+            "renew": script.renew,
+        }
+        with repeat_in_thread(lambda: send(PATHS[1]), NEVER), repeat_in_thread(steps[activity], 0.02):
+            until(lambda: has_read(kube32), "the single read")
+            kube32.fault(BOARD, "stopped")
+            kube32.advance("20s")
+            stop.set()
+        assert pop_warnings(kube32) == []
+
+
+def test_long_pause_names_the_busy_writer_in_the_clock_and_in_the_command(
+    monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
+) -> None:
+    printed: list[str] = []
+    monkeypatch.setattr(advance, "QUIET_WAIT", 0.2)
+    monkeypatch.setattr(clock_command, "QUIET_WAIT", 0)
+    monkeypatch.setattr(clock_command, "POLL_INTERVAL", 0.02)
+    monkeypatch.setattr(clock_command, "print_stderr", printed.append)
+    numbers = count()
+    with build_cluster(reaction_time="1s") as kube32, closing(HTTPConnection("127.0.0.1", kube32.port)) as watcher:
+        watcher.request("GET", "/api/v1/namespaces?watch=1", headers={"User-Agent": "watcher"})
+        watcher.getresponse()
+        command = threading.Thread(
+            target=kube32.run, args=[clock_command._build_advance_call(60)(kube32.cluster.client)]
+        )
+        with repeat_in_thread(lambda: annotate(kube32, next(numbers)), 0.02):
+            command.start()
+            until(lambda: printed, "the command explains the wait")
+        command.join()
+        assert "message" not in kube32.client.get(CLOCKS, "", "cluster")["status"]
+    (message,) = caplog.messages
+    assert printed == [f"kube32-sim: {message}"]
+    assert message.startswith("the clock is waiting for client 'Python-urllib/")
+    assert "client 'watcher' to be idle" in message
+
+
+@pytest.mark.parametrize("clock", ["real", "ticking"])
+@pytest.mark.parametrize("is_connected", [False, True])
+def test_request_of_a_finalizer_on_the_clusters_thread_fails_at_once(clock: Any, is_connected: bool) -> None:
+    errors: list[Exception] = []
+
+    class Resource:
+        def __del__(self) -> None:
+            try:
+                connection.request("GET", "/api/v1/nodes")
+                connection.getresponse()
+            except (RuntimeError, OSError) as error:
+                errors.append(error)
+
+    async def finalize() -> None:
+        Resource()
+
+    with Cluster(clock=clock) as kube32, closing(HTTPConnection("127.0.0.1", kube32.port, timeout=3)) as connection:
+        if is_connected:
+            connection.connect()
+        kube32.run(finalize())
+    (error,) = errors
+    assert "sent from the cluster's own thread" in str(error)

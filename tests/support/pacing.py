@@ -1,0 +1,66 @@
+"""Run small programs beside a cluster whose ticking clock moves only when it is advanced."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import threading
+from collections.abc import AsyncIterator, Callable, Coroutine, Iterator
+from contextlib import asynccontextmanager, contextmanager
+from typing import Any
+from urllib.request import Request, urlopen
+
+from kube32_sim.apimachinery.meta import find_condition
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.tasks import cancel_and_wait
+from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.python_api import BlockingCluster
+
+BOARD = "esp32-node-02"
+
+
+def build_cluster(**options: Any) -> Cluster:
+    """Build a cluster whose clock does not noticeably move by itself."""
+    return Cluster(clock="ticking", clock_speed=1e-9, start_time="2026-01-01T00:00:00Z", **options)
+
+
+def get_readiness(node: JsonObject) -> str:
+    return str(find_condition(node, "Ready")["status"])
+
+
+def read_readiness(kube32: BlockingCluster, name: str = BOARD) -> str:
+    with urlopen(f"{kube32.url}/api/v1/nodes/{name}") as response:
+        return get_readiness(json.load(response))
+
+
+def annotate(kube32: BlockingCluster, value: object) -> None:
+    body = json.dumps({"metadata": {"annotations": {"note": str(value)}}}).encode()
+    headers = {"Content-Type": "application/merge-patch+json"}
+    urlopen(Request(f"{kube32.url}/api/v1/namespaces/default", body, headers, method="PATCH")).close()
+
+
+@contextmanager
+def repeat_in_thread(step: Callable[[], object], interval: float) -> Iterator[None]:
+    stop = threading.Event()
+
+    def run() -> None:
+        step()
+        while not stop.wait(interval):
+            step()
+
+    thread = threading.Thread(target=run, name="program")
+    thread.start()
+    try:
+        yield
+    finally:
+        stop.set()
+        thread.join()
+
+
+@asynccontextmanager
+async def run_task(program: Coroutine[Any, Any, None]) -> AsyncIterator[None]:
+    task = asyncio.create_task(program)
+    try:
+        yield
+    finally:
+        await cancel_and_wait(task)
