@@ -23,7 +23,7 @@ CALLER_TASKS: ContextVar[frozenset[asyncio.Task[Any]]] = ContextVar("caller_task
 BLOCKING_METHOD: ContextVar[str | None] = ContextVar("blocking_method", default=None)
 """The name of the current operation, if its caller blocks an event loop that has other tasks."""
 
-_OWN_THREADS = (THREAD_NAME, "sqlite")
+OWN_THREADS = (THREAD_NAME, "sqlite")
 _RUNNER_MODULES = ("anyio._backends", "ipykernel")  # Their tasks only run a test or a notebook's cell.
 _OWN_MODULES = ("kube32_sim", "kube32_controllers", "aiohttp.web")
 _POOL_WORKER = re.compile(r".*_\d+|AnyIO worker thread")  # `concurrent.futures` adds a number to its pool's name.
@@ -80,4 +80,4 @@ def has_concurrent_code(old_threads: set[threading.Thread]) -> bool:
 def list_threads() -> set[threading.Thread]:
     """Return the threads other than the main thread and the simulator's own."""
     threads = set(threading.enumerate()) - {threading.main_thread()}
-    return {thread for thread in threads if thread.name.partition("_")[0] not in _OWN_THREADS}
+    return {thread for thread in threads if thread.name.partition("_")[0] not in OWN_THREADS}

@@ -26,6 +26,7 @@ MAX_BUSY_PROGRAM = 10.0
 MIN_BREAK = 0.15  # seconds
 MIN_CPU_SECONDS = 0.001  # in one sample; less than this is an error of measurement
 MAX_SERVER_SECONDS = 0.004  # in one sample; the calling thread uses this much CPU time even if its other tasks are idle
+_THREAD_COUNT = 17  # the position of that field in /proc/PID/stat, after the command name
 
 
 class _Usage(NamedTuple):
@@ -51,7 +52,8 @@ def _read_stat(path: str) -> _Stat | None:
     """Return the state of a process or thread, or None if it has ended, even if nobody has collected its exit code."""
     # Skip to the last parenthesis, because the command name before it may contain spaces and parentheses.
     fields = (_read_file(f"{path}/stat") or b"").rpartition(b")")[2].split()
-    if not fields or fields[0] == b"Z":
+    # While a Go program such as kubectl exits, its first thread is a zombie, but the others keep its pipes open.
+    if not fields or (fields[0] == b"Z" and fields[_THREAD_COUNT] == b"1"):
         return None
     return _Stat(fields[0].decode(), int(fields[1]), int(fields[11]) + int(fields[12]))
 

@@ -6,6 +6,7 @@ import os
 import signal
 import subprocess
 import sys
+from pathlib import Path
 
 import pytest
 
@@ -36,3 +37,14 @@ def test_child_that_has_exited_is_not_listed_and_keeps_its_exit_code() -> None:
         os.kill(child.pid, signal.SIGKILL)
         until(lambda: child.pid not in list_children(), "the child has exited")
         assert child.wait() == -signal.SIGKILL
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="it reads /proc")
+def test_child_is_listed_until_its_last_thread_has_ended() -> None:
+    script = "import ctypes, threading; threading.Thread(target=input).start(); ctypes.CDLL(None).pthread_exit(None)"
+    with subprocess.Popen([sys.executable, "-I", "-S", "-c", script], stdin=subprocess.PIPE) as child:
+        try:
+            until(lambda: ") Z " in Path(f"/proc/{child.pid}/stat").read_text(), "the first thread has ended")
+            assert child.pid in list_children()
+        finally:
+            child.kill()
