@@ -197,7 +197,7 @@ class ServeOptions(OptionSet):
         Choice(get_args(ProfileName)),
         help="System to simulate: kube32 (ESP32 boards), kestrel (kube32 with Kestrel's scheduling rules, which add "
         "CPU, taints, affinity and preemption) or kubernetes (Linux nodes).",
-        default_text="the profile of an existing store, or kube32",
+        default_text="the profile of an existing store, which remembers kestrel as kube32; or else kube32",
         section=Section.SIMULATION,
         common=True,
     ).field()
