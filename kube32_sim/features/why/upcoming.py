@@ -89,11 +89,11 @@ class Forecast:
         return [line for _, line in sorted(entries)]
 
     def is_eviction_due(self, nodes: Iterable[JsonObject], pod: JsonObject) -> bool:
-        """Return whether a pod will be evicted from one of the nodes, unless that node recovers."""
+        """Return whether a pod will be evicted from one of the nodes that has failed, unless that node recovers."""
         return any(
             self._forecast_eviction_time(pod, node, self._forecast_taint_time(node)) < get_reconnect_time(node)
             for node in nodes
-            if get_name(node) == pod["spec"].get("nodeName")
+            if get_name(node) == pod["spec"].get("nodeName") and (_is_silenced(node) or not is_node_ready(node))
         )
 
     def list_nodes_of(self, pods: Iterable[JsonObject]) -> list[JsonObject]:

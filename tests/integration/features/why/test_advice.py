@@ -64,5 +64,15 @@ def test_slow_eviction_names_the_default_toleration(elapsed: str) -> None:
         assert "toleration" not in str(explain(cluster, "Pod", "own").get("hints"))
 
 
+def test_eviction_from_a_healthy_node_does_not_name_the_default_toleration() -> None:
+    with Cluster(clock="virtual", profile="kubernetes") as cluster:
+        toleration = {"key": "repair", "operator": "Exists", "effect": "NoExecute", "tolerationSeconds": 25}
+        cluster.apply(objects.named_pod("web", nodeName="linux-0", tolerations=[toleration]))
+        cluster.patch("node/linux-0", {"spec": {"taints": [{"key": "repair", "effect": "NoExecute"}]}})
+        status = explain(cluster, "Pod", "web")
+        assert "will be evicted" in status["upcoming"][0]
+        assert "toleration" not in str(status.get("hints"))
+
+
 def test_short_help_of_serve_lists_the_default_toleration(run_cli: RunCommand) -> None:
     assert "--default-toleration-seconds N" in run_cli("serve", "--help").stdout
