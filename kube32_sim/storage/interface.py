@@ -136,8 +136,8 @@ class Store(Protocol):
     def list_events_since(self, group_resource: GroupResource, revision: int) -> Sequence[Event]:
         """Return a type's events after `revision`, oldest first. Raise `CompactedError` if `revision` is too old."""
 
-    def get_oldest_revision(self, group_resource: GroupResource) -> int:
-        """Return the oldest revision after which the history still has all of a type's events."""
+    def get_oldest_revision(self) -> int:
+        """Return the oldest revision after which the history still has the events of all types."""
 
     def compact(self, revision: int) -> None:
         """Discard all events up to and including `revision`."""

@@ -335,8 +335,8 @@ class MemoryStore:
                 past[event.stored.key] = event.previous
         return past
 
-    def get_oldest_revision(self, group_resource: GroupResource) -> int:
-        return self.get_bucket(group_resource).oldest_revision
+    def get_oldest_revision(self) -> int:
+        return max((bucket.oldest_revision for bucket in self._buckets.values()), default=0)
 
     def list_events_since(self, group_resource: GroupResource, revision: int) -> Sequence[Event]:
         bucket = self.get_bucket(group_resource)

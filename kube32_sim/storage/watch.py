@@ -218,6 +218,7 @@ class WatchBroadcaster:
         self._active_tasks = counter
         self._durable_only = durable_only
         self._groups: dict[GroupResource, dict[Scope, dict[tuple[Any, ...], WatchGroup]]] = {}
+        self._last_watched: dict[GroupResource, int] = {}  # the revision at which the last watcher left
         self._heartbeat_groups: dict[GroupResource, int] = {}  # number of groups that want heartbeats
         self._unsubscribe_heartbeats: dict[GroupResource, Callable[[], None]] = {}
         self._dirty: dict[WatchGroup, None] = {}
@@ -230,8 +231,9 @@ class WatchBroadcaster:
         """The latest revision that watchers can see. After `flush`, live watchers have received all events up to it."""
         return self._store.durable_revision if self._durable_only else self._store.revision
 
-    def has_watchers(self, group_resource: GroupResource) -> bool:
-        return group_resource in self._groups
+    def get_last_watched_revision(self, group_resource: GroupResource) -> int:
+        """Return the latest revision at which a type had a watcher, or 0."""
+        return self._store.revision if group_resource in self._groups else self._last_watched.get(group_resource, 0)
 
     def count_watchers(self) -> int:
         return sum(
@@ -277,6 +279,7 @@ class WatchBroadcaster:
             del scopes[scope]
         if not scopes:
             del self._groups[group.group_resource]
+            self._last_watched[group.group_resource] = self._store.revision
         self._dirty.pop(group, None)
 
     def _update_heartbeat_subscription(self, group_resource: GroupResource, delta: int) -> None:

@@ -123,7 +123,7 @@ class ComputedEndpoints:
         self._slices: dict[str, set[str]] = {}
         self._service_uids: dict[str, str] = {}  # the Service that each Endpoints object was built for
         self._dirty: dict[GroupResource, dict[str, None]] = {ENDPOINTS: {}, ENDPOINT_SLICES: {}}
-        # These resources are kept up to date. Each has the last revision at which a client read or watched it.
+        # These resources are kept up to date. Each has the last revision at which a client read it.
         self._last_reads: dict[GroupResource, int] = {}
         # Changes to the other resources leave no events. This holds the revision of the last such change.
         self._replayable_since = dict.fromkeys(COMPUTED_RESOURCES, 0)
@@ -237,16 +237,12 @@ class ComputedEndpoints:
             except StoreUnavailableError as error:
                 log.warning("failed to update %s for watchers, will retry: %s", group_resource[1], error)
                 self._clock.call_at(self._clock.now() + RETRY_INTERVAL, self._schedule_sync)
-            if self._is_watched(group_resource):
-                self._last_reads[group_resource] = self._store.revision
-
-    def _is_watched(self, group_resource: GroupResource) -> bool:
-        return any(broadcaster.has_watchers(group_resource) for broadcaster in self._broadcasters)
 
     def _forget_expired_read(self, group_resource: GroupResource) -> None:
-        """Stop keeping a resource up to date if no watch is open, and a watch from its last read would expire."""
-        oldest = self._store.get_oldest_revision(group_resource)
-        if self._last_reads.get(group_resource, oldest) < oldest and not self._is_watched(group_resource):
+        """Stop keeping a resource up to date once the history reaches neither its last read nor its last watch."""
+        last_read = self._last_reads.get(group_resource)
+        watched = (broadcaster.get_last_watched_revision(group_resource) for broadcaster in self._broadcasters)
+        if last_read is not None and max(last_read, *watched) < self._store.get_oldest_revision():
             del self._last_reads[group_resource]
             self._replayable_since[group_resource] = self._store.revision
 

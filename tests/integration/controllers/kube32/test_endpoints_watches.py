@@ -136,3 +136,19 @@ def test_long_watch_replays_the_outage_that_it_missed_while_reconnecting(cluster
     cause_outage(cluster)
     with open_watch(cluster, path, version) as watch:
         assert list_readiness(cluster, watch) == [False, True]
+
+
+def test_changes_are_not_stored_long_after_a_read_even_if_none_came_between(cluster, path):
+    read_version(cluster, path)
+    cluster.advance("1h")
+    assert count_writes_during_outage(cluster, path) == 0
+
+
+def test_long_watch_without_events_replays_the_outage_that_it_missed_while_reconnecting(cluster, path):
+    version = read_version(cluster, path)
+    with open_watch(cluster, path, version):
+        cluster.advance("1h")
+    until(lambda: cluster.cluster.watchers() == 0, "the server has noticed the end of the watch")
+    cause_outage(cluster)
+    with open_watch(cluster, path, version) as watch:
+        assert list_readiness(cluster, watch) == [False, True]
