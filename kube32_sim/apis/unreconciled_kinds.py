@@ -48,7 +48,7 @@ UNRECONCILED_KINDS: Mapping[tuple[str, str], tuple[str, str]] = {
 }
 """Maps a group-resource to its display name and the limitation to warn about."""
 
-_CONTROLLERS = {
+KIND_CONTROLLERS = {
     SIGNING_REQUESTS: "csrsigning",
     REPLICA_SETS: "replicaset",
     REPLICATION_CONTROLLERS: "replicationcontroller",
@@ -75,7 +75,7 @@ def get_creation_warnings(
     if group_resource == NODES:
         waits_for_cloud = any(taint.get("key") == _CLOUD_TAINT for taint in obj["spec"].get("taints") or ())
         return (_NO_CLOUD_WARNING,) if waits_for_cloud else ()
-    if group_resource not in UNRECONCILED_KINDS or _CONTROLLERS.get(group_resource, "") in controllers:
+    if group_resource not in UNRECONCILED_KINDS or KIND_CONTROLLERS.get(group_resource, "") in controllers:
         return ()
     if group_resource in OWNER_MANAGED_KINDS and get_controller_of(obj) is not None:
         return ()

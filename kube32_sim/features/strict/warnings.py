@@ -17,7 +17,7 @@ from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.util.warning_headers import parse_warning_headers
 from kube32_sim.apis.core.pod.validation.containers import PROBES
 from kube32_sim.apis.kube32 import WASM_SHA256, WASM_SIZE, is_sha256
-from kube32_sim.apis.unreconciled_kinds import UNRECONCILED_KINDS, WARNING_PREFIX
+from kube32_sim.apis.unreconciled_kinds import KIND_CONTROLLERS, WARNING_PREFIX
 from kube32_sim.apiserver.endpoints.request_context import HandlerFunc, RequestContext
 from kube32_sim.apiserver.endpoints.responses import build_warning_header
 from kube32_sim.apiserver.endpoints.verbs import READ_VERBS
@@ -67,7 +67,7 @@ def add_board_warning(
     result = orjson.dumps(stored)
     error = surface.check_write(verb, resource_type, body) or _check_stored_size(group_resource, result)
     messages = _describe_rejection(error)
-    ignored = Differences([], is_ignored_here=group_resource in UNRECONCILED_KINDS)
+    ignored = Differences([], is_ignored_here=group_resource in KIND_CONTROLLERS)
     if group_resource in IGNORED_FIELDS:
         ignored = describe_ignored_fields(group_resource, body, rules)
         messages += (*ignored.messages, *_find_wasm_config_errors(blobs, result))
@@ -79,7 +79,7 @@ def _find_differences(context: RequestContext, data: bytes, result: bytes, rules
     info = context.info
     group_resource = context.resource_type.group_resource
     error = surface.check_route(request, info) or surface.check_request_size(request, info)
-    ignored = Differences([], is_ignored_here=group_resource in UNRECONCILED_KINDS)
+    ignored = Differences([], is_ignored_here=group_resource in KIND_CONTROLLERS)
     if data.startswith(b"k8s\0"):  # Decoding protobuf again is expensive.
         needs_body = error is None and (group_resource in IGNORED_FIELDS or b'"generateName"' in result)
     else:
@@ -137,7 +137,7 @@ def _merge_warnings(warnings: Sequence[str], differences: Differences, result: b
     """Return `warnings` and one more, which joins the messages of `differences`.
 
     A warning that no controller reconciles the kind becomes part of the new one. The `kubernetes` profile is advised
-    only if this server ignores a field or the whole object, and never for an object that uses pins.
+    only if this server ignores a field, or lacks the kind's controller, and never for an object that uses pins.
     """
     merged = [text for text in warnings if text.startswith(WARNING_PREFIX)]
     needs_kubernetes = differences.is_ignored_here and not _HARDWARE_RESOURCE.search(result)

@@ -34,6 +34,7 @@ WRITES = {
     "paused": (f"{APPS}/deployments", deployment("a", 0, paused=True, template=pod_template("a", affinity=REQUIRED))),
     "daemons": (f"{APPS}/daemonsets", {"metadata": {"name": "a"}, "spec": DAEMONS}),
     "rejected": ("/api/v1/namespaces/default/configmaps", {"metadata": {"generateName": "a-"}}),
+    "policy": ("/apis/networking.k8s.io/v1/namespaces/default/networkpolicies", {"metadata": {"generateName": "a-"}}),
 }
 
 
@@ -92,3 +93,9 @@ def test_kestrel_preview_of_a_pod_does_not_warn_about_affinity(run_cli, tmp_path
     result = run_cli("preview", "--profile", "kestrel", "--nodes", "2", "-f", tmp_path / "pod.json")
     assert result.exit_code == 0
     assert result.stderr == ""
+
+
+async def test_kind_that_no_profile_acts_on_gets_no_advice() -> None:
+    warning = await get_warning("policy")
+    assert "does not enforce them" in warning
+    assert ADVICE not in warning
