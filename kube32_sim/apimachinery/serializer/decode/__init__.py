@@ -20,7 +20,10 @@ MAX_DEPTH_MSG = "exceeded max depth"
 
 
 class DecodeError(ValueError):
-    """A value does not match its schema. The message matches Go, as in `json: cannot unmarshal …`."""
+    """A value does not match its schema. The message matches Go, as in `json: cannot unmarshal …`.
+
+    If a scalar's parser rejected the value, its error, such as a QuantityError, is the `__cause__`.
+    """
 
 
 class InexactNumberError(Exception):
@@ -63,19 +66,18 @@ def decode_value(
 
 
 def _decode_slow(value: Any, schema_key: str, exact: bool, decoder: DiagnosticDecoder) -> tuple[JsonObject, list[str]]:
-    error: str | None = None
     decoded: Any = {}
     try:
         decoded = decoder.decode(GoType("struct", get_go_type_name(schema_key), schema_key), value)
     except DecodeAbortedError as aborted:
-        error = str(aborted)
+        if not (exact and decoder.inexact):
+            raise DecodeError(str(aborted)) from aborted.__cause__
     except RecursionError:
         raise DecodeError(MAX_DEPTH_MSG) from None
     if exact and decoder.inexact:
         raise InexactNumberError
-    error = error or decoder.error
-    if error is not None:
-        raise DecodeError(error)
+    if decoder.error is not None:
+        raise DecodeError(decoder.error)
     return decoded, list(decoder.unknown)
 
 

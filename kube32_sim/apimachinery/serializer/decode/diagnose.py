@@ -80,7 +80,7 @@ class DiagnosticDecoder:
         try:
             return _DECODERS[go_type.kind](self, go_type, value)
         except ValueError as error:
-            raise DecodeAbortedError(str(error)) from None
+            raise DecodeAbortedError(str(error)) from error
 
     def _build_zero_value(self, go_type: GoType) -> Any:
         return self._decode_fields(get_struct(go_type.key), {}) if go_type.kind == "struct" else go_type.zero_value

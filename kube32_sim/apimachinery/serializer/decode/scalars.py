@@ -42,7 +42,7 @@ def normalize_quantity(value: Any) -> str:
     elif isinstance(value, int | float) and not isinstance(value, bool):
         text = format_number(value)
     else:
-        raise ValueError(quantity.INVALID_FORMAT_MSG)
+        raise quantity.QuantityError(quantity.INVALID_FORMAT_MSG)
     return quantity.canonicalize(text)
 
 

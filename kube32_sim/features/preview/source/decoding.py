@@ -44,7 +44,6 @@ _STRATEGIES: Mapping[tuple[str, str], Strategy] = {
 }
 _SERVER_FIELDS = ("resourceVersion", "uid", "creationTimestamp", "generation", "managedFields", "selfLink")
 _DELETION_FIELDS = ("deletionTimestamp", "deletionGracePeriodSeconds")
-_QUANTITY_ERRORS = (quantity.INVALID_FORMAT_MSG, quantity.INVALID_SUFFIX_MSG, quantity.INVALID_NUMBER_MSG)
 
 
 def _build_resource_type(kind: str, group: str, plural: str) -> ResourceType:
@@ -151,16 +150,16 @@ def _decode(
     try:
         result = decode_value(manifest.obj, resource_type.schema, lenient=lenient, warnings=messages)
     except DecodeError as error:
-        raise _build_preview_error(manifest.display_name, _describe_decode_error(str(error), manifest.obj)) from None
+        raise _build_preview_error(manifest.display_name, _describe_decode_error(error, manifest.obj)) from None
     for message in messages:
         warnings.add(Kind.INVALID_FIELD, manifest.display_name, problem=message)
     return result
 
 
-def _describe_decode_error(error: str, obj: JsonObject) -> dict[str, None]:
+def _describe_decode_error(error: DecodeError, obj: JsonObject) -> dict[str, None]:
     """Return the messages for a decode error, adding the field paths that Go's quantity errors omit."""
     messages = dict.fromkeys(_find_invalid_quantities(obj))
-    return messages if messages and error in _QUANTITY_ERRORS else {error: None}
+    return messages if messages and isinstance(error.__cause__, quantity.QuantityError) else {str(error): None}
 
 
 def _find_invalid_quantities(obj: JsonObject) -> Iterator[str]:
