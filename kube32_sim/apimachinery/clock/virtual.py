@@ -41,6 +41,18 @@ def is_tracked_by_virtual_clock() -> bool:
     return isinstance(get_tracking_clock(), VirtualClock)
 
 
+def compute_advance_end(start: float, seconds: float) -> float:
+    """Return the Unix time at which an advance would end, or raise ValueError if the duration is invalid."""
+    if not 0 <= seconds < math.inf:
+        raise UsageValueError(
+            f"cannot advance the clock by {seconds} seconds: the duration must be finite and non-negative"
+        )
+    until = round_to_micros(start + seconds)
+    if until > MAX_TIME:
+        raise UsageValueError(f"cannot advance the clock beyond {format_rfc3339(MAX_TIME)}")
+    return until
+
+
 class VirtualClock(Clock):
     """A deterministic clock that moves only when it is advanced."""
 
@@ -161,7 +173,7 @@ class VirtualClock(Clock):
 
     async def advance(self, seconds: float, pauses: ClockPauses | None = None) -> float:
         async with self._take_control():
-            until = self._get_advance_end(seconds)
+            until = compute_advance_end(self._now, seconds)
             await self.task_counter.wait_until_settled()
             with self.deferred_writes.allow():
                 if pauses is not None:
@@ -172,17 +184,6 @@ class VirtualClock(Clock):
             await self._move(lambda: until, self._drain_if_needed)
             self.crashes.raise_if_crashed()
             return self._now
-
-    def _get_advance_end(self, seconds: float) -> float:
-        """Return the Unix time at which an advance would end, or raise ValueError if the duration is invalid."""
-        if not 0 <= seconds < math.inf:
-            raise UsageValueError(
-                f"cannot advance the clock by {seconds} seconds: the duration must be finite and non-negative"
-            )
-        until = round_to_micros(self.now() + seconds)
-        if until > MAX_TIME:
-            raise UsageValueError(f"cannot advance the clock beyond {format_rfc3339(MAX_TIME)}")
-        return until
 
     async def _move_with_pauses(self, until: float, pauses: ClockPauses) -> None:
         while True:
