@@ -72,7 +72,7 @@ async def record_node_options(store: Store, options: ServeOptions) -> None:
 async def check_fleet(dry_run_client: Client, store: Store, nodes: Mapping[str, JsonObject], profile: Profile) -> None:
     """Raise OptionError if the server would refuse one of the edits that `apply_fleet` would make."""
     try:
-        await _make_edits(dry_run_client, store, nodes, profile, warn=lambda _: None)
+        await _make_edits(dry_run_client, store, nodes, profile, log_warning=lambda _: None)
     except ApiError as error:
         raise OptionError(f"--nodes: {error.message}; correct the file and start again") from error
 
@@ -85,7 +85,7 @@ async def apply_fleet(client: Client, store: Store, nodes: Mapping[str, JsonObje
     previous = await read_fleet_record(store)
     digests = {name: _compute_digest(node) for name, node in nodes.items()}
     try:
-        await _make_edits(client, store, nodes, profile, warn=log.warning)
+        await _make_edits(client, store, nodes, profile, log_warning=log.warning)
     except ApiError as error:
         # An edit can pass `check_fleet` and still fail, for example if the edits before it have filled a strict store.
         # An empty digest makes the next start check each edit, even if the file is restored.
@@ -99,7 +99,12 @@ async def apply_fleet(client: Client, store: Store, nodes: Mapping[str, JsonObje
 
 
 async def _make_edits(
-    client: Client, store: Store, nodes: Mapping[str, JsonObject], profile: Profile, *, warn: Callable[[str], None]
+    client: Client,
+    store: Store,
+    nodes: Mapping[str, JsonObject],
+    profile: Profile,
+    *,
+    log_warning: Callable[[str], None],
 ) -> None:
     """Write the Nodes whose entries have been removed, added or changed since the last start."""
     previous = await read_fleet_record(store)
@@ -107,17 +112,17 @@ async def _make_edits(
         stored = store.get(NODES.group_resource, name)
         if stored is not None and RUNS_AS in get_annotations(stored.get_object()):
             await client.patch(NODES, "", name, {"metadata": {"annotations": {RUNS_AS: None}}})
-            warn(f"node {name} has left --nodes and is switched off; to remove it, use kubectl delete")
+            log_warning(f"node {name} has left --nodes and is switched off; to remove it, use kubectl delete")
     for name, node in nodes.items():
         stored = store.get(NODES.group_resource, name)
         has_changed = _compute_digest(node) != previous.get(name)
         if stored is None and has_changed:
             await _create(client, node)
         elif stored is None:
-            warn(f"node {name} was deleted and stays away; to bring it back, use kubectl apply")
+            log_warning(f"node {name} was deleted and stays away; to bring it back, use kubectl apply")
         # Version 0.4.0 recorded that an entry had returned, but left its Node switched off.
         elif has_changed or _is_switched_off(stored.get_object(), node):
-            await _update(client, stored.get_object(), node, profile.load_node_types(), warn=warn)
+            await _update(client, stored.get_object(), node, profile.load_node_types(), log_warning=log_warning)
 
 
 def _is_switched_off(current: JsonObject, entry: JsonObject) -> bool:
@@ -138,18 +143,18 @@ async def _update(
     entry: JsonObject,
     node_types: Mapping[str, NodeType],
     *,
-    warn: Callable[[str], None],
+    log_warning: Callable[[str], None],
 ) -> None:
     """Patch a Node to follow its entry. If the entry has another type, replace the Node, unless it is a real one."""
     name = get_name(entry)
     old_type, new_type = _describe_type(current, node_types), _describe_type(entry, node_types)
     if old_type != new_type and not _is_simulated(current):
-        warn(
+        log_warning(
             f"node {name} is not simulated, so its entry in --nodes is ignored; "
             "rename the entry, or delete the Node and apply the file with kubectl"
         )
     elif old_type != new_type:
-        warn(f"node {name} is replaced, because --nodes changes its type from {old_type} to {new_type}")
+        log_warning(f"node {name} is replaced, because --nodes changes its type from {old_type} to {new_type}")
         await client.delete(NODES, "", name)
         await _create(client, entry)
     elif _compute_digest(current) == _compute_digest(entry):

@@ -312,7 +312,7 @@ class ExplanationResource:
         if any(was_tainted or self._forecast.is_eviction_due(nodes, pod) for pod in tolerating):
             status["hints"].append(
                 f"by default, a pod stays on a failed node for {seconds}s after the node is tainted NoExecute; to move "
-                "new pods sooner, lower the server's --default-toleration-seconds, or give them their own tolerations"
+                "new pods sooner, give them their own tolerations, or use --default-toleration-seconds 10"
             )
 
     def _add_diagnosis(self, status: JsonObject, user: User, pods: Sequence[JsonObject]) -> list[Problem]:

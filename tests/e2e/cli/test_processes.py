@@ -33,7 +33,7 @@ def test_serve_exits_cleanly_on_signal(tmp_path: Path, signum: signal.Signals) -
     assert first.startswith("kube32-sim is serving on http://127.0.0.1:")
     kubectl_hint, ui_hint, profile = rest.splitlines()
     assert profile.startswith("Profile: kube32")
-    assert profile.endswith("; firmware baseline")
+    assert profile.endswith("as nodes, by type: 1 generic, 1 cardputer")
     assert kubectl_hint == f"kubectl: export KUBECONFIG={kubeconfig} && kubectl get nodes"
     assert re.fullmatch(r"Web UI:  http://127\.0\.0\.1:\d+/ui/  in a browser", ui_hint)
     (line,) = log.read_text().splitlines()

@@ -14,7 +14,7 @@ from tests.support.servers import CLONE
 
 COMMAND_LINE_CODE = re.compile(r"kube32_sim/(cli|options|shell|storage|testing|features/(preview|snapshot))/")
 """Packages whose messages are about a command line or a failed start, so that `reword_hints` never gets them."""
-OTHER_TEXTS = re.compile(r"log\.|(Option|Store|Kubeconfig|ForeignServer)Error|(\w+\.)?describe_(boolean|string)$")
+OTHER_TEXTS = re.compile(r"log[._]|(Option|Store|Kubeconfig|ForeignServer)Error|(\w+\.)?describe_(boolean|string)$")
 """Calls whose texts it never gets either: log lines, errors of options, files and servers, and field descriptions."""
 
 

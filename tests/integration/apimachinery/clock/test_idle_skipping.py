@@ -14,6 +14,7 @@ from kube32_controllers.upstream.autoscaler.controller import AutoscalerControll
 from kube32_sim.apimachinery.clock.timestamps import parse_time
 from kube32_sim.apimachinery.clock.virtual import EPOCH
 from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.meta import get_event_time
 from kube32_sim.apimachinery.quantity import parse_value
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.sim.annotations import CPU_USAGE
@@ -334,9 +335,10 @@ async def test_month_with_unschedulable_pod_counts_every_retry_in_few_writes(pro
         assert cluster.store.revision - revision < 200
         (after,) = await list_warnings(cluster)
         assert after["metadata"]["uid"] == before["metadata"]["uid"]
-        assert after["firstTimestamp"] == before["firstTimestamp"]
-        assert after["count"] == before["count"] + MONTH // period
-        assert parse_time(after["lastTimestamp"]) == parse_time(before["lastTimestamp"]) + MONTH
+        first = "eventTime" if profile == "kubernetes" else "firstTimestamp"
+        assert after[first] == before[first]
+        assert after.get("series", after)["count"] == before.get("series", before)["count"] + MONTH // period
+        assert parse_time(get_event_time(after)) == parse_time(get_event_time(before)) + MONTH
 
         name = (await list_node_names(cluster))[-1]
         await cluster.client.patch(NODES, "", name, {"metadata": {"labels": {"disk": "ssd"}}})
