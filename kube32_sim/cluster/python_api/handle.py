@@ -30,6 +30,7 @@ from kube32_sim.cluster.python_api.operations import ClusterOperations
 from kube32_sim.cluster.python_api.wait import RunningCluster
 from kube32_sim.features.pacing.concurrent_code import (
     BLOCKING_METHOD,
+    CALLER,
     CALLER_TASKS,
     describe_blocking_call,
     list_other_tasks,
@@ -152,6 +153,7 @@ class AsyncCluster:
                 "the .aio methods require a running asyncio event loop; without one, call the blocking methods"
             ) from None
         context = copy_context()  # The coroutine inherits the context from which it is submitted.
+        context.run(CALLER.set, asyncio.current_task())
         context.run(CALLER_TASKS.set, list_other_tasks())
         return await asyncio.wrap_future(context.run(self._loop.submit, coroutine))
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 import asyncio
 import re
 import sys
-from collections import defaultdict
+from collections import Counter, deque
 from dataclasses import dataclass
 from functools import partial
 from math import inf
@@ -26,6 +26,7 @@ from kube32_sim.apis.core.node_state import LEASE_NAMESPACE
 from kube32_sim.apiserver.endpoints.request_context import HandlerFunc, RequestContext
 from kube32_sim.apiserver.endpoints.verbs import READ_VERBS
 from kube32_sim.features.boards.external_faults import is_from_kubelet, is_kubelet_work
+from kube32_sim.features.pacing.concurrent_code import is_running
 from kube32_sim.features.pacing.processes import list_children
 from kube32_sim.features.pacing.senders import Sender, pop_sender
 from kube32_sim.features.strict.surface import is_exempt
@@ -37,7 +38,6 @@ MAX_FAILED_POLLS = 3  # after this many in a row, a poller is not expected to se
 POLL_ROUND_SECONDS = 1.0  # real time after a poll in which a write is taken to belong to the same loop
 _TIMESTAMPS = re.compile(rb'"\d{4}-\d\d-\d\d[T ]\d\d:\d\d:[\d.:+Z-]+"|"\d{10}(?:\.\d+)?"')  # RFC 3339 or Unix
 
-ReadKey = tuple[str, ...]
 Subject = tuple[GroupResource, str] | None
 """A resource and a namespace, which is "" for all of them. None stands for everything except Events."""
 
@@ -47,7 +47,7 @@ class Read:
     """A read that a client may repeat. A watch that has ended is one too, because its client may open it again.
 
     Attributes:
-        key: The User-Agent, the path and the selectors.
+        key: The path and the selectors.
         subject: What must change for the response to differ.
         revision: The store's revision when the request began, or when the watch ended.
         time: When the request ended, on the monotonic real clock.
@@ -59,7 +59,7 @@ class Read:
         is_missed: An advance has given up waiting for it.
     """
 
-    key: ReadKey
+    key: tuple[str, ...]
     connection: asyncio.BaseTransport | None
     sender: Sender
     subject: Subject
@@ -73,6 +73,16 @@ class Read:
     idle_seconds: float = 0.0
     is_missed: bool = False
 
+    def is_from(self, sender: Sender, connection: asyncio.BaseTransport | None) -> bool:
+        """Return whether this read is from the same program as a new request, as far as that can be told."""
+        code = self.sender.code
+        # The test may read the same path as a program, even with the same client object.
+        is_other_code = code and self.sender.is_certain and code.isdisjoint(sender.code) and all(map(is_running, code))
+        has_other_connection = (
+            self.connection and self.connection is not connection and not self.connection.is_closing()
+        )
+        return self.sender.agent == sender.agent and not has_other_connection and not is_other_code
+
 
 def _changes_only_timestamps(event: Event) -> bool:
     if event.type != "MODIFIED" or event.previous is None:
@@ -85,13 +95,8 @@ def _encode_without_times(obj: JsonObject) -> bytes:
     return _TIMESTAMPS.sub(b"", orjson.dumps({**obj, "metadata": metadata}, option=orjson.OPT_SORT_KEYS))
 
 
-def get_user_agent(context: RequestContext) -> str:
-    return context.request.headers.get(hdrs.USER_AGENT, "")
-
-
-def _build_read_key(context: RequestContext) -> ReadKey:
-    selectors = (*context.query.get("labelSelector", ()), *context.query.get("fieldSelector", ()))
-    return (get_user_agent(context), context.info.path, *selectors)
+def _build_read_key(context: RequestContext) -> tuple[str, ...]:
+    return (context.info.path, *context.query.get("labelSelector", ()), *context.query.get("fieldSelector", ()))
 
 
 def _find_subject(context: RequestContext) -> Subject:
@@ -105,9 +110,8 @@ def _is_from_program(context: RequestContext) -> bool:
     info = context.info
     # Leader election and kubelets read and renew their own Leases forever, whether or not they have work to do.
     is_observer = info.verb in ("list", "watch") or (info.verb == "get" and info.namespace == LEASE_NAMESPACE)
-    if context.resource_type.group_resource == LEASES and not is_observer:
-        return False
-    return not is_exempt(context.request, info) and not is_from_kubelet(context)
+    is_own_lease = context.resource_type.group_resource == LEASES and not is_observer
+    return not (is_own_lease or is_exempt(context.request, info) or is_from_kubelet(context))
 
 
 class ClientActivity:
@@ -116,29 +120,26 @@ class ClientActivity:
     Attributes:
         last_activity: When a client last wrote, or received something new, on the monotonic real clock.
         in_progress: The number of unanswered requests, other than streams and polls that will show nothing new.
-        last_progress: When a client last wrote, or read some of its watch's backlog, on the same clock.
-        last_writer: The User-Agent of the last write that was activity.
+        last_writer: The User-Agent of the last write that was activity since an advance began, or "".
         blocked_calls: The number of advances and waits that the test is blocked in.
         streams: The open watches, followed logs and sessions.
-        kubelets: The User-Agent and the sender of each node's last Lease renewal, if the test has started that code.
+        kubelets: The sender of each node's last Lease renewal, if the test has started that code.
+        revisions: The revision of each subject's last change, or 0.
     """
 
     def __init__(self, store: Store) -> None:
         self.last_activity = -inf
-        self.last_progress = -inf
         self.in_progress = 0
         self.last_writer = ""
         self.blocked_calls = 0
         self.streams: dict[RequestContext, Sender] = {}
-        self.kubelets: dict[str, tuple[str, Sender]] = {}
+        self.kubelets: dict[str, Sender] = {}
+        self.revisions: Counter[Subject] = Counter()
         self._store = store
-        self._streams: defaultdict[GroupResource, set[RequestContext]] = defaultdict(set)
         self._senders: WeakKeyDictionary[asyncio.Task[None], Sender] = WeakKeyDictionary()  # by the connection's task
-        self._reads: dict[ReadKey, list[Read]] = {}  # one for each connection; the oldest key is first
-        self._changes: dict[Subject, int] = {}  # the revision of the last change, by subject
+        self._reads: deque[Read] = deque(maxlen=MAX_READS)
         self._is_subscribed = False
         self._backlog_bytes = 0
-        self._last_poll = -inf
         # On other systems, the check would slow down the start of every cluster, so all children count as new.
         self._children_at_start = list_children() if sys.platform == "linux" else set()
 
@@ -152,66 +153,53 @@ class ClientActivity:
         backlogs = [watch.get_backlog_bytes() for watch in watches if watch.has_unsent_events()]
         # Without a backlog, the server itself is holding the events back, as for a fault or a conversion webhook.
         if 0 in backlogs or sum(backlogs) < self._backlog_bytes:
-            self.last_activity = self.last_progress = stopwatch()
+            self.last_activity = stopwatch()
         self._backlog_bytes = sum(backlogs)
 
     def list_reads(self, since: float = -inf) -> list[Read]:
         """Return the reads that ended after a time on the monotonic real clock, and have not been repeated since."""
-        return [read for reads in self._reads.values() for read in reads if read.time > since]
+        return [read for read in self._reads if read.time > since]
 
     def is_outdated(self, read: Read) -> bool:
         """Return whether repeating a read may show a change."""
-        return read.revision < self._changes.get(read.subject, 0)
-
-    def get_node_revision(self) -> int:
-        """Return the revision of the last change of a Node."""
-        return self._changes.get((NODES, ""), 0)
+        return read.revision < self.revisions[read.subject]
 
     def wrap(self, handler: HandlerFunc, endpoint: Endpoint, target: RequestTarget) -> HandlerFunc:
         return partial(self._handle, handler)
 
     async def _handle(self, handler: HandlerFunc, context: RequestContext, accept: str) -> web.StreamResponse:
         info = context.info
-        self._note_sender(context)
-        self._note_kubelet(context)
+        sender = self._senders[context.request.task] = self._identify_sender(context)
+        is_renewal = info.namespace == LEASE_NAMESPACE and info.verb in ("update", "patch")
+        if is_renewal and sender.code and not sender.is_main_thread:
+            self.kubelets[info.name] = sender
         if not _is_from_program(context):
             return await handler(context, accept)
         is_session = info.subresource in ("exec", "attach")
         if info.verb not in READ_VERBS and not is_session:
-            return await self._handle_write(handler, context, accept)
-        if await is_kubelet_work(self._store, context):
+            return await self._handle_write(handler, context, accept, sender)
+        is_followed = context.query.get("follow", ("0",))[0].lower() not in ("0", "false")
+        is_stream = info.verb == "watch" or is_session or is_followed
+        is_tests_own = sender.is_main_thread and not self.blocked_calls
+        if (is_tests_own and not is_stream) or await is_kubelet_work(self._store, context):
             return await handler(context, accept)
         if not self._is_subscribed:  # Subscribe only now, so that a cluster without readers pays nothing.
             self._is_subscribed = True
             self._store.subscribe(self._note_change)
-        is_followed = context.query.get("follow", ("0",))[0].lower() not in ("0", "false")
-        if info.verb == "watch" or is_session or is_followed:
-            return await self._handle_stream(handler, context, accept)
-        if not self.blocked_calls and self._get_sender(context).is_main_thread:  # This is the test itself.
-            return await handler(context, accept)
-        return await self._handle_read(handler, context, accept)
+        return await (self._handle_stream if is_stream else self._handle_read)(handler, context, accept, sender)
 
-    def _note_sender(self, context: RequestContext) -> None:
-        """Record who has sent a request, if that is known. Every request must pass here, to use up its audit event."""
-        connection = context.request.task
+    def _identify_sender(self, context: RequestContext) -> Sender:
+        """Return who has sent a request. Every request must pass here once, to use up its audit event."""
         peer = context.request.get_extra_info("peername")
-        if sender := peer and pop_sender(peer[1]):
-            self._senders[connection] = sender
-        elif (opener := self._senders.get(connection)) and not opener.is_process:
-            self._senders[connection] = opener._replace(is_certain=False)
+        if not (sender := peer and pop_sender(peer[1])):
+            # Without an event, the request either reuses a connection or comes from another process.
+            opener = self._senders.get(context.request.task) or Sender(frozenset(self.list_new_children()))
+            sender = opener._replace(is_certain=opener.is_process)
+        return sender._replace(agent=context.request.headers.get(hdrs.USER_AGENT, ""))
 
-    def _get_sender(self, context: RequestContext) -> Sender:
-        connection = context.request.task
-        if connection not in self._senders:  # It comes from another process.
-            self._senders[connection] = Sender(frozenset(self.list_new_children()))
-        return self._senders[connection]
-
-    def _note_kubelet(self, context: RequestContext) -> None:
-        is_renewal = context.info.namespace == LEASE_NAMESPACE and context.info.verb in ("update", "patch")
-        if is_renewal and (sender := self._get_sender(context)).code and not sender.is_main_thread:
-            self.kubelets[context.info.name] = get_user_agent(context), sender
-
-    async def _handle_write(self, handler: HandlerFunc, context: RequestContext, accept: str) -> web.StreamResponse:
+    async def _handle_write(
+        self, handler: HandlerFunc, context: RequestContext, accept: str, sender: Sender
+    ) -> web.StreamResponse:
         revision = self._store.revision
         self.in_progress += 1
         try:
@@ -219,17 +207,18 @@ class ClientActivity:
         finally:
             self.in_progress -= 1
             # A loop that writes the desired state after each poll would otherwise never be idle.
-            is_routine = self._is_unchanged_since(revision) and stopwatch() < self._last_poll + POLL_ROUND_SECONDS
+            is_routine = self.revisions[None] <= revision and any(
+                read.is_repeated and not read.is_watch for read in self.list_reads(stopwatch() - POLL_ROUND_SECONDS)
+            )
             if not is_routine and not await is_kubelet_work(self._store, context):
-                self.last_activity = self.last_progress = stopwatch()
-                self.last_writer = get_user_agent(context)
+                self.last_activity = stopwatch()
+                self.last_writer = sender.agent
 
-    def _is_unchanged_since(self, revision: int) -> bool:
-        return self._changes.get(None, 0) <= revision
-
-    async def _handle_read(self, handler: HandlerFunc, context: RequestContext, accept: str) -> web.StreamResponse:
+    async def _handle_read(
+        self, handler: HandlerFunc, context: RequestContext, accept: str, sender: Sender
+    ) -> web.StreamResponse:
         revision = self._store.revision
-        previous = self._find_previous_read(context)
+        previous = self._find_previous_read(context, sender)
         shows_news = previous is None or self.is_outdated(previous)
         self.in_progress += shows_news
         code = 500
@@ -242,50 +231,46 @@ class ClientActivity:
             raise
         finally:
             self.in_progress -= shows_news
-            read = self._add_read(context, revision, previous)
+            read = self._add_read(context, sender, revision, previous)
             if shows_news:
                 self.last_activity = read.time
             if previous is not None:
                 self._note_repetition(read, previous, has_failed=code >= 500 or code == 429)
 
     def _note_repetition(self, read: Read, previous: Read, *, has_failed: bool) -> None:
-        self._last_poll = read.time
-        read.is_periodic = previous.is_periodic or self._is_unchanged_since(previous.revision)
+        read.is_periodic = previous.is_periodic or self.revisions[None] <= previous.revision
         read.failures = previous.failures + 1 if has_failed else 0
         if 0 < read.failures <= MAX_FAILED_POLLS:
             read.revision = previous.revision
 
-    async def _handle_stream(self, handler: HandlerFunc, context: RequestContext, accept: str) -> web.StreamResponse:
+    async def _handle_stream(
+        self, handler: HandlerFunc, context: RequestContext, accept: str, sender: Sender
+    ) -> web.StreamResponse:
         # The stream continues the list or the watch before it, which the client will therefore not repeat.
-        previous = self._remove_previous_read(context)
+        previous = self._remove_previous_read(context, sender)
         if previous is None or self.is_outdated(previous):
             self.last_activity = stopwatch()
-        streams = self._streams[context.resource_type.group_resource]
-        streams.add(context)
-        self.streams[context] = self._get_sender(context)
+        self.streams[context] = sender
         try:
             return await handler(context, accept)
         finally:
-            streams.remove(context)
             del self.streams[context]
             if context.info.verb == "watch":
-                self._add_read(context, self._store.revision, previous)
+                self._add_read(context, sender, self._store.revision, previous)
 
-    def _find_previous_read(self, context: RequestContext) -> Read | None:
-        """Return the read that a request repeats. The same read on another open connection may be another program's."""
-        for read in self._reads.get(_build_read_key(context), ()):
-            if read.connection is None or read.connection is context.request.transport or read.connection.is_closing():
-                return read
-        return None
+    def _find_previous_read(self, context: RequestContext, sender: Sender) -> Read | None:
+        key = _build_read_key(context)
+        return next(
+            (read for read in self._reads if read.key == key and read.is_from(sender, context.request.transport)), None
+        )
 
-    def _remove_previous_read(self, context: RequestContext) -> Read | None:
-        if previous := self._find_previous_read(context):
-            self._reads[previous.key].remove(previous)
+    def _remove_previous_read(self, context: RequestContext, sender: Sender) -> Read | None:
+        if previous := self._find_previous_read(context, sender):
+            self._reads.remove(previous)
         return previous
 
-    def _add_read(self, context: RequestContext, revision: int, previous: Read | None) -> Read:
-        self._remove_previous_read(context)
-        sender = self._get_sender(context)
+    def _add_read(self, context: RequestContext, sender: Sender, revision: int, previous: Read | None) -> Read:
+        self._remove_previous_read(context, sender)
         repeated = previous if previous and not previous.is_missed else None
         read = Read(
             key=_build_read_key(context),
@@ -299,9 +284,7 @@ class ClientActivity:
             is_confirmed=self.blocked_calls > 0 or bool(repeated and repeated.is_confirmed),
             is_repeated=repeated is not None,
         )
-        self._reads[read.key] = [*self._reads.pop(read.key, ()), read]
-        if len(self._reads) > MAX_READS:
-            del self._reads[next(iter(self._reads))]
+        self._reads.append(read)
         return read
 
     def _note_change(self, event: Event) -> None:
@@ -310,9 +293,9 @@ class ClientActivity:
             return
         # A poller may record the time of each poll in what it polls, which is its heartbeat.
         if not (self.in_progress and _changes_only_timestamps(event)):
-            self._changes[resource, ""] = self._changes[resource, event.stored.namespace] = event.revision
+            self.revisions[resource, ""] = self.revisions[resource, event.stored.namespace] = event.revision
             if resource != EVENTS:
-                self._changes[None] = event.revision
-        streams = self._streams.get(resource, ())
+                self.revisions[None] = event.revision
+        streams = (each for each in self.streams if each.resource_type.group_resource == resource)
         if any(each.watch is None or each.watch.selection.translate_event(event) for each in streams):
             self.last_activity = stopwatch()

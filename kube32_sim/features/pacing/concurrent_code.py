@@ -3,10 +3,13 @@
 from __future__ import annotations
 
 import asyncio
+import gc
 import re
 import sys
 import threading
 from collections.abc import Iterable
+from concurrent.futures import Future
+from contextlib import suppress
 from contextvars import ContextVar
 from typing import Any
 
@@ -14,8 +17,11 @@ from kube32_sim.features.pacing.processes import list_children
 
 THREAD_NAME = "kube32-sim"
 
-Code = threading.Thread | asyncio.Task[Any] | int
-"""A thread, a task or the ID of a child process."""
+Code = threading.Thread | asyncio.Task[Any] | Future[Any] | int
+"""A thread, a task, the future of a function that a pool runs, or the ID of a child process."""
+
+CALLER: ContextVar[asyncio.Task[Any] | None] = ContextVar("caller", default=None)
+"""The task that awaits the current operation, if that runs in another event loop."""
 
 CALLER_TASKS: ContextVar[frozenset[asyncio.Task[Any]]] = ContextVar("caller_tasks", default=frozenset())
 """The other tasks in the event loop that awaits the current operation."""
@@ -31,11 +37,9 @@ _POOL_WORKER = re.compile(r".*_\d+|AnyIO worker thread")  # `concurrent.futures`
 
 def list_other_tasks() -> frozenset[asyncio.Task[Any]]:
     """Return the tasks in this thread's event loop, if it has one, other than the current task and its runner."""
-    try:
-        tasks = asyncio.all_tasks() - {asyncio.current_task()}
-    except RuntimeError:
-        return frozenset()
-    return frozenset(_exclude_tasks(tasks, _RUNNER_MODULES))
+    with suppress(RuntimeError):  # The thread has no event loop.
+        return frozenset(_exclude_tasks(asyncio.all_tasks() - {asyncio.current_task()}, _RUNNER_MODULES))
+    return frozenset()
 
 
 def list_tasks_beside_cluster() -> set[asyncio.Task[Any]]:
@@ -59,10 +63,26 @@ def is_pool_worker(thread: threading.Thread) -> bool:
     return _POOL_WORKER.fullmatch(thread.name) is not None
 
 
-def describe_code(code: Code) -> str:
+def list_pool_functions() -> set[Code]:
+    """Return the futures of the functions that pools are running. If there is any pool, this scans the whole heap."""
+    # A worker outlives its functions, and only their futures show whether it is running one.
+    referrers = gc.get_referrers(Future) if any(map(is_pool_worker, list_threads())) else []
+    size = len(vars(Future()))  # A future with fewer attributes is still being initialized by another thread.
+    return {each for each in referrers if type(each) is Future and len(vars(each)) >= size and each.running()}
+
+
+def is_running(code: Code) -> bool:
     if isinstance(code, int):
-        return f"process {code}"
-    return f"thread {code.name!r}" if isinstance(code, threading.Thread) else f"task {code.get_name()!r}"
+        return code in list_children()
+    return code in threading.enumerate() if isinstance(code, threading.Thread) else not code.done()
+
+
+def describe_code(code: Code) -> str:
+    if isinstance(code, threading.Thread):
+        return f"thread {code.name!r}"
+    if isinstance(code, asyncio.Task):
+        return f"task {code.get_name()!r}"
+    return f"process {code}" if isinstance(code, int) else "a function in a pool"
 
 
 def describe_blocking_call(method: str) -> str:

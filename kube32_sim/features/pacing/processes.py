@@ -29,16 +29,13 @@ MAX_SERVER_SECONDS = 0.004  # in one sample; the calling thread uses this much C
 _THREAD_COUNT = 17  # the position of that field in /proc/PID/stat, after the command name
 
 
-class _Usage(NamedTuple):
-    pid: int
-    seconds: float
-    wants_cpu: bool = False  # known only on Linux
-
-
 class _Stat(NamedTuple):
-    state: str
-    parent: int
-    cpu_ticks: int
+    """The state of a process, or of one of its threads. The last two fields are known only on Linux."""
+
+    pid: int
+    seconds: float  # of CPU time
+    wants_cpu: bool = False
+    parent: int = 0
 
 
 def _read_file(path: str) -> bytes | None:
@@ -48,21 +45,21 @@ def _read_file(path: str) -> bytes | None:
     return None
 
 
-def _read_stat(path: str) -> _Stat | None:
+def _read_stat(pid: int, path: str) -> _Stat | None:
     """Return the state of a process or thread, or None if it has ended, even if nobody has collected its exit code."""
     # Skip to the last parenthesis, because the command name before it may contain spaces and parentheses.
     fields = (_read_file(f"{path}/stat") or b"").rpartition(b")")[2].split()
     # While a Go program such as kubectl exits, its first thread is a zombie, but the others keep its pipes open.
     if not fields or (fields[0] == b"Z" and fields[_THREAD_COUNT] == b"1"):
         return None
-    return _Stat(fields[0].decode(), int(fields[1]), int(fields[11]) + int(fields[12]))
+    seconds = (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
+    return _Stat(pid, seconds, wants_cpu=fields[0] == b"R", parent=int(fields[1]))
 
 
 def _list_ids(directory: str) -> set[int]:
-    try:
+    with suppress(OSError):
         return {int(name) for name in unmocked_os.listdir(directory) if name.isdecimal()}
-    except OSError:
-        return set()
+    return set()
 
 
 def list_children(pid: int = 0) -> set[int]:
@@ -86,7 +83,7 @@ def list_children(pid: int = 0) -> set[int]:
     lists = [_read_file(f"/proc/{pid}/task/{thread}/children") for thread in _list_ids(f"/proc/{pid}/task")]
     # A kernel can be built without these files. All processes must then be examined.
     ids = _list_ids("/proc") if set(lists) == {None} else map(int, b"".join(filter(None, lists)).split())
-    return {each for each in ids if (stat := _read_stat(f"/proc/{each}")) and stat.parent == pid}
+    return {each for each in ids if (stat := _read_stat(each, f"/proc/{each}")) and stat.parent == pid}
 
 
 def _list_tree(roots: Iterable[int]) -> set[int]:
@@ -99,7 +96,6 @@ class _ThreadHistory:
     busy_for: float = 0.0  # seconds since its last break
     idle_for: float = 0.0
     has_rested: bool = False
-    is_constant: bool = False
 
 
 class CpuMonitor:
@@ -122,9 +118,9 @@ class CpuMonitor:
         `shares_thread`, what the calling thread has computed between the calls counts too.
         """
         own_seconds = time.thread_time()
-        usages = _read_usage({os.getpid(), *_list_tree(children)})
+        usages = _read_usage(_list_tree(children))
         if shares_thread and own_seconds - self._own_seconds > MAX_SERVER_SECONDS:
-            usages[threading.get_native_id()] = _Usage(os.getpid(), own_seconds, wants_cpu=True)
+            usages[threading.get_native_id()] = _Stat(os.getpid(), own_seconds, wants_cpu=True)
         self._own_seconds = time.thread_time()
         self._threads = {key: self._threads.get(key) or _ThreadHistory(usage.seconds) for key, usage in usages.items()}
         used = {key: usage.seconds - self._threads[key].cpu_seconds for key, usage in usages.items()}
@@ -136,40 +132,34 @@ class CpuMonitor:
             thread.cpu_seconds = usage.seconds
             is_busy = usage.wants_cpu or used[key] > MIN_CPU_SECONDS
             thread.idle_for = 0.0 if is_busy else thread.idle_for + min(seconds, IDLE_POLL_SECONDS)
+            limit = MAX_BUSY_PROGRAM if usage.pid != os.getpid() or thread.has_rested else MAX_BUSY_THREAD
             if thread.idle_for >= MIN_BREAK:
                 self._threads[key] = _ThreadHistory(usage.seconds, has_rested=True)
-            elif is_busy and not thread.is_constant:
+            elif is_busy and thread.busy_for <= limit:
                 seems_to_want_cpu = sys.platform != "linux" and used[key] > COMPUTING_SHARE * seconds
                 idle -= seconds if usage.wants_cpu or seems_to_want_cpu else used[key]
                 thread.busy_for = thread.busy_for + charge if progress == self._progress else 0.0
-                is_child = usage.pid != os.getpid()
-                if thread.busy_for > (MAX_BUSY_PROGRAM if is_child or thread.has_rested else MAX_BUSY_THREAD):
-                    thread.is_constant = True
+                if thread.busy_for > limit:
                     self._on_constant(next((t for t in threading.enumerate() if t.native_id == key), usage.pid))
         self._progress = progress
         return max(0.0, idle)
 
 
-def _read_usage(pids: set[int]) -> dict[int, _Usage]:
-    """Return the use of the CPU by thread ID on Linux, and by process ID elsewhere, without the calling thread."""
+def _read_usage(children: set[int]) -> dict[int, _Stat]:
+    """Return the CPU use of `children` and this process's other threads, by thread ID on Linux, or else by PID."""
     if sys.platform == "linux":
-        ignored = {threading.get_native_id()}
-        ticks_per_second = os.sysconf("SC_CLK_TCK")
         return {
-            thread: _Usage(pid, stat.cpu_ticks / ticks_per_second, wants_cpu=stat.state == "R")
-            for pid in pids
-            for thread in _list_ids(f"/proc/{pid}/task") - ignored
-            if (stat := _read_stat(f"/proc/{pid}/task/{thread}"))
+            thread: stat
+            for pid in (os.getpid(), *children)
+            for thread in _list_ids(f"/proc/{pid}/task") - {threading.get_native_id()}
+            if (stat := _read_stat(pid, f"/proc/{pid}/task/{thread}"))
         }
     import psutil
 
     # macOS shows the threads of another process only to root, and reports even a sleeping process as running.
-    by_process = {}
-    for pid in pids:
-        if pid == os.getpid():
-            by_process[pid] = _Usage(pid, time.process_time() - time.thread_time())
-        else:
-            with suppress(psutil.Error):
-                times = psutil.Process(pid).cpu_times()
-                by_process[pid] = _Usage(pid, times.user + times.system)
+    by_process = {os.getpid(): _Stat(os.getpid(), time.process_time() - time.thread_time())}
+    for pid in children:
+        with suppress(psutil.Error):
+            times = psutil.Process(pid).cpu_times()
+            by_process[pid] = _Stat(pid, times.user + times.system)
     return by_process

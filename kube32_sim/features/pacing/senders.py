@@ -26,11 +26,13 @@ class Sender(NamedTuple):
         task: The task, in whichever thread.
         is_certain: If false, `code` may have worked for someone else, because it is a pool's worker or has only opened
             a connection that was then reused.
+        agent: The request's User-Agent.
     """
 
     code: frozenset[Code]
     task: asyncio.Task[Any] | None = None
     is_certain: bool = True
+    agent: str = ""
 
     @property
     def is_main_thread(self) -> bool:

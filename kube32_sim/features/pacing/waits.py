@@ -9,7 +9,6 @@ from kube32_sim.apimachinery.clock.driver import ClockDriver
 from kube32_sim.apimachinery.clock.ticking import TickingClock
 from kube32_sim.apimachinery.clock.timestamps import MAX_TIME, round_to_micros
 from kube32_sim.apimachinery.clock.virtual import VirtualClock
-from kube32_sim.apimachinery.util.metrics import stopwatch
 from kube32_sim.features.pacing.programs import RECENT_SECONDS, OtherPrograms
 
 MAX_SPEEDUP = 20.0  # simulated seconds per real second while other programs follow; they react in about 50 ms
@@ -47,8 +46,8 @@ class WaitPacer:
         self._skip_idle = skip_idle
         self._warn = warn
         self._has_checked_tasks = False
-        self._awaits_startup = isinstance(clock, TickingClock) and programs.reaction_time > 0
-        self._sampled_at = stopwatch()
+        is_paced = isinstance(clock, TickingClock) and programs.reaction_time > 0
+        self._awaits_startup = is_paced and bool(programs.list_starting(programs.list_code()))
         self._read_uptime = programs.kubelets.read_uptime
         self._driver = ClockDriver(clock, skip_idle=skip_idle)
         self._driver.set_ceiling(clock.now())  # A fast clock could pass the timeout before the first step.
@@ -74,19 +73,22 @@ class WaitPacer:
     async def step(self) -> bool:
         """Move the clock or let real time pass, and return False when the wait has timed out."""
         clock = self._clock
+        programs = self._programs
         step_start = self._read_uptime()
-        is_held = isinstance(clock, VirtualClock) and self._programs.needs_real_time
+        is_held = isinstance(clock, VirtualClock) and programs.needs_real_time
         if isinstance(clock, TickingClock):
             has_time_left = await self._step_ticking_clock(clock)
-        elif isinstance(clock, VirtualClock):
-            is_ending = self._until - clock.now() <= UNHURRIED_SECONDS
-            speed = 1.0 if is_ending and self._programs.has_local_program else self._get_speed_limit()
-            self._driver.set_speed(speed)
-            has_time_left = await self._driver.step(self._until)
         else:
+            if isinstance(clock, VirtualClock):
+                is_ending = self._until - clock.now() <= UNHURRIED_SECONDS
+                self._driver.set_speed(1.0 if is_ending and programs.has_local_program else self._get_speed_limit())
             has_time_left = await self._driver.step(self._until)
-        if is_held:
-            self.held_seconds += self._read_uptime() - step_start
+        seconds = self._read_uptime() - step_start
+        self.held_seconds += seconds if is_held else 0.0
+        if self._awaits_startup:
+            code = programs.list_code()
+            idle = programs.subtract_computing(code, seconds)
+            self._awaits_startup = programs.count_startup_time(code, idle) and not programs.is_following
         return has_time_left
 
     async def _step_ticking_clock(self, clock: TickingClock) -> bool:
@@ -99,8 +101,6 @@ class WaitPacer:
         if not self._has_checked_tasks and self._programs.describe():
             self._has_checked_tasks = True
             self._programs.report_blocked_tasks(self._warn)
-        if self._awaits_startup:
-            self._count_startup_time()
         real_time_left = self._get_real_time_left()
         now = clock.now()
         expiry = self._programs.kubelets.get_unproven_expiry(self._real_start)
@@ -125,10 +125,9 @@ class WaitPacer:
         has_time_left = real_time_left > 0 or now < self._until
         if has_time_left:
             self._driver.set_speed(inf)  # The driver must not make up for this pause afterwards.
-            if not self._wait_notice:
-                self._wait_notice = self._programs.kubelets.announce_long_wait(
-                    self._real_start, now + 2 * EXPIRY_MARGIN
-                )
+            self._wait_notice = self._wait_notice or self._programs.kubelets.announce_long_wait(
+                self._real_start, now + 2 * EXPIRY_MARGIN
+            )
             await self._driver.pause()
         await clock.settle()
         return has_time_left
@@ -136,15 +135,13 @@ class WaitPacer:
     def _get_real_time_left(self) -> float:
         """Return the real seconds for which the wait must go on, because another program could still act."""
         seconds = self._real_until - self._read_uptime()
-        program = self._describe_program() if seconds > 0 else None
+        if seconds <= 0:
+            return 0.0
+        program = self._programs.describe()
+        if program is None and self.real_elapsed < RECENT_SECONDS and self._programs.list_code():
+            program = "a thread, task or process that had not sent a request"
         self.waited_for = program or self.waited_for
         return seconds if program else 0.0
-
-    def _describe_program(self) -> str | None:
-        program = self._programs.describe()
-        if program is None and self.real_elapsed < RECENT_SECONDS and self._programs.list_new_code():
-            return "a thread, task or process that had not sent a request"
-        return program
 
     def _get_speed_limit(self) -> float:
         """Return the most simulated seconds that may pass per real second."""
@@ -153,15 +150,3 @@ class WaitPacer:
         if self._programs.is_following:
             return MAX_SPEEDUP
         return 1.0 if self._awaits_startup else inf
-
-    def _count_startup_time(self) -> None:
-        """Count the idle time that new code gets to send its first request, in which no time is skipped."""
-        programs = self._programs
-        code = programs.list_code()
-        starting = programs.list_starting(code)
-        if programs.is_following or not starting:
-            self._awaits_startup = False
-            return
-        now = stopwatch()
-        programs.count_startup_time(code, starting, programs.subtract_computing(code, now - self._sampled_at))
-        self._sampled_at = now

@@ -10,7 +10,7 @@ import threading
 import time  # noqa: TID251 - the programs under test sleep and compute
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from pathlib import Path
 from queue import Empty, SimpleQueue
 from typing import Any
@@ -319,6 +319,44 @@ def test_program_in_a_pool_that_is_older_than_the_cluster_is_waited_for() -> Non
             kube32.advance("3m")
             assert program.done()
             assert kube32.cluster.log_requests().pop_warnings() == []
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("is_pool_older", "reads_at_once"), [(False, False), (False, True), (True, False)])
+def test_new_function_of_a_used_worker_gets_time_to_start(is_pool_older: bool, reads_at_once: bool) -> None:
+    has_begun = threading.Event()
+    stop = threading.Event()
+
+    def poll_until_failed() -> None:
+        if reads_at_once:
+            read_readiness(kube32)
+        has_begun.set()
+        while not stop.wait(0.6) and read_readiness(kube32) != "Unknown":
+            pass
+
+    with ThreadPoolExecutor(1) as pool:
+        if is_pool_older:
+            pool.submit(int).result()
+        with build_cluster() as kube32, ExitStack() as stack:
+            stack.callback(stop.set)
+            pool.submit(read_readiness, kube32).result()
+            kube32.advance("1s")
+            program = pool.submit(poll_until_failed)
+            assert has_begun.wait(WAIT_TIMEOUT)
+            kube32.fault(BOARD, "partitioned:25s")
+            kube32.advance("3m")
+            assert program.done()
+            assert kube32.cluster.log_requests().pop_warnings() == []
+
+
+def test_own_reads_in_an_older_pool_cause_no_pause(pauses: list[float]) -> None:
+    with ThreadPoolExecutor(1) as pool:
+        pool.submit(int).result()
+        with build_cluster() as kube32:
+            pool.submit(read_readiness, kube32).result()
+            kube32.fault(BOARD, "stopped")
+            kube32.advance("1m")
+    assert pauses == []
 
 
 def test_wait_skips_no_time_while_a_program_starts() -> None:

@@ -8,7 +8,7 @@ import subprocess
 import sys
 import threading
 from collections.abc import Awaitable, Callable, Iterator
-from contextlib import closing, contextmanager
+from contextlib import AsyncExitStack, ExitStack, closing, contextmanager
 from http.client import HTTPConnection
 from itertools import count
 from typing import Any
@@ -201,6 +201,70 @@ async def test_slow_poller_in_a_task_is_reported(read: Callable[[str], Awaitable
             await kube32.aio.advance("3m")
         (warning,) = pop_warnings(kube32)
     assert "left behind: task" in warning
+
+
+@pytest.mark.usefixtures("short_interval")
+@pytest.mark.parametrize("query", ["", "?watch=1"])
+async def test_own_request_with_the_same_path_and_client_does_not_hide_a_slow_poller(query: str) -> None:
+    async def poll() -> None:
+        read_with_urllib(kube32.url + PATHS[0])
+        await asyncio.sleep(NEVER)
+
+    with build_cluster() as kube32:
+        async with run_task(poll()):
+            await asyncio.sleep(0)
+            with urlopen(kube32.url + PATHS[0] + query):  # noqa: ASYNC210 - like the official client, it blocks
+                await kube32.aio.fault(BOARD, "stopped")
+                await kube32.aio.advance("20s")
+        (warning,) = pop_warnings(kube32)
+    assert "left behind: task" in warning
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("activity", ["watch", "poll"])
+async def test_task_that_a_program_starts_during_the_advance_follows_it(activity: str) -> None:
+    seen: list[bool] = []
+
+    async def follow() -> None:
+        async with aiohttp.ClientSession(kube32.url) as http:
+            while True:
+                async with http.get(PATHS[0], params={"watch": int(activity == "watch")}) as response:
+                    async for line in response.content:
+                        seen.append(b"taints" in line)
+                await asyncio.sleep(0.6)
+
+    async def launch() -> None:
+        await eventually(lambda: kube32.cluster.programs.clients.blocked_calls, "the advance begins")
+        if activity == "watch":
+            await read_with_aiohttp(kube32.url + PATHS[1])
+        await tasks.enter_async_context(run_task(follow()))
+        await asyncio.sleep(NEVER if activity == "watch" else 0.1)
+
+    with build_cluster() as kube32:
+        async with AsyncExitStack() as tasks, run_task(launch()):
+            await kube32.aio.fault(BOARD, "partitioned:25s")
+            await kube32.aio.advance("1m")
+        assert pop_warnings(kube32) == []
+    assert True in seen
+
+
+@pytest.mark.usefixtures("short_interval")
+def test_watching_thread_does_not_hide_a_slow_child_process_with_the_same_client() -> None:
+    def watch() -> None:
+        watches.enter_context(urlopen(f"{kube32.url}/api/v1/secrets?watch=1"))
+
+    with (
+        build_cluster() as kube32,
+        run_python(f"{READ_ONCE}; input()", kube32.url + PATHS[1]),
+        ExitStack() as watches,
+        repeat_in_thread(watch, NEVER),
+    ):
+        kube32.wait_for_watch("secrets", timeout=WAIT_TIMEOUT)
+        until(lambda: has_read(kube32), "the first poll")
+        kube32.fault(BOARD, "stopped")
+        kube32.advance("20s")
+        (warning,) = pop_warnings(kube32)
+    assert "left behind: process" in warning
 
 
 @pytest.mark.slow
