@@ -201,6 +201,7 @@ class ExternalKubelets(KindHook):
     def note_failure(self, node: JsonObject) -> None:
         """Record that a node's timeout has passed, so that only a new heartbeat makes its kubelet count as alive."""
         last_heartbeat = self._last_heartbeats.pop(get_name(node), None)
+        self._longest_intervals.pop(get_name(node), None)
         is_reported_by_jump = last_heartbeat is not None and self._seen_in_jump is not None
         if not is_reported_by_jump and not is_marked_unknown(node):
             self._log_missing_lease(node)

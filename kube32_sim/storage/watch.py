@@ -231,9 +231,13 @@ class WatchBroadcaster:
         """The latest revision that watchers can see. After `flush`, live watchers have received all events up to it."""
         return self._store.durable_revision if self._durable_only else self._store.revision
 
+    def track_last_watch(self, group_resources: Iterable[GroupResource]) -> None:
+        """Remember when these types were last watched. Doing so for all would keep the names of deleted CRDs."""
+        self._last_watched |= dict.fromkeys(group_resources, 0)
+
     def get_last_watched_revision(self, group_resource: GroupResource) -> int:
-        """Return the latest revision at which a type had a watcher, or 0."""
-        return self._store.revision if group_resource in self._groups else self._last_watched.get(group_resource, 0)
+        """Return the latest revision at which a type of `track_last_watch` had a watcher, or 0."""
+        return self._store.revision if group_resource in self._groups else self._last_watched[group_resource]
 
     def count_watchers(self) -> int:
         return sum(
@@ -279,7 +283,8 @@ class WatchBroadcaster:
             del scopes[scope]
         if not scopes:
             del self._groups[group.group_resource]
-            self._last_watched[group.group_resource] = self._store.revision
+            if group.group_resource in self._last_watched:
+                self._last_watched[group.group_resource] = self._store.revision
         self._dirty.pop(group, None)
 
     def _update_heartbeat_subscription(self, group_resource: GroupResource, delta: int) -> None:

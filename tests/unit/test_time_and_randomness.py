@@ -39,7 +39,6 @@ ALLOWED = {
     },
     "kube32_sim/apimachinery/clock/uptime.py": {"call_later", "time.process_time"},
     "kube32_sim/apimachinery/util/ids.py": {"random.Random"},
-    "kube32_sim/testing/shared_clock/programs.py": {"time.sleep"},
     "kube32_sim/testing/shared_clock/stdlib.py": {
         *("time.sleep", "time.monotonic", "time.monotonic_ns", "time.perf_counter", "time.perf_counter_ns"),
         *("sched.scheduler", "sched.scheduler.__init__", "sched.scheduler.__init__.__defaults__"),

@@ -115,6 +115,8 @@ class ComputedEndpoints:
         self._uses_pod_port = uses_pod_port
         self._store = store
         self._broadcasters = tuple(broadcasters)
+        for broadcaster in self._broadcasters:
+            broadcaster.track_last_watch(COMPUTED_RESOURCES)
         self._locks = {group_resource: asyncio.Lock() for group_resource in COMPUTED_RESOURCES}
         self._clock = clock
         self._ids = ids
