@@ -117,7 +117,8 @@ class Placement:
         node_results: Per-node results before preemption, if details were requested.
         note: A kubelet rejection or a later preemption, or "".
         omitted: Number of node results that `limit_results` dropped.
-        skips_scheduler: Whether the pod has its node without a decision of the scheduler. `message` then says why.
+        message_gives_reason: Whether `message` says why the pod skipped the scheduler or had to preempt others,
+            instead of only repeating the pod and its node.
     """
 
     pod: CandidatePod
@@ -129,7 +130,7 @@ class Placement:
     node_results: tuple[NodeResult, ...] = ()
     note: str = ""
     omitted: int = 0
-    skips_scheduler: bool = False
+    message_gives_reason: bool = False
 
     @property
     def would_run(self) -> bool:

@@ -15,7 +15,6 @@ from kube32_sim.features.preview.output.warnings import MAX_NAMES, format_warnin
 from kube32_sim.features.preview.results import NodeResult, Placement, Prediction, WorkloadOutcome
 
 NONE = "<none>"
-# The table omits a message with this prefix, because it only repeats the pod and the node.
 
 Row = Sequence[str]
 
@@ -73,7 +72,7 @@ def _format_message(placement: Placement) -> str:
     """Return the MESSAGE column: why the pod has no node, or any ties, evictions and notes."""
     if not placement.node:
         return placement.message
-    notes = [placement.message.removesuffix(".")] if placement.skips_scheduler else []
+    notes = [placement.message.removesuffix(".")] if placement.message_gives_reason else []
     if placement.tied:
         others = [name for name in placement.tied if name != placement.node]
         notes.append(f"tied with {abbreviate_names(others)}, first by name")

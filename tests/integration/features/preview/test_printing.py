@@ -98,7 +98,7 @@ def test_long_name_lists_are_abbreviated() -> None:
 
 def test_message_shows_preset_node_name_or_tie() -> None:
     assert (
-        message_of(Placement(candidate("web"), "n1", None, "spec.nodeName is set", skips_scheduler=True))
+        message_of(Placement(candidate("web"), "n1", None, "spec.nodeName is set", message_gives_reason=True))
         == "spec.nodeName is set"
     )
     assert message_of(Placement(candidate("web"), "n1", 1, "", ("n1", "n2"))) == "tied with n2, first by name"
@@ -111,7 +111,7 @@ def test_wide_output_marks_chosen_node_for_each_pod() -> None:
         [
             placed("web-0", "esp32-1", 88, owner="Deployment/web", tied=("esp32-1", "esp32-2"), node_results=first),
             unplaced("big", "0/2 nodes are available.", (short, TAINT)),
-            Placement(candidate("pinned"), "esp32-1", None, "spec.nodeName is set", skips_scheduler=True),
+            Placement(candidate("pinned"), "esp32-1", None, "spec.nodeName is set", message_gives_reason=True),
         ],
         "wide",
     )

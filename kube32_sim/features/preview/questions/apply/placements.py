@@ -113,17 +113,26 @@ class PlacementReporter:
                 None,
                 get_skip_reason(pod, self._cluster.scheduler.cache.model),
                 note=self._check_startup(pod),
-                skips_scheduler=True,
+                message_gives_reason=True,
             )
 
         victims = tuple(map(self._describe_victim, record.victims))
         message = f"Successfully assigned {latest.key} to {node}"
-        if victims and self._log.is_upstream:
+        gives_reason = bool(victims) and self._log.is_upstream
+        if gives_reason:
             message = record.message
         elif victims:
             message += f" after evicting {pluralize(len(victims), 'pod')}"
         placement = Placement(
-            candidate, node, record.score, message, record.tied, victims, record.node_results, omitted=record.omitted
+            candidate,
+            node,
+            record.score,
+            message,
+            record.tied,
+            victims,
+            record.node_results,
+            omitted=record.omitted,
+            message_gives_reason=gives_reason,
         )
         if latest.uid in self._log.preemptors:
             return self._describe_preempted(placement, pod)
@@ -167,7 +176,9 @@ class PlacementReporter:
             message = f"Successfully assigned {victim.pod} to {victim.node}"
         elif not victim.deleted:
             note += ", now pending"
-        return replace(placement, node=victim.node, score=None, message=message, tied=(), note=note)
+        return replace(
+            placement, node=victim.node, score=None, message=message, tied=(), note=note, message_gives_reason=False
+        )
 
     def _check_startup(self, pod: JsonObject) -> str:
         """Return why a bound pod is not running, or ""."""
