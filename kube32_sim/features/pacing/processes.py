@@ -26,6 +26,7 @@ MAX_BUSY_PROGRAM = 10.0
 MIN_BREAK = 0.15  # seconds
 MIN_CPU_SECONDS = 0.001  # in one sample; less than this is an error of measurement
 MAX_SERVER_SECONDS = 0.004  # in one sample; the calling thread uses this much CPU time even if its other tasks are idle
+_TICKS_PER_SECOND = 100  # the unit of times in /proc, which Linux fixes on every supported processor
 _THREAD_COUNT = 17  # the position of that field in /proc/PID/stat, after the command name
 
 
@@ -52,7 +53,7 @@ def _read_stat(pid: int, path: str) -> _Stat | None:
     # While a Go program such as kubectl exits, its first thread is a zombie, but the others keep its pipes open.
     if not fields or (fields[0] == b"Z" and fields[_THREAD_COUNT] == b"1"):
         return None
-    seconds = (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
+    seconds = (int(fields[11]) + int(fields[12])) / _TICKS_PER_SECOND
     return _Stat(pid, seconds, wants_cpu=fields[0] == b"R", parent=int(fields[1]))
 
 
