@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from kube32_sim.options import OptionError
-from kube32_sim.testing.isolation import ensure_isolation
+from kube32_sim.testing.isolation.plugin import ensure_isolation
 from kube32_sim.testing.options import (
     SESSION_FIXTURE,
     TEMPLATE_FIXTURE,

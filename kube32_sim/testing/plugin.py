@@ -23,7 +23,7 @@ import pytest
 
 from kube32_sim.testing import ApiWarning, Kube32Factory
 from kube32_sim.testing.clusters import CLUSTERS, raise_background_errors, start_cluster
-from kube32_sim.testing.isolation import ensure_isolation
+from kube32_sim.testing.isolation.plugin import ensure_isolation
 from kube32_sim.testing.options import (
     FIXTURE,
     KIND_PLUGIN,

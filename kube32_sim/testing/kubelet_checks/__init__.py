@@ -3,6 +3,6 @@
 - `checks.py`: The rules, one function each.
 - `bench.py`: One check's cluster and script, and the means to observe them.
 - `evidence.py`: Explains a failure by what the server and the script have said.
-- `script.py`, `windows.py`: The script's processes and output.
+- `script.py`: The script's processes and output.
 - `runner.py`: Runs the checks against a command at the same time, or against a board in turn.
 """

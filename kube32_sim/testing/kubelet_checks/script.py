@@ -13,7 +13,7 @@ from kube32_sim.client.kubeconfig import Access, write_kubeconfig
 from kube32_sim.testing.environment import CLUSTER_SELECTORS
 
 if sys.platform == "win32":
-    from kube32_sim.testing.kubelet_checks.windows import CREATE_SUSPENDED, kill_job, resume_in_job
+    from kube32_sim.testing.windows_jobs import CREATE_SUSPENDED, kill_job, resume_in_job
 else:
     from kube32_sim.kubelet.runtime.local.helper.supervisor import Launch
     from kube32_sim.kubelet.runtime.local.process import SupervisedProcess
