@@ -12,8 +12,8 @@ from typing import Any
 import pytest
 
 from kube32_sim.testing.clusters import CLUSTERS, raise_background_errors, start_cluster
-from kube32_sim.testing.isolation.plugin import ensure_isolation
 from kube32_sim.testing.isolation.defaults import Target
+from kube32_sim.testing.isolation.plugin import ensure_isolation
 from kube32_sim.testing.options import SESSION_FIXTURE
 
 # This attribute of a test's report says whether the cluster has received requests. It is stored there because reports

@@ -261,24 +261,27 @@ class BlockingCluster:
             raise RuntimeError("this cluster is closed")
         return self._loop.run(coroutine)
 
-    def start(self, program: ProgramSource, *args: object) -> Program:
-        """Run a function, a coroutine function or a Python script in a thread, and return once it first waits.
+    def start(self, program: ProgramSource, *args: object, env: Mapping[str, str] | None = None) -> Program:
+        """Run a Python script in a new process, or a function in a thread, and return once it first waits.
 
         This needs `kube32_clock = shared` in pytest's settings. If the program raises an exception, or exits with a
-        status other than 0, the test fails with its traceback. The program is stopped at its next wait when the test
-        or fixture that started it ends, or when you call `stop()` on the result.
+        status other than 0, the test fails with its traceback. The program is stopped when the test or fixture that
+        started it ends, or when you call `stop()` on the result. For a script, `kill()` is a power cut.
 
         Args:
-            program: A script runs as `__main__`. Its path is relative to the current directory, or to pytest's
-                root directory.
-            args: The arguments of the function, or the rest of the script's `sys.argv`.
+            program: A function, a coroutine function, the path of a script, or "-m", as in
+                `start("-m", "kopf", "run", "handlers.py")`. A path is relative to the current directory, or to
+                pytest's root directory.
+            args: The arguments of the function, or the rest of the command line.
+            env: Variables that a script gets in addition to the test's.
 
         Raises:
-            ValueError: The cluster is on another clock, or the script does not exist.
+            ValueError: The cluster is on another clock, the script or module does not exist, or a function is
+                given `env`.
         """
         __tracebackhide__ = True
         try:
-            self._programs.append(started := self._get_process_clock("start").start_program(program, args))
+            self._programs.append(started := self._get_process_clock("start").start_program(program, args, env))
         except UsageError as error:
             raise _prepare_error(error, self.operations) from None
         return started

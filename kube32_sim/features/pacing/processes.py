@@ -9,7 +9,7 @@ import os
 import sys
 import threading
 import time
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Set
 from contextlib import suppress
 from dataclasses import dataclass
 from io import FileIO  # A test may have mocked `open`.
@@ -63,8 +63,8 @@ def _list_ids(directory: str) -> set[int]:
     return set()
 
 
-def list_children(pid: int = 0) -> set[int]:
-    """Return the IDs of the running children of a process, which by default is this one."""
+def list_children(pid: int = 0, *, ignored: Set[int] = frozenset()) -> set[int]:
+    """Return the IDs of the running children of a process, which by default is this one, other than `ignored`."""
     pid = pid or os.getpid()
     if sys.platform != "linux":
         import psutil  # Import this only when it is needed, so that clusters start faster.
@@ -75,7 +75,7 @@ def list_children(pid: int = 0) -> set[int]:
                 with suppress(psutil.Error):
                     if child.status() != psutil.STATUS_ZOMBIE:
                         children.add(child.pid)
-        return children
+        return children - ignored
     try:
         # Most tests have no child at all, which one system call shows. WNOWAIT leaves an exit code to its owner.
         os.waitid(os.P_ALL, 0, os.WEXITED | os.WNOHANG | os.WNOWAIT)
@@ -84,7 +84,7 @@ def list_children(pid: int = 0) -> set[int]:
     lists = [_read_file(f"/proc/{pid}/task/{thread}/children") for thread in _list_ids(f"/proc/{pid}/task")]
     # A kernel can be built without these files. All processes must then be examined.
     ids = _list_ids("/proc") if set(lists) == {None} else map(int, b"".join(filter(None, lists)).split())
-    return {each for each in ids if (stat := _read_stat(each, f"/proc/{each}")) and stat.parent == pid}
+    return {each for each in set(ids) - ignored if (stat := _read_stat(each, f"/proc/{each}")) and stat.parent == pid}
 
 
 def _list_tree(roots: Iterable[int]) -> set[int]:

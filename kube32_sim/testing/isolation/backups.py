@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from contextlib import suppress
 from io import FileIO  # A test may have mocked `open`.
 from pathlib import Path
@@ -14,12 +15,16 @@ class KubeconfigBackups:
 
     A change is a mistake if it adds a user's cluster, or if the file was a substitute for the one that a program was
     meant to get. Other changes last, such as the namespace that a module's fixture selects with `kubectl config`.
+
+    Attributes:
+        note_substitute: Is called with each such substitute. A script's process passes it on to pytest's.
     """
 
     def __init__(self, clusters: UserClusters) -> None:
         self._clusters = clusters
         self._contents: dict[str, bytes] = {}
         self._substitutes: set[str] = set()
+        self.note_substitute: Callable[[str], None] = self._substitutes.add
 
     def prepare_for_program(self, path: str, *, is_substitute: bool) -> None:
         """Back up a file, or restore it if a cluster that was meant for another file would get the program refused."""
@@ -30,7 +35,7 @@ class KubeconfigBackups:
             with suppress(OSError), FileIO(path) as file:
                 self._contents[path] = file.readall()
                 if is_substitute:
-                    self._substitutes.add(path)
+                    self.note_substitute(path)
 
     def undo_mistakes(self) -> None:
         """Restore the files that may have been changed by mistake, and discard all backups."""

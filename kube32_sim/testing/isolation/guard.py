@@ -45,6 +45,7 @@ class Guard:
     Attributes:
         first_advice: A text to append to the first refusal.
         has_seen_io: The current test has used the network or started a program.
+        record_refusal: Is called with the message of each refusal, which must fail the test even if it is caught.
     """
 
     def __init__(self, clusters: UserClusters, get_kubeconfig: Callable[[], Path], warn: Callable[[str], None]) -> None:
@@ -56,6 +57,7 @@ class Guard:
         self._warn = warn
         self._get_kubeconfig = get_kubeconfig
         self._refusals: list[str] = []
+        self.record_refusal: Callable[[str], None] = self._add_refusal
         self._exported: dict[str, str] = {}  # `os.environ` does not show a direct call of `os.putenv`.
         self._patched: set[tuple[Any, str]] = set()
 
@@ -181,9 +183,14 @@ class Guard:
             self._refuse(f"a client tried to reach {cluster}")
 
     def _refuse(self, attempt: str) -> None:
-        message, self.first_advice = f"kube32-sim: {attempt}. {REMEDIES}{self.first_advice}", ""
-        self._refusals.append(message)
-        raise IsolationError(message)
+        message = f"kube32-sim: {attempt}. {REMEDIES}"
+        error = IsolationError(message + self.first_advice)
+        self.record_refusal(message)
+        raise error
+
+    def _add_refusal(self, message: str) -> None:
+        self._refusals.append(message + self.first_advice)
+        self.first_advice = ""
 
 
 def _wrap(original: Callable[..., Any], replacement: Callable[..., Any]) -> Callable[..., Any]:

@@ -7,6 +7,7 @@ import re
 from collections.abc import Generator, Iterator
 from contextlib import contextmanager
 from functools import partial
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import pytest
@@ -58,8 +59,8 @@ class Isolation:
         self.clusters = UserClusters()
         self._config = config
         self._defaults = Defaults(config.option, has_private_home=self._has_private_home)
-        self._guard = Guard(self.clusters, lambda: self._defaults.target.kubeconfig, partial(add_warning, config))
-        self._guard.first_advice = _AUTO_ADVICE if setting is None else ""
+        self.guard = Guard(self.clusters, lambda: self._defaults.target.kubeconfig, partial(add_warning, config))
+        self.guard.first_advice = _AUTO_ADVICE if setting is None else ""
         self._has_begun = False
         self._items: list[pytest.Item] = []  # including those that are deselected later
         if self._is_enabled:
@@ -73,7 +74,11 @@ class Isolation:
             self.clusters.refresh()
             self.clusters.export_sources()
             self._defaults.enter(self.clusters.named_kubeconfigs)
-            self._guard.install()
+            self.guard.install()
+
+    def get_script_settings(self) -> tuple[UserClusters, Path] | None:
+        """Return the user's clusters and the simulator's kubeconfig for a script's guard, or None if it needs none."""
+        return (self.clusters, self._defaults.target.kubeconfig) if self._has_begun else None
 
     def expand_home(self, text: str) -> str:
         """Make `~/` or `$HOME/` in an option or setting, such as `sqlite:~/db`, lead to the real home."""
@@ -91,14 +96,14 @@ class Isolation:
         if self._has_begun:
             self._defaults.set_process_target(target)
             if target is not None:  # The clusters that the kind stand-in has just written to this file must last.
-                self._guard.backups.discard(str(target.kubeconfig))
+                self.guard.backups.discard(str(target.kubeconfig))
 
     def allow(self, cluster: BlockingCluster) -> None:
         """Allow connections to a cluster that the plugin has just started, and begin isolation if necessary."""
         self.clusters.note_bound_port("127.0.0.1", cluster.port)
         self._begin()
         if self._has_begun:
-            self._guard.install()  # Starting the first cluster has imported uvloop, which must be guarded too.
+            self.guard.install()  # Starting the first cluster has imported uvloop, which must be guarded too.
 
     @contextmanager
     def use_cluster(self, cluster: BlockingCluster, monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
@@ -167,11 +172,11 @@ class Isolation:
     @pytest.hookimpl(hookwrapper=True, tryfirst=True)
     def pytest_runtest_setup(self) -> Generator[None, Any, None]:
         if self._has_begun:
-            self._guard.has_seen_io = False
-            self._guard.backups.undo_mistakes()
+            self.guard.has_seen_io = False
+            self.guard.backups.undo_mistakes()
             self._defaults.repair()
             # The suite may have imported more libraries since the last test.
-            self._guard.install()
+            self.guard.install()
             self._defaults.configure_clients(keep_loaded=True)
         yield
 
@@ -182,7 +187,7 @@ class Isolation:
     @pytest.hookimpl(hookwrapper=True, tryfirst=True)
     def pytest_runtest_makereport(self, item: pytest.Item, call: pytest.CallInfo[None]) -> Generator[None, Any, None]:
         """Fail a test that tried to reach a user's cluster, even if it caught the error, skipped or was to fail."""
-        message = self._guard.pop_refusals()
+        message = self.guard.pop_refusals()
         if message and call.excinfo is None:
             call.excinfo = pytest.CallInfo.from_call(partial(pytest.fail, message, pytrace=False), call.when).excinfo
         report = (yield).get_result()
@@ -205,4 +210,4 @@ class Isolation:
             return True
         # A test may hide kubectl's output, and a client that misses its context fails before it connects.
         has_cluster = _has_cluster_fixture(item) or self._defaults.process_target is not None
-        return not has_cluster and (self._guard.has_seen_io or bool(re.search("(?i)kube.?config", text)))
+        return not has_cluster and (self.guard.has_seen_io or bool(re.search("(?i)kube.?config", text)))

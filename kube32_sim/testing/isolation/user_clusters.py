@@ -52,6 +52,7 @@ class UserClusters:
 
     def __init__(self) -> None:
         home = expanduser("~")
+        self._test_pid = os.getpid()  # A script of `kube32.start` gets a copy of this object.
         self.named_kubeconfigs: set[str] = set()
         self._servers: dict[int, dict[str, str]] = {}  # descriptions by port and host
         self._bound_hosts: dict[int, frozenset[str]] = {}  # by port
@@ -106,8 +107,9 @@ class UserClusters:
             # Ask the system too, because a port may have been bound before isolation began, or by native code.
             from kube32_sim.kubelet.runtime.local.listeners import list_own_listeners
 
-            for address in list_own_listeners():
-                self.note_bound_port(*address)
+            for pid in {os.getpid(), self._test_pid}:
+                for address in list_own_listeners(pid):
+                    self.note_bound_port(*address)
         return None if self.has_bound(host, port) else cluster
 
     def find_in_files(self, paths: Iterable[str]) -> str | None:

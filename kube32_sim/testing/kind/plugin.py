@@ -25,8 +25,8 @@ from kube32_sim.cluster.python_api import BlockingCluster
 from kube32_sim.options import OptionError
 from kube32_sim.options.platforms import require_posix
 from kube32_sim.testing.clusters import raise_background_errors, start_cluster
-from kube32_sim.testing.isolation.plugin import ensure_isolation
 from kube32_sim.testing.isolation.defaults import NOWHERE_KUBECONFIG, Target
+from kube32_sim.testing.isolation.plugin import ensure_isolation
 from kube32_sim.testing.kind import command
 from kube32_sim.testing.kind.bootstrap import bootstrap
 from kube32_sim.testing.kind.command import KindError

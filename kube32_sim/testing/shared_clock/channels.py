@@ -1,4 +1,8 @@
-"""Tell the connections within this process from those to other processes."""
+"""Tell the connections between the processes that share the clock from those that lead outside.
+
+Each process records its *ends*. A listener on port 80 is named "80>*", and a connection from port 5000 to it "5000>80".
+A socket leads to whichever process has its far end.
+"""
 
 from __future__ import annotations
 
@@ -15,16 +19,24 @@ _LOOPBACK_PREFIXES = ("127.", "::1", "::ffff:127.")
 # Without this type, wrapping a file descriptor would make it non-blocking if the process has a default timeout.
 _KEEP_MODE = socket.SOCK_STREAM | getattr(socket, "SOCK_NONBLOCK", 0)
 
-_listeners: dict[int, object] = {}  # the ports and paths on which this process listens, by file descriptor
-_clients: dict[int, frozenset[object]] = {}  # both ends of each connection to one of them, by file descriptor
+_listeners: dict[int, str] = {}  # by file descriptor
+_connections: dict[int, str] = {}  # likewise; an entry stays after `close`, because `makefile` can keep a socket open
 
 
-def _get_port_or_path(address: Any) -> object:
-    return address[1] if isinstance(address, tuple) else address
+def _name_end(local: Any, peer: Any = "*") -> str:
+    return ">".join(str(address[1] if isinstance(address, tuple) else address) for address in (local, peer))
+
+
+def _is_local(address: Any) -> bool:
+    return not isinstance(address, tuple) or str(address[0]).startswith(_LOOPBACK_PREFIXES)
+
+
+def list_own_ends() -> list[str]:
+    return [*_listeners.copy().values(), *_connections.copy().values()]
 
 
 def note_listener(listener: socket.socket) -> None:
-    _listeners[listener.fileno()] = _get_port_or_path(listener.getsockname())
+    _listeners[listener.fileno()] = _name_end(listener.getsockname())
 
 
 def note_closing(connection: socket.socket) -> None:
@@ -32,18 +44,12 @@ def note_closing(connection: socket.socket) -> None:
     _listeners.pop(connection.fileno(), None)
 
 
-def _is_listening_on(address: Any) -> bool:
-    return _get_port_or_path(address) in _listeners.copy().values()
-
-
-def note_client(client: socket.socket, address: Any) -> None:
-    """Record a socket that has connected, or has begun to, if `address` belongs to this process."""
+def note_connection(connection: socket.socket, peer: Any) -> None:
+    """Record a socket that has been accepted, has connected or has begun to, unless it leads to another host."""
     with suppress(OSError):  # The attempt has failed.
-        local = client.getsockname()
-        is_local = not isinstance(local, tuple) or local[0].startswith(_LOOPBACK_PREFIXES)
-        if is_local and _is_listening_on(address):
-            _clients[client.fileno()] = frozenset(map(_get_port_or_path, (local, address)))
-            send_without_delay(client)
+        if _is_local(local := connection.getsockname()):
+            _connections[connection.fileno()] = _name_end(local, peer)
+            send_without_delay(connection)
 
 
 def send_without_delay(connection: socket.socket) -> None:
@@ -72,24 +78,31 @@ class Channel:
 
     Attributes:
         key: The socket's entry in a selector, if it has one.
+        far_ends: The names under which the peer would have recorded its end.
+        is_anonymous: Whether this is a pipe or a socket pair, whose other end a child may have inherited.
     """
 
     def __init__(self, source: RawSocket | int, key: selectors.SelectorKey | None = None) -> None:
         self.key = key
         self._peer: Any = None
-        self._local: Any = None
+        self.far_ends: list[str] = []
+        local = None
         try:
             connection = RawSocket(type=_KEEP_MODE, fileno=source) if isinstance(source, int) else source
         except OSError:
             # A serial port or a terminal leads outside. If a pipe leads to a child, that process holds the clock.
-            self._is_internal = isinstance(source, int) and not os.isatty(source)
+            self._is_internal = self.is_anonymous = isinstance(source, int) and not os.isatty(source)
             return
         with suppress(OSError):  # A listener has no peer.
-            self._local = connection.getsockname()
+            local = connection.getsockname()
             self._peer = connection.getpeername()
         if connection is not source:
             connection.detach()
-        self._is_internal = self._peer is None and _is_listening_on(self._local)
+        self.is_anonymous = local == self._peer == ""
+        is_listener = self._peer is None and _name_end(local) in _listeners.copy().values()
+        self._is_internal = self.is_anonymous or is_listener
+        if self._peer is not None and _is_local(self._peer):
+            self.far_ends = [_name_end(self._peer), _name_end(self._peer, local)]
 
     def describe_peer(self) -> str:
         return "{}:{}".format(*self._peer) if isinstance(self._peer, tuple) else str(self._peer or "an unknown peer")
@@ -100,7 +113,5 @@ class Channel:
         A server can accept a connection before its client has recorded it, so only a positive answer is final.
         """
         if not self._is_internal:
-            ends = frozenset(map(_get_port_or_path, (self._local, self._peer)))
-            is_socket_pair = ends == {""}
-            self._is_internal = is_socket_pair or ends in _clients.copy().values()
+            self._is_internal = not set(self.far_ends).isdisjoint(list_own_ends())
         return self._is_internal

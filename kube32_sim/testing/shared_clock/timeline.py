@@ -32,19 +32,19 @@ class Timeline:
         return get_real_time() + self.lead
 
     def monotonic(self) -> float:
-        return get_real_time() + self.lead + _MONOTONIC_ORIGIN
+        return self.now() + _MONOTONIC_ORIGIN
 
     def skip_to(self, time: float) -> None:
         seconds = max(0.0, time - self.now())
-        self._shift_date(seconds)
-        self.lead += seconds
+        self._set_offsets(self.lead + seconds, self._date_shift + seconds)
 
     def get_system_date(self) -> float:
         return time_machine.escape_hatch.time.time()
 
     def set_date(self, date: float) -> None:
-        self._shift_date(date - self.get_system_date() - self._date_shift)
+        self._set_offsets(self.lead, date - self.get_system_date())
 
-    def _shift_date(self, seconds: float) -> None:
-        self._traveller.shift(seconds)
-        self._date_shift += seconds
+    def _set_offsets(self, lead: float, date_shift: float) -> None:
+        self._traveller.shift(date_shift - self._date_shift)
+        self._date_shift = date_shift
+        self.lead = lead

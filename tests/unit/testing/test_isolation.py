@@ -259,7 +259,7 @@ def test_list_of_own_ports_does_not_keep_a_mock_from_the_time_of_its_import() ->
     with patch("os.listdir", return_value=[]):
         module = runpy.run_path(listeners.__file__)
     with socket.create_server(("127.0.0.1", 0)) as server:
-        assert server.getsockname() in module["list_own_listeners"]()
+        assert server.getsockname() in module["list_own_listeners"](os.getpid())
 
 
 def test_backup_is_not_written_through_a_link_to_the_users_file(guard: Guard) -> None:

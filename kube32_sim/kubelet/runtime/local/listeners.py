@@ -5,7 +5,6 @@ The pytest plugin asks this while a test may have mocked `open` or `os.listdir`,
 
 from __future__ import annotations
 
-import os
 import socket
 import struct
 import sys
@@ -41,12 +40,12 @@ def list_listeners(supervisors: Collection[int]) -> list[Listener]:
     return _list_with_psutil(supervisors)
 
 
-def list_own_listeners() -> list[tuple[str, int]]:
-    """Return the addresses and ports on which this process listens, without those of its children."""
+def list_own_listeners(pid: int) -> list[tuple[str, int]]:
+    """Return the addresses and ports on which a process listens, without those of its children."""
     if sys.platform == "linux":
         sockets = _read_socket_tables()
-        return [sockets[name] for name in _list_open_files(os.getpid()) if name in sockets]
-    return _list_addresses(psutil.Process())
+        return [sockets[name] for name in _list_open_files(pid) if name in sockets]
+    return _list_addresses(psutil.Process(pid))
 
 
 def find_own_addresses(listeners: Iterable[Listener], port: int, owners: Collection[int]) -> list[str]:

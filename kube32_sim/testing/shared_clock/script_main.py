@@ -1,0 +1,138 @@
+"""Prepare the process of a script, and run the script as `python` would. Each import here slows down every start."""
+
+from __future__ import annotations
+
+import _thread
+import builtins
+import os
+import pickle
+import signal
+import socket
+import sys
+import threading
+from _socket import socket as RawSocket  # noqa: N812
+from collections.abc import Callable
+from functools import partial
+from importlib.machinery import SourceFileLoader
+from json import dumps
+from pathlib import Path
+from types import ModuleType
+
+from kube32_sim.testing.isolation.guard import Guard
+from kube32_sim.testing.isolation.user_clusters import UserClusters
+from kube32_sim.testing.shared_clock import stdlib
+from kube32_sim.testing.shared_clock.failures import describe_failure, is_clean_exit
+from kube32_sim.testing.shared_clock.follower import AnsweringThread, FollowingTimeline
+from kube32_sim.testing.shared_clock.link import REPORTS_FILE, Launch, ReportKind, map_time
+from kube32_sim.testing.shared_clock.sockets import find_ready, wait_for_selector
+from kube32_sim.testing.shared_clock.threads import ThreadTable
+
+if sys.platform == "linux":
+    import fcntl
+
+Report = Callable[[ReportKind, str], None]
+
+
+def main() -> None:
+    """Run the script or the `-m` module in `sys.argv`."""
+    launch: Launch = pickle.load(sys.stdin.buffer)
+    reports = os.open(launch.directory / REPORTS_FILE, os.O_WRONLY | os.O_APPEND)
+
+    def report(kind: ReportKind, text: str) -> None:
+        os.write(reports, f"{dumps([kind, text])}\n".encode())
+
+    _end_with_parent(report)
+    _share_clock(launch)
+    if launch.isolation:
+        _isolate(*launch.isolation, report)
+    threading.excepthook = partial(_report_thread_error, report)
+    sys.modules["uvloop"] = None  # type: ignore[assignment]  # kopf would choose that loop, which holds the clock.
+    sys.modules["__main__"] = module = ModuleType("__main__")
+    vars(module)["__builtins__"] = builtins
+    del sys.argv[0]
+    script = None if sys.argv[0] == "-m" else Path(sys.argv[0])
+    sys.path[:0] = [str(script.resolve().parent if script else Path.cwd()), *launch.import_paths]
+    try:
+        if script:
+            _run_script(script)
+        elif problem := stdlib.run_main_module(sys.argv.pop(1)):
+            report("missing-module", problem)
+    except BaseException as error:
+        if not is_clean_exit(error):
+            kind: ReportKind = "crash" if isinstance(error, Exception) else "exit"
+            report(kind, describe_failure(error) + _suggest_module(error, script))
+        if sys.excepthook is sys.__excepthook__:
+            sys.excepthook = lambda *_: None  # The test's report would show the traceback twice.
+        raise
+
+
+def _end_with_parent(report: Report) -> None:
+    """Kill this process and its children once the pipe at its standard input closes, and give the script no input."""
+    pipe = os.dup(0)
+    with open(os.devnull, "rb") as nothing:
+        os.dup2(nothing.fileno(), 0)
+    if sys.platform == "linux":
+        # The kernel sends this signal even if the script is frozen, never releases the GIL or has called `exec`.
+        os.set_inheritable(pipe, True)
+        fcntl.fcntl(pipe, fcntl.F_SETOWN, -os.getpgrp())
+        fcntl.fcntl(pipe, fcntl.F_SETSIG, signal.SIGKILL)
+        fcntl.fcntl(pipe, fcntl.F_SETFL, os.O_ASYNC)
+        if find_ready([pipe], (), 0):  # It has closed already.
+            sys.exit(1)
+    else:
+        _thread.start_new_thread(_watch_parent, (pipe, report))
+
+
+def _watch_parent(pipe: int, report: Report) -> None:
+    # Windows cannot send SIGTERM to another process, so the parent writes a byte instead.
+    while os.read(pipe, 1):
+        signal.raise_signal(signal.SIGTERM)
+        report("signalled", "")
+    if sys.platform != "win32":  # There, a job object does this.
+        os.killpg(0, signal.SIGKILL)
+
+
+def _share_clock(launch: Launch) -> None:
+    connection: RawSocket
+    if sys.platform == "win32":
+        assert isinstance(launch.connection, bytes)
+        connection = socket.fromshare(launch.connection)
+    else:
+        connection = RawSocket(fileno=int(launch.connection))
+        os.set_inheritable(connection.fileno(), False)
+        os.register_at_fork(after_in_child=connection.close)
+    table = ThreadTable(FollowingTimeline(map_time(launch.directory)))
+    tracked = AnsweringThread(table, connection)
+    table.current.thread = table.threads[tracked.thread] = tracked
+    stdlib.patch_standard_library(table, wait_for_selector)
+    stdlib.join_threads_at_exit(tracked)
+    vars(_thread)["start_new_thread"] = stdlib.start_daemon_thread  # Scripts for MicroPython have no `threading`.
+
+
+def _isolate(clusters: UserClusters, kubeconfig: Path, report: Report) -> None:
+    guard = Guard(clusters, lambda: kubeconfig, partial(report, "warning"))
+    guard.record_refusal = partial(report, "refusal")
+    guard.backups.note_substitute = partial(report, "substitute")
+    guard.install()
+
+
+def _run_script(path: Path) -> None:
+    """Run a file in `__main__`. `runpy` would take that module away at its end, although threads may go on."""
+    namespace = vars(sys.modules["__main__"])
+    namespace.update(__file__=str(path), __loader__=SourceFileLoader("__main__", str(path)))
+    exec(compile(path.read_bytes(), path, "exec", dont_inherit=True), namespace)
+
+
+def _suggest_module(error: BaseException, script: Path | None) -> str:
+    """Return a line that names `-m` if a file of a package could not import something, and otherwise ""."""
+    if not (script and isinstance(error, ImportError) and script.with_name("__init__.py").exists()):
+        return ""
+    if error.name not in (None, script.parent.name):
+        return ""
+    module = f"{script.parent.name}.{script.stem}".removesuffix(".__main__")
+    return f'\nhint: this file is part of a package; run it with kube32.start("-m", "{module}")'
+
+
+def _report_thread_error(report: Report, args: threading.ExceptHookArgs) -> None:
+    if args.exc_value is not None and not isinstance(args.exc_value, SystemExit):
+        report("crash", describe_failure(args.exc_value))

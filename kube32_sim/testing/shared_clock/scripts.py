@@ -1,0 +1,250 @@
+"""Start, watch and stop the process of a script."""
+
+from __future__ import annotations
+
+import os
+import pickle
+import signal
+import socket
+import sys
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import ExitStack, suppress
+from io import FileIO  # A test may have mocked `open`, or any function that is imported by name here.
+from json import loads
+from pathlib import Path
+from shutil import rmtree
+from subprocess import PIPE, Popen
+from tempfile import mkdtemp
+from threading import Event, RLock
+
+import pytest
+
+import kube32_sim
+from kube32_sim.apimachinery.util.usage_errors import UsageValueError
+from kube32_sim.testing.isolation.plugin import ensure_isolation
+from kube32_sim.testing.options import add_warning
+from kube32_sim.testing.shared_clock.channels import send_without_delay
+from kube32_sim.testing.shared_clock.driver import Driver
+from kube32_sim.testing.shared_clock.link import REPORTS_FILE, Launch, ReportKind, ScriptLink
+from kube32_sim.testing.shared_clock.sockets import open_socket_pair
+from kube32_sim.testing.shared_clock.threads import POLL_SECONDS, Wait
+from kube32_sim.testing.shared_clock.timeline import get_real_time
+
+if sys.platform == "win32":
+    from kube32_sim.testing.windows_jobs import CREATE_SUSPENDED, kill_job, resume_in_job
+
+__tracebackhide__ = True
+
+GRACE_PERIOD = 30.0  # seconds of cluster time between SIGTERM and the kill, as for a pod
+
+# The child must import this copy of the package, which may be only on pytest's path. time-machine would import pytest
+# and dateutil if it could, which takes several times as long as the rest of the start.
+_BOOTSTRAP = "; ".join(
+    (
+        "import sys",
+        f"sys.path.insert(0, {str(Path(kube32_sim.__file__).parents[1])!a})",
+        "import kube32_sim",
+        "del sys.path[0]",
+        "hidden = {'pytest', 'dateutil'} - set(sys.modules)",
+        "sys.modules.update(dict.fromkeys(hidden))",
+        f"from {__package__}.script_main import main",
+        "list(map(sys.modules.pop, hidden))",
+        "main()",
+    )
+)
+
+
+def find_script(name: str, root: Path) -> Path:
+    """Look for a script in the current directory, as `python` would, and in pytest's root directory."""
+    if name.startswith("-"):
+        raise UsageValueError(f'cannot start {name}: pass the path of a script, or "-m" and then the name of a module')
+    paths = dict.fromkeys(directory / name for directory in (Path.cwd(), root))
+    found = list(filter(Path.is_file, paths))
+    if not found:
+        remedy = "" if Path(name).suffix == ".py" else f'; to run a module, call start("-m", "{Path(name).name}")'
+        raise UsageValueError(f"cannot start {name}: there is no script at {' or '.join(map(str, paths))}{remedy}")
+    if found[0].read_bytes() != found[-1].read_bytes():  # Testing the wrong copy would let a test pass falsely.
+        raise UsageValueError(f"cannot start {name}: {found[0]} and {found[-1]} differ; pass an absolute path")
+    return found[0]
+
+
+class RunningScript:
+    """A Python process that shares the clock. It writes to pytest's own output streams, so pytest captures that.
+
+    Args:
+        arguments: What would follow `python` in a command.
+        on_failure: Is called in any thread once `failure` has been set.
+
+    Attributes:
+        failure: Describes how the script has first failed, until a test has reported that.
+        missing_module: Python's reason, if it could not find the module of `-m`.
+    """
+
+    def __init__(
+        self,
+        driver: Driver,
+        config: pytest.Config,
+        *,
+        arguments: Sequence[str],
+        env: Mapping[str, str],
+        on_failure: Callable[[], None],
+    ) -> None:
+        self.name = arguments[1] if arguments[0] == "-m" else Path(arguments[0]).name
+        self.failure: str | None = None
+        self.missing_module: str | None = None
+        self._driver = driver
+        self._config = config
+        self._isolation = ensure_isolation(config)
+        self._on_failure = on_failure
+        self._has_failed = self._is_stopping = self._is_signalled = False
+        self._has_ended = Event()
+        self._lock = RLock()
+        self._partial_report = b""
+        with ExitStack() as cleanup, driver.table.use_real_waits():
+            self._launch(arguments, env, cleanup)
+            self._cleanup = cleanup.pop_all()
+        driver.add_script(self.link)
+
+    def __repr__(self) -> str:
+        return f"<program {self.name}>"
+
+    def _launch(self, arguments: Sequence[str], env: Mapping[str, str], cleanup: ExitStack) -> None:
+        directory = Path(mkdtemp(prefix="kube32-script-"))
+        cleanup.callback(rmtree, directory, ignore_errors=True)
+        self._reports = cleanup.enter_context(FileIO(directory / REPORTS_FILE, "w+"))
+        own_end, far_end = ends = open_socket_pair()
+        for end in ends:
+            send_without_delay(end)
+            cleanup.callback(end.close)
+        # With -P, a file such as operator.py in the current directory cannot replace a module that we import.
+        connection = self._spawn(["-u", "-P", "-c", _BOOTSTRAP, *arguments], {**os.environ, **env}, far_end)
+        cleanup.enter_context(self._process)
+        cleanup.callback(self._kill_processes)
+        self.link = ScriptLink(own_end, directory, name=self.name, pid=self._process.pid, check=self.check)
+        cleanup.callback(self.link.close)
+        self._driver.share_time(self.link)
+        import_paths = list(map(str, self._config.getini("pythonpath")))
+        self._write(pickle.dumps(Launch(directory, connection, import_paths, self._isolation.get_script_settings())))
+
+    def _write(self, data: bytes) -> None:
+        assert self._process.stdin is not None
+        with suppress(OSError, ValueError):  # The script has exited.
+            self._process.stdin.write(data)
+
+    def check(self) -> None:
+        """Act on the script's new reports, and on its exit."""
+        with self._lock:
+            if self._has_ended.is_set():
+                return
+            status = self._process.poll()  # Ask first, so that the reports of a script that has exited are complete.
+            *lines, self._partial_report = (self._partial_report + self._reports.readall()).split(b"\n")
+            for line in lines:
+                self._handle_report(*loads(line))
+            if status is None:
+                return
+            if status != 0:
+                self._fail(f"it exited with status {status}" if status > 0 else _describe_signal(-status))
+            self._cleanup.close()
+            self._has_ended.set()
+            self._driver.remove_script(self.link)
+
+    def _handle_report(self, kind: ReportKind, text: str) -> None:
+        match kind:
+            case "crash" if self._is_stopping:
+                add_warning(self._config, f"the program {self.name} crashed while it was being stopped:\n{text}")
+            case "crash" | "exit":
+                self._fail(text)
+            case "missing-module":
+                self.missing_module = text
+                self._fail(text)
+            case "refusal":
+                self._isolation.guard.record_refusal(text)
+            case "substitute":
+                self._isolation.guard.backups.note_substitute(text)
+            case "warning":
+                add_warning(self._config, text)
+            case "signalled":
+                self._is_signalled = True
+
+    def _fail(self, reason: str) -> None:
+        if not self._has_failed and not self._is_stopping:
+            self._has_failed = True
+            self.failure = f"the program {self.name} failed:\n{reason}"
+            self._on_failure()
+
+    def stop(self) -> None:
+        """Send SIGTERM, kill the script after 30 seconds of cluster time, and return once it has ended."""
+        try:
+            if self._begin_stop():
+                self._terminate()
+                with self._driver.allow_skipping():
+                    self._has_ended.wait(GRACE_PERIOD)
+        finally:
+            self.kill()
+
+    def kill(self) -> None:
+        """Kill the script and its children, and return once it has ended."""
+        if self._begin_stop():
+            self._kill_processes()
+            self._process.wait()
+            self.check()
+
+    def _begin_stop(self) -> bool:
+        """Record the failures up to now, excuse any later exit, and return whether the script is running."""
+        self.check()
+        self._is_stopping = True
+        return not self._has_ended.is_set()
+
+    if sys.platform != "win32":
+
+        def _spawn(self, arguments: list[str], env: dict[str, str], far_end: socket.socket) -> int | bytes:
+            # In its own group, the script's children can be killed with it, and Ctrl-C reaches only pytest.
+            descriptor = far_end.fileno()
+            self._process = Popen(
+                [sys.executable, *arguments], bufsize=0, env=env, stdin=PIPE, pass_fds=[descriptor], process_group=0
+            )
+            far_end.close()
+            return descriptor
+
+        def _terminate(self) -> None:
+            self._process.terminate()
+
+        def _kill_processes(self) -> None:
+            with suppress(OSError):  # All have ended.
+                os.killpg(self._process.pid, signal.SIGKILL)
+            self._process.kill()  # It may have left its group.
+
+    else:
+
+        def _spawn(self, arguments: list[str], env: dict[str, str], far_end: socket.socket) -> int | bytes:
+            # A virtual environment's python.exe only launches the interpreter. Bypass it, as multiprocessing does.
+            interpreter = vars(sys)["_base_executable"]
+            if interpreter != sys.executable:
+                env["__PYVENV_LAUNCHER__"] = sys.executable
+            self._process = Popen(
+                [interpreter, *arguments],
+                bufsize=0,
+                env={name.upper(): value for name, value in env.items()},
+                stdin=PIPE,
+                stdout=1,
+                stderr=2,
+                creationflags=CREATE_SUSPENDED,
+            )
+            self._job = resume_in_job(self._process.pid)
+            with far_end:
+                return far_end.share(self._process.pid)
+
+        def _terminate(self) -> None:
+            """Make the script raise SIGTERM itself, and hold the clock until it has."""
+            self._write(b"\0")
+            end = get_real_time() + GRACE_PERIOD
+            while not (self._is_signalled or self._has_ended.is_set()) and get_real_time() < end:
+                Wait().block(POLL_SECONDS)
+                self.check()
+
+        def _kill_processes(self) -> None:
+            kill_job(self._job)
+
+
+def _describe_signal(number: int) -> str:
+    return f"it was ended by signal {number} ({signal.strsignal(number)})"

@@ -1,0 +1,67 @@
+"""Count a thread as running while it handles a signal, and make `signal.pause` a wait that the clock knows."""
+
+from __future__ import annotations
+
+import signal
+import sys
+from functools import wraps
+from types import FrameType
+from typing import Any
+
+from kube32_sim.testing.shared_clock.threads import ThreadTable, Wait
+
+__tracebackhide__ = True
+
+
+class _Pause(Wait):
+    """A call of `signal.pause`."""
+
+
+class _Handler:
+    """Wraps a signal handler, which Python calls in the middle of the main thread's wait."""
+
+    def __init__(self, table: ThreadTable, original: Any) -> None:
+        self._table = table
+        self.original = original
+
+    def __call__(self, number: int, frame: FrameType | None) -> None:
+        tracked = self._table.current.thread
+        self._table.timeline.now()  # In a script, this moves the date.
+        if tracked is None or (wait := tracked.wait) is None:
+            self.original(number, frame)
+            return
+        with tracked.publish(None):
+            self.original(number, frame)
+            if isinstance(wait, _Pause):
+                wait.release()
+        wait.wake()  # A wait in the handler may have let this one's deadline pass.
+
+
+def _unwrap(handler: Any) -> Any:
+    return handler.original if isinstance(handler, _Handler) else handler
+
+
+def patch_signals(table: ThreadTable) -> None:
+    """Wrap the handlers that are set from now on, without their owners seeing that."""
+    set_handler, get_handler = signal.signal, signal.getsignal
+
+    @wraps(set_handler)
+    def set_wrapped_handler(signalnum: int, handler: Any) -> Any:
+        return _unwrap(set_handler(signalnum, _Handler(table, handler) if callable(handler) else handler))
+
+    @wraps(get_handler)
+    def get_original_handler(signalnum: int) -> Any:
+        return _unwrap(get_handler(signalnum))
+
+    vars(signal).update(signal=set_wrapped_handler, getsignal=get_original_handler)
+    if sys.platform != "win32":
+        pause = signal.pause
+
+        @wraps(pause)
+        def pause_on_clock() -> None:
+            if tracked := table.current.thread:
+                tracked.wait_for(_Pause(), None)
+            else:
+                pause()
+
+        signal.pause = pause_on_clock
