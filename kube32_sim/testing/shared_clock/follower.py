@@ -44,7 +44,9 @@ class AnsweringThread(TrackedThread):
         connection.setblocking(False)
         self._connection = connection
         self._children = ChildProcesses()
-        self._question = b""
+        self._question = self._answer_text = b""
+        self._answer = Answer()
+        self._described_waits: dict[TrackedThread, Wait | None] = {}
         self._known_lead = table.timeline.lead
         self._no_sockets = SocketWait(self, (), (), ())
 
@@ -78,18 +80,27 @@ class AnsweringThread(TrackedThread):
     def _answer_if_idle(self) -> None:
         question, table = self._question, self.table
         waits = table.read_waits()
-        published = list(filter(None, waits.values()))
-        if len(published) < len(waits) or not table.join_ending_threads(MAX_BLOCK):
+        if not all(waits.values()):
             return
+        # Most questions find a script as the last one left it, and in a fleet they are most of the cost of a skip.
+        if waits != self._described_waits or table.version != self._answer.version or self._answer.child:
+            if not table.join_ending_threads(MAX_BLOCK):
+                return
+            self._describe(waits)
+        if question and not table.find_busy_thread(waits):
+            self._question, table.driver_wait = b"", None
+            with suppress(OSError):  # The pytest process has ended.
+                RawSocket.sendall(self._connection, question + self._answer_text)
+
+    def _describe(self, waits: dict[TrackedThread, Wait | None]) -> None:
+        published = list(filter(None, waits.values()))
         outside = [channel for wait in published for channel in wait.channels if not channel.is_internal()]
-        answer = Answer(
-            version=table.version,
+        self._answer = Answer(
+            version=self.table.version,
             deadline=min(wait.deadline for wait in published),
             child=describe_child(list_running_children()) if self._children.is_any_running() else None,
             own_ends=list_own_ends(),
             outside=[(channel.describe_peer(), channel.far_ends) for channel in outside],
         )
-        if question and not table.find_busy_thread(waits):
-            self._question, table.driver_wait = b"", None
-            with suppress(OSError):  # The pytest process has ended.
-                RawSocket.sendall(self._connection, b"%s%s\n" % (question, dumps(answer).encode()))
+        self._answer_text = f"{dumps(self._answer)}\n".encode()
+        self._described_waits = waits

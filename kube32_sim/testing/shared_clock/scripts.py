@@ -78,6 +78,7 @@ class RunningScript:
     Attributes:
         failure: Describes how the script has first failed, until a test has reported that.
         missing_module: Python's reason, if it could not find the module of `-m`.
+        ending: Describes an end that is no failure, but may explain one of the test.
     """
 
     def __init__(
@@ -92,6 +93,7 @@ class RunningScript:
         self.name = arguments[1] if arguments[0] == "-m" else Path(arguments[0]).name
         self.failure: str | None = None
         self.missing_module: str | None = None
+        self.ending: str | None = None
         self._driver = driver
         self._config = config
         self._isolation = ensure_isolation(config)
@@ -144,6 +146,8 @@ class RunningScript:
                 return
             if status != 0:
                 self._fail(f"it exited with status {status}" if status > 0 else _describe_signal(-status))
+            elif not self._is_stopping:
+                self.ending = "has exited by itself, with status 0"
             self._cleanup.close()
             self._has_ended.set()
             self._driver.remove_script(self.link)
@@ -178,7 +182,8 @@ class RunningScript:
             if self._begin_stop():
                 self._terminate()
                 with self._driver.allow_skipping():
-                    self._has_ended.wait(GRACE_PERIOD)
+                    if not self._has_ended.wait(GRACE_PERIOD):
+                        self.ending = f"was killed, because it was still running {GRACE_PERIOD:g}s after SIGTERM"
         finally:
             self.kill()
 

@@ -71,6 +71,34 @@ def production(suite: Suite, monkeypatch: pytest.MonkeyPatch, tls: bool) -> Iter
         assert cluster.kubeconfig.read_bytes() == content
 
 
+def test_script_of_start_is_isolated(suite: Suite, production: Kube32) -> None:
+    suite.write(
+        script="from helpers import *; exec(sys.argv[1])",
+        test_it="""
+        from helpers import *
+
+        @pytest.mark.xfail
+        def test_caught_connection(kube32):
+            kube32.start("script.py", "import time; time.sleep(1000); try_to_reach(); time.sleep(1e6)")
+            kube32.advance("1h")
+
+        def test_subprocess_argument(kube32):
+            kube32.start("script.py", "subprocess.run(['kubectl', 'get', 'secrets', '--kubeconfig=.kube/config'])")
+
+        def test_subprocess_without_variable(kube32):
+            kube32.start("script.py", "del os.environ['KUBECONFIG']; subprocess.run(['kubectl', 'get', 'secrets'])")
+            kube32.advance("1h")
+            assert kube32.requests("list", "secrets")
+
+        def test_variable(kube32):
+            kube32.start("script.py", f"assert server() == {kube32.url!r}", env={"KUBECONFIG": ".kube/config"})
+        """,
+    )
+    result = suite.run("-okube32_clock=shared")
+    result.assert_outcomes(failed=2, passed=2)
+    result.stdout.fnmatch_lines([REFUSAL.format(production), "*a subprocess was given the kubeconfig of*"])
+
+
 LIFETIMES = """
 from helpers import *
 from unittest import mock
