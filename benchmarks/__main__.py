@@ -113,8 +113,17 @@ def build_parser() -> argparse.ArgumentParser:
 
 async def run(names: Sequence[str], quick: bool) -> tuple[list[Measurement], list[str]]:
     """Run the named benchmarks and return their measurements and error messages."""
-    bench = Bench(quick)
-    results, failed = [], []
+    results: list[Measurement] = []
+    failed = []
+
+    def add_result(result: Measurement) -> None:
+        if result not in results:
+            results.append(result)
+            print(
+                f"{result.title}: {format_value(result.value, result.unit)}  {result.note}", file=sys.stderr, flush=True
+            )
+
+    bench = Bench(quick, add_result)
     try:
         for name in names:
             try:
@@ -124,12 +133,7 @@ async def run(names: Sequence[str], quick: bool) -> tuple[list[Measurement], lis
                 print(failed[-1], file=sys.stderr, flush=True)
                 continue
             for result in measured:
-                print(
-                    f"{result.title}: {format_value(result.value, result.unit)}  {result.note}",
-                    file=sys.stderr,
-                    flush=True,
-                )
-            results += measured
+                add_result(result)
     finally:
         await bench.close()
     return results, failed

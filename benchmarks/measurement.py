@@ -79,9 +79,15 @@ async def measure_lowest_cost(runs: int, measure: Callable[[int], Awaitable[Load
 
 @dataclass
 class Bench:
-    """The context passed to every benchmark. `quick` shortens the runs for smoke tests."""
+    """The context passed to every benchmark.
+
+    Attributes:
+        quick: Shortens the runs for smoke tests.
+        on_result: Shows a result of a long benchmark before that has returned.
+    """
 
     quick: bool
+    on_result: Callable[[Measurement], None] = lambda _: None
     processes: ProcessManager = field(default_factory=ProcessManager)
     _baseline: Process | None = None
 
