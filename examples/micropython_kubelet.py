@@ -2,6 +2,7 @@
 
 Connect the board to your network, then call `Kubelet("192.168.1.20:6443", "desk").run()`. On a computer, run
 `micropython micropython_kubelet.py 127.0.0.1:6443 desk`. This is tested on the Unix port, and has not run on hardware.
+The script also runs in CPython, so that `kube32.start` can test it on the shared clock.
 
 Each pod is reported as Running and logs one line. Put your own code in `start` and `stop`, and report that a pod has
 succeeded or failed in `get_exit_code`.
@@ -15,6 +16,7 @@ import socket
 import sys
 import time
 
+IS_MICROPYTHON = sys.implementation.name == "micropython"
 MEMORY = 256 * 1024  # bytes that this node offers to pods
 TIMEOUT = 5  # seconds; a request that hangs must not outlast the Lease
 UNITS = {"": 1, "k": 10**3, "M": 10**6, "G": 10**9, "Ki": 2**10, "Mi": 2**20, "Gi": 2**30}
@@ -48,6 +50,16 @@ def read_response(stream):
     return status, body
 
 
+def exchange(connection, request):
+    """Send a request and return its response. Only in MicroPython is a socket also a stream."""
+    if IS_MICROPYTHON:
+        connection.write(request)
+        return read_response(connection)
+    connection.sendall(request)
+    with connection.makefile("rb") as stream:
+        return read_response(stream)
+
+
 class Kubelet:
     """The node agent of one board.
 
@@ -70,7 +82,8 @@ class Kubelet:
 
     def send(self, method, path, body=None, tolerate=()):
         """Send a request, and return the decoded answer to a GET, or else the status code."""
-        gc.collect()  # Collecting early keeps the small heap from fragmenting.
+        if IS_MICROPYTHON:
+            gc.collect()  # Collecting early keeps the small heap from fragmenting.
         data = json.dumps(body).encode() if body else b""
         head = f"{method} {path} HTTP/1.1\r\nHost: {self.server}\r\nContent-Length: {len(data)}\r\n"
         head += "Content-Type: application/json\r\nUser-Agent: kubelet/v1.33.0\r\nConnection: close\r\n"
@@ -81,8 +94,7 @@ class Kubelet:
         try:
             connection.settimeout(TIMEOUT)
             connection.connect(address)
-            connection.write(head.encode() + b"\r\n" + data)
-            status, answer = read_response(connection)
+            status, answer = exchange(connection, head.encode() + b"\r\n" + data)
         finally:
             connection.close()  # A board has only a few sockets.
         if status >= 300 and status not in tolerate:
