@@ -50,22 +50,47 @@ def test_readme_tests_pass_on_the_shared_clock(suite: Suite) -> None:
     suite.run().assert_outcomes(passed=3)
 
 
-def write_kubelet_guide_project(suite: Suite, *, interval: str) -> None:
+def write_kubelet_guide_project(suite: Suite, old: str = "", new: str = "") -> None:
+    """Write the guide's files, with one change in the script."""
     [settings] = blocks(KUBELET_GUIDE, "ini")
-    renewals, methods = blocks(KUBELET_GUIDE, "python")
+    half_hour, power_cut, methods = blocks(KUBELET_GUIDE, "python")
+    script = (CLONE / "examples/esp32_kubelet.py").read_text(encoding="utf-8")
+    assert old in script
     suite.settings(settings)
-    suite.write(test_renewals=renewals.replace('"--interval", "1"', f'"--interval", "{interval}"'), test_calls=methods)
-    shutil.copy(CLONE / "examples/esp32_kubelet.py", suite.home)
+    suite.write(test_board=half_hour + power_cut, test_calls=methods, esp32_kubelet=script.replace(old, new))
 
 
-def test_kubelet_guide_passes_a_script_that_renews_in_time(suite: Suite) -> None:
-    write_kubelet_guide_project(suite, interval="1")
-    suite.run("-pno:asyncio").assert_outcomes(passed=2)
+def test_kubelet_guide_passes_the_example(suite: Suite) -> None:
+    write_kubelet_guide_project(suite)
+    suite.run("-pno:asyncio").assert_outcomes(passed=3, warnings=0)
 
 
-def test_kubelet_guide_fails_a_script_that_renews_too_slowly(suite: Suite) -> None:
-    write_kubelet_guide_project(suite, interval="4")
-    result = suite.run("-pno:asyncio", "test_renewals.py")
+def test_kubelet_guide_passes_the_micropython_example(suite: Suite) -> None:
+    write_kubelet_guide_project(suite)
+    tests = (suite.home / "test_board.py").read_text(encoding="utf-8").replace(', "--interval", "1"', "")
+    suite.write(test_board=tests.replace('"--server", ', "").replace('"--name", ', ""))
+    shutil.copy(CLONE / "examples/micropython_kubelet.py", suite.home / "esp32_kubelet.py")
+    suite.run("-pno:asyncio", "test_board.py").assert_outcomes(passed=2, warnings=0)
+
+
+def test_kubelet_guide_fails_a_script_that_leaks_memory(suite: Suite) -> None:
+    write_kubelet_guide_project(suite, "self.running = running", "self.running |= running")
+    result = suite.run("-pno:asyncio", "-k", "half_hour")
+    result.assert_outcomes(failed=1)
+    result.stdout.fnmatch_lines(["*Insufficient memory*"])
+
+
+def test_kubelet_guide_fails_a_script_that_forgets_its_pods_at_a_reboot(suite: Suite) -> None:
+    write_kubelet_guide_project(suite, 'phase not in ("Succeeded", "Failed")', 'phase == "Pending"')
+    result = suite.run("-pno:asyncio", "-k", "power_cut")
+    result.assert_outcomes(failed=1)
+    result.stdout.fnmatch_lines(["> *assert * == free*"])
+
+
+@pytest.mark.parametrize(("old", "new"), [("timeout=3", "timeout=20"), ("HEARTBEAT = 5", "HEARTBEAT = 20")])
+def test_kubelet_guide_fails_a_script_that_renews_too_late(suite: Suite, old: str, new: str) -> None:
+    write_kubelet_guide_project(suite, old, new)
+    result = suite.run("-pno:asyncio", "-k", "half_hour")
     result.assert_outcomes(failed=1)
     result.stdout.fnmatch_lines(["E *assert 'NodeNotReady' not in*"])
     [quote] = (block for block in blocks(KUBELET_GUIDE, "text") if block.startswith("hint:"))
