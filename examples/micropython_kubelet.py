@@ -156,7 +156,8 @@ class Kubelet:
             self.send("DELETE", path + "?gracePeriodSeconds=0", tolerate=[404])
 
     def start(self, path, uid, container):
-        """Report a pod's log and status, and reserve its memory."""
+        """Reserve a pod's memory, and report its log and status."""
+        self.running[uid] = requested_memory(container)  # A report can arrive although its response is lost.
         self.sequence += 1
         line = {"epoch": self.epoch, "seq": self.sequence, "m": "hello from " + self.name}
         self.send("POST", path + "/log", line, tolerate=[404])
@@ -170,7 +171,6 @@ class Kubelet:
             "containerStatuses": [state],
         }
         self.send("PATCH", path + "/status", {"status": status}, tolerate=[404])
-        self.running[uid] = requested_memory(container)
 
     def get_exit_code(self, pod):
         """Return None while a pod's program runs, and then 0 if it has succeeded or another number if it has failed.
