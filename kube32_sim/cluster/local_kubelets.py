@@ -2,7 +2,7 @@
 
 The kubelet of a Node that a user wrote, with the runs-as annotation, belongs to that Node's UID. A kubelet that a count
 in `--nodes` asks for registers its own Node, and belongs to the name, as a real one does. It is removed only if its
-Node is deleted while it is off, or is replaced by an annotated one.
+Node is deleted while it is off, or is replaced by an annotated one or by that of another client.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.users import build_node_user
 from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.apimachinery.util.tasks import cancel_and_wait
-from kube32_sim.apis.core.node_state import get_runs_as, get_simulated_node_type, is_node_ready
+from kube32_sim.apis.core.node_state import get_node_type_name, get_runs_as, get_simulated_node_type, is_node_ready
 from kube32_sim.apis.sim.annotations import RUNS_AS, TAKEN_OVER, get_node_fault
 from kube32_sim.apiserver.loopback import LocalClient
 from kube32_sim.cluster.profile import Profile
@@ -149,8 +149,10 @@ class LocalKubelets:
                     has_run = get_simulated_node_type(node) or is_node_ready(node) or not node_type.is_fully_specified
                     yield name, node_type, "adopt" if has_run else "boot"
             elif kind := self._counted.get(name):
+                if stored is not None and not stored.summarize(get_simulated_node_type):
+                    continue  # Another client has registered this name.
                 # A snapshot can bring back the Node of a removed board.
-                is_registered = stored is not None and stored.summarize(get_simulated_node_type) == kind
+                is_registered = stored is not None and stored.summarize(get_node_type_name) == kind
                 if is_registered or self._format_removal_key(name) not in self._records:
                     yield name, replace(node_types[kind], control_plane=name == self._control_plane), "register"
 
@@ -159,7 +161,9 @@ def _ends_counted_node(old: StoredObject | None, new: StoredObject | None) -> bo
     """Return whether the creation, deletion or replacement of a Node ends a kubelet that `--nodes` counts."""
     if _read_runs_as(old) is not None or _read_runs_as(new) is not None:
         return True
-    return new is None and old is not None and get_node_fault(old.get_object()).silences_node
+    if new is not None:
+        return not new.summarize(get_simulated_node_type)
+    return old is not None and get_node_fault(old.get_object()).silences_node
 
 
 def _is_taken_over(stored: StoredObject) -> bool:

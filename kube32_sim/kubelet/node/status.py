@@ -12,7 +12,7 @@ from kube32_sim.apimachinery.clock.timestamps import format_rfc3339, format_rfc3
 from kube32_sim.apimachinery.errors import ApiError, already_exists
 from kube32_sim.apimachinery.meta import strip_managed_fields
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.core.node_state import LEASE_NAMESPACE, is_node_ready
+from kube32_sim.apis.core.node_state import LEASE_NAMESPACE, has_simulated_kubelet, is_node_ready
 from kube32_sim.apis.core.pod.requests import Amounts
 from kube32_sim.apis.sim.annotations import NO_FAULT, NodeFault, get_node_fault, validate_sim_annotations
 from kube32_sim.client import LEASES, NODES, Client, HeartbeatClient, WatchEvent
@@ -77,7 +77,7 @@ class NodeStatusManager:
 
     @property
     def fault(self) -> NodeFault:
-        """The fault in the Node's annotation."""
+        """The fault in the Node's annotation, or `stopped` if another client has registered the node's name."""
         return self.state.fault
 
     async def register(self, free: Amounts, *, may_create: bool) -> None:
@@ -341,6 +341,9 @@ class NodeStatusManager:
 
         A revision older than the cached one is ignored, unless `rolled_back` indicates that the store reverted to it.
         """
+        if node["metadata"]["uid"] != self.state.uid and not has_simulated_kubelet(node):
+            self._yield_name()
+            return
         same_node = self.node is not None and self.node["metadata"]["uid"] == node["metadata"]["uid"]
         if same_node and not rolled_back and _get_revision(node) < _get_revision(self.node):
             return  # The watch already delivered a newer version.
@@ -367,11 +370,24 @@ class NodeStatusManager:
             self.state.reported = None
             self._on_change()
 
+    def _yield_name(self) -> None:
+        """Switch the node off, so that it does not do the work of the client that has registered its name."""
+        if not self.state.is_displaced:
+            log.info("node %s is no longer simulated, because another client has registered its name", self.name)
+            self.state.is_displaced = True
+            self._set_node(None)
+            self._on_change()
+
     def _set_node(self, node: JsonObject | None) -> None:
         """Cache the Node and its fault, and prepare its heartbeat writer."""
         self.state.heartbeat_revision = 0
         self.state.node = node and strip_managed_fields(node)
-        self.state.fault = get_node_fault(node) if node is not None else NO_FAULT
+        if node is None:
+            self.state.fault = NodeFault("stopped") if self.state.is_displaced else NO_FAULT
+        else:
+            self.state.uid = node["metadata"]["uid"]
+            self.state.is_displaced = False
+            self.state.fault = get_node_fault(node)
         self._node_heartbeat = None
         if node is None or self.state.reported is None or not self._heartbeats:
             return

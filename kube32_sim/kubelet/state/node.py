@@ -18,6 +18,8 @@ class NodeState:
 
     Attributes:
         node: None until the node is registered, and after it is deleted.
+        uid: The UID of the kubelet's Node, even after that is deleted.
+        is_displaced: Another client has registered the node's name, so the node is off until its own Node returns.
         fault: The fault in the Node's annotation. The kubelet applies it in its next round.
         watch_revision: The revision of the last watch event.
         heartbeat_revision: The revision of the last routine heartbeat, which the watch does not deliver.
@@ -30,6 +32,8 @@ class NodeState:
     """
 
     node: JsonObject | None = None
+    uid: str = ""
+    is_displaced: bool = False
     lease: JsonObject | None = None
     fault: NodeFault = NO_FAULT
     watch_revision: int = 0

@@ -61,4 +61,6 @@ def list_simulated_types(options: ServeOptions, store: Store, node_types: Mappin
         node = stored.get_object()
         if get_runs_as(node) is not None and (node_type := resolve_node_type(node, node_types)):
             types[stored.name] = node_type.name
+        elif not get_simulated_node_type(node):
+            types.pop(stored.name, None)  # Another client may have registered a counted node's name.
     return list(types.values())

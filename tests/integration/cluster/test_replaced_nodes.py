@@ -102,6 +102,36 @@ async def test_board_that_was_deleted_while_off_leaves_its_name_to_another_kubel
     assert not is_node_ready(await cluster.client.get(NODES, "", NAME))
 
 
+async def register_script(cluster):
+    await cluster.client.delete(NODES, "", NAME)
+    status = {"allocatable": {"memory": "256Ki"}, "conditions": [{"type": "Ready", "status": "True"}]}
+    await cluster.client.create(NODES, "", {"metadata": {"name": NAME}, "status": status})
+
+
+@pytest.mark.parametrize("restarts", [False, True])
+async def test_deleted_board_does_not_work_for_the_client_that_registers_its_name(server, restarts):
+    await register_script(server.cluster)
+    cluster = await server.restart() if restarts else server.cluster
+    await cluster.client.create(PODS, "default", pod("p", spec={"nodeName": NAME}))
+    await cluster.advance("2m")
+    script = await cluster.client.get(NODES, "", NAME)
+    assert not is_node_ready(script)
+    assert script["status"]["allocatable"] == {"memory": "256Ki"}
+    assert (await cluster.client.get(PODS, "default", "p"))["status"]["phase"] == "Pending"
+
+
+async def test_displaced_board_stays_away_until_its_own_node_is_put_back(server):
+    export = await server.cluster.client.get(NODES, "", NAME)
+    del export["metadata"]["resourceVersion"]
+    await register_script(server.cluster)
+    await server.cluster.client.delete(NODES, "", NAME)
+    await server.cluster.settle()
+    cluster = await server.restart()
+    assert (await cluster.client.list(NODES)).items == []
+    await cluster.client.create(NODES, "", export)
+    assert await read_board(cluster) == C3
+
+
 async def test_counted_board_that_was_deleted_while_on_registers_again_after_a_restart(tmp_path):
     async with RestartableCluster(tmp_path, nodes="esp32-c3=1") as server:
         await server.cluster.client.delete(NODES, "", NAME)

@@ -128,10 +128,11 @@ class Scenario:
 
     async def delete_node(self) -> None:
         name = self.random_node()
+        spec = (await self.client.get(NODES, "", name))["spec"]
         await self.client.delete(NODES, "", name)
         if self.rng.random() < 0.7:
             await self.advance(self.rng.choice((0.0, 0.3, 20.0)))
-            await self.client.create(NODES, "", node(name))
+            await self.client.create(NODES, "", node(name) | {"spec": {"providerID": spec["providerID"]}})
 
     async def create_pod(self) -> None:
         self.pods += 1

@@ -251,12 +251,27 @@ async def test_deleted_node_is_not_recreated_by_kubelet(harness: KubeletHarness)
     await harness.clock.advance(60.0)
     assert (await harness.client.list(NODES)).items == []
     bare = {"apiVersion": "v1", "kind": "Node", "metadata": {"name": NODE, "labels": node["metadata"]["labels"]}}
-    await harness.client.create(NODES, "", bare)
+    await harness.client.create(NODES, "", bare | {"spec": node["spec"]})
     await harness.clock.settle()
     assert (await harness.node())["status"]["nodeInfo"] == node["status"]["nodeInfo"]
     await harness.clock.advance(5.0)
     lease = await harness.client.get(LEASES, "kube-node-lease", NODE)
     assert lease["metadata"]["ownerReferences"][0]["uid"] == (await harness.node())["metadata"]["uid"]
+
+
+async def test_kubelet_is_off_while_another_client_has_its_name(harness: KubeletHarness) -> None:
+    own = {"metadata": {"name": NODE}, "spec": (await harness.node())["spec"]}
+    await harness.client.delete(NODES, "", NODE)
+    foreign = await harness.client.create(NODES, "", {"metadata": {"name": NODE}})
+    spec = {"nodeName": NODE, "containers": [{"name": "c", "image": "app"}]}
+    await harness.client.create(PODS, "default", {"metadata": {"name": "p"}, "spec": spec})
+    await harness.clock.advance(10.0)
+    assert await harness.node() == foreign
+    assert (await harness.client.get(PODS, "default", "p"))["status"]["phase"] == "Pending"
+    await harness.client.delete(NODES, "", NODE)
+    await harness.client.create(NODES, "", own)
+    await harness.clock.advance(10.0)
+    assert (await harness.client.get(PODS, "default", "p"))["status"]["phase"] == "Running"
 
 
 async def test_kubelet_restores_ready_condition_immediately(harness: KubeletHarness) -> None:

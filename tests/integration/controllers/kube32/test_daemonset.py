@@ -101,6 +101,7 @@ async def test_pod_stays_when_node_is_cordoned(env: ClusterEnv):
 async def test_pod_is_deleted_and_recreated_with_its_node(env: ClusterEnv):
     owner = await create(env)
     before = await running_on(env, owner, *env.nodes)
+    spec = (await env.client.get(NODES, "", env.nodes[0]))["spec"]
     await env.client.delete(NODES, "", env.nodes[0])
     await env.wait(env.timings.reconcile)
     assert (await by_node(env, owner)).keys() == {env.nodes[1]}
@@ -110,7 +111,9 @@ async def test_pod_is_deleted_and_recreated_with_its_node(env: ClusterEnv):
     assert [event["message"] for event in await events_of(env, "agent", "SuccessfulDelete")] == [
         f"Deleted pod: {before[env.nodes[0]]['metadata']['name']}"
     ]
-    await env.client.create(NODES, "", {"metadata": {"name": env.nodes[0], "labels": {HOSTNAME: env.nodes[0]}}})
+    await env.client.create(
+        NODES, "", {"metadata": {"name": env.nodes[0], "labels": {HOSTNAME: env.nodes[0]}}, "spec": spec}
+    )
     after = await running_on(env, owner, *env.nodes)
     assert after[env.nodes[0]]["metadata"]["uid"] != before[env.nodes[0]]["metadata"]["uid"]
     assert after[env.nodes[1]]["metadata"]["uid"] == before[env.nodes[1]]["metadata"]["uid"]

@@ -186,9 +186,10 @@ async def test_recreated_node_gets_fresh_timeout(empty_env: ClusterEnv, lost: bo
 
 @pytest.mark.rule("N3")
 async def test_kubelet_adopts_recreated_node(env: ClusterEnv) -> None:
+    spec = (await node_of(env, "esp32-node-01"))["spec"]
     await env.client.delete(NODES, "", "esp32-node-01")
     await env.wait(30)
-    await env.client.create(NODES, "", {"metadata": {"name": "esp32-node-01"}})
+    await env.client.create(NODES, "", {"metadata": {"name": "esp32-node-01"}, "spec": spec})
     await env.wait(60)
     assert is_ready(await node_of(env, "esp32-node-01"))
     assert [event["reason"] for event in await events_of(env, "esp32-node-01")].count("NodeNotReady") == 0

@@ -255,9 +255,10 @@ async def test_pods_bound_to_nonexistent_node_are_failed_and_deleted(sim: Upstre
 async def test_pods_keep_running_if_node_is_recreated_in_time(sim: UpstreamCluster) -> None:
     await sim.create(PODS, pod("p", spec={"nodeName": "linux-0"}), wait=30)
     before = await sim.client.get(PODS, "default", "p")
+    spec = (await sim.client.get(NODES, "", "linux-0"))["spec"]
     await sim.client.delete(NODES, "", "linux-0")
     await sim.advance(30)
-    await sim.create(NODES, {"metadata": {"name": "linux-0"}}, wait=200)
+    await sim.create(NODES, {"metadata": {"name": "linux-0"}, "spec": spec}, wait=200)
     after = await sim.client.get(PODS, "default", "p")
     assert (after["metadata"]["uid"], after["status"]["phase"]) == (before["metadata"]["uid"], "Running")
     assert after["status"]["containerStatuses"] == before["status"]["containerStatuses"]
