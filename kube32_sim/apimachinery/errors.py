@@ -12,11 +12,12 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from contextvars import ContextVar
 from dataclasses import dataclass
-from typing import Any, Literal
+from typing import Any, Literal, NamedTuple
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.floats import format_float
 
+TOO_MANY_REQUESTS_MESSAGE = "Too many requests, please try again later."
 MAX_FIELD_ERRORS = 1000  # per object, so that a body full of invalid items cannot exhaust CPU and memory
 MAX_ERROR_TEXT_LENGTH = 1 << 20  # total characters; a single error can quote an entire list
 # Limits on a Status, in characters. Even with JSON escapes, they keep an error response below 1 MiB.
@@ -149,6 +150,13 @@ def too_long(field: str, maximum: int) -> FieldError:
     return FieldError("FieldValueTooLong", field, f"Too long: may not be more than {maximum} bytes")
 
 
+class PlainError(NamedTuple):
+    """An error response whose content type is text/plain."""
+
+    code: int
+    text: str
+
+
 class ApiError(Exception):
     """An error that is returned to the client as a `Status` object.
 
@@ -160,11 +168,13 @@ class ApiError(Exception):
         warnings: Messages to send in Warning headers.
         limit: If the request exceeded a server limit, the name of that limit, which is usually a flag. Otherwise "".
         denied_by: Whether an exceeded ResourceQuota or an admission webhook denied the request. A Status lacks this.
+        plain: What kube-apiserver sends instead of a Status, if this error arises outside a request's handler.
     """
 
     warnings: Sequence[str] = ()
     limit = ""
     denied_by: Literal["quota", "webhook"] | None = None
+    plain: PlainError | None = None
 
     def __init__(
         self,
@@ -340,12 +350,17 @@ def too_many_requests(message: str, retry_after: int = 1, limit: str = "") -> Ap
     headers = [("Retry-After", str(retry_after))]
     error = ApiError(429, "TooManyRequests", message, {"retryAfterSeconds": retry_after}, headers)
     error.limit = limit
+    error.plain = PlainError(429, f"{TOO_MANY_REQUESTS_MESSAGE}\n")
     return error
 
 
 def timeout() -> ApiError:
     """Return a 504 for a request that exceeded its timeout."""
-    return ApiError(504, "Timeout", "Timeout: request did not complete within the allotted timeout", {})
+    error = ApiError(504, "Timeout", "Timeout: request did not complete within the allotted timeout", {})
+    # kube-apiserver's timeout filter bypasses the serializer, which would add the kind and the content type.
+    status = {key: value for key, value in error.to_status().items() if key not in ("kind", "apiVersion")}
+    error.plain = PlainError(504, json.dumps(status, separators=(",", ":")) + "\n")
+    return error
 
 
 def generate_name_conflict(group: str, plural: str, name: str) -> ApiError:

@@ -102,6 +102,7 @@ def build_handlers(
         request_filter=StrictFilter(registry, non_resource_handler) if profile.api.strict else None,
         intercept_non_resource=fault_middleware.intercept_non_resource,
         observe_refusal=reports.observe_refusal,
+        plain_errors=profile.api.plain_errors,
     )
     handler.warning_log = simulation.warning_log
     return handler, non_resource_handler

@@ -45,6 +45,7 @@ class ApiRules:
         skip_simulated_webhooks: Skip an admission webhook, with a warning, if its backends are ready simulated pods.
         system_config_maps: Publish kube-apiserver's ConfigMaps in kube-system.
         token_volumes: ServiceAccount admission adds the token volume to pods.
+        plain_errors: Errors that arise outside a request's handler, such as the 429 of an overload, are plain text.
     """
 
     lenient: bool
@@ -59,6 +60,7 @@ class ApiRules:
     system_config_maps: bool = False
     token_volumes: bool = False
     kube32_group: bool = False
+    plain_errors: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -118,6 +120,7 @@ KUBERNETES = Profile(
         skip_simulated_webhooks=True,
         system_config_maps=True,
         token_volumes=True,
+        plain_errors=True,
         computed_endpoints=False,
         quota_in_admission=True,
         lenient=False,

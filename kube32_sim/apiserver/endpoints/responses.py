@@ -113,6 +113,7 @@ GZIP_THRESHOLD = 128 << 10  # as in upstream, only larger responses are compress
 OFFLOAD_THRESHOLD = 64 << 10  # larger bodies are encoded and compressed in a thread
 MAX_TOTAL_WARNING_LENGTH = 4096
 MAX_WARNING_LENGTH = 256  # applies only if the total is exceeded, as in upstream
+PLAIN_TEXT = "text/plain; charset=utf-8"
 JSON_HEADERS = ((hdrs.CONTENT_TYPE, negotiation.JSON), (hdrs.CACHE_CONTROL, "no-cache, private"))
 
 
@@ -161,6 +162,14 @@ def build_warning_header(text: str) -> tuple[str, str]:
 def encode_status(error: ApiError) -> bytes:
     """Serialize an error as a compact JSON Status with a final newline."""
     return orjson.dumps(error.to_status(), option=orjson.OPT_APPEND_NEWLINE)
+
+
+def build_error_response(error: ApiError, accept: str = "", *, plain_errors: bool) -> web.Response:
+    """Build a response with the error's Status or, if `plain_errors` is set, with its plain form if it has one."""
+    if plain_errors and error.plain is not None:
+        return build_response(error.plain.text.encode(), error.plain.code, PLAIN_TEXT, extra=error.headers)
+    content_type = negotiation.negotiate_error(accept).content_type
+    return build_response(encode_status(error), error.code, content_type, extra=error.headers)
 
 
 def build_plain_not_found_response() -> web.Response:

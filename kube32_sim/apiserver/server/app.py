@@ -83,7 +83,7 @@ class _LimitEnforcingServer(web.Server):
             request_factory=build_request_factory(handler, clock, limits.max_request_body_bytes),
             handler_cancellation=True,
         )
-        self._tracker = ConnectionTracker(limits, handler.rejections)
+        self._tracker = ConnectionTracker(limits, handler.rejections, plain_errors=handler.plain_errors)
         url = limits.max_url_bytes
         headers = limits.max_header_bytes
         self._settings: dict[str, Any] = {

@@ -10,15 +10,15 @@ import asyncio
 import socket
 from collections.abc import Iterable
 from contextlib import suppress
-from typing import Any
+from http import HTTPStatus
+from typing import Any, cast
 
 from aiohttp import StreamReader, web
 from aiohttp.http_exceptions import InvalidHeader, LineTooLong
 
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.apimachinery.serializer import negotiation
-from kube32_sim.apiserver.endpoints.responses import encode_status
+from kube32_sim.apiserver.endpoints.responses import build_error_response
 from kube32_sim.apiserver.filters.rejections import RejectionCounter
 from kube32_sim.options import Limits, format_flag_name
 
@@ -32,7 +32,8 @@ _END_OF_HEADERS = b"\r\n\r\n"
 class ConnectionTracker:
     """Tracker that counts a server's connections and enforces their header timeout."""
 
-    def __init__(self, limits: Limits, rejections: RejectionCounter) -> None:
+    def __init__(self, limits: Limits, rejections: RejectionCounter, *, plain_errors: bool) -> None:
+        self.plain_errors = plain_errors
         self.limits = limits
         self.rejections = rejections
         self.count = 0
@@ -150,17 +151,18 @@ class Connection(web.RequestHandler):
         self._connections.rejections.record_unparsed(error)
         self._connections.awaiting_headers.pop(self, None)
         if self.transport is not None:
-            body = encode_status(error)
-            headers = [("Content-Type", negotiation.JSON), ("Content-Length", str(len(body))), ("Connection", "close")]
-            lines = [f"HTTP/1.1 {error.code} {REASON_PHRASES[error.code]}"]
-            lines += [f"{name}: {value}" for name, value in (*headers, *error.headers)]
+            response = build_error_response(error, plain_errors=self._connections.plain_errors)
+            body = cast("bytes", response.body)
+            headers = {**response.headers, "Content-Length": str(len(body)), "Connection": "close"}
+            lines = [f"HTTP/1.1 {response.status} {response.reason}"]
+            lines += [f"{name}: {value}" for name, value in headers.items()]
             self.transport.write("\r\n".join((*lines, "", "")).encode() + body)
         self.force_close()
 
     def handle_error(
         self, request: web.BaseRequest, status: int = 500, exc: BaseException | None = None, message: str | None = None
     ) -> web.StreamResponse:
-        """Return a Status response for a malformed HTTP request.
+        """Return the response for a malformed HTTP request.
 
         Server errors, and errors that occur after the response has started, are delegated to aiohttp.
         """
@@ -168,7 +170,7 @@ class Connection(web.RequestHandler):
             return super().handle_error(request, status, exc, message)
         error = self._to_api_error(exc, message)
         self._connections.rejections.record_unparsed(error)
-        response = web.Response(status=error.code, body=encode_status(error), content_type=negotiation.JSON)
+        response = build_error_response(error, plain_errors=self._connections.plain_errors)
         response.force_close()
         return response
 
@@ -177,7 +179,9 @@ class Connection(web.RequestHandler):
         if not isinstance(exc, LineTooLong):
             if "Too many headers" in (message or ""):
                 return build_too_many_headers_error()
-            return errors.bad_request(f"malformed HTTP request: {_format_parse_error(exc, message)}")
+            error = errors.bad_request(f"malformed HTTP request: {_format_parse_error(exc, message)}")
+            error.plain = errors.PlainError(400, "400 Bad Request")
+            return error
         if exc.args[1] == limits.max_url_bytes:
             return _build_too_large_error(414, "request URL", limits.max_url_bytes, "max_url_bytes")
         return _build_too_large_error(431, "request headers", limits.max_header_bytes, "max_header_bytes")
@@ -191,9 +195,6 @@ def _format_parse_error(exc: BaseException | None, message: str | None) -> str:
     return " ".join(first.split()).rstrip(":")[:200]
 
 
-REASON_PHRASES = {408: "Request Timeout", 429: "Too Many Requests", 431: "Request Header Fields Too Large"}
-
-
 def build_too_many_headers_error() -> ApiError:
     return _build_too_large_error(431, "number of request headers", MAX_HEADERS)
 
@@ -205,6 +206,7 @@ def _build_too_large_error(code: int, subject: str, maximum: int, limit_field: s
         code, "RequestEntityTooLarge", f"Request entity too large: the limit on the {subject} is {maximum}{option}"
     )
     error.limit = format_flag_name(limit_field) if limit_field else f"the limit on the {subject}"
+    error.plain = errors.PlainError(code, f"{code} {HTTPStatus(code).phrase}")
     return error
 
 

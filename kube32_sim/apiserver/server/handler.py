@@ -22,7 +22,6 @@ from kube32_sim.apimachinery.group_resources import EVENTS, NODES
 from kube32_sim.apimachinery.paths import Endpoint, Query, RequestInfo, RequestTarget
 from kube32_sim.apimachinery.redaction import is_sensitive_path
 from kube32_sim.apimachinery.remote_command import RemoteCommands
-from kube32_sim.apimachinery.serializer import negotiation
 from kube32_sim.apimachinery.users import User
 from kube32_sim.apimachinery.util.memoize import memoize_short_strings
 from kube32_sim.apimachinery.util.metrics import stopwatch
@@ -43,12 +42,12 @@ from kube32_sim.apiserver.endpoints.aggregation import reject_aggregated
 from kube32_sim.apiserver.endpoints.non_resource import NonResourceHandler, has_route
 from kube32_sim.apiserver.endpoints.request_context import HandlerFunc, RequestContext
 from kube32_sim.apiserver.endpoints.responses import (
+    build_error_response,
     build_plain_not_found_response,
     build_response,
     build_warning_header,
     build_warning_headers,
     encode_response,
-    encode_status,
 )
 from kube32_sim.apiserver.endpoints.verbs import READ_VERBS, ResourceHandler
 from kube32_sim.apiserver.endpoints.watch import StreamTracker
@@ -171,12 +170,15 @@ class ApiHandler:
         request_filter: RequestFilter | None = None,
         intercept_non_resource: NonResourceInterceptor = lambda request, info, user: None,
         observe_refusal: RefusalObserver | None = None,
+        plain_errors: bool = False,
     ) -> None:
         """Build the handler chain. The first item of each list of middleware is the outermost.
 
         The in-flight limits and the request timeout apply to `inner_middleware`, so it may wait for a request's body.
+        With `plain_errors`, an error that has a plain form is sent in that form.
         """
         self._registry = registry
+        self.plain_errors = plain_errors
         self.authenticator = authenticator
         self._non_resource_handler = non_resource_handler
         self.rejections = rejections or RejectionCounter()
@@ -258,8 +260,7 @@ class ApiHandler:
 
     def _build_error_response(self, error: ApiError, accept: str) -> web.Response:
         self.rejections.record(error)
-        response_format = negotiation.negotiate_error(accept)
-        return build_response(encode_status(error), error.code, response_format.content_type, (), error.headers)
+        return build_error_response(error, accept, plain_errors=self.plain_errors)
 
     async def _dispatch(self, request: web.BaseRequest, accept: str, holder: _RequestInfoHolder) -> web.StreamResponse:
         if len(request.headers) > MAX_HEADERS:  # Older aiohttp versions ignore their `max_headers` setting.

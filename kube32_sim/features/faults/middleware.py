@@ -39,7 +39,6 @@ FAULT_HEADER = "Sim-Kube32-Fault"  # response header that lists the rules that f
 MAX_USER_AGENT_LENGTH = 256
 MAX_VERSION_DIGITS = 20  # the regular handler rejects a longer resourceVersion
 CLI_USER_AGENT_PREFIX = "kube32-sim/"
-TOO_MANY_REQUESTS_MESSAGE = "Too many requests, please try again later."
 LEADER_CHANGED = "etcdserver: leader changed"
 UNAVAILABLE_MESSAGE = "the server is currently unable to handle the request"
 PLACEHOLDER_QUOTA = "injected-quota"  # named in a quota conflict if the namespace has no ResourceQuota
@@ -186,7 +185,7 @@ def _build_server_error(effect: FaultEffect) -> ApiError:
     code = effect.status
     if code == 429:
         return errors.too_many_requests(
-            TOO_MANY_REQUESTS_MESSAGE, 1 if effect.retry_after is None else effect.retry_after
+            errors.TOO_MANY_REQUESTS_MESSAGE, 1 if effect.retry_after is None else effect.retry_after
         )
     if code == 500:
         return errors.internal_error(LEADER_CHANGED)

@@ -12,7 +12,6 @@ from kube32_sim.apiserver.server.handler import ApiHandler
 from kube32_sim.client import CONFIG_MAPS
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.options import Limits
-from tests.support.apiserver import bare_cluster
 from tests.support.loop_time import pace_event_loop
 from tests.support.objects import config_map
 from tests.support.waiting import NEVER
@@ -26,10 +25,11 @@ def handler_of(cluster: Cluster) -> ApiHandler:
 
 
 @asynccontextmanager
-async def limited_server(**limits: Any) -> AsyncIterator[tuple[Cluster, RawConnection]]:
+async def limited_server(profile: str = "kubernetes", **limits: Any) -> AsyncIterator[tuple[Cluster, RawConnection]]:
     pace_event_loop()
     limits = {"request_timeout": NEVER, "read_header_timeout": NEVER, **limits}
-    async with bare_cluster(limits=Limits(**limits)) as cluster, connected(cluster.port) as wire:
+    cluster = Cluster(profile=profile, controllers="none", nodes=0, limits=Limits(**limits))
+    async with cluster, connected(cluster.port) as wire:
         yield cluster, wire
 
 

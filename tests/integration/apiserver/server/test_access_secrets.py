@@ -215,10 +215,10 @@ async def test_patch_that_copies_secret_data_reports_invalid_field(rbac_cluster:
         "Content-Length: MARK",
     ],
 )
-async def test_malformed_headers_are_not_echoed(
-    rbac_cluster: Cluster, caplog: pytest.LogCaptureFixture, lines: str
-) -> None:
-    async with connected(rbac_cluster.port) as wire:
+async def test_malformed_headers_are_not_echoed(caplog: pytest.LogCaptureFixture, lines: str) -> None:
+    # Only the default profile says what is malformed.
+    caplog.set_level("DEBUG")
+    async with Cluster(nodes=0, controllers="none") as cluster, connected(cluster.port) as wire:
         await wire.send(
             f"GET {SECRETS} HTTP/1.1\r\nHost: localhost\r\n{lines.replace('MARK', MARKER)}\r\n\r\n".encode()
         )

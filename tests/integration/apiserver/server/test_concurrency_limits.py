@@ -197,7 +197,7 @@ async def test_header_timeout_does_not_close_idle_keepalive_connection() -> None
 
 
 async def test_watch_over_max_watches_returns_429() -> None:
-    async with limited_server(max_watches=2) as (cluster, wire), AsyncExitStack() as stack:
+    async with limited_server("kube32", max_watches=2) as (cluster, wire), AsyncExitStack() as stack:
         wires = [await stack.enter_async_context(connected(cluster.port)) for _ in range(2)]
         for connection in wires:
             await connection.watch(f"{MAPS}?watch=true")
@@ -211,7 +211,7 @@ async def test_watch_over_max_watches_returns_429() -> None:
 
 
 async def test_connection_over_max_connections_returns_429() -> None:
-    async with limited_server(max_connections=2) as (cluster, wire), connected(cluster.port) as second:
+    async with limited_server("kube32", max_connections=2) as (cluster, wire), connected(cluster.port) as second:
         assert (await wire("GET", "/healthz")).status == (await second("GET", "/healthz")).status == 200
         async with connected(cluster.port) as third:
             message = "too many connections: 2 are open (--max-connections)"

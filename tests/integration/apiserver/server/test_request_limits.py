@@ -54,7 +54,10 @@ async def test_oversized_content_length_is_rejected_before_body_arrives() -> Non
 
 async def test_concurrent_uploads_share_body_budget(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(inflight, "MAX_INFLIGHT_BODY_BYTES", 4000)
-    async with limited_server(max_request_body_bytes=3000) as (cluster, wire), connected(cluster.port) as slow:
+    async with (
+        limited_server("kube32", max_request_body_bytes=3000) as (cluster, wire),
+        connected(cluster.port) as slow,
+    ):
         partial_request = encode_head(f"POST {MAPS} HTTP/1.1", {"Host": "localhost", "Content-Length": "3000"}) + b"{"
         await slow.send(partial_request)
         await eventually(lambda: len(handler_of(cluster).inflight.deadlines) == 1, "an upload is in flight")
@@ -95,7 +98,7 @@ async def test_oversized_object_can_shrink_and_be_deleted() -> None:
 
 
 async def test_url_is_accepted_at_limit_and_rejected_above_it() -> None:
-    async with limited_server(max_url_bytes=2000) as (_, wire):
+    async with limited_server("kube32", max_url_bytes=2000) as (_, wire):
         path = f"{MAPS}?other="
         assert (await wire("GET", path + "a" * (2000 - len(path)))).status == 200
         response = await wire("GET", path + "a" * (2001 - len(path)))
@@ -103,7 +106,7 @@ async def test_url_is_accepted_at_limit_and_rejected_above_it() -> None:
 
 
 async def test_total_header_size_is_limited() -> None:
-    async with limited_server(max_header_bytes=5000) as (cluster, wire):
+    async with limited_server("kube32", max_header_bytes=5000) as (cluster, wire):
         assert (await wire("GET", MAPS, A="x" * 2000, B="x" * 2000)).status == 200
         response = await wire("GET", MAPS, A="x" * 2000, B="x" * 2000, C="x" * 2000)
         assert_too_large(response, 431, "request headers is 5000 (--max-header-bytes)")
@@ -113,7 +116,7 @@ async def test_total_header_size_is_limited() -> None:
 
 
 async def test_endless_headers_return_431_and_close_connection() -> None:
-    async with limited_server(max_header_bytes=5000) as (_, wire):
+    async with limited_server("kube32", max_header_bytes=5000) as (_, wire):
         await wire.send(b"GET / HTTP/1.1\r\n")
         for number in range(26):
             await wire.send(b"H%d: %b\r\n" % (number, b"x" * 200))
@@ -137,14 +140,16 @@ async def test_body_does_not_count_as_headers_if_their_terminator_is_split() -> 
         assert (await wire.read_response()).status == 201
 
 
-async def test_header_count_is_limited(wire: RawConnection) -> None:
-    response = await wire("GET", MAPS, **{f"H{number}": "x" for number in range(300)})
-    assert_too_large(response, 431, "number of request headers is 256")
+async def test_header_count_is_limited() -> None:
+    async with limited_server("kube32") as (_, wire):
+        response = await wire("GET", MAPS, **{f"H{number}": "x" for number in range(300)})
+        assert_too_large(response, 431, "number of request headers is 256")
 
 
-async def test_malformed_http_returns_bad_request_status(wire: RawConnection) -> None:
-    await wire.send(b"HELLO\r\n\r\n")
-    assert_error_status(await wire.read_response(), 400, "BadRequest", "malformed HTTP request: ")
+async def test_malformed_http_returns_bad_request_status() -> None:
+    async with limited_server("kube32") as (_, wire):
+        await wire.send(b"HELLO\r\n\r\n")
+        assert_error_status(await wire.read_response(), 400, "BadRequest", "malformed HTTP request: ")
 
 
 async def test_limit_rejections_are_counted_and_logged_once_per_minute(

@@ -140,18 +140,19 @@ CONFLICT = (
         ({"status": 504}, "Timeout", "Timeout: request did not complete within the allotted timeout", ""),
     ],
 )  # fmt: skip
-async def test_injected_errors_match_kubernetes(
-    wire: RawConnection, bare: Cluster, effect: JsonObject, reason: str, message: str, retry_after: str
+async def test_injected_error_is_a_status_with_the_message_of_kubernetes(
+    effect: JsonObject, reason: str, message: str, retry_after: str
 ) -> None:
-    before = (await create(wire, "a")).json()
-    await set_faults(wire, rule("on-purpose", effect))
-    response = await wire("PUT", f"{MAPS_PATH}/a", {**before, "data": {"led": "on"}})
-    status = response.json()
-    assert (response.status, status["code"], status["kind"]) == (effect["status"], effect["status"], "Status")
-    assert (status["reason"], status["message"]) == (reason, message)
-    assert response.header("Retry-After") == retry_after
-    assert response.header(FAULT_HEADER) == "on-purpose"
-    assert (await bare.client.get(CONFIG_MAPS, "default", "a")) == before  # nothing was written
+    async with Cluster(nodes=0, controllers="none") as bare, connected(bare.port) as wire:
+        before = (await create(wire, "a")).json()
+        await set_faults(wire, rule("on-purpose", effect))
+        response = await wire("PUT", f"{MAPS_PATH}/a", {**before, "data": {"led": "on"}})
+        status = response.json()
+        assert (response.status, status["code"], status["kind"]) == (effect["status"], effect["status"], "Status")
+        assert (status["reason"], status["message"]) == (reason, message)
+        assert response.header("Retry-After") == retry_after
+        assert response.header(FAULT_HEADER) == "on-purpose"
+        assert (await bare.client.get(CONFIG_MAPS, "default", "a")) == before  # nothing was written
 
 
 @pytest.mark.parametrize("effect", [{"status": 500}, {"status": 502}, {"status": 504}, {"reset": True}])
