@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import replace
 from functools import partial
-from typing import Any, Protocol, TypeVar
+from typing import TYPE_CHECKING, Any, Protocol, TypeVar
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.paths import Endpoint, RequestInfo, RequestTarget
@@ -17,10 +17,13 @@ from kube32_sim.apiserver.endpoints.request_context import HandlerFunc, RequestC
 from kube32_sim.apiserver.registry.registry import Registry
 from kube32_sim.apiserver.registry.resource_metrics import ResourceMetrics
 from kube32_sim.cluster.profile import resolve_profile
-from kube32_sim.features.faults.resource import FaultScenarioResource
+from kube32_sim.features.faults.resource import ActiveScenario, FaultScenarioResource
 from kube32_sim.kubelet.runtime.sources import may_exit_by_itself
 from kube32_sim.options import OptionError, ServeOptions
 from kube32_sim.storage.interface import Store
+
+if TYPE_CHECKING:
+    from kube32_sim.features.faults.scenario import Rule
 
 T = TypeVar("T")
 
@@ -85,8 +88,15 @@ class FaultMiddleware:
     def __init__(self, faults: FaultScenarioResource, store: Store) -> None:
         self._faults = faults
         self._store = store
-        # An outage also ends the streams that were opened before its scenario was set, so they are always tracked.
-        self._open_streams: set[RequestContext] = set()
+        # A new rule also hits the streams that are already open, oldest first, so they are always tracked.
+        self._open_streams: dict[RequestContext, None] = {}
+        faults.inject_into_open_streams = self._inject_into_open_streams
+
+    def _inject_into_open_streams(self, scenario: ActiveScenario, rules: Sequence[Rule]) -> list[str]:
+        # A late import lets clusters without API faults start faster.
+        from kube32_sim.features.faults.middleware import inject_into_open_streams
+
+        return inject_into_open_streams(scenario, rules, self._store, self._open_streams)
 
     def wrap(self, handler: HandlerFunc, endpoint: Endpoint, target: RequestTarget) -> HandlerFunc:
         if endpoint.verb == "watch" or endpoint.subresource in ("log", "exec", "attach"):
@@ -114,11 +124,11 @@ class FaultMiddleware:
         return fail_discovery_in_outage(self._faults.active, request, info, user)
 
     async def _track_stream(self, handler: HandlerFunc, context: RequestContext, accept: str) -> Any:
-        self._open_streams.add(context)
+        self._open_streams[context] = None
         try:
             return await handler(context, accept)
         finally:
-            self._open_streams.discard(context)
+            del self._open_streams[context]
 
 
 def register_metrics_api(registry: Registry, metrics: ResourceMetrics, *, uploads: bool) -> None:

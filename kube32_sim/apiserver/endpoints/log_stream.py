@@ -54,8 +54,7 @@ async def serve_log(
         if run is None:
             await stream.send_all()
         else:
-            if context.on_container_stream is not None:
-                context.on_container_stream(stream)
+            context.register_stream(stream)
             await stream.follow(run, broadcaster, registry)
     finally:
         streams.discard(stream)

@@ -64,8 +64,7 @@ class RemoteCommandHandler:
         command: asyncio.Task[None] | None = None
         try:
             await connection.open()
-            if context.on_container_stream is not None:
-                context.on_container_stream(session)
+            context.register_stream(session)
             if context.info.subresource == "exec":
                 command = session.start_command(context.query["command"])
                 self._streams.add_detached(command)

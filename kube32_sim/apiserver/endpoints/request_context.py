@@ -21,8 +21,8 @@ if TYPE_CHECKING:
     from kube32_sim.apiserver.endpoints.watch import WatchStream
 
 
-class ContainerStream(Protocol):
-    """A followed log or an exec or attach session, as middleware sees it."""
+class ResponseStream(Protocol):
+    """A watch, a followed log or an exec or attach session, as middleware sees it."""
 
     @property
     def is_done(self) -> bool: ...
@@ -42,7 +42,8 @@ class RequestContext:
         stale_reason: Why the data read may be out of date, if it is.
         stream: A factory that replaces `WatchStream` for this request, if set.
         watch: The stream of a watch request, once it has been created.
-        on_container_stream: Called with the stream if this request follows a log or opens an exec or attach session.
+        open_stream: The watch, followed log or session, once it has been created.
+        on_stream: Applies a fault to `open_stream` when that is created. It stays set, as the mark of a faulty stream.
         is_silent: A fault has made the client's connection seem dead, for the rest of this stream.
         is_cut_off: The node of this log or session is unreachable. Output is held back in case it returns.
         strict: Whether `--strict` applies to this request.
@@ -55,7 +56,8 @@ class RequestContext:
         "is_cut_off",
         "is_silent",
         "observed_revision",
-        "on_container_stream",
+        "on_stream",
+        "open_stream",
         "query",
         "request",
         "resource_type",
@@ -87,7 +89,8 @@ class RequestContext:
         self.input_size = 0
         self.stream: Callable[..., WatchStream] | None = None
         self.watch: WatchStream | None = None
-        self.on_container_stream: Callable[[ContainerStream], None] | None = None
+        self.open_stream: ResponseStream | None = None
+        self.on_stream: Callable[[ResponseStream], None] | None = None
         self.is_silent = False
         self.is_cut_off = False
 
@@ -95,6 +98,12 @@ class RequestContext:
     def is_stalled(self) -> bool:
         """Whether nothing from the container can reach the client, not even the news that it has exited."""
         return self.is_silent or self.is_cut_off
+
+    def register_stream(self, stream: ResponseStream) -> None:
+        """Make the request's stream available to faults."""
+        self.open_stream = stream
+        if self.on_stream is not None:
+            self.on_stream(stream)
 
     def build_stream_headers(self) -> CIMultiDict[str]:
         """Return the headers for a streamed response, with a warning if the data may be stale."""

@@ -276,6 +276,7 @@ class ResourceHandler:
         )
         stream.user = context.user
         context.watch = stream
+        context.register_stream(stream)
         response: web.StreamResponse
         if upgrade:
             # A watch has no subprotocols. As in upstream, the one that the client offers is confirmed anyway.

@@ -83,6 +83,24 @@ class BufferedStream(Protocol):
     def terminate(self) -> None: ...
 
 
+class WatchInterceptor(Protocol):
+    """Decides what a watch's client receives, and when.
+
+    Attributes:
+        delay: The seconds for which the initial events are held back.
+        is_silent: The connection seems dead, so that not even the watch's timeout reaches the client.
+    """
+
+    delay: float
+    drops_bookmarks: bool
+    is_silent: bool
+
+    def deliver(self, data: bytes) -> None:
+        """Pass live events to the stream's `send` now, later or never."""
+
+    def has_unsent_events(self) -> bool: ...
+
+
 class StreamTracker:
     """Tracker of a server's open watches and container streams, which limits their number and backlog."""
 
@@ -207,12 +225,12 @@ class WatchStream:
         self._request = request
         self._registry = registry
         self._store = registry.store
-        self._broadcaster = broadcaster
+        self.broadcaster = broadcaster
         self._resource_type = resource_type
         self.group_resource = resource_type.group_resource
         self._selection = selection
         chunked = request.version >= HttpVersion11 and not websocket
-        self._encoder = WatchEncoder(resource_type, response_format, chunked, protobuf, websocket)
+        self.encoder = WatchEncoder(resource_type, response_format, chunked, protobuf, websocket)
         self._options = options
         self._done: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         self._watcher: Watcher | None = None
@@ -224,25 +242,48 @@ class WatchStream:
         self._unconverted: list[tuple[str, StoredObject]] = []  # events that wait for a conversion webhook
         self._conversion: asyncio.Task[None] | None = None
         self._streams = StreamTracker()
+        self._interceptor: WatchInterceptor | None = None
+        self._when_live: list[Callable[[], None]] = []
 
     @property
     def selection(self) -> Selection:
         return self._selection
 
+    @property
+    def is_done(self) -> bool:
+        return self._done.done()
+
+    def call_when_live(self, callback: Callable[[], None]) -> None:
+        """Call back once the initial events have been sent, which may be at once."""
+        if self._live:
+            callback()
+        else:
+            self._when_live.append(callback)
+
+    def intercept(self, interceptor: WatchInterceptor, encoder: WatchEncoder) -> None:
+        """Pass all later events through another encoder and an interceptor. Call this before `run`, or when live."""
+        self.broadcaster.flush()
+        self._interceptor = interceptor
+        self.encoder = encoder
+        if self._watcher is not None:  # The old watcher shares its encoder with other streams.
+            self._watcher.stop()
+            self._watcher = self._add_watcher()
+            self._watcher.go_live()
+
+    def _add_watcher(self) -> Watcher:
+        add_watcher = partial(self.broadcaster.add_watcher, self.group_resource, self._selection)
+        if self._resource_type.converter is not None:
+            return add_watcher(PassthroughEncoder(), self._enqueue, self.terminate, MAX_UNCONVERTED_EVENTS)
+        return add_watcher(self.encoder, self._deliver, self.terminate, self._streams.max_backlog_bytes)
+
     async def run(self, response: web.StreamResponse, streams: StreamTracker) -> None:
         """Prepare `response` and stream events until the watch ends."""
         self._streams = streams
-        maximum = streams.max_backlog_bytes
-        converts = self._resource_type.converter is not None
-        add_watcher = partial(self._broadcaster.add_watcher, self.group_resource, self._selection)
-        if converts:
-            self._watcher = add_watcher(PassthroughEncoder(), self._enqueue, self.terminate, MAX_UNCONVERTED_EVENTS)
-        else:
-            self._watcher = add_watcher(self._encoder, self._deliver, self.terminate, maximum)
+        self._watcher = self._add_watcher()
         streams.add(self)
         try:
             initial_events = self._list_initial_events()
-            if converts:
+            if self._resource_type.converter is not None:
                 since = self._options.since or (None if self._options.send_initial_events else self._start)
                 self._converter = WatchConverter(self._store, self._resource_type, self._selection, since)
                 initial_events = list(filter(None, [await self._converter.convert(*event) for event in initial_events]))
@@ -278,16 +319,16 @@ class WatchStream:
             try:
                 event = await self._converter.convert(*self._unconverted[0])
             except errors.ApiError as error:
-                self._deliver_unless_done(self._encoder.frame("ERROR", orjson.dumps(error.to_status())))
+                self._deliver_unless_done(self.encoder.frame("ERROR", orjson.dumps(error.to_status())))
                 self.end()
             else:
                 if event is not None:
-                    self._deliver_unless_done(self._encoder.encode(*event))
+                    self._deliver_unless_done(self.encoder.encode(*event))
                 del self._unconverted[0]
 
     def _deliver_unless_done(self, frame: bytes) -> None:
         if not self._done.done():
-            self._deliver(self._encoder.join([frame]))
+            self._deliver(self.encoder.join([frame]))
 
     def end(self) -> None:
         resolve_future(self._done)
@@ -301,14 +342,14 @@ class WatchStream:
 
     def encode_expired_event(self, error: CompactedError) -> bytes:
         """Encode the ERROR event for a watch whose starting revision has been compacted."""
-        return self._encoder.frame(
+        return self.encoder.frame(
             "ERROR", orjson.dumps(errors.resource_version_too_old(error.requested, error.oldest).to_status())
         )
 
     def _list_initial_events(self) -> list[tuple[str, StoredObject]]:
         """Return the events to send before going live. Raise CompactedError if they are no longer available."""
         since = self._options.since
-        self._start = revision = self._broadcaster.position
+        self._start = revision = self.broadcaster.position
         if since is None:
             existing = (
                 self._options.send_initial_events
@@ -322,11 +363,13 @@ class WatchStream:
     async def _send_initial_events(
         self, response: web.StreamResponse, initial_events: list[tuple[str, StoredObject]]
     ) -> None:
+        if self._interceptor is not None and self._interceptor.delay and initial_events:
+            await asyncio.wait([self._done], timeout=self._interceptor.delay)
         batch = []
         size = 0
         first = True
         for kind, stored in initial_events:
-            data = self._encoder.encode(kind, stored, first=first)
+            data = self.encoder.encode(kind, stored, first=first)
             first = False
             batch.append(data)
             size += len(data)
@@ -346,6 +389,8 @@ class WatchStream:
         self._live = True
         if self._watcher is not None:
             self._watcher.go_live()
+        for callback in self._when_live:
+            callback()
 
     async def _write(self, response: web.StreamResponse, data: bytes) -> None:
         """Write a batch of initial events, disconnecting a client that does not read it in time."""
@@ -357,6 +402,13 @@ class WatchStream:
             raise ConnectionResetError("timed out sending the initial events of a watch") from None
 
     def _deliver(self, data: bytes) -> None:
+        if self._interceptor is None:
+            self.send(data)
+        else:
+            self._interceptor.deliver(data)
+
+    def send(self, data: bytes) -> None:
+        """Write encoded events to the connection, bypassing the interceptor."""
         transport = self._request.transport
         if transport is None or transport.is_closing():
             self.end()
@@ -370,8 +422,9 @@ class WatchStream:
                 self._streams.record_backlog(self, unread)
 
     def has_unsent_events(self) -> bool:
-        self._broadcaster.flush()
-        return not self._live or bool(self._unconverted) or self.get_backlog_bytes() > 0
+        self.broadcaster.flush()
+        is_held = self._interceptor is not None and self._interceptor.has_unsent_events()
+        return is_held or not self._live or bool(self._unconverted) or self.get_backlog_bytes() > 0
 
     def get_backlog_bytes(self) -> int:
         """Return the number of bytes buffered for the client."""
@@ -391,12 +444,13 @@ class WatchStream:
         metadata: dict[str, object] = {"resourceVersion": str(revision)}
         if annotations:
             metadata["annotations"] = annotations
-        return self._encoder.encode_bookmark(metadata)
+        return self.encoder.encode_bookmark(metadata)
 
     def _send_current_bookmark(self) -> None:
-        self._broadcaster.flush()  # pending events must precede the bookmark that covers them
-        if not self._unconverted:
-            self._deliver(self._encoder.join([self._encode_bookmark(self._broadcaster.position)]))
+        self.broadcaster.flush()  # pending events must precede the bookmark that covers them
+        is_dropped = self._interceptor is not None and self._interceptor.drops_bookmarks
+        if not self._unconverted and not is_dropped:
+            self._deliver(self.encoder.join([self._encode_bookmark(self.broadcaster.position)]))
 
     def _schedule_bookmark(self, remaining: float) -> None:
         """Schedule the next periodic bookmark, if `remaining` (the seconds until the final one) is positive."""
@@ -413,6 +467,9 @@ class WatchStream:
         self._timers.append(self._real_clock.call_at(self._real_clock.now() + seconds, callback))
 
     def _on_timeout(self) -> None:
+        # `timeoutSeconds` is enforced by the server, so it cannot rescue a client from a dead connection.
+        if self._interceptor is not None and self._interceptor.is_silent:
+            return
         if self._options.bookmarks:
             self._send_current_bookmark()
         self.end()

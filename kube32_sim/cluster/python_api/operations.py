@@ -9,6 +9,7 @@ from __future__ import annotations
 import logging
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from datetime import timedelta
+from functools import partial
 from typing import Any, Literal, Unpack
 
 import orjson
@@ -88,7 +89,9 @@ class ClusterOperations:
         return self.cluster.client.with_identity(FIELD_MANAGER, strict=self.cluster.options.strict, warn=self._warn)
 
     def _warn(self, resource_type: ResourceType, name: str, texts: Iterable[str]) -> None:
-        subject = f"{resource_type.singular}/{name}" if name else resource_type.singular
+        self._report_warnings(f"{resource_type.singular}/{name}" if name else resource_type.singular, texts)
+
+    def _report_warnings(self, subject: str, texts: Iterable[str]) -> None:
         for text in texts:
             log.warning("%s: %s", subject, self.reword_hints(text))
             self.cluster.log_requests().add_warning(subject, text)
@@ -455,6 +458,9 @@ class ClusterOperations:
         - `expire-before:DELETED` expires the watch instead of sending the first deletion. Both `-before` faults take
           either an event's number or its type.
 
+        A matching stream that is already open counts as the next request, so a fault for streams hits it at once. If a
+        fault has to spare such a stream, as a status for `watch` does, you get a warning.
+
         Durations are in real time, unless the clock is shared. If you leave one out, as in `"slow"`, it defaults to the
         value shown above. The exception is a plain `"reset"`, which resets the connection at once.
 
@@ -474,9 +480,8 @@ class ClusterOperations:
         for argument, text in (("verb", verb), ("resource", resource), ("name", name)):
             if not isinstance(text, str):
                 raise UsageTypeError(f"{argument} must be a string, not {type(text).__name__}")
-        self.cluster.faults.add_rule(
-            build_rule(verb, resource, _join_fault(fault, value), name=name, nth=nth, times=times)
-        )
+        rule = build_rule(verb, resource, _join_fault(fault, value), name=name, nth=nth, times=times)
+        self.cluster.faults.add_rule(rule, warn=partial(self._report_warnings, "api_fault"))
 
     async def clear_api_faults(self) -> None:
         """Stop injecting API faults. This does not repair a watch or other stream that a fault has already hit."""

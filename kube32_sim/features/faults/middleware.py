@@ -9,9 +9,8 @@ Delays use real time. A delayed request holds no in-flight slot, so it does not 
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Iterable
+from collections.abc import Awaitable, Callable, Collection, Iterable, Sequence
 from contextlib import suppress
-from functools import partial
 
 from aiohttp import web
 
@@ -30,9 +29,9 @@ from kube32_sim.apiserver.registry.lists import (
     decode_continue_token,
     encode_continue_token,
 )
-from kube32_sim.features.faults.resource import ActiveScenario, InjectedFault
+from kube32_sim.features.faults.resource import NO_INJECTION, ActiveScenario, InjectedFault
 from kube32_sim.features.faults.scenario import LOG, SESSIONS, FaultEffect, RequestAttributes, Rule
-from kube32_sim.features.faults.streams import ExpiredStream, FaultyStream, interrupt_stream, reset_connection
+from kube32_sim.features.faults.streams import ExpiredStream, disrupt_stream, reset_connection
 from kube32_sim.storage.interface import Store
 
 FAULT_HEADER = "Sim-Kube32-Fault"  # response header that lists the rules that fired
@@ -77,6 +76,58 @@ async def inject_faults(
     if not response.prepared:
         response.headers[FAULT_HEADER] = header[1]
     return response
+
+
+def inject_into_open_streams(
+    scenario: ActiveScenario, rules: Sequence[Rule], store: Store, open_streams: Collection[RequestContext]
+) -> list[str]:
+    """Apply new rules to the open streams as if those were the next requests. Return warnings about spared ones."""
+    warnings = []
+    for context in open_streams:
+        if _has_ended(context) or _is_exempt(context.request, context.info):
+            continue
+        attributes = _build_request_attributes(context)
+        path = sanitize_text(context.info.path)
+        targeting = [rule for rule in rules if rule.targets_stream(attributes)]
+        applicable = [rule for rule in targeting if _can_disrupt(rule.effect, context)]
+        fault = scenario.evaluate(attributes, path, only=applicable) if applicable else NO_INJECTION
+        if fault.started_outage is not None:
+            _begin_outage(scenario, fault.started_outage, store, open_streams)
+        elif fault.failure is not None:
+            reset_connection(context.request)
+        elif fault.watch_fault is not None:
+            disrupt_stream(fault.watch_fault, scenario, context)
+        else:
+            warnings += [
+                f"fault rule {rule.summary} does not hit the stream of {path} that is already open: {reason}"
+                for rule in targeting
+                if (reason := _explain_spared_stream(rule, context))
+            ]
+    return list(dict.fromkeys(warnings))
+
+
+def _has_ended(context: RequestContext) -> bool:
+    transport = context.request.transport
+    stream = context.open_stream
+    return transport is None or transport.is_closing() or (stream is not None and stream.is_done)
+
+
+def _can_disrupt(effect: FaultEffect, context: RequestContext) -> bool:
+    """Return whether an effect can still apply to a stream whose response has begun."""
+    if effect.watch_fault is not None:
+        return context.on_stream is None
+    return effect.reset or effect.outage > 0
+
+
+def _explain_spared_stream(rule: Rule, context: RequestContext) -> str | None:
+    """Return why a rule has not hit an open stream, or None if the rule is meant to leave some requests out."""
+    if rule.effect.watch_fault is not None and context.on_stream is not None:
+        return "the stream already has a fault, so the rule applies only when the client reconnects"
+    if rule.starts_at or not _can_disrupt(rule.effect, context):
+        return "the rule applies only when the client reconnects; set it before the client starts"
+    if rule.every is None and rule.probability == 1:
+        return "older streams have used the rule up; raise `times` or `match.first`, or select fewer streams"
+    return None
 
 
 def fail_discovery_in_outage(
@@ -133,9 +184,8 @@ async def _apply_fault(
         else:
             return _fail(effect, context, store)
     context.stream_headers.add(*header)
-    if fault.watch_fault is not None and context.stream is None:
-        context.stream = partial(FaultyStream, fault.watch_fault, scenario, context)
-        context.on_container_stream = partial(interrupt_stream, fault.watch_fault, context)
+    if fault.watch_fault is not None:
+        disrupt_stream(fault.watch_fault, scenario, context)
     response = await handler()
     if fault.delay_after:
         await real_clock.sleep(fault.delay_after)

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import hashlib
 from collections import deque
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 from itertools import count
 from typing import TYPE_CHECKING, NamedTuple
@@ -32,6 +32,8 @@ KIND = "FaultScenario"
 MAX_TRANSCRIPT_ENTRIES = 1000
 _RANDOM_RESOLUTION = 1_000_000
 MAX_PATH_LENGTH = 512
+
+Warn = Callable[[Sequence[str]], None]
 
 
 class InjectedFault(NamedTuple):
@@ -142,8 +144,8 @@ class ActiveScenario:
         limits = [revision for rule, revision in self._revisions_after_outage.values() if rule.matches_client(request)]
         return max([self.compacted.get((request.group, request.resource), 0), *limits])
 
-    def evaluate(self, request: RequestAttributes, path: str) -> InjectedFault:
-        """Select the faults for a request and record them in the transcript."""
+    def evaluate(self, request: RequestAttributes, path: str, *, only: Sequence[Rule] | None = None) -> InjectedFault:
+        """Select the faults for a request, from all rules or `only` some, and record them in the transcript."""
         self._requests += 1
         now = self._clock.now()
         elapsed = now - self._started_at
@@ -153,7 +155,8 @@ class ActiveScenario:
         fault = NO_INJECTION
         for active_rule in self._rules:
             rule = active_rule.rule
-            if not rule.matches(request, elapsed) or not active_rule.should_fire():
+            is_selected = only is None or rule in only
+            if not is_selected or not rule.matches(request, elapsed) or not active_rule.should_fire():
                 continue
             effect = rule.effect
             latency = active_rule.sample_latency()
@@ -209,10 +212,12 @@ class FaultScenarioResource:
 
     Attributes:
         active: None while no scenario is set.
+        inject_into_open_streams: Applies new rules to the streams that are already open, and returns warnings.
     """
 
     def __init__(self, clock: Clock, table: ResourceTable) -> None:
         self.active: ActiveScenario | None = None
+        self.inject_into_open_streams: Callable[[ActiveScenario, Sequence[Rule]], list[str]] = lambda *_: []
         self._table = table
         self._clock = clock
         self._obj: JsonObject = {}
@@ -239,7 +244,7 @@ class FaultScenarioResource:
         # A late import saves about 8 ms for clusters without API faults.
         from kube32_sim.features.faults.reachability import warn_about_unserved_resources
 
-        written = self.set(obj, dry_run=request.dry_run)
+        written = self.set(obj, dry_run=request.dry_run, warn=request.warn)
         request.warn(warn_about_unserved_resources(written["spec"]["rules"], self._table))
         return written
 
@@ -256,7 +261,7 @@ class FaultScenarioResource:
         self.active = None
         self._obj = {}
 
-    def set(self, obj: JsonObject, *, dry_run: bool = False) -> JsonObject:
+    def set(self, obj: JsonObject, *, dry_run: bool = False, warn: Warn = lambda _: None) -> JsonObject:
         """Validate a decoded FaultScenario, activate it unless `dry_run` is set, and return it with its status.
 
         Raises:
@@ -274,9 +279,10 @@ class FaultScenarioResource:
             self.active = active
             self._obj = created
             self._generation += 1
+            warn(self.inject_into_open_streams(active, scenario.rules))
         return {"apiVersion": API_VERSION, "kind": KIND, **created, "status": active.build_status()}
 
-    def add_rule(self, rule: JsonObject) -> str:
+    def add_rule(self, rule: JsonObject, *, warn: Warn = lambda _: None) -> str:
         """Name a rule, append it to the scenario without resetting the other rules, and return its name.
 
         Raises:
@@ -288,10 +294,12 @@ class FaultScenarioResource:
         name = next(name for number in count(1) if (name := f"fault-{number}") not in taken)
         spec = {**spec, "rules": [*rules, {"name": name, **rule}]}
         if self.active is None:
-            self.set({"spec": spec})
+            self.set({"spec": spec}, warn=warn)
         else:
-            self.active.add_rule(self._parse(NAME, spec).rules[-1])
+            parsed = self._parse(NAME, spec).rules[-1]
+            self.active.add_rule(parsed)
             self._obj = {**self._obj, "spec": spec}
+            warn(self.inject_into_open_streams(self.active, [parsed]))
         return name
 
     def _parse(self, name: str, spec: JsonObject) -> Scenario:

@@ -196,6 +196,16 @@ class Rule:
             return False
         return all(_field_matches(name, getattr(request, name), patterns) for name, patterns in self.patterns.items())
 
+    def targets_stream(self, request: RequestAttributes) -> bool:
+        """Return whether the rule is meant for a stream, and does not merely include its request in a wildcard."""
+        if not request.is_stream or not self.matches(request._replace(reads_history=True), self.starts_at):
+            return False
+        if self.effect.watch_fault is not None or self.effect.outage:
+            return True
+        if request.verb == "watch":
+            return set(self.patterns.get("verb", ())) == {"watch"}
+        return request.resource in self.patterns.get("resource", ())
+
     def matches_client(self, request: RequestAttributes) -> bool:
         """Return whether the rule selects the sender of a request, whatever the request is for."""
         return all(

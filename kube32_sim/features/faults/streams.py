@@ -7,7 +7,7 @@ import struct
 from collections import deque
 from collections.abc import Callable, Sequence
 from contextlib import suppress
-from dataclasses import replace
+from functools import partial
 from socket import SO_LINGER, SOL_SOCKET
 from typing import Any
 
@@ -18,7 +18,7 @@ from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.clock.real import RealClock
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.endpoints.formats import WatchEncoder
-from kube32_sim.apiserver.endpoints.request_context import ContainerStream, RequestContext
+from kube32_sim.apiserver.endpoints.request_context import RequestContext, ResponseStream
 from kube32_sim.apiserver.endpoints.watch import WatchStream
 from kube32_sim.features.faults.resource import ActiveScenario
 from kube32_sim.features.faults.scenario import WatchFault
@@ -44,7 +44,7 @@ class ExpiredStream(WatchStream):
     """A watch that fails as if its start revision had been compacted."""
 
     def _list_initial_events(self) -> list[tuple[str, StoredObject]]:
-        raise CompactedError(self._options.since or 0, self._broadcaster.position)
+        raise CompactedError(self._options.since or 0, self.broadcaster.position)
 
 
 class _LimitedEncoder:
@@ -78,37 +78,54 @@ class _LimitedEncoder:
         return self._encoder.join(frames) if any(frames) else b""
 
 
-class FaultyStream(WatchStream):
-    """A watch that is late, falls silent or ends as a `WatchFault` specifies.
+def disrupt_stream(fault: WatchFault, scenario: ActiveScenario, context: RequestContext) -> None:
+    """Apply a fault to a request's stream: from now on if that is open, and otherwise from its start."""
+
+    def disrupt(stream: ResponseStream) -> None:
+        if isinstance(stream, WatchStream):
+            _WatchDisruption(fault, scenario, context, stream).attach()
+        else:
+            _interrupt_stream(fault, context, stream)
+
+    context.on_stream = disrupt
+    if context.watch is not None:
+        context.watch.call_when_live(partial(disrupt, context.watch))
+    elif context.open_stream is not None:
+        disrupt(context.open_stream)
+
+
+class _WatchDisruption:
+    """A `WatchInterceptor` that delays, silences or ends a watch as a `WatchFault` specifies.
 
     As on a real server, a client never receives an event or a bookmark after an event that it has missed.
     """
 
-    def __init__(self, fault: WatchFault, scenario: ActiveScenario, context: RequestContext, *args: Any) -> None:
-        super().__init__(*args)
+    def __init__(
+        self, fault: WatchFault, scenario: ActiveScenario, context: RequestContext, stream: WatchStream
+    ) -> None:
+        self.delay = fault.delay
+        self.drops_bookmarks = fault.drops_bookmarks
+        self.is_silent = False
         self._fault = fault
         self._scenario = scenario
         self._context = context
-        self._limit_reached = False
+        self._stream = stream
+        self._real_clock = RealClock()
         self._is_ending = False
         self._delayed: deque[bytes] = deque()
-        if fault.drops_bookmarks:
-            self._options = replace(self._options, bookmarks=False)
-        if fault.counts_events:
-            self._encoder = _LimitedEncoder(self._encoder, fault, self._on_limit)  # type: ignore[assignment]
+
+    def attach(self) -> None:
+        encoder = self._stream.encoder
+        if self._fault.counts_events:
+            encoder = _LimitedEncoder(encoder, self._fault, self._on_limit)  # type: ignore[assignment]
+        self._stream.intercept(self, encoder)
+        self._stream.call_when_live(self._schedule_ending)
 
     def _on_limit(self) -> None:
-        self._limit_reached = True
-        if self._live:
-            asyncio.get_running_loop().call_soon(self._begin_ending)
+        asyncio.get_running_loop().call_soon(self._stream.call_when_live, self._begin_ending)
 
-    async def _send_initial_events(
-        self, response: web.StreamResponse, initial_events: list[tuple[str, StoredObject]]
-    ) -> None:
-        if self._fault.delay and initial_events:
-            await asyncio.wait([self._done], timeout=self._fault.delay)
-        await super()._send_initial_events(response, initial_events)
-        if self._limit_reached or self._fault.seconds == 0:
+    def _schedule_ending(self) -> None:
+        if self._fault.seconds == 0:
             self._begin_ending()
         elif self._fault.seconds is not None:
             self._schedule(self._fault.seconds, self._begin_ending)
@@ -117,53 +134,49 @@ class FaultyStream(WatchStream):
         """Call back after a real-time delay, unless the watch has ended by then."""
 
         def call_unless_done() -> None:
-            if not self._done.done():
+            if not self._stream.is_done:
                 callback()
 
         self._real_clock.call_at(self._real_clock.now() + seconds, call_unless_done)
 
-    def _deliver(self, data: bytes) -> None:
+    def deliver(self, data: bytes) -> None:
         if self._is_ending:
             return
-        if self._fault.delay:
+        if self.delay:
             self._delayed.append(data)
-            self._schedule(self._fault.delay, self._deliver_oldest)
+            self._schedule(self.delay, self._deliver_oldest)
         else:
-            super()._deliver(data)
+            self._stream.send(data)
 
     def _deliver_oldest(self) -> None:
-        super()._deliver(self._delayed.popleft())
-
-    def _on_timeout(self) -> None:
-        # `timeoutSeconds` is enforced by the server, so it cannot rescue a client from a dead connection.
-        if not self._context.is_silent:
-            super()._on_timeout()
+        self._stream.send(self._delayed.popleft())
 
     def has_unsent_events(self) -> bool:
-        return super().has_unsent_events() or bool(self._delayed) or self._is_ending
+        return bool(self._delayed) or self._is_ending
 
     def _begin_ending(self) -> None:
-        if self._done.done() or self._is_ending:
+        if self._stream.is_done or self._is_ending:
             return
-        self._broadcaster.flush()  # deliver pending events first
+        self._stream.broadcaster.flush()  # deliver pending events first
         self._is_ending = True
-        self._context.is_silent = self._fault.silence > 0
-        self._schedule(self._fault.delay + self._fault.silence, self._finish_ending)
+        self.is_silent = self._context.is_silent = self._fault.silence > 0
+        self._schedule(self.delay + self._fault.silence, self._finish_ending)
 
     def _finish_ending(self) -> None:
+        stream = self._stream
         while self._delayed:
             self._deliver_oldest()
         if self._fault.ending == "Reset":
-            reset_connection(self._request)
+            reset_connection(self._context.request)
         elif self._fault.ending == "Expired":
             if self._fault.silence:  # The missed events are gone, so the client cannot get them by watching again.
-                self._scenario.compacted[self.group_resource] = self._broadcaster.position
+                self._scenario.compacted[stream.group_resource] = stream.broadcaster.position
             status: JsonObject = errors.resource_expired(WATCH_TOO_OLD).to_status()
-            super()._deliver(self._encoder.join([self._encoder.frame("ERROR", orjson.dumps(status))]))
-        self.end()
+            stream.send(stream.encoder.join([stream.encoder.frame("ERROR", orjson.dumps(status))]))
+        stream.end()
 
 
-def interrupt_stream(fault: WatchFault, context: RequestContext, stream: ContainerStream) -> None:
+def _interrupt_stream(fault: WatchFault, context: RequestContext, stream: ResponseStream) -> None:
     """Silence, end or reset a followed log or a session at the times that the fault specifies."""
 
     def begin_silence() -> None:

@@ -90,12 +90,12 @@ class BoardWatchStream(WatchStream):
             raise CompactedError(since, self._oldest)
         return super()._list_initial_events()
 
-    def _deliver(self, data: bytes) -> None:
+    def send(self, data: bytes) -> None:
         if self._done.done():
             return
         self._queued = self._queued + max(1, data.count(b"}\n")) if self.get_backlog_bytes() else 0
         if self._queued > surface.MAX_QUEUED_EVENTS:
             error = errors.resource_expired(f"kube32 queues at most {surface.MAX_QUEUED_EVENTS} events for a watch")
-            data = self._encoder.join([self._encoder.frame("ERROR", orjson.dumps(error.to_status()))])
+            data = self.encoder.join([self.encoder.frame("ERROR", orjson.dumps(error.to_status()))])
             self.end()
-        super()._deliver(data)
+        super().send(data)

@@ -16,7 +16,7 @@ from kube32_sim.apimachinery.quantity import parse_amount
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.node_state import LEASE_NAMESPACE, MEMORY_FREE_ANNOTATION, is_node_ready
 from kube32_sim.apis.core.taints import NO_EXECUTE, UNREACHABLE
-from kube32_sim.features.faults.scenario import MAX_LATENCY
+from kube32_sim.features.faults.scenario import MAX_LATENCY, VERBS
 from kube32_sim.features.why.diagnosis import reports_first_container_ready
 from kube32_sim.scheduler.cache import HOSTNAME_LABEL
 from kube32_sim.testing.kubelet_checks.bench import MAX_LEASE_SECONDS, Bench, CheckError
@@ -210,7 +210,9 @@ async def check_reboot(bench: Bench) -> None:
 async def check_outage(bench: Bench) -> None:
     """Renew the Lease and run a new pod after the server has reset all connections for eight seconds."""
     await bench.wait_for_main_loop()
-    await bench.api.api_fault("*", "*", "outage", f"{OUTAGE_SECONDS}s")
+    # An open watch would start the outage at once, and it could then end before the script's next request.
+    requests = {"verbs": [verb for verb in VERBS if verb != "watch"]}
+    bench.cluster.faults.add_rule({"match": requests, "effect": {"outage": f"{OUTAGE_SECONDS}s"}, "times": 1})
     await _expect_injection(bench)
     faults = bench.cluster.faults
     await bench.poll(lambda: faults.active is None or not faults.active.has_outage, inf)

@@ -111,3 +111,21 @@ async def test_silent_stream_ignores_pings_and_its_timeout(resource: str, path: 
             await assert_pending(http, message)
             await skip_time(NEVER)
             assert (await message).type == aiohttp.WSMsgType.CLOSE
+
+
+async def test_fault_silences_a_log_that_is_already_followed() -> None:
+    async with running_pod() as (kube32, http), http.get(LOG) as log:
+        await log.content.readline()
+        await kube32.api_fault("get", "pods/log", "silent", f"{NEVER}s")
+        await kube32.advance("1m")
+        await skip_time(NEVER)
+        assert await log.read() == b""
+
+
+async def test_fault_silences_a_session_that_is_already_open() -> None:
+    async with running_pod() as (kube32, http), http.ws_connect(EXEC) as socket:
+        await socket.receive()
+        await kube32.api_fault("get", "pods/exec", "silent", f"{NEVER}s")
+        await kube32.advance("5s")
+        await skip_time(NEVER)
+        assert (await socket.receive()).type == aiohttp.WSMsgType.CLOSE
