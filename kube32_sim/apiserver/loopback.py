@@ -41,6 +41,7 @@ from kube32_sim.apiserver.registry.tokens import BearerTokenAuthenticator
 from kube32_sim.client import EVENTS, PATCHES, EventClient, HeartbeatClient, ListResult, Resource, WatchEvent
 from kube32_sim.storage.interface import CompactedError, HeartbeatWriter
 from kube32_sim.storage.objects import Heartbeat, StoredObject
+from kube32_sim.storage.skipped_writes import SkippedWrites
 from kube32_sim.storage.watch import PassthroughEncoder, Selection, WatchBroadcaster
 
 
@@ -385,6 +386,9 @@ class LocalClient(EventClient, HeartbeatClient):
     async def _update_virtual(self, request: WriteRequest, obj: JsonObject) -> JsonObject:
         response: JsonObject = orjson.loads(orjson.dumps(await self._registry.virtual.update(request, obj)))
         return response
+
+    def note_skipped_writes(self, writes: SkippedWrites) -> None:
+        self._registry.store.note_skipped_writes(writes)
 
     def heartbeat_writer(
         self, resource: Resource, namespace: str, name: str, version: str, heartbeat: Heartbeat

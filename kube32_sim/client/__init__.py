@@ -19,6 +19,7 @@ from kube32_sim.apis.sim import GROUP, VERSION
 from kube32_sim.client.kubeconfig import Access, KubeconfigError, find_access, read_access, write_kubeconfig
 from kube32_sim.storage.interface import HeartbeatWriter
 from kube32_sim.storage.objects import Heartbeat
+from kube32_sim.storage.skipped_writes import SkippedWrites
 
 __all__ = [
     "API_SERVICES",
@@ -252,7 +253,15 @@ class Client(Protocol):
         """Delete an object and return it or a Status. `options` holds DeleteOptions fields, such as preconditions."""
 
 
-class EventClient(ABC):
+class SkippingClient(ABC):
+    """An in-process client, whose routine writes a simulated clock can skip."""
+
+    @abstractmethod
+    def note_skipped_writes(self, writes: SkippedWrites) -> None:
+        """Let writes that were left out use up the watch history. Call this before the write that replaces them."""
+
+
+class EventClient(SkippingClient):
     """Optional fast path of an in-process client, for the Events that `runtime.recorder` builds."""
 
     @abstractmethod
@@ -264,7 +273,7 @@ class EventClient(ABC):
         """Set top-level fields of an Event, as if at the Unix time `time`. Raise ApiError like `patch`."""
 
 
-class HeartbeatClient(ABC):
+class HeartbeatClient(SkippingClient):
     """Optional fast path of an in-process client, for writes that change only a timestamp."""
 
     @abstractmethod

@@ -46,6 +46,7 @@ class ApiRules:
         system_config_maps: Publish kube-apiserver's ConfigMaps in kube-system.
         token_volumes: ServiceAccount admission adds the token volume to pods.
         plain_errors: Errors that arise outside a request's handler, such as the 429 of an overload, are plain text.
+        etcd_history: The reads that Kubernetes answers from etcd's history expire even if their resource is unchanged.
     """
 
     lenient: bool
@@ -61,6 +62,7 @@ class ApiRules:
     token_volumes: bool = False
     kube32_group: bool = False
     plain_errors: bool = False
+    etcd_history: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -121,6 +123,7 @@ KUBERNETES = Profile(
         system_config_maps=True,
         token_volumes=True,
         plain_errors=True,
+        etcd_history=True,
         computed_endpoints=False,
         quota_in_admission=True,
         lenient=False,

@@ -105,6 +105,7 @@ def build_registry(
         extra_hooks=[*hooks, *extra_hooks],
         observers=[deps.journal],
         metrics=None if is_bare_api_server else ResourceMetrics(store, clock, simulate),
+        etcd_history=api.etcd_history,
     )
     registry = Registry(
         table=deps.table,

@@ -28,6 +28,7 @@ class ClonedStore(MemoryStore):
             table.ensure_known(group_resource)
             self._buckets[group_resource] = _copy_bucket(bucket)
         self._log = other._log.copy()
+        self._skipped = other._skipped.copy()
         self._log_bytes = other._log_bytes
         self._uids = other._uids.copy()
         self._owned = {uid: owned.copy() for uid, owned in other._owned.items()}

@@ -21,6 +21,7 @@ from kube32_sim.apimachinery.types import GroupResource, JsonObject
 if TYPE_CHECKING:
     from kube32_sim.apimachinery.resources import ResourceType
     from kube32_sim.storage.objects import EncodedObject, Event, Heartbeat, StoredObject
+    from kube32_sim.storage.skipped_writes import SkippedWrites
 
 
 class KeyExistsError(Exception):
@@ -135,6 +136,18 @@ class Store(Protocol):
 
     def list_events_since(self, group_resource: GroupResource, revision: int) -> Sequence[Event]:
         """Return a type's events after `revision`, oldest first. Raise `CompactedError` if `revision` is too old."""
+
+    def note_skipped_writes(self, writes: SkippedWrites) -> None:
+        """Count writes that were left out. Call this just before the write that replaces them."""
+
+    def list_skipped_writes(self, revision: int) -> Sequence[SkippedWrites]:
+        """Return the skipped writes that would have followed `revision`."""
+
+    def check_history(self, revision: int, group_resource: GroupResource | None) -> None:
+        """Raise `CompactedError` if the first change after `revision`, of one type or of any, is due for compaction.
+
+        Compaction itself happens only at a write, and does not count skipped writes.
+        """
 
     def get_oldest_revision(self) -> int:
         """Return the oldest revision after which the history still has the events of all types."""

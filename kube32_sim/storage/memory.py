@@ -6,11 +6,13 @@ The coroutines that write never suspend, so every read-modify-write is atomic.
 from __future__ import annotations
 
 import asyncio
+from bisect import bisect_left, bisect_right
 from collections import deque
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Sequence
 from contextlib import AbstractAsyncContextManager, AbstractContextManager, asynccontextmanager, nullcontext
 from functools import partial
 from heapq import merge
+from itertools import takewhile
 from math import inf
 from typing import TYPE_CHECKING, Any, NamedTuple
 
@@ -34,6 +36,7 @@ from kube32_sim.storage.interface import (
 )
 from kube32_sim.storage.listeners import Listener, ListenerRegistry
 from kube32_sim.storage.objects import DecodeCache, EncodedObject, Event, EventType, Heartbeat, StoredObject
+from kube32_sim.storage.skipped_writes import SkippedWrites
 
 _NULL_ASYNC_CONTEXT: AbstractAsyncContextManager[None] = nullcontext()
 _NULL_CONTEXT: AbstractContextManager[None] = nullcontext()
@@ -162,6 +165,7 @@ class MemoryStore:
         self._buckets = BucketMap(table)
         self._log: deque[Event] = deque()
         self._log_bytes = 0
+        self._skipped: deque[tuple[int, SkippedWrites]] = deque()  # with the revision at which they were noted
         self._uids: dict[str, StoredObject] = {}
         self._owned: dict[str, dict[tuple[GroupResource, str], StoredObject]] = {}
         self._listeners = ListenerRegistry(clock.crashes)
@@ -350,6 +354,38 @@ class MemoryStore:
         events.reverse()
         return events
 
+    def note_skipped_writes(self, writes: SkippedWrites) -> None:
+        # Once the write that replaced them has left the history, skipped writes can expire nothing more.
+        while self._skipped and self._log and self._skipped[0][0] + 1 < self._log[0].revision:
+            self._skipped.popleft()
+        self._skipped.append((self.revision, writes))
+
+    def list_skipped_writes(self, revision: int) -> Sequence[SkippedWrites]:
+        # Writes are noted late, so some of those noted after the revision belong before it.
+        index = bisect_right(self._log, revision, key=lambda event: event.revision)
+        written_at = self._log[index - 1].time if index else -inf
+        noted = takewhile(lambda entry: entry[0] >= revision, reversed(self._skipped))
+        return [later for _, writes in noted if (later := writes.select_after(written_at)).number]
+
+    def check_history(self, revision: int, group_resource: GroupResource | None) -> None:
+        if revision >= self.revision:
+            return
+        if group_resource is None and revision < self.get_oldest_revision():
+            raise CompactedError(revision, self.get_oldest_revision())
+        skipped = self.list_skipped_writes(revision)
+        events = self._log if group_resource is None else self.get_bucket(group_resource).events
+        index = bisect_right(events, revision, key=lambda event: event.revision)
+        first_stored = events[index].time if index < len(events) else inf
+        first = min([first_stored, *(each.first for each in skipped if group_resource in (None, each.group_resource))])
+        if first == inf:
+            return
+        stored_count = len(self._log) - bisect_left(self._log, first, key=lambda event: event.time)
+        skipped_count = sum(each.select_after(first).number for each in skipped)
+        max_events, _, max_seconds = self._limits
+        is_crowded_out = skipped_count > 0 and stored_count + skipped_count > max_events
+        if is_crowded_out or first < self._clock.now() - max_seconds:
+            raise CompactedError(revision, self.revision)
+
     async def create(self, group_resource: GroupResource, key: str, obj: JsonObject) -> StoreWriteResult:
         bucket = self.get_bucket(group_resource)
         if key in bucket.objects:
@@ -537,6 +573,7 @@ class MemoryStore:
     def compact(self, revision: int) -> None:
         while self._log and self._log[0].revision <= revision:
             self._drop_oldest()
+        self._skipped = deque(entry for entry in self._skipped if entry[0] >= revision)
         self._buckets.compact(min(revision, self.revision))
 
 

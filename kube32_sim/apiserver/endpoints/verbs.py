@@ -227,6 +227,7 @@ class ResourceHandler:
             revision=version if exact else max(version or 0, self._registry.store.listable_revision),
             limit=0 if version == 0 and not opts.continue_ else opts.limit,
             continue_token=opts.continue_,
+            check_revision=self._registry.check_listable,
         )
         context.observed_revision = page.revision
         if not await self._wait_until_durable(page.revision):  # wait now: a streamed response cannot be retried
@@ -256,9 +257,8 @@ class ResourceHandler:
             send_initial = True
         self.streams.admit()
         timeout = opts.timeout_seconds or self.streams.choose_default_timeout()
-        watch_options = WatchOptions(
-            since, send_initial, bool(initial and opts.allow_bookmarks), opts.allow_bookmarks, timeout
-        )
+        bookmarks = opts.allow_bookmarks and not self._registry.is_watched_in_etcd(resource_type.group_resource)
+        watch_options = WatchOptions(since, send_initial, bool(initial and opts.allow_bookmarks), bookmarks, timeout)
         selection = build_selection(resource_type, context.info.namespace, opts.labels, opts.fields)
         protobuf = context.accepted.encoding == "protobuf"
         upgrade = websockets.is_requested(context)
@@ -433,6 +433,7 @@ class ResourceHandler:
             selection,
             limit=list_options.limit,
             continue_token=list_options.continue_,
+            check_revision=self._registry.check_listable,
         )
         if resource_type.converter is not None:
             page = await convert_page(resource_type, selection, page)

@@ -43,6 +43,7 @@ WRITE_TIMEOUT = 60.0  # seconds for the client to read one batch of initial even
 TIMEOUT_JITTER_STEP = 0.618034  # the golden ratio spreads the timeouts of consecutive watches evenly
 BOOKMARK_SECONDS = 60.0
 LAST_BOOKMARK_SECONDS = 2.0  # time between the last periodic bookmark and the timeout, as in upstream
+WATCH_TOO_OLD = "The resourceVersion for the provided watch is too old."
 INITIAL_EVENTS_END = "k8s.io/initial-events-end"
 TYPE_REMOVAL_GRACE_SECONDS = 1.0  # how long watches outlive their CRD, as in upstream
 
@@ -342,9 +343,11 @@ class WatchStream:
 
     def encode_expired_event(self, error: CompactedError) -> bytes:
         """Encode the ERROR event for a watch whose starting revision has been compacted."""
-        return self.encoder.frame(
-            "ERROR", orjson.dumps(errors.resource_version_too_old(error.requested, error.oldest).to_status())
-        )
+        if self._registry.is_watched_in_etcd(self.group_resource):
+            expired = errors.resource_expired(WATCH_TOO_OLD)
+        else:
+            expired = errors.resource_version_too_old(error.requested, error.oldest)
+        return self.encoder.frame("ERROR", orjson.dumps(expired.to_status()))
 
     def _list_initial_events(self) -> list[tuple[str, StoredObject]]:
         """Return the events to send before going live. Raise CompactedError if they are no longer available."""

@@ -6,7 +6,7 @@ import base64
 import posixpath
 import re
 from collections import Counter
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from itertools import islice
 
@@ -17,7 +17,7 @@ from kube32_sim.apimachinery.field_selectors import FieldSelector
 from kube32_sim.apimachinery.meta import build_field_reader
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.serializer import jsontext
-from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.storage.interface import CompactedError, Store
 from kube32_sim.storage.objects import DecodeCache, StoredObject
 from kube32_sim.storage.watch import Selection
@@ -254,8 +254,11 @@ def list_page(
     revision: int | None = None,
     limit: int = 0,
     continue_token: str = "",
+    check_revision: Callable[[GroupResource, int], None] = lambda *_: None,
 ) -> Page:
     """Return one page of a list at exactly `revision`, or at the latest revision if that is None.
+
+    `check_revision` can raise CompactedError to expire a revision that the store still has.
 
     Raises:
         ApiError: 400 if the continue token is invalid, or 410 if the revision has been compacted.
@@ -275,6 +278,7 @@ def list_page(
         if matches is not None:
             return Page(matches, list_revision)
     try:
+        check_revision(resource_type.group_resource, list_revision)
         candidates = _find_candidates(store, resource_type, selection, list_revision, after)
     except CompactedError as error:
         if after is None:

@@ -15,7 +15,7 @@ import orjson
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.authorization import ALWAYS_ALLOW, Authorizer
 from kube32_sim.apimachinery.clock.base import Clock
-from kube32_sim.apimachinery.group_resources import BLOBS, NAMESPACES
+from kube32_sim.apimachinery.group_resources import BLOBS, EVENTS, NAMESPACES
 from kube32_sim.apimachinery.options import DeleteOptions
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
 from kube32_sim.apimachinery.strategy import WriteContext
@@ -90,6 +90,7 @@ class RegistryExtensions:
         extra_hooks: Hooks of features. They run before the registry's own.
         observers: Notified of every write.
         computed: The resources that are read-only because they are derived from others.
+        etcd_history: Lists at a past revision and watches of Events expire even if their resource has not changed.
     """
 
     authorizer: Authorizer = ALWAYS_ALLOW
@@ -102,6 +103,7 @@ class RegistryExtensions:
     observers: Sequence[WriteObserver] = ()
     computed: ComputedResources | None = None
     metrics: ResourceMetrics | None = None
+    etcd_history: bool = False
 
 
 class Registry:
@@ -138,6 +140,7 @@ class Registry:
         self.fields = FieldManager(table)
         self.blobs = BlobStore(store, clock, ids)
         self.computed_resources = frozenset() if extensions.computed is None else extensions.computed.group_resources
+        self._etcd_history = extensions.etcd_history
         self._computed = extensions.computed
         self._update_queue = UpdateQueue()
         self._post_write_hooks: dict[GroupResource, PostWriteHook] = {}
@@ -517,7 +520,17 @@ class Registry:
         """Return the events that a watch from `revision` replays. Raise CompactedError if any may be missing."""
         if self._computed is not None:
             self._computed.check_replayable(group_resource, revision)
-        return self.store.list_events_since(group_resource, revision)
+        events = self.store.list_events_since(group_resource, revision)
+        self.store.check_history(revision, None if self.is_watched_in_etcd(group_resource) else group_resource)
+        return events
+
+    def is_watched_in_etcd(self, group_resource: GroupResource) -> bool:
+        """Return whether a resource lacks the watch cache, which sends bookmarks and outlasts etcd's compactions."""
+        return self._etcd_history and group_resource == EVENTS
+
+    def check_listable(self, group_resource: GroupResource, revision: int) -> None:
+        """Raise CompactedError if a list at exactly `revision` has expired."""
+        self.store.check_history(revision, None if self._etcd_history else group_resource)
 
     async def wait_for_revision(self, revision: int | None) -> None:
         """Wait until the store has reached a resourceVersion, if one is given. Raise a 504 if it does not."""

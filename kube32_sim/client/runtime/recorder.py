@@ -23,6 +23,7 @@ from kube32_sim.apimachinery.util.tasks import cancel_and_wait, yield_to_loop
 from kube32_sim.client import EVENTS, Client, EventClient, UnreachableError
 from kube32_sim.client.runtime.controller import Emit
 from kube32_sim.storage.interface import StoreUnavailableError
+from kube32_sim.storage.skipped_writes import SkippedWrites
 
 log = logging.getLogger(__name__)
 
@@ -47,6 +48,7 @@ class _CachedEvent:
     name: str = ""
     count: int = 1
     stored: bool = False
+    written: tuple[int, float] = (1, 0.0)  # `count` and `last_seen` at the last write
 
 
 def _build_event_key(emit: Emit) -> EventKey:
@@ -236,6 +238,7 @@ class EventRecorder:
 
     async def _write(self, entry: _CachedEvent, emit: Emit) -> None:
         try:
+            self._note_skipped_writes(entry)
             if entry.stored and await self._increment_count(entry, emit):
                 return
             await self._create(entry, emit)
@@ -256,6 +259,15 @@ class EventRecorder:
         except Exception:
             log.exception("failed to write event %s (%s)", emit.reason, entry.name)
             self._forget(entry)
+
+    def _note_skipped_writes(self, entry: _CachedEvent) -> None:
+        """Tell the store how many occurrences the coming write merges, assuming that they were evenly spaced."""
+        count, time = entry.written
+        entry.written = entry.count, entry.last_seen
+        skipped = entry.count - count - 1
+        if entry.stored and skipped > 0 and entry.last_seen > time and isinstance(self._client, EventClient):
+            period = (entry.last_seen - time) / (skipped + 1)
+            self._client.note_skipped_writes(SkippedWrites(EVENTS.group_resource, time + period, period, skipped))
 
     def _log_lost_events(self) -> None:
         if self._lost:
@@ -299,6 +311,7 @@ class EventRecorder:
                 raise
             entry.first_seen = entry.last_seen
             entry.count = 1
+            entry.written = 1, entry.last_seen
             entry.stored = False
             return False
         return True

@@ -19,13 +19,12 @@ from kube32_sim.apimachinery.clock.real import RealClock
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.endpoints.formats import WatchEncoder
 from kube32_sim.apiserver.endpoints.request_context import RequestContext, ResponseStream
-from kube32_sim.apiserver.endpoints.watch import WatchStream
+from kube32_sim.apiserver.endpoints.watch import WATCH_TOO_OLD, WatchStream
 from kube32_sim.features.faults.resource import ActiveScenario
 from kube32_sim.features.faults.scenario import WatchFault
 from kube32_sim.storage.interface import CompactedError
 from kube32_sim.storage.objects import StoredObject
 
-WATCH_TOO_OLD = "The resourceVersion for the provided watch is too old."
 _LINGER_ZERO = struct.pack("ii", 1, 0)
 
 

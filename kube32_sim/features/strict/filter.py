@@ -34,6 +34,7 @@ class StrictFilter:
         self._full_documents = documents
         self._documents = Kube32DocumentHandler(registry.table)
         self._streams = StreamLimiter(registry.store)
+        self._deferred_writes = registry.clock.deferred_writes
         self._has_reminded = False
 
     def check(self, request: web.BaseRequest, info: RequestInfo, user: User) -> None:
@@ -67,6 +68,7 @@ class StrictFilter:
         if info.verb == "watch" or (
             info.subresource == "log" and options.parse_log_options(context.query, info.name).follow
         ):
+            self._deferred_writes.flush()  # These writes count toward the history of every resource.
             return await self._streams.run(handler, context, accept)
         if surface.has_object_body(context):
             data = await read_body(context.request)

@@ -28,6 +28,7 @@ class StreamLimiter:
     """Limiter of the number of open streams, and of how far back a watch can start."""
 
     def __init__(self, store: Store) -> None:
+        self._store = store
         self._open = 0
         self._revisions = deque([store.revision], maxlen=surface.WATCH_HISTORY + 1)
         watched = [
@@ -40,13 +41,22 @@ class StreamLimiter:
         if self._open >= surface.MAX_STREAMS:
             raise errors.too_many_requests(f"kube32 serves at most {surface.MAX_STREAMS} watches and followed logs")
         context.query = {"timeoutSeconds": (str(surface.WATCH_SECONDS),), **context.query}
-        create_stream = context.stream or partial(BoardWatchStream, self._revisions[0])
+        create_stream = context.stream or partial(BoardWatchStream, self._check_history)
         context.stream = partial(_create_with_board_selection, create_stream)
         self._open += 1
         try:
             return await handler(context, accept)
         finally:
             self._open -= 1
+
+    def _check_history(self, since: int) -> None:
+        """Raise CompactedError if more changes have followed a revision than a board keeps, including skipped ones."""
+        if since < self._revisions[0]:
+            raise CompactedError(since, self._revisions[0])
+        stored = sum(revision > since for revision in self._revisions)
+        skipped = sum(writes.number for writes in self._store.list_skipped_writes(since))
+        if stored + skipped > surface.WATCH_HISTORY:
+            raise CompactedError(since, self._store.revision)
 
 
 class BoardSelection(Selection):
@@ -74,21 +84,25 @@ def _create_with_board_selection(create_stream: Callable[..., WatchStream], *arg
 
 
 class BoardWatchStream(WatchStream):
-    """A watch that expires if it starts before the revision `oldest`, or if its client falls behind."""
+    """A watch that expires if `check_history` refuses its start revision, or if its client falls behind."""
 
-    def __init__(self, oldest: int, *args: Any) -> None:
+    def __init__(self, check_history: Callable[[int], None], *args: Any) -> None:
         super().__init__(*args)
-        self._oldest = oldest
+        self._check_history = check_history
         self._queued = 0
         self._bookmark_seconds = surface.BOOKMARK_SECONDS
         with suppress(OSError, AttributeError):  # The client has disconnected.
             self._request.get_extra_info("socket").setsockopt(SOL_SOCKET, SO_SNDBUF, _SEND_BUFFER_BYTES)
 
     def _list_initial_events(self) -> list[tuple[str, StoredObject]]:
-        since = self._options.since
-        if since is not None and since < self._oldest:
-            raise CompactedError(since, self._oldest)
+        if self._options.since is not None:
+            self._check_history(self._options.since)
         return super()._list_initial_events()
+
+    def _send_current_bookmark(self) -> None:
+        # With heartbeats put off, the bookmark would name a revision that has already expired.
+        self._registry.clock.deferred_writes.flush()
+        super()._send_current_bookmark()
 
     def send(self, data: bytes) -> None:
         if self._done.done():

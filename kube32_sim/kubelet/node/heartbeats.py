@@ -13,6 +13,7 @@ from math import inf
 
 from kube32_sim.apimachinery.clock.base import Clock
 from kube32_sim.apimachinery.clock.timers import Callback, do_nothing
+from kube32_sim.apimachinery.group_resources import LEASES, NODES
 from kube32_sim.apis.core.pod.requests import Amounts
 from kube32_sim.kubelet.node.status import NodeStatusManager
 from kube32_sim.kubelet.retry import INITIAL_RETRY_DELAY, MAX_RETRY_DELAY, try_call
@@ -81,6 +82,7 @@ class LeaseRenewer:
         self._is_quiet = False
 
     def skip_until(self, time: float) -> None:
+        self._node.note_skipped_heartbeats(LEASES, self._state.renew_at or time, self.interval, before=time)
         if self._node.is_silent or self._node.renew_nowait(time):
             self._state.renew_at = time + self.interval
 
@@ -159,6 +161,7 @@ class StatusReporter:
         return self._get_next_deadline() if is_idle else -inf
 
     def skip_until(self, time: float) -> None:
+        self._node.note_skipped_heartbeats(NODES, self._state.report_at, self._interval, before=time)
         if self._node.is_silent or self._node.report_nowait(time):
             self._state.report_at = time + self._interval
 

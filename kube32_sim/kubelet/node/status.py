@@ -11,7 +11,7 @@ from kube32_sim.apimachinery.clock.base import Clock
 from kube32_sim.apimachinery.clock.timestamps import format_rfc3339, format_rfc3339_micro, parse_time
 from kube32_sim.apimachinery.errors import ApiError, already_exists
 from kube32_sim.apimachinery.meta import strip_managed_fields
-from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apis.core.node_state import LEASE_NAMESPACE, has_simulated_kubelet, is_node_ready
 from kube32_sim.apis.core.pod.requests import Amounts
 from kube32_sim.apis.sim.annotations import NO_FAULT, NodeFault, get_node_fault, validate_sim_annotations
@@ -23,6 +23,7 @@ from kube32_sim.kubelet.retry import list_and_watch
 from kube32_sim.kubelet.state.node import NodeState, PowerState
 from kube32_sim.storage.interface import HeartbeatWriter
 from kube32_sim.storage.objects import Heartbeat
+from kube32_sim.storage.skipped_writes import SkippedWrites
 
 COMPONENT = "kubelet"
 EPOCH = "1970-01-01T00:00:00Z"
@@ -189,6 +190,12 @@ class NodeStatusManager:
             return False
         self.state.heartbeat_revision = writer.revision
         return True
+
+    def note_skipped_heartbeats(self, resource: GroupResource, first: float, period: float, *, before: float) -> None:
+        """Count the heartbeats that were due from the Unix time `first`, and that the one at `before` replaces."""
+        number = round((before - first) / period)
+        if number > 0 and self._heartbeats and not self.is_silent:
+            self._heartbeats.note_skipped_writes(SkippedWrites(resource, first, period, number))
 
     @property
     def is_silent(self) -> bool:
