@@ -38,6 +38,8 @@ IGNORED_FIELDS: Mapping[GroupResource, Mapping[str, Any]] = {
     JOBS: {**_JOB_FIELDS, "template": {"spec": {**_POD_FIELDS, "nodeName": None}}},
 }
 """The fields under `spec` that kube32 ignores, by resource, as nested dicts whose leaves are None."""
+_AVAILABILITY_FIELDS = ("spec.strategy.type", "spec.strategy.rollingUpdate.maxUnavailable")
+"""The fields in `IGNORED_FIELDS` that only a Deployment's rollout ignores. Its status depends on them."""
 
 _NEUTRAL_VALUES = {
     "completionMode": "NonIndexed",
@@ -99,7 +101,13 @@ def describe_ignored_fields(group_resource: GroupResource, body: Any, rules: War
             for container in list_or_empty(get_nested(get_nested(spec, "template.spec") or spec, "containers")):
                 numbers += _find_unquoted_quantities(get_nested(container, "resources"), "requests", "limits")
     named = [path for path, is_honored in fields if rules.strict or not is_honored]
-    messages = [f"real kube32 ignores {_format_names(named)}"] if named else []
+    ignored = [path for path in named if path not in _AVAILABILITY_FIELDS]
+    messages = [f"real kube32 ignores {_format_names(ignored)}"] if ignored else []
+    messages += [
+        f"in kube32, {path} decides only the Available condition, and not how pods are replaced"
+        for path in _AVAILABILITY_FIELDS
+        if path in named
+    ]
     if numbers:
         messages.append(
             "the simulator counts an unquoted number, but real kube32 reads it as 0; for real boards, you must quote "

@@ -143,6 +143,9 @@ async def test_requests_and_in_process_writes_get_the_same_warning(message: str,
         assert message in warning
 
 
+ONLY_AVAILABLE = "decides only the Available condition, and not how pods are replaced"
+
+
 @pytest.mark.parametrize(
     ("resource", "body", "expected"),
     [
@@ -163,7 +166,12 @@ async def test_requests_and_in_process_writes_get_the_same_warning(message: str,
         ("pods", [{"op": "replace", "path": "/spec/containers/0/resources/limits/esp.io~1i2c", "value": 1}], "i2c"),
         ("apps/deployments", deployment("d", revisionHistoryLimit=10), "spec.revisionHistoryLimit"),
         ("nodes", {"spec": {"taints": [{"key": "node.kubernetes.io/unreachable", "effect": "NoSchedule"}]}}, ""),
-        ("apps/deployments", deployment("d", strategy={"type": "Recreate"}), "spec.strategy.type"),
+        ("apps/deployments", deployment("d", strategy={"type": "Recreate"}), f"spec.strategy.type {ONLY_AVAILABLE}"),
+        (
+            "apps/deployments",
+            deployment("d", strategy={"rollingUpdate": {"maxUnavailable": 0}}),
+            f"maxUnavailable {ONLY_AVAILABLE}",
+        ),
         ("apps/deployments", deployment("d", template=pod_template("d", priority=1)), "spec.template.spec.priority"),
         ("apps/deployments", [{"op": "add", "path": "/spec/paused", "value": True}], "spec.paused"),
         ("apps/deployments", [{"op": "test", "path": "/spec/paused", "value": True}], ""),
