@@ -45,7 +45,7 @@ class StatusReports:
         if error.code not in _MISTAKE_CODES or info.verb not in _WRITE_VERBS:
             return
         node = self._find(info, info.name) if (info.group, info.plural) == NODES else None
-        if await _is_report(request, info, is_external_node=bool(node and not node.summarize(has_simulated_kubelet))):
+        if await _is_report(request, info, node):
             message = shorten_message(_QUOTED_OBJECT.sub("", error.message), _MAX_REASON_LENGTH)
             reason = f"the server refused a status report with {error.code}: {message}"
             self.log.warn(reason, subject=f"{request.method} {request.rel_url.raw_path}")
@@ -81,19 +81,32 @@ class StatusReports:
         return self.registry.store.get(resource, f"{info.namespace}/{name}".removeprefix("/"))
 
 
-async def _is_report(request: web.BaseRequest, info: RequestInfo, *, is_external_node: bool = False) -> bool:
-    """Return whether a write is meant to change a status. Its body may be malformed, so it is not parsed."""
+async def _is_report(request: web.BaseRequest, info: RequestInfo, node: StoredObject | None = None) -> bool:
+    """Return whether a write is meant to change a status. `node` is the Node that it has failed to change."""
     resource = (info.group, info.plural)
     if info.subresource or not (resource == NODES or (resource, info.verb) == (PODS, "patch")):
         return info.subresource == "status"
     if not request.content.is_eof():
         # After an early refusal the body may never arrive. Most writes to a script's Node are its heartbeats.
-        return is_external_node
+        return node is not None and not node.summarize(has_simulated_kubelet)
     with suppress(ApiError, web.HTTPRequestEntityTooLarge):
         data = await read_body(request)
-        # A client that edits a pod often sends back the status that it has read.
-        return _STATUS_KEY.search(data) is not None and (resource == NODES or b'"spec"' not in data)
+        body = parse_json_object(data)
+        # A malformed body can only be searched. In any other, a label named `status` must not count.
+        has_status = body.keys() & {"status", *_STATUS_FIELDS} if body else _STATUS_KEY.search(data)
+        # A client that edits an object often sends back the status that it has read.
+        is_edit = b'"spec"' in data if resource == PODS else node is not None and _edits_node(body, node.get_object())
+        return bool(has_status) and not is_edit
     return False
+
+
+def _edits_node(body: JsonObject, node: JsonObject) -> bool:
+    """Return whether a body that has a status comes from a client that edits the Node, and not from its kubelet."""
+    if has_simulated_kubelet(node):
+        return "metadata" in body or "spec" in body
+    paths = ("metadata.labels", "metadata.annotations", "metadata.finalizers", "spec")
+    was_read = bool(get_nested(body, "metadata.uid"))
+    return was_read and any((get_nested(body, path) or None) != (get_nested(node, path) or None) for path in paths)
 
 
 def _describe_dropped(body: JsonObject, warnings: list[str]) -> Iterator[str]:

@@ -207,3 +207,29 @@ def test_pods_whose_reports_are_forbidden_share_a_line(guarded) -> None:
 def test_node_shows_the_misspelled_phase_of_a_ready_pod(desk) -> None:
     patch(desk, f"{POD}/status", {"status": RUNNING | {"phase": "running"}})
     assert 'status.phase is "running"' in explain(desk, "Node", "desk")["problems"][0]
+
+
+@pytest.mark.parametrize("name", ["desk", "esp32-node-01"])
+def test_refused_edit_of_a_node_is_no_report(name, caplog) -> None:
+    with Cluster(clock="virtual", nodes=1) as cluster:
+        cluster.client.create(NODES, "", node("desk"))
+        edited = cluster.get(f"node/{name}")
+        edited["metadata"]["labels"] = {"room": "not valid"}
+        assert cluster.run(request_once(cluster.port, "PUT", f"/api/v1/nodes/{name}", edited)).status == 422
+        assert list_problems(cluster, "Node", name) == []
+    assert "status report" not in caplog.text
+
+
+def test_refused_put_that_changes_only_the_status_is_a_report(guarded) -> None:
+    report = guarded.get("node/desk") | {"status": {"conditions": []}}
+    assert guarded.run(request_once(guarded.port, "PUT", NODE, report, Authorization="Bearer script")).status == 403
+    assert "refused a status report" in list_problems(guarded, "Node", "desk")[0]
+
+
+@pytest.mark.parametrize("path", [NODE, POD])
+def test_label_that_is_named_like_a_status_field_is_no_report(desk, caplog, path) -> None:
+    assert (
+        patch(desk, path, {"metadata": {"labels": {"phase": "not valid"}}}, Content_Type="application/merge-patch+json")
+        == 422
+    )
+    assert caplog.messages == []
