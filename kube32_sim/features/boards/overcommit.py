@@ -113,7 +113,7 @@ class OvercommitDetector:
                 requested = max(requested, report.requested + decrease)
             self._reports[name] = _Report(node.uid, allocatable, requested)
             return ""
-        if not is_renewal and not await _is_status_report(context, node.get_object()):
+        if not is_renewal and not await _reports_allocatable(context, node.get_object()):
             return ""
 
         requested = self._sum_requests(name, _get_running_request)
@@ -137,11 +137,15 @@ class OvercommitDetector:
         return sum(pod.summarize(get_request) for pod in self._store.list_by_field(PODS, "spec.nodeName", node))
 
 
-async def _is_status_report(context: RequestContext, node: JsonObject) -> bool:
-    """Return whether a write to a Node came from its kubelet, as opposed to a user or the node controller."""
-    if _is_unreachable(node):
+async def _reports_allocatable(context: RequestContext, node: JsonObject) -> bool:
+    """Return whether a write to a Node is its kubelet's report of the allocatable memory.
+
+    Any other write, such as a repeated registration, may come just before the report that accounts for a new pod.
+    """
+    if _is_unreachable(node) or not await read_field(context, "status.allocatable.memory"):
         return False
-    return context.info.subresource == "status" or bool(await read_field(context, "status"))
+    # A user who edits a Node sends back its status, together with its UID.
+    return context.info.subresource == "status" or not await read_field(context, "metadata.uid")
 
 
 def _is_unreachable(node: JsonObject) -> bool:

@@ -100,8 +100,22 @@ async def test_script_that_only_renews_its_lease_is_warned(api):
     assert ["overcommit" in renewal.header("Warning") for renewal in renewals] == [False, False, True]
 
 
+async def test_repeated_registration_is_no_report_of_allocatable_memory(api):
+    await api("PATCH", f"{POD_PATH}/p/status", {"status": {"phase": "Running"}})
+    for _ in range(4):
+        response = await api("PATCH", NODE, {"status": {"capacity": {"memory": "256Ki"}, "conditions": READY}})
+        assert not response.header("Warning")
+
+
+async def test_user_who_sends_back_a_node_reports_no_allocatable_memory(api):
+    await api("PATCH", f"{POD_PATH}/p/status", {"status": {"phase": "Running"}})
+    response = await api("PUT", NODE, (await api("GET", NODE)).json())
+    assert response.status == 200
+    assert "overcommit" not in response.header("Warning")
+
+
 async def test_pod_that_has_not_started_need_not_be_subtracted(api):
-    response = await api("PATCH", NODE, {"status": {"conditions": READY}})
+    response = await api("PATCH", NODE, {"status": {"conditions": READY, "allocatable": {"memory": "256Ki"}}})
     assert response.status == 200
     assert not response.header("Warning")
 
