@@ -84,7 +84,8 @@ class Parser(argparse.ArgumentParser):
             message += f" ({', '.join(self._iter_subcommands())})"
         elif message.endswith("required: COMMAND"):  # This is what a plain `kube32 sim` runs.
             message += f". {_TWO_PROGRAMS}"
-        super().error(escape_unprintable(message))
+        # A file may have several errors, one on each line.
+        super().error(f"\n{self.prog}: error: ".join(map(escape_unprintable, message.split("\n"))))
 
     def _get_value(self, action: argparse.Action, arg_string: str) -> Any:
         try:

@@ -160,7 +160,8 @@ def main(arguments: Sequence[str]) -> int:
     try:
         run_server(build_options(Flags("kube-apiserver", arguments)))
     except (CommandError, OptionError, OSError) as error:
-        print_stderr(f"kube-apiserver (kube32-sim): {error}")
+        for line in str(error).split("\n"):
+            print_stderr(f"kube-apiserver (kube32-sim): {line}")
         return 1
     return 0
 

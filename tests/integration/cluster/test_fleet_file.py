@@ -155,6 +155,13 @@ async def test_invalid_file_is_a_usage_error_before_the_store_is_created(tmp_pat
     assert list(tmp_path.iterdir()) == [path]
 
 
+def test_serve_prints_each_error_of_a_file_on_its_own_line(tmp_path, run_cli):
+    path = write_fleet(tmp_path / "fleet.yaml", BAY | {"spec": {"taint": [], "cordoned": True}})
+    result = run_cli("serve", "--nodes", str(path), "--port", "0", "--kubeconfig", str(tmp_path / "config"))
+    assert result.exit_code == 2
+    assert result.stderr.count("\nkube32-sim serve: error: ") == 2
+
+
 async def test_missing_or_empty_file_is_a_usage_error(tmp_path):
     with pytest.raises(OptionError, match=r"--nodes missing\.yaml: No such file"):
         await Cluster(nodes="missing.yaml").start()
