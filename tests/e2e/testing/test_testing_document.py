@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 import shutil
+from typing import Any
 
 import pytest
 
@@ -30,6 +31,14 @@ def test_guide_code_blocks_pass(suite: Suite) -> None:
     tests = [block for block in blocks(DOCUMENT, "python") if "kube32.start(" not in block]
     suite.write(**{f"test_document_{number}": text for number, text in enumerate(tests)})
     suite.run("--asyncio-mode=strict").assert_outcomes(passed=len(tests))
+
+
+def test_unittest_recipe_stops_in_set_up_without_pytest() -> None:
+    [recipe] = (block for block in blocks(DOCUMENT, "python") if "unittest.TestCase" in block)
+    names: dict[str, Any] = {}
+    exec(recipe, names)
+    with pytest.raises(AttributeError, match="no attribute 'kube32'"):
+        names["NodeTest"]().setUp()
 
 
 def test_guide_example_of_the_shared_clock_passes(suite: Suite) -> None:
