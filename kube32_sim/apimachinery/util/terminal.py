@@ -7,6 +7,8 @@ import unicodedata
 from collections.abc import Collection, Iterable, Sequence
 from difflib import get_close_matches
 
+MAX_COMPARED_NAMES = 2000  # Fuzzy matching is slow.
+
 
 def escape_unprintable(text: str) -> str:
     """Replace newlines, control codes and other unprintable characters with backslash escapes."""
@@ -30,6 +32,12 @@ def format_names(names: Collection[str], limit: int = 5) -> str:
     """Join the first `limit` names with commas, and count the rest as in `a, b and 3 more`."""
     listed = ", ".join(list(names)[:limit])
     return f"{listed} and {len(names) - limit} more" if len(names) > limit else listed
+
+
+def format_closest_names(wanted: str, names: Sequence[str], limit: int = 10) -> str:
+    """Join names as `format_names` does. If some must be left out, keep those that are most like `wanted`."""
+    closest = get_close_matches(wanted, names[:MAX_COMPARED_NAMES], limit, cutoff=0)
+    return format_names(sorted(names, key=lambda name: name not in closest), limit)
 
 
 def format_noun_and_names(noun: str, names: Collection[str]) -> str:

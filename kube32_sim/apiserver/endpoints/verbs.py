@@ -471,7 +471,7 @@ class ResourceHandler:
         resource_type = bodies.get_subresource_body_type(context.resource_type, sub, await read_body(context.request))
         body, _ = await self._decode_body(context, opts.field_validation, resource_type)
         request = context.to_write_request(opts)
-        if not context.resource_type.lenient and "NamespaceLifecycle" in self._registry.admission_plugins:
+        if not context.resource_type.lenient and "NamespaceLifecycle" in self._registry.admission_config.plugins:
             check_namespace("create", {"metadata": {"name": request.name}}, self._registry.build_write_context(request))
         obj = await subresources.create(self._registry, request, body)
         return self._respond_with_object(context, obj, 201, context.warnings)

@@ -39,7 +39,7 @@ async def bind(registry: Registry, request: WriteRequest, binding: JsonObject) -
     if not request.name:
         raise errors.bad_request("Name parameter required.")
     stored_node = registry.store.get(NODES, node)
-    copies_labels = "PodTopologyLabels" in registry.admission_plugins
+    copies_labels = "PodTopologyLabels" in registry.admission_config.plugins
     labels = select_topology_labels(stored_node.labels) if stored_node and copies_labels else {}
 
     def assign_node(pod: JsonObject) -> JsonObject:

@@ -125,7 +125,7 @@ class Registry:
         self.clock = clock
         self.ids = ids
         self.authorizer = extensions.authorizer
-        self.admission_plugins = config.plugins
+        self.admission_config = config
         self.signing_key = extensions.signing_key or SigningKey()
         self.lookup = StoreObjectReader(store)
         self.dynamic_admission = extensions.dynamic_admission or DynamicAdmission(table, self.lookup)

@@ -9,7 +9,7 @@ from kube32_sim.apimachinery.clock.timestamps import format_rfc3339, parse_time
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.durations import format_duration
-from kube32_sim.apimachinery.util.terminal import escape_unprintable, format_table, pluralize
+from kube32_sim.apimachinery.util.terminal import escape_unprintable, format_names, format_table, pluralize
 from kube32_sim.apis.sim import API_VERSION
 from kube32_sim.cli.commands.output import format_document, write_stdout
 from kube32_sim.cli.commands.requests import call_server
@@ -121,6 +121,7 @@ def _format_node_reasons(status: JsonObject) -> list[str]:
     lines = ["", f"Current result per node (`kube32-sim preview --explain {pod}` looks for a fix):"]
     if len(nodes) <= MAX_NODES and not status.get("nodesLeftOut"):
         return lines + [f"     {line}" for line in format_table([(node["name"], node["reason"]) for node in nodes])]
-    counts = Counter(node["reason"] for node in nodes).most_common()
-    lines += [f"     {pluralize(count, 'node')}: {reason}" for reason, count in counts]
+    for reason, count in Counter(node["reason"] for node in nodes).most_common():
+        names = [node["name"] for node in nodes if node["reason"] == reason]
+        lines.append(f"     {pluralize(count, 'node')}: {reason} ({format_names(names)})")
     return lines + ([f"     and {status['nodesLeftOut']} more"] if status.get("nodesLeftOut") else [])

@@ -53,7 +53,7 @@ def explain_oversized_pod(
     if name == "memory" and overhead:
         size = f"{format_amount(name, amount - overhead)} plus {format_amount(name, overhead)} of overhead"
     remedy = "for Linux nodes, start the simulator with --profile kubernetes"
-    if profile == "kubernetes" or overhead or _uses_hardware(spec):
+    if profile == "kubernetes" or overhead or uses_hardware(spec):
         remedy = "ask for less, or add a larger board with --nodes or --board-file"
     return (
         f"the nodes are ESP32 microcontrollers, and the {name} {field} of {size} "
@@ -78,17 +78,21 @@ def collect_hints(
 
 
 def describe_memory_needs(pods: Iterable[JsonObject], firmware: Firmware) -> list[str]:
-    """Explain the sizes of the pods that lack memory, where overhead or a default makes them surprising."""
+    """Explain the sizes of the pods that lack memory, if the firmware adds overhead to them."""
+    specs = [pod["spec"] for pod in pods if firmware.sets_overhead and _lacks_memory(pod)]
+    return list(dict.fromkeys(_describe_memory_need(spec, firmware) for spec in specs))
+
+
+def explain_default_memory(pods: Iterable[JsonObject], firmware: Firmware) -> Iterator[str]:
+    """Yield a hint if a board lacks the memory for a pod that requests none."""
     specs = [pod["spec"] for pod in pods if _lacks_memory(pod)]
-    hints = [_describe_memory_need(spec, firmware) for spec in specs if firmware.sets_overhead]
     if firmware.default_memory != WASM_PAGE and any(spec.get("nodeName") and _has_default_size(spec) for spec in specs):
         assumed, needed = (format_amount("memory", amount) for amount in (firmware.default_memory, WASM_PAGE))
-        hints.append(
+        yield (
             f"the pod requests no memory, so kube32's scheduler assumes {assumed}, but the kubelet needs its own "
             f"default of {needed}; the pod stays on its node even if another has room, so set "
             "resources.requests.memory and create it again"
         )
-    return list(dict.fromkeys(hints))
 
 
 def _has_default_size(spec: JsonObject) -> bool:
@@ -142,6 +146,7 @@ def _list_resources(spec: JsonObject, field: str) -> list[JsonObject]:
     return [(container.get("resources") or {}).get(field) or {} for container in spec.get("containers") or ()]
 
 
-def _uses_hardware(spec: JsonObject) -> bool:
+def uses_hardware(spec: JsonObject) -> bool:
+    """Return whether a pod asks for a resource that only boards have."""
     declared = _list_resources(spec, "requests") + _list_resources(spec, "limits")
     return any(name.startswith(BOARD_DOMAINS) for resources in declared for name in resources)

@@ -10,6 +10,7 @@ from kube32_sim.apimachinery.group_resources import BLOBS, JOBS, NODES, PODS
 from kube32_sim.apimachinery.meta import get_annotations, get_name, get_nested
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.terminal import format_noun_and_names
 from kube32_sim.apis.core.node_state import has_simulated_kubelet, reports_free_resources
 from kube32_sim.apis.kube32 import WASM_SHA256, modules, node_files
 from kube32_sim.apis.kube32.peripherals import PERIPHERALS, PSRAM
@@ -18,7 +19,7 @@ from kube32_sim.apiserver.admission.plugins.pod_security import POD_TEMPLATE_PAT
 from kube32_sim.apiserver.admission.plugins.wasm_overhead import set_overhead
 from kube32_sim.apiserver.registry.kinds.inline_images import BlobStore
 from kube32_sim.apiserver.registry.write import KindHook, Write
-from kube32_sim.features.boards.hints import explain_oversized_pod
+from kube32_sim.features.boards.hints import explain_oversized_pod, uses_hardware
 from kube32_sim.kubelet.board.firewall import is_misspelled_resource
 from kube32_sim.options import Firmware
 from kube32_sim.storage.interface import Store
@@ -28,7 +29,7 @@ MAX_CHECKED_BOARDS = 16  # bounds the work of one write in a large cluster
 
 
 class PodWarningHook(KindHook):
-    """Hook that warns about oversized pods, unknown nodes and resources, and modules that a board cannot load.
+    """Hook that warns about oversized pods, extra containers, unknown nodes and resources, and unusable modules.
 
     `has_scheduler` tells whether the pods of a missing node are rescheduled.
     """
@@ -70,10 +71,24 @@ class PodWarningHook(KindHook):
             yield hint
         if problem := self._check_module(pod, write):
             yield problem
+        yield from self._check_containers(pod["spec"])
         if write.request.strict:
             yield from self._check_interface(pod, write)
         for name in sorted(filter(is_misspelled_resource, _collect_resource_names(pod["spec"]))):
             yield f"boards ignore the unknown resource {name}; they have {', '.join((*PERIPHERALS, PSRAM))}"
+
+    def _check_containers(self, spec: JsonObject) -> Iterator[str]:
+        others = [container["name"] for container in spec["containers"][1:]]
+        if others and not self._has_only_linux_nodes():
+            yield (
+                f"a board runs only a pod's first container, and ignores {format_noun_and_names('container', others)} "
+                "in spec.containers; put each container in its own pod"
+                + ("" if uses_hardware(spec) else ", or use --profile kubernetes")
+            )
+
+    def _has_only_linux_nodes(self) -> bool:
+        nodes = self._store.list(NODES)
+        return bool(nodes) and not any(node.summarize(reports_free_resources) for node in nodes)
 
     def _check_node_name(self, pod: JsonObject) -> Iterator[str]:
         node = pod["spec"].get("nodeName")

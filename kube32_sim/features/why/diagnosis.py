@@ -5,7 +5,7 @@ The diagnosis uses the pod, its node, its Events, its logs and what went wrong w
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 from kube32_controllers.common.util.daemons import get_target_node
@@ -18,9 +18,10 @@ from kube32_sim.apimachinery.meta import find_condition, get_conditions, get_nam
 from kube32_sim.apimachinery.options import LogOptions
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.users import ADMIN, User
-from kube32_sim.apimachinery.util.terminal import escape_unprintable, format_noun_and_names
+from kube32_sim.apimachinery.util.terminal import escape_unprintable, format_closest_names, format_noun_and_names
 from kube32_sim.apis.core.node_state import has_simulated_kubelet, is_node_ready
 from kube32_sim.apis.core.pod.state import is_finished, is_ready, is_terminating
+from kube32_sim.apis.printers.helpers import format_labels
 from kube32_sim.apiserver.registry import logs
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.apiserver.registry.registry import Registry
@@ -30,6 +31,7 @@ from kube32_sim.storage.objects import StoredObject
 
 LOG_LINES = 5
 MAX_LINE_LENGTH = 1000
+_LIST_NODES = AuthorizationAttributes("list", "", "v1", "nodes")
 _SECTIONS = (
     ("init container", "initContainers", "initContainerStatuses"),
     ("container", "containers", "containerStatuses"),
@@ -89,6 +91,7 @@ class PodDiagnoser:
         self._registry = registry
         self._user = user
         self._events: dict[str, dict[str, list[StoredObject]]] = {}  # by namespace and UID
+        self._selector_problems: dict[str, str | None] = {}  # by nodeSelector, because each costs a pass over the nodes
 
     def diagnose(self, pods: Iterable[JsonObject]) -> list[Problem]:
         """Return the distinct problems of some pods: failures first, and then the most common problems."""
@@ -127,6 +130,7 @@ class PodDiagnoser:
         problems = [problem for entry in _list_containers(pod) if (problem := self._diagnose_container(pod, *entry))]
         if mistakes and phase == "Running" and not find_condition(pod, "Ready"):  # Fixing them may not be enough.
             mistakes.append(Problem(name, join_details(phase, self._explain_unready(pod))))
+        problems += _diagnose_extra_containers(pod)
         if problems or mistakes:
             return problems + mistakes
         if is_ready(pod):
@@ -142,16 +146,25 @@ class PodDiagnoser:
         status = pod.get("status") or {}
         message = get_scheduled_condition(pod).get("message") or "not scheduled yet"
         cause = ""
-        if node := self._read_node(get_pinned_node(pod)):
-            if mismatch := self._describe_hostname_mismatch(pod, node):
-                message = mismatch
-            elif is_daemon_pod(pod):
-                # The scheduler's message also counts all other nodes, for a selector that the user did not write.
-                cause = (self._explain_fit and self._explain_fit(pod, node.name)) or message
-                message = f"it must run on node {node.name}: {cause}"
+        node = self._read_node(get_pinned_node(pod))
+        if node and (mismatch := self._describe_hostname_mismatch(pod, node)):
+            message = mismatch
+        elif not is_daemon_pod(pod) and (unmatched := self._check_selector(pod["spec"])):
+            message = f"{message.removesuffix('.')}; {unmatched}"
+        elif node:
+            # The scheduler's message also counts all other nodes, and does not name the one that matters.
+            cause = (self._explain_fit and self._explain_fit(pod, node.name)) or message
+            message = f"it must run on node {node.name}: {cause}"
         if status.get("reason"):  # kube32 returns an evicted pod to Pending.
             message = f"{message.removesuffix('.')}; earlier: {join_details(status['reason'], status.get('message'))}"
         return Problem(get_name(pod), f"Pending: {message}", status.get("reason", ""), cause=cause)
+
+    def _check_selector(self, spec: JsonObject) -> str | None:
+        """Return the result of `describe_unmatched_selector`, if the user may list nodes."""
+        key = str(spec.get("nodeSelector") or "")
+        if key and key not in self._selector_problems and self._is_allowed(_LIST_NODES, "list nodes"):
+            self._selector_problems[key] = describe_unmatched_selector(spec, self._registry.store.list(NODES))
+        return self._selector_problems.get(key)
 
     def _describe_hostname_mismatch(self, pod: JsonObject, node: StoredObject) -> str:
         """Return the problem and remedy if a pod selects a node by a hostname label that it lacks, and otherwise ""."""
@@ -196,7 +209,7 @@ class PodDiagnoser:
         return "; ".join(clauses)
 
     def _read_node(self, name: str) -> StoredObject | None:
-        is_readable = name and self._is_allowed(AuthorizationAttributes("list", "", "v1", "nodes"), "list nodes")
+        is_readable = name and self._is_allowed(_LIST_NODES, "list nodes")
         return self._registry.store.get(NODES, name) if is_readable else None
 
     def _diagnose_container(self, pod: JsonObject, noun: str, spec: JsonObject, status: JsonObject) -> Problem | None:
@@ -300,6 +313,25 @@ def describe_finalizer_wait(obj: JsonObject) -> str | None:
     return f"waiting for {format_noun_and_names('finalizer', metadata['finalizers'])}"
 
 
+def describe_unmatched_selector(spec: JsonObject, nodes: Sequence[StoredObject]) -> str | None:
+    """Show a pod spec's nodeSelector beside the labels that the nodes have, if it matches none of them."""
+    selector = spec.get("nodeSelector")
+    if not selector or any(selector.items() <= node.labels.items() for node in nodes):
+        return None
+    evidence = describe_label_values("node", [node.labels for node in nodes], selector)
+    return f"the nodeSelector {format_labels(selector)} matches no node; {evidence}"
+
+
+def describe_label_values(noun: str, candidates: Sequence[Mapping[str, str]], selector: dict[str, str]) -> str:
+    """Say which values some objects have for the keys of a selector. `candidates` holds the labels of each object."""
+    if not candidates:
+        return f"there are no {noun}s"
+    found = ({key: labels[key] for key in selector if key in labels} for labels in candidates)
+    if values := sorted({format_labels(labels) for labels in found if labels}):
+        return f"the {noun}s have {format_closest_names(format_labels(selector), values)}"
+    return f"no {noun} has the label {' or '.join(sorted(selector))}"
+
+
 def get_pinned_node(pod: JsonObject) -> str:
     """Return the node that a pod is bound to, or that it selects by name as a DaemonSet's pod does, or ""."""
     return get_target_node(pod) or _get_selected_hostname(pod)
@@ -327,6 +359,17 @@ def _diagnose_missing_status(pod: JsonObject) -> list[Problem]:
         "counts it as not ready; status.containerStatuses needs an entry with its name, ready: true and state.running"
     )
     return [Problem(get_name(pod), message)]
+
+
+def _diagnose_extra_containers(pod: JsonObject) -> Iterator[Problem]:
+    """Explain why kubectl shows a Ready pod as 1/2, if its kubelet reports only the first container."""
+    others = [spec["name"] for spec in pod["spec"]["containers"][1:]]
+    if others and is_ready(pod) and reports_first_container_ready(pod) and len(pod["status"]["containerStatuses"]) == 1:
+        yield Problem(
+            get_name(pod),
+            f"its kubelet has not started {format_noun_and_names('container', others)}, so kubectl shows "
+            f"1/{len(others) + 1} ready; a board runs only a pod's first container",
+        )
 
 
 def reports_first_container_ready(pod: JsonObject) -> bool:

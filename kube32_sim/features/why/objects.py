@@ -6,13 +6,15 @@ from collections.abc import Iterable, Iterator, Sequence
 
 from kube32_sim.apimachinery.group_resources import NODES, PODS
 from kube32_sim.apimachinery.meta import get_annotations, get_conditions, get_controller_of, get_event_time, get_name
-from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.util.terminal import format_noun_and_names, pluralize
 from kube32_sim.apis.core.node_state import get_node_type_name, has_simulated_kubelet, reports_free_resources
 from kube32_sim.apis.core.pod.state import is_finished, is_terminating
 from kube32_sim.apis.kube32 import modules
 from kube32_sim.apis.printers.helpers import get_condition_status
 from kube32_sim.apis.sim.annotations import FAULT, parse_fault
+from kube32_sim.apis.unreconciled_kinds import get_creation_warnings
+from kube32_sim.apiserver.registry.registry import Registry
 from kube32_sim.features.why import services
 from kube32_sim.features.why.diagnosis import describe_finalizer_wait, get_pinned_node, join_details
 from kube32_sim.features.why.reported_status import CONDITION_STATUSES
@@ -106,6 +108,12 @@ def describe_conditions(kind: str, obj: JsonObject) -> Iterator[str]:
             yield f"tainted {taint.get('key')}:{taint.get('effect')}"
 
 
+def describe_missing_controller(registry: Registry, resource: GroupResource, obj: JsonObject) -> Sequence[str]:
+    """Repeat the warning that an object got when it was created, if the simulator does not act on it."""
+    config = registry.admission_config
+    return get_creation_warnings(resource, obj, config.controllers) if config.unreconciled_warnings else ()
+
+
 def describe_missing_heartbeat(node: JsonObject) -> list[str]:
     """Return a hint if a board stays Unknown although it renews its Lease, which has removed its taints."""
     taints = (node.get("spec") or {}).get("taints") or ()
@@ -174,8 +182,7 @@ def describe_finalizer_remedies(kind: str, objs: Iterable[JsonObject]) -> list[s
 
 
 def describe_container_images(store: Store, pods: Iterable[JsonObject]) -> list[str]:
-    """Return a hint for each container image that a simulated board runs, although a real one could not pull it."""
-    images = set()
+    """Return a hint about the first container image that a simulated board runs, although a real one could not."""
     for pod in pods:
         has_started = pod["status"].get("phase") in ("Running", "Succeeded")
         if not has_started or is_wasm_container(pod, pod["spec"]["containers"][0]):
@@ -183,11 +190,11 @@ def describe_container_images(store: Store, pods: Iterable[JsonObject]) -> list[
         node = store.get(NODES, pod["spec"].get("nodeName", ""))
         is_on_board = node is not None and node.summarize(_is_simulated_board)
         if is_on_board and modules.find_module_source(pod).kind == "missing":
-            images.add(modules.get_image(pod))
-    return [
-        f"real boards run only WebAssembly, and fail the image {image} with ErrImagePull, as `serve --strict` does"
-        for image in sorted(images)[:MAX_PROBLEMS]
-    ]
+            return [
+                f"real boards run only WebAssembly, and fail the image {modules.get_image(pod)} with ErrImagePull, "
+                "as `serve --strict` does"
+            ]
+    return []
 
 
 def describe_events(events: Sequence[JsonObject]) -> list[str]:

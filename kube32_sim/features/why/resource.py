@@ -20,7 +20,7 @@ from kube32_sim.apimachinery.meta import get_controller_of, get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.users import User
 from kube32_sim.apimachinery.util.causes import ObjectRef, build_cause_ref
-from kube32_sim.apimachinery.util.terminal import pluralize
+from kube32_sim.apimachinery.util.terminal import MAX_COMPARED_NAMES, pluralize
 from kube32_sim.apis import kube32
 from kube32_sim.apis.core.node_state import has_simulated_kubelet
 from kube32_sim.apis.core.pod.state import SCHEDULER_NAMES, is_ready, is_terminating
@@ -30,13 +30,14 @@ from kube32_sim.apis.sim import API_VERSION, GROUP
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.apiserver.registry.registry import Registry
 from kube32_sim.apiserver.registry.virtual_resources import authorize_read
-from kube32_sim.features.boards.hints import collect_hints, describe_memory_needs
+from kube32_sim.features.boards.hints import collect_hints, describe_memory_needs, explain_default_memory
 from kube32_sim.features.why import claims, objects, services, workloads
 from kube32_sim.features.why.causal_chain import EVENT, OBJECT, CausalLink, build_causal_chain, collapse_history
 from kube32_sim.features.why.diagnosis import (
     PodDiagnoser,
     Problem,
     describe_finalizer_wait,
+    describe_unmatched_selector,
     get_pinned_node,
     reports_first_container_ready,
 )
@@ -131,7 +132,7 @@ def merge_chains(inferred: Sequence[CausalLink], recorded: Sequence[CausalLink])
 
 KIND = "Explanation"
 MAX_NODES = 200  # nodes listed for a pending pod
-MAX_SUGGESTIONS, MAX_COMPARED_NAMES = 3, 2000  # for "did you mean"; fuzzy matching is slow
+MAX_SUGGESTIONS = 3  # for "did you mean"
 
 
 def _may_have_problem_for(kind: str, pod: JsonObject) -> bool:
@@ -211,12 +212,7 @@ class ExplanationResource:
             uids.append(stored.uid)
         uid = next((uid for uid in reversed(uids) if target.uid in ("", uid)), "")
         if not uid:
-            error = errors.not_found(group, plural, target.name)
-            error.message += f" in namespace {target.namespace}" if target.namespace else " in the cluster"
-            error.message += " or in the recorded history"
-            if namesakes := self._list_namesakes(request.user, target):
-                error.message += f"; did you mean {' or '.join(namesakes)}?"
-            raise error
+            raise self._build_not_found_error(request.user, target)
 
         links = build_causal_chain(index, uid)
         status: JsonObject = {
@@ -236,13 +232,13 @@ class ExplanationResource:
         store = self._registry.store
         if target.kind == "Node":
             status["problems"] = describe_node_mistakes(self._registry, stored.get_object())
-            status["hints"] = objects.describe_missing_heartbeat(stored.get_object())
         else:
             status["problems"] = self._registry.report_problems.describe(stored.get_object())
-            status["hints"] = []
+        status["problems"] += objects.describe_missing_controller(
+            self._registry, stored.group_resource, stored.get_object()
+        )
         if holder := describe_finalizer_wait(stored.get_object()):
             status["problems"].insert(0, f"being deleted: {holder}")
-            status["hints"] += objects.describe_finalizer_remedies(target.kind, [stored.get_object()])
         if self._may_list(user, "pods", target.namespace):
             pods = objects.list_pods(store, target.kind, stored)
             if target.kind == "Service":
@@ -261,7 +257,6 @@ class ExplanationResource:
             status["problems"] += self._describe_claims(user, target.namespace, pods)
             if self._may_list(user, "nodes"):
                 self._add_node_findings(status, pods)
-                status["hints"] += self._describe_misreported_nodes(pods if target.kind != "Node" else ())
         else:
             pods = []
             status["notes"].append("the state of the pods requires permission to list pods")
@@ -277,6 +272,28 @@ class ExplanationResource:
                 if event.get_field_value("involvedObject.uid") in uids or _is_event_about(event, target.kind, stored)
             ]
             status["problems"] += objects.describe_events(events)
+        status["hints"] = list(islice(self._iter_hints(status, user, target.kind, stored.get_object(), pods), 1))
+
+    def _iter_hints(
+        self, status: JsonObject, user: User, kind: str, obj: JsonObject, pods: Sequence[JsonObject]
+    ) -> Iterator[str]:
+        """Yield the hints for an object and its pods, the most pressing first. An explanation shows only one."""
+        store = self._registry.store
+        may_list_nodes = self._may_list(user, "nodes")
+        if kind == "Node":
+            yield from objects.describe_missing_heartbeat(obj)
+        yield from objects.describe_finalizer_remedies("Pod", pods)
+        yield from objects.describe_finalizer_remedies(kind, [obj])
+        yield from objects.describe_failed_pods(pods, upstream=self._profile == "kubernetes")
+        if may_list_nodes:
+            # A misreported amount also makes a pod look too large for the board.
+            yield from self._describe_misreported_nodes(pods if kind != "Node" else ())
+            yield from collect_hints(store, pods, self._profile, self._firmware)
+            yield from explain_default_memory(pods, self._firmware)
+        yield from self._explain_toleration(status, kind, pods, may_list_nodes=may_list_nodes)
+        # A placeholder image causes no problem in the simulator, so it must not look like the explanation of one.
+        if may_list_nodes and not status["problems"] and kind not in ("Node", "Service"):
+            yield from objects.describe_container_images(store, pods)
 
     def _describe_service(self, user: User, service: JsonObject, pods: Sequence[JsonObject]) -> list[str]:
         """Return why a Service lacks ready endpoints. If it belongs to a Device, the Device says why it has no pod."""
@@ -306,25 +323,31 @@ class ExplanationResource:
         lines = self._forecast.describe(nodes=nodes, jobs=[obj] if kind == "Job" else [], pods=pods)
         status["upcoming"] = lines[: objects.MAX_PROBLEMS]
         status["notes"] += self._forecast.explain_failures(nodes)
+
+    def _explain_toleration(
+        self, status: JsonObject, kind: str, pods: Sequence[JsonObject], *, may_list_nodes: bool
+    ) -> Iterator[str]:
+        """Yield a hint if the default toleration delays an eviction, or has delayed the one in a pod's history."""
+        if self._forecast is None:
+            return
+        nodes = self._forecast.list_nodes_of(pods if may_list_nodes or kind == "Node" else ())
         seconds = self._default_toleration_seconds
         tolerating = [pod for pod in pods if compute_tolerated_seconds(pod) == seconds > 0]
-        was_tainted = any(cause.get("reason") == "Tainted" for cause in status["causes"])
+        was_tainted = kind == "Pod" and any(cause.get("reason") == "Tainted" for cause in status["causes"])
         if any(was_tainted or self._forecast.is_eviction_due(nodes, pod) for pod in tolerating):
-            status["hints"].append(
+            yield (
                 f"by default, a pod stays on a failed node for {seconds}s after the node is tainted NoExecute; to move "
                 "new pods sooner, give them their own tolerations, or use --default-toleration-seconds 10"
             )
 
     def _add_diagnosis(self, status: JsonObject, user: User, pods: Sequence[JsonObject]) -> list[Problem]:
-        """Add the problems of some pods, with their logs and remedies, and return the problems."""
+        """Add the problems of some pods, with their logs, and return the problems."""
         diagnoser = PodDiagnoser(self._registry, user, self._explain_fit)
         problems = diagnoser.diagnose(pods)
         shown = problems[: objects.MAX_PROBLEMS]
         status["problems"] += [problem.message if "pod" in status else problem.describe() for problem in shown]
         if omitted := len(problems) - len(shown):
             status["problems"].append(f"and {pluralize(omitted, 'more problem')} with pods")
-        status["hints"] += objects.describe_failed_pods(pods, upstream=self._profile == "kubernetes")
-        status["hints"] += objects.describe_finalizer_remedies("Pod", pods)
         status["logs"] = [
             {"pod": problem.pod, "container": problem.container, "lines": problem.log}
             for problem in shown
@@ -338,22 +361,18 @@ class ExplanationResource:
 
     def _add_node_findings(self, status: JsonObject, pods: Sequence[JsonObject]) -> None:
         """Add what the nodes reveal about some pods. The user must be allowed to list nodes."""
-        store = self._registry.store
-        status["problems"] += objects.describe_unreachable_pods(store, pods)
-        status["hints"] += describe_memory_needs(pods, self._firmware)
-        status["hints"] += collect_hints(store, pods, self._profile, self._firmware)
-        status["hints"] += objects.describe_container_images(store, pods)
+        status["problems"] += objects.describe_unreachable_pods(self._registry.store, pods)
+        status["problems"] += describe_memory_needs(pods, self._firmware)
 
-    def _describe_misreported_nodes(self, pods: Sequence[JsonObject]) -> list[str]:
+    def _describe_misreported_nodes(self, pods: Sequence[JsonObject]) -> Iterator[str]:
         """Return the mistakes in the statuses of scripts' nodes, if one of the pods is waiting for a node."""
         nodes = self._registry.store.list(NODES) if any(map(self._is_pending, pods)) else ()
-        lines = (
+        return (
             f"node {node.name}: {mistake}"
             for node in nodes
             if not node.summarize(has_simulated_kubelet)
             for mistake in describe_node_mistakes(self._registry, node.get_object())
         )
-        return list(islice(lines, objects.MAX_PROBLEMS))
 
     def _explain_pod(self, request: WriteRequest, target: ObjectRef) -> JsonObject:
         """Return the status fields for a pod."""
@@ -381,7 +400,6 @@ class ExplanationResource:
             notices.append("per-node results require permission to list nodes")
         status["notes"] = notices
         status["problems"] = []
-        status["hints"] = []
         if pod is not None and (pod["spec"].get("nodeName") or is_daemon_pod(pod) or is_terminating(pod)):
             problems = self._add_diagnosis(status, request.user, [pod])
             if problems and problems[0].reason and "deletionTimestamp" not in pod["metadata"]:
@@ -391,11 +409,14 @@ class ExplanationResource:
                 problem.container for problem in problems if problem.exit and problem.exit[1] == "NotSimulated"
             }
             status["containers"] = [entry for entry in self._explain_containers(pod) if entry["name"] not in explained]
+        elif pod is not None and may_list:
+            mismatch = describe_unmatched_selector(pod["spec"], self._registry.store.list(NODES))
+            status["problems"] = [mismatch] if mismatch else []
         if pod is not None and may_list:
             self._add_node_findings(status, [pod])
-            status["hints"] += self._describe_misreported_nodes([pod])
         if pod is not None:
             self._add_forecast(status, request.user, "Pod", pod, [pod])
+            status["hints"] = list(islice(self._iter_hints(status, request.user, "Pod", pod, [pod]), 1))
         return {name: value for name, value in status.items() if value or name == "causes"}
 
     def _explain_containers(self, pod: JsonObject) -> list[JsonObject]:
@@ -421,7 +442,7 @@ class ExplanationResource:
         for uid in reversed([*event_uids, *journal_uids]):
             if uid and target.uid in ("", uid):
                 return target._replace(uid=uid), None
-        raise self._build_not_found_error(user, target, index)
+        raise self._build_not_found_error(user, target, index.collect_pod_names(target.namespace))
 
     def _list_events(self, pod_ref: ObjectRef) -> list[StoredObject]:
         """Return the Events for a pod name, narrowed by UID if the reference has one."""
@@ -439,27 +460,29 @@ class ExplanationResource:
             user, AuthorizationAttributes("list", group, "v1", plural, "", namespace)
         ).allowed
 
-    def _build_not_found_error(self, user: User, target: ObjectRef, index: JournalIndex) -> errors.ApiError:
-        """Build a 404 error that suggests similar names among the pods that the user may list."""
+    def _build_not_found_error(self, user: User, target: ObjectRef, past_names: Iterable[str] = ()) -> errors.ApiError:
+        """Build a 404 error that suggests another namespace, kind or name, among the objects that the user may list."""
+        store = self._registry.store
+        group, plural = resource = RESOURCE_BY_KIND[target.kind]
         names: list[str] = []
-        if self._may_list(user, "pods", target.namespace):
-            existing = [stored.name for stored in self._registry.store.list(PODS, target.namespace)]
-            names = sorted({*existing, *index.collect_pod_names(target.namespace)})
+        if self._may_list(user, plural, target.namespace, group):
+            names = sorted({*(stored.name for stored in store.list(resource, target.namespace)), *past_names})
         similar = [name for name in names if name.startswith(f"{target.name}-")]
         if len(names) <= MAX_COMPARED_NAMES:
             similar += [
                 name for name in difflib.get_close_matches(target.name, names, MAX_SUGGESTIONS) if name not in similar
             ]
-        all_pods = self._registry.store.list(PODS) if self._may_list(user, "pods") else ()
-        namespaces = sorted({item.namespace for item in all_pods if item.name == target.name})
-        error = errors.not_found("", "pods", target.name)
-        error.message += f" in namespace {target.namespace} or in the recorded history"
+        everywhere = store.list(resource) if self._may_list(user, plural, group=group) else ()
+        namespaces = sorted({item.namespace for item in everywhere if item.name == target.name})
+        error = errors.not_found(group, plural, target.name)
+        location = f"namespace {target.namespace}" if target.namespace else "the cluster"
+        error.message += f" in {location} or in the recorded history"
         if target.uid:
             error.message += f" (UID {target.uid})"
+        elif namespaces:
+            error.message += f"; a {target.kind.lower()} with this name exists in namespace {namespaces[0]}"
         elif namesakes := self._list_namesakes(user, target):
             error.message += f"; did you mean {' or '.join(namesakes)}?"
-        elif namespaces:
-            error.message += f"; a pod with this name exists in namespace {namespaces[0]}"
         elif similar:
             error.message += f"; did you mean {' or '.join(similar[:MAX_SUGGESTIONS])}?"
         return error

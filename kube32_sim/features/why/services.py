@@ -20,7 +20,7 @@ from kube32_sim.apis.discovery.endpoints import (
     selects_pods,
 )
 from kube32_sim.apis.printers.helpers import format_labels
-from kube32_sim.features.why.diagnosis import join_details
+from kube32_sim.features.why.diagnosis import describe_label_values, join_details
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import StoredObject
 
@@ -64,7 +64,7 @@ def describe_problems(store: Store, service: JsonObject, pods: Sequence[JsonObje
         return ["no EndpointSlice lists the ready pods yet; check that its controller is enabled (--controllers)"]
     namespace = service["metadata"]["namespace"]
     selector = service["spec"]["selector"]
-    evidence = describe_label_values("pod", store.list(PODS, namespace), selector)
+    evidence = describe_label_values("pod", [pod.labels for pod in store.list(PODS, namespace)], selector)
     return [f"the selector {format_labels(selector)} matches no pod in namespace {namespace}; {evidence}"]
 
 
@@ -84,16 +84,6 @@ def describe_device(device: JsonObject, node: StoredObject | None) -> list[str]:
     if node is not None and not node.summarize(is_node_ready):
         lines.append(f"its node {node.name} is not ready, so the driver cannot start")
     return lines
-
-
-def describe_label_values(noun: str, candidates: Sequence[StoredObject], selector: dict[str, str]) -> str:
-    """Say which labels the candidates have instead of those in a selector that matches none of them."""
-    if not candidates:
-        return f"there are no {noun}s"
-    found = ({key: item.labels[key] for key in selector if key in item.labels} for item in candidates)
-    if values := sorted({format_labels(labels) for labels in found if labels}):
-        return f"the {noun}s have {format_names(values)}"
-    return f"no {noun} has the label {' or '.join(sorted(selector))}"
 
 
 def _describe_pods(service: JsonObject, pods: Sequence[JsonObject]) -> Iterator[str]:

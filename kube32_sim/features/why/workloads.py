@@ -16,10 +16,8 @@ from kube32_sim.apimachinery.util.terminal import format_noun_and_names, plurali
 from kube32_sim.apis.core.node_state import is_node_ready
 from kube32_sim.apis.core.pod.state import is_finished, is_ready, is_terminating
 from kube32_sim.apis.core.taints import is_tolerated
-from kube32_sim.apis.printers.helpers import format_labels
-from kube32_sim.features.why.diagnosis import get_pinned_node
+from kube32_sim.features.why.diagnosis import describe_unmatched_selector, get_pinned_node
 from kube32_sim.features.why.journal import format_taint
-from kube32_sim.features.why.services import describe_label_values
 from kube32_sim.storage.objects import StoredObject
 
 KINDS = ("Deployment", "StatefulSet", "DaemonSet")
@@ -108,9 +106,8 @@ def _describe_unmatched_nodes(daemonset: JsonObject, nodes: Sequence[StoredObjec
     selected = [node.get_object() for node in nodes if selector.items() <= node.labels.items()]
     if not nodes:
         yield "the cluster has no nodes"
-    elif not selected:
-        evidence = describe_label_values("node", nodes, selector)
-        yield f"the nodeSelector {format_labels(selector)} matches no node; {evidence}"
+    elif mismatch := describe_unmatched_selector(spec, nodes):
+        yield mismatch
     elif upstream and not any(match_nodes(daemonset, selected).values()):
         matching_without_taints = match_nodes(daemonset, ({"metadata": node["metadata"]} for node in selected))
         taints = {

@@ -94,10 +94,11 @@ def test_reasons_are_aggregated_for_many_nodes() -> None:
     nodes = [{"name": f"n{number}", "reason": "full" if number else "odd"} for number in range(MAX_NODES + 1)]
     pending = {"namespace": "default", "name": "p"}
     *_, first, second, more = _format_node_reasons({"pod": pending, "nodes": nodes, "nodesLeftOut": 5})
-    assert (first.split(), second.split()) == (["10", "nodes:", "full"], ["1", "node:", "odd"])
+    assert first.strip() == "10 nodes: full (n1, n2, n3, n4, n5 and 5 more)"
+    assert second.strip() == "1 node: odd (n0)"
     assert more.strip() == "and 5 more"
     assert _format_node_reasons({"pod": pending, "nodes": nodes[:10]})[-1].split() == ["n9", "full"]
-    assert _format_node_reasons({"pod": pending, "nodes": nodes[:11]})[-1].split() == ["1", "node:", "odd"]
+    assert _format_node_reasons({"pod": pending, "nodes": nodes[:11]})[-1].split() == ["1", "node:", "odd", "(n0)"]
 
 
 def test_namespace_defaults_to_kubeconfig_context(server: Kube32, why: RunCommand, tmp_path: Path) -> None:

@@ -182,7 +182,7 @@ class NewPodChecks:
             warn = partial(warnings.add, Kind.NAMESPACE_RULE, workload, annotation=annotation, namespace=name)
             if plugin in cluster.admission.assumed:
                 warn(effect=f"assuming that an admission plugin like {plugin} applies")
-            elif plugin not in cluster.registry.admission_plugins:
+            elif plugin not in cluster.registry.admission_config.plugins:
                 warn(effect=f"the admission plugin {plugin} is not enabled, so nothing applies")
 
     @cached_property

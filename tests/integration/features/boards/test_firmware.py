@@ -221,7 +221,7 @@ async def test_why_shows_the_request_and_overhead_of_a_pod_that_does_not_fit(clu
     await cluster.advance(1)
     explanations = Resource("sim.kube32.io", "v1alpha1", "explanations")
     explanation = await cluster.client.create(explanations, "", {"spec": {"pod": {"name": "p"}}})
-    assert f"the pod needs {expected} plus 43Ki of overhead for the Wasm runtime" in explanation["status"]["hints"]
+    assert f"the pod needs {expected} plus 43Ki of overhead for the Wasm runtime" in explanation["status"]["problems"]
 
 
 @pytest.mark.parametrize(("firmware", "expected"), [("baseline", 1), ("0.1", 0)])

@@ -51,7 +51,7 @@ def test_device_has_no_problem_once_it_is_activated_as_advised(run_cli: RunComma
 
 @pytest.mark.parametrize("elapsed", ["10s", "6m"])
 def test_slow_eviction_names_the_default_toleration(elapsed: str) -> None:
-    with Cluster(clock="virtual", not_ready_timeout="3s", eviction_timeout="6s") as cluster:
+    with Cluster(clock="virtual", board="generic", not_ready_timeout="3s", eviction_timeout="6s") as cluster:
         toleration = {"operator": "Exists", "effect": "NoExecute", "tolerationSeconds": 200}
         cluster.apply(objects.named_pod("plain", nodeName="esp32-node-01"))
         cluster.apply(objects.named_pod("own", nodeName="esp32-node-01", tolerations=[toleration]))

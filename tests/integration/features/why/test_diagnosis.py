@@ -164,7 +164,7 @@ def test_board_shows_exit_code_and_log() -> None:
         status = run_pod(cluster, {}, {"runs": [{"exitCode": 3, "log": "trap\n"}]})
     assert "exited with code 3" in status["problems"][0]
     assert status["logs"][0]["lines"] == ["trap"]
-    assert "fail the image i with ErrImagePull" in status["hints"][0]
+    assert "hints" not in status
 
 
 def test_command_and_timeout_lead_with_the_failure_and_escape_control_characters(

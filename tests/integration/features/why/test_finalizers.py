@@ -75,9 +75,18 @@ def test_foreground_deletion_is_not_to_be_skipped(cluster: Cluster) -> None:
     cluster.advance(5)
     cluster.client.delete(DAEMONSETS, "default", "web", options={"propagationPolicy": "Foreground"})
     cluster.advance(40)
-    hints = explain(cluster, "DaemonSet", "web")["hints"]
-    assert hints[0] == "the finalizer foregroundDeletion is removed when the object's dependents are gone"
-    assert "kubectl patch pod" in hints[1]
+    (hint,) = explain(cluster, "DaemonSet", "web")["hints"]
+    assert "kubectl patch pod" in hint
+
+
+def test_foreground_deletion_waits_for_the_pods_of_a_stopped_node(cluster: Cluster) -> None:
+    cluster.apply(build_workload("DaemonSet"))
+    cluster.advance(5)
+    cluster.fault(cluster.list("pods")[0]["spec"]["nodeName"], "stopped")
+    cluster.client.delete(DAEMONSETS, "default", "web", options={"propagationPolicy": "Foreground"})
+    cluster.advance(5)
+    (hint,) = explain(cluster, "DaemonSet", "web")["hints"]
+    assert hint == "the finalizer foregroundDeletion is removed when the object's dependents are gone"
 
 
 @pytest.mark.parametrize(("strict", "is_named"), [(False, True), (True, False)])

@@ -11,7 +11,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import DAEMONSETS, DEPLOYMENTS, JOBS, LEASES, NODES, PODS, SERVICES, STATEFUL_SETS, Resource
 from kube32_sim.cluster.cluster import Cluster
 from tests.support.explanations import explain
-from tests.support.objects import container, job, node, pod, pod_template, service, workload
+from tests.support.objects import container, job, node, pod, pod_template, service, with_kind, workload
 
 HOSTNAME = "kubernetes.io/hostname"
 TOO_LARGE = "8Mi"
@@ -131,6 +131,7 @@ def test_failed_node_and_its_pods_are_explained_until_it_recovers(fleet: Cluster
     fleet.patch(f"node/{WORKER}", {"spec": {"unschedulable": False}})
     fleet.advance(30)
     assert "problems" not in explain(fleet, "Node", WORKER)
+    assert "hints" not in explain(fleet, "Node", WORKER)
 
 
 def test_completed_job_has_no_problems(fleet: Cluster) -> None:
@@ -209,15 +210,18 @@ def test_pod_on_a_missing_node_names_that_node_and_then_its_finalizer(fleet: Clu
 @only_kube32
 def test_container_images_and_unreachable_nodes_are_revealed(fleet: Cluster) -> None:
     start(fleet, DEPLOYMENTS, template=pod_template("app", nodeSelector={HOSTNAME: WORKER}))
+    assert "fail the image i with ErrImagePull" in explain(fleet, "Deployment", "app")["hints"][0]
     fleet.fault(WORKER, "stopped")
     fleet.advance(20)
     (name,) = (item["metadata"]["name"] for item in fleet.list("pods"))
     for status in (explain(fleet, "Deployment", "app"), explain(fleet, "Pod", name)):
         assert status["problems"] == [f"pod {name}: the status is stale, because {WORKER} is unreachable"]
-        assert "fail the image i with ErrImagePull" in status["hints"][0]
+        (hint,) = status["hints"]
+        assert "--default-toleration-seconds" in hint
 
     fleet.heal(WORKER)
     fleet.advance(20)
+    assert "hints" not in explain(fleet, "Node", WORKER)
     assert "problems" not in explain(fleet, "Node", WORKER)
     with pytest.raises(ApiError) as raised:
         explain(fleet, "Pod", WORKER)
@@ -324,3 +328,56 @@ def test_history_of_a_node_collapses_only_outages_with_the_same_cause(fleet: Clu
     expiries = [cause for cause in causes if cause["reason"] == "LeaseExpired"]
     assert len(expiries) == 6
     assert [cause.get("count") for cause in expiries if not cause.get("collapsed")] == [None, 5]
+
+
+def test_unmatched_selector_is_shown_beside_the_values_that_nodes_have(fleet: Cluster) -> None:
+    fleet.patch(f"node/{WORKER}", {"metadata": {"labels": {"room": "cellar"}}})
+    start(fleet, DEPLOYMENTS, template=wasm_template(nodeSelector={"room": "attic"}))
+    (pending,) = fleet.list("pods")
+    expected = "the nodeSelector room=attic matches no node; the nodes have room=cellar"
+    assert explain(fleet, "Pod", pending["metadata"]["name"])["problems"] == [expected]
+    assert explain(fleet, "Deployment", "app")["problems"][0].endswith(expected)
+
+
+@only_kube32
+def test_pod_that_selects_one_board_gets_the_reason_of_that_board(fleet: Cluster) -> None:
+    start(fleet, DEPLOYMENTS, template=wasm_template(TOO_LARGE, nodeSelector={HOSTNAME: WORKER}))
+    problem = explain(fleet, "Deployment", "app")["problems"][0]
+    assert problem.endswith("it must run on node esp32-node-02: Insufficient memory")
+
+
+@only_kube32
+def test_object_in_another_namespace_is_named(fleet: Cluster) -> None:
+    fleet.client.create(DEPLOYMENTS, "kube-system", workload("app"))
+    with pytest.raises(ApiError) as raised:
+        explain(fleet, "Deployment", "app")
+    assert raised.value.message.endswith("; a deployment with this name exists in namespace kube-system")
+
+
+@only_kube32
+def test_workload_without_a_controller_says_so(fleet: Cluster) -> None:
+    start(fleet, STATEFUL_SETS)
+    assert "runs no controller" in explain(fleet, "StatefulSet", "app")["problems"][0]
+
+
+TWO_CONTAINERS = {"containers": [container(), container(name="logger")]}
+
+
+@only_kube32
+def test_second_container_on_a_board_gets_a_warning_and_is_explained(
+    fleet: Cluster, caplog: pytest.LogCaptureFixture
+) -> None:
+    fleet.apply(with_kind("Pod", pod("p", spec=TWO_CONTAINERS)))
+    (warning,) = caplog.messages
+    assert "a board runs only a pod's first container, and ignores container logger" in warning
+    fleet.advance(10)
+    (problem,) = explain(fleet, "Pod", "p")["problems"]
+    assert "has not started container logger, so kubectl shows 1/2 ready" in problem
+
+
+def test_second_container_on_a_linux_node_is_no_problem(caplog: pytest.LogCaptureFixture) -> None:
+    with Cluster(clock="virtual", board="linux") as cluster:
+        cluster.apply(with_kind("Pod", pod("p", spec=TWO_CONTAINERS)))
+        cluster.advance(10)
+        assert "problems" not in explain(cluster, "Pod", "p")
+    assert "first container" not in caplog.text
