@@ -144,6 +144,8 @@ def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, Any, None]:
         try:
             lines = entry.cluster.run(describe_cluster(entry.cluster.cluster, entry.first_request, report.longreprtext))
             lines = list(map(entry.cluster.operations.reword_hints, lines))
+            # A wait that has timed out may have given the same hint.
+            lines = [line for line in lines if not (line.startswith("  hint: ") and line in report.longreprtext)]
         except Exception as error:  # An exception in this hook would abort the whole run.
             lines = [f"  cannot describe the cluster: {error!r}"]
         if lines:

@@ -111,14 +111,14 @@ async def describe_cluster(cluster: RunningCluster, first_request: int, failure:
     if activity := _find_wait_on_frozen_clock(cluster, requests):
         lines.append(f"  hint: {FROZEN_CLOCK_HINT.format(activity=activity)}")
     lines += [f"  hint: {text}" for text in cluster.faults.describe_unused_rules()]
+    lines += [f"  hint: {hint}" for hint in list_unused_rules(cluster.runtime)]
+    problems = format_pod_problems(cluster.registry, pods)
+    lines += [_shorten(line, mentioned) for line in problems]
     hints = collect_hints(
         cluster.registry.store, unready, cluster.options.profile, get_firmware(cluster.options.firmware)
     )
-    lines += [f"  hint: {hint}" for hint in hints]
-    lines += [f"  hint: {hint}" for hint in list_unused_rules(cluster.runtime) if hint not in failure]
-    problems = format_pod_problems(cluster.registry, pods)
-    lines += [_shorten(line, mentioned) for line in problems]
-    lines += await _describe_upcoming(cluster, pods, failure)
+    lines += [f"  hint: {hint}" for hint in hints[:1]]
+    lines += await _describe_upcoming(cluster, pods)
     lines += format_section(
         "warning events", [format_event(event) for event in sorted(events, key=get_event_time)], last=True
     )
@@ -135,14 +135,14 @@ async def describe_cluster(cluster: RunningCluster, first_request: int, failure:
     return lines
 
 
-async def _describe_upcoming(cluster: RunningCluster, pods: Sequence[JsonObject], failure: str) -> list[str]:
-    """Return a section on what is due next, and the hints about failed nodes that `failure` does not have."""
+async def _describe_upcoming(cluster: RunningCluster, pods: Sequence[JsonObject]) -> list[str]:
+    """Return a section on what is due next, and the hints about failed nodes."""
     nodes = (await cluster.client.list(NODES)).items
     jobs = (await cluster.client.list(JOBS)).items
     forecast = cluster.create_forecast()
     if forecast is None:
         return []
-    hints = [f"  hint: {hint}" for hint in forecast.explain_failures(nodes) if hint not in failure]
+    hints = [f"  hint: {hint}" for hint in forecast.explain_failures(nodes)]
     return [*format_section("due next", forecast.describe(nodes=nodes, jobs=jobs, pods=pods)), *hints]
 
 

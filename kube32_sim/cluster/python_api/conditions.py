@@ -13,6 +13,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.usage_errors import UsageTypeError, UsageValueError
 from kube32_sim.apis.apiextensions.jsonpath import JSONPath, JSONPathError
 from kube32_sim.client import DAEMONSETS, DEPLOYMENTS, STATEFUL_SETS
+from kube32_sim.cluster.python_api.outcomes import may_be_recreated
 
 ROLLOUT_RESOURCES = (DEPLOYMENTS, DAEMONSETS, STATEFUL_SETS)
 _PHASES = ("Pending", "Running", "Succeeded", "Failed", "Bound")
@@ -23,6 +24,17 @@ _WAITING_REASONS = (
     "CreateContainerConfigError",
     "CreateContainerError",
 )
+# What to wait for instead of a condition that a kind does not have.
+_INTENDED_CONDITIONS = {
+    ("apps/v1", "DaemonSet", "available"): "rollout",
+    ("apps/v1", "DaemonSet", "ready"): "rollout",
+    ("apps/v1", "Deployment", "ready"): "rollout",
+    ("apps/v1", "StatefulSet", "available"): "rollout",
+    ("apps/v1", "StatefulSet", "ready"): "rollout",
+    ("batch/v1", "Job", "completed"): "condition=Complete",
+    ("batch/v1", "Job", "succeeded"): "condition=Complete",
+    ("v1", "Node", "notready"): "condition=Ready=Unknown",
+}
 
 
 class WaitCondition(Protocol):
@@ -46,7 +58,8 @@ class _DeleteCondition:
     def describe(self, obj: JsonObject) -> str:
         metadata = obj["metadata"]
         if "deletionTimestamp" not in metadata:
-            return "the object exists and has no deletionTimestamp; if it is a replacement, pass the old object itself"
+            advice = "; if it is a replacement, pass the old object itself" if may_be_recreated(obj) else ""
+            return f"the object exists and has no deletionTimestamp{advice}"
         finalizers = ", ".join(metadata.get("finalizers") or ())
         text = f"terminating since {metadata['deletionTimestamp']}"
         return f"{text}; finalizers: {finalizers}" if finalizers else text
@@ -92,6 +105,8 @@ class _StatusCondition:
             text = f"condition not found; existing conditions: {', '.join(kinds) or 'none'}"
             if (phase := self._kind.capitalize()) in _PHASES and get_nested(obj, "status.phase"):
                 text += f"; {phase} is a phase, so use jsonpath={{.status.phase}}={phase}"
+            elif advice := _INTENDED_CONDITIONS.get((obj["apiVersion"], obj["kind"], self._kind)):
+                text += f'; a {obj["kind"]} never has this condition, so use "{advice}"'
             return text
         if (self._kind, self._value) == ("ready", "false") and condition.get("reason") == "NodeStatusUnknown":
             return f"{format_condition(condition)}; for an unreachable node, use condition=Ready=Unknown"

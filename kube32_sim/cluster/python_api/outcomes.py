@@ -41,10 +41,14 @@ def find_final_outcome(
     if not outcome or (condition is not None and not re.fullmatch(fixed, condition, re.IGNORECASE)):
         return ""
     owners = obj["metadata"].get("ownerReferences") or ()
-    may_be_recreated = any(owner["kind"] not in _OWNERS_WITH_NEW_NAMES for owner in owners)
     may_be_removed = owners or "deletionTimestamp" in obj["metadata"] or "ttlSecondsAfterFinished" in obj["spec"]
     # In a wait for a whole type, the other objects may meet the condition once this one is gone.
-    return "" if may_be_recreated or (may_be_removed and not target.name) else outcome
+    return "" if may_be_recreated(obj) or (may_be_removed and not target.name) else outcome
+
+
+def may_be_recreated(obj: JsonObject) -> bool:
+    """Return whether an object has an owner that may replace it under the same name."""
+    return any(owner["kind"] not in _OWNERS_WITH_NEW_NAMES for owner in obj["metadata"].get("ownerReferences") or ())
 
 
 def _has_stopped(pod: JsonObject) -> bool:

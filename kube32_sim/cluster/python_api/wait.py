@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Collection, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from contextlib import ExitStack
 from datetime import timedelta
 from functools import partial
@@ -14,16 +14,18 @@ from kube32_sim.apimachinery.clock.real import IDLE_POLL_SECONDS, RealClock
 from kube32_sim.apimachinery.clock.timestamps import format_rfc3339
 from kube32_sim.apimachinery.clock.virtual import VirtualClock
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.apimachinery.meta import get_conditions, get_event_time
+from kube32_sim.apimachinery.meta import get_conditions, get_event_time, get_labels, get_name, get_namespaced_name
+from kube32_sim.apimachinery.selectors import parse_label_selector
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.util.durations import format_duration, to_seconds
-from kube32_sim.apimachinery.util.terminal import escape_unprintable
+from kube32_sim.apimachinery.util.terminal import escape_unprintable, format_closest_names, format_noun_and_names
 from kube32_sim.apimachinery.util.usage_errors import UsageTimeoutError, UsageValueError
 from kube32_sim.apis.core.node_state import LEASE_NAMESPACE
+from kube32_sim.apis.core.pod.state import is_ready
 from kube32_sim.apiserver.loopback import LocalClient
 from kube32_sim.apiserver.registry.registry import Registry
 from kube32_sim.apiserver.server.handler import ApiHandler
-from kube32_sim.client import CLOCKS, DEPLOYMENTS, EVENTS, JOBS, LEASES, NODES, PODS, REPLICA_SETS, Resource
+from kube32_sim.client import CLOCKS, EVENTS, JOBS, LEASES, NODES, PODS
 from kube32_sim.client.kubeconfig import Access
 from kube32_sim.client.references import Reference
 from kube32_sim.cluster.python_api.conditions import (
@@ -40,8 +42,8 @@ from kube32_sim.features.missing_logs import MissingLogs
 from kube32_sim.features.pacing.programs import OtherPrograms
 from kube32_sim.features.pacing.waits import WaitPacer
 from kube32_sim.features.request_log import RequestLog
-from kube32_sim.features.why.diagnosis import PodDiagnoser
-from kube32_sim.features.why.objects import list_pods
+from kube32_sim.features.why.diagnosis import PodDiagnoser, describe_label_values
+from kube32_sim.features.why.objects import describe_missing_controller, list_dependents, list_pods
 from kube32_sim.kubelet.runtime import unsimulated
 from kube32_sim.kubelet.runtime.exec import ContainerExecutor
 from kube32_sim.kubelet.runtime.explain import (
@@ -49,9 +51,11 @@ from kube32_sim.kubelet.runtime.explain import (
     list_local_pods,
     list_local_program_hints,
     list_skipped_commands,
+    list_unused_rules,
 )
 from kube32_sim.kubelet.runtime.manager import ContainerRuntime
 from kube32_sim.options import ServeOptions, get_firmware
+from kube32_sim.storage.objects import StoredObject
 
 if TYPE_CHECKING:
     from kube32_sim.apimachinery.clock.shared import SharedClock, SharedWait
@@ -256,11 +260,7 @@ class ConditionWaiter:
                         await cluster.clock.wait_until_idle()  # This also waits for the deferred writes.
                     return objects
                 if not has_time_left:
-                    message = await self._format_timeout_message(objects, seconds, pacer)
-                    hint = '\n  hint: that is the default timeout; to wait longer, pass one such as timeout="2h"'
-                    if self._keyword != "delete" and (outcome := self._describe_final_outcome(objects, None)):
-                        hint = f"\n  hint: {outcome}, so more time is unlikely to help"
-                    raise UsageTimeoutError(message + hint if timeout is None else message)
+                    raise UsageTimeoutError(await self._format_timeout_message(objects, seconds, pacer))
                 if (outcome := self._describe_final_outcome(objects, self._condition.text)) and not may_others_act():
                     message = await self._format_failure(objects, f"can no longer be met, because {outcome}")
                     elapsed = f"{format_duration(round(pacer.elapsed))} on the cluster's clock"
@@ -309,28 +309,60 @@ class ConditionWaiter:
         clock = self._cluster.clock
         problem = f"was not met within {format_duration(seconds)}"
         if not isinstance(clock, VirtualClock):  # which includes the ticking clock
-            return await self._format_failure(objects, f"{problem} (real time)")
+            return await self._format_failure(objects, f"{problem} (real time)", timed_out=True)
         problem += f" (simulated time, now {format_rfc3339(clock.now())}; {_format_real_time(pacer)})"
-        message = await self._format_failure(objects, problem)
-        if pacer.waited_for:
-            return f"{message}\n  waited in real time for {pacer.waited_for}"
-        if clock.mode == "Ticking" and not objects:
-            return f"{message}\n  did not wait in real time, because no other program was using the cluster"
-        return message
+        message = await self._format_failure(objects, problem, timed_out=True)
+        return f"{message}\n  waited in real time for {pacer.waited_for}" if pacer.waited_for else message
 
-    async def _format_failure(self, objects: list[JsonObject], problem: str) -> str:
+    async def _format_failure(self, objects: list[JsonObject], problem: str, *, timed_out: bool = False) -> str:
         self._cluster.clock.deferred_writes.flush()  # The forecast depends on the last heartbeats.
         lines = [f"{self._target.display_name}: {self._condition.text} {problem}"]
         waiting = [obj for obj in objects if not self._condition.is_met(obj)]
         if not objects:
-            lines += await self._describe_missing()
+            lines.append(f"  last seen: {await self._describe_missing()}")
         for obj in waiting[:3]:
             lines += await self._diagnose(obj, named=len(objects) > 1)
         if len(waiting) > 3:
             lines.append(f"  and {len(waiting) - 3} more")
         lines += self._describe_local_programs({obj["metadata"]["uid"] for obj in objects})
-        lines += [f"  hint: {hint}" for hint in list_local_program_hints(self._cluster.runtime)]
+        hints = self._iter_hints(waiting[:3], timed_out=timed_out) if objects else self._iter_missing_hints()
+        if hint := next(hints, None):
+            lines.append(f"  hint: {hint}")
         return "\n".join(lines)
+
+    def _iter_hints(self, waiting: list[JsonObject], *, timed_out: bool) -> Iterator[str]:
+        """Yield the hints that the awaited objects and their pods support, the most decisive first."""
+        cluster = self._cluster
+        resource_type = self._target.resource_type
+        pods = [pod for obj in waiting for pod in self._list_pods(obj)]
+        if self._keyword != "delete":
+            if timed_out and (outcome := self._describe_final_outcome(waiting, None)):
+                yield f"{outcome}, so more time is unlikely to help"
+            for obj in waiting:
+                yield from describe_missing_controller(cluster.registry, resource_type.group_resource, obj)
+            firmware = get_firmware(cluster.options.firmware)
+            yield from collect_hints(cluster.registry.store, pods, cluster.options.profile, firmware)
+        if forecast := cluster.create_forecast():
+            nodes = [node.get_object() for node in map(self._find_node, waiting) if node]
+            yield from forecast.explain_failures(nodes or forecast.list_nodes_of(pods))
+        yield from list_unused_rules(cluster.runtime)
+        if resource_type.custom and not cluster.watchers(resource_type.group_resource):
+            yield "; ".join(
+                [f"no operator is watching {resource_type.plural}", *list_local_program_hints(cluster.runtime)]
+            )
+        if timed_out and any(is_ready(pod) and pod["spec"].get("restartPolicy") != "Always" for pod in pods):
+            yield "a pod that is meant to finish is still running; to wait longer, pass a larger timeout"
+
+    def _iter_missing_hints(self) -> Iterator[str]:
+        """Yield the hints for a wait that has found no object, the most decisive first."""
+        store = self._cluster.registry.store
+        resource_type, namespace, name = self._target
+        selector = parse_label_selector(self._labels)
+        everywhere = store.list(resource_type.group_resource) if resource_type.is_stored else ()
+        matching = (item for item in everywhere if name in ("", item.name) and selector.matches(item.labels))
+        if others := sorted({item.namespace for item in matching} - {namespace}):
+            yield f'there is one in {format_noun_and_names("namespace", others)}; pass namespace="{others[0]}"'
+        yield from list_unused_rules(self._cluster.runtime)
 
     def _describe_local_programs(self, described: Collection[str]) -> Iterable[str]:
         """Yield the failures and logs of local programs, because a wait often depends on one of them."""
@@ -339,17 +371,20 @@ class ConditionWaiter:
         yield from format_pod_problems(self._cluster.registry, pods)
         yield from format_local_output(runtime)
 
-    async def _describe_missing(self) -> list[str]:
+    async def _describe_missing(self) -> str:
+        """Say which names or labels exist instead of those that were wanted."""
         target = self._target
         listed = await self._client.list(target.resource, target.namespace)
-        names = ", ".join(obj["metadata"]["name"] for obj in listed.items[:10]) or "none"
-        with_labels = f" with labels {self._labels}" if self._labels else ""
-        lines = [f"  last seen: no matching object{with_labels}; existing objects: {names}"]
-        if not self._cluster.watchers():
-            lines.append(
-                "  no external client is watching; if an operator creates the object, check that it is running"
+        if self._labels and listed.items:
+            requirements = parse_label_selector(self._labels).requirements
+            wanted = {requirement.key: ",".join(requirement.values) for requirement in requirements}
+            found = describe_label_values("object", [get_labels(obj) for obj in listed.items], wanted)
+        else:
+            found = (
+                f"existing objects: {format_closest_names(target.name, list(map(get_name, listed.items))) or 'none'}"
             )
-        return lines
+        with_labels = f" with labels {self._labels}" if self._labels else ""
+        return f"no matching object{with_labels}; {found}"
 
     async def _diagnose(self, obj: JsonObject, *, named: bool) -> list[str]:
         prefix = f"{obj['metadata']['name']}: " if named else ""
@@ -357,8 +392,7 @@ class ConditionWaiter:
         if status := format_status(obj):
             lines.append(f"  status: {status}")
         lines += format_section("conditions", [format_condition(condition) for condition in get_conditions(obj)])
-        pods = await self._list_owned_pods(obj)
-        subjects = [obj] if self._target.resource == PODS else pods
+        pods = self._list_pods(obj)
         if self._target.resource in ROLLOUT_RESOURCES:
             # A late import saves about 10 ms at startup, because this loads the controllers of both profiles.
             from kube32_sim.features.why import workloads
@@ -367,16 +401,11 @@ class ConditionWaiter:
             upstream = self._cluster.options.profile == "kubernetes"
             problems = workloads.describe_problems(self._target.resource_type.kind, obj, pods, nodes, upstream=upstream)
             lines += format_section("problems", problems)
-        lines += format_pod_problems(self._cluster.registry, subjects)
-        hints = collect_hints(
-            self._cluster.registry.store,
-            subjects,
-            self._cluster.options.profile,
-            get_firmware(self._cluster.options.firmware),
-        )
-        lines += [f"  hint: {hint}" for hint in hints]
-        lines += self._describe_upcoming(obj, subjects)
-        uids = {obj["metadata"]["uid"], *(pod["metadata"]["uid"] for pod in pods)}
+        lines += format_pod_problems(self._cluster.registry, pods)
+        lines += format_section("due next", self._describe_upcoming(obj, pods))
+        # A ready pod does not hold up its workload, so its Events and skipped commands would only distract.
+        suspects = [pod for pod in pods if self._target.resource not in ROLLOUT_RESOURCES or not is_ready(pod)]
+        uids = {obj["metadata"]["uid"], *(pod["metadata"]["uid"] for pod in suspects)}
         events = await self._client.list(EVENTS, obj["metadata"].get("namespace", ""))
         related = [
             event
@@ -386,24 +415,26 @@ class ConditionWaiter:
         lines += format_section(
             "events", sorted(format_event(event) for event in related if not unsimulated.is_notice(event)), last=True
         )
-        lines += describe_skipped_commands(subjects, self._cluster.runtime, "\n".join(lines))
+        lines += describe_skipped_commands(suspects, self._cluster.runtime, "\n".join(lines))
         return lines
 
     def _describe_upcoming(self, obj: JsonObject, pods: list[JsonObject]) -> list[str]:
-        """Return a section on what is due next for an object and its pods, and hints about their failed nodes."""
+        """Return what is due next for an object and its pods."""
         forecast = self._cluster.create_forecast()
         if forecast is None:
             return []
-        store = self._cluster.registry.store
+        if node := self._find_node(obj):
+            return forecast.describe(
+                nodes=[node.get_object()], pods=list_pods(self._cluster.registry.store, "Node", node)
+            )
+        jobs = [obj] if self._target.resource == JOBS else []
+        return forecast.describe(nodes=forecast.list_nodes_of(pods), jobs=jobs, pods=pods)
+
+    def _find_node(self, obj: JsonObject) -> StoredObject | None:
+        """Return the stored Node if an awaited object is a node or its Lease."""
         resource = self._target.resource
-        nodes = forecast.list_nodes_of(pods)
         names_node = resource == NODES or (resource == LEASES and obj["metadata"]["namespace"] == LEASE_NAMESPACE)
-        if names_node and (stored := store.get(NODES.group_resource, obj["metadata"]["name"])):
-            nodes = [stored.get_object()]
-            pods = list_pods(store, "Node", stored)
-        upcoming = forecast.describe(nodes=nodes, jobs=[obj] if resource == JOBS else [], pods=pods)
-        hints = [f"  hint: {hint}" for hint in forecast.explain_failures(nodes)]
-        return [*format_section("due next", upcoming), *hints]
+        return self._cluster.registry.store.get(NODES.group_resource, get_name(obj)) if names_node else None
 
     def _is_event_for(self, event: JsonObject, obj: JsonObject) -> bool:
         """Return whether an event refers to the object by kind and name. Node events do not carry the node's UID."""
@@ -411,21 +442,14 @@ class ConditionWaiter:
         same_kind = involved.get("kind") == self._target.resource_type.kind
         return bool(same_kind and involved.get("name") == obj["metadata"]["name"])
 
-    async def _list_owned_pods(self, obj: JsonObject) -> list[JsonObject]:
-        namespace = obj["metadata"].get("namespace", "")
-        uid = obj["metadata"]["uid"]
-        if not namespace or self._target.resource == PODS:
-            return []
-        uids = {uid}
-
-        async def list_owned(resource: Resource) -> list[JsonObject]:
-            items = (await self._client.list(resource, namespace)).items
-            return [
-                item
-                for item in items
-                if any(ref["uid"] in uids for ref in item["metadata"].get("ownerReferences") or ())
-            ]
-
-        if self._target.resource == DEPLOYMENTS:
-            uids.update(item["metadata"]["uid"] for item in await list_owned(REPLICA_SETS))
-        return await list_owned(PODS)
+    def _list_pods(self, obj: JsonObject) -> list[JsonObject]:
+        """Return an awaited pod itself, or the pods that another object owns."""
+        if self._target.resource == PODS:
+            return [obj]
+        store = self._cluster.registry.store
+        resource_type = self._target.resource_type
+        stored = store.get(resource_type.group_resource, get_namespaced_name(obj)) if resource_type.is_stored else None
+        dependents = list_dependents(store, stored) if stored else []
+        return sorted(
+            (item.get_object() for item in dependents if item.group_resource == PODS.group_resource), key=get_name
+        )

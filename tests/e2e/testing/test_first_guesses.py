@@ -54,7 +54,8 @@ def test_hints_name_the_marker_and_waits_allow_for_concurrent_code(suite: Suite)
     result.assert_outcomes(passed=1, failed=1, errors=1)
     remedy = 'for Linux nodes, use @pytest.mark.kube32(profile="kubernetes")'
     invalid = 'invalid value "k8s" for profile: must be one of kube32, kestrel, kubernetes'
-    result.stdout.fnmatch_lines([invalid, f"E *hint: *{remedy}", f"  hint: *{remedy}", f"*ApiWarning: *{remedy}"])
+    result.stdout.fnmatch_lines([invalid, f"E *hint: *{remedy}", f"*ApiWarning: *{remedy}"])
+    result.stdout.no_fnmatch_line(f"  hint: *{remedy}")
     assert "--profile" not in result.stdout.str()
 
 

@@ -57,9 +57,7 @@ def test_wait_for_times_out_with_diagnostics(cluster: BlockingCluster) -> None:
     with pytest.raises(TimeoutError, match=r"pod/led in default: condition=Blue was not met within 1m30s"):
         cluster.wait_for("pod/led", "condition=Blue", timeout="90s")
     assert cluster.now == datetime(2026, 1, 1, 0, 1, 30, tzinfo=UTC)
-    with pytest.raises(
-        TimeoutError, match="last seen: no matching object; existing objects: led\n  no external client"
-    ):
+    with pytest.raises(TimeoutError, match=r"last seen: no matching object; existing objects: led$"):
         cluster.wait_for("pod/leg", "create", timeout=1)
 
 
@@ -201,13 +199,13 @@ def test_timeout_describes_the_first_objects_that_miss_the_condition(cluster: Bl
         "    PodScheduled=False (Unschedulable: 0/2 nodes are available: *)",
         "  pods that are not ready or have restarted, in namespace default:",
         "    pod a: Pending: 0/2 nodes are available: *",
-        "  hint: the nodes are ESP32 microcontrollers, *",
         "  events:",
         "    * Warning FailedScheduling pod/a: * (x?)",
         "  last seen: b: *",
     ]
     message.fnmatch_lines(expected, consecutive=True)
-    assert message.lines[-1] == "  and 1 more"
+    assert message.lines[-2] == "  and 1 more"
+    assert message.lines[-1].startswith("  hint: the nodes are ESP32 microcontrollers")
 
 
 def test_deployment_timeout_describes_only_the_pods_of_its_replica_sets() -> None:

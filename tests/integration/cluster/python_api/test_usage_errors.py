@@ -91,7 +91,7 @@ def cluster(request: pytest.FixtureRequest) -> Iterator[Kube32]:
         ('wait_for("pod/task", "CrashLoopBackOff")', ValueError, "waiting.reason}=CrashLoopBackOff"),
         ('wait_for("pod/task", "ready")', ValueError, 'use "condition=Ready"'),
         ('wait_for("pod/task", "condition=Running")', TimeoutError, "use jsonpath={.status.phase}=Running"),
-        ('wait_for("pod/task", "delete")', TimeoutError, 'timeout="2h"'),
+        ('wait_for("pod/task", "delete")', TimeoutError, "has no deletionTimestamp"),
         ('wait_for("pod/missing", "create", timeout=1)', TimeoutError, "create was not met"),
         ('wait_for("pods", "create", labels={})', TypeError, "labels must be a selector"),
         ('wait_for("pods", "create", labels="a=b", timeout=1)', TimeoutError, "no matching object with labels a=b"),

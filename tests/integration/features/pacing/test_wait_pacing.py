@@ -70,7 +70,7 @@ def test_older_child_process_does_not_hide_a_new_script(monkeypatch: pytest.Monk
     monkeypatch.setattr(programs, "RECENT_SECONDS", NEVER)
     monkeypatch.setattr(waits, "RECENT_SECONDS", NEVER)
     with subprocess.Popen(["cat"], stdin=subprocess.PIPE), build_cluster() as kube32:
-        with pytest.raises(TimeoutError, match="did not wait in real time"):
+        with pytest.raises(TimeoutError, match=r"existing objects: none$"):  # No line about a real wait follows.
             kube32.wait_for("node/desk", "create")
         with kubelet_script.run_in_process(kube32.port, lease_seconds=100, renews=True):
             kube32.wait_for("node/desk", "create")
@@ -92,5 +92,6 @@ def test_wait_without_other_programs_fails_without_real_time(monkeypatch: pytest
     monkeypatch.setattr(waits, "MAX_REAL_WAIT", NEVER)
     monkeypatch.setattr(programs, "RECENT_SECONDS", NEVER)
     monkeypatch.setattr(waits, "RECENT_SECONDS", NEVER)
-    with build_cluster(nodes=2) as kube32, pytest.raises(TimeoutError, match="did not wait in real time"):
+    with build_cluster(nodes=2) as kube32, pytest.raises(TimeoutError) as caught:
         kube32.wait_for("pod/p", "create", timeout="720h")
+    assert "waited in real time" not in str(caught.value)

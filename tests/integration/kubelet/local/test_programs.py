@@ -499,6 +499,8 @@ def test_timeout_names_unused_rules_and_deployments_that_do_nothing(cluster: Kub
     with pytest.raises(TimeoutError) as raised:
         cluster.wait_for("configmap/result", "create")
     assert f"rule image='{IMAGE}' matched no container" in str(raised.value)
+    with pytest.raises(TimeoutError) as raised:
+        cluster.wait_for_watch("configmaps", timeout=0)
     assert "not simulated (operator:1)" in str(raised.value)
     assert "run_locally" in str(raised.value)
 

@@ -1,0 +1,91 @@
+"""Test that a failed wait shows what it found, and gives only a hint that its object supports."""
+
+from collections.abc import Iterator
+
+import pytest
+
+from kube32_sim.client import DAEMONSETS, DEPLOYMENTS, JOBS, PODS, STATEFUL_SETS
+from kube32_sim.cluster.cluster import Cluster
+from tests.support import objects
+
+WIDGETS = """
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata: {name: widgets.example.com}
+spec:
+  group: example.com
+  scope: Namespaced
+  names: {plural: widgets, kind: Widget}
+  versions: [{name: v1, served: true, storage: true, schema: {openAPIV3Schema: {type: object}}}]
+"""
+
+
+@pytest.fixture(scope="module")
+def fleet() -> Iterator[Cluster]:
+    with Cluster(clock="virtual", nodes=12, board="generic") as cluster:
+        cluster.client.create(DEPLOYMENTS, "kube-public", objects.workload("chiller"))
+        cluster.client.create(DAEMONSETS, "default", objects.workload("agent"))
+        cluster.client.create(STATEFUL_SETS, "default", objects.workload("db"))
+        cluster.client.create(PODS, "default", objects.pod("thermometer"))
+        sleeper = objects.container(command=["sleep", "86400"])
+        template = objects.pod_template("slow", restartPolicy="Never", containers=[sleeper])
+        cluster.client.create(JOBS, "default", objects.job("slow", template))
+        cluster.apply(WIDGETS)
+        cluster.apply({"apiVersion": "example.com/v1", "kind": "Widget", "metadata": {"name": "w"}})
+        yield cluster
+
+
+def describe_timeout(cluster: Cluster, reference: str, condition: str, labels: str = "") -> list[str]:
+    """Return the lines of a timeout's message, without the first."""
+    with pytest.raises(TimeoutError) as caught:
+        cluster.wait_for(reference, condition, labels=labels)
+    return [line.strip() for line in str(caught.value).splitlines()[1:]]
+
+
+def test_wrong_namespace_names_the_right_one(fleet: Cluster) -> None:
+    assert describe_timeout(fleet, "deployment/chiller", "rollout") == [
+        "last seen: no matching object; existing objects: none",
+        'hint: there is one in namespace kube-public; pass namespace="kube-public"',
+    ]
+
+
+def test_unmatched_labels_are_shown_beside_the_existing_values(fleet: Cluster) -> None:
+    assert describe_timeout(fleet, "pods", "condition=Ready", labels="app=agnet") == [
+        "last seen: no matching object with labels app=agnet; the objects have app=agent, app=slow"
+    ]
+
+
+def test_shortened_list_of_names_keeps_the_most_similar_one(fleet: Cluster) -> None:
+    (line,) = describe_timeout(fleet, "pod/termometer", "create")
+    assert line.endswith("thermometer and 4 more")
+
+
+def test_ready_condition_of_a_daemonset_names_rollout(fleet: Cluster) -> None:
+    last_seen, *details = describe_timeout(fleet, "daemonset/agent", "condition=Ready")
+    assert [line for line in details if "hint:" in line or "pod/" in line] == []
+    assert last_seen.endswith('a DaemonSet never has this condition, so use "rollout"')
+
+
+@pytest.mark.parametrize(
+    ("reference", "condition", "expected"),
+    [
+        ("statefulset/db", "rollout", "stores StatefulSets but runs no controller"),
+        ("job/slow", "condition=Complete", "pass a larger timeout"),
+        ("widget/w", "condition=Ready", "no operator is watching widgets; the programs in Deployments' pods"),
+    ],
+)
+def test_object_gets_the_one_hint_that_it_supports(
+    fleet: Cluster, reference: str, condition: str, expected: str
+) -> None:
+    (hint,) = (line for line in describe_timeout(fleet, reference, condition) if line.startswith("hint:"))
+    assert expected in hint
+
+
+def test_pod_without_an_owner_is_not_taken_for_a_replacement(fleet: Cluster) -> None:
+    last_seen = describe_timeout(fleet, "pod/thermometer", "delete")[0]
+    assert last_seen == "last seen: the object exists and has no deletionTimestamp"
+
+
+def test_type_that_is_not_stored_gets_no_hint(fleet: Cluster) -> None:
+    (line,) = describe_timeout(fleet, "faultscenario/missing", "create")
+    assert line.startswith("last seen: no matching object")
