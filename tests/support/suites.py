@@ -48,10 +48,14 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> Generator[None, N
 
 
 def mark_unsampled_cases(items: list[pytest.Item]) -> None:
-    """For each test with the marker `sample(count)`, mark all but `count` of its cases as slow."""
+    """For each test with the marker `sample(count)`, mark all but `count` of its cases as slow.
+
+    The test of a rule is never sampled, because the case that a change breaks could be among those left out.
+    """
     cases: dict[str, list[pytest.Item]] = defaultdict(list)
     for item in items:
-        if item.get_closest_marker("sample") and not item.get_closest_marker("slow"):
+        markers = {marker.name for marker in item.iter_markers()}
+        if "sample" in markers and markers.isdisjoint({"slow", "rule"}):
             cases[item.nodeid.partition("[")[0]].append(item)
     for group in cases.values():
         [count] = next(group[0].iter_markers("sample")).args

@@ -37,6 +37,16 @@ def test_sample_marker_moves_the_other_cases_to_the_slow_suite(request: pytest.F
     assert items[5] in default
 
 
+def test_cases_of_a_rule_are_never_sampled(request: pytest.FixtureRequest) -> None:
+    module = request.node.parent
+    items = [pytest.Function.from_parent(module, name=f"test[{case}]", callobj=lambda: None) for case in range(3)]
+    for item in items:
+        item.add_marker(pytest.mark.sample(1))
+        item.add_marker(pytest.mark.rule("D10"))
+    mark_unsampled_cases(items)
+    assert [item for item in items if item.get_closest_marker("slow")] == []
+
+
 @pytest.mark.parametrize("level", ["unit", "integration"])
 def test_folders_are_named_after_packages(level: str) -> None:
     root = CLONE / "tests" / level

@@ -34,7 +34,6 @@ MISMATCH = "node(s) didn't match Pod's node affinity/selector"
 # Quantities
 
 
-@pytest.mark.sample(4)
 @pytest.mark.rule("S13")
 @pytest.mark.parametrize(
     ("text", "value"),

@@ -28,7 +28,6 @@ UNREADY = "node(s) were not ready"
 CORDONED = "node(s) were unschedulable"
 
 
-@pytest.mark.sample(3)
 @pytest.mark.rule("S4")
 @pytest.mark.parametrize("status", ["True", "False", "Unknown"])
 @pytest.mark.parametrize("cordoned", [None, False, True])
@@ -72,7 +71,6 @@ async def test_node_name_filter_rejects_other_nodes() -> None:
     assert evaluate_node(KUBE32, compute_pod_request({}, node_name="other"), resources) == CORDONED
 
 
-@pytest.mark.sample(2)
 @pytest.mark.rule("S6")
 @pytest.mark.parametrize(
     ("selector", "matches"),
@@ -160,7 +158,6 @@ async def test_both_psram_resource_names_are_equivalent(empty_env: ClusterEnv) -
     await assert_free(empty_env, "esp.io/psram", 4, "Mi")
 
 
-@pytest.mark.sample(2)
 @pytest.mark.rule("S10")
 @pytest.mark.parametrize("resource", [name for name in AMPLE_RESOURCES if name not in ("memory", "esp32.io/psram")])
 async def test_counted_resources_must_fit_allocatable(empty_env: ClusterEnv, resource: str) -> None:

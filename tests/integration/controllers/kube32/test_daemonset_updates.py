@@ -59,7 +59,6 @@ async def test_update_waits_for_each_replacement_to_be_ready(make_env: MakeEnv):
     assert [round(later - earlier) for earlier, later in pairwise(created)] == [5, 5]
 
 
-@pytest.mark.sample(2)
 @pytest.mark.rule("DS5")
 @pytest.mark.parametrize(
     ("rolling", "concurrent"),

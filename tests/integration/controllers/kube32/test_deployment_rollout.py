@@ -37,7 +37,6 @@ async def test_pod_without_hash_label_is_replaced(env: ClusterEnv) -> None:
     assert second in remaining
 
 
-@pytest.mark.sample(2)
 @pytest.mark.rule("D5", "D10")
 @pytest.mark.parametrize(
     "spec", [{}, {"strategy": {"type": "Recreate"}}, {"strategy": rolling(0)}, {"paused": True, "minReadySeconds": 500}]

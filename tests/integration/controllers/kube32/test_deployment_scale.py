@@ -119,7 +119,6 @@ def with_pod_spec(**spec: Any) -> JsonObject:
     return obj
 
 
-@pytest.mark.sample(5)
 @pytest.mark.rule("D2")
 @pytest.mark.parametrize(
     ("obj", "fields"),

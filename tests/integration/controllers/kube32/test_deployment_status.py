@@ -58,7 +58,6 @@ async def test_observed_generation_updates_in_next_pass(env: ClusterEnv) -> None
     assert (await get(env))["status"]["observedGeneration"] == 2
 
 
-@pytest.mark.sample(2)
 @pytest.mark.rule("D7")
 @pytest.mark.parametrize(
     ("replicas", "strategy", "needed"),

@@ -269,7 +269,6 @@ async def test_headless_service_without_ports_has_addresses_and_label(bare: Clus
     assert (only["ports"], only["endpoints"][0]["hostname"]) == ([], "db-0")
 
 
-@pytest.mark.sample(8)
 @pytest.mark.rule("E5", "E6")
 @pytest.mark.parametrize("ready", ["True", "False", "Unknown"])
 @pytest.mark.parametrize("phase", ["Pending", "Running", "Succeeded", "Failed"])

@@ -91,7 +91,6 @@ async def test_controller_pods_get_default_tolerations(env: ClusterEnv) -> None:
     assert stored["spec"]["template"]["spec"]["tolerations"] == [custom]
 
 
-@pytest.mark.sample(3)
 @pytest.mark.rule("N14")
 @pytest.mark.parametrize(
     ("toleration", "keys"),
@@ -130,7 +129,6 @@ TOLERATE_ALL = {"operator": "Exists"}
 FOREVER = no_execute_toleration(UNREACHABLE, None)
 
 
-@pytest.mark.sample(6)
 @pytest.mark.rule("N15", "N16", "N17")
 @pytest.mark.parametrize(
     ("tolerations", "seconds"),

@@ -36,7 +36,6 @@ async def test_job_runs_pods_until_completions_are_reached(env: ClusterEnv):
     assert current["status"]["failed"] == 0
 
 
-@pytest.mark.sample(2)
 @pytest.mark.rule("J2")
 @pytest.mark.parametrize(
     ("completions", "parallelism", "waves"),
@@ -63,7 +62,6 @@ async def test_job_without_completions_runs_one_pod(env: ClusterEnv):
     assert len(await owned_pods(env, owner)) == 1
 
 
-@pytest.mark.sample(2)
 @pytest.mark.rule("J4", "J5")
 @pytest.mark.parametrize(("limit", "failures"), [(None, 7), (0, 1), (1, 2), (3, 4)])
 async def test_job_fails_when_backoff_limit_is_exceeded(env: ClusterEnv, limit, failures):

@@ -92,7 +92,6 @@ async def test_outcome_does_not_depend_on_clock_step_size(make_env: MakeEnv) -> 
     assert outcomes[0] == outcomes[1]
 
 
-@pytest.mark.sample(2)
 @pytest.mark.rule("N8")
 @pytest.mark.parametrize(
     ("options", "unknown", "no_execute"),
