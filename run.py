@@ -2,8 +2,9 @@
 """Run kube32-sim or its tests from a clone. Requires only Python 3.11 or newer.
 
     python3 run.py COMMAND [OPTION]...        Run a kube32-sim command (listed below)
-    python3 run.py test [OPTION]...           Run the default test suite; options are passed to pytest
-    python3 run.py test --all [OPTION]...     Also run the slow suites, which need Chromium and chromedriver
+    python3 run.py test [OPTION]...           Run the quick test suite; options are passed to pytest
+    python3 run.py test PATH... [OPTION]...   Run the tests in these files or directories, except the slow ones
+    python3 run.py test --all [OPTION]...     Run every test; the slow ones need Chromium and chromedriver
 
 The first run installs the versions locked in requirements/ into .venv. The tests also install kubectl and other
 programs into .tools. Outside the clone, only package caches change, and `serve` writes ~/.kube/kube32-sim unless

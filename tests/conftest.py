@@ -28,7 +28,7 @@ from tests.support.etcd import Etcd, running_etcd
 from tests.support.rare_collections import pytest_collection_finish  # noqa: F401 - a hook
 from tests.support.servers import ADMIN_TOKEN, Server, admin_token_file, running_server
 from tests.support.suites import (  # noqa: F401 - hooks
-    is_default_suite,
+    is_regular_suite,
     pytest_collection_modifyitems,
     pytest_ignore_collect,
     pytest_make_collect_report,
@@ -51,9 +51,9 @@ os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")  # Its idle threads spin in e
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    """Run a fifth of each property test's examples in the default suite, unless a profile is selected."""
+    """Run a fifth of each property test's examples in the regular suite, unless a profile is selected."""
     config.pluginmanager.register(programs)  # It has a hook that reports the missing programs.
-    if is_default_suite(config) and not config.getoption("--hypothesis-profile"):
+    if is_regular_suite(config) and not config.getoption("--hypothesis-profile"):
         settings.load_profile("quick")
 
 

@@ -89,7 +89,7 @@ MICROPYTHON = Program("micropython", "micropython", "1.28.0")
 WINDOWS_PYTHON = Program("python.exe", "python", "3.12.14", platform="win-64")
 """Only .ci/windows uses it, under Wine."""
 
-DEFAULT_SUITE = (DEFAULT_KUBECTL, HELM[4], ETCD)
+REGULAR_SUITE = (DEFAULT_KUBECTL, HELM[4], ETCD)
 ALL = {
     program.spec: program for program in (*KUBECTL.values(), *HELM.values(), ETCD, KUBE_APISERVER, NODE, MICROPYTHON)
 }
@@ -182,11 +182,11 @@ async def _install(program: Program) -> None:
 def main(arguments: list[str]) -> None:
     """Install the selected programs, or exit with a message that names the one that failed."""
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("specs", nargs="*", help="Packages to install. Defaults to those of the default suite.")
+    parser.add_argument("specs", nargs="*", help="Packages to install. Defaults to those of the regular suite.")
     parser.add_argument("--all", action="store_true", help="Also install the programs of the slow suites.")
     options = parser.parse_args(arguments)
     programs = ALL | {WINDOWS_PYTHON.spec: WINDOWS_PYTHON}
-    for program in [programs[spec] for spec in (ALL if options.all else options.specs)] or DEFAULT_SUITE:
+    for program in [programs[spec] for spec in (ALL if options.all else options.specs)] or REGULAR_SUITE:
         with FileLock(TOOLS / "lock"):
             if program.stamp.exists():
                 continue

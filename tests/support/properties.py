@@ -1,6 +1,6 @@
 """Hypothesis settings, and strategies for JSON documents and schema-conforming objects.
 
-Examples are deterministic, and the default suite runs a fifth of them (see tests/conftest.py). `PROPERTY_EXAMPLES=20`
+Examples are deterministic, and the regular suite runs a fifth of them (see tests/conftest.py). `PROPERTY_EXAMPLES=20`
 runs twenty times as many, chosen at random.
 """
 

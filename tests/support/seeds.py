@@ -1,4 +1,4 @@
-"""Split randomized and repeated tests between the default suite, the slow suite and long runs."""
+"""Split randomized and repeated tests between the regular suite, the slow suite and long runs."""
 
 import os
 from typing import TypeVar

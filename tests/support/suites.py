@@ -1,4 +1,4 @@
-"""Hooks that decide which tests run in the default suite, and in what order. tests/conftest.py imports them."""
+"""Hooks that decide which tests run in the regular suite, and in what order. tests/conftest.py imports them."""
 
 from __future__ import annotations
 
@@ -15,14 +15,14 @@ _SLOW_MODULE = b"\npytestmark = pytest.mark.slow\n"
 _WORKER = os.environ.get("PYTEST_XDIST_WORKER", "")
 
 
-def is_default_suite(config: pytest.Config) -> bool:
+def is_regular_suite(config: pytest.Config) -> bool:
     return config.option.markexpr == "not slow"
 
 
 def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
-    """Do not import the modules that the default suite would deselect entirely. Their libraries take seconds."""
+    """Do not import the modules that the regular suite would deselect entirely. Their libraries take seconds."""
     is_test_module = collection_path.name.startswith("test_") and collection_path.suffix == ".py"
-    if is_test_module and is_default_suite(config) and _SLOW_MODULE in collection_path.read_bytes():
+    if is_test_module and is_regular_suite(config) and _SLOW_MODULE in collection_path.read_bytes():
         return True
     return None  # False would override the other hooks.
 

@@ -1,8 +1,11 @@
 """Structural rules for the test suite."""
 
+import re
+
 import grimp
 import pytest
 
+from tests.support import quick_suite
 from tests.support.servers import CLONE, run_python
 from tests.support.suites import mark_unsampled_cases
 
@@ -45,6 +48,37 @@ def test_cases_of_a_rule_are_never_sampled(request: pytest.FixtureRequest) -> No
         item.add_marker(pytest.mark.rule("D10"))
     mark_unsampled_cases(items)
     assert [item for item in items if item.get_closest_marker("slow")] == []
+
+
+def test_quick_suite_lists_existing_paths() -> None:
+    assert [path for path in quick_suite.QUICK_PATHS if not path.exists()] == []
+
+
+def test_quick_suite_has_tests_of_every_package() -> None:
+    packages = {path.parent.name for path in CLONE.glob("kube32_sim/*/__init__.py")}
+    tested = {part for path in quick_suite.QUICK_PATHS for part in path.relative_to(CLONE).parts}
+    assert packages - tested == set()
+
+
+@pytest.mark.parametrize(
+    ("arguments", "expected"),
+    [
+        ([], ["test_listed"]),
+        (["--skip-quick"], ["test_other"]),
+        (["suite"], ["test_listed", "test_other"]),
+        (["-m", ""], ["test_listed", "test_other"]),
+        (["-k", "test_other"], ["test_other"]),
+    ],
+)
+def test_quick_suite_runs_unless_tests_are_selected(
+    arguments: list[str], expected: list[str], pytester: pytest.Pytester, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    pytester.makeini("[pytest]\ntestpaths = suite\naddopts = -m 'not slow'")
+    pytester.makepyfile(**{f"suite/{name}/test_{name}": f"def test_{name}(): pass" for name in ("listed", "other")})
+    monkeypatch.setattr(quick_suite, "QUICK_PATHS", {pytester.path / "suite/listed"})
+    result = pytester.runpytest_inprocess("--disable-plugin-autoload", "-v", *arguments, plugins=[quick_suite])
+    assert re.findall(r"::(\w+) PASSED", result.stdout.str()) == expected
+    assert ("test --all` adds" in result.stdout.str()) == (arguments == [])
 
 
 @pytest.mark.parametrize("level", ["unit", "integration"])

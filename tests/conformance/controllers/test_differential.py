@@ -1,7 +1,7 @@
 """The controllers of the `kubernetes` profile reach the same states as a running kube-controller-manager.
 
 Set `KUBE32_SIM_CONTROLLER_SCENARIOS` to a regular expression to run only the scenarios whose names match.
-Set `UPDATE_CONTROLLER_RESULTS=1` to record them. The default suite compares the simulator with that recording.
+Set `UPDATE_CONTROLLER_RESULTS=1` to record them. The regular suite compares the simulator with that recording.
 """
 
 from __future__ import annotations

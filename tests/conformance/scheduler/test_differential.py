@@ -4,7 +4,7 @@ Each seed starts one scheduler and runs 100 cases: ten pods in a row on each of 
 `KUBE32_SIM_SCHEDULER_SEEDS` to run more seeds. kube-scheduler logs only its node and pod events, so all other objects
 are created before it starts. The pods use its default profile and three random ones, and some claim devices.
 
-Set `UPDATE_SCHEDULER_RESULTS=1` to save the cases, which `test_recorded.py` replays in the default suite.
+Set `UPDATE_SCHEDULER_RESULTS=1` to save the cases, which `test_recorded.py` replays in the regular suite.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
 """Compare the simulated shell with real ones. It must give the same exit code and output, or not simulate a script.
 
-Set `UPDATE_SHELL_RESULTS=1` to save the real results, which `test_recorded.py` replays in the default suite.
+Set `UPDATE_SHELL_RESULTS=1` to save the real results, which `test_recorded.py` replays in the regular suite.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ from tests.support.shell import create_container, run
 
 pytestmark = [pytest.mark.slow, pytest.mark.parametrize("dialect", ["ash", "dash", "bash"])]
 
-# Replaying a case takes about 4 ms, and the default suite replays them all.
+# Replaying a case takes about 4 ms, and the regular suite replays them all.
 MAX_GENERATED_CASES = {"ash": 350, "dash": 150, "bash": 200}
 
 # Each line is a script, in which a return symbol stands for a newline.

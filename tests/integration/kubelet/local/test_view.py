@@ -33,7 +33,7 @@ from tests.support.local_programs import (
 from tests.support.objects import manifest
 from tests.support.waiting import until
 
-# The default suite must pass where namespaces are forbidden, as they are on Ubuntu 24.04 and in Docker.
+# The regular suite must pass where namespaces are forbidden, as they are on Ubuntu 24.04 and in Docker.
 pytestmark = pytest.mark.slow
 
 WHO_AM_I = f"""
