@@ -232,9 +232,11 @@ def install_lock_file(pip: list[str], group: str) -> None:
 
 
 def can_use_cel_wheels() -> bool:
-    """Return false for the builds of Python that environment markers cannot detect: musl, 32-bit and free-threaded."""
+    """Return whether the CEL library, which has no source distribution, has a wheel for this Python."""
     is_musl = sys.platform == "linux" and platform.libc_ver()[0] != "glibc"
-    return not (is_musl or sys.maxsize < 2**32 or sysconfig.get_config_var("Py_GIL_DISABLED"))
+    if is_musl or sys.maxsize < 2**32 or sysconfig.get_config_var("Py_GIL_DISABLED") or sys.version_info >= (3, 15):
+        return False
+    return sysconfig.get_platform().startswith(("linux-x86_64", "linux-aarch64", "macosx-", "win-amd64"))
 
 
 def install_project(pip: list[str]) -> None:

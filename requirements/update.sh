@@ -15,9 +15,9 @@ compile_project() {
 }
 
 compile_project --extra dev --output-file requirements/dev.txt "$@"
-compile_project --extra etcd --constraint requirements/dev.txt --output-file requirements/runtime.txt
+compile_project --extra cel --extra etcd --constraint requirements/dev.txt --output-file requirements/runtime.txt
 compile_project --extra docs --constraint requirements/dev.txt --output-file requirements/docs.txt "$@"
-uv pip compile pyproject.toml requirements/wine.in --python-version 3.12 --python-platform x86_64-pc-windows-msvc \
+uv pip compile pyproject.toml requirements/wine.in --extra cel --python-version 3.12 --python-platform x86_64-pc-windows-msvc \
     --generate-hashes --exclude-newer "14 days" --no-annotate --custom-compile-command requirements/update.sh --quiet \
     --output-file requirements/wine.txt "$@"
 compile --group fuzz --constraint requirements/constraints.txt --output-file requirements/fuzz.txt "$@"

@@ -82,7 +82,7 @@ jobs:
       - uses: azure/setup-kubectl@v4
       - name: Test the installed package
         run: |
-          python -m pip install --prefer-binary . pytest
+          python -m pip install --prefer-binary "${{ matrix.python == '3.15' && '.' || '.[cel]' }}" pytest
           bash .ci/copy-installed-tests "$RUNNER_TEMP/project"
           cd "$RUNNER_TEMP/project" && python -m pytest
       - name: Use kubectl with run.py serve

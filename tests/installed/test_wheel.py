@@ -7,9 +7,9 @@ import json
 import os
 import subprocess
 import sys
-import sysconfig
 from importlib.machinery import SourceFileLoader
 from importlib.metadata import distribution
+from importlib.util import find_spec
 from pathlib import Path
 from typing import Any
 from urllib.request import Request, urlopen
@@ -78,8 +78,8 @@ def test_protobuf_round_trip_keeps_zero_values(kube32: Kube32) -> None:
 
 
 def test_cel_rules_and_patterns_validate_custom_resources(kube32: Kube32) -> None:
-    if sys.version_info >= (3, 15) or sysconfig.get_platform() == "win-arm64":
-        with pytest.raises(ApiError, match="CEL is not available"):
+    if find_spec("cel_expr_python") is None:
+        with pytest.raises(ApiError, match=r"CEL is not available.*pip install '\.\[cel\]'"):
             kube32.apply(Path(__file__).with_name("crd.yaml"))
         return
     kube32.apply(Path(__file__).with_name("crd.yaml"))

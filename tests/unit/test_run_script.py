@@ -108,6 +108,25 @@ def test_cel_is_left_out_with_musl(clone: Path, monkeypatch: pytest.MonkeyPatch)
     assert requested == ["".join(entry for entry in entries if not entry.startswith("cel-expr-python=="))]
 
 
+@pytest.mark.parametrize(
+    ("version", "platform", "expected"),
+    [
+        ((3, 14), "linux-aarch64", True),
+        ((3, 11), "macosx-14.0-arm64", True),
+        ((3, 11), "win-amd64", True),
+        ((3, 15), "linux-x86_64", False),
+        ((3, 11), "linux-riscv64", False),
+        ((3, 11), "win-arm64", False),
+    ],
+)
+def test_cel_is_installed_where_it_has_a_wheel(version: tuple[int, int], platform: str, expected: bool) -> None:
+    with pytest.MonkeyPatch.context() as monkeypatch:  # Pytest itself must not see the other version.
+        monkeypatch.setattr("sysconfig.get_platform", lambda: platform)
+        monkeypatch.setattr(sys, "version_info", version)
+        can_use = run.can_use_cel_wheels()
+    assert can_use == expected
+
+
 def test_failed_dev_installation_is_retried_and_keeps_the_runtime_venv(
     installed: list[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -149,14 +168,15 @@ def read_requirements() -> dict[str, list[str]]:
     """Return the requirements in pyproject.toml that each lock file must satisfy."""
     groups = PYPROJECT["dependency-groups"]
     extras = PYPROJECT["project"]["optional-dependencies"]
-    common = groups["build"] + PYPROJECT["project"]["dependencies"]
+    required = PYPROJECT["project"]["dependencies"]
+    common = groups["build"] + required
     return {
-        "runtime": common + extras["etcd"],
+        "runtime": common + extras["cel"] + extras["etcd"],
         "dev": common + [text for text in extras["dev"] if not text.startswith("kube32-sim[")],
         "docs": common + extras["docs"],
         "fuzz": groups["fuzz"],
         "release": groups["release"],
-        "wine": [text for text in PYPROJECT["project"]["dependencies"] if not text.startswith("uvloop")],
+        "wine": [text for text in required + extras["cel"] if not text.startswith("uvloop")],
     }
 
 
@@ -165,10 +185,10 @@ def test_dependency_groups_repeat_the_build_requirements() -> None:
     assert groups["build"] == PYPROJECT["build-system"]["requires"]
 
 
-def test_only_libraries_whose_internals_we_use_have_an_upper_bound() -> None:
+def test_no_required_dependency_has_an_upper_bound() -> None:
     requirements = map(Requirement, PYPROJECT["project"]["dependencies"])
     bounded = {item.name for item in requirements if any(clause.operator != ">=" for clause in item.specifier)}
-    assert bounded == {"cel-expr-python"}
+    assert bounded == set()
 
 
 @pytest.mark.parametrize("group", read_requirements())

@@ -26,8 +26,9 @@ class LibraryMissingError(CompileError):
 
     def __init__(self) -> None:
         super().__init__(
-            "CEL is not available, because the package cel-expr-python is not installed; it exists only for Python "
-            "3.11 to 3.14 on macOS, Windows x86-64 and Linux with glibc, so install kube32-sim with its cel extra there"
+            "CEL is not available, because the package cel-expr-python is not installed; in the clone of kube32-sim, "
+            "install it with: pip install '.[cel]' (it needs Python 3.11 to 3.14 on macOS, Windows x86-64 or Linux "
+            "with glibc)"
         )
 
 

@@ -18,7 +18,10 @@ from tests.support.servers import CLONE, command_environment, running_server
 from tests.support.waiting import until
 from tests.support.webhook import rule
 
-REASON = "CEL is not available, because the package cel-expr-python is not installed"
+REASON = (
+    "CEL is not available, because the package cel-expr-python is not installed; in the clone of kube32-sim, "
+    "install it with: pip install '.[cel]'"
+)
 ADMISSION = "admissionregistration.k8s.io/v1"
 CONDITIONS = [{"name": "always", "expression": "true"}]
 
