@@ -2,12 +2,13 @@
 """Run kube32-sim or its tests from a clone. Requires only Python 3.11 or newer.
 
     python3 run.py COMMAND [OPTION]...        Run a kube32-sim command (listed below)
+    python3 run.py kubectl [ARGUMENT]...      Run kubectl on the cluster of `serve`; download it if there is none
     python3 run.py test [OPTION]...           Run the quick test suite; options are passed to pytest
     python3 run.py test PATH... [OPTION]...   Run the tests in these files or directories, except the slow ones
     python3 run.py test --all [OPTION]...     Run every test; the slow ones need Chromium and chromedriver
 
 The first run installs the versions locked in requirements/ into .venv. The tests also install kubectl and other
-programs into .tools. Outside the clone, only package caches change, and `serve` writes ~/.kube/kube32-sim unless
+programs into .tools. Outside the clone, only caches change, and `serve` writes ~/.kube/kube32-sim unless
 --kubeconfig names another file.
 """
 
@@ -17,6 +18,7 @@ import hashlib
 import os
 import platform
 import re
+import shlex
 import shutil
 import signal
 import subprocess
@@ -37,7 +39,8 @@ PYTHON = os.path.join(VENV, "Scripts", "python.exe") if WINDOWS else os.path.joi
 PARALLEL = ("-n", str(min(4, (os.cpu_count() or 1) + 1)), "--dist=worksteal")
 """One more worker than CPUs (at most 4), because many tests wait for subprocesses. Use `test -n 0` to debug."""
 PROGRAM = "KUBE32_SIM_PROGRAM"
-"""Environment variable that sets the program name in usage messages."""
+"""Environment variable that sets the program name in usage messages and hints."""
+KUBECONFIG = "~/.kube/kube32-sim"
 
 
 def main(arguments: list[str]) -> None:
@@ -47,12 +50,62 @@ def main(arguments: list[str]) -> None:
     os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
     if arguments[:1] == ["test"]:
         run_tests(arguments[1:])
-    os.environ[PROGRAM] = "python run.py" if WINDOWS else "python3 run.py"
+    if arguments[:1] == ["kubectl"]:
+        run_kubectl(arguments[1:])
+    os.environ[PROGRAM] = format_own_command()
     if not arguments or arguments[0] in ("-h", "--help"):
         print_help()
         return
     ensure_dependencies("runtime")
     execute([PYTHON, "-m", "kube32_sim", *arguments])
+
+
+def format_own_command() -> str:
+    """Return the command that starts this script from the current directory."""
+    script = "run.py" if os.path.samefile(os.curdir, CLONE) else os.path.join(CLONE, "run.py")
+    return subprocess.list2cmdline(["python", script]) if WINDOWS else shlex.join(["python3", script])
+
+
+def run_kubectl(arguments: list[str]) -> NoReturn:
+    """Run kubectl with the kubeconfig that `serve` writes, unless the arguments name another."""
+    kubectl = shutil.which("kubectl") or download_kubectl()
+    kubeconfig = os.path.expanduser(KUBECONFIG)
+    os.environ["KUBECONFIG"] = kubeconfig
+    # With these variables, kubectl would take whatever the kubeconfig lacks from a real cluster.
+    for name in ("KUBERNETES_MASTER", "KUBERNETES_SERVICE_HOST"):
+        os.environ.pop(name, None)
+    if not os.path.exists(kubeconfig):
+        if not any(argument.startswith("--kubeconfig") for argument in arguments):
+            log(f"{KUBECONFIG} does not exist; run `{format_own_command()} serve` first, or pass --kubeconfig FILE")
+        # kubectl ignores a missing file in the variable, and connects to localhost:8080. The option makes it fail
+        # instead, but cannot be passed every time, because it must not precede the name of a plugin.
+        arguments = [f"--kubeconfig={kubeconfig}", *arguments]
+    execute([kubectl, *arguments])
+
+
+def download_kubectl() -> str:
+    """Install kubectl into .tools unless it is there, and return its path. Otherwise, exit and say how to get it."""
+    from tools.conda_forge import KUBECTL, LIBRARIES  # Needs Python 3.11, but no installed packages.
+
+    if not KUBECTL.stamp.exists():
+        log("kubectl is not on PATH; downloading it (first run only)")
+        try:
+            ensure_dependencies("runtime")
+            with hold_install_lock():
+                entries = [entry for name, entry in read_lock_file("dev") if name in LIBRARIES]
+                install_entries(find_pip(), entries)
+        except SystemExit as error:
+            print(error, file=sys.stderr)
+        else:
+            subprocess.call([PYTHON, "-m", "tools.conda_forge"], cwd=CLONE)
+    directories = os.pathsep.join(str(KUBECTL.prefix / name) for name in ("bin", "Library/bin"))  # POSIX, Windows
+    kubectl = shutil.which("kubectl", path=directories)
+    if kubectl is None or not KUBECTL.stamp.exists():
+        sys.exit(
+            "run.py: kubectl could not be downloaded; check the network connection, or install kubectl on PATH: "
+            "https://kubernetes.io/docs/tasks/tools/"
+        )
+    return kubectl
 
 
 def run_tests(options: list[str]) -> NoReturn:
@@ -219,13 +272,22 @@ def can_import(module: str, python: str = sys.executable) -> bool:
     return subprocess.call([python, "-c", f"import {module}"], stderr=subprocess.DEVNULL) == 0
 
 
+def read_lock_file(group: str) -> list[tuple[str, str]]:
+    """Return the package name and the text of each entry in a lock file. A name may occur once for each platform."""
+    text = Path(get_lock_file(group)).read_text(encoding="utf-8")
+    return [(entry[1], entry[0]) for entry in re.finditer(r"(?m)^([\w-]+)==.*\n( .*\n)*", text)]
+
+
 def install_lock_file(pip: list[str], group: str) -> None:
-    lock_file = get_lock_file(group)
-    if not can_use_cel_wheels():
+    has_cel = can_use_cel_wheels()
+    if not has_cel:
         log("this Python cannot use the CEL library, so CEL rules will be rejected; see docs/reference/platforms.md")
-        locked = Path(lock_file).read_text(encoding="utf-8")
-        lock_file = os.path.join(VENV, f"{group}-without-cel.txt")
-        Path(lock_file).write_text(re.sub(r"(?m)^cel-expr-python==.*\n( .*\n)*", "", locked), encoding="utf-8")
+    install_entries(pip, [entry for name, entry in read_lock_file(group) if has_cel or name != "cel-expr-python"])
+
+
+def install_entries(pip: list[str], entries: list[str]) -> None:
+    lock_file = os.path.join(VENV, "requirements.txt")  # pip accepts hashes only in a file.
+    Path(lock_file).write_text("".join(entries), encoding="utf-8")
     # Python compiles modules on first import, and most of the installed ones are never imported.
     arguments = ["install", "--no-compile", "--require-hashes", "--requirement", lock_file]
     run_pip(pip, arguments, step="downloading packages")

@@ -1,1 +1,1 @@
-"""Regenerate the data files and recordings of the repository. See docs/contributing/maintenance.md."""
+"""Regenerate the repository's data files and recordings, and install programs. See docs/contributing/maintenance.md."""

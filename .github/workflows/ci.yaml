@@ -46,7 +46,7 @@ jobs:
       - uses: actions/cache@v4
         with:
           path: .tools
-          key: tools-${{ hashFiles('tests/support/programs.py') }}
+          key: tools-${{ hashFiles('tests/support/programs.py', 'tools/conda_forge.py') }}
       - name: Allow unprivileged user namespaces, which the Ubuntu runner restricts
         run: echo 0 > /proc/sys/kernel/apparmor_restrict_unprivileged_userns
       - name: Take over the checkout, because root cannot write to another user's files in a user namespace
@@ -91,7 +91,7 @@ jobs:
           python run.py serve --tls-self-signed --kubeconfig kubeconfig &
           for _ in {1..60}; do [[ -e kubeconfig ]] && break; sleep 1; done
           kubectl --kubeconfig kubeconfig apply -f manifests/blinky.yaml
-          kubectl --kubeconfig kubeconfig wait --for=condition=Available deployment/blinky
+          python run.py kubectl --kubeconfig kubeconfig wait --for=condition=Available deployment/blinky
       - name: Test local programs
         if: runner.os == 'macOS'
         # The test that is left out needs etcd, whose pinned version conda-forge may not have for macOS.

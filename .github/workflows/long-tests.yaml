@@ -34,7 +34,7 @@ jobs:
       - uses: actions/cache@v4
         with:
           path: .tools
-          key: tools-${{ hashFiles('tests/support/programs.py') }}
+          key: tools-${{ hashFiles('tests/support/programs.py', 'tools/conda_forge.py') }}
       - name: Allow unprivileged user namespaces, which the Ubuntu runner restricts
         run: echo 0 > /proc/sys/kernel/apparmor_restrict_unprivileged_userns
       - name: Take over the checkout, because root cannot write to another user's files in a user namespace

@@ -9,24 +9,32 @@ import sys
 from collections import Counter
 from pathlib import Path
 
+from kube32_sim.apimachinery.util.command_names import get_kubectl_command, get_sim_command, is_started_by_run_py
 from kube32_sim.apimachinery.util.hosts import (
     format_url_host,
     get_client_host,
     is_wildcard_address,
     list_remote_hosts,
 )
-from kube32_sim.cli.arguments import PROGRAM_ENV_VAR
-from kube32_sim.options import BASELINE, DEFAULT_PROFILE, LINUX, ServeOptions, get_firmware
+from kube32_sim.options import BASELINE, DEFAULT_PROFILE, KUBECONFIG, LINUX, ServeOptions, get_firmware
 
 MAX_ADDRESSES = 3
 
 
-def format_kubectl_hint(kubeconfig: Path) -> str:
+def _format_kubectl_lines(kubeconfig: Path) -> list[str]:
     """Return a first kubectl command for the platform's usual shell, which on Windows is PowerShell."""
     if sys.platform == "win32":
-        quoted = str(kubeconfig).replace("'", "''")
-        return f"$env:KUBECONFIG = '{quoted}'; kubectl get nodes"
-    return f"export KUBECONFIG={shlex.quote(str(kubeconfig))} && kubectl get nodes"
+        quoted = "'" + str(kubeconfig).replace("'", "''") + "'"
+        with_variable = f"$env:KUBECONFIG = {quoted}; kubectl get nodes"
+    else:
+        quoted = shlex.quote(str(kubeconfig))
+        with_variable = f"export KUBECONFIG={quoted} && kubectl get nodes"
+    if not is_started_by_run_py():
+        return [f"kubectl: {with_variable}"]
+    # Unlike Path.expanduser, this does not raise for a user without a home directory.
+    is_default = kubeconfig == Path(os.path.expanduser(KUBECONFIG))
+    option = "" if is_default else f" --kubeconfig {quoted}"
+    return [f"kubectl: {get_kubectl_command()}{option} get nodes", f"     or: {with_variable}"]
 
 
 def format_banner(options: ServeOptions, node_types: list[str], url: str, port: int, kubeconfig: Path) -> list[str]:
@@ -34,7 +42,7 @@ def format_banner(options: ServeOptions, node_types: list[str], url: str, port: 
     scheme = url.partition("://")[0]
     lines = [
         f"kube32-sim is serving on {url}",
-        f"kubectl: {format_kubectl_hint(kubeconfig)}",
+        *_format_kubectl_lines(kubeconfig),
         f"Web UI:  {scheme}://{get_client_host(options.host)}:{port}/ui/  in a browser",
     ]
     if is_wildcard_address(options.host):
@@ -49,8 +57,7 @@ def format_banner(options: ServeOptions, node_types: list[str], url: str, port: 
             "To change that, set --node-lease-duration-seconds."
         )
     if options.clock != "real":
-        program = os.environ.get(PROGRAM_ENV_VAR) or "kube32-sim"
-        lines.append(f"The clock is {options.clock}. To advance it, run:  {program} clock advance 10s")
+        lines.append(f"The clock is {options.clock}. To advance it, run:  {get_sim_command()} clock advance 10s")
     return lines
 
 

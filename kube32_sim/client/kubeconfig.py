@@ -21,6 +21,7 @@ from urllib.parse import unquote
 from kube32_sim.apimachinery.serializer import yamltext
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.atomic_files import ContentCheck, ForeignFileError, check_replaceable, open_atomically
+from kube32_sim.apimachinery.util.command_names import get_kubectl_command
 from kube32_sim.apimachinery.util.special_files import describe_special_file
 from kube32_sim.client.exec_credentials import ExecPlugin
 from kube32_sim.options import KUBECONFIG, CommandError, OptionError
@@ -138,9 +139,9 @@ def warn_about_missing_namespaces(path: Path, namespaces: Collection[str]) -> No
         if (namespace := str(context.get("namespace") or "")) and namespace not in namespaces:
             log.warning(
                 'context %(name)s in %(path)s selects the namespace "%(namespace)s", which this cluster does not have; '
-                "run `kubectl create namespace %(namespace)s`, or "
-                "`kubectl config set-context %(name)s --namespace=default`",
-                {"name": name, "path": path, "namespace": namespace},
+                "run `%(kubectl)s create namespace %(namespace)s`, or "
+                "`%(kubectl)s config set-context %(name)s --namespace=default`",
+                {"name": name, "path": path, "namespace": namespace, "kubectl": get_kubectl_command()},
             )
 
 

@@ -24,6 +24,7 @@ from kube32_sim.apimachinery.group_resources import LEASES, NODES
 from kube32_sim.apimachinery.meta import find_condition, get_annotations, get_name, get_nested
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.command_names import get_kubectl_command, get_sim_command
 from kube32_sim.apimachinery.util.durations import format_duration
 from kube32_sim.apimachinery.util.terminal import format_names
 from kube32_sim.apimachinery.warning_log import WarningLog
@@ -250,7 +251,7 @@ class ExternalKubelets(KindHook):
         if get_simulated_node_type(node) and name not in self._repeats_renew_time:
             return (
                 f"nothing simulates node {name} any more, as when it has left the fleet or its `kube32-sim kubelet` "
-                f"has stopped; start it again, or remove it with `kubectl delete node {name}`"
+                f"has stopped; start it again, or remove it with `{get_kubectl_command()} delete node {name}`"
             )
         timeout = format_duration(monitor.get_timeout(node))
         if not monitor.has_had_lease(name):
@@ -309,7 +310,8 @@ class ExternalKubelets(KindHook):
         slowest = max(seconds_left, key=seconds_left.__getitem__)
         remedy = self.blocking_call or (
             "to avoid this, renew the Lease in the background, shorten its leaseDurationSeconds, use a virtual clock, "
-            f'or first stop the node with fault("{slowest}", "stopped") or `kube32-sim faults node {slowest} stopped`'
+            f'or first stop the node with fault("{slowest}", "stopped") or '
+            f"`{get_sim_command()} faults node {slowest} stopped`"
         )
         notice = (
             f"the clock is waiting for a heartbeat from {format_names([f'node {name}' for name in seconds_left])}, "

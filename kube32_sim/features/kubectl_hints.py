@@ -18,6 +18,7 @@ from kube32_sim.apimachinery.options import LogOptions
 from kube32_sim.apimachinery.paths import Endpoint, RequestTarget
 from kube32_sim.apimachinery.serializer.negotiation import get_body_encoding
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.command_names import get_kubectl_command, get_sim_command
 from kube32_sim.apis.core.node_state import MEMORY_FREE_ANNOTATION, reports_free_resources
 from kube32_sim.apis.kube32.memory import WASM_PAGE
 from kube32_sim.apiserver.endpoints.bodies import decode_untyped
@@ -107,7 +108,8 @@ class KubectlHints:
         return {
             each.name: (
                 f"container {each.name} prints nothing, because its program is not simulated; to give it a log, use a "
-                f"ContainerBehavior or the annotation sim.kube32.io/log; `kube32-sim why pod/{get_name(pod)}` says more"
+                "ContainerBehavior or the annotation sim.kube32.io/log; "
+                f"`{get_sim_command()} why pod/{get_name(pod)} -n {pod['metadata']['namespace']}` says more"
             )
             for each in explain_containers(pod, self.runtime)
             if each.source == "Default" and self.runtime.find_record(pod) is not None
@@ -124,7 +126,7 @@ class KubectlHints:
                 return (
                     "simulated memory usage follows the requests, and kubectl top shows less than 1Mi as 0Mi; set "
                     "requests, a ContainerBehavior's usage, or the annotations sim.kube32.io/cpu-usage and "
-                    "sim.kube32.io/memory-usage, and run `kubectl get podmetrics` for exact values"
+                    f"sim.kube32.io/memory-usage, and run `{get_kubectl_command()} get podmetrics` for exact values"
                 )
             case ["attach"], "pods" if context.info.verb == "get":
                 # kubectl shows no warnings of the stream itself, and this request does not name the container yet.

@@ -10,21 +10,21 @@ Without conda-forge, a recent kubectl on `PATH` is used instead, and the tests t
 from __future__ import annotations
 
 import argparse
-import asyncio
 import os
 import re
 import shutil
 import subprocess
 import sys
-from dataclasses import dataclass
+from dataclasses import astuple
 from functools import cache
 from pathlib import Path
 
 import pytest
 from filelock import FileLock
 
+from tools import conda_forge
+
 CLONE = Path(__file__).resolve().parents[2]
-TOOLS = CLONE / ".tools"
 SINGLE_THREADED = {"GOMAXPROCS": "1"}
 """Environment for Go clients. Their idle threads spin, which adds half to the CPU time of `kubectl get`."""
 REQUIRE_PROGRAMS = "KUBE32_SIM_REQUIRE_PROGRAMS"
@@ -36,27 +36,8 @@ NODE_PROJECT = CLONE / "tests" / "e2e" / "clients" / "node"
 _NOT_INSTALLED = "could not be installed from conda-forge"
 
 
-@dataclass(frozen=True)
-class Program:
-    """An executable from one version of a conda-forge package, for this platform unless `platform` names another."""
-
-    executable: str
-    package: str
-    version: str
-    platform: str = ""
-
-    @property
-    def spec(self) -> str:
-        return f"{self.package}=={self.version}"
-
-    @property
-    def prefix(self) -> Path:
-        return TOOLS / "-".join(filter(None, (self.package, self.version, self.platform)))
-
-    @property
-    def stamp(self) -> Path:
-        """File that is created last, so that an interrupted installation is repeated."""
-        return self.prefix / ".installed"
+class Program(conda_forge.CondaProgram):
+    """A program that is installed when a test first needs it."""
 
     def path(self) -> str:
         """Return the executable's path, installing it if needed. Otherwise, fail or skip the calling test."""
@@ -74,7 +55,7 @@ class Program:
 KUBECTL = {
     25: Program("kubectl", "kubernetes-client", "1.25.3"),
     32: Program("kubectl", "kubernetes-client", "1.32.3"),
-    34: Program("kubectl", "kubernetes-client", "1.34.3"),
+    34: Program(*astuple(conda_forge.KUBECTL)),
 }
 """By minor version: an old one, the one that recorded the conformance cases, and the newest available."""
 DEFAULT_KUBECTL = KUBECTL[max(KUBECTL)]
@@ -118,7 +99,7 @@ def node() -> str:
     executable = NODE.path()
     lock_file = (NODE_PROJECT / "package-lock.json").read_bytes()
     stamp = NODE_PROJECT / "node_modules" / ".installed"
-    with FileLock(TOOLS / "lock"):
+    with FileLock(conda_forge.TOOLS / "lock"):
         if not stamp.exists() or stamp.read_bytes() != lock_file:
             npm = [executable, str(NODE.prefix / "bin" / "npm"), "ci", "--no-audit", "--no-fund", "--ignore-scripts"]
             subprocess.run(npm, cwd=NODE_PROJECT, stdin=subprocess.DEVNULL, check=True)
@@ -139,7 +120,7 @@ def link_own_kubectl() -> Path | None:
     version = re.search(r"v1\.(\d+)\.", result.stdout)
     if version is None or int(version[1]) < OLDEST_SUITABLE_KUBECTL:
         return None
-    link = TOOLS / "from-path" / "kubectl"
+    link = conda_forge.TOOLS / "from-path" / "kubectl"
     link.parent.mkdir(parents=True, exist_ok=True)
     target = Path(found).resolve()
     with FileLock(link.with_name("lock")):
@@ -166,19 +147,6 @@ def _install_in_subprocess(program: Program) -> str | None:
     return None if program.stamp.exists() else result.stderr or f"cannot install {program.spec}"
 
 
-async def _install(program: Program) -> None:
-    import rattler  # Loading it is slow, and most runs have nothing to install.
-
-    gateway = rattler.Gateway(cache_dir=TOOLS / "cache" / "repodata")
-    platform = rattler.Platform(program.platform) if program.platform else rattler.Platform.current()
-    system = [] if program.platform else rattler.VirtualPackage.detect()
-    records = await rattler.solve(
-        ["conda-forge"], [program.spec], gateway, platforms=[platform, "noarch"], virtual_packages=system
-    )
-    packages = TOOLS / "cache" / "packages"
-    await rattler.install(records, program.prefix, cache_dir=packages, platform=platform, show_progress=False)
-
-
 def main(arguments: list[str]) -> None:
     """Install the selected programs, or exit with a message that names the one that failed."""
     parser = argparse.ArgumentParser(description=__doc__)
@@ -187,17 +155,10 @@ def main(arguments: list[str]) -> None:
     options = parser.parse_args(arguments)
     programs = ALL | {WINDOWS_PYTHON.spec: WINDOWS_PYTHON}
     for program in [programs[spec] for spec in (ALL if options.all else options.specs)] or REGULAR_SUITE:
-        with FileLock(TOOLS / "lock"):
-            if program.stamp.exists():
-                continue
-            print(f"Installing {program.executable} {program.version} into {TOOLS}", file=sys.stderr, flush=True)
-            try:
-                asyncio.run(_install(program))
-            except Exception as error:  # py-rattler's exceptions have no common base class.
-                sys.exit(
-                    f"cannot install {program.spec} from conda-forge: {str(error).strip()}\n{_describe_remedy(program)}"
-                )
-            program.stamp.touch()
+        try:
+            conda_forge.ensure_installed(program)
+        except conda_forge.InstallError as error:
+            sys.exit(f"{error}\n{_describe_remedy(program)}")
 
 
 if __name__ == "__main__":

@@ -5,9 +5,9 @@ This package must be importable with only the standard library, so that help nee
 
 from __future__ import annotations
 
-import os
 from collections.abc import Callable, Mapping
 
+from kube32_sim.apimachinery.util.command_names import PROGRAM_ENV_VAR, get_sim_command
 from kube32_sim.cli.arguments import (
     check_kubelet,
     clock,
@@ -20,7 +20,7 @@ from kube32_sim.cli.arguments import (
     snapshot,
     why,
 )
-from kube32_sim.cli.arguments.parser import PROGRAM_ENV_VAR, Commands, Parser, build_parser_settings
+from kube32_sim.cli.arguments.parser import Commands, Parser, build_parser_settings
 from kube32_sim.version import VERSION
 
 __all__ = ["COMMANDS", "PROGRAM_ENV_VAR", "Parser", "build_parser"]
@@ -43,7 +43,7 @@ COMMANDS: Mapping[str, Callable[[Commands], None]] = {
 def build_parser(command: str = "") -> Parser:
     """Build the parser. If `command` is a known command, add only that one, which starts faster."""
     parser = Parser(
-        prog=os.environ.get(PROGRAM_ENV_VAR) or "kube32-sim",
+        prog=get_sim_command(),
         **build_parser_settings(
             "Simulate a Kubernetes control plane and its nodes, without running containers",
             details=[],

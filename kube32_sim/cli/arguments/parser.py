@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import argparse
 import difflib
-import os
 import re
 import sys
 import textwrap
@@ -12,16 +11,14 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, S
 from itertools import takewhile
 from typing import TYPE_CHECKING, Any, NoReturn, TypeAlias, TypeVar
 
+from kube32_sim.apimachinery.util.command_names import get_sim_command, is_started_by_run_py
 from kube32_sim.apimachinery.util.terminal import escape_unprintable
 from kube32_sim.options import format_choices, format_invalid_value
 from kube32_sim.options.values import Duration
 
 T = TypeVar("T")
 
-PROGRAM_ENV_VAR = "KUBE32_SIM_PROGRAM"
-"""Environment variable that overrides the program name in help and usage messages. `run.py` sets it."""
-
-RUN_PY_COMMANDS = ("test",)
+RUN_PY_COMMANDS = ("kubectl", "test")
 """Commands that only `run.py` provides."""
 _SYNONYMS = {"run": "serve", "start": "serve", "status": "show", "get": "show", "step": "advance", "k8s": "kubernetes"}
 """Words from other tools, mapped to the command or value to suggest."""
@@ -33,11 +30,14 @@ _KUBE32_FLAGS = (
     "--worker-board",
 )
 """The options of kube32's own `kube32-sim`, which has no commands."""
-_TWO_PROGRAMS = (
-    "Two programs are named kube32-sim, and `kube32 sim` starts the first one on PATH. This one simulates kube32's API "
-    "and runs no Wasm; start it with `kube32-sim serve`. To run kube32's own, put it first on PATH or use "
-    "`kube32 sim --docker`"
-)
+
+
+def _describe_two_programs() -> str:
+    return (
+        "Two programs are named kube32-sim, and `kube32 sim` starts the first one on PATH. This one simulates kube32's "
+        f"API and runs no Wasm; start it with `{get_sim_command()} serve`. To run kube32's own, put it first on PATH "
+        "or use `kube32 sim --docker`"
+    )
 
 
 class Parser(argparse.ArgumentParser):
@@ -66,7 +66,7 @@ class Parser(argparse.ArgumentParser):
             # `serve` has some of these options, and for `--token` and `--tls`, a suggestion helps more.
             is_foreign = option in _KUBE32_FLAGS and not any(name.startswith(option) for name in known)
             if is_foreign and (self.get_default("command") == "serve" or "serve" in ends):
-                self.error(f"{option} is an option of kube32's own simulator. {_TWO_PROGRAMS}")
+                self.error(f"{option} is an option of kube32's own simulator. {_describe_two_programs()}")
             if option.startswith("--") and option not in known and " " not in argument:
                 # The dashes would make all short options look alike.
                 for name in difflib.get_close_matches(option[2:], [option[2:] for option in known], 1, cutoff=0.7):
@@ -83,7 +83,7 @@ class Parser(argparse.ArgumentParser):
         elif message.endswith("required: ACTION"):
             message += f" ({', '.join(self._iter_subcommands())})"
         elif message.endswith("required: COMMAND"):  # This is what a plain `kube32 sim` runs.
-            message += f". {_TWO_PROGRAMS}"
+            message += f". {_describe_two_programs()}"
         # A file may have several errors, one on each line.
         super().error(f"\n{self.prog}: error: ".join(map(escape_unprintable, message.split("\n"))))
 
@@ -98,7 +98,7 @@ class Parser(argparse.ArgumentParser):
         if action.choices is None or value in action.choices:
             return
         choices = list(action.choices)
-        if action.metavar == "COMMAND" and os.environ.get(PROGRAM_ENV_VAR):
+        if action.metavar == "COMMAND" and is_started_by_run_py():
             choices += RUN_PY_COMMANDS
         # Someone who means run.py's `test` is not helped by a suggestion of `envtest`.
         candidates = [*choices, *RUN_PY_COMMANDS] if action.metavar == "COMMAND" else choices

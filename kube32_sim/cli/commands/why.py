@@ -8,6 +8,7 @@ from collections import Counter
 from kube32_sim.apimachinery.clock.timestamps import format_rfc3339, parse_time
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.command_names import get_sim_command
 from kube32_sim.apimachinery.util.durations import format_duration
 from kube32_sim.apimachinery.util.terminal import escape_unprintable, format_names, format_table, pluralize
 from kube32_sim.apis.sim import API_VERSION
@@ -118,7 +119,7 @@ def _format_node_reasons(status: JsonObject) -> list[str]:
     if not nodes:
         return []
     pod = f"{status['pod']['namespace']}/{status['pod']['name']}"
-    lines = ["", f"Current result per node (`kube32-sim preview --explain {pod}` looks for a fix):"]
+    lines = ["", f"Current result per node (`{get_sim_command()} preview --explain {pod}` looks for a fix):"]
     if len(nodes) <= MAX_NODES and not status.get("nodesLeftOut"):
         return lines + [f"     {line}" for line in format_table([(node["name"], node["reason"]) for node in nodes])]
     for reason, count in Counter(node["reason"] for node in nodes).most_common():

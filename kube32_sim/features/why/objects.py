@@ -7,6 +7,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from kube32_sim.apimachinery.group_resources import NODES, PODS
 from kube32_sim.apimachinery.meta import get_annotations, get_conditions, get_controller_of, get_event_time, get_name
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
+from kube32_sim.apimachinery.util.command_names import get_kubectl_command
 from kube32_sim.apimachinery.util.terminal import format_noun_and_names, pluralize
 from kube32_sim.apis.core.node_state import get_node_type_name, has_simulated_kubelet, reports_free_resources
 from kube32_sim.apis.core.pod.state import is_finished, is_terminating
@@ -157,7 +158,7 @@ def describe_failed_pods(pods: Iterable[JsonObject], *, upstream: bool) -> list[
             continue
         groups.setdefault((remedy, pod["metadata"]["namespace"]), []).append(get_name(pod))
     return [
-        f"{remedy}: `kubectl delete pod -n {namespace} {' '.join(names[:MAX_PROBLEMS])}`"
+        f"{remedy}: `{get_kubectl_command()} delete pod -n {namespace} {' '.join(names[:MAX_PROBLEMS])}`"
         + (f", and {len(names) - MAX_PROBLEMS} more" if len(names) > MAX_PROBLEMS else "")
         for (remedy, namespace), names in groups.items()
     ]
@@ -173,7 +174,7 @@ def describe_finalizer_remedies(kind: str, objs: Iterable[JsonObject]) -> list[s
             lines = ["the finalizer foregroundDeletion is removed when the object's dependents are gone"]
         else:
             option = f" -n {metadata['namespace']}" if metadata.get("namespace") else ""
-            commands.setdefault(f"kubectl patch {kind.lower()}{option}", []).append(get_name(obj))
+            commands.setdefault(f"{get_kubectl_command()} patch {kind.lower()}{option}", []).append(get_name(obj))
     return lines + [
         "a finalizer stays until the controller that added it removes it; start that controller, or skip its cleanup "
         f"with `{command} {' '.join(names[:MAX_PROBLEMS])} --type=merge -p '{_REMOVE_FINALIZERS}'`"

@@ -7,6 +7,7 @@ from collections.abc import Iterator, Sequence
 from kube32_sim.apimachinery.group_resources import ENDPOINT_SLICES, PODS
 from kube32_sim.apimachinery.meta import get_name, get_nested
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apimachinery.util.command_names import get_kubectl_command
 from kube32_sim.apimachinery.util.terminal import format_names, format_noun_and_names, pluralize
 from kube32_sim.apis import kube32
 from kube32_sim.apis.core.node_state import is_node_ready
@@ -76,7 +77,7 @@ def describe_device(device: JsonObject, node: StoredObject | None) -> list[str]:
         path = f"/apis/{kube32.API_VERSION}/namespaces/{device['metadata']['namespace']}/devices/{name}/activate"
         lines = [
             f"Device {name} is idle: its driver pod runs only while the Device is in use",
-            f"to activate it, run `kubectl create --raw {path} -f /dev/null`",
+            f"to activate it, run `{get_kubectl_command()} create --raw {path} -f /dev/null`",
             "to keep its driver running, set its spec.activation to Always",
         ]
     else:

@@ -85,7 +85,7 @@ def test_suggestions_include_run_py_commands(
     typed: str, suggestion: str, monkeypatch: pytest.MonkeyPatch, run_cli: RunCommand
 ) -> None:
     monkeypatch.setenv(PROGRAM_ENV_VAR, "python3 run.py")
-    problem = f'invalid value "{typed}" for COMMAND: must be one of {COMMAND_LIST}, test'
+    problem = f'invalid value "{typed}" for COMMAND: must be one of {COMMAND_LIST}, kubectl, test'
     assert usage_error(run_cli, typed) == f'{problem}; did you mean "{suggestion}"?'
 
 

@@ -6,6 +6,7 @@ from pathlib import Path
 import pytest
 
 from tests.support import programs
+from tools import conda_forge
 
 
 @pytest.fixture(autouse=True)
@@ -31,8 +32,8 @@ def test_failed_installation_is_reported_and_retried(monkeypatch, tmp_path):
         if len(attempts) == 1:
             raise OSError("connection reset")
 
-    monkeypatch.setattr(programs, "TOOLS", tmp_path)
-    monkeypatch.setattr(programs, "_install", install)
+    monkeypatch.setattr(conda_forge, "TOOLS", tmp_path)
+    monkeypatch.setattr(conda_forge, "_install", install)
     with pytest.raises(SystemExit, match=f"cannot install {programs.ETCD.spec} from conda-forge: connection reset"):
         programs.main([programs.ETCD.spec])
     programs.main([programs.ETCD.spec])
@@ -41,7 +42,7 @@ def test_failed_installation_is_reported_and_retried(monkeypatch, tmp_path):
 
 
 def test_closing_line_counts_the_tests_of_missing_programs(monkeypatch, tmp_path, pytester):
-    monkeypatch.setattr(programs, "TOOLS", tmp_path)
+    monkeypatch.setattr(conda_forge, "TOOLS", tmp_path)
     monkeypatch.setattr(programs, "_install_in_subprocess", lambda program: "no network")
     monkeypatch.setattr(programs, "link_own_kubectl", lambda: None)
     pytester.makepyfile("""
@@ -60,7 +61,7 @@ def test_closing_line_counts_the_tests_of_missing_programs(monkeypatch, tmp_path
 @pytest.mark.parametrize("variable", [programs.REQUIRE_PROGRAMS, "CI"])
 def test_missing_program_fails_the_test_that_needs_it(monkeypatch, tmp_path, variable):
     monkeypatch.setenv(variable, "1")
-    monkeypatch.setattr(programs, "TOOLS", tmp_path)
+    monkeypatch.setattr(conda_forge, "TOOLS", tmp_path)
     monkeypatch.setattr(programs, "_install_in_subprocess", lambda program: "cannot install etcd")
     with pytest.raises((pytest.fail.Exception, pytest.skip.Exception), match="cannot install etcd") as outcome:
         programs.ETCD.path()
@@ -72,8 +73,8 @@ def test_recent_kubectl_on_path_is_used_without_conda_forge(monkeypatch, tmp_pat
         raise OSError("no network")
 
     monkeypatch.setenv("PATH", str(tmp_path))
-    monkeypatch.setattr(programs, "TOOLS", tmp_path)
-    monkeypatch.setattr(programs, "_install", install)
+    monkeypatch.setattr(conda_forge, "TOOLS", tmp_path)
+    monkeypatch.setattr(conda_forge, "_install", install)
     monkeypatch.setattr(programs, "_install_in_subprocess", lambda program: "no network")
     monkeypatch.setattr(programs, "link_own_kubectl", programs.link_own_kubectl.__wrapped__)
     kubectl = tmp_path / "kubectl"

@@ -3,6 +3,7 @@
 import pytest
 
 from kube32_sim import Cluster
+from kube32_sim.cli.arguments import PROGRAM_ENV_VAR
 from tests.support.objects import container, named_pod, sized_pod
 from tests.support.wire import request_once
 
@@ -45,6 +46,19 @@ async def test_read_gets_a_warning_only_if_its_answer_would_be_empty(port, comma
     assert response.status == 200
     assert warning in response.header("Warning")
     assert bool(response.header("Warning")) == bool(warning)
+
+
+@pytest.mark.parametrize(
+    ("command", "path", "hint"),
+    [
+        ("logs", f"{PODS}/silent/log", "`python3 run.py why pod/silent -n default`"),
+        ("top pod", f"{METRICS}/silent", "`python3 run.py kubectl get podmetrics`"),
+    ],
+)
+async def test_hint_can_be_pasted_by_a_user_of_run_py(port, command, path, hint, monkeypatch):
+    monkeypatch.setenv(PROGRAM_ENV_VAR, "python3 run.py")
+    response = await request_once(port, "GET", path, Kubectl_Command=f"kubectl {command}")
+    assert hint in response.header("Warning")
 
 
 @pytest.mark.parametrize(

@@ -34,6 +34,16 @@ def banner_lines(**options: Any) -> list[str]:
     )
 
 
+def test_banner_offers_the_kubectl_of_run_py(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv(PROGRAM_ENV_VAR, "python3 run.py")
+    assert banner_lines()[1:3] == [
+        "kubectl: python3 run.py kubectl --kubeconfig /k get nodes",
+        "     or: export KUBECONFIG=/k && kubectl get nodes",
+    ]
+    monkeypatch.setattr(banner, "KUBECONFIG", KUBECONFIG)
+    assert banner_lines()[1] == "kubectl: python3 run.py kubectl get nodes"
+
+
 def test_banner_offers_kubectl_for_a_server_with_tokens() -> None:
     assert banner_lines(token_file=Path("tokens.csv"))[1].endswith("kubectl get nodes")
 
