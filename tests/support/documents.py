@@ -49,6 +49,8 @@ def user_environment(home: Path, kubeconfig: Path) -> dict[str, str]:
 
 def run(command: str, environment: dict[str, str]) -> str:
     """Run a shell command in the repository root, require success, and return stdout and stderr combined."""
+    # With kubectl on PATH, this is the only command for which run.py installs nothing.
+    command = command.replace("python3 run.py kubectl", f"{shlex.quote(sys.executable)} ./run.py kubectl")
     command = command.replace(
         "python3 run.py", f"env {PROGRAM_ENV_VAR}='python3 run.py' {shlex.quote(sys.executable)} -m kube32_sim"
     )

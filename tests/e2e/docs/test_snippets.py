@@ -21,7 +21,6 @@ from kube32_sim.testing import matching
 from kube32_sim.version import KUBERNETES_RELEASE
 from tests.support.documents import Page, blocks, run, user_environment
 from tests.support.http import Http
-from tests.support.programs import DEFAULT_KUBECTL
 from tests.support.servers import CLONE
 
 DOCUMENTS = sorted(
@@ -92,9 +91,9 @@ def test_shell_lines_parse_or_are_tested_elsewhere() -> None:
                 assert line.startswith(OTHER_SHELL_LINES), "use a console block, so that the command is run"
 
 
-def test_readme_test_command_names_existing_tests() -> None:
-    [arguments] = re.findall(r"^python3 run.py test (tests/.*)", Page("README.md").text, re.M)
-    assert [folder for folder in arguments.split() if not any(CLONE.glob(f"{folder}/test_*.py"))] == []
+def test_inline_commands_of_the_readme_parse() -> None:
+    for arguments in re.findall(r"`python3 run.py (.*?)`", read_prose(CLONE / "README.md")):
+        build_parser().parse_args(shlex.split(arguments))
 
 
 def test_python_blocks_are_run_or_quote_an_example() -> None:
@@ -119,6 +118,8 @@ async def test_yaml_blocks_are_valid() -> None:
                     parse_scheduler_config(document)
                 case {"kind": "FaultScenario"}:
                     assert block in (CLONE / "examples/busy-api.yaml").read_text(encoding="utf-8")
+                case {"kind": "Pod"}:
+                    assert block == (CLONE / "examples/led.yaml").read_text(encoding="utf-8")
                 case _:
                     resource = {"Node": NODES, "ContainerBehavior": CONTAINER_BEHAVIORS}[document["kind"]]
                     assert await cluster.client.create(resource, "", document) == matching(document)
@@ -139,8 +140,11 @@ def test_page_names_the_served_kubernetes_release(path: str) -> None:
     assert set(re.findall(r"Kubernetes (1\.\d+)", Page(path).text)) == {KUBERNETES_RELEASE}
 
 
-def test_readme_names_the_kubectl_that_the_tests_download() -> None:
-    assert f"$PWD/{DEFAULT_KUBECTL.prefix.relative_to(CLONE)}/bin:" in Page("README.md").text
+def test_node_in_the_readme_is_a_fleet(tmp_path: Path) -> None:
+    _, node = blocks(Page("README.md").text, "yaml")
+    (tmp_path / "fleet.yaml").write_text(node, encoding="utf-8")
+    with Cluster(nodes=tmp_path / "fleet.yaml", clock="virtual") as cluster:
+        cluster.wait_for("node/pump-1", "condition=Ready")
 
 
 @pytest.mark.slow

@@ -63,6 +63,7 @@ def test_commands_print_documented_output(path: Path, tmp_path: Path, monkeypatc
     environment = user_environment(tmp_path, tmp_path / "kubeconfig")
     monkeypatch.setenv("PATH", environment["PATH"])  # The server finds local programs there.
     (tmp_path / ".kube").mkdir()
+    (tmp_path / ".kube/kube32-sim").symlink_to(tmp_path / "kubeconfig")
     for folder in ("examples", "manifests"):
         (tmp_path / folder).symlink_to(CLONE / folder)  # The server runs in this directory.
     with ExitStack() as processes:

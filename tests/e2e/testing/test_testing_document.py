@@ -52,9 +52,8 @@ def test_guide_example_of_the_shared_clock_passes(suite: Suite) -> None:
 def test_readme_tests_pass_on_the_shared_clock(suite: Suite) -> None:
     readme = Page("README.md").text
     [settings] = blocks(readme, "ini")
-    [added_setting] = re.findall(r"add the line `(.*?)` to `pytest.ini`", readme)
     first_test, second_test, script, script_test = blocks(readme, "python")[:4]
-    suite.settings(settings + added_setting)
+    suite.settings(settings)
     suite.write(test_led=first_test + second_test, kubelet=script, test_kubelet=script_test)
     suite.run().assert_outcomes(passed=3)
 
