@@ -85,6 +85,7 @@ def test_manifest_has_header_comment_with_kubectl_commands(path: Path) -> None:
     assert "kubectl" in text
 
 
+@pytest.mark.filterwarnings("ignore:create pods/oversized-pod .*more than any board has")
 def test_official_client_creates_the_whole_directory(kube32) -> None:
     utils.create_from_directory(config.new_client_from_config(), str(MANIFESTS))
     assert kube32.get("deployment/blinky")["spec"]["replicas"] == 3
