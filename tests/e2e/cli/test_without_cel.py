@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -131,7 +132,7 @@ def test_other_requests_are_served(http: Http) -> None:
 def test_stored_device_selector_leaves_its_pod_pending(http: Http) -> None:
     pods = "/api/v1/namespaces/default/pods"
     http.post(pods, {"metadata": {"name": "gpu"}, "spec": GPUS[-1]["spec"]["template"]["spec"]})
-    until(lambda: REASON in str(http.get(f"{pods}/gpu")["status"]), "the pod says why it is pending")
+    until(lambda: REASON in json.dumps(http.get(f"{pods}/gpu")["status"]), "the pod says why it is pending")
 
 
 @pytest.mark.slow
