@@ -19,8 +19,10 @@ from pathlib import Path
 from socket import socket as Socket  # noqa: N812 - pytest-socket replaces `socket.socket` while tests run.
 from string import Template
 from subprocess import Popen
+from threading import current_thread
 from typing import Any
 
+from kube32_sim.apimachinery.util.threads import THREAD_NAME
 from kube32_sim.testing.isolation.backups import KubeconfigBackups
 from kube32_sim.testing.isolation.user_clusters import NOWHERE_ADDRESS, UserClusters, parse_address
 
@@ -46,12 +48,14 @@ class Guard:
         first_advice: A text to append to the first refusal.
         has_seen_io: The current test has used the network or started a program.
         record_refusal: Is called with the message of each refusal, which must fail the test even if it is caught.
+        cluster_ports: The ports that the simulator's thread serves.
     """
 
     def __init__(self, clusters: UserClusters, get_kubeconfig: Callable[[], Path], warn: Callable[[str], None]) -> None:
         """`get_kubeconfig` returns the simulator's kubeconfig, for a subprocess that needs one."""
         self.first_advice = ""
         self.has_seen_io = False
+        self.cluster_ports: set[int] = set()
         self.backups = KubeconfigBackups(clusters)
         self._clusters = clusters
         self._warn = warn
@@ -115,6 +119,8 @@ class Guard:
         bind(listener, address)
         if listener.family in (socket.AF_INET, socket.AF_INET6) and listener.type == socket.SOCK_STREAM:
             self._clusters.note_bound_port(*listener.getsockname()[:2])
+            if current_thread().name == THREAD_NAME:
+                self.cluster_ports.add(listener.getsockname()[1])
 
     def _start_program(self, start: Callable[..., None], process: Any, args: Any, *more: Any, **named: Any) -> None:
         """Give a program a harmless KUBECONFIG, or refuse to start it if it is told to use a user's kubeconfig."""
@@ -157,6 +163,7 @@ class Guard:
         try:
             if isinstance(address, tuple):
                 self._check(*address[:2])
+                self._check_deadlock(connection, address)
         except IsolationError:
             connection.close()  # Callers close it only after an OSError.
             raise
@@ -167,8 +174,19 @@ class Guard:
                 # The name of a load balancer may resolve to other addresses than when the connection was opened.
                 self._check(getattr(connection, "server_hostname", None), peer[1], reads_files=False)
                 self._check(*peer[:2], reads_files=False)
+                self._check_deadlock(connection, peer)
         if isinstance(data, bytes) and (request := _PROXY_REQUEST.match(data)):
             self._check(*parse_address(request[1].decode()) or ())
+
+    def _check_deadlock(self, connection: Socket, address: tuple[Any, ...]) -> None:
+        """Raise an error if the cluster's thread would wait for itself. The server's own sockets never block."""
+        is_cluster = not self.cluster_ports.isdisjoint(address[1:2])
+        if is_cluster and current_thread().name == THREAD_NAME and connection.gettimeout() != 0:
+            connection.close()  # Callers close it only after an OSError, but they would also retry after one.
+            raise RuntimeError(
+                "this request was sent from the cluster's own thread, so the cluster cannot answer it; if the garbage "
+                "collector has run a __del__ method there, close that object before the test ends"
+            )
 
     def _check(self, host: Any = None, port: Any = None, *, reads_files: bool = True, **_: Any) -> None:
         """Raise an error if the address is that of a user's cluster."""

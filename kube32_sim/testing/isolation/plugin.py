@@ -101,6 +101,7 @@ class Isolation:
     def allow(self, cluster: BlockingCluster) -> None:
         """Allow connections to a cluster that the plugin has just started, and begin isolation if necessary."""
         self.clusters.note_bound_port("127.0.0.1", cluster.port)
+        self.guard.cluster_ports.add(cluster.port)
         self._begin()
         if self._has_begun:
             self.guard.install()  # Starting the first cluster has imported uvloop, which must be guarded too.

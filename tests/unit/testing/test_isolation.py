@@ -12,7 +12,8 @@ import sys
 import tempfile
 from argparse import Namespace
 from collections.abc import Iterator
-from contextlib import suppress
+from contextlib import closing, suppress
+from http.client import HTTPConnection
 from pathlib import Path
 from unittest.mock import patch
 
@@ -20,6 +21,7 @@ import pytest
 import uvloop
 
 from kube32_sim.client.kubeconfig import Access
+from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.kubelet.runtime.local import listeners
 from kube32_sim.testing.isolation.defaults import Defaults, Target
 from kube32_sim.testing.isolation.guard import Guard, IsolationError
@@ -373,6 +375,40 @@ def test_event_loop_of_windows_is_guarded(
         protect(guard, f"https://127.0.0.1:{port}")
         with pytest.raises(IsolationError):
             getattr(proactor(), method)(connection, ("127.0.0.1", port))
+
+
+@pytest.mark.parametrize("is_connected", [False, True])
+def test_request_of_a_finalizer_on_the_clusters_thread_fails_at_once(guard: Guard, is_connected: bool) -> None:
+    errors: list[Exception] = []
+
+    class Resource:
+        def __del__(self) -> None:
+            try:
+                connection.request("GET", "/api/v1/nodes")
+                connection.getresponse()
+            except (RuntimeError, OSError) as error:
+                errors.append(error)
+
+    async def finalize() -> None:
+        Resource()
+
+    guard.install()
+    with Cluster(nodes=0) as kube32, closing(HTTPConnection("127.0.0.1", kube32.port, timeout=3)) as connection:
+        if is_connected:
+            connection.connect()
+        kube32.run(finalize())
+    (error,) = errors
+    assert "sent from the cluster's own thread" in str(error)
+
+
+def test_condition_on_the_clusters_thread_may_connect_to_another_server(guard: Guard) -> None:
+    def greet(_: object) -> int:
+        with socket.create_connection(listener.getsockname()) as connection:
+            return connection.send(b"hello")
+
+    guard.install()
+    with socket.create_server(("127.0.0.1", 0)) as listener, Cluster(nodes=0) as kube32:
+        assert kube32.wait_for("namespace/default", greet)
 
 
 @pytest.mark.parametrize("has_private_home", [False])
