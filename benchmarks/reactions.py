@@ -15,6 +15,7 @@ from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.cluster.python_api import BlockingCluster
 
 QUIET_ADVANCES = 200
+STARTUP_SECONDS = 2.0  # The first advance always gives new threads this long.
 
 
 def start_watch(cluster: BlockingCluster, kind: str) -> None:
@@ -83,7 +84,13 @@ def _measure() -> list[Measurement]:
     return [
         Measurement("advance-alone", "six minutes with one eviction, no program", 1000 * time_eviction(), "ms"),
         Measurement("advance-quiet", "an hour without a change, Nodes watched", 1000 * time_quiet_hour("nodes"), "ms"),
-        Measurement("advance-watched", "six minutes with one eviction, pods and Nodes watched", watched, "s", goal=2.0),
+        Measurement(
+            "advance-watched",
+            "six minutes with one eviction, pods and Nodes watched",
+            watched,
+            "s",
+            goal=STARTUP_SECONDS + 2.0,
+        ),
         Measurement("advance-busy", "what an unrelated busy thread adds to that", busy - watched, "s", goal=5.0),
         Measurement("advance-leases", "a day of 12 boards, Leases watched", time_watched_leases(), "s", goal=10.0),
     ]

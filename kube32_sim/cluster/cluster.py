@@ -54,7 +54,6 @@ from kube32_sim.cluster.wiring import Stoppable
 from kube32_sim.features.pacing.advance import advance_clock
 from kube32_sim.features.pacing.programs import OtherPrograms
 from kube32_sim.features.pacing.quiet import DEFAULT_TIMEOUT, settle_with_clients
-from kube32_sim.features.pacing.senders import ObservedPort
 from kube32_sim.options import OptionError, OptionKeywords, ServeOptions
 from kube32_sim.options.platforms import require_posix
 from kube32_sim.storage.interface import StoreUnavailableError
@@ -248,7 +247,6 @@ class Cluster:
         check_exposure(self.options, server.addresses)
 
         self.port = server.port
-        self._stop_stack.append(ObservedPort(self.port, needs_senders=self.clock.mode == "Ticking"))
         address = f"{format_url_host(self.options.host)}:{self.port}"
         # If the port serves both, `url` is for boards and browsers, which have no CA, and `access` is for kubectl.
         self.url = f"{'https' if self.options.tls else 'http'}://{address}"

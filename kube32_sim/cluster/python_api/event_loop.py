@@ -11,7 +11,7 @@ from concurrent.futures import Future, ThreadPoolExecutor
 from typing import Any, TypeVar
 
 from kube32_sim.apimachinery.util.event_loops import create_event_loop
-from kube32_sim.features.pacing.concurrent_code import THREAD_NAME
+from kube32_sim.apimachinery.util.threads import THREAD_NAME
 
 T = TypeVar("T")
 

@@ -29,8 +29,8 @@ from kube32_sim.cluster.python_api.examples import EXAMPLES, OVERVIEW, format_ex
 from kube32_sim.cluster.python_api.operations import ClusterOperations
 from kube32_sim.cluster.python_api.wait import RunningCluster
 from kube32_sim.features.pacing.concurrent_code import (
+    BLOCKED_TASKS,
     BLOCKING_METHOD,
-    CALLER,
     CALLER_TASKS,
     describe_blocking_call,
     list_other_tasks,
@@ -80,13 +80,14 @@ def _build_blocking_method(
     @wraps(operation)
     def method(self: BlockingCluster, *args: P.args, **kwargs: P.kwargs) -> T:
         __tracebackhide__ = True
-        has_blocked_tasks = bool(list_other_tasks())
+        blocked_tasks = list_other_tasks()
         context = copy_context()  # The coroutine inherits the context from which it is submitted.
-        context.run(BLOCKING_METHOD.set, name if has_blocked_tasks else None)
+        context.run(BLOCKED_TASKS.set, blocked_tasks)
+        context.run(BLOCKING_METHOD.set, name if blocked_tasks else None)
         try:
             result: T = context.run(self.run, _call_operation(self.operations, name, args, kwargs))
         except EXPECTED_ERRORS as error:
-            hint = blocked_tasks_hint if has_blocked_tasks and isinstance(error, TimeoutError) else ""
+            hint = blocked_tasks_hint if blocked_tasks and isinstance(error, TimeoutError) else ""
             raise _prepare_error(error, self.operations, name, hint) from None
         return result
 
@@ -153,7 +154,6 @@ class AsyncCluster:
                 "the .aio methods require a running asyncio event loop; without one, call the blocking methods"
             ) from None
         context = copy_context()  # The coroutine inherits the context from which it is submitted.
-        context.run(CALLER.set, asyncio.current_task())
         context.run(CALLER_TASKS.set, list_other_tasks())
         return await asyncio.wrap_future(context.run(self._loop.submit, coroutine))
 

@@ -242,7 +242,7 @@ class ConditionWaiter:
                 stack.callback(programs.store.subscribe(lambda _: shared.wake_waiters()))
                 pacer = shared.begin_wait(seconds)
             else:
-                stack.enter_context(programs.track_blocked_caller())
+                stack.enter_context(programs.clients.record_polls())
                 stack.enter_context(programs.leases.limit_renewals(warn))
                 pacer = WaitPacer(programs, seconds, warn, skip_idle=skip_idle)
             stack.callback(pacer.close)

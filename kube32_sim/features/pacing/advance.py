@@ -4,11 +4,10 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Callable
-from contextlib import closing, nullcontext
+from contextlib import ExitStack, closing
 from math import ceil, inf
 
 from kube32_sim.apimachinery.clock.driver import ClockDriver
-from kube32_sim.apimachinery.clock.process import SETTING
 from kube32_sim.apimachinery.clock.ticking import TickingClock
 from kube32_sim.apimachinery.clock.timestamps import format_rfc3339
 from kube32_sim.apimachinery.group_resources import NODES
@@ -16,6 +15,7 @@ from kube32_sim.apimachinery.util.durations import format_duration
 from kube32_sim.apimachinery.util.metrics import stopwatch
 from kube32_sim.apimachinery.util.terminal import format_names
 from kube32_sim.features.external_kubelets import QUIET_WAIT, progress_log
+from kube32_sim.features.pacing.client_activity import get_user_agent
 from kube32_sim.features.pacing.concurrent_code import describe_code
 from kube32_sim.features.pacing.programs import MAX_IDLE_SAMPLE, MIN_QUIET, OtherPrograms
 
@@ -44,14 +44,16 @@ async def advance_clock(
     if clock.mode == "Shared":  # Programs run on this clock, so they need no pauses.
         programs.report_blocked_tasks(warn)
         return await clock.advance(seconds)
-    with programs.leases.limit_renewals(warn), nullcontext() if is_remote else programs.track_blocked_caller():
+    with programs.leases.limit_renewals(warn), programs.clients.record_polls(), ExitStack() as stack:
+        pauses = None
         if isinstance(clock, TickingClock) and seconds > 0:
             programs.report_blocked_tasks(warn)
             if programs.reaction_time:
-                with closing(AdvancePacer(clock, programs, warn, is_remote=is_remote)) as pacer:
-                    is_followed = await pacer.begin()
-                    return await programs.kubelets.advance(seconds, report_failures, pacer if is_followed else None)
-        return await programs.kubelets.advance(seconds, report_failures)
+                pacer = stack.enter_context(closing(AdvancePacer(clock, programs, warn, is_remote=is_remote)))
+                pauses = pacer if await pacer.begin() else None
+        if seconds > 0 and clock.mode != "Real" and not is_remote:
+            programs.note_skip()
+        return await programs.kubelets.advance(seconds, report_failures, pauses)
 
 
 class AdvancePacer:
@@ -68,10 +70,9 @@ class AdvancePacer:
         self._is_remote = is_remote
         self._code = set() if is_remote else programs.list_code()
         # New code may start more of it without end, so the first pause waits for only this many idle seconds in all.
-        self._startup_left = programs.startup_time if programs.list_starting(self._code) else 0.0
+        self._startup_left = programs.startup_time if self._code - programs.started_code else 0.0
         self._notice = ""
         self._clients.last_writer = ""
-        self._has_left_behind = False
         self._started = stopwatch()
         self._seconds_left = MAX_PAUSED_SECONDS
         self._pause_count = 0
@@ -85,12 +86,13 @@ class AdvancePacer:
         if self._notice == self._programs.kubelets.wait_notice:
             self._programs.kubelets.wait_notice = ""
         # The test was blocked, so code that has appeared meanwhile is no new program for the next advance to wait for.
-        self._programs.count_startup_time(self._code, inf)
+        if not self._is_remote:
+            self._programs.started_code = self._code
 
     async def begin(self) -> bool:
         """Wait for the programs that are still starting or reacting, and return whether any may follow the advance."""
         if self._startup_left or self._has_news():
-            await self._wait(max(MIN_QUIET, self._clients.last_activity + self._programs.reaction_time - stopwatch()))
+            await self._wait(max(MIN_QUIET, self._programs.reaction_time if self._has_news() else 0.0))
         self._startup_left = 0.0
         return bool(self._code or self._clients.streams or self._programs.list_polls(self._code, self._started))
 
@@ -104,7 +106,6 @@ class AdvancePacer:
         self._pause_by = inf
         if self._seconds_left <= 0:
             return False
-        self._report_left_behind()
         if self._has_news():
             await self._wait(self._programs.reaction_time)
         elif self._renewals != self._programs.leases.renewals:
@@ -112,17 +113,6 @@ class AdvancePacer:
         else:
             return False
         return True
-
-    def _report_left_behind(self) -> None:
-        """Warn, once, if a program has not looked again at something that has changed."""
-        if not self._has_left_behind and (read := self._programs.find_left_behind(self._code, self._started)):
-            self._has_left_behind = True
-            self._warn(
-                f"a program was left behind: {' or '.join(sorted(map(describe_code, read.sender.code)))} read "
-                f"{read.key[0]}, and did not look again while that changed, so the test may not show how it reacts; "
-                "an advance waits only for programs that watch, or poll at least every two seconds. Run the program "
-                f"in the test process with the pytest setting {SETTING}, or raise reaction_time to its interval"
-            )
 
     def _has_news(self) -> bool:
         """Return whether a program has received a change since the last pause, or will with its next poll."""
@@ -170,14 +160,14 @@ class AdvancePacer:
         self._clients.note_deliveries()
         if not self._is_remote:
             self._code = programs.list_code()  # A program may have started more threads or tasks, or ended.
-            seconds = programs.subtract_computing(self._code, seconds)
+            seconds = programs.subtract_computing(self._code, seconds, is_starting=self._startup_left > 0)
         # With SQLite, watches receive a change only once it is durable.
         is_server_busy = self._clock.task_counter.is_busy or programs.store.durable_revision < programs.store.revision
         idle = 0.0 if is_server_busy or self._clients.in_progress else min(seconds, MAX_IDLE_SAMPLE)
         polls = programs.list_polls(self._code, self._started)
         programs.count_poll_time(polls, idle)
-        is_starting = self._startup_left > 0 and programs.count_startup_time(self._code, idle)
-        self._startup_left -= idle if is_starting else 0.0
+        is_starting = self._startup_left > 0 and not self._code <= programs.started_code
+        self._startup_left -= idle
         if self._clients.last_activity > programs.handled_activity or any(map(self._clients.is_outdated, polls)):
             programs.handled_activity = self._clients.last_activity
             return max(programs.reaction_time, MIN_QUIET)
@@ -185,10 +175,8 @@ class AdvancePacer:
 
     def _announce_long_wait(self) -> None:
         """Name the programs that the advance is waiting for, in the log and in the Clock's status."""
-        polls = self._programs.list_polls(self._code, self._started)
-        senders = [*self._clients.streams.values(), *(poll.sender for poll in polls)]
         # A busy writer is the likeliest cause, so it comes first.
-        agents = [self._clients.last_writer, *(sender.agent for sender in senders)]
+        agents = [self._clients.last_writer, *sorted(map(get_user_agent, self._clients.streams))]
         names = [*(f"client {agent!r}" for agent in dict.fromkeys(agents) if agent), *map(describe_code, self._code)]
         self._notice = self._programs.kubelets.wait_notice = (
             f"the clock is waiting for {format_names(names) or 'a client without a User-Agent'} to be idle, for up to "

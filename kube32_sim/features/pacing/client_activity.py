@@ -7,12 +7,12 @@ from __future__ import annotations
 
 import asyncio
 import re
-import sys
 from collections import Counter, deque
+from collections.abc import Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass
 from functools import partial
 from math import inf
-from weakref import WeakKeyDictionary
 
 import orjson
 from aiohttp import hdrs, web
@@ -26,14 +26,11 @@ from kube32_sim.apis.core.node_state import LEASE_NAMESPACE
 from kube32_sim.apiserver.endpoints.request_context import HandlerFunc, RequestContext
 from kube32_sim.apiserver.endpoints.verbs import READ_VERBS
 from kube32_sim.features.boards.external_faults import is_from_kubelet, is_kubelet_work
-from kube32_sim.features.pacing.concurrent_code import is_running
-from kube32_sim.features.pacing.processes import list_children
-from kube32_sim.features.pacing.senders import Sender, pop_sender
 from kube32_sim.features.strict.surface import is_exempt
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import Event
 
-MAX_READS = 1000  # different reads to remember
+MAX_POLLS = 1000  # different polls to remember
 MAX_FAILED_POLLS = 3  # after this many in a row, a poller is not expected to see a change
 POLL_ROUND_SECONDS = 1.0  # real time after a poll in which a write is taken to belong to the same loop
 _TIMESTAMPS = re.compile(rb'"\d{4}-\d\d-\d\d[T ]\d\d:\d\d:[\d.:+Z-]+"|"\d{10}(?:\.\d+)?"')  # RFC 3339 or Unix
@@ -43,45 +40,29 @@ Subject = tuple[GroupResource, str] | None
 
 
 @dataclass(slots=True, eq=False, kw_only=True)
-class Read:
+class Poll:
     """A read that a client may repeat. A watch that has ended is one too, because its client may open it again.
 
     Attributes:
-        key: The path and the selectors.
+        key: The User-Agent, the path and the selectors.
         subject: What must change for the response to differ.
         revision: The store's revision when the request began, or when the watch ended.
-        time: When the request ended, on the monotonic real clock.
-        is_confirmed: It arrived while the test was blocked, or repeats a read that did. So it is not the test's own.
-        is_repeated: It has come again while an advance would still have waited for it.
-        is_periodic: It has been repeated although nothing had changed, so it is no reaction to a watch event.
+        watch_end: When the watch ended, on the monotonic real clock, or -inf for another read.
         failures: How often in a row it has ended in a server error or a lost connection.
         idle_seconds: For how long since then advances have paused while all programs were idle.
-        is_missed: An advance has given up waiting for it.
     """
 
     key: tuple[str, ...]
     connection: asyncio.BaseTransport | None
-    sender: Sender
     subject: Subject
     revision: int
-    time: float
-    is_watch: bool
-    is_confirmed: bool
-    is_repeated: bool
-    is_periodic: bool = False
-    failures: int = 0
+    watch_end: float
+    failures: int
     idle_seconds: float = 0.0
-    is_missed: bool = False
 
-    def is_from(self, sender: Sender, connection: asyncio.BaseTransport | None) -> bool:
-        """Return whether this read is from the same program as a new request, as far as that can be told."""
-        code = self.sender.code
-        # The test may read the same path as a program, even with the same client object.
-        is_other_code = code and self.sender.is_certain and code.isdisjoint(sender.code) and all(map(is_running, code))
-        has_other_connection = (
-            self.connection and self.connection is not connection and not self.connection.is_closing()
-        )
-        return self.sender.agent == sender.agent and not has_other_connection and not is_other_code
+    def may_continue_on(self, connection: asyncio.BaseTransport | None) -> bool:
+        """Return False while the poll has another open connection, so that a fast poller cannot hide a slow one."""
+        return self.connection is None or self.connection is connection or self.connection.is_closing()
 
 
 def _changes_only_timestamps(event: Event) -> bool:
@@ -95,8 +76,13 @@ def _encode_without_times(obj: JsonObject) -> bytes:
     return _TIMESTAMPS.sub(b"", orjson.dumps({**obj, "metadata": metadata}, option=orjson.OPT_SORT_KEYS))
 
 
-def _build_read_key(context: RequestContext) -> tuple[str, ...]:
-    return (context.info.path, *context.query.get("labelSelector", ()), *context.query.get("fieldSelector", ()))
+def get_user_agent(context: RequestContext) -> str:
+    return context.request.headers.get(hdrs.USER_AGENT, "")
+
+
+def _build_poll_key(context: RequestContext) -> tuple[str, ...]:
+    selectors = (*context.query.get("labelSelector", ()), *context.query.get("fieldSelector", ()))
+    return (get_user_agent(context), context.info.path, *selectors)
 
 
 def _find_subject(context: RequestContext) -> Subject:
@@ -121,9 +107,9 @@ class ClientActivity:
         last_activity: When a client last wrote, or received something new, on the monotonic real clock.
         in_progress: The number of unanswered requests, other than streams and polls that will show nothing new.
         last_writer: The User-Agent of the last write that was activity since an advance began, or "".
-        blocked_calls: The number of advances and waits that the test is blocked in.
+        blocked_calls: The number of advances and waits in progress.
         streams: The open watches, followed logs and sessions.
-        kubelets: The sender of each node's last Lease renewal, if the test has started that code.
+        polls: The latest repetition of each poll.
         revisions: The revision of each subject's last change, or 0.
     """
 
@@ -132,20 +118,22 @@ class ClientActivity:
         self.in_progress = 0
         self.last_writer = ""
         self.blocked_calls = 0
-        self.streams: dict[RequestContext, Sender] = {}
-        self.kubelets: dict[str, Sender] = {}
+        self.streams: set[RequestContext] = set()
+        self.polls: deque[Poll] = deque(maxlen=MAX_POLLS)
         self.revisions: Counter[Subject] = Counter()
         self._store = store
-        self._senders: WeakKeyDictionary[asyncio.Task[None], Sender] = WeakKeyDictionary()  # by the connection's task
-        self._reads: deque[Read] = deque(maxlen=MAX_READS)
+        self._last_repetition = -inf  # of any poll, on the monotonic real clock
         self._is_subscribed = False
         self._backlog_bytes = 0
-        # On other systems, the check would slow down the start of every cluster, so all children count as new.
-        self._children_at_start = list_children() if sys.platform == "linux" else set()
 
-    def list_new_children(self) -> set[int]:
-        """Return the IDs of the child processes that are newer than the cluster, and so may be its clients."""
-        return list_children() - self._children_at_start
+    @contextmanager
+    def record_polls(self) -> Iterator[None]:
+        """Take the reads in the block for polls. The test is blocked meanwhile, so they are not its own."""
+        self.blocked_calls += 1
+        try:
+            yield
+        finally:
+            self.blocked_calls -= 1
 
     def note_deliveries(self) -> None:
         """Count it as activity if events are on their way to a client, unless it has stopped reading its watch."""
@@ -156,50 +144,31 @@ class ClientActivity:
             self.last_activity = stopwatch()
         self._backlog_bytes = sum(backlogs)
 
-    def list_reads(self, since: float = -inf) -> list[Read]:
-        """Return the reads that ended after a time on the monotonic real clock, and have not been repeated since."""
-        return [read for read in self._reads if read.time > since]
-
-    def is_outdated(self, read: Read) -> bool:
-        """Return whether repeating a read may show a change."""
-        return read.revision < self.revisions[read.subject]
+    def is_outdated(self, poll: Poll) -> bool:
+        """Return whether repeating a poll may show a change."""
+        return poll.revision < self.revisions[poll.subject]
 
     def wrap(self, handler: HandlerFunc, endpoint: Endpoint, target: RequestTarget) -> HandlerFunc:
         return partial(self._handle, handler)
 
     async def _handle(self, handler: HandlerFunc, context: RequestContext, accept: str) -> web.StreamResponse:
         info = context.info
-        sender = self._senders[context.request.task] = self._identify_sender(context)
-        is_renewal = info.namespace == LEASE_NAMESPACE and info.verb in ("update", "patch")
-        if is_renewal and sender.code and not sender.is_main_thread:
-            self.kubelets[info.name] = sender
         if not _is_from_program(context):
             return await handler(context, accept)
         is_session = info.subresource in ("exec", "attach")
         if info.verb not in READ_VERBS and not is_session:
-            return await self._handle_write(handler, context, accept, sender)
+            return await self._handle_write(handler, context, accept)
         is_followed = context.query.get("follow", ("0",))[0].lower() not in ("0", "false")
         is_stream = info.verb == "watch" or is_session or is_followed
-        is_tests_own = sender.is_main_thread and not self.blocked_calls
-        if (is_tests_own and not is_stream) or await is_kubelet_work(self._store, context):
+        if await is_kubelet_work(self._store, context):
             return await handler(context, accept)
-        if not self._is_subscribed:  # Subscribe only now, so that a cluster without readers pays nothing.
+        # Subscribe only now, so that a cluster without watchers and pollers pays nothing.
+        if not self._is_subscribed and (is_stream or self.blocked_calls):
             self._is_subscribed = True
             self._store.subscribe(self._note_change)
-        return await (self._handle_stream if is_stream else self._handle_read)(handler, context, accept, sender)
+        return await (self._handle_stream if is_stream else self._handle_read)(handler, context, accept)
 
-    def _identify_sender(self, context: RequestContext) -> Sender:
-        """Return who has sent a request. Every request must pass here once, to use up its audit event."""
-        peer = context.request.get_extra_info("peername")
-        if not (sender := peer and pop_sender(peer[1])):
-            # Without an event, the request either reuses a connection or comes from another process.
-            opener = self._senders.get(context.request.task) or Sender(frozenset(self.list_new_children()))
-            sender = opener._replace(is_certain=opener.is_process)
-        return sender._replace(agent=context.request.headers.get(hdrs.USER_AGENT, ""))
-
-    async def _handle_write(
-        self, handler: HandlerFunc, context: RequestContext, accept: str, sender: Sender
-    ) -> web.StreamResponse:
+    async def _handle_write(self, handler: HandlerFunc, context: RequestContext, accept: str) -> web.StreamResponse:
         revision = self._store.revision
         self.in_progress += 1
         try:
@@ -207,18 +176,14 @@ class ClientActivity:
         finally:
             self.in_progress -= 1
             # A loop that writes the desired state after each poll would otherwise never be idle.
-            is_routine = self.revisions[None] <= revision and any(
-                read.is_repeated and not read.is_watch for read in self.list_reads(stopwatch() - POLL_ROUND_SECONDS)
-            )
+            is_routine = self.revisions[None] <= revision and stopwatch() < self._last_repetition + POLL_ROUND_SECONDS
             if not is_routine and not await is_kubelet_work(self._store, context):
                 self.last_activity = stopwatch()
-                self.last_writer = sender.agent
+                self.last_writer = get_user_agent(context)
 
-    async def _handle_read(
-        self, handler: HandlerFunc, context: RequestContext, accept: str, sender: Sender
-    ) -> web.StreamResponse:
+    async def _handle_read(self, handler: HandlerFunc, context: RequestContext, accept: str) -> web.StreamResponse:
         revision = self._store.revision
-        previous = self._find_previous_read(context, sender)
+        previous = self._find_poll(context)
         shows_news = previous is None or self.is_outdated(previous)
         self.in_progress += shows_news
         code = 500
@@ -231,61 +196,51 @@ class ClientActivity:
             raise
         finally:
             self.in_progress -= shows_news
-            read = self._add_read(context, sender, revision, previous)
-            if shows_news:
-                self.last_activity = read.time
-            if previous is not None:
-                self._note_repetition(read, previous, has_failed=code >= 500 or code == 429)
+            if self.blocked_calls:
+                if shows_news:
+                    self.last_activity = stopwatch()
+                if previous:
+                    self._last_repetition = stopwatch()
+                failures = previous.failures + 1 if previous and (code >= 500 or code == 429) else 0
+                seen = previous.revision if previous and 0 < failures <= MAX_FAILED_POLLS else revision
+                self._add_poll(context, seen, failures=failures)
 
-    def _note_repetition(self, read: Read, previous: Read, *, has_failed: bool) -> None:
-        read.is_periodic = previous.is_periodic or self.revisions[None] <= previous.revision
-        read.failures = previous.failures + 1 if has_failed else 0
-        if 0 < read.failures <= MAX_FAILED_POLLS:
-            read.revision = previous.revision
-
-    async def _handle_stream(
-        self, handler: HandlerFunc, context: RequestContext, accept: str, sender: Sender
-    ) -> web.StreamResponse:
+    async def _handle_stream(self, handler: HandlerFunc, context: RequestContext, accept: str) -> web.StreamResponse:
         # The stream continues the list or the watch before it, which the client will therefore not repeat.
-        previous = self._remove_previous_read(context, sender)
+        previous = self._pop_poll(context)
         if previous is None or self.is_outdated(previous):
             self.last_activity = stopwatch()
-        self.streams[context] = sender
+        self.streams.add(context)
         try:
             return await handler(context, accept)
         finally:
-            del self.streams[context]
+            self.streams.remove(context)
             if context.info.verb == "watch":
-                self._add_read(context, sender, self._store.revision, previous)
+                self._add_poll(context, self._store.revision, watch_end=stopwatch())
 
-    def _find_previous_read(self, context: RequestContext, sender: Sender) -> Read | None:
-        key = _build_read_key(context)
-        return next(
-            (read for read in self._reads if read.key == key and read.is_from(sender, context.request.transport)), None
+    def _find_poll(self, context: RequestContext) -> Poll | None:
+        """Return the poll that a request repeats."""
+        key = _build_poll_key(context)
+        polls = (poll for poll in self.polls if poll.key == key)
+        return next((poll for poll in polls if poll.may_continue_on(context.request.transport)), None)
+
+    def _pop_poll(self, context: RequestContext) -> Poll | None:
+        if poll := self._find_poll(context):
+            self.polls.remove(poll)
+        return poll
+
+    def _add_poll(self, context: RequestContext, revision: int, *, failures: int = 0, watch_end: float = -inf) -> None:
+        self._pop_poll(context)
+        self.polls.append(
+            Poll(
+                key=_build_poll_key(context),
+                connection=context.request.transport,
+                subject=_find_subject(context),
+                revision=revision,
+                watch_end=watch_end,
+                failures=failures,
+            )
         )
-
-    def _remove_previous_read(self, context: RequestContext, sender: Sender) -> Read | None:
-        if previous := self._find_previous_read(context, sender):
-            self._reads.remove(previous)
-        return previous
-
-    def _add_read(self, context: RequestContext, sender: Sender, revision: int, previous: Read | None) -> Read:
-        self._remove_previous_read(context, sender)
-        repeated = previous if previous and not previous.is_missed else None
-        read = Read(
-            key=_build_read_key(context),
-            connection=context.request.transport,
-            # Whoever sends the same read again on a connection is taken to be who sent it there before.
-            sender=previous.sender if previous and previous.sender == sender._replace(is_certain=True) else sender,
-            subject=_find_subject(context),
-            revision=revision,
-            time=stopwatch(),
-            is_watch=context.info.verb == "watch",
-            is_confirmed=self.blocked_calls > 0 or bool(repeated and repeated.is_confirmed),
-            is_repeated=repeated is not None,
-        )
-        self._reads.append(read)
-        return read
 
     def _note_change(self, event: Event) -> None:
         resource = event.stored.group_resource

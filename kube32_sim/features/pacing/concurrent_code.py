@@ -3,36 +3,33 @@
 from __future__ import annotations
 
 import asyncio
-import gc
 import re
 import sys
 import threading
 from collections.abc import Iterable
-from concurrent.futures import Future
 from contextlib import suppress
 from contextvars import ContextVar
 from typing import Any
 
-from kube32_sim.features.pacing.processes import list_children
+from kube32_sim.apimachinery.util.threads import THREAD_NAME
+from kube32_sim.features.pacing.processes import list_children, read_process_name
 
-THREAD_NAME = "kube32-sim"
-
-Code = threading.Thread | asyncio.Task[Any] | Future[Any] | int
-"""A thread, a task, the future of a function that a pool runs, or the ID of a child process."""
-
-CALLER: ContextVar[asyncio.Task[Any] | None] = ContextVar("caller", default=None)
-"""The task that awaits the current operation, if that runs in another event loop."""
+Code = threading.Thread | asyncio.Task[Any] | int
+"""A thread, a task, or the ID of a child process."""
 
 CALLER_TASKS: ContextVar[frozenset[asyncio.Task[Any]]] = ContextVar("caller_tasks", default=frozenset())
 """The other tasks in the event loop that awaits the current operation."""
+
+BLOCKED_TASKS: ContextVar[frozenset[asyncio.Task[Any]]] = ContextVar("blocked_tasks", default=frozenset())
+"""The other tasks in the event loop that the current operation blocks."""
 
 BLOCKING_METHOD: ContextVar[str | None] = ContextVar("blocking_method", default=None)
 """The name of the current operation, if its caller blocks an event loop that has other tasks."""
 
 OWN_THREADS = (THREAD_NAME, "sqlite")
+_TOOL_THREAD = re.compile(rf"({'|'.join(OWN_THREADS)}|pytest_timeout)([_ ]|$)")
 _RUNNER_MODULES = ("anyio._backends", "ipykernel")  # Their tasks only run a test or a notebook's cell.
 _OWN_MODULES = ("kube32_sim", "kube32_controllers", "aiohttp.web")
-_POOL_WORKER = re.compile(r".*_\d+|AnyIO worker thread")  # `concurrent.futures` adds a number to its pool's name.
 
 
 def list_other_tasks() -> frozenset[asyncio.Task[Any]]:
@@ -59,30 +56,21 @@ def _exclude_tasks(tasks: Iterable[asyncio.Task[Any]], modules: Iterable[str]) -
     }
 
 
-def is_pool_worker(thread: threading.Thread) -> bool:
-    return _POOL_WORKER.fullmatch(thread.name) is not None
-
-
-def list_pool_functions() -> set[Code]:
-    """Return the futures of the functions that pools are running. If there is any pool, this scans the whole heap."""
-    # A worker outlives its functions, and only their futures show whether it is running one.
-    referrers = gc.get_referrers(Future) if any(map(is_pool_worker, list_threads())) else []
-    size = len(vars(Future()))  # A future with fewer attributes is still being initialized by another thread.
-    return {each for each in referrers if type(each) is Future and len(vars(each)) >= size and each.running()}
-
-
-def is_running(code: Code) -> bool:
-    if isinstance(code, int):
-        return code in list_children()
-    return code in threading.enumerate() if isinstance(code, threading.Thread) else not code.done()
-
-
 def describe_code(code: Code) -> str:
     if isinstance(code, threading.Thread):
         return f"thread {code.name!r}"
-    if isinstance(code, asyncio.Task):
-        return f"task {code.get_name()!r}"
-    return f"process {code}" if isinstance(code, int) else "a function in a pool"
+    return f"process {code}" if isinstance(code, int) else f"task {code.get_name()!r}"
+
+
+def describe_without_number(code: Code) -> str:
+    """Name code without its serial number or process ID, so that pytest can group the warnings of several tests."""
+    if isinstance(code, int):
+        return f"process {read_process_name(code)!r}"
+    if isinstance(code, threading.Thread):
+        name = re.sub(r"^(Thread\w*)-\d+", r"\1", code.name)
+        return f"thread {name!r}"
+    name = re.sub(r"^Task-\d+$", getattr(code.get_coro(), "__name__", "Task"), code.get_name())
+    return f"task {name!r}"
 
 
 def describe_blocking_call(method: str) -> str:
@@ -98,6 +86,6 @@ def has_concurrent_code(old_threads: set[threading.Thread]) -> bool:
 
 
 def list_threads() -> set[threading.Thread]:
-    """Return the threads other than the main thread and the simulator's own."""
+    """Return the threads other than the main thread, the simulator's own and the timer of pytest-timeout."""
     threads = set(threading.enumerate()) - {threading.main_thread()}
-    return {thread for thread in threads if thread.name.partition("_")[0] not in OWN_THREADS}
+    return {thread for thread in threads if not _TOOL_THREAD.match(thread.name)}

@@ -9,22 +9,21 @@ import os
 import sys
 import threading
 import time
+from collections import defaultdict
 from collections.abc import Callable, Iterable, Set
 from contextlib import suppress
-from dataclasses import dataclass
 from io import FileIO  # A test may have mocked `open`.
 from typing import NamedTuple
 
 from kube32_sim.apimachinery.clock.real import IDLE_POLL_SECONDS
 from kube32_sim.apimachinery.util.unmocked import unmocked_os
 
-COMPUTING_SHARE = 0.2  # of one CPU; where thread states are unknown, a process that uses more than this is computing
-# A thread is constantly busy once it has computed for this many seconds without a break. One that has been idle
-# before is probably reacting, and gets longer. So does a child process, which may still be loading its libraries.
-MAX_BUSY_THREAD = 2.5
+COMPUTING_SHARE = 0.2  # of one CPU; a thread or process that uses more than this is computing
+# Code is ignored once it has computed for this many seconds without a result. A thread that does so while programs
+# start is probably unrelated, and gets less. A child process does not, because it may be loading its libraries.
 MAX_BUSY_PROGRAM = 10.0
-MIN_BREAK = 0.15  # seconds
-MIN_CPU_SECONDS = 0.001  # in one sample; less than this is an error of measurement
+MAX_BUSY_THREAD = 2.5
+MIN_BREAK = 0.15  # seconds without any computing, after which ignored code counts again
 MAX_SERVER_SECONDS = 0.004  # in one sample; the calling thread uses this much CPU time even if its other tasks are idle
 _TICKS_PER_SECOND = 100  # the unit of times in /proc, which Linux fixes on every supported processor
 _THREAD_COUNT = 17  # the position of that field in /proc/PID/stat, after the command name
@@ -73,7 +72,8 @@ def list_children(pid: int = 0, *, ignored: Set[int] = frozenset()) -> set[int]:
         with suppress(psutil.Error):
             for child in psutil.Process(pid).children():
                 with suppress(psutil.Error):
-                    if child.status() != psutil.STATUS_ZOMBIE:
+                    # Windows starts conhost.exe to provide a console.
+                    if child.status() != psutil.STATUS_ZOMBIE and child.name() != "conhost.exe":
                         children.add(child.pid)
         return children - ignored
     try:
@@ -87,16 +87,19 @@ def list_children(pid: int = 0, *, ignored: Set[int] = frozenset()) -> set[int]:
     return {each for each in set(ids) - ignored if (stat := _read_stat(each, f"/proc/{each}")) and stat.parent == pid}
 
 
+def read_process_name(pid: int) -> str:
+    """Return the name of a process's command, or "unknown" if it has ended."""
+    if sys.platform == "linux":
+        return os.fsdecode(_read_file(f"/proc/{pid}/comm") or b"unknown").strip()
+    import psutil
+
+    with suppress(psutil.Error, OSError):
+        return str(psutil.Process(pid).name())
+    return "unknown"
+
+
 def _list_tree(roots: Iterable[int]) -> set[int]:
     return {pid for root in roots for pid in (root, *_list_tree(list_children(root)))}
-
-
-@dataclass(slots=True)
-class _ThreadHistory:
-    cpu_seconds: float
-    busy_for: float = 0.0  # seconds since its last break
-    idle_for: float = 0.0
-    has_rested: bool = False
 
 
 class CpuMonitor:
@@ -108,41 +111,45 @@ class CpuMonitor:
 
     def __init__(self, on_constant: Callable[[threading.Thread | int], None]) -> None:
         self._on_constant = on_constant
-        self._threads: dict[int, _ThreadHistory] = {}
+        self._usages: dict[int, _Stat] = {}  # at the last sample
+        self._busy_seconds: defaultdict[int, float] = defaultdict(float)  # since the last progress or break
+        self._ignored: set[int] = set()
+        self._break_seconds = 0.0
         self._progress: object = None
         self._own_seconds = 0.0
 
-    def measure_idle_time(self, seconds: float, *, progress: object, children: list[int], shares_thread: bool) -> float:
+    def measure_idle_time(
+        self, seconds: float, *, progress: object, children: list[int], shares_thread: bool, is_starting: bool
+    ) -> float:
         """Return the part of the `seconds` since the last call in which no thread used a CPU or waited for one.
 
-        A new value of `progress` shows that the computing has had a result, and counts as a break. With
-        `shares_thread`, what the calling thread has computed between the calls counts too.
+        A new value of `progress` shows that the computing has had a result. With `shares_thread`, what the calling
+        thread has computed between the calls counts too.
         """
         own_seconds = time.thread_time()
         usages = _read_usage(_list_tree(children))
         if shares_thread and own_seconds - self._own_seconds > MAX_SERVER_SECONDS:
             usages[threading.get_native_id()] = _Stat(os.getpid(), own_seconds, wants_cpu=True)
         self._own_seconds = time.thread_time()
-        self._threads = {key: self._threads.get(key) or _ThreadHistory(usage.seconds) for key, usage in usages.items()}
-        used = {key: usage.seconds - self._threads[key].cpu_seconds for key, usage in usages.items()}
-        # Charge each busy thread with the time of all. Python's threads take turns, and would otherwise add up.
-        charge = min(seconds, sum(used.values()))
+        used = {key: usage.seconds - self._usages.get(key, usage).seconds for key, usage in usages.items()}
+        self._usages = usages
+        busy = {key for key, usage in usages.items() if usage.wants_cpu or used[key] > COMPUTING_SHARE * seconds}
+        self._break_seconds = 0.0 if busy else self._break_seconds + min(seconds, IDLE_POLL_SECONDS)
+        if self._break_seconds >= MIN_BREAK:
+            self._ignored.clear()
+        if progress != self._progress or self._break_seconds >= MIN_BREAK:
+            self._progress = progress
+            self._busy_seconds.clear()
         idle = seconds
-        for key, usage in usages.items():
-            thread = self._threads[key]
-            thread.cpu_seconds = usage.seconds
-            is_busy = usage.wants_cpu or used[key] > MIN_CPU_SECONDS
-            thread.idle_for = 0.0 if is_busy else thread.idle_for + min(seconds, IDLE_POLL_SECONDS)
-            limit = MAX_BUSY_PROGRAM if usage.pid != os.getpid() or thread.has_rested else MAX_BUSY_THREAD
-            if thread.idle_for >= MIN_BREAK:
-                self._threads[key] = _ThreadHistory(usage.seconds, has_rested=True)
-            elif is_busy and thread.busy_for <= limit:
-                seems_to_want_cpu = sys.platform != "linux" and used[key] > COMPUTING_SHARE * seconds
-                idle -= seconds if usage.wants_cpu or seems_to_want_cpu else used[key]
-                thread.busy_for = thread.busy_for + charge if progress == self._progress else 0.0
-                if thread.busy_for > limit:
-                    self._on_constant(next((t for t in threading.enumerate() if t.native_id == key), usage.pid))
-        self._progress = progress
+        for key in busy - self._ignored:
+            usage = usages[key]
+            idle -= seconds if usage.wants_cpu or sys.platform != "linux" else used[key]
+            # Charge each busy thread with the time of all. Python's threads take turns, and would otherwise add up.
+            self._busy_seconds[key] += min(seconds, sum(used.values()))
+            limit = MAX_BUSY_THREAD if is_starting and usage.pid == os.getpid() else MAX_BUSY_PROGRAM
+            if self._busy_seconds[key] > limit:
+                self._ignored.add(key)
+                self._on_constant(next((t for t in threading.enumerate() if t.native_id == key), usage.pid))
         return max(0.0, idle)
 
 

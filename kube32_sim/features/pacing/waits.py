@@ -9,7 +9,7 @@ from kube32_sim.apimachinery.clock.driver import ClockDriver
 from kube32_sim.apimachinery.clock.ticking import TickingClock
 from kube32_sim.apimachinery.clock.timestamps import MAX_TIME, round_to_micros
 from kube32_sim.apimachinery.clock.virtual import VirtualClock
-from kube32_sim.features.pacing.programs import RECENT_SECONDS, OtherPrograms
+from kube32_sim.features.pacing.programs import MIN_QUIET, RECENT_SECONDS, OtherPrograms
 
 MAX_SPEEDUP = 20.0  # simulated seconds per real second while other programs follow; they react in about 50 ms
 MAX_REAL_WAIT = 60.0  # real seconds for which a wait on a ticking clock gives other programs time to act
@@ -46,8 +46,9 @@ class WaitPacer:
         self._skip_idle = skip_idle
         self._warn = warn
         self._has_checked_tasks = False
+        self._has_skipped = False
         is_paced = isinstance(clock, TickingClock) and programs.reaction_time > 0
-        self._awaits_startup = is_paced and bool(programs.list_starting(programs.list_code()))
+        self._awaits_startup = is_paced and programs.count_startup_in_wait(programs.list_code(), 0.0)
         self._read_uptime = programs.kubelets.read_uptime
         self._driver = ClockDriver(clock, skip_idle=skip_idle)
         self._driver.set_ceiling(clock.now())  # A fast clock could pass the timeout before the first step.
@@ -85,10 +86,13 @@ class WaitPacer:
             has_time_left = await self._driver.step(self._until)
         seconds = self._read_uptime() - step_start
         self.held_seconds += seconds if is_held else 0.0
+        if not self._has_skipped and self.elapsed > self.real_elapsed + MIN_QUIET:
+            self._has_skipped = True
+            programs.note_skip()
         if self._awaits_startup:
             code = programs.list_code()
-            idle = programs.subtract_computing(code, seconds)
-            self._awaits_startup = programs.count_startup_time(code, idle) and not programs.is_following
+            idle = programs.subtract_computing(code, seconds, is_starting=True)
+            self._awaits_startup = programs.count_startup_in_wait(code, idle) and not programs.is_following
         return has_time_left
 
     async def _step_ticking_clock(self, clock: TickingClock) -> bool:

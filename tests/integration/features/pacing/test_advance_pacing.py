@@ -10,7 +10,7 @@ import threading
 import time  # noqa: TID251 - the programs under test sleep and compute
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, suppress
+from contextlib import suppress
 from pathlib import Path
 from queue import Empty, SimpleQueue
 from typing import Any
@@ -80,6 +80,7 @@ async def confirm_failures(url: str, confirmed: list[str], delay: float = 0.03) 
 
 
 @pytest.mark.parametrize(("profile", "node"), [("kube32", BOARD), ("kubernetes", "linux-1")])
+@pytest.mark.usefixtures("short_interval")
 async def test_new_task_in_the_clusters_loop_sees_an_outage_while_it_lasts(profile: str, node: str) -> None:
     confirmed: list[str] = []
     async with build_cluster(profile=profile) as cluster, run_task(confirm_failures(cluster.url, confirmed)):
@@ -88,6 +89,7 @@ async def test_new_task_in_the_clusters_loop_sees_an_outage_while_it_lasts(profi
         assert confirmed == ["Unknown"]
 
 
+@pytest.mark.usefixtures("short_interval")
 async def test_task_follows_an_awaited_advance_on_sqlite(tmp_path: Path) -> None:
     confirmed: list[str] = []
     with build_cluster(store=f"sqlite:{tmp_path / 'cluster.db'}") as kube32:
@@ -108,6 +110,7 @@ async def test_watcher_follows_an_advance_over_http() -> None:
         assert confirmed == ["Unknown"]
 
 
+@pytest.mark.usefixtures("short_interval")
 async def test_longer_reaction_time_covers_a_program_that_sleeps_at_the_end_of_an_advance() -> None:
     confirmed: list[str] = []
     async with build_cluster(reaction_time="1s") as cluster, run_task(confirm_failures(cluster.url, confirmed, 0.5)):
@@ -116,6 +119,7 @@ async def test_longer_reaction_time_covers_a_program_that_sleeps_at_the_end_of_a
         assert confirmed == ["Unknown"]
 
 
+@pytest.mark.usefixtures("short_interval")
 def test_advance_waits_for_a_thread_that_computes_before_it_connects_and_before_it_reacts() -> None:
     confirmed = []
 
@@ -196,6 +200,7 @@ async def test_task_that_computes_in_the_clusters_loop_is_not_idle() -> None:
         assert times == [0]
 
 
+@pytest.mark.usefixtures("short_interval")
 def test_program_is_not_idle_while_it_writes() -> None:
     confirmed = []
 
@@ -212,6 +217,7 @@ def test_program_is_not_idle_while_it_writes() -> None:
         assert confirmed == ["Unknown"]
 
 
+@pytest.mark.usefixtures("short_interval")
 def test_program_is_not_idle_while_its_request_is_in_progress() -> None:
     confirmed = []
     with build_cluster() as kube32:
@@ -222,6 +228,7 @@ def test_program_is_not_idle_while_its_request_is_in_progress() -> None:
         assert confirmed == ["Unknown"]
 
 
+@pytest.mark.usefixtures("short_interval")
 def test_advance_waits_for_events_that_a_fault_delays() -> None:
     confirmed = []
     with build_cluster() as kube32:
@@ -266,16 +273,6 @@ def test_unrelated_watch_does_not_hide_a_poller_that_has_read_only_once() -> Non
             assert seen[-1] == "Unknown"
 
 
-def test_tests_own_read_is_no_poll_while_its_only_thread_watches(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(programs, "MAX_POLL_INTERVAL", NEVER)
-    with build_cluster() as kube32:
-        start_watcher(kube32, lambda: None)
-        read_readiness(kube32)
-        kube32.fault(BOARD, "stopped")
-        kube32.advance("20s")
-        assert kube32.cluster.log_requests().pop_warnings() == []
-
-
 def test_failed_poll_does_not_count_as_having_seen_a_change() -> None:
     seen = []
 
@@ -305,58 +302,17 @@ def test_poller_whose_writes_change_little_becomes_idle(get_note: Callable[[], o
         assert kube32.cluster.log_requests().pop_warnings() == []
 
 
-def test_program_in_a_pool_that_is_older_than_the_cluster_is_waited_for() -> None:
+@pytest.mark.slow
+def test_poller_in_a_new_pool_is_waited_for() -> None:
     def poll_until_failed() -> None:
         while read_readiness(kube32) != "Unknown":
             time.sleep(0.4)
 
-    with ThreadPoolExecutor(1) as pool:
-        pool.submit(int).result()
-        with build_cluster() as kube32:
-            program = pool.submit(poll_until_failed)
-            until(program.running, "the program starts")
-            kube32.fault(BOARD, "partitioned:25s")
-            kube32.advance("3m")
-            assert program.done()
-            assert kube32.cluster.log_requests().pop_warnings() == []
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize(("is_pool_older", "reads_at_once"), [(False, False), (False, True), (True, False)])
-def test_new_function_of_a_used_worker_gets_time_to_start(is_pool_older: bool, reads_at_once: bool) -> None:
-    has_begun = threading.Event()
-    stop = threading.Event()
-
-    def poll_until_failed() -> None:
-        if reads_at_once:
-            read_readiness(kube32)
-        has_begun.set()
-        while not stop.wait(0.6) and read_readiness(kube32) != "Unknown":
-            pass
-
-    with ThreadPoolExecutor(1) as pool:
-        if is_pool_older:
-            pool.submit(int).result()
-        with build_cluster() as kube32, ExitStack() as stack:
-            stack.callback(stop.set)
-            pool.submit(read_readiness, kube32).result()
-            kube32.advance("1s")
-            program = pool.submit(poll_until_failed)
-            assert has_begun.wait(WAIT_TIMEOUT)
-            kube32.fault(BOARD, "partitioned:25s")
-            kube32.advance("3m")
-            assert program.done()
-            assert kube32.cluster.log_requests().pop_warnings() == []
-
-
-def test_own_reads_in_an_older_pool_cause_no_pause(pauses: list[float]) -> None:
-    with ThreadPoolExecutor(1) as pool:
-        pool.submit(int).result()
-        with build_cluster() as kube32:
-            pool.submit(read_readiness, kube32).result()
-            kube32.fault(BOARD, "stopped")
-            kube32.advance("1m")
-    assert pauses == []
+    with ThreadPoolExecutor(1) as pool, build_cluster() as kube32:
+        program = pool.submit(poll_until_failed)
+        kube32.fault(BOARD, "partitioned:25s")
+        kube32.advance("3m")
+        assert program.done()
 
 
 def test_wait_skips_no_time_while_a_program_starts() -> None:
@@ -465,6 +421,7 @@ async def test_dashboard_and_kubelets_cause_no_pause(headers: dict[str, str], pa
     assert pauses == []
 
 
+@pytest.mark.usefixtures("short_interval")
 def test_script_that_polls_its_pods_is_no_poller(pauses: list[float]) -> None:
     def sync() -> None:
         script.renew()
@@ -477,7 +434,7 @@ def test_script_that_polls_its_pods_is_no_poller(pauses: list[float]) -> None:
         kube32.fault(BOARD, "stopped")
         with repeat_in_thread(sync, 0.05):
             kube32.advance("6m")
-    assert set(pauses) <= {0}  # The thread gets time to start, unless it has already renewed the Lease.
+    assert pauses == [0]  # This one lets the thread start.
 
 
 @pytest.mark.parametrize("options", [{"clock": "virtual"}, {"clock": "ticking", "reaction_time": 0}])
@@ -494,6 +451,7 @@ def test_invalid_reaction_time_is_a_usage_error(value: Any) -> None:
         Cluster(clock="ticking", reaction_time=value)
 
 
+@pytest.mark.usefixtures("short_interval")
 def test_constantly_busy_thread_is_named_once_and_then_ignored(
     monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
