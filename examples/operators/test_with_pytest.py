@@ -18,7 +18,7 @@ from kube32_sim.testing import Kube32
 BLINKY = Path(__file__).parent / "blinky"
 
 
-@pytest.mark.kube32(profile="kubernetes", tls_self_signed=True)
+@pytest.mark.kube32(profile="kubernetes", clock="ticking", tls_self_signed=True)
 def test_operator_recovers_from_a_missing_permission_and_a_crash(kube32: Kube32) -> None:
     command = [sys.executable, "-m", "kopf", "run", str(BLINKY / "blinky.py")]
     kube32.run_locally(image="example.com/blinky-operator:*", command=command)

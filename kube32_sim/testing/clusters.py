@@ -32,6 +32,7 @@ class FixtureCluster:
     fixture: str
     cluster: BlockingCluster
     title: str
+    has_default_clock: bool  # No setting or marker has chosen one.
     first_request: int = 0
 
 
@@ -80,8 +81,25 @@ def start_cluster(
     # pytest's summary shows the API's warnings, so keep them out of the records that a test checks with `caplog`.
     cluster.cluster.handler.warning_log = None
     title = f'kind cluster "{kind_name}"' if kind_name else f"cluster of the {fixture} fixture"
-    config.stash.setdefault(CLUSTERS, []).append(FixtureCluster(fixture, cluster, title))
+    clusters = config.stash.setdefault(CLUSTERS, [])
+    inherits_default = template is None or any(each.cluster is template and each.has_default_clock for each in clusters)
+    has_default_clock = inherits_default and not settings["clock"] and "clock" not in merge_markers(markers)
+    clusters.append(FixtureCluster(fixture, cluster, title, has_default_clock))
     return cluster
+
+
+def describe_unskipped_timers(clusters: Iterable[FixtureCluster]) -> str | None:
+    """Return a warning if a clock that nobody has chosen has skipped time beside other code in the current test."""
+    programs = [each.cluster.cluster.programs for each in clusters if each.has_default_clock]
+    if not (names := sorted({name for each in programs for name in each.unskipped_code})):
+        return None
+    from kube32_sim.apimachinery.util.terminal import format_names  # A run without a cluster need not load this.
+
+    return (
+        f"the cluster skipped time, but the sleeps and timers of {format_names(names)} stayed in real time, so the "
+        "test can miss what that code does later. In pytest's settings, choose `kube32_clock = shared` to skip its "
+        "timers too (for a script, use kube32.start), or `kube32_clock = ticking` to end this warning."
+    )
 
 
 def raise_background_errors(cluster: BlockingCluster) -> None:

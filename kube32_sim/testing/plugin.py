@@ -22,7 +22,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from kube32_sim.testing import ApiWarning, Kube32Factory
-from kube32_sim.testing.clusters import CLUSTERS, raise_background_errors, start_cluster
+from kube32_sim.testing.clusters import CLUSTERS, describe_unskipped_timers, raise_background_errors, start_cluster
 from kube32_sim.testing.isolation.plugin import ensure_isolation
 from kube32_sim.testing.options import (
     FIXTURE,
@@ -159,10 +159,12 @@ def pytest_runtest_teardown(item: pytest.Item) -> None:
     clusters = item.config.stash[CLUSTERS]
     texts = item.config.stash.get(WARNINGS, [])
     item.config.stash[WARNINGS] = []
+    clock_warning = describe_unskipped_timers(clusters)
     for entry in clusters:
         request_log = entry.cluster.cluster.log_requests()
         entry.first_request = request_log.count
         entry.cluster.cluster.programs.has_skipped_timers = False
+        entry.cluster.cluster.programs.unskipped_code.clear()
         texts += map(entry.cluster.operations.reword_hints, request_log.pop_warnings())
         if entry.cluster.is_closed:
             # If a fault rule matched no request, the test has passed without exercising the failure that it is about.
@@ -174,11 +176,16 @@ def pytest_runtest_teardown(item: pytest.Item) -> None:
         _, _, message = text.partition(": ")
         if " is not run: " not in message or message not in item.stash.get(_FAILURE, ""):
             _issue_warning(item, text)
+    if clock_warning:
+        # pytest groups warnings only if their locations are equal too, so name the file that needs the setting.
+        _issue_warning(item, clock_warning, path=str(item.config.inipath or "pytest.ini"))
 
 
-def _issue_warning(item: pytest.Item, text: str) -> None:
-    path, line, _ = item.location
-    issue = partial(warnings.warn_explicit, text, ApiWarning, path, (line or 0) + 1)
+def _issue_warning(item: pytest.Item, text: str, *, path: str | None = None) -> None:
+    """Issue an `ApiWarning` about the test's first line, or about the whole file at `path`."""
+    test_path, line, _ = item.location
+    location = (path, 0) if path else (test_path, (line or 0) + 1)
+    issue = partial(warnings.warn_explicit, text, ApiWarning, *location)
     try:
         issue()
     except ApiWarning:

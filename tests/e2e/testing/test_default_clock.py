@@ -131,7 +131,106 @@ def test_without_a_skip(kube32_session, timer):
 @pytest.mark.slow
 def test_failure_after_a_skip_beside_a_thread_names_the_shared_clock(suite: Suite) -> None:
     suite.write(test_debounced=DEBOUNCED_TESTS)
-    result = suite.run("-o", "kube32_reaction_time=0")
-    result.assert_outcomes(failed=3)
+    result = suite.run("-o", "kube32_reaction_time=0", "-o", "kube32_clock=ticking")
+    result.assert_outcomes(failed=3, warnings=0)
     result.stdout.fnmatch_lines(["*_ test_beside_a_timer _*", "*timers were not skipped*", "*_ test_alone _*"])
     assert result.stdout.str().count("kube32_clock = shared") == 1
+
+
+SKIPPING_TESTS = """
+import asyncio, subprocess, sys, threading
+
+import pytest
+
+audit_events = set()
+sys.addaudithook(lambda event, _: audit_events.add(event))
+
+
+@pytest.fixture
+def thread():
+    stop = threading.Event()
+    thread = threading.Thread(target=stop.wait)
+    thread.start()
+    yield
+    stop.set()
+    thread.join()
+
+
+def test_warned_once_for_two_clusters(kube32, kube32_session, thread):
+    kube32.advance("20s")
+    kube32.advance("20s")
+    kube32_session.advance("20s")
+
+
+def test_warned_in_a_wait(kube32, thread):
+    kube32.fault("esp32-node-02", "stopped")
+    kube32.wait_for("node/esp32-node-02", "condition=Ready=Unknown")
+
+
+def test_warned_of_a_process(kube32):
+    with subprocess.Popen(["cat"], stdin=subprocess.PIPE):
+        kube32.advance("20s")
+
+
+@pytest.mark.parametrize("blocks", [False, True])
+def test_warned_of_a_task(kube32, blocks):
+    async def main():
+        task = asyncio.create_task(asyncio.sleep(600))
+        if blocks:
+            kube32.advance("20s")
+        else:
+            await kube32.aio.advance("20s")
+
+    asyncio.run(main())
+
+
+class TestCopy:
+    @pytest.fixture
+    def kube32_template(self, kube32_factory, options):
+        return kube32_factory(**options)
+
+    @pytest.mark.parametrize("options", [{}, {"clock": "ticking"}], ids=["warned", "silent"])
+    def test_template_chooses(self, kube32, thread):
+        kube32.advance("20s")
+
+
+def test_silent_beside_the_threads_of_tools(kube32_session, kube32_factory, tmp_path):
+    kube32_factory(store=f"sqlite:{tmp_path}/db")
+    kube32_session.advance("20s")
+
+
+def test_silent_beside_an_older_thread(thread, kube32):
+    kube32.advance("20s")
+
+
+def test_silent_without_a_skip(kube32, thread):
+    kube32.advance(0)
+    kube32.wait_for("node/esp32-node-01", "create")
+
+
+@pytest.mark.kube32(clock="ticking")
+def test_silent_with_a_marker(kube32, thread):
+    kube32.advance("20s")
+
+
+def test_no_audit_hook_is_installed(kube32):
+    assert "sys.addaudithook" not in audit_events
+"""
+
+
+@pytest.mark.slow
+def test_skip_beside_other_code_warns_until_a_clock_is_chosen(suite: Suite) -> None:
+    suite.write(test_skips=SKIPPING_TESTS)
+    result = suite.run("-okube32_reaction_time=0", "-Werror", "-n1", "--timeout=600", "--timeout-method=thread")
+    result.assert_outcomes(passed=12, warnings=6)
+    result.stdout.fnmatch_lines(
+        [
+            "*::test_warned_once_for_two_clusters",
+            "*::test_warned_in_a_wait",
+            "*::test_template_chooses?warned?",
+            "*ApiWarning: * of thread 'Thread (wait)' stayed *kube32_clock = shared*kube32_clock = ticking*",
+            "*ApiWarning: * of process 'cat' stayed *",
+            "*ApiWarning: * of task 'sleep' stayed *",
+        ]
+    )
+    assert result.stdout.str().count("ApiWarning") == 3

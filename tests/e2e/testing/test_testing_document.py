@@ -30,7 +30,9 @@ def test_guide_code_blocks_pass(suite: Suite) -> None:
     suite.settings(re.sub(r'^\[.*\]$|"', "", settings, flags=re.M).join(("[pytest]\n", "\n")))
     tests = [block for block in blocks(DOCUMENT, "python") if "kube32.start(" not in block]
     suite.write(**{f"test_document_{number}": text for number, text in enumerate(tests)})
-    suite.run("--asyncio-mode=strict").assert_outcomes(passed=len(tests))
+    result = suite.run("--asyncio-mode=strict")
+    result.assert_outcomes(passed=len(tests))
+    result.stdout.no_fnmatch_line("*ApiWarning*")
 
 
 def test_unittest_recipe_stops_in_set_up_without_pytest() -> None:
@@ -120,8 +122,10 @@ def test_command_of_kind_guide_provides_a_cluster(suite: Suite) -> None:
 
 
 def test_example_suites_pass(suite: Suite) -> None:
+    suite.settings((EXAMPLES / "pytest.ini").read_text(encoding="utf-8"))
     result = suite.run("--asyncio-mode=strict", f"--rootdir={suite.home}", "-c", "pytest.ini", str(EXAMPLES))
     result.assert_outcomes(passed=16)
+    result.stdout.no_fnmatch_line("*kube32_clock*")
 
 
 def test_examples_skip_what_is_not_installed(suite: Suite) -> None:
