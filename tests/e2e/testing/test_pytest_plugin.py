@@ -254,6 +254,7 @@ def test_nothing_is_imported():
         "kube32_sim.testing.isolation.backups",
         "kube32_sim.testing.isolation.defaults",
         "kube32_sim.testing.isolation.guard",
+        "kube32_sim.testing.isolation.plugin",
         "kube32_sim.testing.isolation.user_clusters",
         "kube32_sim.testing.options",
         "kube32_sim.testing.plugin",
