@@ -168,6 +168,21 @@ def test_new_code_gets_one_pause_to_start_even_if_it_has_connected(pauses: list[
     assert pauses == [0]
 
 
+@pytest.mark.slow
+def test_fast_poller_does_not_hide_a_slow_one_on_another_connection() -> None:
+    seen = []
+    with (
+        build_cluster() as kube32,
+        httpx.Client(base_url=kube32.url, verify=False) as fast,
+        httpx.Client(base_url=kube32.url, verify=False) as slow,
+        repeat_in_thread(lambda: fast.get(PATHS[1]), 0.1),
+        repeat_in_thread(lambda: seen.append("taints" in slow.get(PATHS[1]).json()["spec"]), 1.9),
+    ):
+        kube32.fault(BOARD, "stopped")
+        kube32.advance("20s")
+        assert seen[-1]
+
+
 def test_own_read_between_advances_does_not_stand_in_for_a_poll() -> None:
     seen = []
 
