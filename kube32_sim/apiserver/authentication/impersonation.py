@@ -86,9 +86,7 @@ def impersonate(
 def _parse_headers(headers: CIMultiDictProxy[str]) -> ImpersonatedUser:
     name = _sanitize_header(headers.get("Impersonate-User", ""))
     if not name:
-        error = errors.bad_request("impersonating a group, a uid or extra fields requires the Impersonate-User header")
-        error.plain = errors.PlainError(500, f"Internal Server Error: {error.message}\n")
-        raise error
+        raise errors.bad_request("impersonating a group, a uid or extra fields requires the Impersonate-User header")
     extra: dict[str, list[str]] = {}
     for header, value in headers.items():
         if header.lower().startswith(EXTRA_PREFIX):

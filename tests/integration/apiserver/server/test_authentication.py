@@ -276,5 +276,5 @@ async def test_impersonation_needs_an_authenticated_caller(secured: Cluster) -> 
 
 
 @pytest.mark.parametrize("header", ["Impersonate-Group", "Impersonate-Uid", "Impersonate-Extra-team"])
-async def test_impersonating_group_uid_or_extra_without_user_returns_500(secured: Cluster, header: str) -> None:
-    assert await whoami(secured, Authorization="Bearer root", **{header: "x"}) == {"code": 500}
+async def test_impersonating_group_uid_or_extra_without_user_returns_400(secured: Cluster, header: str) -> None:
+    assert await whoami(secured, Authorization="Bearer root", **{header: "x"}) == {"code": 400}

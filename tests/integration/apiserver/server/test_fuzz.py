@@ -39,11 +39,7 @@ def encode_request(request: FuzzRequest) -> bytes:
 def check_response(request: FuzzRequest, response: RawResponse) -> None:
     details = f"{request.method} {request.path} {request.headers} {(request.body or b'')[:400]!r}"
     details += f": {response.status} {response.body[:400]!r}"
-    # Kubernetes also answers this mistake with a 500.
-    lacks_user = response.body.endswith(b"requires the Impersonate-User header\n") or (
-        request.method == "HEAD" and any(name.startswith("Impersonate-") for name in request.headers)
-    )
-    assert response.status < 500 or response.status in EXPECTED_5XX or (response.status == 500 and lacks_user), details
+    assert response.status < 500 or response.status in EXPECTED_5XX, details
     if response.status >= 400 and response.body and response.header("content-type") == "application/json":
         status = json.loads(response.body)
         assert (status["kind"], status["code"], status["status"]) == ("Status", response.status, "Failure"), details

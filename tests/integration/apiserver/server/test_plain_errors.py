@@ -45,9 +45,8 @@ async def test_overload_is_plain_text_with_retry_after() -> None:
     [
         ("no colon", "400", "400 Bad Request"),
         ("Large: " + "x" * 5000, "431", "431 Request Header Fields Too Large"),
-        ("Impersonate-Group: admins", "500", "Internal Server Error: "),
     ],
-    ids=["malformed", "large", "impersonation"],
+    ids=["malformed", "large"],
 )
 async def test_refused_header_is_answered_in_plain_text(header: str, code: str, text: str) -> None:
     async with build_server(max_header_bytes=4096) as cluster:
