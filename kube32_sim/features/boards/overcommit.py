@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from aiohttp import web
 
 from kube32_sim.apimachinery.group_resources import LEASES, NODES, PODS
-from kube32_sim.apimachinery.meta import get_conditions, get_nested
+from kube32_sim.apimachinery.meta import find_condition, get_conditions, get_nested
 from kube32_sim.apimachinery.paths import Endpoint, RequestTarget
 from kube32_sim.apimachinery.quantity import parse_amount
 from kube32_sim.apimachinery.types import JsonObject
@@ -142,7 +142,9 @@ async def _reports_allocatable(context: RequestContext, node: JsonObject) -> boo
 
     Any other write, such as a repeated registration, may come just before the report that accounts for a new pod.
     """
-    if _is_unreachable(node) or not await read_field(context, "status.allocatable.memory"):
+    # kube32's kubelet registers as not Ready, and no pod is scheduled to its node until its next report.
+    is_registering = (find_condition(node, "Ready") or {}).get("status") == "False"
+    if is_registering or _is_unreachable(node) or not await read_field(context, "status.allocatable.memory"):
         return False
     # A user who edits a Node sends back its status, together with its UID.
     return context.info.subresource == "status" or not await read_field(context, "metadata.uid")

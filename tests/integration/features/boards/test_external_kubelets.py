@@ -107,6 +107,12 @@ async def test_repeated_registration_is_no_report_of_allocatable_memory(api):
         assert not response.header("Warning")
 
 
+async def test_registration_as_not_ready_may_precede_the_count_of_pods(api):
+    await api("PATCH", f"{POD_PATH}/p/status", {"status": {"phase": "Running"}})
+    status = {"conditions": [{"type": "Ready", "status": "False"}], "allocatable": {"memory": "256Ki"}}
+    assert not (await api("PATCH", NODE, {"status": status})).header("Warning")
+
+
 async def test_user_who_sends_back_a_node_reports_no_allocatable_memory(api):
     await api("PATCH", f"{POD_PATH}/p/status", {"status": {"phase": "Running"}})
     response = await api("PUT", NODE, (await api("GET", NODE)).json())
