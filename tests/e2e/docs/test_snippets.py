@@ -101,7 +101,7 @@ def test_python_blocks_are_run_or_quote_an_example() -> None:
     others = [page for page, block in list_blocks("python") if strip_indentation(block) not in examples]
     assert [page for page in others if page not in PAGES_WHOSE_PYTHON_RUNS] == []
     assert others.count("README") == 5, "only the three tests, the kubelet script and Kestrel's example are run"
-    assert others.count("external-kubelet") == 1, "only the test of renewals is run"
+    assert others.count("external-kubelet") == 2, "only the tests of the half hour and the power cut are run"
 
 
 def strip_indentation(code: str) -> str:

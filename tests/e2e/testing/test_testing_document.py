@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from kube32_sim.cluster.python_api import AsyncCluster, BlockingCluster
-from tests.support.documents import Page, blocks, find_missing_lines
+from tests.support.documents import Page, blocks
 from tests.support.plugin import Suite
 from tests.support.servers import CLONE
 
@@ -103,8 +103,8 @@ def test_kubelet_guide_fails_a_script_that_renews_too_late(suite: Suite, old: st
     result = suite.run("-pno:asyncio", "-k", "half_hour")
     result.assert_outcomes(failed=1)
     result.stdout.fnmatch_lines(["E *assert 'NodeNotReady' not in*"])
-    [quote] = (block for block in blocks(KUBELET_GUIDE, "text") if block.startswith("hint:"))
-    assert find_missing_lines(quote, result.stdout.str()) == []
+    [quote] = (block for block in blocks(KUBELET_GUIDE, "text") if block.startswith("Warning NodeNotReady"))
+    assert quote.strip() in result.stdout.str()
 
 
 def test_aiohttp_kubelet_passes_its_own_test(suite: Suite) -> None:
