@@ -16,7 +16,7 @@ from kube32_sim.apimachinery.util.hosts import (
     is_wildcard_address,
     list_remote_hosts,
 )
-from kube32_sim.options import BASELINE, DEFAULT_PROFILE, KUBECONFIG, LINUX, ServeOptions, get_firmware
+from kube32_sim.options import BASELINE, KUBECONFIG, LINUX, ServeOptions, get_firmware
 
 MAX_ADDRESSES = 3
 
@@ -51,7 +51,7 @@ def format_banner(options: ServeOptions, node_types: list[str], url: str, port: 
     lines.append(_format_profile(options, node_types) + firmware)
     lease = options.heartbeat.lease_seconds
     timeout = options.not_ready_timeout
-    if options.profile != "kubernetes" and node_types and timeout is not None and math.ceil(timeout) != lease:
+    if not options.profile_choice.is_upstream and node_types and timeout is not None and math.ceil(timeout) != lease:
         lines.append(
             f"Simulated nodes ignore --not-ready-timeout, because their Lease of {lease}s takes precedence. "
             "To change that, set --node-lease-duration-seconds."
@@ -63,7 +63,7 @@ def format_banner(options: ServeOptions, node_types: list[str], url: str, port: 
 
 def _format_profile(options: ServeOptions, node_types: list[str]) -> str:
     """Name the profile and count the simulated nodes by type."""
-    profile = options.profile or DEFAULT_PROFILE
+    profile: str = options.profile_choice.name
     if options.strict:
         profile += " (strict)"
     counts = Counter(node_types)

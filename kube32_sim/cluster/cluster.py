@@ -42,7 +42,7 @@ from kube32_sim.cluster.leadership import LeaderCandidate
 from kube32_sim.cluster.local_kubelets import LocalKubelets
 from kube32_sim.cluster.parts import ClusterCallbacks
 from kube32_sim.cluster.profile import resolve_profile
-from kube32_sim.cluster.store_factory import to_startup_error
+from kube32_sim.cluster.store_factory import record_scheduler, to_startup_error
 from kube32_sim.cluster.stored_nodes import (
     apply_fleet,
     check_fleet,
@@ -161,8 +161,10 @@ class Cluster:
         if fleet and self.options.store_config.kind != "memory":
             await check_fleet(self.client.with_dry_run(), self.store, fleet, self.profile)
         await warn_about_dropped_nodes(self.store, self.options, fleet)
-        # Record the nodes only now, so that a server which cannot listen does not change them.
+        # Record the nodes and the scheduler only now, so that a server which cannot listen does not change them.
         await record_node_options(self.store, self.options)
+        if "scheduler" in self.profile.controllers:
+            await record_scheduler(self.store, self.options.profile_choice)
         await self._ensure_default_objects()
         if "RBAC" in self.options.authorization_modes:
             await ensure_default_roles(self.registry)

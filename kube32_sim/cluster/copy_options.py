@@ -25,10 +25,19 @@ def derive_copy_options(template: ServeOptions, overrides: Mapping[str, Any]) ->
             raise OptionError(
                 f"a copy cannot change {name} from {value!r} to {overrides[name]!r}; set it for the template"
             )
+    chosen = {
+        "profile": template.profile,
+        "scheduler_profile": template.profile_choice.scheduler,
+        "scheduler_config": None,
+    }
+    if any(overrides.get(name) not in (None, current) for name, current in chosen.items()):
+        # As at a restart, the new choice replaces the old one, even if that was made with another option.
+        system = template.profile_choice.system
+        inherited = replace(inherited, profile=system, scheduler_profile=None, scheduler_config=None)
     return replace(inherited, **overrides)
 
 
 def _changes_store(options: ServeOptions, name: str, value: Any) -> bool:
     if name == "profile":  # A restart can change between kube32 and kestrel, which differ only in the scheduler.
-        return ServeOptions(profile=value).base_profile != options.base_profile
+        return ServeOptions(profile=value).profile_choice.system != options.profile_choice.system
     return bool(SERVE_OPTIONS[name].resolve(value) != getattr(options, name))

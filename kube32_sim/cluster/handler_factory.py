@@ -165,7 +165,7 @@ def _build_authenticator(
         now=registry.clock.now,
         cluster=registry.lookup,
         key=credentials.key,
-        label_secret=partial(_label_secret, client, registry.clock) if options.profile == "kubernetes" else None,
+        label_secret=partial(_label_secret, client, registry.clock) if options.profile_choice.is_upstream else None,
     )
     requests_certificates = credentials.context is not None and credentials.context.verify_mode != ssl.CERT_NONE
     return Authenticator(

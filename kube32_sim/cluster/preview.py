@@ -27,7 +27,7 @@ from kube32_sim.cluster.backend import build_backend
 from kube32_sim.cluster.controller_descriptor import ControllerContext, ControllerDescriptor
 from kube32_sim.cluster.controller_manager import ControllerManager, build_scheduler
 from kube32_sim.cluster.dependencies import ClusterDependencies
-from kube32_sim.cluster.profile import KUBERNETES, Profile, resolve_profile
+from kube32_sim.cluster.profile import Profile, resolve_profile
 from kube32_sim.features.preview.cluster_copy.control_plane import ControlPlaneSpec
 from kube32_sim.features.preview.cluster_copy.scope import RunScope
 from kube32_sim.features.preview.source.server_options import INHERITED_OPTIONS
@@ -180,19 +180,17 @@ class PreviewControlPlane:
 def _derive_options(spec: ControlPlaneSpec, parent: ServeOptions | None) -> ServeOptions:
     # A preview reports only the final state, so pods can start and stop without the usual delays.
     options = ServeOptions(port=0, nodes=0, clock="virtual", pod_start_latency=0, pod_stop_latency=0)
-    options = replace(options, profile=spec.profile, scheduler_profile=spec.algorithm.name)
-    if not spec.is_simulator and spec.profile == KUBERNETES.name:
+    options = replace(options, profile=spec.profile.system, scheduler_profile=spec.profile.scheduler)
+    if not spec.is_simulator and spec.profile.is_upstream:
         return replace(
             options,
             storage_provisioners=("*",),
             enable_admission_plugins=",".join(sorted(spec.admission.enabled)),
             disable_admission_plugins=",".join(sorted(spec.admission.disabled)),
         )
-    if parent is not None and resolve_profile(parent).name == spec.profile:
+    if parent is not None and parent.profile_choice.system == spec.profile.system:
         options = replace(options, **{name: getattr(parent, name) for name in INHERITED_OPTIONS})
-    return replace(
-        options, strict=spec.is_strict, firmware=None if spec.profile == KUBERNETES.name else spec.firmware.name
-    )
+    return replace(options, strict=spec.is_strict, firmware=None if spec.profile.is_upstream else spec.firmware.name)
 
 
 class _FreezingRuntime(ContainerRuntime):

@@ -142,20 +142,19 @@ def resolve_profile(options: ServeOptions) -> Profile:
     Raises:
         OptionError: `--controllers` or `--scheduler-config` is invalid, or an option needs a disabled scheduler.
     """
-    base = KUBERNETES if options.profile == KUBERNETES.name else KUBE32
+    choice = options.profile_choice
+    base = KUBERNETES if choice.is_upstream else KUBE32
     selection = select_controllers(options.controllers, base.name, CONTROLLERS, UNSIMULATED_CONTROLLERS)
     controllers = {row.name: row for row in selection.enabled}
-    selected = "kestrel" if options.profile == "kestrel" else options.scheduler_profile
-    if selected not in (None, KUBE32.scheduler) and "scheduler" not in controllers:
-        flag = "--scheduler-profile" if options.scheduler_profile else "--profile"
-        raise OptionError(f"{flag} {selected} requires the scheduler, which --controllers disables")
-    scheduler = selected or base.scheduler
     if options.scheduler_config is not None:
         if "scheduler" not in controllers:
             raise OptionError("--scheduler-config requires the scheduler, which --controllers disables")
         load_scheduler_config(options.scheduler_config)  # Reject an invalid file before the store is opened.
-        scheduler = KUBERNETES.scheduler
-    if scheduler != KUBERNETES.scheduler:  # The other schedulers allocate no devices.
+    is_requested = options.scheduler_profile or choice.overrides_scheduler
+    if is_requested and choice.scheduler != KUBE32.scheduler and "scheduler" not in controllers:
+        flag = "--scheduler-profile" if options.scheduler_profile else "--profile"
+        raise OptionError(f"{flag} {choice.scheduler} requires the scheduler, which --controllers disables")
+    if choice.scheduler != KUBERNETES.scheduler:  # The other schedulers allocate no devices.
         controllers.pop("resourceclaim", None)
     if options.strict:  # kube32 has no ServiceAccounts.
         controllers.pop("serviceaccount", None)
@@ -164,7 +163,7 @@ def resolve_profile(options: ServeOptions) -> Profile:
         base,
         controllers=controllers,
         unavailable_controllers=selection.unavailable,
-        scheduler=scheduler,
+        scheduler=choice.scheduler,
         kubelet=base.kubelet._replace(firmware=get_firmware(options.firmware)),
     )
 
@@ -178,7 +177,7 @@ def resolve_profile(options: ServeOptions) -> Profile:
         plugins -= {"ServiceAccount"}
         profile = replace(profile, api=replace(profile.api, system_config_maps=False))
     profile = replace(profile, admission_plugins=(plugins | options.enabled_plugins) - options.disabled_plugins)
-    if base is KUBERNETES and profile.scheduler != base.scheduler:
+    if choice.is_upstream and choice.overrides_scheduler:
         # The other schedulers bind pods that the upstream kubelet would reject.
         profile = replace(profile, kubelet=profile.kubelet._replace(checks_placement=False))
     if "ttl" in controllers:

@@ -47,8 +47,7 @@ class SimResources:
             kubelets=self.simulation.external_kubelets,
             advance=self.callbacks.advance,
             persist=self.deps.store.persist_time,
-            profile=self.profile.name,
-            scheduler=self.profile.scheduler,
+            profile=self.options.profile_choice,
             firmware=self.profile.firmware.name,
             annotations=publish_options(self.options),
         )
@@ -78,7 +77,7 @@ class SimResources:
             computed=COMPUTED_RESOURCES if self.profile.api.computed_endpoints else (),
             simulated_nodes=[name for name, _ in self.options.boards],
             max_bytes=self.options.limits.max_object_bytes,
-            profile=self.profile.name,
+            profile=self.options.profile_choice,
             firmware=self.profile.firmware.name,
             fleet_nodes=self.callbacks.list_fleet_names(),
             keep_replica_sets=self.profile.replica_sets,
@@ -91,8 +90,7 @@ class SimResources:
 
         return PreviewResource(
             registry=self.backend.registry,
-            profile=self.profile.name,
-            scheduler_profile=self.profile.scheduler,
+            profile=self.options.profile_choice,
             scheduler_config=self.options.scheduler_config,
             strict=self.options.strict,
             firmware=self.profile.firmware,

@@ -9,7 +9,8 @@ from typing import Any
 
 from kube32_sim.apimachinery.clock.base import Clock
 from kube32_sim.apimachinery.resources import ResourceTable
-from kube32_sim.cluster.stored_nodes import restore_node_options
+from kube32_sim.cluster.profile import resolve_profile
+from kube32_sim.cluster.stored_nodes import add_record, find_latest_record, restore_node_options
 from kube32_sim.options import (
     BASELINE,
     DEFAULT_LIMITS,
@@ -19,10 +20,12 @@ from kube32_sim.options import (
     StoreConfig,
     get_firmware,
 )
+from kube32_sim.options.profiles import ProfileChoice, choose_profile
 from kube32_sim.storage.interface import Store, StoreCheck, StoreError, StoreUnavailableError
 from kube32_sim.storage.memory import MemoryStore
 
 _PROFILE_KEY = "profile"
+_SCHEDULER_PREFIX = "scheduler-"  # Unlike the system, the scheduler can change, so its records are numbered.
 
 
 async def open_store(
@@ -72,7 +75,7 @@ def _encode_profile(options: ServeOptions) -> bytes:
     With a single entry, replicas agree on both, and a version that knows no firmware refuses the store.
     """
     firmware = "" if get_firmware(options.firmware) is BASELINE else f"/{options.firmware}"
-    return f"{options.base_profile}{firmware}".encode()
+    return f"{options.profile_choice.system}{firmware}".encode()
 
 
 def _apply_stored_profile(options: ServeOptions, record: bytes) -> ServeOptions:
@@ -84,7 +87,7 @@ def _apply_stored_profile(options: ServeOptions, record: bytes) -> ServeOptions:
     profile, _, name = (record.decode() or DEFAULT_PROFILE).partition("/")
     firmware = (name or BASELINE.name) if profile == DEFAULT_PROFILE else None
     stored = f"the {profile} profile"
-    if options.profile is not None and options.base_profile != profile:
+    if options.profile is not None and options.profile_choice.system != profile:
         option = f"--profile {options.profile}"
     elif options.strict and profile != DEFAULT_PROFILE:
         option = "--strict"
@@ -103,10 +106,21 @@ def _has_objects(store: Store) -> bool:
 
 
 def apply_stored_options(options: ServeOptions, store: Store, private: Mapping[str, bytes]) -> ServeOptions:
-    """Complete the options with the profile, firmware and nodes of a store that has objects, or raise StoreError."""
+    """Complete the options with the profile, scheduler, firmware and nodes of a used store, or raise StoreError."""
     if not _has_objects(store):
         return options
-    return restore_node_options(_apply_stored_profile(options, private.get(_PROFILE_KEY, b"")), store, private)
+    restored = _apply_stored_profile(options, private.get(_PROFILE_KEY, b""))
+    _, record = find_latest_record(private, _SCHEDULER_PREFIX)
+    is_chosen = options.profile or options.scheduler_profile or options.scheduler_config
+    if record and not is_chosen and "scheduler" in resolve_profile(restored).controllers:
+        choice = choose_profile(restored.profile, record["name"])
+        restored = replace(restored, profile=choice.name, scheduler_profile=choice.scheduler)
+    return restore_node_options(restored, store, private)
+
+
+async def record_scheduler(store: Store, choice: ProfileChoice) -> None:
+    """Record the scheduler for the next start. A store without a record uses its system's own scheduler."""
+    await add_record(store, _SCHEDULER_PREFIX, {"name": choice.scheduler} if choice.overrides_scheduler else {})
 
 
 async def ensure_options(store: Store, options: ServeOptions) -> ServeOptions:

@@ -43,7 +43,7 @@ _FLEET = "fleet-"
 
 async def warn_about_dropped_nodes(store: Store, options: ServeOptions, fleet: Collection[str]) -> None:
     """Log the Nodes that the last start's count had, but that neither the options nor the `fleet` file name now."""
-    _, record = _find_latest_record(await store.read_private(), _OPTIONS)
+    _, record = find_latest_record(await store.read_private(), _OPTIONS)
     if not record:
         return
     try:
@@ -66,7 +66,7 @@ async def record_node_options(store: Store, options: ServeOptions) -> None:
         record["nodes"] = str(options.node_file.expanduser().absolute())
     if options.board_file is not None and (options.node_file or any(kind not in BOARDS for _, kind in options.boards)):
         record["board_file"] = str(options.board_file.expanduser().absolute())
-    await _add_record(store, _OPTIONS, record)
+    await add_record(store, _OPTIONS, record)
 
 
 async def check_fleet(dry_run_client: Client, store: Store, nodes: Mapping[str, JsonObject], profile: Profile) -> None:
@@ -90,12 +90,12 @@ async def apply_fleet(client: Client, store: Store, nodes: Mapping[str, JsonObje
         # An edit can pass `check_fleet` and still fail, for example if the edits before it have filled a strict store.
         # An empty digest makes the next start check each edit, even if the file is restored.
         unconfirmed = {name: "" for name in nodes if digests[name] != previous.get(name)}
-        await _add_record(store, _FLEET, previous | unconfirmed)
+        await add_record(store, _FLEET, previous | unconfirmed)
         raise OptionError(
             f"--nodes: {error.message}; correct the file and start again "
             "(its other edits may already have been applied)"
         ) from error
-    await _add_record(store, _FLEET, digests)
+    await add_record(store, _FLEET, digests)
 
 
 async def _make_edits(
@@ -225,16 +225,18 @@ def _compute_digest(node: JsonObject) -> str:
 
 async def read_fleet_record(store: Store) -> dict[str, str]:
     """Return a digest of each Node that `--nodes FILE` had at the last start, by name."""
-    return _find_latest_record(await store.read_private(), _FLEET)[1]
+    return find_latest_record(await store.read_private(), _FLEET)[1]
 
 
-async def _add_record(store: Store, prefix: str, record: dict[str, Any]) -> None:
-    number, latest = _find_latest_record(await store.read_private(), prefix)
+async def add_record(store: Store, prefix: str, record: dict[str, Any]) -> None:
+    """Store a record under the next number of a prefix, unless it equals the latest one."""
+    number, latest = find_latest_record(await store.read_private(), prefix)
     if record != latest:
         await store.get_or_create_private(f"{prefix}{number + 1}", json.dumps(record).encode)
 
 
-def _find_latest_record(private: Mapping[str, bytes], prefix: str) -> tuple[int, dict[str, Any]]:
+def find_latest_record(private: Mapping[str, bytes], prefix: str) -> tuple[int, dict[str, Any]]:
+    """Return the number and contents of the latest record with a prefix, or `(0, {})` if there is none."""
     number = sum(name.startswith(prefix) for name in private)
     return number, json.loads(private.get(f"{prefix}{number}", b"{}"))
 
@@ -245,7 +247,7 @@ def restore_node_options(options: ServeOptions, store: Store, private: Mapping[s
     Raises:
         StoreError: The store's nodes cannot be simulated.
     """
-    _, record = _find_latest_record(private, _OPTIONS)
+    _, record = find_latest_record(private, _OPTIONS)
     nodes = [] if record else _list_registered_nodes(store)
     labels = {label for node in nodes for label in get_labels(node)}
     if "esp32.io/board" in labels and BOARD_LABEL not in labels:

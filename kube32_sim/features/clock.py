@@ -18,6 +18,7 @@ from kube32_sim.apis.sim import API_VERSION, FIRMWARE_LABEL, GROUP, PROFILE_LABE
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.client import CLOCKS
 from kube32_sim.options import BASELINE
+from kube32_sim.options.profiles import ProfileChoice
 
 if TYPE_CHECKING:  # The `clock` command imports this module, and must not load the API server.
     from kube32_sim.features.external_kubelets import ExternalKubelets
@@ -42,8 +43,7 @@ class ClockResource:
         kubelets: ExternalKubelets,
         advance: AdvanceFunc,
         persist: Callable[[float], Awaitable[None]],
-        profile: str,
-        scheduler: str,
+        profile: ProfileChoice,
         annotations: Mapping[str, str],
         firmware: str = BASELINE.name,
     ) -> None:
@@ -51,7 +51,7 @@ class ClockResource:
         self._kubelets = kubelets
         self._advance_clock = advance
         self._persist = persist
-        labels = {PROFILE_LABEL: profile, SCHEDULER_LABEL: scheduler}
+        labels: dict[str, str] = {PROFILE_LABEL: profile.system, SCHEDULER_LABEL: profile.scheduler}
         if firmware != BASELINE.name:
             labels[FIRMWARE_LABEL] = firmware
         self._metadata = {

@@ -31,7 +31,8 @@ from kube32_sim.options.nodes import (
     read_board_file,
 )
 from kube32_sim.options.parsers import StoreConfig, WebhookRoutes, parse_store_url, parse_webhook_routes
-from kube32_sim.options.serve import KUBECONFIG, SCHEDULER_PROFILES, SERVE_OPTIONS, OptionKeywords, ServeOptions
+from kube32_sim.options.profiles import SCHEDULER_PROFILES
+from kube32_sim.options.serve import KUBECONFIG, SERVE_OPTIONS, OptionKeywords, ServeOptions
 
 __all__ = [
     "BASELINE",

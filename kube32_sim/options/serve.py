@@ -28,7 +28,6 @@ from kube32_sim.options.nodes import (
     BOARDS,
     DEFAULT_BOARD,
     DEFAULT_NODE_COUNT,
-    DEFAULT_PROFILE,
     DEFAULT_WORKER_BOARD,
     LINUX,
     MAX_BOARDS,
@@ -53,6 +52,7 @@ from kube32_sim.options.parsers import (
     parse_store_url,
     parse_webhook_routes,
 )
+from kube32_sim.options.profiles import SCHEDULER_PROFILES, ProfileChoice, ProfileName, SchedulerName, choose_profile
 from kube32_sim.options.values import (
     Boolean,
     Choice,
@@ -70,13 +70,10 @@ from kube32_sim.options.values import (
     Time,
 )
 
-ProfileName: TypeAlias = Literal["kube32", "kestrel", "kubernetes"]
 FirmwareName: TypeAlias = Literal["baseline", "0.1"]
-SchedulerName: TypeAlias = Literal["kube32", "kestrel", "kubernetes"]
 ClockMode: TypeAlias = Literal["real", "virtual", "ticking", "shared"]
 UnsimulatedMode: TypeAlias = Literal["assume", "fail"]
 
-SCHEDULER_PROFILES = get_args(SchedulerName)
 KUBECONFIG = Path("~/.kube/kube32-sim")  # default path that `serve` writes to
 
 DurationLike: TypeAlias = float | str | timedelta
@@ -197,7 +194,7 @@ class ServeOptions(OptionSet):
         Choice(get_args(ProfileName)),
         help="System to simulate: kube32 (ESP32 boards), kestrel (kube32 with Kestrel's scheduling rules, which add "
         "CPU, taints, affinity and preemption) or kubernetes (Linux nodes).",
-        default_text="the profile of an existing store, which remembers kestrel as kube32; or else kube32",
+        default_text="the profile of an existing store, or else kube32",
         section=Section.SIMULATION,
         common=True,
     ).field()
@@ -283,9 +280,9 @@ class ServeOptions(OptionSet):
     ).field()
     scheduler_profile: str | None = Option(
         Choice(SCHEDULER_PROFILES),
-        help="Scheduler profile: kube32 (memory and pins), kestrel (CPU, memory, taints, affinity and preemption) or "
+        help="Scheduler profile: kube32 (memory and pins), kestrel (also CPU, taints, affinity and preemption) or "
         "kubernetes (kube-scheduler's default plugins).",
-        default_text="the scheduler of --profile",
+        default_text="the scheduler of --profile if that is given, or else of an existing store",
         section=Section.CONTROLLERS,
     ).field()
     storage_provisioners: Sequence[str] = Option(
@@ -468,16 +465,16 @@ class ServeOptions(OptionSet):
         _check_replica_options(self)
 
     @property
-    def base_profile(self) -> str:
-        """The profile that stores and snapshots remember. `kestrel` is `kube32` with another scheduler."""
-        return "kubernetes" if self.profile == "kubernetes" else DEFAULT_PROFILE
+    def profile_choice(self) -> ProfileChoice:
+        """The system and the scheduler that `profile`, `scheduler_profile` and `scheduler_config` select together."""
+        return choose_profile(self.profile, "kubernetes" if self.scheduler_config else self.scheduler_profile)
 
     @property
     def heartbeat(self) -> HeartbeatConfig:
         """The heartbeat timing. An unset Lease duration or renewal interval is derived from the other."""
         lease = self.node_lease_duration_seconds
         renew = self.lease_interval
-        is_upstream = self.profile == "kubernetes"
+        is_upstream = self.profile_choice.is_upstream
         if lease is None and renew is None and not is_upstream and self.not_ready_timeout is not None:
             # kube32 times a node by its Lease, so the flag would otherwise have no effect on simulated nodes.
             lease = min(max(1, math.ceil(self.not_ready_timeout)), 2**31 - 1)
@@ -497,7 +494,7 @@ class ServeOptions(OptionSet):
     @property
     def node_timeouts(self) -> tuple[float, float]:
         """The (not-ready, eviction) timeouts in seconds. An unset option gets the profile's default."""
-        is_upstream = self.profile == "kubernetes"
+        is_upstream = self.profile_choice.is_upstream
         not_ready = self.not_ready_timeout
         if not_ready is None:
             not_ready = 1.25 * self.heartbeat.lease_seconds if is_upstream else 15.0
@@ -662,9 +659,7 @@ def _check_nodes(options: ServeOptions) -> None:
 
 
 def _check_profiles(options: ServeOptions) -> None:
-    if options.profile == "kestrel" and (
-        options.scheduler_config or options.scheduler_profile not in (None, "kestrel")
-    ):
+    if options.profile == "kestrel" and options.profile_choice.scheduler != "kestrel":
         other = "--scheduler-config" if options.scheduler_config else f"--scheduler-profile {options.scheduler_profile}"
         raise OptionError(
             f"--profile kestrel and {other} select different schedulers; omit one, or use --profile kube32"
@@ -673,11 +668,11 @@ def _check_profiles(options: ServeOptions) -> None:
         raise OptionError(
             f"--scheduler-config requires --scheduler-profile kubernetes, not {options.scheduler_profile}"
         )
-    if options.strict and options.profile == "kubernetes":
+    if options.strict and options.profile_choice.is_upstream:
         raise OptionError("--strict enforces kube32's limits and cannot be used with --profile kubernetes")
-    if options.firmware and options.profile == "kubernetes":
+    if options.firmware and options.profile_choice.is_upstream:
         raise OptionError("--firmware selects a version of kube32 and cannot be used with --profile kubernetes")
-    if options.storage_provisioners and options.profile != "kubernetes":
+    if options.storage_provisioners and not options.profile_choice.is_upstream:
         raise OptionError("--storage-provisioner requires --profile kubernetes, because kube32 provisions no volumes")
 
 

@@ -30,7 +30,9 @@ def _build_spec_schema() -> JsonObject:
             "profile": describe_string(
                 "Scheduler profile: kube32, kestrel or kubernetes. Defaults to the server's scheduler."
             ),
-            "strict": describe_boolean("Answer as a server with --strict would. Requires the kube32 profile."),
+            "strict": describe_boolean(
+                "Answer as a server with --strict would. Requires the kube32 or kestrel profile."
+            ),
             "pods": _build_array_schema("Pods to schedule, in order.", describe_ref(POD, "A pod.")),
             "objects": _build_array_schema(
                 "Manifests of any kind. Their pods are scheduled in order, after spec.pods.", manifest

@@ -25,6 +25,9 @@ def build_definitions() -> dict[str, JsonObject]:
                 "When the snapshot was taken (RFC 3339). A virtual clock that is behind jumps to this time."
             ),
             "profile": describe_string("Profile of the saved cluster. If set, it must match this server's profile."),
+            "scheduler": describe_string(
+                "Scheduler of the saved cluster, if not its profile's own. A server with another one adds a note."
+            ),
             "firmware": describe_string(
                 "Firmware of the saved cluster, by default baseline. If `profile` is set, it must match this server's."
             ),

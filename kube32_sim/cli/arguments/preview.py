@@ -96,7 +96,7 @@ def _add_scheduling_options(parser: argparse.ArgumentParser) -> None:
         "--strict",
         action="store_true",
         help="Answer as `serve --strict` would: count the memory of the Wasm runtime, load each pod's module, and "
-        "reject what kube32 does not serve. Requires the kube32 profile.",
+        "reject what kube32 does not serve. Requires the kube32 or kestrel profile.",
     )
     firmware = SERVE_OPTIONS["firmware"]._replace(
         default_text="the simulator's; for other clusters and files, 0.1 if a Node has the annotation "

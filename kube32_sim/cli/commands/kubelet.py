@@ -47,7 +47,7 @@ def _build_kubelet_runner(parsed: argparse.Namespace) -> Work:
         node_status_update_frequency=parsed.node_status_update_frequency,
         lease_interval=parsed.lease_interval,
     )
-    rules = KUBELET_RULES_BY_PROFILE[options.base_profile]._replace(firmware=get_firmware(parsed.firmware))
+    rules = KUBELET_RULES_BY_PROFILE[options.profile_choice.system]._replace(firmware=get_firmware(parsed.firmware))
     servers = find_servers(parsed.server, parsed.kubeconfig, context=parsed.context)
 
     async def run_all_kubelets() -> None:

@@ -22,14 +22,14 @@ from kube32_sim.features.preview.output.warnings import Verdict, format_warnings
 from kube32_sim.features.preview.questions.kestrel.admission import admit_pods, is_kestrel_preview
 from kube32_sim.features.preview.questions.kestrel.placer import place_pods
 from kube32_sim.features.preview.results import MAX_NODE_RESULTS, Prediction, PreviewError
-from kube32_sim.features.preview.scheduling.profiles import detect_profile, find_strict_conflict
+from kube32_sim.features.preview.scheduling.profiles import choose_preview_profile, detect_profile, find_strict_conflict
 from kube32_sim.features.preview.source.reading import add_board_types, assume_pod_limits, read_cluster, read_file
 from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.features.preview.warnings import Kind, PreviewWarning
-from kube32_sim.options import DEFAULT_PROFILE, OptionError, ServeOptions, get_firmware
+from kube32_sim.options import OptionError, ServeOptions, get_firmware
 from kube32_sim.options.firmware import RELEASE_0_1
 from kube32_sim.options.nodes import LINUX
-from kube32_sim.options.serve import SchedulerName
+from kube32_sim.options.profiles import ProfileChoice, choose_profile
 
 STARTUP_SECONDS = 2.0  # simulated, until new nodes accept pods
 _NODE_COUNTS = re.compile(r"-?\d+|[^/]*=[^/]*")
@@ -41,7 +41,7 @@ async def read_input(parsed: argparse.Namespace) -> tuple[ClusterState, list[Man
     if parsed.scheduler_config is not None:
         parsed.profile = "kubernetes"
         config = ServeOptions(scheduler_config=parsed.scheduler_config).scheduler_config
-    _check_board_options(parsed)
+    _check_board_options(parsed, choose_profile(parsed.profile))
     if parsed.nodes:
         parsed.namespace = parsed.namespace or DEFAULT_NAMESPACE
         manifests = read_manifests(parsed.filename, parsed.namespace)
@@ -62,12 +62,10 @@ async def read_input(parsed: argparse.Namespace) -> tuple[ClusterState, list[Man
 
         state = complete_nodes(state, parsed.nodes, get_firmware(parsed.firmware))
     state.warnings.add(Kind.OTHER_CONTROLLERS, state.server_options.get("controllers") or ())
-    parsed.profile = parsed.profile or state.server_scheduler
-    if not parsed.profile:
-        parsed.profile, reason = detect_profile(state.nodes)
-        print_stderr(f"Using --profile {parsed.profile} because {reason}")
-    _check_board_options(parsed, state.server_profile)
-    parsed.firmware = parsed.firmware or _choose_firmware(parsed.profile, state)
+    parsed.profile = parsed.profile or _choose_scheduler(state)
+    profile = choose_preview_profile(state, parsed.profile)
+    _check_board_options(parsed, profile, state.server_profile)
+    parsed.firmware = parsed.firmware or _choose_firmware(profile, state)
     if config is None and parsed.profile == "kubernetes" and "scheduler_config" in state.server_options:
         config = ServeOptions(scheduler_config=state.server_options["scheduler_config"]).scheduler_config
     if parsed.nodes and parsed.profile == "kubernetes":
@@ -75,18 +73,30 @@ async def read_input(parsed: argparse.Namespace) -> tuple[ClusterState, list[Man
     return replace(state, scheduler_config=config), manifests
 
 
-def _check_board_options(parsed: argparse.Namespace, server_profile: str = "") -> None:
-    if parsed.strict and (conflict := find_strict_conflict(parsed.profile, server_profile)):
+def _check_board_options(parsed: argparse.Namespace, *profiles: ProfileChoice | None) -> None:
+    if parsed.strict and (conflict := find_strict_conflict(*profiles)):
         raise OptionError(f"--strict {conflict}")
     effect = "selects a version of kube32"
-    if parsed.firmware and (conflict := find_strict_conflict(parsed.profile, server_profile, effect)):
+    if parsed.firmware and (conflict := find_strict_conflict(*profiles, effect=effect)):
         raise OptionError(f"--firmware {conflict}")
 
 
-def _choose_firmware(profile: str, state: ClusterState) -> str:
+def _choose_scheduler(state: ClusterState) -> str:
+    """Return the scheduler of a running simulator. For another source, choose one, and print that choice."""
+    server = state.server_profile
+    if server and state.is_live:
+        return server.scheduler
+    scheduler, reason = detect_profile(state.nodes)
+    if server and server.overrides_scheduler:
+        scheduler, reason = server.scheduler, "the snapshot was saved with that scheduler"
+    print_stderr(f"Using --profile {scheduler} because {reason}")
+    return scheduler
+
+
+def _choose_firmware(profile: ProfileChoice, state: ClusterState) -> str:
     """Return the firmware of a running simulator. For another source, detect a release, and print that choice."""
     released = next(filter(list_constant_resources, state.nodes), None)
-    if released is None or state.server_scheduler or profile != DEFAULT_PROFILE:
+    if released is None or (state.is_live and state.server_profile) or profile.is_upstream:
         return state.firmware.name
     reason = f"node {get_name(released)} has the annotation {MEMORY_FREE_ANNOTATION}"
     print_stderr(f"Using --firmware {RELEASE_0_1.name} because {reason}")
@@ -103,11 +113,12 @@ async def _create_empty_cluster(parsed: argparse.Namespace, manifests: Sequence[
     from kube32_sim.cluster.cluster import Cluster
 
     only_linux = {kind for _, kind in ServeOptions(nodes=parsed.nodes, board_file=parsed.board_file).boards} == {LINUX}
-    profile: SchedulerName = parsed.profile or ("kubernetes" if only_linux else "kube32")
+    system = "kubernetes" if only_linux else "kube32"
+    profile = choose_profile(system if parsed.profile in (None, "kestrel") else parsed.profile, parsed.profile)
     cluster = Cluster(
         nodes=parsed.nodes,
-        profile="kubernetes" if profile == "kubernetes" or (only_linux and profile == "kestrel") else "kube32",
-        scheduler_profile=profile,
+        profile=profile.system,
+        scheduler_profile=profile.scheduler,
         firmware=parsed.firmware,
         board_file=parsed.board_file,
         clock="virtual",
@@ -117,7 +128,7 @@ async def _create_empty_cluster(parsed: argparse.Namespace, manifests: Sequence[
         state = await read_cluster(cluster.access, manifests)
     if not parsed.profile:
         reason = detect_profile(state.nodes)[1] if state.nodes else "it is the default, and the cluster has no nodes"
-        print_stderr(f"Using --profile {profile} because {reason}")
+        print_stderr(f"Using --profile {profile.name} because {reason}")
     return state
 
 
@@ -125,6 +136,8 @@ def preview_with_kestrel(
     parsed: argparse.Namespace, state: ClusterState, manifests: Sequence[Manifest]
 ) -> Prediction | None:
     """Return Kestrel's placements, or None if the manifests need the copy of the cluster."""
+    if parsed.strict or parsed.firmware != state.firmware.name:
+        return None
     pods = admit_pods(manifests, state) if is_kestrel_preview(manifests, parsed.profile) else None
     if pods is None:
         return None

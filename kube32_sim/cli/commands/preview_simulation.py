@@ -67,7 +67,7 @@ async def simulate(
     details = wants_details(parsed) and not has_question
     if details:
         check_output_size(parsed, total, len(state.nodes))
-    parent = ServeOptions(**{**state.server_options, "profile": state.server_profile}) if state.server_options else None
+    parent = ServeOptions(**{**state.server_options, "profile": state.server_system}) if state.server_options else None
     state = apply_board_rules(state, strict=parsed.strict, firmware=get_firmware(parsed.firmware))
     async with open_copy(state, parsed.profile, partial(PreviewControlPlane, parent=parent), manifests) as cluster:
         if parsed.how_many:

@@ -32,10 +32,11 @@ from kube32_sim.features.preview.questions.board_overhead import apply_board_rul
 from kube32_sim.features.preview.questions.kestrel.admission import admit_pods, is_kestrel_preview
 from kube32_sim.features.preview.questions.kestrel.placer import place_pods
 from kube32_sim.features.preview.results import MAX_NODE_RESULTS, Prediction, PreviewError
-from kube32_sim.features.preview.scheduling.profiles import DEFAULT_PROFILE, PROFILES, find_strict_conflict
+from kube32_sim.features.preview.scheduling.profiles import find_strict_conflict
 from kube32_sim.features.preview.source.live import CapturedState, MayList, TranslationCache
 from kube32_sim.features.preview.source.state import ClusterState
-from kube32_sim.options import BASELINE, Firmware
+from kube32_sim.options import BASELINE, DEFAULT_PROFILE, SCHEDULER_PROFILES, Firmware
+from kube32_sim.options.profiles import ProfileChoice, choose_profile
 from kube32_sim.options.values import ConfigDocument
 from kube32_sim.storage.gc_pause import pause_gc
 
@@ -69,8 +70,7 @@ class PreviewResource:
         self,
         *,
         registry: Registry,
-        profile: str,
-        scheduler_profile: str,
+        profile: ProfileChoice,
         scheduler_config: ConfigDocument | None,
         strict: bool,
         firmware: Firmware,
@@ -79,7 +79,6 @@ class PreviewResource:
     ) -> None:
         self._registry = registry
         self._profile = profile
-        self._scheduler_profile = scheduler_profile
         self._scheduler_config = scheduler_config
         self._strict = strict
         self._firmware = firmware
@@ -99,8 +98,10 @@ class PreviewResource:
         spec = obj.get("spec") or {}
         ensure_namespace_matches(request, metadata)
         name = metadata.get("name", "")
-        preview_request = await run_step(_parse_request, name, spec, self._scheduler_profile, size=request.size)
-        if preview_request.strict and (conflict := find_strict_conflict(preview_request.profile, self._profile)):
+        preview_request = await run_step(_parse_request, name, spec, self._profile.scheduler, size=request.size)
+        if preview_request.strict and (
+            conflict := find_strict_conflict(choose_profile(preview_request.profile), self._profile)
+        ):
             raise errors.invalid(GROUP, KIND, name, [errors.invalid_value("spec.strict", True, conflict)])
         may_list = partial(self._may_list, request)
         try:
@@ -128,7 +129,7 @@ class PreviewResource:
         # Pause Python's garbage collector. Nearly everything that a preview allocates lives until the preview ends, so
         # the collector would take time and free almost nothing.
         with pause_gc():
-            is_kestrel = is_kestrel_preview(request.manifests, request.profile)
+            is_kestrel = not request.strict and is_kestrel_preview(request.manifests, request.profile)
             if is_kestrel and (prediction := await self._place_offloaded(request, captured)):
                 return prediction
             return await self._simulate(request, captured, max_pods)
@@ -168,12 +169,11 @@ class PreviewResource:
         return place_pods(pods, state, details=True, limit=request.limit, progress=report_work, translator=translations)
 
     def _add_settings(self, state: ClusterState, request: _PreviewRequest) -> ClusterState:
-        config = self._scheduler_config if request.profile == self._scheduler_profile else None
+        config = self._scheduler_config if request.profile == self._profile.scheduler else None
         firmware = {} if self._firmware is BASELINE else {"firmware": self._firmware.name}
         return replace(
             state,
             server_profile=self._profile,
-            server_scheduler=self._scheduler_profile,
             server_options=firmware | ({"strict": True} if self._strict else {}),
             scheduler_config=config,
         )
@@ -188,8 +188,8 @@ def _parse_request(name: str, spec: JsonObject, default_profile: str) -> _Previe
     profile = spec.get("profile") or default_profile
     limit = spec.get("limit") or 0
     field_errors = []
-    if profile not in PROFILES:
-        field_errors.append(errors.not_supported("spec.profile", profile, sorted(PROFILES)))
+    if profile not in SCHEDULER_PROFILES:
+        field_errors.append(errors.not_supported("spec.profile", profile, sorted(SCHEDULER_PROFILES)))
     if limit < 0:
         field_errors.append(errors.invalid_value("spec.limit", limit, "must be greater than or equal to 0"))
     pods = spec.get("pods") or []

@@ -115,7 +115,7 @@ def _build_final_part_spec(objects: SnapshotContents, options: LoadOptions) -> J
     return {
         "time": objects.time,
         "profile": objects.profile,
-        **({"firmware": objects.header["firmware"]} if "firmware" in objects.header else {}),
+        **{name: objects.header[name] for name in ("scheduler", "firmware") if name in objects.header},
         "complete": objects.is_complete,
         "foreign": objects.is_from_real_cluster,
         "onConflict": options.on_conflict,

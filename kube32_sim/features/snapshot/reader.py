@@ -168,7 +168,7 @@ class _SnapshotParser:
         entries = self._crds + self._objects
         if len(self._headers) == file_count == 1:
             header = self._headers[0]
-        else:  # Combined snapshots keep only the latest time and the common profile and firmware.
+        else:  # Combined snapshots keep only the latest time and the common profile, scheduler and firmware.
             times = [spec["time"] for spec in self._headers if spec.get("time")]
             header = {"time": max(times)} if times else {}
             profiles = sorted(set(map(_get_profile, self._headers)) - {""})
@@ -176,6 +176,9 @@ class _SnapshotParser:
                 raise CommandError(f"snapshots of different profiles cannot be combined: {', '.join(profiles)}")
             if profiles:
                 header["profile"] = profiles[0]
+            schedulers = {str(spec["scheduler"]) for spec in self._headers if "scheduler" in spec}
+            if len(schedulers) == 1:
+                header["scheduler"] = schedulers.pop()
             firmwares = {str(spec.get("firmware", BASELINE.name)) for spec in self._headers if _get_profile(spec)}
             if len(firmwares) > 1:
                 raise CommandError(

@@ -21,7 +21,7 @@ from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apis import sim
 from kube32_sim.client import CLOCKS, ENDPOINT_SLICES, ENDPOINTS, Resource, UnreachableError
 from kube32_sim.client.http import build_path
-from kube32_sim.options import DEFAULT_PROFILE
+from kube32_sim.options.profiles import choose_profile
 
 PAGE_SIZE = 500
 MAX_ATTEMPTS = 3  # a save restarts if the server compacts its revision
@@ -208,4 +208,6 @@ def _get_time_and_profile(clock: JsonObject | None) -> JsonObject:
         return {"time": format_rfc3339(RealClock().now())}
     labels = clock.get("metadata", {}).get("labels", {})
     firmware = {"firmware": labels[sim.FIRMWARE_LABEL]} if sim.FIRMWARE_LABEL in labels else {}
-    return {"time": clock["status"]["now"], "profile": labels.get(sim.PROFILE_LABEL, DEFAULT_PROFILE), **firmware}
+    choice = choose_profile(labels.get(sim.PROFILE_LABEL), labels.get(sim.SCHEDULER_LABEL))
+    scheduler = {"scheduler": choice.scheduler} if choice.overrides_scheduler else {}
+    return {"time": clock["status"]["now"], "profile": choice.system, **scheduler, **firmware}

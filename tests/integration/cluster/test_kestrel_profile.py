@@ -14,7 +14,9 @@ from kube32_sim.client import PODS
 from kube32_sim.options import OptionError
 from kube32_sim.storage.interface import StoreError
 from tests.support.objects import named_pod, pod
+from tests.support.servers import CLONE
 
+SPREAD = str(CLONE / "examples/spread.yaml")
 KESTREL = {"profile": "kestrel", "clock": "virtual"}
 
 
@@ -55,7 +57,7 @@ def test_conflict_names_the_option_that_was_given(options: dict[str, Any], messa
 
 @pytest.mark.parametrize(
     ("first", "second", "uses_kestrel"),
-    [("kestrel", "kestrel", True), ("kube32", "kestrel", True), ("kestrel", "kube32", False), ("kestrel", None, False)],
+    [("kestrel", "kestrel", True), ("kube32", "kestrel", True), ("kestrel", "kube32", False), ("kestrel", None, True)],
 )
 async def test_store_is_shared_with_kube32(first: Any, second: Any, uses_kestrel: bool, tmp_path: Path) -> None:
     store = f"sqlite:{tmp_path / 'store'}"
@@ -86,3 +88,40 @@ async def test_copy_of_kubernetes_cannot_change_to_kestrel() -> None:
     async with Cluster(profile="kubernetes", clock="virtual") as template:
         with pytest.raises(OptionError, match="cannot change profile from 'kubernetes' to 'kestrel'"):
             template.copy(profile="kestrel")
+
+
+@pytest.mark.parametrize(
+    ("between", "name"),
+    [({}, "kestrel"), ({"controllers": "none"}, "kestrel"), ({"scheduler_profile": "kube32"}, "kube32")],
+)
+async def test_store_remembers_the_last_scheduler_that_ran(between: dict[str, Any], name: str, tmp_path: Path) -> None:
+    for options in ({"scheduler_profile": "kestrel"}, between, {}):
+        async with Cluster(clock="virtual", store=f"sqlite:{tmp_path / 'store'}", **options) as cluster:
+            pass
+    assert cluster.profile.scheduler == name
+
+
+async def test_copy_can_choose_its_scheduler_with_another_option() -> None:
+    async with Cluster(**KESTREL) as template, template.copy(scheduler_profile="kube32") as copy:
+        assert not await counts_cpu(copy)
+
+
+def test_snapshot_remembers_the_scheduler(tmp_path: Path, run_cli) -> None:
+    file = str(tmp_path / "snapshot.jsonl")
+    with Cluster(**KESTREL) as cluster:
+        run_cli("snapshot", "save", file, "--server", cluster.url)
+    preview = run_cli("preview", "--nodes", file, "-f", SPREAD)
+    assert "Using --profile kestrel because the snapshot was saved with that scheduler" in preview.stderr
+    with Cluster(clock="virtual", nodes=0) as cluster:
+        result = run_cli("snapshot", "load", file, "--server", cluster.url)
+    assert result.exit_code == 0
+    assert "start the server with --scheduler-profile kestrel" in result.stderr
+
+
+def test_preview_of_a_default_cluster_keeps_its_controllers(run_cli) -> None:
+    with Cluster(clock="virtual") as cluster:
+        cluster.apply(CLONE / "manifests/sensor.yaml")
+        cluster.advance("10s")
+        result = run_cli("preview", "--server", cluster.url, "--profile", "kestrel", "-f", SPREAD)
+    assert result.exit_code == 0, result.stderr
+    assert "sensor" not in result.stdout + result.stderr

@@ -16,6 +16,7 @@ from kube32_sim.client.runtime.apply import EventSink
 from kube32_sim.features.preview.cluster_copy.admission import InferredAdmission
 from kube32_sim.features.preview.cluster_copy.scope import RunScope
 from kube32_sim.options import Firmware
+from kube32_sim.options.profiles import ProfileChoice
 from kube32_sim.scheduler.interface import SchedulingAlgorithm
 
 
@@ -24,7 +25,6 @@ class ControlPlaneSpec:
     """The settings of a control plane.
 
     Attributes:
-        profile: The value of `serve --profile`.
         algorithm: The scheduling rules. It has an empty cache, which the caller must keep up to date.
         binds_daemon_pods: The DaemonSet controller bypasses the scheduler, as it does with `--scheduler-profile`.
         is_simulator: The state comes from a simulator. Any other cluster is assumed to run all its provisioners.
@@ -33,7 +33,7 @@ class ControlPlaneSpec:
         events: Receives the controllers' events.
     """
 
-    profile: str
+    profile: ProfileChoice
     algorithm: SchedulingAlgorithm
     binds_daemon_pods: bool
     is_simulator: bool

@@ -13,7 +13,6 @@ from kube32_sim.features.preview.cluster_copy.admission import infer_admission
 from kube32_sim.features.preview.cluster_copy.control_plane import ControlPlaneFactory
 from kube32_sim.features.preview.cluster_copy.running import MAX_PODS, ClusterCopy
 from kube32_sim.features.preview.cluster_copy.stand_ins import StandIns
-from kube32_sim.features.preview.scheduling.profiles import DEFAULT_PROFILE
 from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.features.preview.warnings import Kind, Warnings
 
@@ -46,7 +45,7 @@ def _report_initial_state(cluster: ClusterCopy) -> None:
         item for item in cluster.warnings if item.kind is not Kind.WEBHOOK_NOT_CALLED
     )
     warnings.extend((*cluster.state.warnings, *cluster.loaded.warnings))
-    if cluster.profile == DEFAULT_PROFILE and not any(map(reports_free_resources, cluster.state.nodes)):
+    if cluster.profile.scheduler == "kube32" and not any(map(reports_free_resources, cluster.state.nodes)):
         warnings.add(Kind.NO_BOARDS, map(get_name, cluster.state.nodes))
     log = cluster.experiment.log
     keys = [stored.key for stored in cluster.scope.list_active(PODS) if stored.uid in log.decisions]

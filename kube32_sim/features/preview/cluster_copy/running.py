@@ -35,7 +35,7 @@ from kube32_sim.features.preview.cluster_copy.change_log import (
 from kube32_sim.features.preview.cluster_copy.control_plane import ControlPlaneFactory, ControlPlaneSpec
 from kube32_sim.features.preview.cluster_copy.loading import StateLoader, find_start_time, is_indexed_pod
 from kube32_sim.features.preview.cluster_copy.scope import RunScope
-from kube32_sim.features.preview.scheduling.profiles import DEFAULT_PROFILE, select_cluster_profile
+from kube32_sim.features.preview.scheduling.profiles import choose_preview_profile
 from kube32_sim.features.preview.source.kinds import SCHEDULING_KINDS
 from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.features.preview.warnings import Kind, Warnings
@@ -127,9 +127,8 @@ class ClusterCopy:
         max_pods: int,
     ) -> None:
         self.state = state
-        self.profile = profile
+        self.profile = choose_preview_profile(state, profile)
         self.max_pods = max_pods
-        self.cluster_profile = select_cluster_profile(state, profile)
         self.is_strict = state.is_strict and not self.is_upstream
         self.factory = factory
         self.admission = admission
@@ -138,9 +137,9 @@ class ClusterCopy:
         self.on_pod_created: Callable[[int], object] = int
         algorithm = create_algorithm(profile, state.scheduler_config, state.firmware)
         spec = ControlPlaneSpec(
-            profile=self.cluster_profile,
+            profile=self.profile,
             algorithm=algorithm,
-            binds_daemon_pods=profile == state.server_scheduler and algorithm.name != "kubernetes",
+            binds_daemon_pods=self.profile == state.server_profile and self.profile.overrides_scheduler,
             is_simulator=bool(state.server_profile),
             is_strict=self.is_strict,
             firmware=state.firmware,
@@ -180,12 +179,12 @@ class ClusterCopy:
     @property
     def is_upstream(self) -> bool:
         """Whether the controllers are those of Kubernetes rather than of kube32."""
-        return self.cluster_profile != DEFAULT_PROFILE
+        return self.profile.is_upstream
 
     @property
     def requeues_standalone_pods(self) -> bool:
         """Whether a pod without a controller gets a new node after it is preempted or its node fails, as in Kestrel."""
-        return self.profile == KestrelAlgorithm.name
+        return self.profile.scheduler == KestrelAlgorithm.name
 
     async def load(self, manifests: Sequence[Manifest]) -> None:
         """Load the state, and whatever `manifests` need that could not be read. Nothing runs yet."""

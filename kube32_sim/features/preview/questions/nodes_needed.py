@@ -90,7 +90,7 @@ async def count_needed_nodes(
     if not _may_depend_on_order(cluster, result, new_nodes):
         return result
 
-    async with open_copy(cluster.state, cluster.profile, cluster.factory, manifests) as fresh:
+    async with open_copy(cluster.state, cluster.profile.scheduler, cluster.factory, manifests) as fresh:
         if result.unplaced:
             # `list_node_templates` groups nodes by the labels that pending pods select. Call it on `cluster`, because
             # the manifests have not been applied to `fresh`, which therefore lacks their pending pods.

@@ -14,6 +14,7 @@ from kube32_sim.features.preview.scheduling.kestrel_input import load_kestrel
 from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.features.preview.warnings import Warnings
 from kube32_sim.options import KubeletRules
+from kube32_sim.options.profiles import ProfileChoice, choose_profile
 from kube32_sim.scheduler.algorithms import create_algorithm
 from kube32_sim.scheduler.kestrel.algorithm import KestrelAlgorithm
 from kube32_sim.scheduler.kestrel.translation.objects import (
@@ -22,9 +23,6 @@ from kube32_sim.scheduler.kestrel.translation.objects import (
 )
 from kube32_sim.scheduler.kube32.algorithm import Kube32Algorithm
 from kube32_sim.scheduler.kubernetes.algorithm import KubernetesAlgorithm
-
-PROFILES = (KestrelAlgorithm.name, Kube32Algorithm.name, KubernetesAlgorithm.name)
-DEFAULT_PROFILE = Kube32Algorithm.name
 
 
 def create_dry_run(
@@ -53,15 +51,17 @@ def create_dry_run(
     return DryRunScheduler(algorithm, Warnings(), list_existing, nodes, rules=rules)
 
 
-def select_cluster_profile(state: ClusterState, profile: str) -> str:
-    """Return the `serve --profile` whose API rules and controllers a preview with this scheduler uses.
+def choose_preview_profile(state: ClusterState, scheduler: str) -> ProfileChoice:
+    """Return the system and the scheduler that a preview's `--profile` selects for a cluster.
 
-    `--scheduler-profile` does not change a simulator's controllers, so a preview that uses the simulator's own
-    scheduler also uses its controllers.
+    A simulator's own scheduler keeps the cluster's system, and so does Kestrel, which has no controllers of its own.
+    Any other scheduler brings its own system.
     """
-    if profile == state.server_scheduler:
+    if state.server_profile and scheduler == state.server_profile.scheduler:
         return state.server_profile
-    return profile if profile == Kube32Algorithm.name else KubernetesAlgorithm.name
+    if scheduler == KestrelAlgorithm.name:
+        return choose_profile(state.server_system or detect_profile(state.nodes)[0], scheduler)
+    return choose_profile(scheduler)
 
 
 def detect_profile(nodes: Sequence[JsonObject]) -> tuple[str, str]:
@@ -71,7 +71,7 @@ def detect_profile(nodes: Sequence[JsonObject]) -> tuple[str, str]:
     return KubernetesAlgorithm.name, "the cluster has no kube32 boards"
 
 
-def find_strict_conflict(profile: str | None, server_profile: str, effect: str = "enforces kube32's limits") -> str:
-    """Return why a preview cannot be strict, or have another `effect`, or "". A profile that is not known is empty."""
-    others = [name for name in (profile, server_profile) if name and name != DEFAULT_PROFILE]
-    return f"{effect} and cannot be used with --profile {others[0]}" if others else ""
+def find_strict_conflict(*profiles: ProfileChoice | None, effect: str = "enforces kube32's limits") -> str | None:
+    """Return why a preview cannot be strict, or have another `effect`, given its own profile and its server's."""
+    is_upstream = any(profile and profile.is_upstream for profile in profiles)
+    return f"{effect} and cannot be used with --profile kubernetes" if is_upstream else None

@@ -36,6 +36,7 @@ from kube32_sim.features.preview.source.server_options import read_options
 from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.features.preview.warnings import Kind, Warnings
 from kube32_sim.features.snapshot.reader import read_snapshot
+from kube32_sim.options.profiles import choose_profile
 from kube32_sim.storage.gc_pause import pause_gc
 
 if TYPE_CHECKING:
@@ -187,11 +188,11 @@ async def read_cluster(
             raise PreviewError(f"cannot reach the cluster: {error}; to preview without one, pass --nodes") from error
     builder.listed.add(("Pod", ""))
     settings = get_labels(clock)
+    system = settings.get(sim.PROFILE_LABEL)
     return replace(
         builder.build(nodes.items, pods.items),
         is_live=True,
-        server_profile=settings.get(sim.PROFILE_LABEL, ""),
-        server_scheduler=settings.get(sim.SCHEDULER_LABEL, ""),
+        server_profile=choose_profile(system, settings.get(sim.SCHEDULER_LABEL)) if system else None,
         server_options=options,
     )
 
@@ -277,10 +278,11 @@ def read_file(path: str) -> ClusterState:
         absent = [kind for kind in ("Pod", *_RESTRICTING_KINDS) if (kind, "") not in collector.listed]
         collector.warnings.add(Kind.KIND_NOT_EXPORTED, absent, path=path)
     pods = collector.objects.pop("Pod", [])
+    system = contents.header.get("profile")
     return replace(
         collector.build(nodes, pods),
         is_complete=is_complete,
-        server_profile=str(contents.header.get("profile") or ""),
+        server_profile=choose_profile(str(system), contents.header.get("scheduler")) if system else None,
         server_options=read_options({"metadata": contents.metadata}),
     )
 

@@ -10,6 +10,7 @@ from kube32_sim.apimachinery.meta import get_namespace_and_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.features.preview.warnings import Warnings
 from kube32_sim.options import Firmware, get_firmware
+from kube32_sim.options.profiles import ProfileChoice
 
 if TYPE_CHECKING:
     from kube32_sim.kubelet.node_types import NodeType
@@ -26,7 +27,7 @@ class ClusterState:
         listed: The (kind key, namespace) pairs of which every object is present. "" means all namespaces.
         is_complete: Every kind is listed.
         is_live: The lists come from an API server, so none of them is partial, as that of an export may be.
-        server_profile, server_scheduler: The settings of the simulator that the state was read from, if any.
+        server_profile: The system and scheduler of the simulator that the state was read from, if any.
         server_options: Its other settings as `ServeOptions` keywords.
     """
 
@@ -38,10 +39,13 @@ class ClusterState:
     listed: Collection[tuple[str, str]] = ()
     is_complete: bool = False
     is_live: bool = False
-    server_profile: str = ""
-    server_scheduler: str = ""
+    server_profile: ProfileChoice | None = None
     server_options: JsonObject = field(default_factory=dict)
     scheduler_config: ConfigDocument | None = None
+
+    @property
+    def server_system(self) -> str | None:
+        return self.server_profile.system if self.server_profile else None
 
     @property
     def is_strict(self) -> bool:

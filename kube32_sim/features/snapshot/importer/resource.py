@@ -39,7 +39,8 @@ from kube32_sim.features.snapshot.importer.validation import (
     SkippedObjectError,
     ValidatedObject,
 )
-from kube32_sim.options import BASELINE, DEFAULT_LIMITS, DEFAULT_PROFILE
+from kube32_sim.options import BASELINE, DEFAULT_LIMITS
+from kube32_sim.options.profiles import ProfileChoice
 from kube32_sim.storage.gc_pause import pause_gc
 from kube32_sim.storage.objects import EncodedObject
 
@@ -144,7 +145,7 @@ class SnapshotResource:
         computed: Resources that the server derives from others, which are not imported.
         simulated_nodes: Names of the nodes that already have a simulated kubelet.
         fleet_nodes: Names of the nodes in `--nodes FILE`.
-        profile, firmware: Those of the server. Snapshots of a simulator with others are rejected.
+        profile, firmware: Those of the server. Snapshots of another system or firmware are rejected.
         keep_replica_sets: Do not transfer the pods of ReplicaSets to their Deployments.
     """
 
@@ -155,14 +156,15 @@ class SnapshotResource:
         computed: Collection[GroupResource],
         simulated_nodes: Collection[str] = (),
         max_bytes: int = DEFAULT_LIMITS.max_object_bytes,
-        profile: str = DEFAULT_PROFILE,
         *,
+        profile: ProfileChoice,
         firmware: str = BASELINE.name,
         fleet_nodes: Collection[str] = (),
         keep_replica_sets: bool = False,
     ) -> None:
         self._keep_replica_sets = keep_replica_sets
-        self._settings = {"profile": profile, "firmware": firmware}
+        self._settings = {"profile": profile.system, "firmware": firmware}
+        self._scheduler = profile.scheduler
         self._registry = registry
         self._run_exclusive = run_exclusive
         self._computed = frozenset(computed)
@@ -292,6 +294,11 @@ class SnapshotResource:
         if clock_notes:
             await self._registry.store.persist_time(self._registry.clock.now())
         result.notes = session.build_notes() + clock_notes + result.notes
+        if (saved := spec.get("scheduler")) and saved != self._scheduler:
+            result.notes.append(
+                f"the snapshot has the {saved} scheduler, but the server has the {self._scheduler} scheduler; "
+                f"to place pods by the same rules, start the server with --scheduler-profile {saved}"
+            )
         if request.dry_run:
             return _build_response(request.name, "Checked", result)
         if result.nodes:

@@ -247,7 +247,7 @@ INVALID_SPECS: list[tuple[JsonObject, str, str]] = [
     ({"objects": [{"apiVersion": "v1", "kind": "Pod"}]}, "spec.objects[0].metadata.name", "not set"),
     ({"objects": [with_kind("List", {"items": [3]})]}, "spec.objects[0].items[0]", "must be an object"),
     ({"objects": [named("v1", "Deployment", "x")]}, "spec.objects[0]", "no match"),
-    ({"pods": [pod("p")], "profile": "kestrel", "strict": True}, "spec.strict", "cannot be used with"),
+    ({"pods": [pod("p")], "profile": "kubernetes", "strict": True}, "spec.strict", "cannot be used with"),
     ({"objects": [sized_deployment("web", 2_000_000_000)]}, "spec.objects[0]", "a preview is limited to 5000"),
     ({"objects": [sized_deployment("web", 1) | {"spec": {}}]}, "spec.objects[0].spec.selector", "Required value"),
     (

@@ -100,7 +100,7 @@ async def test_preview_uses_the_controllers_of_the_server_with_any_scheduler(pro
 async def test_read_cluster_reports_server_profile_and_scheduler():
     async with Cluster(scheduler_profile="kestrel", nodes=0, clock="virtual") as cluster:
         state = await read_cluster(cluster.access)
-    assert (state.server_profile, state.server_scheduler) == ("kube32", "kestrel")
+    assert state.server_profile == ("kube32", "kestrel")
 
 
 def test_unusual_running_pod_counts_and_other_kinds_are_ignored(preview_files):

@@ -175,7 +175,7 @@ class Application:
         updated = [item for item in self._existing if item.manifest in workloads.values()]
         outcomes = [_summarize_update(cluster, item, placements) for item in updated]
         self._audit.report(take_census(cluster), _list_reported_pods(placements, outcomes))
-        if cluster.profile == KestrelAlgorithm.name:
+        if cluster.profile.scheduler == KestrelAlgorithm.name:
             await check_kestrel(cluster, placements)
         check_applied_objects(cluster, applier.applied, placements, [item.manifest for item in updated])
         check_placements(cluster, placements)

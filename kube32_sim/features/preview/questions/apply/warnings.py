@@ -39,7 +39,7 @@ async def check_kestrel(cluster: ClusterCopy, placements: Sequence[Placement]) -
         for item in placements
         if "DaemonSet/" not in item.pod.owner or not item.pod.obj["spec"].get("nodeName")
     ]
-    scheduler = await offload(create_dry_run, state, cluster.profile, pods)
+    scheduler = await offload(create_dry_run, state, cluster.profile.scheduler, pods)
     cluster.warnings.extend(scheduler.warnings)
     cluster.warnings.add(
         Kind.KESTREL_IGNORES,
@@ -160,7 +160,7 @@ def _check_boards(cluster: ClusterCopy, placements: Sequence[Placement]) -> None
     stuck = [item.pod.obj for item in placements if not item.would_run]
     started = [(item.node, item.pod.obj) for item in placements if item.would_run]
     from_server = {warning.get_field("text") for warning in cluster.warnings if warning.kind is Kind.SERVER}
-    for hint in collect_hints(cluster.state.nodes, stuck, cluster.state.server_profile, cluster.state.firmware):
+    for hint in collect_hints(cluster.state.nodes, stuck, cluster.state.server_system, cluster.state.firmware):
         if hint not in from_server:
             cluster.warnings.add(Kind.TOO_LARGE_FOR_BOARDS, map(get_namespaced_name, stuck), hint=hint)
     if not cluster.is_strict and not cluster.state.firmware.sets_overhead:

@@ -92,7 +92,7 @@ async def explain_placement(cluster: ClusterCopy, placement: Placement) -> Expla
     stored = cluster.store.get(PODS, candidate.key)
     # The pod is absent if admission denied it, or if it belongs to a hook that has been deleted again.
     if stored is None:
-        return Explanation(placement, cluster.profile, is_created=False)
+        return Explanation(placement, cluster.profile.scheduler, is_created=False)
     # The scheduler finds the claims that were generated for a pod through its status.
     claims = stored.get_object()["status"].get("resourceClaimStatuses")
     pod = {**candidate.obj, "status": {"resourceClaimStatuses": claims} if claims else {}}
@@ -100,16 +100,18 @@ async def explain_placement(cluster: ClusterCopy, placement: Placement) -> Expla
     state = replace(state, pods=[other for other in state.pods if get_namespaced_name(other) != candidate.key])
     # If the pod runs on a board, add its requests back to the free resources that the board reports.
     state = release_pods(state, [stored.get_object()])
-    scheduler = create_dry_run(state, cluster.profile, [replace(candidate, obj=pod)], strict=cluster.is_strict)
+    scheduler = create_dry_run(
+        state, cluster.profile.scheduler, [replace(candidate, obj=pod)], strict=cluster.is_strict
+    )
     cluster.warnings.extend(scheduler.warnings)
     if placement.would_run:
-        return Explanation(placement, cluster.profile, limits=tuple(iter_headroom(scheduler, pod)))
+        return Explanation(placement, cluster.profile.scheduler, limits=tuple(iter_headroom(scheduler, pod)))
     search = _ChangeSearch(cluster, state, scheduler, pod)
     changes = sorted(await search.find_single_changes(), key=lambda change: change.sort_key)
     pair = () if changes else await search.find_pair()
     if changes or pair:
         _check_other_replicas(cluster, pod)
-    return Explanation(placement, cluster.profile, changes=tuple(changes), change_pair=pair)
+    return Explanation(placement, cluster.profile.scheduler, changes=tuple(changes), change_pair=pair)
 
 
 def _check_other_replicas(cluster: ClusterCopy, pod: JsonObject) -> None:

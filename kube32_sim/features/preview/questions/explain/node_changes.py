@@ -16,7 +16,6 @@ from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
 from kube32_sim.features.preview.questions.explain.pod_changes import ProposedChange, propose_pod_changes
 from kube32_sim.features.preview.scheduling.boards import find_node_type
 from kube32_sim.features.preview.scheduling.dry_run import BoundPod, DryRunScheduler
-from kube32_sim.features.preview.scheduling.profiles import DEFAULT_PROFILE
 from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.kestrel.filters import evaluate_node, find_static_rejection_reason
 from kube32_sim.kubelet.node_types import detect_node_type, load_board_types, load_machine_types
@@ -163,7 +162,7 @@ def propose_node_additions(
 
     state = cluster.state
     boards = {} if scheduler.is_upstream and not any(map(reports_free_resources, state.nodes)) else load_board_types()
-    node_types = {**boards, **({} if cluster.profile == DEFAULT_PROFILE else load_machine_types())}
+    node_types = {**boards, **({} if cluster.profile.scheduler == "kube32" else load_machine_types())}
     known = (*map(detect_node_type, state.nodes), *state.board_types)
     node_types |= {board.name: replace(board, control_plane=False) for board in known if board and board.definition}
     zones = sorted({get_labels(node).get(ZONE_LABEL, "") for node in state.nodes} - {""})[:_MAX_ZONES]

@@ -203,7 +203,7 @@ class CapacityAnalysis:
             return await self._create(counts)
 
     def _create_planner(self) -> CapacityPlanner:
-        return CapacityPlanner(self._state, self._templates, self._cluster.profile, self._progress)
+        return CapacityPlanner(self._state, self._templates, self._cluster.profile.scheduler, self._progress)
 
     async def estimate(self, *, mix: bool) -> tuple[CapacityEstimate, CapacityPlanner]:
         """Return the estimate, and a planner that holds its pods. Several workloads imply `mix`."""

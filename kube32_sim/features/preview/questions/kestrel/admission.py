@@ -21,7 +21,7 @@ from kube32_sim.apiserver.admission.plugins import AdmissionConfig, build_chain
 from kube32_sim.client.manifests import Manifest
 from kube32_sim.features.preview.cluster_copy.admission import list_restricting_annotations
 from kube32_sim.features.preview.results import CandidatePod, PreviewError
-from kube32_sim.features.preview.scheduling.profiles import DEFAULT_PROFILE, select_cluster_profile
+from kube32_sim.features.preview.scheduling.profiles import choose_preview_profile
 from kube32_sim.features.preview.source.decoding import POD, decode_strictly, select_pod_strategy, strip_server_fields
 from kube32_sim.features.preview.source.kinds import CLUSTER_SCOPED_KINDS, DYNAMIC_ADMISSION_KINDS, SCHEDULING_KINDS
 from kube32_sim.features.preview.source.references import iter_references
@@ -72,7 +72,7 @@ def admit_pods(
         return None
     if any(needs_scheduling(pod, schedules_all_pods=True) or is_terminating(pod) for pod in state.pods):
         return None
-    lenient = select_cluster_profile(state, KestrelAlgorithm.name) == DEFAULT_PROFILE
+    lenient = not choose_preview_profile(state, KestrelAlgorithm.name).is_upstream
     # Admit the pods without the ServiceAccount plugin, because it changes nothing that the scheduler reads.
     config = config or AdmissionConfig(board_annotations=lenient)
     config = replace(config, plugins=config.plugins - {"ServiceAccount"})
