@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import logging
+from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 from kube32_sim.options import BASELINE, Firmware, OptionError
@@ -37,7 +38,8 @@ def create_algorithm(
 ) -> SchedulingAlgorithm:
     """Create an algorithm. `document` is a `--scheduler-config`, whose warnings are logged."""
     if document is None:
-        return Kube32Algorithm(firmware) if name == Kube32Algorithm.name else load_algorithm(name)()
+        create: Callable[..., SchedulingAlgorithm] = load_algorithm(name)
+        return create() if name == "kubernetes" else create(firmware)
     # A late import saves about 7 ms for clusters with another scheduler.
     from kube32_sim.scheduler.kubernetes.algorithm import KubernetesAlgorithm
 

@@ -101,16 +101,22 @@ class NodeInfo:
 
     Attributes:
         constant_indexes: The positions in `Amounts` of the resources from which even a board subtracts no pods.
+        changed_pods: The reported usage of the pods that have changed or left since the report included them, by key.
     """
 
     node: Node
     revision: int = 0
     reports_free_resources: bool = False
     constant_indexes: tuple[int, ...] = ()
+    changed_pods: dict[str, Amounts] = field(default_factory=dict)
 
     def accounts_for(self, pod: PodInfo) -> bool:
         """Return whether the pod's usage is already subtracted from the allocatable amounts that the node reported."""
         return self.reports_free_resources and not pod.unsettled and pod.revision <= self.revision
+
+    def is_edit_of(self, old: NodeInfo) -> bool:
+        """Return whether this later revision changes labels or taints but no amounts, and so is not a new report."""
+        return self.revision > old.revision and self.node.free == old.node.free and self.node != old.node
 
     def get_reported_usage(self, pod: PodInfo) -> Amounts:
         """Return the amounts that the node has subtracted for a pod that it accounts for."""
@@ -130,6 +136,8 @@ class ResourceModel:
         schedules_all_pods: Schedule pods regardless of their `spec.schedulerName` and `spec.schedulingGates`.
         scheduler_names: Otherwise, the values of `spec.schedulerName` to schedule.
         capacity_is_allocatable: Scores are relative to allocatable, so crediting a pod also raises the capacity.
+        remembers_reported_pods: Keep crediting a pod that changes or leaves, until its board reports again. Otherwise
+            the board looks fuller than it is for that long, and a preemption would evict more pods than it needs.
         load_order: Sort key that recovers the binding order of stored pods, if the order matters.
         related_kinds: The kinds besides Node and Pod that the algorithm reads.
         constant_resources: The resources from which no node is taken to subtract its pods. A node's annotations
@@ -143,6 +151,7 @@ class ResourceModel:
     schedules_all_pods: bool = False
     scheduler_names: frozenset[str] = SCHEDULER_NAMES
     capacity_is_allocatable: bool = False
+    remembers_reported_pods: bool = False
     load_order: Callable[[JsonObject], tuple[str, str]] | None = None
     related_kinds: Mapping[GroupResource, str] = field(default_factory=dict)
     constant_resources: tuple[str, ...] = ()
@@ -274,7 +283,8 @@ class SchedulerCache:
                 self.put_node(stored.get_object(), stored.revision)
             else:
                 info.revision = stored.revision
-                if stored.key in self._outdated:
+                if stored.key in self._outdated or info.changed_pods:
+                    info.changed_pods = {}
                     self._rebuild_node_entry(info)
         else:
             kind = self.model.related_kinds[stored.group_resource]
@@ -306,7 +316,11 @@ class SchedulerCache:
     def put_node(self, obj: JsonObject, revision: int) -> None:
         constant = (*self.model.constant_resources, *list_constant_resources(obj))
         indexes = tuple(index for index, name in enumerate(self.model.resources) if name in constant)
-        self.set_node(NodeInfo(self.model.read_node(obj), revision, reports_free_resources(obj), indexes))
+        info = NodeInfo(self.model.read_node(obj), revision, reports_free_resources(obj), indexes)
+        old = self._nodes.get(info.node.name)
+        if self.model.remembers_reported_pods and old is not None and info.is_edit_of(old):
+            info = replace(info, revision=old.revision, changed_pods=old.changed_pods)
+        self.set_node(info)
 
     def set_node(self, info: NodeInfo) -> None:
         """Add or replace a node, given its `NodeInfo`."""
@@ -356,7 +370,7 @@ class SchedulerCache:
         """Rebuild a node's table entry from its report and its pods."""
         node = info.node
         before = self.table.position
-        credits = []
+        credits = list(info.changed_pods.values())
         uncountable = []
         self._outdated.discard(node.name)
         for pod in self._assigned.get(node.name, {}).values():
@@ -484,6 +498,10 @@ class SchedulerCache:
         """
         if pod.requirements.uncountable_field:
             self._rebuild_node_entry(info)
+        elif info.accounts_for(pod) and sign < 0 and self.model.remembers_reported_pods:
+            info.changed_pods[pod.key] = info.get_reported_usage(pod)
+        elif info.accounts_for(pod) and pod.key in info.changed_pods:
+            del info.changed_pods[pod.key]  # A rollback has restored the pod, which still has its credit.
         elif info.accounts_for(pod):
             node = self.table.nodes[info.node.name]
             usage = info.get_reported_usage(pod)

@@ -2,15 +2,19 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
+from kube32_sim.apis.core.node_state import MEMORY_RESOURCES
 from kube32_sim.apis.core.pod import REQUIRED
 from kube32_sim.kestrel.bindings import get_eviction_sort_key
-from kube32_sim.kestrel.models import NODE, ZONE, Node, PodSpec
+from kube32_sim.kestrel.models import NODE, ZONE, Node, PodSpec, Term
 from kube32_sim.kestrel.preemption import PreemptionEvaluator
 from kube32_sim.kestrel.specs import TAINT_EFFECTS
+from kube32_sim.options import BASELINE, Firmware
 from kube32_sim.scheduler.cache import HOSTNAME_LABEL, ZONE_LABEL, PodInfo, SchedulerCache
 from kube32_sim.scheduler.interface import Nomination
 from kube32_sim.scheduler.kestrel.model import MODEL
-from kube32_sim.scheduler.kestrel.translation.affinity import NAMESPACE
+from kube32_sim.scheduler.kestrel.translation.affinity import NAMED_UNIT, NAMESPACE
 from kube32_sim.scheduler.policy_algorithm import PolicyAlgorithm
 
 _REQUIRED_TERMS = {REQUIRED: {"labelSelector": {"matchLabels": None}, "namespaces": None, "topologyKey": None}}
@@ -24,11 +28,11 @@ class KestrelAlgorithm(PolicyAlgorithm):
     """Selects the least allocated node that passes Kestrel's filters, and preempts pods if there is none."""
 
     name = "kestrel"
-    model = MODEL
     honored_fields = _HONORED_FIELDS
     honored_taint_effects = TAINT_EFFECTS
 
-    def __init__(self) -> None:
+    def __init__(self, firmware: Firmware = BASELINE) -> None:
+        self.model = replace(MODEL, constant_resources=MEMORY_RESOURCES if firmware.has_constant_memory else ())
         super().__init__()
         self._preemption = PreemptionEvaluator(self.cache.bindings, self.cache.picker)
 
@@ -39,6 +43,9 @@ class KestrelAlgorithm(PolicyAlgorithm):
         """Return the node whose most important victim has the lowest priority, and then the fewest victims."""
         if not spec.preempts or min(self.cache.priorities, default=spec.priority) >= spec.priority:
             return None
+        # The filters only count buses, but a pod that names bus 0 gains nothing if the holder of bus 1 is evicted.
+        rivals = (Term((label,), NODE) for label in spec.labels if label[0].startswith(NAMED_UNIT))
+        spec = replace(spec, anti_terms=(*spec.anti_terms, *rivals))
         if nominated is not None and self._fits_after_termination(spec, nominated):
             return nominated.name, ()  # The earlier victims are still terminating, so evict no others.
         found = self._preemption.find_preemption(self.cache.new_pod(spec))

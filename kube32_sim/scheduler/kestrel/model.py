@@ -5,14 +5,14 @@ from __future__ import annotations
 from dataclasses import replace
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.core.pod.requests import compute_effective_pod_requests
 from kube32_sim.kestrel.models import Node
 from kube32_sim.kestrel.policies import KESTREL
 from kube32_sim.scheduler.cache import PodInfo, PodRequirements, ResourceModel
 from kube32_sim.scheduler.kestrel.translation.affinity import (
-    build_labels_with_namespace,
+    build_pod_labels,
 )
 from kube32_sim.scheduler.kestrel.translation.objects import (
+    FITTED_RESOURCES,
     get_binding_sort_key,
     translate_node,
     translate_pod,
@@ -21,7 +21,6 @@ from kube32_sim.scheduler.kestrel.translation.objects import (
 from kube32_sim.scheduler.kestrel.translation.resources import (
     RESOURCES,
 )
-from kube32_sim.scheduler.kube32.model import get_container_memory
 
 
 def _read_node(obj: JsonObject) -> Node:
@@ -34,12 +33,12 @@ def _read_node(obj: JsonObject) -> Node:
 def _read_pod(pod: JsonObject, previous: PodInfo | None) -> PodRequirements:
     if previous is not None and _can_reuse_requirements(previous, pod):
         old = previous.requirements
-        labels = build_labels_with_namespace(pod)
+        labels = build_pod_labels(pod)
         return old if old.spec.labels == labels else replace(old, spec=replace(old.spec, labels=labels))
     result = translate_pod(pod)
     return PodRequirements(
         result.spec,
-        usage=(0, compute_effective_pod_requests(pod["spec"], get_container_memory).get("memory", 0)),
+        usage=result.usage,
         unsupported_reason="; ".join(map(str, validate_new_pod(pod, result))),
         uncountable_field=result.accounting_problems[0].field if result.accounting_problems else "",
         unsupported_terms=result.unsupported_terms,
@@ -63,5 +62,11 @@ def _can_reuse_requirements(previous: PodInfo, pod: JsonObject) -> bool:
 
 
 MODEL = ResourceModel(
-    KESTREL, RESOURCES, _read_node, _read_pod, capacity_is_allocatable=True, load_order=get_binding_sort_key
+    replace(KESTREL, fitted=FITTED_RESOURCES, scored=RESOURCES),
+    FITTED_RESOURCES,
+    _read_node,
+    _read_pod,
+    capacity_is_allocatable=True,
+    remembers_reported_pods=True,
+    load_order=get_binding_sort_key,
 )

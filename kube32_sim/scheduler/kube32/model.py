@@ -20,6 +20,7 @@ from kube32_sim.scheduler.cache import PodInfo, PodRequirements, ResourceModel
 
 _PREFIX = "esp32.io/"
 _ALIAS_PREFIX = "esp.io/"
+HARDWARE_PREFIXES = (_PREFIX, _ALIAS_PREFIX, "hardware.kube32.io/")  # of all claims, whether counted or not
 UNSCHEDULABLE = "node(s) were unschedulable"
 NOT_READY = "node(s) were not ready"
 NAMED_BUSES = {prefix: name for prefix, name in UNIT_PREFIXES.items() if PERIPHERALS[name].layout == "bus"}
@@ -47,10 +48,19 @@ def compute_pod_request(spec: JsonObject, node_name: str = "", *, firmware: Firm
     bus, such as `esp32.io/i2c-bus-0`, counts as one bus regardless of its quantity. `node_name` restricts the pod to
     one node; `spec.nodeName` does not, because it only records a binding.
     """
-    resources = [container.get("resources") or {} for container in spec.get("containers") or ()]
-    declared = [entry.get("requests") or entry.get("limits") or {} for entry in resources]
-    relevant = declared, spec.get("overhead"), spec.get("nodeSelector")
+    relevant = _list_declared(spec), spec.get("overhead"), spec.get("nodeSelector")
     return _decode_request(orjson.dumps(relevant), node_name, firmware)
+
+
+def list_named_units(spec: JsonObject) -> set[str]:
+    """Return the specific pins, channels and buses that a pod spec requests, such as `esp32.io/i2c-bus-0`."""
+    names = (name.replace(_ALIAS_PREFIX, _PREFIX) for quantities in _list_declared(spec) for name in quantities)
+    return {name for name in names if name.startswith(tuple(UNIT_PREFIXES))}
+
+
+def _list_declared(spec: JsonObject) -> list[JsonObject]:
+    resources = [container.get("resources") or {} for container in spec.get("containers") or ()]
+    return [entry.get("requests") or entry.get("limits") or {} for entry in resources]
 
 
 @lru_cache(maxsize=4096)

@@ -53,7 +53,7 @@ def test_node_translation_keeps_zone_labels_hard_taints_and_allocatable():
     )
     assert (result.name, result.zone, result.labels) == ("n", "z", labels)
     assert result.taints == (Taint("a", "", "NoSchedule"), Taint("c", "v", "NoExecute"))
-    assert result.free == result.capacity == (3920, 7 * GIB)
+    assert result.free == result.capacity == (3920, 7 * GIB, 0, 0, 0, 0, 0, 0, 0)
 
 
 @pytest.mark.parametrize(
@@ -68,7 +68,7 @@ def test_node_translation_keeps_zone_labels_hard_taints_and_allocatable():
     ],
 )
 def test_allocatable_falls_back_to_capacity_then_zero(allocatable, capacity, expected):
-    assert translate_valid_node(node_to_translate(allocatable, capacity)).free == expected
+    assert translate_valid_node(node_to_translate(allocatable, capacity)).free[:2] == expected
 
 
 def test_cordoned_node_gets_unschedulable_taint():
@@ -98,7 +98,7 @@ def test_invalid_node_errors_name_node_and_field():
 
 
 def requested_amounts(*containers, **spec):
-    return translate_pod(pod_to_translate(*containers, **spec)).spec.request.amounts
+    return translate_pod(pod_to_translate(*containers, **spec)).spec.request.amounts[:2]
 
 
 def test_container_requests_are_summed():
@@ -155,7 +155,7 @@ def test_resizing_pod_uses_largest_feasible_request(resources, allocated, condit
         status["allocatedResources"] = allocated
     conditions = [{"type": "PodResizePending", "reason": condition}] if condition else []
     resized["status"] = {"containerStatuses": [status], "conditions": conditions}
-    assert translate_pod(resized).spec.request.amounts == (expected, 0)
+    assert translate_pod(resized).spec.request.amounts[:2] == (expected, 0)
 
 
 def test_pod_translation_keeps_selector_tolerations_and_priority():

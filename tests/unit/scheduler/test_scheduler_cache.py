@@ -251,6 +251,8 @@ def test_kestrel_adds_reported_pods_to_capacity_once_node_is_a_board():
     cache.put_node(stored_node("n", allocatable={"memory": "4Gi", "esp32.io/gpio": "10"}), 2)
     assert cache.table.nodes["n"].capacity[1] == 5 * 1024**3
     cache.drop_pod("default/a")
+    assert cache.table.nodes["n"].capacity[1] == 5 * 1024**3
+    cache.put_node(stored_node("n", allocatable={"memory": "4Gi", "esp32.io/gpio": "10"}), 3)
     assert cache.table.nodes["n"].capacity[1] == 4 * 1024**3
 
 

@@ -8,16 +8,19 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 
 from kube32_sim.apimachinery.leniency import UNKNOWN_SUFFIX_MSG
+from kube32_sim.apimachinery.meta import get_name
 from kube32_sim.apimachinery.quantity import QuantityError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.terminal import format_names, format_noun_and_names
+from kube32_sim.apis.core.node_state import list_constant_resources, reports_free_resources
 from kube32_sim.apis.core.pod.state import is_finished
 from kube32_sim.features.preview.results import CandidatePod, PreviewError
-from kube32_sim.features.preview.scheduling.boards import release_pods
+from kube32_sim.features.preview.scheduling.boards import get_revision, is_running
 from kube32_sim.features.preview.scheduling.dry_run import BoundPod, DryRunScheduler
 from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.features.preview.warnings import Kind, Warnings
-from kube32_sim.kestrel.models import NODE, ZONE, Node
+from kube32_sim.kestrel.models import NODE, ZONE, Amounts, Node
+from kube32_sim.options import KubeletRules
 from kube32_sim.scheduler.cache import (
     HOSTNAME_LABEL,
     UNCOUNTABLE_REASON,
@@ -29,6 +32,7 @@ from kube32_sim.scheduler.cache import (
 from kube32_sim.scheduler.kestrel.algorithm import KestrelAlgorithm
 from kube32_sim.scheduler.kestrel.translation.affinity import format_namespaced_name
 from kube32_sim.scheduler.kestrel.translation.objects import (
+    FITTED_RESOURCES,
     PodTranslation,
     Translator,
     get_binding_sort_key,
@@ -65,8 +69,6 @@ def load_kestrel(state: ClusterState, candidates: Sequence[CandidatePod], transl
     )
     if unreadable := [text for text in invalid if text.endswith(UNKNOWN_SUFFIX_MSG) and " (Node " in text]:
         raise PreviewError("\n".join(unreadable))
-    if not translator.releases_pods:
-        state = release_pods(state, state.pods)
     translated_nodes = [translator.translate_node(node) for node in state.nodes]
     new = [_translate_candidate(pod, translator) for pod in candidates]
     bound_objects = (
@@ -85,7 +87,9 @@ def load_kestrel(state: ClusterState, candidates: Sequence[CandidatePod], transl
     lines += _validate_topology(state.nodes, users)
     if lines:
         raise PreviewError("\n".join(dict.fromkeys(lines)))
+    boards = {get_name(node): node for node in state.nodes if reports_free_resources(node)}
     nodes = {node.name: node for node, _ in translated_nodes}
+    _credit_reported_pods(nodes, boards, bound)
     warnings = Warnings()
     _check_nodes(state.nodes, nodes.values(), NODE in users, warnings)
     for pod in new:
@@ -111,7 +115,24 @@ def load_kestrel(state: ClusterState, candidates: Sequence[CandidatePod], transl
     for node in nodes.values():
         algorithm.cache.set_node(NodeInfo(node))
     existing = list(_assume_bound_pods(algorithm.cache, bound, state.nodes))
-    return DryRunScheduler(algorithm, warnings, lambda: existing, kubelet_nodes={})
+    rules = KubeletRules(loads_modules=state.is_strict, firmware=state.firmware)
+    return DryRunScheduler(algorithm, warnings, lambda: existing, boards, rules=rules)
+
+
+def _credit_reported_pods(
+    nodes: dict[str, Node], boards: Mapping[str, JsonObject], bound: Iterable[TranslatedPod]
+) -> None:
+    """Add to `nodes` the requests that the boards have already subtracted, as a running scheduler's cache does."""
+    usages: dict[str, list[Amounts]] = {}
+    for pod in bound:
+        name = pod.obj["spec"]["nodeName"]
+        if name in boards and is_running(pod.obj) and get_revision(pod.obj) <= get_revision(boards[name]):
+            usages.setdefault(name, []).append(pod.translation.usage)
+    for name, usage in usages.items():
+        constant = list_constant_resources(boards[name])
+        columns = zip(FITTED_RESOURCES, nodes[name].free, *usage, strict=True)
+        total = tuple(free if resource in constant else free + sum(used) for resource, free, *used in columns)
+        nodes[name] = replace(nodes[name], capacity=total, free=total)
 
 
 def check_pod_limits(nodes: Iterable[JsonObject], cache: SchedulerCache, warnings: Warnings) -> None:

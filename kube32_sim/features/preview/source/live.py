@@ -10,7 +10,6 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.registry.registry import Registry
 from kube32_sim.client import BLOBS
 from kube32_sim.client.manifests import Manifest
-from kube32_sim.features.preview.scheduling.boards import copy_nodes_without_pods
 from kube32_sim.features.preview.source.kinds import HINT_KINDS
 from kube32_sim.features.preview.source.reading import (
     ListRequest,
@@ -88,17 +87,11 @@ class CapturedState:
 
 
 class TranslationCache(Translator):
-    """A translator that caches Kestrel translations of stored nodes and pods between previews.
-
-    In `nodes`, boards report their resources as if no pods were running.
-    """
-
-    releases_pods = True
+    """A translator that caches Kestrel translations of stored nodes and pods between previews."""
 
     def __init__(self) -> None:
         self._pods: dict[str, tuple[int, JsonObject]] = {}
         self._nodes: dict[str, tuple[int, JsonObject]] = {}
-        self._empty_nodes: dict[str, tuple[tuple[int, ...], JsonObject]] = {}
         self._pod_translations: dict[int, PodTranslation] = {}
         self._node_translations: dict[int, tuple[Node, list[FieldProblem]]] = {}
         self.pods: list[JsonObject] = []
@@ -109,32 +102,16 @@ class TranslationCache(Translator):
         self._pods = _decode_changed(captured.pods, self._pods)
         self._nodes = _decode_changed(captured.nodes, self._nodes)
         self.pods = [obj for _, obj in self._pods.values()]
-        self.nodes = self._release_pods([obj for _, obj in self._nodes.values()])
+        self.nodes = [obj for _, obj in self._nodes.values()]
         live_ids = {id(obj) for obj in (*self.pods, *self.nodes)}
         self._pod_translations = {key: value for key, value in self._pod_translations.items() if key in live_ids}
         self._node_translations = {key: value for key, value in self._node_translations.items() if key in live_ids}
-
-    def _release_pods(self, nodes: list[JsonObject]) -> list[JsonObject]:
-        pods_by_node: dict[str, list[JsonObject]] = {}
-        for pod in self.pods:
-            pods_by_node.setdefault(pod["spec"].get("nodeName", ""), []).append(pod)
-        empty_nodes: dict[str, tuple[tuple[int, ...], JsonObject]] = {}
-        for node in nodes:
-            name = node["metadata"]["name"]
-            pods = pods_by_node.get(name, [])
-            input_ids = (id(node), *map(id, pods))
-            cached = self._empty_nodes.get(name)
-            if cached is None or cached[0] != input_ids:
-                cached = input_ids, copy_nodes_without_pods([node], pods)[0]
-            empty_nodes[name] = cached
-        self._empty_nodes = empty_nodes
-        return [node for _, node in empty_nodes.values()]
 
     def translate_node(self, obj: JsonObject) -> tuple[Node, list[FieldProblem]]:
         translation = self._node_translations.get(id(obj))
         if translation is None:
             translation = translate_node(obj)
-            if obj is self._empty_nodes.get(obj["metadata"]["name"], ((), None))[1]:
+            if obj is self._nodes.get(obj["metadata"]["name"], (0, None))[1]:
                 self._node_translations[id(obj)] = translation
         return translation
 

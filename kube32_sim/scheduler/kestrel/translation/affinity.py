@@ -15,9 +15,11 @@ from kube32_sim.apis.core.pod import PREFERRED, REQUIRED
 from kube32_sim.kestrel.models import NODE, ZONE, Labels, Term
 from kube32_sim.scheduler.cache import HOSTNAME_LABEL, ZONE_LABEL
 from kube32_sim.scheduler.kestrel.translation.unsupported import FieldProblem, build_unsupported_problem
+from kube32_sim.scheduler.kube32.model import list_named_units
 
 TOPOLOGY_KEYS = {HOSTNAME_LABEL: NODE, ZONE_LABEL: ZONE}
 NAMESPACE = ""  # key of the namespace pseudo-label; real label keys are never empty
+NAMED_UNIT = "unit:"  # starts the pseudo-label of a pin or bus that a pod names; real label keys have no colon
 MATCH_NOTHING: Labels = ((NAMESPACE, ""),)  # no namespace has an empty name
 
 
@@ -49,9 +51,10 @@ def format_namespaced_name(pod: JsonObject) -> str:
     return f"{get_namespace(pod)}/{pod['metadata']['name']}"
 
 
-def build_labels_with_namespace(pod: JsonObject) -> Labels:
-    """Return the pod's sorted labels, including the namespace pseudo-label."""
-    return tuple(sorted({**(pod["metadata"].get("labels") or {}), NAMESPACE: get_namespace(pod)}.items()))
+def build_pod_labels(pod: JsonObject) -> Labels:
+    """Return the pod's sorted labels, including pseudo-labels for its namespace and the pins and buses it names."""
+    units = {NAMED_UNIT + name: "" for name in list_named_units(pod["spec"])}
+    return tuple(sorted({**(pod["metadata"].get("labels") or {}), **units, NAMESPACE: get_namespace(pod)}.items()))
 
 
 def parse_required_terms(pod: JsonObject, kind: str) -> tuple[ParsedTerm, ...]:

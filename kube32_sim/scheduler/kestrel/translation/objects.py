@@ -7,12 +7,13 @@ from dataclasses import dataclass
 
 from kube32_sim.apimachinery.quantity import QuantityError
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.kestrel.models import Node, PodSpec, Request, Taint, Term, Toleration, build_request
+from kube32_sim.apis.core.pod.requests import compute_effective_pod_requests
+from kube32_sim.kestrel.models import Amounts, Node, PodSpec, Request, Taint, Term, Toleration, build_request
 from kube32_sim.kestrel.specs import TAINT_EFFECTS
 from kube32_sim.scheduler.cache import ZONE_LABEL
 from kube32_sim.scheduler.kestrel.translation.affinity import (
     ParsedTerm,
-    build_labels_with_namespace,
+    build_pod_labels,
     check_preferred_terms,
     format_namespaced_name,
     parse_required_terms,
@@ -32,7 +33,10 @@ from kube32_sim.scheduler.kestrel.translation.unsupported import (
     check_pod_spec,
     find_pinned_node,
 )
+from kube32_sim.scheduler.kube32.model import KUBE32, compute_pod_request, get_container_memory, read_node
 
+FITTED_RESOURCES = ("cpu", *KUBE32.fitted)
+"""The order of all amounts. CPU and memory are read as in Kubernetes, and the hardware after them as in kube32."""
 UNSCHEDULABLE = Taint("node.kubernetes.io/unschedulable", "", "NoSchedule")
 """kube-scheduler treats `spec.unschedulable` as this taint, so a pod can tolerate it."""
 PREFER_NO_SCHEDULE = "PreferNoSchedule"
@@ -40,13 +44,7 @@ NO_TIMESTAMP = "~"  # sorts after every timestamp, so a pod without one counts a
 
 
 class Translator:
-    """Converter of Nodes and Pods to Kestrel's model. This base class does not cache its results.
-
-    Attributes:
-        releases_pods: The usage of running pods was already added back to the boards' reports.
-    """
-
-    releases_pods = False
+    """Converter of Nodes and Pods to Kestrel's model. This base class does not cache its results."""
 
     def translate_node(self, obj: JsonObject) -> tuple[Node, list[FieldProblem]]:
         return translate_node(obj)
@@ -67,6 +65,7 @@ def translate_node(node: JsonObject) -> tuple[Node, list[FieldProblem]]:
     taints = _parse_taints(node)
     problems = list(_validate_node(node))
     amounts = (0, 0) if problems else get_node_allocatable(node)
+    amounts += read_node(node).free[1:]
     hard_taints = tuple(taint for taint in taints if taint.effect in TAINT_EFFECTS)
     if (node.get("spec") or {}).get("unschedulable") and UNSCHEDULABLE not in hard_taints:
         hard_taints = (UNSCHEDULABLE, *hard_taints)
@@ -99,6 +98,7 @@ class PodTranslation:
 
     Attributes:
         spec: The supported part of the pod.
+        usage: The part of its requests that a board deducts from its report while the pod runs.
         accounting_problems: Problems that make the pod's usage or priority unknown.
         placement_problems: Problems that matter only when the pod is scheduled.
         unsupported_terms: Anti-affinity terms that are missing from `spec`.
@@ -106,6 +106,7 @@ class PodTranslation:
     """
 
     spec: PodSpec
+    usage: Amounts
     accounting_problems: tuple[FieldProblem, ...]
     placement_problems: tuple[FieldProblem, ...]
     unsupported_terms: tuple[ParsedTerm, ...]
@@ -130,7 +131,7 @@ def translate_pod(pod: JsonObject) -> PodTranslation:
     record = PodSpec(
         _translate_request(spec, amounts),
         spec.get("priority") or 0,
-        build_labels_with_namespace(pod),
+        build_pod_labels(pod),
         tuple(parsed.term for parsed in affinity if parsed.term is not None),
         tuple(parsed.term for parsed in anti if parsed.term is not None),
         spec.get("preemptionPolicy") != "Never",
@@ -138,8 +139,10 @@ def translate_pod(pod: JsonObject) -> PodTranslation:
     placement_problems = [*check_pod_spec(spec), *check_preferred_terms(pod)]
     placement_problems += [problem for parsed in (*affinity, *anti) for problem in parsed.problems]
     unsupported_terms = tuple(parsed for parsed in anti if parsed.term is None)
+    memory = compute_effective_pod_requests(spec, get_container_memory).get("memory", 0)
     return PodTranslation(
         record,
+        (0, memory, *record.request.amounts[len(RESOURCES) :]),
         tuple(accounting_problems),
         tuple(placement_problems),
         unsupported_terms,
@@ -167,7 +170,13 @@ def get_binding_sort_key(pod: JsonObject) -> tuple[str, str]:
 def _translate_request(spec: JsonObject, amounts: tuple[int, ...]) -> Request:
     selector = tuple(sorted((spec.get("nodeSelector") or {}).items()))
     tolerated = tuple(translate_tolerations(spec.get("tolerations") or ()))
-    return build_request(amounts, selector, tolerated)._replace(node_name=find_pinned_node(spec))
+    board = compute_pod_request(spec)
+    # kube32's amounts start with memory, which `amounts` already has. The CPU moves the others up by one position.
+    hardware = (
+        check._replace(resource_index=check.resource_index + 1) for check in board.checks if check.resource_index
+    )
+    checks = (*build_request(amounts).checks, *hardware)
+    return Request(amounts + board.amounts[1:], checks, selector, tolerated, find_pinned_node(spec))
 
 
 def translate_tolerations(items: Iterable[JsonObject]) -> Iterator[Toleration]:

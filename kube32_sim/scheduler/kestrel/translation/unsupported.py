@@ -12,6 +12,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod import PREFERRED, REQUIRED
 from kube32_sim.apis.core.pod.state import SCHEDULER_NAMES
 from kube32_sim.scheduler.kestrel.translation.resources import RESOURCES, iter_requests
+from kube32_sim.scheduler.kube32.model import HARDWARE_PREFIXES
 
 
 class FieldProblem(NamedTuple):
@@ -109,8 +110,8 @@ def _check_tolerations(spec: JsonObject) -> Iterator[FieldProblem]:
 
 def _check_containers(spec: JsonObject) -> Iterator[FieldProblem]:
     for field, name, amount in iter_requests(spec):
-        if name not in RESOURCES and str(amount) != "0":
-            yield build_unsupported_problem(field, "supports only cpu and memory")
+        if name not in RESOURCES and not name.startswith(HARDWARE_PREFIXES) and str(amount) != "0":
+            yield build_unsupported_problem(field, "supports only cpu, memory and the boards' hardware")
     for kind in ("containers", "initContainers"):
         for index, container in enumerate(spec.get(kind) or ()):
             for port_index, port in enumerate(container.get("ports") or ()):

@@ -100,14 +100,18 @@ UNSUPPORTED_CASES = [
     (
         {"containers": [container(), container({"nvidia.com/gpu": "1"})]},
         "spec.containers[1].resources.requests[nvidia.com/gpu]",
-        "supports only cpu and memory",
+        "supports only cpu, memory and the boards' hardware",
     ),
     (
         {"initContainers": [container(limits={"ephemeral-storage": "1Gi"})]},
         "spec.initContainers[0].resources.limits[ephemeral-storage]",
-        "supports only cpu and memory",
+        "supports only cpu, memory and the boards' hardware",
     ),
-    ({"overhead": {"hugepages-2Mi": "2Mi"}}, "spec.overhead[hugepages-2Mi]", "supports only cpu and memory"),
+    (
+        {"overhead": {"hugepages-2Mi": "2Mi"}},
+        "spec.overhead[hugepages-2Mi]",
+        "supports only cpu, memory and the boards' hardware",
+    ),
     (
         {"containers": [container(ports=[{"containerPort": 80}, {"containerPort": 81, "hostPort": 81}])]},
         "spec.containers[0].ports[1].hostPort",

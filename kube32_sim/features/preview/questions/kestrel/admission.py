@@ -31,6 +31,8 @@ from kube32_sim.features.preview.warnings import Kind, Warnings
 from kube32_sim.kubelet.linux.images import check_image_name
 from kube32_sim.scheduler.cache import needs_scheduling
 from kube32_sim.scheduler.kestrel.algorithm import KestrelAlgorithm
+from kube32_sim.scheduler.kestrel.translation.resources import iter_requests
+from kube32_sim.scheduler.kube32.model import HARDWARE_PREFIXES
 
 _KINDS_BY_RESOURCE = {group_resource: kind for kind, group_resource in SCHEDULING_KINDS.items()}
 _SIMULATED_ANNOTATIONS = ("helm.sh/hook", "argocd.argoproj.io/hook", "sim.kube32.io/")
@@ -149,6 +151,8 @@ def _needs_simulation(pod: JsonObject) -> bool:
     return (
         any(key.startswith(_SIMULATED_ANNOTATIONS) for key in get_annotations(pod))
         or any(check_image_name(container.get("image", "")) for container in containers)
+        # Only a board's kubelet can tell whether a particular pin or bus is free.
+        or any(name.startswith(HARDWARE_PREFIXES) for _, name, _ in iter_requests(spec))
         or any(spec.get(field) for field in _SIMULATED_FIELDS)
         or any("ephemeral" in volume or "persistentVolumeClaim" in volume for volume in spec.get("volumes") or ())
     )

@@ -1,0 +1,114 @@
+"""Test how Kestrel fits the PSRAM, pins and buses of simulated boards, in a cluster and in previews."""
+
+from __future__ import annotations
+
+import pytest
+
+from kube32_sim import Cluster
+from kube32_sim.apimachinery.meta import find_condition, get_name
+from tests.integration.features.preview.exports import write_export
+from tests.support.objects import container, named_pod
+from tests.support.servers import CLONE
+
+GPIO = "esp32.io/gpio"
+BUS_0 = "esp32.io/i2c-bus-0"
+URGENT = {"priorityClassName": "system-cluster-critical"}
+
+
+def claiming(name, hardware, **spec):
+    resources = {"limits": {"memory": "3Ki", **hardware}}
+    return named_pod(name, containers=[container(image="wasm://embedded/echo", resources=resources)], **spec)
+
+
+def get_phases(cluster):
+    return {get_name(pod): pod["status"]["phase"] for pod in cluster.list("pods")}
+
+
+@pytest.fixture(params=["baseline", "0.1"])
+def cardputer(request):
+    """Yield a cluster of one board, which has 11 pins, one I2C bus and no PSRAM."""
+    with Cluster(profile="kestrel", firmware=request.param, clock="virtual", nodes="cardputer=1") as cluster:
+        yield cluster
+
+
+@pytest.mark.parametrize("firmware", ["baseline", "0.1"])
+def test_example_workloads_run(firmware):
+    with Cluster(profile="kestrel", firmware=firmware, clock="virtual") as cluster:
+        for path in sorted(CLONE.glob("manifests/*.yaml")):
+            cluster.apply(path)
+        cluster.advance("1m")
+        assert cluster.get("deployment/blinky")["status"]["readyReplicas"] == 3
+        assert cluster.get("daemonset/sensor")["status"]["numberReady"] == 2
+        assert cluster.get("job/i2c-scan")["status"]["succeeded"] == 2
+        oversized = find_condition(cluster.get("pod/oversized-pod"), "PodScheduled")
+        assert "1 Insufficient esp32.io/psram" in oversized["message"]
+
+
+@pytest.mark.parametrize("seconds", [0, 11], ids=["before the report", "after the report"])
+def test_pins_are_counted_once(cardputer, seconds):
+    cardputer.create(claiming("first", {GPIO: "6"}))
+    cardputer.advance(seconds)
+    assert cardputer.create(claiming("second", {"esp.io/gpio": "5"}))["spec"]["nodeName"] == "cardputer-0"
+    third = find_condition(cardputer.create(claiming("third", {GPIO: "1"})), "PodScheduled")
+    assert third["message"] == "0/1 nodes are available: 1 Insufficient esp32.io/gpio."
+
+
+def test_labeling_a_board_frees_no_pins(cardputer):
+    cardputer.advance(11)
+    cardputer.create(claiming("first", {GPIO: "6"}))
+    cardputer.advance(2)
+    cardputer.patch("node/cardputer-0", {"metadata": {"labels": {"bay": "north"}}})
+    assert "nodeName" not in cardputer.create(claiming("second", {GPIO: "6"}))["spec"]
+
+
+def test_preemption_evicts_no_second_pod_before_the_board_reports_again(cardputer):
+    cardputer.create(claiming("older", {GPIO: "5"}))
+    cardputer.create(claiming("newer", {GPIO: "5"}))
+    cardputer.advance(11)
+    cardputer.create(claiming("urgent", {GPIO: "5"}, **URGENT))
+    cardputer.advance(11)
+    assert get_phases(cardputer) == {"older": "Running", "urgent": "Running"}
+
+
+def test_pod_that_changed_since_the_report_is_not_counted_twice(cardputer):
+    cardputer.create(claiming("first", {GPIO: "5"}))
+    cardputer.advance(11)
+    cardputer.patch("pod/first", {"metadata": {"labels": {"bay": "north"}}})
+    assert cardputer.create(claiming("second", {GPIO: "6"}))["spec"]["nodeName"] == "cardputer-0"
+
+
+def test_preemption_evicts_the_holder_of_the_named_bus():
+    other = claiming("bus-1", {"esp32.io/i2c-bus-1": "1"})
+    other["metadata"]["annotations"] = {"kube32.io/i2c-bus-1": "sda=4,scl=5"}
+    with Cluster(profile="kestrel", clock="virtual", nodes=1) as cluster:
+        cluster.create(claiming("bus-0", {"esp.io/i2c-bus-0": "1"}))
+        cluster.create(other)
+        cluster.advance(11)
+        cluster.create(claiming("urgent", {BUS_0: "1"}, **URGENT))
+        cluster.advance(11)
+        assert get_phases(cluster) == {"bus-1": "Running", "urgent": "Running"}
+
+
+def test_preview_reports_a_collision_over_a_named_bus(tmp_path, run_cli):
+    pods = write_export(tmp_path / "pods.json", [claiming("a", {BUS_0: "1"}), claiming("b", {BUS_0: "1"})])
+    result = run_cli("preview", "--profile", "kestrel", "--nodes", "1", "-f", pods)
+    assert result.exit_code == 1
+    assert "Hardware Collision" in result.stdout
+
+
+def test_how_many_leaves_out_the_pins_of_a_running_bus(cardputer, tmp_path, run_cli):
+    cardputer.create(claiming("bus", {BUS_0: "1"}))
+    cardputer.advance(11)
+    pods = write_export(tmp_path / "pods.json", [claiming("a", {GPIO: "5"})])
+    result = run_cli("preview", "--server", cardputer.url, "--how-many", "-f", pods, "-o", "json")
+    usage = {entry["resource"]: entry for entry in result.json()["status"]["capacity"]["usage"]}
+    assert usage[GPIO]["freeNow"] == "9"
+    assert usage[GPIO]["freeThen"] == "4"
+
+
+@pytest.mark.parametrize(("options", "exit_code"), [([], 0), (["--strict"], 1), (["--firmware", "0.1"], 1)])
+def test_preview_counts_the_runtime_if_an_option_asks_for_it(options, exit_code, tmp_path, run_cli):
+    pods = write_export(tmp_path / "pods.json", [claiming("a", {"memory": "50Ki"}), claiming("b", {"memory": "50Ki"})])
+    with Cluster(clock="virtual", nodes="cardputer=1") as cluster:
+        result = run_cli("preview", "--server", cluster.url, "--profile", "kestrel", "-f", pods, *options)
+    assert result.exit_code == exit_code, result.stderr
