@@ -6,7 +6,9 @@ import pytest
 
 from kube32_sim import Cluster
 from kube32_sim.apimachinery.meta import find_condition, get_name
+from kube32_sim.apis.core.pod.state import is_terminating
 from tests.integration.features.preview.exports import write_export
+from tests.integration.features.preview.helpers import machine
 from tests.support.objects import container, named_pod
 from tests.support.servers import CLONE
 
@@ -53,21 +55,29 @@ def test_pins_are_counted_once(cardputer, seconds):
     assert third["message"] == "0/1 nodes are available: 1 Insufficient esp32.io/gpio."
 
 
-def test_labeling_a_board_frees_no_pins(cardputer):
-    cardputer.advance(11)
-    cardputer.create(claiming("first", {GPIO: "6"}))
-    cardputer.advance(2)
-    cardputer.patch("node/cardputer-0", {"metadata": {"labels": {"bay": "north"}}})
-    assert "nodeName" not in cardputer.create(claiming("second", {GPIO: "6"}))["spec"]
+@pytest.fixture
+def slow_board():
+    """Yield a cluster with a board of 11 pins, which has started two pods of 5 pins but has not reported that yet."""
+    amounts = {"memory": "1Mi", GPIO: "11"}
+    with Cluster(profile="kestrel", clock="virtual", nodes=0, controllers="scheduler") as cluster:
+        cluster.create(machine("board", amounts=amounts))
+        for name in ("older", "newer"):
+            cluster.create(claiming(name, {GPIO: "5"}))
+            cluster.patch(f"pod/{name}", {"status": {"phase": "Running"}}, subresource="status")
+        yield cluster
 
 
-def test_preemption_evicts_no_second_pod_before_the_board_reports_again(cardputer):
-    cardputer.create(claiming("older", {GPIO: "5"}))
-    cardputer.create(claiming("newer", {GPIO: "5"}))
-    cardputer.advance(11)
-    cardputer.create(claiming("urgent", {GPIO: "5"}, **URGENT))
-    cardputer.advance(11)
-    assert get_phases(cardputer) == {"older": "Running", "urgent": "Running"}
+def test_labeling_a_board_frees_no_pins(slow_board):
+    slow_board.patch("node/board", {"metadata": {"labels": {"bay": "north"}}})
+    condition = find_condition(slow_board.create(claiming("third", {GPIO: "2"})), "PodScheduled")
+    assert condition["message"] == "0/1 nodes are available: 1 Insufficient esp32.io/gpio."
+
+
+def test_preemption_evicts_no_second_pod_before_the_board_reports_again(slow_board):
+    slow_board.patch("node/board", {"status": {"allocatable": {GPIO: "1"}}}, subresource="status")
+    slow_board.create(claiming("urgent", {GPIO: "5"}, **URGENT))
+    slow_board.advance(4)
+    assert [get_name(pod) for pod in slow_board.list("pods") if is_terminating(pod)] == ["newer"]
 
 
 def test_pod_that_changed_since_the_report_is_not_counted_twice(cardputer):
