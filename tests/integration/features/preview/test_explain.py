@@ -18,7 +18,7 @@ from kube32_sim.features.preview.questions.explain.explanation import Explanatio
 from kube32_sim.features.preview.questions.explain.pod_changes import CHANGE_KINDS, ProposedChange, propose_reductions
 from kube32_sim.features.preview.questions.explain.trials import apply_changes
 from kube32_sim.features.preview.results import CandidatePod, PreviewError
-from kube32_sim.features.preview.scheduling.boards import release_pods
+from kube32_sim.features.preview.scheduling.boards import get_revision, release_pods
 from kube32_sim.features.preview.scheduling.profiles import create_dry_run
 from kube32_sim.features.preview.source.state import ClusterState
 from tests.integration.features.preview.helpers import create_placer
@@ -41,6 +41,9 @@ async def explain(state: ClusterState, candidate: CandidatePod, profile: str) ->
 def change_state(state: ClusterState, changes: Sequence[ProposedChange]) -> ClusterState:
     for change in changes:
         if node := change.fixed_node or (change.new_node and change.new_node.node):
+            # The trials have rewritten the pods since the fix was proposed. A board's report must not look older.
+            revision = max(map(get_revision, state.pods), default=0)
+            node = {**node, "metadata": {**node["metadata"], "resourceVersion": str(revision)}}
             state = replace(state, nodes=[*(item for item in state.nodes if get_name(item) != get_name(node)), node])
         if victim := change.deleted_pod:
             state = release_pods(
