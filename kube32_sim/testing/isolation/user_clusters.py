@@ -48,11 +48,12 @@ class UserClusters:
         inherited_kubeconfigs: The files that $KUBECONFIG named when the user started pytest.
         initial_kubeconfigs: Those, and `~/.kube/config`.
         named_kubeconfigs: Those, and the files that the variable has named since.
+        own_pids: The test process and its scripts of `kube32.start`, each of which gets a copy of this object.
     """
 
     def __init__(self) -> None:
         home = expanduser("~")
-        self._test_pid = os.getpid()  # A script of `kube32.start` gets a copy of this object.
+        self.own_pids = {os.getpid()}
         self.named_kubeconfigs: set[str] = set()
         self._servers: dict[int, dict[str, str]] = {}  # descriptions by port and host
         self._bound_hosts: dict[int, frozenset[str]] = {}  # by port
@@ -107,7 +108,7 @@ class UserClusters:
             # Ask the system too, because a port may have been bound before isolation began, or by native code.
             from kube32_sim.kubelet.runtime.local.listeners import list_own_listeners
 
-            for pid in {os.getpid(), self._test_pid}:
+            for pid in {os.getpid(), *self.own_pids}:
                 for address in list_own_listeners(pid):
                     self.note_bound_port(*address)
         return None if self.has_bound(host, port) else cluster

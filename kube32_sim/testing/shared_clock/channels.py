@@ -6,6 +6,7 @@ A socket leads to whichever process has its far end.
 
 from __future__ import annotations
 
+import asyncio
 import os
 import selectors
 import socket
@@ -103,6 +104,14 @@ class Channel:
         self._is_internal = self.is_anonymous or is_listener
         if self._peer is not None and _is_local(self._peer):
             self.far_ends = [_name_end(self._peer), _name_end(self._peer, local)]
+
+    @property
+    def is_loop_waker(self) -> bool:
+        """Whether this is the socket pair with which other threads wake one of asyncio's loops."""
+        match self.key and self.key.data:
+            case (asyncio.Handle() as reader, _):
+                return getattr(reader._callback, "__name__", "") == "_read_from_self"  # type: ignore[attr-defined]
+        return False
 
     def describe_peer(self) -> str:
         return "{}:{}".format(*self._peer) if isinstance(self._peer, tuple) else str(self._peer or "an unknown peer")

@@ -14,6 +14,9 @@ from kube32_sim.testing.shared_clock.sockets import SocketWait
 from kube32_sim.testing.shared_clock.threads import MAX_BLOCK, ThreadTable, TrackedThread, Wait
 from kube32_sim.testing.shared_clock.timeline import Timeline
 
+# Other kinds of OSError may come from a signal handler, which can run at any point and must reach the script.
+_LINK_ERRORS = (BlockingIOError, ConnectionError)
+
 
 class FollowingTimeline(Timeline):
     """A copy of another process's timeline. `now` brings it up to date, and each thread calls that after a wait."""
@@ -63,7 +66,7 @@ class AnsweringThread(TrackedThread):
         self.table.driver_wait = None
         if self._connection.fileno() in ready:
             ready.remove(self._connection.fileno())
-            with suppress(OSError):
+            with suppress(*_LINK_ERRORS):
                 self._question = RawSocket.recv(self._connection, 1 << 16)[-QUESTION_BYTES:]
         self._wake_threads_after_skip()
         return bool(ready) if sockets is wait else wait.is_over()
@@ -89,7 +92,7 @@ class AnsweringThread(TrackedThread):
             self._describe(waits)
         if question and not table.find_busy_thread(waits):
             self._question, table.driver_wait = b"", None
-            with suppress(OSError):  # The pytest process has ended.
+            with suppress(*_LINK_ERRORS):
                 RawSocket.sendall(self._connection, question + self._answer_text)
 
     def _describe(self, waits: dict[TrackedThread, Wait | None]) -> None:

@@ -9,7 +9,6 @@ import pickle
 import signal
 import socket
 import sys
-import threading
 from _socket import socket as RawSocket  # noqa: N812
 from collections.abc import Callable
 from functools import partial
@@ -37,15 +36,17 @@ def main() -> None:
     """Run the script or the `-m` module in `sys.argv`."""
     launch: Launch = pickle.load(sys.stdin.buffer)
     reports = os.open(launch.directory / REPORTS_FILE, os.O_WRONLY | os.O_APPEND)
+    pid = os.getpid()
 
     def report(kind: ReportKind, text: str) -> None:
-        os.write(reports, f"{dumps([kind, text])}\n".encode())
+        if kind != "exit" or os.getpid() == pid:  # The exit status of a fork is for the script to judge.
+            os.write(reports, f"{dumps([kind, text])}\n".encode())
 
     _end_with_parent(report)
-    _share_clock(launch)
+    _share_clock(launch, report)
+    _refuse_exec(report)
     if launch.isolation:
         _isolate(*launch.isolation, report)
-    threading.excepthook = partial(_report_thread_error, report)
     sys.modules["uvloop"] = None  # type: ignore[assignment]  # kopf would choose that loop, which holds the clock.
     sys.modules["__main__"] = module = ModuleType("__main__")
     vars(module)["__builtins__"] = builtins
@@ -72,8 +73,7 @@ def _end_with_parent(report: Report) -> None:
     with open(os.devnull, "rb") as nothing:
         os.dup2(nothing.fileno(), 0)
     if sys.platform == "linux":
-        # The kernel sends this signal even if the script is frozen, never releases the GIL or has called `exec`.
-        os.set_inheritable(pipe, True)
+        # The kernel sends this signal even if the script is frozen, or never releases the GIL.
         fcntl.fcntl(pipe, fcntl.F_SETOWN, -os.getpgrp())
         fcntl.fcntl(pipe, fcntl.F_SETSIG, signal.SIGKILL)
         fcntl.fcntl(pipe, fcntl.F_SETFL, os.O_ASYNC)
@@ -92,7 +92,7 @@ def _watch_parent(pipe: int, report: Report) -> None:
         os.killpg(0, signal.SIGKILL)
 
 
-def _share_clock(launch: Launch) -> None:
+def _share_clock(launch: Launch, report: Report) -> None:
     connection: RawSocket
     if sys.platform == "win32":
         assert isinstance(launch.connection, bytes)
@@ -102,11 +102,25 @@ def _share_clock(launch: Launch) -> None:
         os.set_inheritable(connection.fileno(), False)
         os.register_at_fork(after_in_child=connection.close)
     table = ThreadTable(FollowingTimeline(map_time(launch.directory)))
+    table.on_thread_error = partial(_report_thread_error, report)
     tracked = AnsweringThread(table, connection)
     table.current.thread = table.threads[tracked.thread] = tracked
     stdlib.patch_standard_library(table, wait_for_selector)
     stdlib.join_threads_at_exit(tracked)
     vars(_thread)["start_new_thread"] = stdlib.start_daemon_thread  # Scripts for MicroPython have no `threading`.
+
+
+def _refuse_exec(report: Report) -> None:
+    """Fail a script that replaces its own program. The new one would have neither the clock nor isolation."""
+    pid = os.getpid()
+
+    def refuse(original: Callable[..., object], *args: object) -> None:
+        if os.getpid() != pid:  # A fork may do this, because it holds the clock like any other child.
+            original(*args)
+        report("crash", "it called os.exec*(), which leaves the shared clock; to restart it, use kill() and start()")
+        os._exit(1)
+
+    vars(os).update(execv=partial(refuse, os.execv), execve=partial(refuse, os.execve))
 
 
 def _isolate(clusters: UserClusters, kubeconfig: Path, report: Report) -> None:
@@ -133,6 +147,6 @@ def _suggest_module(error: BaseException, script: Path | None) -> str:
     return f'\nhint: this file is part of a package; run it with kube32.start("-m", "{module}")'
 
 
-def _report_thread_error(report: Report, args: threading.ExceptHookArgs) -> None:
-    if args.exc_value is not None and not isinstance(args.exc_value, SystemExit):
-        report("crash", describe_failure(args.exc_value))
+def _report_thread_error(report: Report, error: BaseException) -> None:
+    if not isinstance(error, SystemExit):
+        report("crash", describe_failure(error))

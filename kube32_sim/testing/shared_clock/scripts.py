@@ -122,6 +122,8 @@ class RunningScript:
         connection = self._spawn(["-u", "-P", "-c", _BOOTSTRAP, *arguments], {**os.environ, **env}, far_end)
         cleanup.enter_context(self._process)
         cleanup.callback(self._kill_processes)
+        self._isolation.clusters.own_pids.add(self._process.pid)
+        cleanup.callback(self._isolation.clusters.own_pids.discard, self._process.pid)
         self.link = ScriptLink(own_end, directory, name=self.name, pid=self._process.pid, check=self.check)
         cleanup.callback(self.link.close)
         self._driver.share_time(self.link)

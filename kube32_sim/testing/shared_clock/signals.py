@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import signal
 import sys
+import threading
 from functools import wraps
 from types import FrameType
 from typing import Any
@@ -12,9 +13,27 @@ from kube32_sim.testing.shared_clock.threads import ThreadTable, Wait
 
 __tracebackhide__ = True
 
+MAX_ECHO_SECONDS = 0.02  # real time, after which a paused thread that has not reacted counts as busy
+
 
 class _Pause(Wait):
-    """A call of `signal.pause`."""
+    """A call of `signal.pause` in the main thread."""
+
+    _echo: Wait | None = None
+
+    def is_over(self) -> bool:
+        """Wake the thread and wait until it blocks again, because it may not have seen a signal that has been sent."""
+        if threading.current_thread() is not threading.main_thread():
+            self._echo = echo = Wait()
+            self.wake()
+            if not echo.block(MAX_ECHO_SECONDS):
+                return True
+        return super().is_over()
+
+    def block(self, seconds: float) -> bool:
+        if self._echo:
+            self._echo.release()
+        return super().block(seconds)
 
 
 class _Handler:
@@ -60,7 +79,7 @@ def patch_signals(table: ThreadTable) -> None:
         @wraps(pause)
         def pause_on_clock() -> None:
             if tracked := table.current.thread:
-                tracked.wait_for(_Pause(), None)
+                tracked.wait_for(_Pause() if tracked.thread is threading.main_thread() else Wait(), None)
             else:
                 pause()
 

@@ -90,12 +90,19 @@ def test_script_of_start_is_isolated(suite: Suite, production: Kube32) -> None:
             kube32.advance("1h")
             assert kube32.requests("list", "secrets")
 
+        def test_own_port(kube32, capfd, monkeypatch):
+            kube32.start("script.py", "s = socket.create_server(('127.1', 0)); print(s.getsockname()[1]); s.accept()")
+            port = capfd.readouterr().out.strip()
+            monkeypatch.setenv("KUBERNETES_SERVICE_PORT", port)
+            monkeypatch.setenv("KUBERNETES_SERVICE_HOST", "127.0.0.1")
+            socket.create_connection(("127.0.0.1", port)).close()
+
         def test_variable(kube32):
             kube32.start("script.py", f"assert server() == {kube32.url!r}", env={"KUBECONFIG": ".kube/config"})
         """,
     )
     result = suite.run("-okube32_clock=shared")
-    result.assert_outcomes(failed=2, passed=2)
+    result.assert_outcomes(failed=2, passed=3)
     result.stdout.fnmatch_lines([REFUSAL.format(production), "*a subprocess was given the kubeconfig of*"])
 
 

@@ -108,7 +108,15 @@ def test_ambiguous_script_is_refused(kube32: Kube32) -> None:
         kube32.start(write("", "cases_scripts.py"))
 
 
-@pytest.mark.parametrize("call", ["sys.exit()", "sys.exit(0)", "os._exit(0)"])
+@pytest.mark.parametrize(
+    "call",
+    [
+        "sys.exit()",
+        "sys.exit(0)",
+        "os._exit(0)",
+        pytest.param("os.wait() if os.fork() else sys.exit(3)", marks=posix_only),
+    ],
+)
 def test_successful_exit_is_no_failure(kube32: Kube32, call: str) -> None:
     kube32.start(write(call))
     kube32.advance("1h")
@@ -119,7 +127,8 @@ def test_successful_exit_is_no_failure(kube32: Kube32, call: str) -> None:
     [
         ("os._exit(3)", "it exited with status 3"),
         ("sys.exit('no sensor')", "SystemExit: no sensor"),
-        ("threading.Thread(target=int, args='x').start(); time.sleep(1e6)", "ValueError"),
+        ("threading.excepthook = id; threading.Thread(target=int, args='x').start(); time.sleep(1e6)", "ValueError"),
+        ("os.execl(sys.executable, 'python', '-V')", r"use kill\(\) and start\(\)"),
         ("open('/var/run/secrets/kubernetes.io/serviceaccount/absent')", r"config\.load_config\(\).*run_locally"),
         pytest.param("os.kill(os.getpid(), 9)", "ended by signal 9", marks=posix_only),
     ],
@@ -319,17 +328,24 @@ def test_clock_does_not_jump_while_a_script_exits(kube32: Kube32, monkeypatch: p
 
 @pytest.mark.kube32(nodes=0, controllers="none")
 def test_clock_does_not_jump_while_scripts_pass_data_on(kube32: Kube32, monkeypatch: pytest.MonkeyPatch) -> None:
-    """The receiver has answered that it is idle by the time that the relay sends to it."""
+    """The receiver has answered that it is idle by the time that the relay sends to it, and no deadline changes."""
     text = """
         listener = socket.create_server(("127.0.0.1", 0))
         note(listener.getsockname()[1])
         peers = [socket.create_connection(("127.0.0.1", port)) for port in sys.argv[1:]]
         connection = listener.accept()[0]
-        connection.recv(1)
-        sum(range(3_000_000))
-        for peer in peers:
-            peer.send(b"x")
-        note(time.monotonic())
+
+        from kube32_sim.testing.shared_clock.sockets import SocketWait, Wait
+        block = SocketWait.block
+        SocketWait.block = lambda *args: block(*args) and not Wait().block(0.1)  # The thread is slow to wake up.
+
+        def pass_on():
+            while connection.recv(1):
+                for peer in peers:
+                    peer.send(b"x")
+                note(time.monotonic())
+
+        threading.Thread(target=pass_on, daemon=True).start()
         time.sleep(1e6)
     """
     kube32.start(write(text))

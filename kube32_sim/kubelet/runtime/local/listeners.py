@@ -45,7 +45,9 @@ def list_own_listeners(pid: int) -> list[tuple[str, int]]:
     if sys.platform == "linux":
         sockets = _read_socket_tables()
         return [sockets[name] for name in _list_open_files(pid) if name in sockets]
-    return _list_addresses(psutil.Process(pid))
+    with suppress(psutil.Error):  # The process has ended.
+        return _list_addresses(psutil.Process(pid))
+    return []
 
 
 def find_own_addresses(listeners: Iterable[Listener], port: int, owners: Collection[int]) -> list[str]:
