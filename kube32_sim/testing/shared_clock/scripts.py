@@ -38,17 +38,16 @@ __tracebackhide__ = True
 GRACE_PERIOD = 30.0  # seconds of cluster time between SIGTERM and the kill, as for a pod
 
 # The child must import this copy of the package, which may be only on pytest's path. time-machine would import pytest
-# and dateutil if it could, which takes several times as long as the rest of the start.
+# if it could, which takes several times as long as the rest of the start.
 _BOOTSTRAP = "; ".join(
     (
         "import sys",
         f"sys.path.insert(0, {str(Path(kube32_sim.__file__).parents[1])!a})",
         "import kube32_sim",
         "del sys.path[0]",
-        "hidden = {'pytest', 'dateutil'} - set(sys.modules)",
-        "sys.modules.update(dict.fromkeys(hidden))",
+        "sys.modules['pytest'] = None",
         f"from {__package__}.script_main import main",
-        "list(map(sys.modules.pop, hidden))",
+        "del sys.modules['pytest']",
         "main()",
     )
 )
