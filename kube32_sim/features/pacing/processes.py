@@ -73,7 +73,7 @@ def list_children(pid: int = 0, *, ignored: Set[int] = frozenset()) -> set[int]:
             for child in psutil.Process(pid).children():
                 with suppress(psutil.Error):
                     # Windows starts conhost.exe to provide a console.
-                    if child.status() != psutil.STATUS_ZOMBIE and child.name() != "conhost.exe":
+                    if child.status() != psutil.STATUS_ZOMBIE and read_process_name(child.pid) != "conhost.exe":
                         children.add(child.pid)
         return children - ignored
     try:
