@@ -202,6 +202,9 @@ class Rule:
             return False
         if self.effect.watch_fault is not None or self.effect.outage:
             return True
+        is_unlimited = self.times is None and self.first is None and self.every in (None, 1) and self.probability == 1
+        if self.effect.reset and is_unlimited:  # A stream cannot use up a hit that was meant for another request.
+            return True
         if request.verb == "watch":
             return set(self.patterns.get("verb", ())) == {"watch"}
         return request.resource in self.patterns.get("resource", ())

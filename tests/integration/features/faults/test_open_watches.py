@@ -60,10 +60,10 @@ async def test_fault_hits_the_oldest_open_watch_and_warns_about_the_other(operat
     assert "already open: older streams have used the rule up" in caplog.text
 
 
-@pytest.mark.parametrize(("verb", "fault"), [("watch", "reset"), ("*", "outage")])
-async def test_fault_resets_an_open_watch(operations, http, verb, fault):
+@pytest.mark.parametrize(("verb", "fault", "times"), [("watch", "reset", 1), ("*", "outage", 1), ("*", "reset", None)])
+async def test_fault_resets_an_open_watch(operations, http, verb, fault, times):
     async with http.get(WATCH) as watch:
-        await operations.api_fault(verb, "configmaps", fault)
+        await operations.api_fault(verb, "configmaps", fault, times=times)
         with pytest.raises(aiohttp.ClientError):
             await read_to_end(watch)
 
