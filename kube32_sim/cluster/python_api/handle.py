@@ -32,6 +32,7 @@ from kube32_sim.features.pacing.concurrent_code import (
     BLOCKED_TASKS,
     BLOCKING_METHOD,
     CALLER_TASKS,
+    awaits_current_task,
     describe_blocking_call,
     list_other_tasks,
 )
@@ -154,7 +155,7 @@ class AsyncCluster:
                 "the .aio methods require a running asyncio event loop; without one, call the blocking methods"
             ) from None
         context = copy_context()  # The coroutine inherits the context from which it is submitted.
-        context.run(CALLER_TASKS.set, list_other_tasks())
+        context.run(CALLER_TASKS.set, frozenset(task for task in list_other_tasks() if not awaits_current_task(task)))
         return await asyncio.wrap_future(context.run(self._loop.submit, coroutine))
 
     settle = _build_async_method(ClusterOperations.settle)

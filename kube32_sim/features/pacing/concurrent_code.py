@@ -9,6 +9,7 @@ import threading
 from collections.abc import Iterable
 from contextlib import suppress
 from contextvars import ContextVar
+from functools import partial
 from typing import Any
 
 from kube32_sim.apimachinery.util.threads import THREAD_NAME
@@ -26,8 +27,7 @@ BLOCKED_TASKS: ContextVar[frozenset[asyncio.Task[Any]]] = ContextVar("blocked_ta
 BLOCKING_METHOD: ContextVar[str | None] = ContextVar("blocking_method", default=None)
 """The name of the current operation, if its caller blocks an event loop that has other tasks."""
 
-OWN_THREADS = (THREAD_NAME, "sqlite")
-_TOOL_THREAD = re.compile(rf"({'|'.join(OWN_THREADS)}|pytest_timeout)([_ ]|$)")
+_TOOL_THREAD = re.compile(rf"({THREAD_NAME}|pytest_timeout)([_ ]|$)")
 _RUNNER_MODULES = ("anyio._backends", "ipykernel")  # Their tasks only run a test or a notebook's cell.
 _OWN_MODULES = ("kube32_sim", "kube32_controllers", "aiohttp.web")
 
@@ -37,6 +37,15 @@ def list_other_tasks() -> frozenset[asyncio.Task[Any]]:
     with suppress(RuntimeError):  # The thread has no event loop.
         return frozenset(_exclude_tasks(asyncio.all_tasks() - {asyncio.current_task()}, _RUNNER_MODULES))
     return frozenset()
+
+
+def awaits_current_task(task: asyncio.Task[Any]) -> bool:
+    """Return whether a task is blocked in an `asyncio.wait_for` whose argument is the current task."""
+    # Before Python 3.12, wait_for runs its argument in a new task, whose callback releases the caller's future.
+    # Only private attributes show that link, but those versions no longer change.
+    callbacks = getattr(asyncio.current_task(), "_callbacks", None) or ()
+    waiter = getattr(task, "_fut_waiter", None)
+    return waiter is not None and any(isinstance(each, partial) and each.args == (waiter,) for each, _ in callbacks)
 
 
 def list_tasks_beside_cluster() -> set[asyncio.Task[Any]]:

@@ -22,6 +22,7 @@ from kube32_sim.apimachinery.clock.base import Clock
 from kube32_sim.apimachinery.clock.real import RealClock
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.tasks import resolve_future
+from kube32_sim.apimachinery.util.threads import THREAD_NAME
 from kube32_sim.storage.interface import StoreUnavailableError
 from kube32_sim.storage.objects import Event
 from kube32_sim.storage.sqlite.file import FileMovedError, StoreFile
@@ -92,7 +93,7 @@ class Journal:
         self._closed = False
         self._in_atomic = False
         self._atomic_error = ""  # set if a commit fails during the current atomic block
-        self._thread = ThreadPoolExecutor(1, "sqlite")
+        self._thread = ThreadPoolExecutor(1, f"{THREAD_NAME}_sqlite")
         self._real_clock = RealClock()
         self._cancel_retry: Callable[[], object] | None = None
 

@@ -179,9 +179,24 @@ def test_warned_of_a_task(kube32, blocks):
         if blocks:
             kube32.advance("20s")
         else:
-            await kube32.aio.advance("20s")
+            await asyncio.wait_for(kube32.aio.advance("20s"), 600)
 
     asyncio.run(main())
+
+
+def test_warned_of_a_thread_with_a_name_like_a_tools(kube32):
+    timer = threading.Timer(600, print)
+    timer.name = "sqlite_writer"
+    timer.start()
+    try:
+        kube32.advance("20s")
+    finally:
+        timer.cancel()
+        timer.join()
+
+
+def test_silent_under_a_timeout(kube32):
+    asyncio.run(asyncio.wait_for(kube32.aio.advance("20s"), 600))
 
 
 class TestCopy:
@@ -222,7 +237,7 @@ def test_no_audit_hook_is_installed(kube32):
 def test_skip_beside_other_code_warns_until_a_clock_is_chosen(suite: Suite) -> None:
     suite.write(test_skips=SKIPPING_TESTS)
     result = suite.run("-okube32_reaction_time=0", "-Werror", "-n1", "--timeout=600", "--timeout-method=thread")
-    result.assert_outcomes(passed=12, warnings=6)
+    result.assert_outcomes(passed=14, warnings=7)
     result.stdout.fnmatch_lines(
         [
             "*::test_warned_once_for_two_clusters",
@@ -231,6 +246,7 @@ def test_skip_beside_other_code_warns_until_a_clock_is_chosen(suite: Suite) -> N
             "*ApiWarning: * of thread 'Thread (wait)' stayed *kube32_clock = shared*kube32_clock = ticking*",
             "*ApiWarning: * of process 'cat' stayed *",
             "*ApiWarning: * of task 'sleep' stayed *",
+            "*ApiWarning: * of thread 'sqlite_writer' stayed *",
         ]
     )
-    assert result.stdout.str().count("ApiWarning") == 3
+    assert result.stdout.str().count("ApiWarning") == 4
