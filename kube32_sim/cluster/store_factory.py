@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import logging
 from collections.abc import Mapping
 from dataclasses import replace
 from importlib.util import find_spec
@@ -23,6 +24,8 @@ from kube32_sim.options import (
 from kube32_sim.options.profiles import ProfileChoice, choose_profile
 from kube32_sim.storage.interface import Store, StoreCheck, StoreError, StoreUnavailableError
 from kube32_sim.storage.memory import MemoryStore
+
+log = logging.getLogger(__name__)
 
 _PROFILE_KEY = "profile"
 _SCHEDULER_PREFIX = "scheduler-"  # Unlike the system, the scheduler can change, so its records are numbered.
@@ -119,7 +122,12 @@ def apply_stored_options(options: ServeOptions, store: Store, private: Mapping[s
 
 
 async def record_scheduler(store: Store, choice: ProfileChoice) -> None:
-    """Record the scheduler for the next start. A store without a record uses its system's own scheduler."""
+    """Record the scheduler for the next start, and log a warning if the store has had another one."""
+    _, record = find_latest_record(await store.read_private(), _SCHEDULER_PREFIX)
+    previous = record.get("name", choice.system)  # A store without a record uses its system's own scheduler.
+    if previous != choice.scheduler and _has_objects(store):
+        message = "the store's scheduler changes from %s to %s; to change it back, use --scheduler-profile %s"
+        log.warning(message, previous, choice.scheduler, previous)
     await add_record(store, _SCHEDULER_PREFIX, {"name": choice.scheduler} if choice.overrides_scheduler else {})
 
 

@@ -125,3 +125,16 @@ def test_preview_of_a_default_cluster_keeps_its_controllers(run_cli) -> None:
         result = run_cli("preview", "--server", cluster.url, "--profile", "kestrel", "-f", SPREAD)
     assert result.exit_code == 0, result.stderr
     assert "sensor" not in result.stdout + result.stderr
+
+
+async def test_only_a_change_of_the_stored_scheduler_is_logged(
+    tmp_path: Path, caplog: pytest.LogCaptureFixture
+) -> None:
+    profiles: list[Any] = ["kestrel", None, "kube32", "kube32", "kestrel"]
+    for profile in profiles:
+        async with Cluster(clock="virtual", store=f"sqlite:{tmp_path / 'store'}", profile=profile):
+            pass
+    assert [message for message in caplog.messages if "scheduler" in message] == [
+        "the store's scheduler changes from kestrel to kube32; to change it back, use --scheduler-profile kestrel",
+        "the store's scheduler changes from kube32 to kestrel; to change it back, use --scheduler-profile kube32",
+    ]
