@@ -16,7 +16,7 @@ from kube32_sim.kubelet.node.objects import format_amount
 from kube32_sim.kubelet.node_types import detect_node_type
 from kube32_sim.kubelet.state.rejection import INSUFFICIENT_MEMORY
 from kube32_sim.options import BASELINE, Firmware
-from kube32_sim.scheduler.cache import get_scheduled_condition
+from kube32_sim.scheduler.cache import ResourceModel, get_scheduled_condition
 from kube32_sim.scheduler.kube32.model import compute_pod_request, index_amounts_by_name, read_node
 from kube32_sim.storage.interface import Store
 
@@ -83,13 +83,15 @@ def describe_memory_needs(pods: Iterable[JsonObject], firmware: Firmware) -> lis
     return list(dict.fromkeys(_describe_memory_need(spec, firmware) for spec in specs))
 
 
-def explain_default_memory(pods: Iterable[JsonObject], firmware: Firmware) -> Iterator[str]:
-    """Yield a hint if a board lacks the memory for a pod that requests none."""
+def explain_default_memory(pods: Iterable[JsonObject], model: ResourceModel | None) -> Iterator[str]:
+    """Yield a hint if a board lacks the memory for a pod that requests none. `model` is the scheduler's, if any."""
     specs = [pod["spec"] for pod in pods if _lacks_memory(pod)]
-    if firmware.default_memory != WASM_PAGE and any(spec.get("nodeName") and _has_default_size(spec) for spec in specs):
-        assumed, needed = (format_amount("memory", amount) for amount in (firmware.default_memory, WASM_PAGE))
+    assumed = model.policy.defaults.get("memory", 0) if model else 0
+    if assumed != WASM_PAGE and any(spec.get("nodeName") and _has_default_size(spec) for spec in specs):
+        clause = f", so the {model.policy.name} scheduler assumes {format_amount('memory', assumed)}" if model else ""
+        needed = format_amount("memory", WASM_PAGE)
         yield (
-            f"the pod requests no memory, so kube32's scheduler assumes {assumed}, but the kubelet needs its own "
+            f"the pod requests no memory{clause}, but the kubelet needs its own "
             f"default of {needed}; the pod stays on its node even if another has room, so set "
             "resources.requests.memory and create it again"
         )

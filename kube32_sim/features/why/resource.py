@@ -289,7 +289,8 @@ class ExplanationResource:
             # A misreported amount also makes a pod look too large for the board.
             yield from self._describe_misreported_nodes(pods if kind != "Node" else ())
             yield from collect_hints(store, pods, self._profile, self._firmware)
-            yield from explain_default_memory(pods, self._firmware)
+            model = None if self._scheduler is None else self._scheduler.cache.model
+            yield from explain_default_memory(pods, model)
         yield from self._explain_toleration(status, kind, pods, may_list_nodes=may_list_nodes)
         # A placeholder image causes no problem in the simulator, so it must not look like the explanation of one.
         if may_list_nodes and not status["problems"] and kind not in ("Node", "Service"):

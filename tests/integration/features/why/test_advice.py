@@ -76,3 +76,12 @@ def test_eviction_from_a_healthy_node_does_not_name_the_default_toleration() -> 
 
 def test_short_help_of_serve_lists_the_default_toleration(run_cli: RunCommand) -> None:
     assert "--default-toleration-seconds N" in run_cli("serve", "--help").stdout
+
+
+def test_default_memory_hint_says_what_kestrel_counts() -> None:
+    with Cluster(clock="virtual", profile="kestrel") as cluster:
+        cluster.patch("node/esp32-node-01", {"spec": {"unschedulable": True}})
+        cluster.apply(objects.deployment_manifest("web", 5))
+        cluster.advance(10)
+        hint = explain(cluster, "Deployment", "web")["hints"][0]
+        assert "so the kestrel scheduler assumes 0, but the kubelet needs its own default of 64Ki" in hint
