@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Container, Iterator
-from dataclasses import replace
 
 from kube32_controllers.common.scheduler import (
     COMPONENT,
@@ -61,7 +60,7 @@ def _plan_eviction(victim: JsonObject, preemptor: JsonObject, node: str, now: st
     text = f"the pod was preempted to make room on {node} for the higher-priority pod {get_namespaced_name(preemptor)}"
     cause = Cause(COMPONENT, "Preempted", text, trigger=build_cause_ref("Pod", preemptor))
     return (
-        replace(_build_status_update(victim, with_condition(status, target)), cause=cause),
+        _build_status_update(victim, with_condition(status, target)),
         Delete(PODS, metadata["namespace"], metadata["name"], metadata["uid"], cause=cause),
         Emit(build_object_reference("v1", "Pod", victim), "Normal", "Preempted", message, COMPONENT),
     )

@@ -15,6 +15,7 @@ from kube32_sim.cli.commands.why import MAX_NODES, _format_node_reasons
 from kube32_sim.testing import Kube32
 from tests.support.commands import CommandResult, RunCommand
 from tests.support.objects import named_pod
+from tests.support.servers import CLONE
 
 
 @pytest.fixture(scope="module")
@@ -123,3 +124,12 @@ def test_history_of_a_flapping_node_is_shortened_but_keeps_its_cause(why: RunCom
     assert "(none) -> flapping" in text
     assert "node esp32-node-02 (flapping) comes back online at " in text.partition("Due next:\n")[2]
     assert "use -o yaml to see the older ones" in text
+
+
+def test_preemption_is_listed_once(run_cli: RunCommand) -> None:
+    with Cluster(clock="virtual", profile="kestrel") as cluster:
+        for name in ("bus-logger.yaml", "bus-alarm.yaml"):
+            cluster.apply(CLONE / "examples" / name)
+            cluster.advance(10)
+        output = run_cli("why", "logger", "--server", cluster.url).stdout
+    assert output.count("for the higher-priority pod default/alarm") == 1
