@@ -15,6 +15,7 @@ from kube32_sim.apimachinery.clock.virtual import VirtualClock
 from kube32_sim.apimachinery.meta import get_event_time
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.durations import format_duration
+from kube32_sim.apimachinery.util.terminal import pluralize
 from kube32_sim.apis.core.pod.state import is_ready
 from kube32_sim.apiserver.endpoints.verbs import READ_VERBS
 from kube32_sim.client import EVENTS, JOBS, NODES, PODS
@@ -80,7 +81,7 @@ Container = tuple[JsonObject, JsonObject]  # a pod, and the spec of one of its c
 
 
 async def describe_cluster(cluster: RunningCluster, first_request: int, failure: str = "") -> list[str]:
-    """Return lines about unready pods, what is due next, warning Events, rejected requests and container behaviors.
+    """Return lines about unready pods, what is due next, warning Events, rejected requests, faults and behaviors.
 
     `first_request` is the count of the cluster's request log when the test began. A command that is not run is left
     out if the text of the test's `failure` already mentions it.
@@ -127,6 +128,8 @@ async def describe_cluster(cluster: RunningCluster, first_request: int, failure:
         [text if count == 1 else f"{text} (x{count})" for text, count in rejections.items()],
         last=True,
     )
+    faults = [f"{rule}: {pluralize(count, 'request')}" for rule, count in cluster.faults.injections.items()]
+    lines += format_section("injected API faults", faults, last=True)
     if "log of the local program" not in failure:
         lines += format_local_output(cluster.runtime)
     lines += describe_skipped_commands(pods, cluster.runtime, "\n".join([failure, *lines]))

@@ -7,7 +7,7 @@ its own random number generator. `middleware` applies the selected faults.
 from __future__ import annotations
 
 import hashlib
-from collections import deque
+from collections import Counter, deque
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 from itertools import count
@@ -92,11 +92,14 @@ class _ActiveRule:
 class ActiveScenario:
     """The runtime state of a scenario: rule counters and a transcript of injected faults.
 
+    Each fault is also counted in `injections`, which outlives the scenario.
+
     Attributes:
         compacted: For each resource whose watch expired after a silence, the oldest revision that can be watched.
     """
 
-    def __init__(self, scenario: Scenario, clock: Clock) -> None:
+    def __init__(self, scenario: Scenario, clock: Clock, injections: Counter[str]) -> None:
+        self._injections = injections
         self._clock = clock
         self._started_at = clock.now()
         self._requests = 0
@@ -179,6 +182,7 @@ class ActiveScenario:
 
     def _record(self, now: float, request: RequestAttributes, path: str, rule: Rule, latency: float) -> None:
         self._recorded += 1
+        self._injections[rule.summary] += 1
         self._transcript.append(
             {
                 "n": self._requests,
@@ -212,11 +216,13 @@ class FaultScenarioResource:
 
     Attributes:
         active: None while no scenario is set.
+        injections: The number of affected requests by rule summary, including rules that have been removed.
         inject_into_open_streams: Applies new rules to the streams that are already open, and returns warnings.
     """
 
     def __init__(self, clock: Clock, table: ResourceTable) -> None:
         self.active: ActiveScenario | None = None
+        self.injections: Counter[str] = Counter()
         self.inject_into_open_streams: Callable[[ActiveScenario, Sequence[Rule]], list[str]] = lambda *_: []
         self._table = table
         self._clock = clock
@@ -269,7 +275,7 @@ class FaultScenarioResource:
         """
         requested = obj.get("metadata") or {}
         scenario = self._parse(requested.get("name", NAME), obj.get("spec") or {})
-        active = ActiveScenario(scenario, self._clock)
+        active = ActiveScenario(scenario, self._clock, self.injections)
         uid = _create_rule_rng(scenario.seed, "", f"uid {self._generation + 1}").generate_uid()
         metadata = {"name": NAME, "uid": uid, "creationTimestamp": self._clock.now_rfc3339()}
         metadata |= {key: requested[key] for key in ("labels", "annotations") if requested.get(key)}

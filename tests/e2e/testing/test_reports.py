@@ -121,6 +121,30 @@ def test_fault_rule_that_injected_nothing_is_reported(suite: Suite) -> None:
     )
 
 
+def test_report_lists_the_faults_injected_during_the_failed_test(suite: Suite) -> None:
+    suite.write(
+        test_faults="""
+        from urllib.request import urlopen
+
+        def test_earlier(kube32_session):
+            kube32_session.api_fault("watch", "nodes", "reset")
+            urlopen(kube32_session.url + "/api/v1/nodes?watch=1").read()
+
+        def test_later(kube32_session):
+            with urlopen(kube32_session.url + "/api/v1/pods?watch=1"):
+                kube32_session.api_fault("watch", "pods", "reset")
+            kube32_session.clear_api_faults()
+            assert False
+        """
+    )
+    result = suite.run("--tb=short")
+    result.stdout.fnmatch_lines(
+        ["  injected API faults:", "    fault-1 (* for watch nodes): 1 request"], consecutive=True
+    )
+    result.stdout.fnmatch_lines(["*test_later*", "  injected API faults:", "    fault-2 (* for watch pods): 1 request"])
+    assert result.stdout.str().count("for watch nodes)") == 1
+
+
 NOT_SIMULATED = """
 import pytest
 

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections import Counter
+
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
@@ -19,7 +21,7 @@ REQUEST = RequestAttributes("get", "", "pods", "default", "a", "me", "bob")
 def start_scenario(*rules: JsonObject, seed: int = 0, clock: VirtualClock | None = None) -> ActiveScenario:
     scenario, errors = parse_spec({"seed": seed, "rules": list(rules)})
     assert not errors
-    return ActiveScenario(scenario, clock or VirtualClock())
+    return ActiveScenario(scenario, clock or VirtualClock(), Counter())
 
 
 def hits(scenario: ActiveScenario, count: int, request: RequestAttributes = REQUEST) -> list[int]:
