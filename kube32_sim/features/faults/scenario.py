@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field
 from fnmatch import fnmatchcase
 from typing import Any, Literal, NamedTuple, get_args
@@ -498,9 +499,23 @@ def decode_scenario(data: bytes) -> JsonObject:
     from kube32_sim.apiserver.endpoints import bodies
 
     resource_type = bodies.build_body_type(GROUP, VERSION, "FaultScenario")
-    media = "json" if data.lstrip().startswith(b"{") else "yaml"
+    media = _detect_format(data)
     # The output of `faults show` can be applied again. Its `nodeFaults` are ignored, like its status.
     return bodies.decode_body(data, media, resource_type, STRICT, ignored_fields=("nodeFaults",))[0]
+
+
+def _detect_format(data: bytes) -> Literal["json", "yaml"]:
+    """Return the format that parses a document, or else the one that it resembles, whose error is more useful."""
+    # This loads the YAML parser, which most actions of `kube32-sim faults` do not need.
+    from kube32_sim.apimachinery.serializer import jsontext, yamltext
+
+    with suppress(jsontext.JsonError):
+        jsontext.loads(data)
+        return "json"
+    with suppress(yamltext.YamlError, jsontext.JsonError):
+        yamltext.loads(data)
+        return "yaml"
+    return "json" if data.lstrip().startswith(b"{") else "yaml"
 
 
 def format_error(error: ApiError) -> str:

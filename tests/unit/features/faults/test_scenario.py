@@ -255,3 +255,7 @@ def test_fault_effect_is_formatted_as_summary() -> None:
         },
     }
     assert [parse_rule(effect).effect.summary for effect in expected.values()] == list(expected)
+
+
+def test_scenario_can_be_a_yaml_flow_mapping() -> None:
+    assert decode_scenario(b"{kind: FaultScenario, spec: {seed: 7}}")["spec"]["seed"] == 7
