@@ -65,14 +65,26 @@ def find_differences(expected: Any, actual: Any, path: str = "") -> Iterator[Dif
         if actual is not _ABSENT and actual is not None:
             yield Difference(path or ".", "nothing", _format_value(actual))
     elif isinstance(expected, Mapping) and isinstance(actual, Mapping):
-        for name, value in expected.items():
-            yield from find_differences(value, actual.get(name, _ABSENT), f"{path}{_format_path_segment(name)}")
+        yield from _diff_mappings(expected, actual, path)
     elif _is_list(expected) and _is_list(actual):
         yield from _diff_lists(convert_models(expected), convert_models(actual), path)
     elif isinstance(expected, Matching):
         yield from find_differences(expected.expected, actual, path)
     elif expected != actual or isinstance(expected, bool) != isinstance(actual, bool):  # In Python, True == 1.
         yield Difference(path or ".", _format_value(expected), _format_value(actual))
+
+
+def _diff_mappings(expected: Mapping[Any, Any], actual: Mapping[Any, Any], path: str) -> Iterator[Difference]:
+    for name, value in expected.items():
+        for difference in find_differences(value, actual.get(name, _ABSENT), f"{path}{_format_path_segment(name)}"):
+            field = None if name in actual else _find_camel_case_field(str(name), actual)
+            yield difference._replace(actual=f"missing; did you mean {field}?") if field else difference
+
+
+def _find_camel_case_field(name: str, actual: Mapping[Any, Any]) -> str | None:
+    """Return the field that a snake_case name stands for, such as `podIP` for `pod_ip`, if `actual` has it."""
+    letters = name.replace("_", "").lower()
+    return next((field for field in map(str, actual) if field.lower() == letters), None)
 
 
 def _is_list(value: Any) -> bool:

@@ -114,3 +114,12 @@ def test_changing_one_leaf_yields_one_difference(value: dict[str, Any], data: st
     expected = 0 if parent[last] == {} else 1  # An empty dict matches any dict.
     parent[last] = {"is": "another"}
     assert len(list(find_differences(value, changed))) == expected
+
+
+@pytest.mark.parametrize(
+    ("name", "message"),
+    [("node_name", "missing; did you mean nodeName?"), ("pod_ip", "missing; did you mean podIP?"), ("os", "missing")],
+)
+def test_missing_field_names_its_camel_case_spelling(name: str, message: str) -> None:
+    (difference,) = find_differences({name: "pump"}, {"nodeName": "pump", "podIP": "10.0.0.1"})
+    assert difference.actual == message
