@@ -522,7 +522,7 @@ def format_error(error: ApiError) -> str:
     """Format the field errors of a rejected scenario without the object's kind and name."""
     causes = (error.details or {}).get("causes") or ()
     messages = [f"{cause['field']}: {cause['message']}" for cause in causes if cause.get("field")]
-    return "; ".join(messages) or error.message
+    return "; ".join(messages) or error.message.replace("\n", " ")  # A syntax error quotes lines of the file.
 
 
 def parse_spec(spec: JsonObject) -> tuple[Scenario, list[FieldError]]:
