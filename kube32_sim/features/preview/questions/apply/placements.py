@@ -164,6 +164,10 @@ class PlacementReporter:
             uid = log.replacements[uid]
         is_deleted = uid == original or log.created[uid].is_deleted
         node = "" if is_deleted else log.created[uid].latest.get_field_value("spec.nodeName")
+        if node and (pod := log.created[uid].latest.get_object())["status"].get("reason"):
+            reason = f"{node} rejects the pod: {describe_startup_problem(pod, '')}"
+            self._cluster.warnings.add(Kind.POD_NOT_RUNNING, log.created[uid].workload[1], reason=reason)
+            node = ""
         return Victim(get_namespaced_name(victim), victim["spec"].get("priority", 0), node, is_deleted)
 
     def _describe_preempted(self, placement: Placement, pod: JsonObject) -> Placement:
