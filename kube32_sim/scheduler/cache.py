@@ -131,7 +131,7 @@ class ResourceModel:
     """Conversion of API objects to the records that an algorithm evaluates.
 
     Attributes:
-        resources: Kubernetes resource names, in the order of every `Amounts` tuple.
+        resources: Kubernetes resource names, in the order of every `Amounts` tuple. Internal amounts may follow.
         read_pod: Returns a Pod's requirements. Also receives its previous record if the generation is unchanged.
         schedules_all_pods: Schedule pods regardless of their `spec.schedulerName` and `spec.schedulingGates`.
         scheduler_names: Otherwise, the values of `spec.schedulerName` to schedule.

@@ -12,9 +12,10 @@ from kube32_sim.kestrel.preemption import PreemptionEvaluator
 from kube32_sim.kestrel.specs import TAINT_EFFECTS
 from kube32_sim.options import BASELINE, Firmware
 from kube32_sim.scheduler.cache import HOSTNAME_LABEL, ZONE_LABEL, PodInfo, SchedulerCache
-from kube32_sim.scheduler.interface import Nomination
+from kube32_sim.scheduler.interface import Decision, Nomination
 from kube32_sim.scheduler.kestrel.model import MODEL
 from kube32_sim.scheduler.kestrel.translation.affinity import NAMED_UNIT, NAMESPACE
+from kube32_sim.scheduler.kestrel.translation.pins import require_held_pins
 from kube32_sim.scheduler.policy_algorithm import PolicyAlgorithm
 
 _REQUIRED_TERMS = {REQUIRED: {"labelSelector": {"matchLabels": None}, "namespaces": None, "topologyKey": None}}
@@ -39,15 +40,23 @@ class KestrelAlgorithm(PolicyAlgorithm):
     def find_unsupported_reason(self, pod: PodInfo) -> str:
         return _check_supported(self.cache, pod) or _check_topology(self.cache, pod)
 
+    def decide(self, spec: PodSpec, nominated: Node | None = None) -> Decision:
+        if nominated is not None:
+            # The kubelet would reject a preemptor that is bound while a victim still holds pins that it needs.
+            spec = require_held_pins(spec, keep_filter=True)
+        return super().decide(spec, nominated)
+
     def find_preemption(self, spec: PodSpec, nominated: Node | None = None) -> Nomination | None:
         """Return the node whose most important victim has the lowest priority, and then the fewest victims."""
         if not spec.preempts or min(self.cache.priorities, default=spec.priority) >= spec.priority:
             return None
         # The filters only count buses, but a pod that names bus 0 gains nothing if the holder of bus 1 is evicted.
         rivals = (Term((label,), NODE) for label in spec.labels if label[0].startswith(NAMED_UNIT))
-        spec = replace(spec, anti_terms=(*spec.anti_terms, *rivals))
+        spec = replace(require_held_pins(spec), anti_terms=(*spec.anti_terms, *rivals))
         if nominated is not None and self._fits_after_termination(spec, nominated):
             return nominated.name, ()  # The earlier victims are still terminating, so evict no others.
+        if best := self.select_node(spec):
+            return best[1].name, ()  # A pod has left, and its board has not reported the freed pins yet.
         found = self._preemption.find_preemption(self.cache.new_pod(spec))
         if found is None:
             return None

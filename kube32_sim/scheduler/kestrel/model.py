@@ -18,6 +18,7 @@ from kube32_sim.scheduler.kestrel.translation.objects import (
     translate_pod,
     validate_new_pod,
 )
+from kube32_sim.scheduler.kestrel.translation.pins import PIN_COUNTS
 from kube32_sim.scheduler.kestrel.translation.resources import (
     RESOURCES,
 )
@@ -63,7 +64,7 @@ def _can_reuse_requirements(previous: PodInfo, pod: JsonObject) -> bool:
 
 MODEL = ResourceModel(
     replace(KESTREL, fitted=FITTED_RESOURCES, scored=RESOURCES),
-    FITTED_RESOURCES,
+    FITTED_RESOURCES[: -len(PIN_COUNTS)],
     _read_node,
     _read_pod,
     capacity_is_allocatable=True,

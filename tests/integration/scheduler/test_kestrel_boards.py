@@ -14,6 +14,7 @@ from tests.support.servers import CLONE
 
 GPIO = "esp32.io/gpio"
 BUS_0 = "esp32.io/i2c-bus-0"
+NAMED_PINS = {f"{GPIO}-1": "1", "esp.io/gpio-2": "1"}
 URGENT = {"priorityClassName": "system-cluster-critical"}
 
 
@@ -97,6 +98,55 @@ def test_preemption_evicts_the_holder_of_the_named_bus():
         cluster.create(claiming("urgent", {BUS_0: "1"}, **URGENT))
         cluster.advance(11)
         assert get_phases(cluster) == {"bus-1": "Running", "urgent": "Running"}
+
+
+@pytest.mark.parametrize(
+    ("running", "needed", "victims"),
+    [
+        pytest.param({"a": {BUS_0: "1"}}, {GPIO: "11"}, {"a"}, id="pins of a bus"),
+        pytest.param({"a": NAMED_PINS}, {GPIO: "11"}, {"a"}, id="named pins"),
+        pytest.param({"a": NAMED_PINS, "b": {GPIO: "4"}}, {GPIO: "6", f"{GPIO}-1": "1"}, {"a"}, id="one is enough"),
+        pytest.param({"a": {GPIO: "6"}}, {GPIO: "11", BUS_0: "1"}, set(), id="own bus does not fit"),
+        pytest.param({"a": {f"{GPIO}-input-0": "1"}}, {GPIO: "10", BUS_0: "1", "memory": "106Ki"}, set(), id="input"),
+    ],
+)
+def test_preemption_counts_held_pins(cardputer, running, needed, victims, tmp_path, run_cli):
+    for name, hardware in running.items():
+        cardputer.create(claiming(name, hardware))
+        cardputer.advance(11)
+    urgent = claiming("urgent", needed, **URGENT)
+    pods = write_export(tmp_path / "pods.json", [urgent])
+    result = run_cli("preview", "--server", cardputer.url, "-f", pods, "-o", "json")
+    predicted = result.json()["status"]["placements"][0].get("victims", ())
+    cardputer.create(urgent)
+    cardputer.advance(21)
+    survivors = dict.fromkeys(running.keys() - victims, "Running")
+    assert get_phases(cardputer) == {**survivors, "urgent": "Running" if victims else "Pending"}
+    assert {item["pod"]: item["node"] for item in predicted} == {f"default/{name}": None for name in victims}
+
+
+def test_preemptor_waits_for_the_pins_of_its_bus(slow_board):
+    slow_board.patch("node/board", {"status": {"allocatable": {GPIO: "1", "esp32.io/i2c": "1"}}}, subresource="status")
+    slow_board.create(claiming("urgent", {GPIO: "5", BUS_0: "1"}, **URGENT))
+    for victim, node in (("newer", None), ("older", "board")):
+        slow_board.advance(4)
+        slow_board.patch(f"pod/{victim}", {"status": {"phase": "Failed"}}, subresource="status")
+        slow_board.advance(4)
+        assert slow_board.get("pod/urgent")["spec"].get("nodeName") == node
+
+
+@pytest.mark.parametrize(("free", "needed", "has_left"), [("1", "14", False), ("0", "3", True)])
+def test_named_pins_cause_no_useless_eviction(slow_board, free, needed, has_left):
+    """A pod evicts none if it needs more pins than the board has, or only those of a pod that has just left."""
+    slow_board.create(claiming("named", {**NAMED_PINS, f"{GPIO}-3": "1"}))
+    slow_board.patch("pod/named", {"status": {"phase": "Running"}}, subresource="status")
+    status = {"capacity": {GPIO: "13"}, "allocatable": {GPIO: free}}
+    slow_board.patch("node/board", {"status": status}, subresource="status")
+    if has_left:
+        slow_board.patch("pod/named", {"status": {"phase": "Failed"}}, subresource="status")
+    slow_board.create(claiming("urgent", {GPIO: needed}, **URGENT))
+    slow_board.advance(4)
+    assert not any(map(is_terminating, slow_board.list("pods")))
 
 
 def test_preview_reports_a_collision_over_a_named_bus(tmp_path, run_cli):

@@ -53,7 +53,7 @@ def test_node_translation_keeps_zone_labels_hard_taints_and_allocatable():
     )
     assert (result.name, result.zone, result.labels) == ("n", "z", labels)
     assert result.taints == (Taint("a", "", "NoSchedule"), Taint("c", "v", "NoExecute"))
-    assert result.free == result.capacity == (3920, 7 * GIB, 0, 0, 0, 0, 0, 0, 0)
+    assert result.free == result.capacity == (3920, 7 * GIB, 0, 0, 0, 0, 0, 0, 0, 1 << 31, 0)
 
 
 @pytest.mark.parametrize(

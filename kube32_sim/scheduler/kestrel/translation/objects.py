@@ -18,6 +18,7 @@ from kube32_sim.scheduler.kestrel.translation.affinity import (
     format_namespaced_name,
     parse_required_terms,
 )
+from kube32_sim.scheduler.kestrel.translation.pins import PIN_COUNTS, count_node_pins, count_pod_pins
 from kube32_sim.scheduler.kestrel.translation.resources import (
     RESOURCES,
     compute_effective_requests,
@@ -35,7 +36,7 @@ from kube32_sim.scheduler.kestrel.translation.unsupported import (
 )
 from kube32_sim.scheduler.kube32.model import KUBE32, compute_pod_request, get_container_memory, read_node
 
-FITTED_RESOURCES = ("cpu", *KUBE32.fitted)
+FITTED_RESOURCES = ("cpu", *KUBE32.fitted, *PIN_COUNTS)
 """The order of all amounts. CPU and memory are read as in Kubernetes, and the hardware after them as in kube32."""
 UNSCHEDULABLE = Taint("node.kubernetes.io/unschedulable", "", "NoSchedule")
 """kube-scheduler treats `spec.unschedulable` as this taint, so a pod can tolerate it."""
@@ -65,7 +66,7 @@ def translate_node(node: JsonObject) -> tuple[Node, list[FieldProblem]]:
     taints = _parse_taints(node)
     problems = list(_validate_node(node))
     amounts = (0, 0) if problems else get_node_allocatable(node)
-    amounts += read_node(node).free[1:]
+    amounts += read_node(node).free[1:] + count_node_pins(node)
     hard_taints = tuple(taint for taint in taints if taint.effect in TAINT_EFFECTS)
     if (node.get("spec") or {}).get("unschedulable") and UNSCHEDULABLE not in hard_taints:
         hard_taints = (UNSCHEDULABLE, *hard_taints)
@@ -142,7 +143,7 @@ def translate_pod(pod: JsonObject) -> PodTranslation:
     memory = compute_effective_pod_requests(spec, get_container_memory).get("memory", 0)
     return PodTranslation(
         record,
-        (0, memory, *record.request.amounts[len(RESOURCES) :]),
+        (0, memory, *record.request.amounts[len(RESOURCES) : -1], 0),  # A board's total number of pins is constant.
         tuple(accounting_problems),
         tuple(placement_problems),
         unsupported_terms,
@@ -176,7 +177,8 @@ def _translate_request(spec: JsonObject, amounts: tuple[int, ...]) -> Request:
         check._replace(resource_index=check.resource_index + 1) for check in board.checks if check.resource_index
     )
     checks = (*build_request(amounts).checks, *hardware)
-    return Request(amounts + board.amounts[1:], checks, selector, tolerated, find_pinned_node(spec))
+    amounts += board.amounts[1:] + count_pod_pins(spec, board.amounts)
+    return Request(amounts, checks, selector, tolerated, find_pinned_node(spec))
 
 
 def translate_tolerations(items: Iterable[JsonObject]) -> Iterator[Toleration]:

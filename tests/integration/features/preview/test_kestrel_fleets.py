@@ -44,6 +44,7 @@ def count_hardware(*pods: JsonObject) -> Counter[str]:
     counts = Counter[str]()
     for obj in pods:
         counts.update({COUNTED_AS[name]: int(text) for name, text in get_limits(obj).items() if name in COUNTED_AS})
+    counts[GPIO] += 2 * counts[I2C]
     return counts
 
 
@@ -82,7 +83,9 @@ async def check_new_pod(cluster: Cluster, manifest: JsonObject) -> None:
     assert {victim["pod"].removeprefix("default/") for victim in predicted.get("victims", ())} == evicted
     if host:
         neighbors = [obj for obj in after.values() if obj["spec"].get("nodeName") == host]
-        assert count_hardware(*neighbors) <= read_hardware(nodes[host], "capacity")
+        # Only a preemption counts the pins of the new pod's own bus.
+        unchecked = Counter({GPIO: 0 if evicted else 2 * count_hardware(new)[I2C]})
+        assert count_hardware(*neighbors) - unchecked <= read_hardware(nodes[host], "capacity")
         assert sum("affinity" in obj["spec"] for obj in neighbors) <= 1
         assert "tolerations" in manifest["spec"] or not nodes[host]["spec"].get("taints")
         assert_victims_are_needed(new, [before[victim] for victim in evicted], nodes[host])

@@ -119,7 +119,7 @@ def _find_blocking_pods(
                 continue
             amounts = bound_pod.entry.spec.request.amounts
             if all(amounts[index] >= shortage for index, shortage in shortages if shortage > 0):
-                taken = zip(amounts, node.capacity, strict=True)
+                taken = zip(amounts[: len(scheduler.resources)], node.capacity, strict=False)
                 size = sum(amount / capacity for amount, capacity in taken if capacity > 0)
                 yield (
                     (bound_pod.obj["spec"].get("priority") or 0, size, format_namespaced_name(bound_pod.obj)),

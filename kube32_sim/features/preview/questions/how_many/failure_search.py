@@ -160,7 +160,7 @@ class CapacityPrecheck:
                 )
                 self._counts[key] = Counter()
                 self._eligible[key] = eligible
-                self._amounts[key] = request.amounts
+                self._amounts[key] = request.amounts[: len(scheduler.resources)]
             self.adjust_count(bound_pod, 1)
 
     def adjust_count(self, bound_pod: BoundPod, delta: int) -> None:
