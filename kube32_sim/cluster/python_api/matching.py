@@ -76,8 +76,11 @@ def find_differences(expected: Any, actual: Any, path: str = "") -> Iterator[Dif
 
 def _diff_mappings(expected: Mapping[Any, Any], actual: Mapping[Any, Any], path: str) -> Iterator[Difference]:
     for name, value in expected.items():
-        for difference in find_differences(value, actual.get(name, _ABSENT), f"{path}{_format_path_segment(name)}"):
-            field = None if name in actual else _find_camel_case_field(str(name), actual)
+        location = f"{path}{_format_path_segment(name)}"
+        field = None if name in actual else _find_camel_case_field(str(name), actual)
+        if field and value is None and "_" in str(name):  # `node_name: None` must not pass for a pod that has a node.
+            yield Difference(location, "nothing", f"{_format_value(actual[field])} in {field}")
+        for difference in find_differences(value, actual.get(name, _ABSENT), location):
             yield difference._replace(actual=f"missing; did you mean {field}?") if field else difference
 
 

@@ -123,3 +123,8 @@ def test_changing_one_leaf_yields_one_difference(value: dict[str, Any], data: st
 def test_missing_field_names_its_camel_case_spelling(name: str, message: str) -> None:
     (difference,) = find_differences({name: "pump"}, {"nodeName": "pump", "podIP": "10.0.0.1"})
     assert difference.actual == message
+
+
+def test_snake_case_name_does_not_count_as_absent() -> None:
+    (difference,) = find_differences({"node_name": None}, {"nodeName": "pump"})
+    assert difference.actual == '"pump" in nodeName'
