@@ -105,7 +105,7 @@ class _StatusCondition:
             text = f"condition not found; existing conditions: {', '.join(kinds) or 'none'}"
             if (phase := self._kind.capitalize()) in _PHASES and get_nested(obj, "status.phase"):
                 text += f"; {phase} is a phase, so use jsonpath={{.status.phase}}={phase}"
-            elif advice := _INTENDED_CONDITIONS.get((obj["apiVersion"], obj["kind"], self._kind)):
+            elif advice := _INTENDED_CONDITIONS.get((obj.get("apiVersion", ""), obj.get("kind", ""), self._kind)):
                 text += f'; a {obj["kind"]} never has this condition, so use "{advice}"'
             return text
         if (self._kind, self._value) == ("ready", "false") and condition.get("reason") == "NodeStatusUnknown":
