@@ -91,6 +91,7 @@ class WatchCache:
         self.client = client
         self.objects: dict[str, dict[str, JsonObject]] = defaultdict(dict)
         self.changed: dict[str, asyncio.Event] = defaultdict(asyncio.Event)
+        self.connected = {kind: asyncio.Event() for kind in TYPES}
 
     async def run(self) -> None:
         """Watch all compared kinds until canceled."""
@@ -105,6 +106,7 @@ class WatchCache:
             for obj in listed.items:
                 self._apply("ADDED", header | obj)
             async with self.client.watch(resource, resource_version=listed.resource_version) as events:
+                self.connected[kind].set()
                 async for event in events:
                     if event.type not in ("BOOKMARK", "ERROR"):
                         self._apply(event.type, event.object)

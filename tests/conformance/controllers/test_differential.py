@@ -70,6 +70,8 @@ async def real_cluster(directory: Path) -> AsyncIterator[WatchCache]:
             with plane.running_controller_manager(*FLAGS, *signing_flags):
                 cache = WatchCache(client)
                 watching = tasks.create_task(cache.run())
+                # On a busy machine, starting all the clusters blocks the loop for longer than a connect may take.
+                await asyncio.gather(*(event.wait() for event in cache.connected.values()))
                 yield cache
                 watching.cancel()
 
