@@ -42,7 +42,8 @@ class Suite:
         monkeypatch.setenv("PYTEST_PLUGINS", _OWN_PLUGIN)  # With -p, reports would mention it.
         monkeypatch.setenv("PYTHONPATH", os.pathsep.join(map(str, folders)), prepend=os.pathsep)
         monkeypatch.setenv("PATH", str(Path(DEFAULT_KUBECTL.path()).parent), prepend=os.pathsep)
-        for name in ("KUBECONFIG", "KUBECACHEDIR", "PYTEST_ADDOPTS"):
+        # With CI or BUILD_NUMBER set, pytest repeats each failure's whole message in its summary.
+        for name in ("KUBECONFIG", "KUBECACHEDIR", "PYTEST_ADDOPTS", "CI", "BUILD_NUMBER"):
             monkeypatch.delenv(name, raising=False)
         self.settings(SETTINGS)
 
