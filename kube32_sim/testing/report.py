@@ -116,7 +116,10 @@ async def describe_cluster(cluster: RunningCluster, first_request: int, failure:
     problems = format_pod_problems(cluster.registry, pods)
     lines += [_shorten(line, mentioned) for line in problems]
     hints = collect_hints(
-        cluster.registry.store, unready, cluster.options.profile, get_firmware(cluster.options.firmware)
+        cluster.registry.store,
+        unready,
+        get_firmware(cluster.options.firmware),
+        upstream=cluster.options.profile_choice.is_upstream,
     )
     lines += [f"  hint: {hint}" for hint in hints[:1]]
     lines += await _describe_upcoming(cluster, pods)

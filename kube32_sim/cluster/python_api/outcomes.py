@@ -22,18 +22,17 @@ _OWNERS_WITH_NEW_NAMES = ("CronJob", "DaemonSet", "Deployment", "Job", "ReplicaS
 
 
 def find_final_outcome(
-    store: Store, profile: str | None, target: Reference, obj: JsonObject, condition: str | None
+    store: Store, target: Reference, obj: JsonObject, condition: str | None, *, upstream: bool
 ) -> str:
     """Return an outcome such as `Complete` if the cluster itself will never change a condition's result, or else "".
 
     Without a `condition`, return the outcome of any object that has finished for good.
     """
-    is_upstream = profile == "kubernetes"
     if target.resource == JOBS:
-        fixed = _FIXED_UPSTREAM_JOB_CONDITIONS if is_upstream else _FIXED_JOB_CONDITIONS
+        fixed = _FIXED_UPSTREAM_JOB_CONDITIONS if upstream else _FIXED_JOB_CONDITIONS
         true = [entry["type"] for entry in get_conditions(obj) if entry.get("status") == "True"]
         outcome = next((name for name in ("Complete", "Failed") if name in true), "")
-    elif target.resource == PODS and _has_stopped(obj) and (is_upstream or not _may_be_rescheduled(store, obj)):
+    elif target.resource == PODS and _has_stopped(obj) and (upstream or not _may_be_rescheduled(store, obj)):
         fixed = _FIXED_POD_CONDITIONS
         outcome = obj["status"]["phase"]
     else:

@@ -203,6 +203,7 @@ class ConditionWaiter:
         uid: str = "",
     ) -> None:
         self._cluster = cluster
+        self._is_upstream = cluster.options.profile_choice.is_upstream
         self._target = target
         self._labels = labels
         self._condition = parse_condition(condition)
@@ -300,7 +301,7 @@ class ConditionWaiter:
     def _describe_final_outcome(self, objects: list[JsonObject], condition: str | None) -> str:
         store = self._cluster.registry.store
         for obj in objects:
-            outcome = find_final_outcome(store, self._cluster.options.profile, self._target, obj, condition)
+            outcome = find_final_outcome(store, self._target, obj, condition, upstream=self._is_upstream)
             if outcome and not self._condition.is_met(obj):
                 return f"{self._target.resource_type.singular}/{obj['metadata']['name']} has finished as {outcome}"
         return ""
@@ -341,7 +342,7 @@ class ConditionWaiter:
             for obj in waiting:
                 yield from describe_missing_controller(cluster.registry, resource_type.group_resource, obj)
             firmware = get_firmware(cluster.options.firmware)
-            yield from collect_hints(cluster.registry.store, pods, cluster.options.profile, firmware)
+            yield from collect_hints(cluster.registry.store, pods, firmware, upstream=self._is_upstream)
         if forecast := cluster.create_forecast():
             nodes = [node.get_object() for node in map(self._find_node, waiting) if node]
             yield from forecast.explain_failures(nodes or forecast.list_nodes_of(pods))
@@ -398,8 +399,9 @@ class ConditionWaiter:
             from kube32_sim.features.why import workloads
 
             nodes = self._cluster.registry.store.list(NODES.group_resource)
-            upstream = self._cluster.options.profile == "kubernetes"
-            problems = workloads.describe_problems(self._target.resource_type.kind, obj, pods, nodes, upstream=upstream)
+            problems = workloads.describe_problems(
+                self._target.resource_type.kind, obj, pods, nodes, upstream=self._is_upstream
+            )
             lines += format_section("problems", problems)
         lines += format_pod_problems(self._cluster.registry, pods)
         lines += format_section("due next", self._describe_upcoming(obj, pods))

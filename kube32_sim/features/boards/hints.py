@@ -22,12 +22,12 @@ from kube32_sim.storage.interface import Store
 
 
 def explain_oversized_pod(
-    nodes: Store | Sequence[JsonObject], spec: JsonObject, profile: str | None, firmware: Firmware = BASELINE
+    nodes: Store | Sequence[JsonObject], spec: JsonObject, firmware: Firmware = BASELINE, *, upstream: bool
 ) -> str:
     """Return a hint if a pod needs more of a resource than any board has when it is empty, and otherwise "".
 
     There is no hint unless the cluster has nodes and all of them are boards. `nodes` are the cluster's nodes, or
-    the store that holds them. `profile` is the cluster's profile.
+    the store that holds them. With `upstream`, the cluster already simulates Kubernetes.
     """
     requests = index_amounts_by_name(compute_pod_request(spec, firmware=firmware).amounts)
     # The scheduler ignores a limit next to a request, but the board then allocates the whole limit.
@@ -53,7 +53,7 @@ def explain_oversized_pod(
     if name == "memory" and overhead:
         size = f"{format_amount(name, amount - overhead)} plus {format_amount(name, overhead)} of overhead"
     remedy = "for Linux nodes, start the simulator with --profile kubernetes"
-    if profile == "kubernetes" or overhead or uses_hardware(spec):
+    if upstream or overhead or uses_hardware(spec):
         remedy = "ask for less, or add a larger board with --nodes or --board-file"
     return (
         f"the nodes are ESP32 microcontrollers, and the {name} {field} of {size} "
@@ -62,7 +62,7 @@ def explain_oversized_pod(
 
 
 def collect_hints(
-    nodes: Store | Sequence[JsonObject], pods: Iterable[JsonObject], profile: str | None, firmware: Firmware = BASELINE
+    nodes: Store | Sequence[JsonObject], pods: Iterable[JsonObject], firmware: Firmware = BASELINE, *, upstream: bool
 ) -> list[str]:
     """Return the distinct hints of `explain_oversized_pod` for those pods that are neither ready nor complete."""
     stuck = (pod for pod in pods if not is_ready(pod) and pod.get("status", {}).get("phase") != "Succeeded")
@@ -73,7 +73,7 @@ def collect_hints(
         ): pod["spec"]
         for pod in stuck
     }
-    hints = (explain_oversized_pod(nodes, spec, profile, firmware) for spec in specs.values())
+    hints = (explain_oversized_pod(nodes, spec, firmware, upstream=upstream) for spec in specs.values())
     return list(dict.fromkeys(filter(None, hints)))
 
 

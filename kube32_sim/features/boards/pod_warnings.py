@@ -67,7 +67,7 @@ class PodWarningHook(KindHook):
         write.warnings += [warning for warning in warnings if warning not in write.warnings]
 
     def _check_pod(self, pod: JsonObject, write: Write) -> Iterator[str]:
-        if hint := explain_oversized_pod(self._store, pod["spec"], "kube32", self._firmware):
+        if hint := explain_oversized_pod(self._store, pod["spec"], self._firmware, upstream=False):
             yield hint
         if problem := self._check_module(pod, write):
             yield problem

@@ -155,16 +155,16 @@ class ExplanationResource:
         journal: Journal,
         scheduler: Scheduler | None,
         runtime: ContainerRuntime,
-        profile: str | None = None,
         forecast: Forecast | None = None,
         firmware: Firmware = BASELINE,
         *,
+        upstream: bool,
         default_toleration_seconds: int = 0,
     ) -> None:
         self._default_toleration_seconds = default_toleration_seconds
         self._firmware = firmware
         self._forecast = forecast
-        self._profile = profile
+        self._is_upstream = upstream
         self._runtime = runtime
         self._registry = registry
         self._journal = journal
@@ -249,7 +249,7 @@ class ExplanationResource:
                 pods += objects.list_waiting_pods(store, target.name)
             elif target.kind in workloads.KINDS and (target.kind != "DaemonSet" or self._may_list(user, "nodes")):
                 status["problems"] += workloads.describe_problems(
-                    target.kind, stored.get_object(), pods, store.list(NODES), upstream=self._profile == "kubernetes"
+                    target.kind, stored.get_object(), pods, store.list(NODES), upstream=self._is_upstream
                 )
             elif target.kind == "DaemonSet":
                 status["notes"].append("the state of the rollout requires permission to list nodes")
@@ -284,11 +284,11 @@ class ExplanationResource:
             yield from objects.describe_missing_heartbeat(obj)
         yield from objects.describe_finalizer_remedies("Pod", pods)
         yield from objects.describe_finalizer_remedies(kind, [obj])
-        yield from objects.describe_failed_pods(pods, upstream=self._profile == "kubernetes")
+        yield from objects.describe_failed_pods(pods, upstream=self._is_upstream)
         if may_list_nodes:
             # A misreported amount also makes a pod look too large for the board.
             yield from self._describe_misreported_nodes(pods if kind != "Node" else ())
-            yield from collect_hints(store, pods, self._profile, self._firmware)
+            yield from collect_hints(store, pods, self._firmware, upstream=self._is_upstream)
             model = None if self._scheduler is None else self._scheduler.cache.model
             yield from explain_default_memory(pods, model)
         yield from self._explain_toleration(status, kind, pods, may_list_nodes=may_list_nodes)

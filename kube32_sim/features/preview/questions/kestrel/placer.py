@@ -133,6 +133,6 @@ def place_pods(
         progress(1)
     placements = placer.finalize(placements)
     unplaced = [placement.pod.obj for placement in placements if not placement.would_run]
-    for hint in collect_hints(state.nodes, unplaced, state.server_system):
+    for hint in collect_hints(state.nodes, unplaced, upstream=state.simulates_upstream):
         placer.warnings.add(Kind.TOO_LARGE_FOR_BOARDS, map(format_namespaced_name, unplaced), hint=hint)
     return Prediction(placements, warnings=[*state.warnings, *placer.warnings])
