@@ -77,6 +77,7 @@ BENCHMARKS: dict[str, Benchmark] = {
     "template": templates.measure_template,
     "fixture": fixtures.measure_fixture_overhead,
     "isolation": fixtures.measure_isolation_overhead,
+    "later-tests": fixtures.measure_later_tests,
     "repeated-crds": repeated_work.measure_repeated_crds,
     "idle-nodes": repeated_work.measure_idle_nodes,
     "flapping": repeated_work.measure_flapping,

@@ -31,6 +31,19 @@ def pytest_runtest_protocol(item):
     print("took", time.perf_counter() - wall, time.process_time() - cpu, psutil.Process().memory_info().rss / 2**20)
     return result
 """
+COPYING_SUITE = """
+import copy
+import pytest
+
+POD = {{"spec": {{"containers": [{{"name": str(number), "args": ["a", "b"]}} for number in range(10)]}}}}
+
+def test_first({fixture}): ...
+
+@pytest.mark.parametrize("number", range({count}))
+def test_copy(number):
+    for _ in range(1000):
+        copy.deepcopy(POD)
+"""
 OPTIONS = ("-q", "-s", "-p", "no:cacheprovider", "-p", "no:schemathesis", "-p", "kube32_sim.testing.plugin")
 
 
@@ -88,3 +101,17 @@ async def measure_isolation_overhead(bench: Bench) -> list[Measurement]:
     added = statistics.median(isolated - plain for isolated, plain in pairs)
     note = ", ".join(f"{isolated:.1f} against {plain:.1f}" for isolated, plain in pairs)
     return [Measurement("isolation", "CPU time that isolation adds to a test", added, "ms", 5, note=note)]
+
+
+async def measure_later_tests(bench: Bench) -> list[Measurement]:
+    """Measure whether a fixture slows down later tests. `copy.deepcopy` would show an audit hook that it has left."""
+    count = bench.scale_count(50)
+
+    async def measure(fixture: str) -> float:
+        tests = await run_tests(COPYING_SUITE.format(fixture=fixture, count=count), count + 1)
+        return 1000 * statistics.median(cpu for _, cpu, _ in tests[1:])
+
+    pairs = [await asyncio.gather(measure("kube32"), measure("")) for _ in range(bench.runs)]
+    after, plain = sorted(pairs, key=lambda pair: pair[0] / pair[1])[len(pairs) // 2]
+    title = "1,000 deep copies after a fixture, against none"
+    return [Measurement("later-tests", title, after, "ms", 1.1 * plain, baseline=plain)]
