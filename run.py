@@ -160,7 +160,7 @@ def ensure_dependencies(group: str) -> None:
             return  # Another process installed it while this one was waiting.
         if read_stamp("dev"):
             group = "dev"  # Keep the test tools when rebuilding the environment.
-        log(f"installing {group} dependencies into {VENV} (first run only, about a minute)")
+        log(f"installing {group} dependencies into {VENV} (first run only, a minute or two)")
         # Extend an up-to-date runtime environment in place, because a server may be running from it.
         rebuild = read_stamp("runtime") != wanted
         pip = create_venv() if rebuild else find_pip()
