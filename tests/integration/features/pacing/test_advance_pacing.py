@@ -186,6 +186,7 @@ async def test_task_that_sleeps_before_it_connects_sees_an_outage() -> None:
         assert confirmed == ["Unknown"]
 
 
+@pytest.mark.usefixtures("short_interval")
 async def test_task_that_computes_in_the_clusters_loop_is_not_idle() -> None:
     times = []
 
