@@ -11,7 +11,7 @@ The expected value determines the comparison:
 from __future__ import annotations
 
 import json
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
 from kube32_sim.apimachinery.util.terminal import pluralize
@@ -77,17 +77,21 @@ def find_differences(expected: Any, actual: Any, path: str = "") -> Iterator[Dif
 def _diff_mappings(expected: Mapping[Any, Any], actual: Mapping[Any, Any], path: str) -> Iterator[Difference]:
     for name, value in expected.items():
         location = f"{path}{_format_path_segment(name)}"
-        field = None if name in actual else _find_camel_case_field(str(name), actual)
+        field = (
+            None
+            if name in actual
+            else _find_camel_case_field(str(name), (key for key in actual if key not in expected))
+        )
         if field and value is None and "_" in str(name):  # `node_name: None` must not pass for a pod that has a node.
             yield Difference(location, "nothing", f"{_format_value(actual[field])} in {field}")
         for difference in find_differences(value, actual.get(name, _ABSENT), location):
             yield difference._replace(actual=f"missing; did you mean {field}?") if field else difference
 
 
-def _find_camel_case_field(name: str, actual: Mapping[Any, Any]) -> str | None:
-    """Return the field that a snake_case name stands for, such as `podIP` for `pod_ip`, if `actual` has it."""
+def _find_camel_case_field(name: str, fields: Iterable[Any]) -> str | None:
+    """Return the field that a snake_case name stands for, such as `podIP` for `pod_ip`, if it is among `fields`."""
     letters = name.replace("_", "").lower()
-    return next((field for field in map(str, actual) if field.lower() == letters), None)
+    return next((field for field in map(str, fields) if field.lower() == letters), None)
 
 
 def _is_list(value: Any) -> bool:

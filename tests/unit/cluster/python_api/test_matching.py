@@ -128,3 +128,7 @@ def test_missing_field_names_its_camel_case_spelling(name: str, message: str) ->
 def test_snake_case_name_does_not_count_as_absent() -> None:
     (difference,) = find_differences({"node_name": None}, {"nodeName": "pump"})
     assert difference.actual == '"pump" in nodeName'
+
+
+def test_snake_case_name_is_absent_if_the_other_spelling_is_expected_too() -> None:
+    assert list(find_differences({"log_level": None, "logLevel": "1"}, {"logLevel": "1"})) == []
