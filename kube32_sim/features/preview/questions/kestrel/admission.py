@@ -11,11 +11,13 @@ from itertools import count
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.leniency import run_validation
-from kube32_sim.apimachinery.meta import get_annotations, get_namespace_and_name
+from kube32_sim.apimachinery.meta import get_annotations, get_labels, get_namespace_and_name
 from kube32_sim.apimachinery.strategy import ObjectReader, WriteContext
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.validation.meta import validate_metadata
+from kube32_sim.apis.core.node_state import BOARD_LABEL
 from kube32_sim.apis.core.pod.state import is_terminating
+from kube32_sim.apis.kube32.memory import read_linear_memory
 from kube32_sim.apis.kube32.modules import find_module_source, get_image
 from kube32_sim.apiserver.admission.plugins import AdmissionConfig, build_chain
 from kube32_sim.client.manifests import Manifest
@@ -32,7 +34,7 @@ from kube32_sim.kubelet.linux.images import check_image_name
 from kube32_sim.scheduler.cache import needs_scheduling
 from kube32_sim.scheduler.kestrel.algorithm import KestrelAlgorithm
 from kube32_sim.scheduler.kestrel.translation.resources import iter_requests
-from kube32_sim.scheduler.kube32.model import HARDWARE_PREFIXES
+from kube32_sim.scheduler.kube32.model import HARDWARE_PREFIXES, get_container_memory
 
 _KINDS_BY_RESOURCE = {group_resource: kind for kind, group_resource in SCHEDULING_KINDS.items()}
 _SIMULATED_ANNOTATIONS = ("helm.sh/hook", "argocd.argoproj.io/hook", "sim.kube32.io/")
@@ -89,7 +91,16 @@ def admit_pods(
             return None
         names.add(get_namespace_and_name(pod))
         pods.append(CandidatePod(pod, source=manifest.display_name))
+    if any(_exceeds_request(pod.obj) for pod in pods) and any(BOARD_LABEL in get_labels(node) for node in state.nodes):
+        return None
     return pods
+
+
+def _exceeds_request(pod: JsonObject) -> bool:
+    """Return whether a board would give a pod more memory than Kestrel counts: its limit, or a default."""
+    containers = pod["spec"]["containers"]
+    needed, _ = read_linear_memory(containers)
+    return needed > sum(get_container_memory(container).get("memory", 0) for container in containers)
 
 
 def _admit(
