@@ -202,7 +202,9 @@ class ChangeLog:
                 self.refusals[info.uid] = self.evaluate(info, "", None, decision.message)
             return
         record = self.evaluate(info, decision.node or decision.nominated, decision.score, decision.message)
-        victims = (self.store.get(PODS.group_resource, key) for key in decision.victims)
+        # A pod that is still waiting loses only its nomination, and is not evicted.
+        waiting = self.algorithm.cache.waiting
+        victims = (self.store.get(PODS.group_resource, key) for key in decision.victims if key not in waiting)
         record.victims = [victim.get_object() for victim in victims if victim is not None]
         self.decisions[info.uid] = record
         for victim in record.victims:
