@@ -152,7 +152,7 @@ class ResourceModel:
     scheduler_names: frozenset[str] = SCHEDULER_NAMES
     capacity_is_allocatable: bool = False
     remembers_reported_pods: bool = False
-    load_order: Callable[[JsonObject], tuple[str, str]] | None = None
+    load_order: Callable[[JsonObject], tuple[str, int, str]] | None = None
     related_kinds: Mapping[GroupResource, str] = field(default_factory=dict)
     constant_resources: tuple[str, ...] = ()
 

@@ -337,6 +337,11 @@ class Kind(Enum):
         "the order of replacements",
         "replacements may be created in any order, which decides whether there is room for the pods of {objects}",
     )
+    VICTIM_ORDER = Definition(
+        Severity.UNCERTAIN,
+        "the choice of victims",
+        "Kestrel may evict {objects} instead of a victim that has the same priority and started in the same second",
+    )
     NO_PODS = Definition(Severity.UNCERTAIN, "workloads without pods", "{objects}: creates no pods: {reason}")
 
     SEARCH_STOPPED = Definition(Severity.PESSIMISTIC, "an unfinished search", "the search stopped at {count} nodes")

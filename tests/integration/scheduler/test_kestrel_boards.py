@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from contextlib import ExitStack
+
 import pytest
 
 from kube32_sim import Cluster
@@ -172,3 +174,42 @@ def test_preview_counts_the_runtime_if_an_option_asks_for_it(options, exit_code,
     with Cluster(clock="virtual", nodes="cardputer=1") as cluster:
         result = run_cli("preview", "--server", cluster.url, "--profile", "kestrel", "-f", pods, *options)
     assert result.exit_code == exit_code, result.stderr
+
+
+@pytest.mark.parametrize("claim", [{GPIO: "5"}, {"memory": "40Ki"}], ids=["simulated", "scheduled"])
+@pytest.mark.parametrize(("gap", "restarts"), [(0, False), (0, True), (5, False)])
+def test_newest_pod_is_the_victim_whatever_its_name(claim, gap, restarts, tmp_path, run_cli):
+    options = {"profile": "kestrel", "clock": "virtual", "nodes": "cardputer=1", "store": f"sqlite:{tmp_path}/store"}
+    urgent = claiming("urgent", claim, **URGENT)
+    with ExitStack() as stack:
+        cluster = stack.enter_context(Cluster(**options))
+        for name, seconds in (("pump", gap), ("led", 11)):
+            cluster.create(claiming(name, claim))
+            cluster.advance(seconds)
+        if restarts:
+            stack.close()
+            cluster = stack.enter_context(Cluster(**options))
+        result = run_cli("preview", "--server", cluster.url, "-f", write_export(tmp_path / "pods.json", [urgent]))
+        cluster.create(urgent)
+        cluster.advance(21)
+        assert get_phases(cluster) == {"pump": "Running", "urgent": "Running"}
+    assert "evicts 1: default/led" in result.stdout
+    assert ("may evict default/pump instead" in result.stderr) == (gap == 0)
+
+
+def test_pod_that_only_loses_its_nomination_is_no_victim(cardputer, tmp_path, run_cli):
+    cardputer.create(claiming("low", {BUS_0: "1"}))
+    cardputer.advance(11)
+    middle = claiming("middle", {BUS_0: "1"}, **URGENT)
+    high = claiming("high", {BUS_0: "1"}, priorityClassName="system-node-critical")
+    result = run_cli("preview", "--server", cardputer.url, "-f", write_export(tmp_path / "pods.json", [middle, high]))
+    assert "evicts 1: default/low" in result.stdout
+
+
+@pytest.mark.parametrize("resources", [{}, {"requests": {"memory": "8Ki"}, "limits": {"memory": "64Ki"}}])
+def test_preview_fails_if_a_board_needs_more_memory_than_pods_request(resources, tmp_path, run_cli):
+    containers = [container(image="wasm://embedded/echo", resources=resources)]
+    pods = write_export(tmp_path / "pods.json", [named_pod(name, containers=containers) for name in "ab"])
+    result = run_cli("preview", "--profile", "kestrel", "--nodes", "cardputer=1", "-f", pods)
+    assert result.exit_code == 1
+    assert "InsufficientMemory" in result.stdout

@@ -14,7 +14,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.terminal import format_names, format_noun_and_names
 from kube32_sim.apis.core.node_state import list_constant_resources, reports_free_resources
 from kube32_sim.apis.core.pod.state import is_finished
-from kube32_sim.features.preview.results import CandidatePod, PreviewError
+from kube32_sim.features.preview.results import CandidatePod, Placement, PreviewError
 from kube32_sim.features.preview.scheduling.boards import get_revision, is_running
 from kube32_sim.features.preview.scheduling.dry_run import BoundPod, DryRunScheduler
 from kube32_sim.features.preview.source.state import ClusterState
@@ -143,6 +143,24 @@ def check_pod_limits(nodes: Iterable[JsonObject], cache: SchedulerCache, warning
             limit = get_pod_limit(node)
             if limit is not None and len(cache.bindings.get_pods_on_node(name)) > limit:
                 warnings.add(Kind.POD_LIMIT_EXCEEDED, name, limit=limit, profile=cache.model.policy.name)
+
+
+def check_victim_order(state: ClusterState, placements: Iterable[Placement], warnings: Warnings) -> None:
+    """Warn about the pods that may be newer than a victim. Only the running scheduler knows which it bound first."""
+    victims = {victim.pod for placement in placements for victim in placement.victims}
+    if not victims:
+        return
+    ranks = {
+        format_namespaced_name(pod): (
+            pod["spec"]["nodeName"],
+            pod["spec"].get("priority"),
+            get_binding_sort_key(pod)[0],
+        )
+        for pod in state.pods
+        if _is_bound(pod) and get_revision(pod)  # A pod without a revision is not from a running cluster.
+    }
+    tied = set(map(ranks.get, victims))
+    warnings.add(Kind.VICTIM_ORDER, (name for name, rank in ranks.items() if rank in tied and name not in victims))
 
 
 def _translate_candidate(pod: CandidatePod, translator: Translator) -> TranslatedPod:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 
+from kube32_sim.apimachinery.meta import parse_revision
 from kube32_sim.apimachinery.quantity import QuantityError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.requests import compute_effective_pod_requests
@@ -156,16 +157,18 @@ def validate_new_pod(pod: JsonObject, translation: PodTranslation) -> tuple[Fiel
     return (*check_creation_fields(pod["spec"]), *translation.accounting_problems, *translation.placement_problems)
 
 
-def get_binding_sort_key(pod: JsonObject) -> tuple[str, str]:
-    """Return a sort key that orders bound pods by start time, then by name.
+def get_binding_sort_key(pod: JsonObject) -> tuple[str, int, str]:
+    """Return a sort key that orders bound pods by start time, then by their last write, and then by name.
 
     kube-scheduler compares `status.startTime`. Pods that have not started use their binding or creation time.
+    Those times have whole seconds. Within one, the writes give the true order unless a pod has changed since its start.
     """
     status = pod.get("status") or {}
     conditions = status.get("conditions") or ()
     bound = (condition.get("lastTransitionTime") for condition in conditions if condition["type"] == "PodScheduled")
     times = (status.get("startTime"), *bound, pod["metadata"].get("creationTimestamp"), NO_TIMESTAMP)
-    return next(str(time) for time in times if time), format_namespaced_name(pod)
+    revision = parse_revision(str(pod["metadata"].get("resourceVersion") or "")) or 0
+    return next(str(time) for time in times if time), revision, format_namespaced_name(pod)
 
 
 def _translate_request(spec: JsonObject, amounts: tuple[int, ...]) -> Request:

@@ -22,6 +22,7 @@ from kube32_sim.features.preview.questions.board_overhead import check_board_ove
 from kube32_sim.features.preview.results import Placement, WorkloadOutcome
 from kube32_sim.features.preview.scheduling.kestrel_input import (
     check_pod_limits,
+    check_victim_order,
 )
 from kube32_sim.features.preview.scheduling.profiles import create_dry_run
 from kube32_sim.features.preview.source.kinds import DYNAMIC_ADMISSION_KINDS
@@ -46,6 +47,7 @@ async def check_kestrel(cluster: ClusterCopy, placements: Sequence[Placement]) -
         (victim.pod for item in placements for victim in item.victims),
         constraint="PodDisruptionBudgets",
     )
+    check_victim_order(state, placements, cluster.warnings)
     used = {placement.node for placement in placements}
     nodes = (node for node in state.nodes if node["metadata"]["name"] in used)
     check_pod_limits(nodes, cluster.scheduler.cache, cluster.warnings)

@@ -12,6 +12,7 @@ from kube32_sim.features.preview.results import CandidatePod, Placement, Predict
 from kube32_sim.features.preview.scheduling.dry_run import BoundPod
 from kube32_sim.features.preview.scheduling.kestrel_input import (
     check_pod_limits,
+    check_victim_order,
     load_kestrel,
 )
 from kube32_sim.features.preview.scheduling.node_results import NodeEvaluator
@@ -132,6 +133,7 @@ def place_pods(
         placements.append(replace(placement, node_results=best, omitted=len(placement.node_results) - len(best)))
         progress(1)
     placements = placer.finalize(placements)
+    check_victim_order(state, placements, placer.warnings)
     unplaced = [placement.pod.obj for placement in placements if not placement.would_run]
     for hint in collect_hints(state.nodes, unplaced, upstream=state.simulates_upstream):
         placer.warnings.add(Kind.TOO_LARGE_FOR_BOARDS, map(format_namespaced_name, unplaced), hint=hint)
