@@ -11,7 +11,7 @@ from kube32_sim.apimachinery.errors import ApiError, invalid
 from kube32_sim.apimachinery.meta import get_annotations, get_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.special_files import read_with_timeout
-from kube32_sim.apimachinery.util.terminal import format_table, pluralize, print_stderr
+from kube32_sim.apimachinery.util.terminal import format_table, pluralize, print_stderr, suggest
 from kube32_sim.apis.core.node_state import CONTROL_PLANE_LABEL
 from kube32_sim.apis.sim import API_VERSION, GROUP
 from kube32_sim.apis.sim.annotations import FAULT, get_fault_period, parse_fault, parse_pod_fault
@@ -76,7 +76,8 @@ def _build_node_fault_call(parsed: argparse.Namespace) -> ClientCall:
         existing = {node["metadata"]["name"] for node in (await client.list(NODES)).items}
         missing = [name for name in dict.fromkeys(names) if name not in existing]
         if missing:
-            raise CommandError(f"node not found: {', '.join(missing)}; nothing was changed")
+            suggestion = suggest(missing[0], existing)
+            raise CommandError(f"node not found: {', '.join(missing)}; nothing was changed{suggestion}")
         return await _set_node_faults(client, list(dict.fromkeys(names)), fault)
 
     return call

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.errors import ApiError, not_found
 from kube32_sim.apimachinery.meta import get_annotations, get_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.command_names import get_kubectl_command
+from kube32_sim.apimachinery.util.terminal import suggest
 from kube32_sim.apimachinery.util.usage_errors import UsageValueError
 from kube32_sim.apis.core.node_state import find_fault_obstacle, has_simulated_kubelet, reports_free_resources
 from kube32_sim.apis.core.pod.state import get_default_container, is_critical, is_finished, list_running_containers
@@ -45,7 +46,11 @@ async def inject_node_fault(client: Client, names: Sequence[str], text: str | No
     if text is not None and fault is None:
         raise FaultError(f"invalid fault {text!r}: {explain_invalid_node_fault(text)}")
     for name in names:
-        node = await client.get(NODES, "", name)
+        node = await find_object(client, NODES, "", name)
+        if node is None:
+            error = not_found("", "nodes", name)
+            suggestion = suggest(name, map(get_name, (await client.list(NODES)).items))
+            raise ApiError(error.code, error.reason, error.message + suggestion, error.details)
         if fault is not None and (obstacle := find_fault_obstacle(node, fault)):
             raise FaultError(f"cannot inject {text} into node {name}: {obstacle}")
     for name in names:

@@ -88,6 +88,7 @@ def test_commands_select_show_and_clear_node_faults(fleet, faults):
         ("node -l room=attic stopped", 1, 'no node matches the selector "room=attic"'),
         (f"node -l {CARDPUTERS} esp32-node-01 stopped", 2, "cannot be combined"),
         ("node -l hub=a stopped 1h", 2, 'invalid value "1h" for FAULT'),
+        ("node esp32-node2 stopped", 1, 'nothing was changed; did you mean "esp32-node-02"?'),
         ("node node/absent stopped", 1, "node not found: absent;"),
         ("node --selector= stopped", 2, "required: NODE or --selector, and FAULT"),
         ("node esp32-node-01 flapping:4s", 2, "from 5s to 24h, as in flapping:20s"),

@@ -52,6 +52,7 @@ def cluster(request: pytest.FixtureRequest) -> Iterator[Kube32]:
         ('assert_object("pod/task", {"kind": "Job"})', AssertionError, 'actual:   "Pod"\n  events:\n'),
         ("create([POD, POD])", ValueError, "takes one object, not 2"),
         ("fault(POD)", TypeError, "node must be the name of a node, not dict"),
+        ('fault("linux0")', ApiError, 'nodes "linux0" not found; did you mean "linux-0"?'),
         ('fault("linux-9")', ApiError, 'nodes "linux-9" not found'),
         ('fault("linux-0", 5)', ValueError, "invalid fault 5: must be one of"),
         ('fault("linux-0", "burnt")', FaultError, "invalid fault 'burnt': must be one of partitioned, partitioned:"),
