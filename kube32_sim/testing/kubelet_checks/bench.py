@@ -26,6 +26,8 @@ class CheckError(Exception):
 
     def __init__(self, seen: str, remedy: str) -> None:
         super().__init__(f"{seen}; {remedy}")
+        self.seen = seen
+        self.remedy = remedy
 
 
 class Bench:

@@ -140,7 +140,11 @@ async def check_memory(bench: Bench) -> None:
     remedy = "stop a pod that has vanished from the list or has a DELETED event, and add its memory back"
     await _expect_more_memory(bench, busy, "its forced deletion", remedy)
 
-    await _run_job(bench)
+    try:
+        await _run_job(bench)
+    except CheckError as error:
+        seen = f"cannot check that a finished pod's memory is freed, because the Job did not complete: {error.seen}"
+        raise CheckError(seen, error.remedy) from error
     await bench.wait_for_node_report()  # The last report may be older than the Job.
     remedy = "add back the memory of a pod that has Succeeded or Failed, although it stays in the list"
     await _expect_more_memory(bench, busy, "a Job's pod has finished", remedy)

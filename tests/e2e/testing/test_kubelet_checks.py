@@ -353,3 +353,8 @@ async def test_failure_of_only_some_copies_suggests_one_job(tmp_path):
     command = ["sh", "-c", 'mkdir "$0" && exec "$@"', str(tmp_path / "lock"), *FLAWED_KUBELET]
     (failure,) = [each for each in await CheckRunner(command).run(["pod", "job"]) if each.result == "Failed"]
     assert "use --jobs 1" in failure.message
+
+
+async def test_memory_check_says_what_an_unfinished_job_leaves_unchecked():
+    with pytest.raises(CheckError, match=r"^cannot check that a finished pod's memory is freed.*phase Succeeded"):
+        await run_stepped_check("memory", "never-succeeds")
