@@ -45,6 +45,7 @@ class Guard:
     """Keeps all threads and their subprocesses away from the user's clusters.
 
     Attributes:
+        remedies: The sentences that end each refusal.
         first_advice: A text to append to the first refusal.
         has_seen_io: The current test has used the network or started a program.
         record_refusal: Is called with the message of each refusal, which must fail the test even if it is caught.
@@ -53,6 +54,7 @@ class Guard:
 
     def __init__(self, clusters: UserClusters, get_kubeconfig: Callable[[], Path], warn: Callable[[str], None]) -> None:
         """`get_kubeconfig` returns the simulator's kubeconfig, for a subprocess that needs one."""
+        self.remedies = REMEDIES
         self.first_advice = ""
         self.has_seen_io = False
         self.cluster_ports: set[int] = set()
@@ -201,7 +203,7 @@ class Guard:
             self._refuse(f"a client tried to reach {cluster}")
 
     def _refuse(self, attempt: str) -> None:
-        message = f"kube32-sim: {attempt}. {REMEDIES}"
+        message = f"kube32-sim: {attempt}. {self.remedies}"
         error = IsolationError(message + self.first_advice)
         self.record_refusal(message)
         raise error

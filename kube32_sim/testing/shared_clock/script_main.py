@@ -125,6 +125,10 @@ def _refuse_exec(report: Report) -> None:
 
 def _isolate(clusters: UserClusters, kubeconfig: Path, report: Report) -> None:
     guard = Guard(clusters, lambda: kubeconfig, partial(report, "warning"))
+    guard.remedies = (
+        "If the script takes a server's address, pass kube32.url to it, as in kube32.start(SCRIPT, kube32.url). "
+        + guard.remedies
+    )
     guard.record_refusal = partial(report, "refusal")
     guard.backups.note_substitute = partial(report, "substitute")
     guard.install()

@@ -104,6 +104,7 @@ def test_script_of_start_is_isolated(suite: Suite, production: Kube32) -> None:
     result = suite.run("-okube32_clock=shared")
     result.assert_outcomes(failed=2, passed=3)
     result.stdout.fnmatch_lines([REFUSAL.format(production), "*a subprocess was given the kubeconfig of*"])
+    result.stdout.fnmatch_lines(["*tried to reach *pass kube32.url to it*"])
 
 
 LIFETIMES = """
