@@ -8,6 +8,7 @@ from typing import Any, NamedTuple
 from kube32_sim.apimachinery.group_resources import DAEMONSETS, DEPLOYMENTS, JOBS, NODES, PODS
 from kube32_sim.apimachinery.meta import get_nested, list_or_empty
 from kube32_sim.apimachinery.types import GroupResource
+from kube32_sim.scheduler.algorithms import load_algorithm
 from kube32_sim.scheduler.interface import SchedulingAlgorithm
 
 _POD_FIELDS = dict.fromkeys(
@@ -74,10 +75,16 @@ class WarningRules(NamedTuple):
 
 
 class Differences(NamedTuple):
-    """The warnings about one write, and whether this server also ignores one of their fields or the whole object."""
+    """The warnings about one write.
+
+    Attributes:
+        is_ignored_here: This server also ignores one of their fields, or the whole object.
+        needs_kestrel: This server ignores one of their fields, and Kestrel would honor all of them.
+    """
 
     messages: list[str]
     is_ignored_here: bool = False
+    needs_kestrel: bool = False
 
 
 def describe_ignored_fields(group_resource: GroupResource, body: Any, rules: WarningRules) -> Differences:
@@ -86,6 +93,14 @@ def describe_ignored_fields(group_resource: GroupResource, body: Any, rules: War
     `body` is an object, a merge patch or a JSON Patch. A field that the server's scheduler honors is named only in
     strict mode.
     """
+    differences = _find_differences(group_resource, body, rules)
+    if not differences.is_ignored_here:
+        return differences
+    with_kestrel = _find_differences(group_resource, body, WarningRules(load_algorithm("kestrel")))
+    return differences._replace(needs_kestrel=not with_kestrel.is_ignored_here)
+
+
+def _find_differences(group_resource: GroupResource, body: Any, rules: WarningRules) -> Differences:
     fields: list[tuple[str, bool]] = []  # each path, and whether the scheduler honors it
     numbers: list[str] = []
     for obj in map(_expand_operation, body) if isinstance(body, list) else (body,):

@@ -42,11 +42,13 @@ def wrap_with_warnings(
             return response
         if isinstance(response, web.Response) and isinstance(response.body, bytes):
             data = await context.request.read() if surface.has_object_body(context) else b""
-            messages, is_ignored_here = _find_differences(context, data, response.body, rules)
+            differences = _find_differences(context, data, response.body, rules)
             if data and has_pod_spec and b"wasm" in response.body:
-                messages += _find_wasm_config_errors(None if "dryRun" in context.query else blobs, response.body)
-            if messages:
-                _add_warning(response, Differences(messages, is_ignored_here), response.body)
+                differences.messages.extend(
+                    _find_wasm_config_errors(None if "dryRun" in context.query else blobs, response.body)
+                )
+            if differences.messages:
+                _add_warning(response, differences, response.body)
         return response
 
     return handle_write
@@ -140,6 +142,8 @@ def _merge_warnings(warnings: Sequence[str], differences: Differences, result: b
     only if this server ignores a field, or lacks the kind's controller, and never for an object that uses pins.
     """
     merged = [text for text in warnings if text.startswith(WARNING_PREFIX)]
-    needs_kubernetes = differences.is_ignored_here and not _HARDWARE_RESOURCE.search(result)
-    advice = ["use --profile kubernetes to simulate Kubernetes"] if needs_kubernetes else []
+    remedies = ["use --profile kestrel to apply such scheduling rules"] if differences.needs_kestrel else []
+    if differences.is_ignored_here and not _HARDWARE_RESOURCE.search(result):
+        remedies.append("use --profile kubernetes to simulate Kubernetes")
+    advice = [", or ".join(remedies)] if remedies else []
     return [*(text for text in warnings if text not in merged), "; ".join(differences.messages + advice + merged)]

@@ -9,6 +9,7 @@ from typing import Any
 import pytest
 
 from kube32_sim import Cluster
+from kube32_sim.testing.hints import reword_hints
 from tests.support.objects import deployment, named_pod, node, pod, pod_template
 from tests.support.servers import CLONE
 from tests.support.wire import request_once
@@ -60,8 +61,9 @@ async def test_honored_field_gets_no_warning(scheduler: str, write: str) -> None
 @pytest.mark.parametrize(
     ("scheduler", "write", "field"),
     [
-        ("kube32", "required", "spec.affinity"),
-        ("kube32", "taint", "spec.taints"),
+        ("kube32", "preferred", "spec.affinity"),
+        ("kube32", "soft-taint", "spec.taints"),
+        ("kube32", "daemons", "spec.template.spec.affinity"),
         ("kestrel", "preferred", "spec.affinity"),
         ("kestrel", "spread", "spec.topologySpreadConstraints"),
         ("kestrel", "soft-taint", "spec.taints"),
@@ -76,6 +78,25 @@ async def test_field_that_is_not_honored_gets_a_warning_with_advice(scheduler: s
 @pytest.mark.parametrize(("write", "field"), [("required", "spec.affinity"), ("taint", "spec.taints")])
 async def test_strict_mode_names_an_honored_field_without_advice(write: str, field: str) -> None:
     assert await get_warning(write, scheduler_profile="kestrel", strict=True) == f"real kube32 ignores {field}"
+
+
+@pytest.mark.parametrize(
+    ("write", "field"),
+    [("required", "spec.affinity"), ("taint", "spec.taints"), ("priority", "spec.priorityClassName")],
+)
+async def test_field_that_kestrel_honors_gets_advice_for_both_profiles(write: str, field: str) -> None:
+    assert await get_warning(write) == (
+        f"real kube32 ignores {field}; use --profile kestrel to apply such scheduling rules, "
+        "or use --profile kubernetes to simulate Kubernetes"
+    )
+
+
+async def test_kestrel_is_not_advised_if_it_ignores_one_of_the_fields() -> None:
+    assert "kestrel" not in await get_warning("paused")
+
+
+async def test_advice_for_kestrel_becomes_a_marker_under_pytest() -> None:
+    assert 'use @pytest.mark.kube32(profile="kestrel") to' in reword_hints(await get_warning("taint"))
 
 
 async def test_write_that_only_real_boards_reject_gets_no_advice() -> None:
