@@ -351,7 +351,9 @@ class ConditionWaiter:
             yield "; ".join(
                 [f"no operator is watching {resource_type.plural}", *list_local_program_hints(cluster.runtime)]
             )
-        if timed_out and any(is_ready(pod) and pod["spec"].get("restartPolicy") != "Always" for pod in pods):
+        tasks = (pod for pod in pods if is_ready(pod) and pod["spec"].get("restartPolicy") != "Always")
+        runtimes = (cluster.runtime.pods.get(pod["metadata"]["uid"]) for pod in tasks)
+        if timed_out and any(runtime and runtime.expects_exit() for runtime in runtimes):
             yield "a pod that is meant to finish is still running; to wait longer, pass a larger timeout"
 
     def _iter_missing_hints(self) -> Iterator[str]:

@@ -175,6 +175,21 @@ class PodRuntime:
     def get_container_spec(self, name: str) -> JsonObject:
         return self.cached.find_container(name)[0]
 
+    def expects_exit(self) -> bool:
+        """Return whether a running container has a known duration, or runs the program of a Job or hook.
+
+        The program of any other pod may be a server, even if the pod is never restarted.
+        """
+        for name, attempt in self.running.items():
+            spec, kind = self.cached.find_container(name)
+            record = attempt.record
+            is_end_described = sources.is_end_described(self.pod, kind, self._get_run(record))
+            is_working = sources.runs_program(spec, record) and not is_end_described
+            has_duration = self.get_plan(record.attempt).duration < inf
+            if kind == "container" and (has_duration or (is_working and is_job_or_hook_pod(self.pod["metadata"]))):
+                return True
+        return False
+
     # The `RuntimeView` interface, through which the pod lifecycle asks what containers do.
 
     def get_image_pull(self, name: str) -> ImagePull | None:

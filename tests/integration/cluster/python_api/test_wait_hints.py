@@ -89,3 +89,18 @@ def test_pod_without_an_owner_is_not_taken_for_a_replacement(fleet: Cluster) -> 
 def test_type_that_is_not_stored_gets_no_hint(fleet: Cluster) -> None:
     (line,) = describe_timeout(fleet, "faultscenario/missing", "create")
     assert line.startswith("last seen: no matching object")
+
+
+@pytest.mark.parametrize("command", [[], ["sleep", "infinity"]])
+def test_pod_that_never_exits_gets_no_hint_to_wait_longer(command: list[str]) -> None:
+    spec = {"restartPolicy": "Never", "containers": [objects.container(command=command)]}
+    with Cluster(clock="virtual") as cluster:
+        cluster.client.create(PODS, "default", objects.pod("p", spec=spec))
+        assert "larger timeout" not in describe_timeout(cluster, "pod/p", "condition=Redy")[-1]
+
+
+def test_pod_with_a_known_end_gets_the_hint_to_wait_longer() -> None:
+    pod = objects.pod("p", annotations={"sim.kube32.io/run-seconds": "86400"}, spec={"restartPolicy": "Never"})
+    with Cluster(clock="virtual") as cluster:
+        cluster.client.create(PODS, "default", pod)
+        assert "larger timeout" in describe_timeout(cluster, "pod/p", "jsonpath={.status.phase}=Succeeded")[-1]
