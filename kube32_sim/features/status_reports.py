@@ -47,6 +47,7 @@ class StatusReports:
         node = self._find(info, info.name) if (info.group, info.plural) == NODES else None
         if await _is_report(request, info, node):
             message = shorten_message(_QUOTED_OBJECT.sub("", error.message), _MAX_REASON_LENGTH)
+            message = message.removeprefix(f"{error.code}: ")  # Upstream's message for 415 starts with the code.
             reason = f"the server refused a status report with {error.code}: {message}"
             self.log.warn(reason, subject=f"{request.method} {request.rel_url.raw_path}")
             if stored := self._find(info, info.name):
