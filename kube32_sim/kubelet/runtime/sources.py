@@ -192,6 +192,8 @@ def find_command_obstacle(
         return "the pod has a run-seconds or exit-code annotation"
     if has_script(behavior) and not strict:
         return ""
+    if is_wasm_container(pod, spec) and not (spec.get("command") or has_script(behavior)):
+        return "the simulator does not execute WebAssembly"
     if obstacle := find_shell_obstacle(pod, spec, strict=strict):
         return obstacle
     if commands.is_pause_container(spec):

@@ -381,3 +381,11 @@ def test_second_container_on_a_linux_node_is_no_problem(caplog: pytest.LogCaptur
         cluster.advance(10)
         assert "problems" not in explain(cluster, "Pod", "p")
     assert "first container" not in caplog.text
+
+
+@only_kube32
+def test_module_without_a_command_is_not_said_to_lack_a_shell(fleet: Cluster) -> None:
+    fleet.client.create(PODS, "default", pod("echo", spec=wasm_template()["spec"]))
+    fleet.advance(10)
+    (entry,) = explain(fleet, "Pod", "echo")["containers"]
+    assert "is not run: the simulator does not execute WebAssembly;" in entry["message"]
