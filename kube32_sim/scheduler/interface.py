@@ -96,6 +96,10 @@ class SchedulingAlgorithm(ABC):
     def evaluate(self, spec: PodSpec, nodes: Collection[Node]) -> tuple[dict[str, int], dict[str, str]]:
         """Return the total scores of the feasible nodes and the reasons of the rejected nodes."""
 
+    @abstractmethod
+    def list_shortages(self, spec: PodSpec) -> dict[str, list[str]]:
+        """Map each node that rejects the pod for lack of resources to the names of those resources."""
+
     def find_unsupported_reason(self, pod: PodInfo) -> str:
         """Return why the algorithm cannot evaluate a pod on any node, or "" if it can."""
         return ""

@@ -10,7 +10,7 @@ from collections.abc import Collection
 from typing import NamedTuple
 
 from kube32_sim.kestrel.affinity import AffinityFilter, build_affinity_filter
-from kube32_sim.kestrel.filters import evaluate_node, format_fit_error
+from kube32_sim.kestrel.filters import evaluate_node, format_fit_error, passes_static_filters
 from kube32_sim.kestrel.models import Node, PodSpec
 from kube32_sim.scheduler.interface import Decision, SchedulingAlgorithm
 
@@ -78,6 +78,16 @@ class PolicyAlgorithm(SchedulingAlgorithm):
             else:
                 scores[node.name] = result
         return scores, rejected
+
+    def list_shortages(self, spec: PodSpec) -> dict[str, list[str]]:
+        shortages = {}
+        for node in self.cache.table.nodes.values():
+            lacking = [
+                self.model.resources[index] for index, least, _ in spec.request.checks if node.free[index] < least
+            ]
+            if lacking and passes_static_filters(self.model.policy, spec.request, node):
+                shortages[node.name] = lacking
+        return shortages
 
     def build_affinity_filter(self, spec: PodSpec) -> AffinityFilter | None:
         """Return the inter-pod constraints that currently apply to a pod, or None if there are none."""

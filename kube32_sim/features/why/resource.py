@@ -16,7 +16,7 @@ from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.authorization import AuthorizationAttributes
 from kube32_sim.apimachinery.clock.timestamps import format_rfc3339, format_rfc3339_micro, parse_optional_time
 from kube32_sim.apimachinery.group_resources import DEVICES, ENDPOINT_SLICES, EVENTS, NODES, PODS
-from kube32_sim.apimachinery.meta import get_controller_of, get_nested
+from kube32_sim.apimachinery.meta import get_controller_of, get_namespaced_name, get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.users import User
 from kube32_sim.apimachinery.util.causes import ObjectRef, build_cause_ref
@@ -44,6 +44,7 @@ from kube32_sim.features.why.diagnosis import (
 from kube32_sim.features.why.journal import CREATED, Journal
 from kube32_sim.features.why.journal_index import RESOURCE_BY_KIND, JournalIndex
 from kube32_sim.features.why.reported_status import describe_node_mistakes
+from kube32_sim.features.why.shortages import describe_shortages
 from kube32_sim.features.why.upcoming import Forecast
 from kube32_sim.kubelet.runtime.explain import explain_containers
 from kube32_sim.kubelet.runtime.manager import ContainerRuntime
@@ -414,6 +415,8 @@ class ExplanationResource:
             mismatch = describe_unmatched_selector(pod["spec"], self._registry.store.list(NODES))
             status["problems"] = [mismatch] if mismatch else []
         if pod is not None and may_list:
+            if self._scheduler is not None:
+                status["problems"] += describe_shortages(self._scheduler.algorithm, get_namespaced_name(pod))
             self._add_node_findings(status, [pod])
         if pod is not None:
             self._add_forecast(status, request.user, "Pod", pod, [pod])

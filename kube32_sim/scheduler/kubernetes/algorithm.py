@@ -65,7 +65,6 @@ class KubernetesAlgorithm(SchedulingAlgorithm):
         return self._evaluator.compute_plugin_scores(spec)
 
     def list_shortages(self, spec: PodSpec) -> dict[str, list[str]]:
-        """Map each node that rejects the pod for lack of resources to the names of those resources."""
         return self._evaluator.list_shortages(spec)
 
     def find_preemption(self, spec: PodSpec, nominated: Node | None = None) -> Nomination | None:
