@@ -20,13 +20,14 @@ from kube32_sim.client import (
 )
 from tests.support.apiserver import add_unreachable_webhook
 from tests.support.objects import config_map, service
+from tests.support.ports import reserve_port
 from tests.support.restart import RestartableCluster, RestartMode, contents
 from tests.support.webhook import rule
 
 
 @pytest.fixture
 async def server(tmp_path: Path) -> AsyncIterator[RestartableCluster]:
-    async with RestartableCluster(tmp_path, nodes=0, controllers="none", clock="real") as running:
+    async with RestartableCluster(tmp_path, nodes=0, controllers="none", clock="real", port=reserve_port()) as running:
         yield running
 
 
@@ -44,7 +45,7 @@ async def test_restart_on_same_port_writes_nothing(server: RestartableCluster, m
 async def test_restart_on_new_port_updates_only_kubernetes_service_and_endpoints(server: RestartableCluster) -> None:
     first = server.cluster
     before, revision = contents(first), first.store.revision
-    second = await server.restart()
+    second = await server.restart(port=0)
     after = contents(second)
     assert second.port != first.port
     changed = {key for key in before.keys() | after.keys() if before.get(key) != after.get(key)}
