@@ -24,6 +24,7 @@ from tests.support.apiserver import POLICIES, add_unreachable_webhook, create_wi
 from tests.support.crds import CRDS, crd_resource, custom_object, definition, object_schema, version
 from tests.support.objects import config_map
 from tests.support.policies import policy
+from tests.support.ports import reserve_port
 from tests.support.rbac import binding
 from tests.support.restart import RestartableCluster
 from tests.support.webhook import VALIDATING, WebhookServer, rule
@@ -34,7 +35,7 @@ BARE: JsonObject = {"nodes": 0, "clock": "real"}
 
 @pytest.fixture
 async def server(tmp_path: Path) -> AsyncIterator[RestartableCluster]:
-    async with RestartableCluster(tmp_path, **BARE) as running:
+    async with RestartableCluster(tmp_path, **BARE, port=reserve_port()) as running:
         yield running
 
 

@@ -65,7 +65,7 @@ async def test_restart_on_new_port_updates_only_kubernetes_service_and_endpoints
 
 
 async def test_restart_removes_only_stale_endpoints(tmp_path: Path) -> None:
-    async with RestartableCluster(tmp_path, nodes=0) as server:
+    async with RestartableCluster(tmp_path, nodes=0, port=reserve_port()) as server:
         for name in ("web", "gone"):
             await server.cluster.client.create(SERVICES, "default", service(name, {"app": name}))
         for resource in (ENDPOINTS, ENDPOINT_SLICES):

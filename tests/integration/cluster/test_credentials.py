@@ -32,6 +32,7 @@ from kube32_sim.cluster.credentials import ensure_ca, get_last_revision
 from kube32_sim.options import ServeOptions
 from kube32_sim.storage.memory import MemoryStore
 from kube32_sim.storage.objects import Event
+from tests.support.ports import reserve_port
 from tests.support.restart import RestartableCluster, RestartMode
 from tests.support.servers import admin_token_file
 from tests.support.snapshots import load_objects, save_all
@@ -192,7 +193,7 @@ async def test_generated_ids_are_deterministic_and_unique_across_restarts(tmp_pa
             if event.type == "ADDED":
                 created.append((event.stored.uid, event.stored.key))
 
-        async with RestartableCluster(directory, nodes=0) as server:
+        async with RestartableCluster(directory, nodes=0, port=reserve_port()) as server:
             cluster = server.cluster
             created += [
                 (item.uid, item.key)

@@ -13,6 +13,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import CLOCKS, CONFIG_MAPS, LEASES, NAMESPACES, PODS
 from kube32_sim.client.http import HttpClient
 from tests.support.objects import config_map, pod
+from tests.support.ports import reserve_port
 from tests.support.restart import RestartableCluster, RestartMode, contents
 from tests.support.stores import check_consistency
 from tests.support.waiting import WAIT_TIMEOUT
@@ -66,7 +67,7 @@ async def test_stored_timestamps_are_not_in_future_after_crash_during_advance(tm
 
 @pytest.mark.parametrize("mode", ["stop", "crash"])
 async def test_objects_are_restored_byte_for_byte(tmp_path: Path, mode: RestartMode) -> None:
-    async with RestartableCluster(tmp_path, **BARE) as server:
+    async with RestartableCluster(tmp_path, **BARE, port=reserve_port()) as server:
         client = server.cluster.client
         for number in range(20):
             await client.create(
@@ -139,7 +140,7 @@ async def test_compacted_revision_stays_expired_after_restart(tmp_path: Path) ->
 
 
 async def test_continue_token_stays_valid_after_restart(tmp_path: Path) -> None:
-    async with RestartableCluster(tmp_path, **BARE) as server:
+    async with RestartableCluster(tmp_path, **BARE, port=reserve_port()) as server:
         for number in range(10):
             await server.cluster.client.create(CONFIG_MAPS, "default", config_map(f"m{number}"))
         first = await page(server, "limit=4")

@@ -27,6 +27,7 @@ from kube32_sim.client import (
 from kube32_sim.cluster.cluster import Cluster
 from tests.support.apiserver import list_names
 from tests.support.objects import config_map, job, pod, service
+from tests.support.ports import reserve_port
 from tests.support.restart import RestartableCluster, contents
 from tests.support.scenario import create_workloads, fail_and_recover_nodes, template, workload
 
@@ -254,7 +255,7 @@ async def test_restarts_preserve_generations_and_managed_fields(server: Restarta
 @pytest.mark.slow
 async def test_restarts_are_deterministic_on_virtual_clock(tmp_path: Path) -> None:
     async def run_scenario(directory: Path, port: int) -> tuple[dict[tuple[str, str, str], bytes], int]:
-        async with RestartableCluster(directory, nodes=4, port=port) as server:
+        async with RestartableCluster(directory, nodes=4, port=port or reserve_port()) as server:
             port = server.cluster.port
             for part in (create_workloads, fail_and_recover_nodes):
                 await part(server.cluster.client, server.cluster.advance)
