@@ -11,6 +11,7 @@ from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
 
 from kube32_sim.apimachinery.meta import get_annotations, get_name
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.core.node_state import is_node_ready
 from kube32_sim.apis.kube32 import FIRMWARE_SHA256, FIRMWARE_STATE, RESTORE_FROM
 from kube32_sim.apis.kube32.migration import FINISHED_PHASES
 from kube32_sim.apis.kube32.strategy import is_rollout_active
@@ -36,6 +37,7 @@ from tests.stress.crash.server import Write
 from tests.support.firmware import stage_firmware
 from tests.support.objects import claim_manifest, pod
 from tests.support.scenario import template, workload
+from tests.support.waiting import eventually
 
 State = Mapping[Resource, Sequence[JsonObject]]
 
@@ -163,8 +165,14 @@ class Kube32Rollouts(Rollouts):
         await super().set_up()
         for name in self.MOVED_PODS:
             await self._create(PODS, pod(name))
+        # Only a running pod can be moved, and crashes could keep the boards from ever starting one in time.
+        await eventually(self._can_move_pods, "both boards are ready and all pods run")
         # This takes several requests, so on a slow machine a crash can interrupt every later attempt.
         await self._roll_out_firmware("first", "v0")
+
+    async def _can_move_pods(self) -> bool:
+        nodes, pods = (await self.client.list(NODES)).items, (await self.client.list(PODS)).items
+        return sum(map(is_node_ready, nodes)) == REPLICAS and all(_phase(item) == "Running" for item in pods)
 
     async def _roll_out_firmware(self, name: str, version: str) -> None:
         digest = await stage_firmware(self.url, version)
