@@ -11,6 +11,7 @@ import pytest
 from kube32_sim import Cluster
 from tests.e2e.examples.helpers import CALL_METHODS, SOURCE, build_proxy
 from tests.support.objects import pod, with_kind
+from tests.support.ports import reserve_port
 from tests.support.servers import CLONE
 from tests.support.waiting import until
 
@@ -58,8 +59,8 @@ def test_script_runs_a_full_node_and_rejoins_a_restarted_server(start_script, ca
     def wait_until_ready(kube32):
         until(lambda: any(node["status"].get("conditions") for node in kube32.list("nodes")), "the node reports")
 
-    with Cluster(nodes=0, clock="virtual") as kube32:
-        port = kube32.port
+    port = reserve_port()
+    with Cluster(nodes=0, clock="virtual", port=port) as kube32:
         process = start_script(kube32.url, "kubelet.run(0.05)")
         wait_until_ready(kube32)
     assert any(line.startswith("retrying") for line in process.stdout)

@@ -13,6 +13,7 @@ from tests.e2e.ui.helpers import XSS, open_page, watched_node
 from tests.support import objects
 from tests.support.browser import Browser
 from tests.support.fake_api import FakeApi
+from tests.support.ports import reserve_port
 from tests.support.servers import ADMIN_TOKEN, admin_token_file, killable_server, running_server
 from tests.support.waiting import until
 
@@ -106,10 +107,10 @@ def test_expired_watch_triggers_relist(browser: Browser, fake: FakeApi) -> None:
 @pytest.mark.usefixtures("manual_timers")  # Otherwise the backoff grows while the second server starts.
 def test_page_shows_disconnect_and_reloads_from_new_server(browser: Browser, tmp_path: Path) -> None:
     (tmp_path / "second").mkdir()
-    with killable_server(tmp_path, "--nodes", "1") as first:
+    port = str(reserve_port())
+    with killable_server(tmp_path, "--port", port, "--nodes", "1") as first:
         open_page(browser, first.url)
         wait_for_boards(browser, "esp32-node-01")
-        port = first.url.rpartition(":")[2]
     browser.wait("document.body.dataset.connection === 'lost'")
     browser.wait("document.querySelector('#connection').innerText.startsWith('Disconnected, retrying')")
     assert browser.texts("#boards h3") == ["esp32-node-01"], "the last known state stays visible"

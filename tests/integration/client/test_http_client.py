@@ -18,6 +18,7 @@ from kube32_sim.client.http import HttpClient, build_path
 from kube32_sim.client.kubeconfig import Access
 from kube32_sim.cluster.cluster import Cluster
 from tests.support.objects import manifest
+from tests.support.ports import reserve_port
 
 Handler = Callable[[web.Request], Awaitable[web.StreamResponse]]
 Serve = Callable[[Handler], Awaitable[HttpClient]]
@@ -251,7 +252,7 @@ async def test_tls_requires_trusted_ca_and_valid_token() -> None:
 
 
 async def test_new_certificate_after_an_outage_is_logged_once_with_the_remedy(caplog: pytest.LogCaptureFixture) -> None:
-    async with Cluster(nodes=0, clock="virtual", tls_self_signed=True) as first:
+    async with Cluster(nodes=0, clock="virtual", tls_self_signed=True, port=reserve_port()) as first:
         access, port = first.access, first.port
     async with HttpClient(access, log_reachability=True) as client:
         with pytest.raises(UnreachableError):
