@@ -413,11 +413,11 @@ class ConditionWaiter:
         events = await self._client.list(EVENTS, obj["metadata"].get("namespace", ""))
         related = [
             event
-            for event in events.items
+            for event in sorted(events.items, key=get_event_time)
             if event.get("involvedObject", {}).get("uid") in uids or self._is_event_for(event, obj)
         ]
         lines += format_section(
-            "events", sorted(format_event(event) for event in related if not unsimulated.is_notice(event)), last=True
+            "events", [format_event(event) for event in related if not unsimulated.is_notice(event)], last=True
         )
         lines += describe_skipped_commands(suspects, self._cluster.runtime, "\n".join(lines))
         return lines

@@ -18,6 +18,7 @@ from kube32_sim.apis.unreconciled_kinds import get_creation_warnings
 from kube32_sim.apiserver.registry.registry import Registry
 from kube32_sim.features.why import services
 from kube32_sim.features.why.diagnosis import describe_finalizer_wait, get_pinned_node, join_details
+from kube32_sim.features.why.journal import format_taint
 from kube32_sim.features.why.reported_status import CONDITION_STATUSES
 from kube32_sim.kubelet.runtime.interface import is_wasm_container
 from kube32_sim.storage.interface import Store
@@ -106,7 +107,7 @@ def describe_conditions(kind: str, obj: JsonObject) -> Iterator[str]:
             )
     if kind == "Node":
         for taint in (obj.get("spec") or {}).get("taints") or ():
-            yield f"tainted {taint.get('key')}:{taint.get('effect')}"
+            yield f"tainted {format_taint(taint)}"
 
 
 def describe_missing_controller(registry: Registry, resource: GroupResource, obj: JsonObject) -> Sequence[str]:

@@ -49,6 +49,14 @@ def test_wrong_namespace_names_the_right_one(fleet: Cluster) -> None:
     ]
 
 
+def test_events_of_the_same_second_are_shown_in_order() -> None:
+    with Cluster(clock="virtual") as cluster:
+        cluster.client.create(PODS, "default", objects.pod("led"))
+        lines = describe_timeout(cluster, "pod/led", "delete")
+    reasons = [line.split()[2] for line in lines if " Normal " in line]
+    assert reasons == ["Scheduled", "Pulled", "Created", "Started"]
+
+
 def test_unmatched_labels_are_shown_beside_the_existing_values(fleet: Cluster) -> None:
     assert describe_timeout(fleet, "pods", "condition=Ready", labels="app=agnet") == [
         "last seen: no matching object with labels app=agnet; the objects have app=agent, app=slow"

@@ -115,6 +115,11 @@ def test_daemonset_names_the_selector_that_matches_no_node(fleet: Cluster) -> No
     ]
 
 
+def test_taint_is_shown_with_its_value(fleet: Cluster) -> None:
+    fleet.patch(f"node/{WORKER}", {"spec": {"taints": [{"key": "room", "value": "attic", "effect": "NoSchedule"}]}})
+    assert explain(fleet, "Node", WORKER)["problems"] == ["tainted room=attic:NoSchedule"]
+
+
 def test_failed_node_and_its_pods_are_explained_until_it_recovers(fleet: Cluster) -> None:
     fleet.client.create(PODS, "default", pod("p", spec=wasm_template(nodeName=WORKER)["spec"]))
     fleet.fault(WORKER, "partitioned")
