@@ -666,7 +666,8 @@ class ClusterOperations:
 
         - `condition=Available` or `condition=Ready=False` waits for a status condition.
         - `jsonpath={.status.phase}=Running` waits for a field to have a value.
-        - `create` waits until the object exists, and `delete` waits until it is gone.
+        - `create` waits until the object exists, and `delete` waits until it is gone. As in kubectl, an object that
+          never existed counts as gone, so check its name and namespace.
         - `rollout` waits until a rollout is complete, like `kubectl rollout status`.
         - A function receives the object, and returns true to end the wait. It may read fields that are not set yet,
           because a LookupError or TypeError counts as false.
