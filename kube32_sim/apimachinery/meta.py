@@ -29,6 +29,11 @@ def parse_revision(resource_version: str) -> int | None:
     return None
 
 
+def get_revision(obj: JsonObject) -> int:
+    """Return an object's resourceVersion as an integer, or 0 if it is missing or not numeric."""
+    return parse_revision(str(obj["metadata"].get("resourceVersion") or "")) or 0
+
+
 def get_nested(obj: Any, path: str) -> Any:
     """Return the value at a dotted path, or None if it is missing."""
     for part in path.split("."):

@@ -2,8 +2,7 @@
 
 from collections.abc import Iterator
 
-from kube32_sim.apimachinery import quantity
-from kube32_sim.kubelet.node.objects import format_amount
+from kube32_sim.features.amounts import format_quantity
 from kube32_sim.scheduler.interface import SchedulingAlgorithm
 
 
@@ -23,12 +22,6 @@ def describe_shortages(algorithm: SchedulingAlgorithm, pod_key: str) -> Iterator
         if free and resource != "pods":  # "Too many pods" needs no amounts.
             node, most = max(free.items(), key=lambda item: item[1])
             yield (
-                f"not enough {resource}: the pod needs {_format(resource, spec.request.amounts[index])}, "
-                f"and node {node} comes closest with {_format(resource, max(most, 0))} free"
+                f"not enough {resource}: the pod needs {format_quantity(resource, spec.request.amounts[index])}, "
+                f"and node {node} comes closest with {format_quantity(resource, max(most, 0))} free"
             )
-
-
-def _format(resource: str, amount: int) -> str:
-    if resource == "cpu":  # The scheduler counts millicores.
-        return quantity.from_nanos(amount * quantity.NANO // 1000, quantity.DECIMAL_SI).text
-    return format_amount(resource, amount)

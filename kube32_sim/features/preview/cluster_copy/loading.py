@@ -20,6 +20,7 @@ from kube32_sim.apimachinery.meta import (
     get_name,
     get_namespace_and_name,
     get_nested,
+    get_revision,
     get_storage_key,
 )
 from kube32_sim.apimachinery.resources import ResourceType
@@ -44,7 +45,6 @@ from kube32_sim.features.preview.cluster_copy.gaps import (
 from kube32_sim.features.preview.cluster_copy.injection import UNKNOWN_WEBHOOK_CONFIGURATION
 from kube32_sim.features.preview.cluster_copy.owners import Objects, WorkloadId, adopt_pods, find_samples
 from kube32_sim.features.preview.results import PreviewError
-from kube32_sim.features.preview.scheduling.boards import get_revision
 from kube32_sim.features.preview.source.decoding import NODE, POD, RESOURCE_TYPES, decode_existing
 from kube32_sim.features.preview.source.kinds import CLUSTER_SCOPED_KINDS, WORKLOAD_KINDS, get_kind_key
 from kube32_sim.features.preview.source.references import Reference, find_pod_spec, iter_references, needs_stored_module

@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable, Sequence
 from copy import deepcopy
 from dataclasses import replace
 
-from kube32_sim.apimachinery.meta import get_annotations, get_name, get_namespace_and_name
+from kube32_sim.apimachinery.meta import get_annotations, get_name, get_namespace_and_name, get_revision
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.node_state import (
     MEMORY_FREE_ANNOTATION,
@@ -18,7 +18,7 @@ from kube32_sim.apis.core.node_state import (
 from kube32_sim.apis.core.pod.state import is_terminating
 from kube32_sim.apis.kube32.memory import RUNTIME_OVERHEAD
 from kube32_sim.apiserver.admission.plugins.wasm_overhead import set_overhead
-from kube32_sim.features.preview.scheduling.boards import find_node_type, get_revision, is_running
+from kube32_sim.features.preview.scheduling.boards import find_node_type, is_running
 from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.features.preview.warnings import Kind, Warnings
 from kube32_sim.kubelet.board.admission import BoardLedger

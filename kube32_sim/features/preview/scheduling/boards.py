@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from kube32_sim.apimachinery.meta import parse_revision
+from kube32_sim.apimachinery.meta import get_revision
 from kube32_sim.apimachinery.quantity import parse_amount
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.node_state import (
@@ -29,11 +29,6 @@ if TYPE_CHECKING:
 def is_running(pod: JsonObject) -> bool:
     """Return whether a pod holds resources on its node: it has started, and is neither waiting nor finished."""
     return not is_finished(pod) and not is_pending_or_waiting(pod.get("status") or {})
-
-
-def get_revision(obj: JsonObject) -> int:
-    """Return an object's resourceVersion as an integer, or 0 if it is missing or not numeric."""
-    return parse_revision(str(obj["metadata"].get("resourceVersion") or "")) or 0
 
 
 def release_pods(state: ClusterState, pods: Iterable[JsonObject]) -> ClusterState:

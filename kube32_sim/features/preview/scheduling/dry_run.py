@@ -8,8 +8,9 @@ from contextlib import contextmanager
 from functools import cached_property
 from typing import TYPE_CHECKING, NamedTuple
 
+from kube32_sim.apimachinery.meta import get_revision
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.features.preview.scheduling.boards import find_node_type, get_revision, is_running
+from kube32_sim.features.preview.scheduling.boards import find_node_type, is_running
 from kube32_sim.features.preview.warnings import Warnings
 from kube32_sim.kestrel.bindings import Pod
 from kube32_sim.kestrel.filters import find_static_rejection_reason

@@ -8,14 +8,14 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 
 from kube32_sim.apimachinery.leniency import UNKNOWN_SUFFIX_MSG
-from kube32_sim.apimachinery.meta import get_name
+from kube32_sim.apimachinery.meta import get_name, get_revision
 from kube32_sim.apimachinery.quantity import QuantityError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.terminal import format_names, format_noun_and_names
 from kube32_sim.apis.core.node_state import list_constant_resources, reports_free_resources
 from kube32_sim.apis.core.pod.state import is_finished
 from kube32_sim.features.preview.results import CandidatePod, Placement, PreviewError
-from kube32_sim.features.preview.scheduling.boards import get_revision, is_running
+from kube32_sim.features.preview.scheduling.boards import is_running
 from kube32_sim.features.preview.scheduling.dry_run import BoundPod, DryRunScheduler
 from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.features.preview.warnings import Kind, Warnings

@@ -3,11 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Hashable
-from functools import lru_cache
 
-from kube32_sim.apimachinery import quantity
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.kube32.peripherals import PSRAM
+from kube32_sim.features.amounts import format_quantity
 from kube32_sim.features.preview.results import NodeResult, limit_results, select_best_nodes
 from kube32_sim.kestrel.filters import (
     REASON_NODE_SELECTOR,
@@ -19,7 +17,6 @@ from kube32_sim.kestrel.filters import (
 from kube32_sim.kestrel.models import Node, PodSpec, Request
 from kube32_sim.scheduler.cache import ResourceModel, needs_scheduling
 from kube32_sim.scheduler.interface import SchedulingAlgorithm
-from kube32_sim.scheduler.kestrel.translation.resources import NANOS_PER_UNIT
 from kube32_sim.scheduler.kubernetes.algorithm import KubernetesAlgorithm
 from kube32_sim.scheduler.kubernetes.model import AFFINITY_MISMATCH, UNTOLERATED_TAINT
 from kube32_sim.scheduler.policy_algorithm import PolicyAlgorithm
@@ -89,7 +86,7 @@ class NodeEvaluator:
         for index, required, message in request.checks:
             if required > node.free[index]:
                 amounts = (required, node.free[index], node.capacity[index])
-                requested, free, capacity = (_format_amount(self._model.resources[index], value) for value in amounts)
+                requested, free, capacity = (format_quantity(self._model.resources[index], value) for value in amounts)
                 text = f"{requested} requested, {free} free of {capacity}"
                 shortages.append(text if message == reason else f"{message}: {text}")
         return "; ".join(shortages)
@@ -123,16 +120,10 @@ class PluginEvaluator(NodeEvaluator):
             kestrel_reason = REASON_TAINT if reason == UNTOLERATED_TAINT else REASON_NODE_SELECTOR
             return self._describe_rejection(kestrel_reason, request, node)
         return "; ".join(
-            "{} {} requested, {} free of {}".format(resource, *(_format_amount(resource, value) for value in amounts))
+            "{} {} requested, {} free of {}".format(resource, *(format_quantity(resource, value) for value in amounts))
             for resource, *amounts in zip(self._model.resources, request.amounts, node.free, node.capacity, strict=True)
             if resource in shortages
         )
-
-
-@lru_cache(maxsize=4096)
-def _format_amount(resource: str, amount: int) -> str:
-    suffixes = quantity.BINARY_SI if resource in ("memory", PSRAM) else quantity.DECIMAL_SI
-    return quantity.from_nanos(amount * NANOS_PER_UNIT.get(resource, quantity.NANO), suffixes).text
 
 
 def get_skip_reason(pod: JsonObject, model: ResourceModel) -> str:

@@ -4,11 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from kube32_sim.apimachinery.meta import get_name, get_namespaced_name
+from kube32_sim.apimachinery.meta import get_name, get_namespaced_name, get_revision
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.node_state import reports_free_resources
 from kube32_sim.features.preview.results import CandidatePod
-from kube32_sim.features.preview.scheduling.boards import get_revision
 from kube32_sim.features.preview.scheduling.dry_run import BoundPod, DryRunScheduler
 from kube32_sim.features.preview.scheduling.kestrel_input import load_kestrel
 from kube32_sim.features.preview.source.state import ClusterState

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 
-from kube32_sim.apimachinery.meta import parse_revision
+from kube32_sim.apimachinery.meta import get_revision
 from kube32_sim.apimachinery.quantity import QuantityError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.requests import compute_effective_pod_requests
@@ -167,8 +167,7 @@ def get_binding_sort_key(pod: JsonObject) -> tuple[str, int, str]:
     conditions = status.get("conditions") or ()
     bound = (condition.get("lastTransitionTime") for condition in conditions if condition["type"] == "PodScheduled")
     times = (status.get("startTime"), *bound, pod["metadata"].get("creationTimestamp"), NO_TIMESTAMP)
-    revision = parse_revision(str(pod["metadata"].get("resourceVersion") or "")) or 0
-    return next(str(time) for time in times if time), revision, format_namespaced_name(pod)
+    return next(str(time) for time in times if time), get_revision(pod), format_namespaced_name(pod)
 
 
 def _translate_request(spec: JsonObject, amounts: tuple[int, ...]) -> Request:

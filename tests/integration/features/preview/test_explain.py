@@ -10,7 +10,7 @@ import pytest
 
 from kube32_sim.apimachinery import quantity
 from kube32_sim.apimachinery.group_resources import PODS
-from kube32_sim.apimachinery.meta import get_name, get_namespaced_name
+from kube32_sim.apimachinery.meta import get_name, get_namespaced_name, get_revision
 from kube32_sim.cluster.preview import PreviewControlPlane
 from kube32_sim.features.preview.cluster_copy.opening import open_copy
 from kube32_sim.features.preview.questions.apply.placements import PlacementReporter
@@ -18,7 +18,7 @@ from kube32_sim.features.preview.questions.explain.explanation import Explanatio
 from kube32_sim.features.preview.questions.explain.pod_changes import CHANGE_KINDS, ProposedChange, propose_reductions
 from kube32_sim.features.preview.questions.explain.trials import apply_changes
 from kube32_sim.features.preview.results import CandidatePod, PreviewError
-from kube32_sim.features.preview.scheduling.boards import get_revision, release_pods
+from kube32_sim.features.preview.scheduling.boards import release_pods
 from kube32_sim.features.preview.scheduling.profiles import create_dry_run
 from kube32_sim.features.preview.source.state import ClusterState
 from tests.integration.features.preview.helpers import create_placer

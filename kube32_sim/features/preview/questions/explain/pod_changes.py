@@ -12,14 +12,15 @@ from kube32_sim.apimachinery import quantity
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod import REQUIRED
 from kube32_sim.apis.core.pod.requests import get_container_requests_or_limits
+from kube32_sim.features.amounts import format_quantity
 from kube32_sim.features.preview.cluster_copy.new_nodes import NodeTemplate
 from kube32_sim.features.preview.scheduling.dry_run import DryRunScheduler
 from kube32_sim.kestrel.filters import find_untolerated_taint
+from kube32_sim.kubelet.node.objects import BYTE_RESOURCES
 from kube32_sim.scheduler.kestrel.translation.affinity import format_namespaced_name
 from kube32_sim.scheduler.kestrel.translation.resources import NANOS_PER_UNIT
 from kube32_sim.scheduler.kestrel.translation.unsupported import find_pinned_node
 
-BYTE_RESOURCES = frozenset(("memory", "ephemeral-storage", "esp32.io/psram", "esp.io/psram"))
 CHANGE_KINDS = (
     "request",
     "selector",
@@ -133,16 +134,6 @@ class ContainerRequest:
         return {**pod, "spec": {**pod["spec"], self.kind: containers}}
 
 
-def format_quantity(resource: str, amount: int) -> str:
-    """Format an amount (millicores for CPU, otherwise whole units) as a Kubernetes quantity."""
-    suffixes = quantity.BINARY_SI if resource in BYTE_RESOURCES else quantity.DECIMAL_SI
-    return quantity.from_nanos(amount * _get_nanos_per_unit(resource), suffixes).text
-
-
-def _get_nanos_per_unit(resource: str) -> int:
-    return NANOS_PER_UNIT["cpu"] if resource == "cpu" else quantity.NANO
-
-
 def list_container_requests(pod: JsonObject, *, defaults: Mapping[str, int]) -> list[ContainerRequest]:
     """Return the positive resource requests of a pod's containers and init containers.
 
@@ -158,7 +149,7 @@ def list_container_requests(pod: JsonObject, *, defaults: Mapping[str, int]) -> 
                     nanos = quantity.parse(str(text)).nanos
                 except quantity.QuantityError:
                     continue
-                amount = -(-nanos // _get_nanos_per_unit(resource))
+                amount = -(-nanos // NANOS_PER_UNIT.get(resource, quantity.NANO))
                 if amount > 0:
                     requests.append(
                         ContainerRequest(kind, index, str(container.get("name", "")), resource, amount, str(text))
