@@ -254,18 +254,19 @@ async def test_restarts_preserve_generations_and_managed_fields(server: Restarta
 
 @pytest.mark.slow
 async def test_restarts_are_deterministic_on_virtual_clock(tmp_path: Path) -> None:
-    async def run_scenario(directory: Path, port: int) -> tuple[dict[tuple[str, str, str], bytes], int]:
-        async with RestartableCluster(directory, nodes=4, port=port or reserve_port()) as server:
-            port = server.cluster.port
+    port = reserve_port()
+
+    async def run_scenario(directory: Path) -> dict[tuple[str, str, str], bytes]:
+        async with RestartableCluster(directory, nodes=4, port=port) as server:
             for part in (create_workloads, fail_and_recover_nodes):
                 await part(server.cluster.client, server.cluster.advance)
                 await server.restart(port=port)
                 await server.cluster.advance("7s")
             await server.cluster.settle()
-            return contents(server.cluster), port
+            return contents(server.cluster)
 
     for name in ("one", "other"):
         (tmp_path / name).mkdir()
-    first, port = await run_scenario(tmp_path / "one", 0)
-    second, _ = await run_scenario(tmp_path / "other", port)
+    first = await run_scenario(tmp_path / "one")
+    second = await run_scenario(tmp_path / "other")
     assert first == second
