@@ -7,9 +7,9 @@
     python3 run.py test PATH... [OPTION]...   Run the tests in these files or directories, except the slow ones
     python3 run.py test --all [OPTION]...     Run every test; the slow ones need Chromium and chromedriver
 
-The first run installs the versions locked in requirements/ into .venv. The tests also install kubectl and other
-programs into .tools. Outside the clone, only caches change, and `serve` writes ~/.kube/kube32-sim unless
---kubeconfig names another file.
+The first run installs the versions locked in requirements/ into .venv, with uv or else with pip. Both follow pip's
+settings. The tests also install kubectl and other programs into .tools. Outside the clone, only caches change, and
+`serve` writes ~/.kube/kube32-sim unless --kubeconfig names another file.
 """
 
 from __future__ import annotations
@@ -27,7 +27,10 @@ import sysconfig
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
-from typing import NoReturn
+from typing import TYPE_CHECKING, NoReturn
+
+if TYPE_CHECKING:
+    from tools.installer import Installer
 
 CLONE = os.path.dirname(os.path.abspath(__file__))
 VENV = os.path.join(CLONE, ".venv")
@@ -92,8 +95,7 @@ def download_kubectl() -> str:
         try:
             ensure_dependencies("runtime")
             with hold_install_lock():
-                entries = [entry for name, entry in read_lock_file("dev") if name in LIBRARIES]
-                install_entries(find_pip(), entries)
+                create_installer().install_locked(entry for name, entry in read_lock_file("dev") if name in LIBRARIES)
         except SystemExit as error:
             print(error, file=sys.stderr)
         else:
@@ -136,7 +138,7 @@ def run_with_newer_python() -> NoReturn:
     for minor in (14, 13, 12, 11, 15):  # Python 3.15 comes last, because the CEL library has no build for it.
         newer = shutil.which(f"python3.{minor}")
         # Version managers put shims on PATH that fail unless their version is selected.
-        if newer and can_import("sys", newer):
+        if newer and can_run(newer):
             execute([newer, *sys.argv])
     sys.exit(f"run.py: Python 3.11 or newer is required; this is {sys.version.split()[0]} ({sys.executable})")
 
@@ -160,13 +162,20 @@ def ensure_dependencies(group: str) -> None:
             return  # Another process installed it while this one was waiting.
         if read_stamp("dev"):
             group = "dev"  # Keep the test tools when rebuilding the environment.
-        log(f"installing {group} dependencies into {VENV} (first run only, a minute or two)")
-        # Extend an up-to-date runtime environment in place, because a server may be running from it.
-        rebuild = read_stamp("runtime") != wanted
-        pip = create_venv() if rebuild else find_pip()
-        install_lock_file(pip, group)
-        if rebuild:
-            install_project(pip)
+        log(f"installing {group} dependencies into {VENV} (first run only)")
+        installer = create_installer()
+        packages = Path(VENV, "packages.txt")  # The environment itself may also have half-installed test tools.
+        if read_stamp("runtime") == wanted:
+            # Leave the installed packages alone, because a server may be running from them.
+            present = packages.read_text(encoding="utf-8").split()
+            installer.install_locked(entry for name, entry in select_entries(group) if name not in present)
+        else:
+            create_venv()
+            if not can_use_cel_wheels():
+                log("this Python cannot use the CEL library, so CEL rules are refused; see docs/reference/platforms.md")
+            installer.install_locked(entry for _, entry in select_entries(group))
+            installer.install_editable(CLONE)
+            packages.write_text("\n".join(installer.list_installed()), encoding="utf-8")
         get_stamp_path(group).write_text(wanted, encoding="ascii")
 
 
@@ -239,37 +248,33 @@ def acquire_lock(lock: int) -> None:
     os.pwrite(lock, str(os.getpid()).encode(), 0)
 
 
-def create_venv() -> list[str]:
-    """Create an empty .venv and return the pip command that installs into it."""
+def create_venv() -> None:
+    """Create an empty .venv. It has no pip, which would take longer to install than all other packages."""
     if Path(sys.prefix).resolve() == Path(VENV).resolve():
         # This interpreter is about to be deleted, as happens when .venv is activated. Start over with its base.
         if WINDOWS:  # This process would keep running, and Windows cannot delete a running program.
             sys.exit(f"run.py: {VENV} must be rebuilt; deactivate it, and run this command again")
         execute([sys._base_executable, *sys.argv])  # type: ignore[attr-defined]
-    for entry in os.scandir(VENV):
+    for group in ("runtime", "dev"):  # A half-deleted environment must not count as installed.
+        get_stamp_path(group).unlink(missing_ok=True)
+    for entry in list(os.scandir(VENV)):
         if entry.is_dir(follow_symlinks=False):
             shutil.rmtree(entry.path)
         elif entry.name not in VENV_MARKERS:
             os.remove(entry.path)
     Path(VENV, "pyvenv.cfg").touch()
-    make = [sys.executable, "-m", "venv"]
-    with_pip = can_import("ensurepip") and subprocess.call([*make, VENV], stdout=subprocess.DEVNULL) == 0
-    if not with_pip and subprocess.call([*make, "--without-pip", VENV]) != 0:
+    if subprocess.call([sys.executable, "-m", "venv", "--without-pip", VENV]) != 0:
         sys.exit("run.py: this Python cannot create virtual environments (on Debian: apt install python3-venv)")
-    return find_pip()
 
 
-def find_pip() -> list[str]:
-    """Return a pip command for .venv, downloading pip if this Python has none."""
-    if can_import("pip", PYTHON):
-        return [PYTHON, "-m", "pip"]
-    if can_import("pip"):
-        return [sys.executable, "-m", "pip", "--python", PYTHON]
-    return [PYTHON, os.path.join(fetch_pip(), "pip")]
+def create_installer() -> Installer:
+    from tools.installer import Installer  # Needs Python 3.11, but no installed packages.
+
+    return Installer(Path(VENV), PYTHON, dict(read_lock_file("dev")))
 
 
-def can_import(module: str, python: str = sys.executable) -> bool:
-    return subprocess.call([python, "-c", f"import {module}"], stderr=subprocess.DEVNULL) == 0
+def can_run(python: str) -> bool:
+    return subprocess.call([python, "-c", ""], stderr=subprocess.DEVNULL) == 0
 
 
 def read_lock_file(group: str) -> list[tuple[str, str]]:
@@ -278,19 +283,10 @@ def read_lock_file(group: str) -> list[tuple[str, str]]:
     return [(entry[1], entry[0]) for entry in re.finditer(r"(?m)^([\w-]+)==.*\n( .*\n)*", text)]
 
 
-def install_lock_file(pip: list[str], group: str) -> None:
+def select_entries(group: str) -> list[tuple[str, str]]:
+    """Return the entries of a lock file, without the CEL library if this Python cannot use it."""
     has_cel = can_use_cel_wheels()
-    if not has_cel:
-        log("this Python cannot use the CEL library, so CEL rules will be rejected; see docs/reference/platforms.md")
-    install_entries(pip, [entry for name, entry in read_lock_file(group) if has_cel or name != "cel-expr-python"])
-
-
-def install_entries(pip: list[str], entries: list[str]) -> None:
-    lock_file = os.path.join(VENV, "requirements.txt")  # pip accepts hashes only in a file.
-    Path(lock_file).write_text("".join(entries), encoding="utf-8")
-    # Python compiles modules on first import, and most of the installed ones are never imported.
-    arguments = ["install", "--no-compile", "--require-hashes", "--requirement", lock_file]
-    run_pip(pip, arguments, step="downloading packages")
+    return [(name, entry) for name, entry in read_lock_file(group) if has_cel or name != "cel-expr-python"]
 
 
 def can_use_cel_wheels() -> bool:
@@ -301,68 +297,13 @@ def can_use_cel_wheels() -> bool:
     return sysconfig.get_platform().startswith(("linux-x86_64", "linux-aarch64", "macosx-", "win-amd64"))
 
 
-def install_project(pip: list[str]) -> None:
-    run_pip(pip, ["install", "--no-build-isolation", "--editable", CLONE], step="installing kube32-sim")
-
-
-def run_pip(pip: list[str], arguments: list[str], *, step: str) -> None:
-    """Run pip and report its progress. If it fails, print its output and exit."""
-    log(step)
-    command = [*pip, *arguments, "--disable-pip-version-check", "--no-input", "--no-deps"]
-    # With the user's PYTHONPATH, pip would skip the packages that it finds there.
-    environment = {**os.environ, "PIP_REQUIRE_VIRTUALENV": "0", "PIP_USER": "0", "PYTHONPATH": ""}
-    output = []
-    collected = 0
-    with subprocess.Popen(
-        command, env=environment, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, errors="replace"
-    ) as process:
-        for line in process.stdout or ():
-            output.append(line)
-            if line.startswith(("Collecting ", "Processing ")):  # Packages from an index or from a local file.
-                collected += 1
-                if collected % 25 == 0:
-                    log(f"downloaded {collected} packages")
-            elif line.startswith("Installing collected packages") and collected:
-                log(f"installing {collected} packages")
-    if process.returncode != 0:
-        sys.stderr.writelines(output)
-        sys.exit("run.py: installation failed; see pip's output above, and docs/reference/platforms.md")
-
-
-def fetch_pip() -> str:
-    """Download pip's wheel, which runs without being installed, and return its path."""
-    import json
-    from urllib.parse import urljoin
-    from urllib.request import Request, urlopen
-
-    page = os.environ.get("PIP_INDEX_URL", "https://pypi.org/simple").rstrip("/") + "/pip/"
-    try:
-        with urlopen(Request(page, headers={"Accept": "application/vnd.pypi.simple.v1+json"}), timeout=60) as response:
-            files = json.load(response)["files"]
-        wheel = max(
-            (file for file in files if not file.get("yanked")), key=lambda file: parse_wheel_version(file["filename"])
-        )
-        with urlopen(urljoin(page, wheel["url"]), timeout=60) as response:
-            content = response.read()
-    except (OSError, ValueError, LookupError) as error:
-        sys.exit(f"run.py: this Python has no pip, and fetching it from {page} failed: {error}")
-    if hashlib.sha256(content).hexdigest() != wheel["hashes"]["sha256"]:
-        sys.exit(f"run.py: {wheel['filename']} from {page} does not match its checksum")
-    path = os.path.join(VENV, wheel["filename"])
-    with open(path, "wb") as file:
-        file.write(content)
-    return path
-
-
-def parse_wheel_version(filename: str) -> list[int]:
-    """Return a sort key for a pip wheel. Pre-releases and other files sort first."""
-    found = re.fullmatch(r"pip-([0-9.]+)-py3-none-any\.whl", filename)
-    return [int(part) for part in found[1].split(".")] if found else []
-
-
 def log(text: str) -> None:
     print(f"run.py: {text}", file=sys.stderr, flush=True)
 
 
 if __name__ == "__main__":
-    main(sys.argv[1:])
+    try:
+        main(sys.argv[1:])
+    except KeyboardInterrupt:
+        log("interrupted; run the command again to finish the installation")
+        sys.exit(128 + signal.SIGINT)

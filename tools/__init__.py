@@ -1,1 +1,4 @@
-"""Regenerate the repository's data files and recordings, and install programs. See docs/contributing/maintenance.md."""
+"""Regenerate the repository's data files and recordings, and install packages and programs.
+
+See docs/contributing/maintenance.md.
+"""

@@ -7,6 +7,7 @@ import shutil
 import subprocess
 import sys
 import tomllib
+from collections.abc import Iterable
 from pathlib import Path
 
 import pytest
@@ -18,9 +19,12 @@ from kube32_sim.cli.arguments import COMMANDS, PROGRAM_ENV_VAR
 from kube32_sim.options import KUBECONFIG
 from tests.support.programs import REQUIRE_PROGRAMS
 from tools import conda_forge
+from tools.installer import Installer
 
 CLONE = Path(run.__file__).parent
 PYPROJECT = tomllib.loads((CLONE / "pyproject.toml").read_text())
+SAMPLE_PACKAGES = {"runtime": "aiohttp", "test tools": "pytest"}
+"""A package by which each step of the installation is recognized."""
 
 
 @pytest.fixture
@@ -40,37 +44,40 @@ def installed(clone: Path, monkeypatch: pytest.MonkeyPatch) -> list[str]:
     """Record the installation steps instead of running them."""
     steps: list[str] = []
 
-    def create_venv() -> list[str]:
+    def create_venv() -> None:
         steps.append("new")
         Path(run.VENV, "pyvenv.cfg").touch()
         for group in ("runtime", "dev"):
             run.get_stamp_path(group).unlink(missing_ok=True)
-        return ["pip"]
+
+    def install_locked(self: Installer, entries: Iterable[str]) -> None:
+        names = {entry.partition("==")[0] for entry in entries}
+        steps.append(" and ".join(step for step, name in SAMPLE_PACKAGES.items() if name in names))
 
     monkeypatch.setattr(run, "create_venv", create_venv)
-    monkeypatch.setattr(run, "find_pip", lambda: ["pip"])
-    monkeypatch.setattr(run, "install_lock_file", lambda pip, group: steps.append(f"{group}.txt"))
-    monkeypatch.setattr(run, "install_project", lambda pip: steps.append("project"))
+    monkeypatch.setattr(Installer, "install_locked", install_locked)
+    monkeypatch.setattr(Installer, "install_editable", lambda self, project: steps.append("project"))
+    monkeypatch.setattr(Installer, "list_installed", lambda self: ["aiohttp"])
     return steps
 
 
 def test_up_to_date_venv_is_not_reinstalled(clone: Path, installed: list[str]) -> None:
     run.ensure_dependencies("runtime")
     run.ensure_dependencies("runtime")
-    assert installed == ["new", "runtime.txt", "project"]
+    assert installed == ["new", "runtime", "project"]
 
 
 def test_test_tools_are_added_without_rebuilding_the_venv(clone: Path, installed: list[str]) -> None:
     run.ensure_dependencies("runtime")
     run.ensure_dependencies("dev")
     run.ensure_dependencies("runtime")
-    assert installed == ["new", "runtime.txt", "project", "dev.txt"]
+    assert installed == ["new", "runtime", "project", "test tools"]
 
 
 def test_dev_venv_also_serves_runtime_commands(clone: Path, installed: list[str]) -> None:
     run.ensure_dependencies("dev")
     run.ensure_dependencies("runtime")
-    assert installed == ["new", "dev.txt", "project"]
+    assert installed == ["new", "runtime and test tools", "project"]
 
 
 @pytest.mark.parametrize(
@@ -78,36 +85,17 @@ def test_dev_venv_also_serves_runtime_commands(clone: Path, installed: list[str]
 )
 def test_changed_dependencies_rebuild_the_venv_with_test_tools(file: str, clone: Path, installed: list[str]) -> None:
     run.ensure_dependencies("dev")
-    (clone / file).write_text("changed")
+    with (clone / file).open("a") as changed:
+        changed.write("# changed\n")
     run.ensure_dependencies("runtime")
-    assert installed == ["new", "dev.txt", "project"] * 2
-
-
-def fake_pip(exit_code: int) -> list[str]:
-    output = "Collecting a\n" * 26 + "WARNING: noise\nInstalling collected packages: a"
-    return [sys.executable, "-S", "-c", f"print({output!r}); raise SystemExit({exit_code})"]
-
-
-def test_successful_installation_prints_only_progress(capfd: pytest.CaptureFixture[str]) -> None:
-    run.run_pip(fake_pip(0), [], step="downloading packages")
-    steps = ["downloading packages", "downloaded 25 packages", "installing 26 packages"]
-    assert capfd.readouterr() == ("", "".join(f"run.py: {step}\n" for step in steps))
-
-
-def test_failed_installation_prints_the_output_of_pip(capfd: pytest.CaptureFixture[str]) -> None:
-    with pytest.raises(SystemExit, match="installation failed"):
-        run.run_pip(fake_pip(1), [], step="downloading packages")
-    assert "WARNING: noise" in capfd.readouterr().err
+    assert installed == ["new", "runtime and test tools", "project"] * 2
 
 
 def test_cel_is_left_out_with_musl(clone: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    requested: list[str] = []
-    (clone / ".venv").mkdir(exist_ok=True)
     monkeypatch.setattr("platform.libc_ver", lambda: ("", ""))
-    monkeypatch.setattr(run, "run_pip", lambda pip, arguments, step: requested.append(Path(arguments[-1]).read_text()))
-    run.install_lock_file(["pip"], "runtime")
     _header, *entries = re.split(r"(?m)^(?=\w)", Path(run.get_lock_file("runtime")).read_text())
-    assert requested == ["".join(entry for entry in entries if not entry.startswith("cel-expr-python=="))]
+    selected = [entry for _, entry in run.select_entries("runtime")]
+    assert selected == [entry for entry in entries if not entry.startswith("cel-expr-python==")]
 
 
 @pytest.mark.parametrize(
@@ -133,7 +121,7 @@ def test_failed_dev_installation_is_retried_and_keeps_the_runtime_venv(
     installed: list[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     run.ensure_dependencies("runtime")
-    monkeypatch.setattr(run, "install_lock_file", lambda pip, group: sys.exit("no network"))
+    monkeypatch.setattr(Installer, "install_locked", lambda self, entries: sys.exit("no network"))
     for _ in range(2):
         with pytest.raises(SystemExit, match="no network"):
             run.ensure_dependencies("dev")
@@ -145,7 +133,7 @@ def test_failed_dev_installation_is_retried_and_keeps_the_runtime_venv(
 def test_waiting_process_reports_the_lock_holder(clone: Path, installed: list[str]) -> None:
     source = (
         f"import run; run.CLONE, run.VENV = {str(clone)!r}, {run.VENV!r}\n"
-        "run.install_lock_file = lambda pip, group: print('installed')\n"
+        "run.create_installer = lambda: print('installed')\n"
         "run.ensure_dependencies('runtime')\n"
     )
     with run.hold_install_lock():
@@ -177,7 +165,6 @@ def read_requirements() -> dict[str, list[str]]:
         "dev": common + [text for text in extras["dev"] if not text.startswith("kube32-sim[")],
         "docs": common + extras["docs"],
         "fuzz": groups["fuzz"],
-        "release": groups["release"],
         "wine": [text for text in required + extras["cel"] if not text.startswith("uvloop")],
     }
 
@@ -272,12 +259,6 @@ def test_pytest_still_runs_if_programs_cannot_be_installed(
     assert "some test tools could not be installed" in capsys.readouterr().err
 
 
-def test_version_key_prefers_newest_stable_pip() -> None:
-    names = ["pip-9.0.3-py2.py3-none-any.whl", "pip-9.0.1.tar.gz", "pip-25.1-py3-none-any.whl"]
-    names += ["pip-26.0b1-py3-none-any.whl", "pip-25.0.1-py3-none-any.whl"]
-    assert max(names, key=run.parse_wheel_version) == "pip-25.1-py3-none-any.whl"
-
-
 @pytest.mark.parametrize("is_linked", [False, True])
 @pytest.mark.parametrize("names", [["notes.txt"], ["bin", "pyvenv.cfg"], ["data", "lock"]])
 def test_venv_that_the_script_did_not_make_is_left_alone(
@@ -336,7 +317,8 @@ def downloaded(clone: Path, installed: list[str], monkeypatch: pytest.MonkeyPatc
     """Record the packages that the download of kubectl installs, and unpack kubectl without marking it complete."""
     packages: list[str] = []
     monkeypatch.setattr(conda_forge, "TOOLS", clone / ".tools")
-    monkeypatch.setattr(run, "install_entries", lambda pip, entries: packages.extend(entries))
+    run.ensure_dependencies("runtime")
+    monkeypatch.setattr(Installer, "install_locked", lambda self, entries: packages.extend(entries))
     (conda_forge.KUBECTL.prefix / "bin").mkdir(parents=True)
     (conda_forge.KUBECTL.prefix / "bin/kubectl").touch(0o755)
     return packages
@@ -348,7 +330,7 @@ def test_kubectl_is_downloaded_once_without_the_test_tools(
     monkeypatch.setattr("subprocess.call", lambda command, cwd: conda_forge.KUBECTL.stamp.touch())
     for _ in range(2):
         assert run.download_kubectl() == str(conda_forge.KUBECTL.prefix / "bin/kubectl")
-    assert installed == ["new", "runtime.txt", "project"]
+    assert installed == ["new", "runtime", "project"]
     assert [entry.partition("==")[0] for entry in downloaded] == ["filelock", "py-rattler"]
 
 
@@ -358,7 +340,7 @@ def test_failed_download_says_how_to_get_kubectl(
 ) -> None:
     monkeypatch.setattr("subprocess.call", lambda command, cwd: 1)
     if not reaches_pypi:
-        monkeypatch.setattr(run, "install_entries", lambda pip, entries: sys.exit("installation failed"))
+        monkeypatch.setattr(Installer, "install_locked", lambda self, entries: sys.exit("installation failed"))
     with pytest.raises(SystemExit, match="install kubectl on PATH: https://"):
         run.download_kubectl()
 
@@ -371,7 +353,8 @@ def test_script_parses_on_python_3_7() -> None:
 
 def test_ci_and_readme_use_same_test_command() -> None:
     assert "python3 run.py test" in (CLONE / "README.md").read_text()
-    assert "python3 run.py test" in (CLONE / ".ci" / "run").read_text()
+    assert 'python3 run.py test "$@"' in (CLONE / ".ci" / "newcomer").read_text()
+    assert "bash .ci/newcomer" in (CLONE / ".ci" / "run").read_text()
 
 
 def test_rebuild_from_active_venv_restarts_before_deleting_it(clone: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -382,3 +365,17 @@ def test_rebuild_from_active_venv_restarts_before_deleting_it(clone: Path, monke
         run.create_venv()
     assert restart.value.code == [sys._base_executable, *sys.argv]
     assert (clone / ".venv" / "bin").is_dir()
+
+
+def test_interrupted_rebuild_leaves_no_stamp(clone: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    def interrupt(path: str) -> None:
+        raise KeyboardInterrupt
+
+    (clone / ".venv/lib").mkdir(parents=True)
+    run.get_stamp_path("dev").write_text("of another Python")
+    monkeypatch.setattr("os.remove", interrupt)
+    monkeypatch.setattr("shutil.rmtree", interrupt)
+    with pytest.raises(KeyboardInterrupt):
+        run.create_venv()
+    monkeypatch.undo()
+    assert not (clone / ".venv/installed-dev").exists()

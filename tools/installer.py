@@ -1,0 +1,258 @@
+"""Install packages into a virtual environment with uv, or with pip where uv cannot be had or fails.
+
+uv takes a fraction of pip's time, but does not read pip's settings. They are passed on to it, because behind a firewall
+it would otherwise wait for PyPI until it times out. run.py imports this module before anything is installed, so it uses
+only the standard library.
+"""
+
+from __future__ import annotations
+
+import ast
+import hashlib
+import html
+import math
+import os
+import re
+import shutil
+import subprocess
+import sys
+import sysconfig
+from collections import defaultdict
+from collections.abc import Iterable, Mapping
+from functools import cached_property
+from pathlib import Path
+
+UV_VARIABLES = {
+    "index-url": ["UV_INDEX_URL"],
+    "extra-index-url": ["UV_EXTRA_INDEX_URL"],
+    "find-links": ["UV_FIND_LINKS"],
+    "trusted-host": ["UV_INSECURE_HOST"],
+    "proxy": ["HTTP_PROXY", "HTTPS_PROXY"],
+    "cert": ["SSL_CERT_FILE"],
+    "client-cert": ["SSL_CLIENT_CERT"],
+    "timeout": ["UV_HTTP_TIMEOUT"],
+}
+"""The variables from which uv reads each of pip's settings."""
+_ALIASES = {"default-timeout": "timeout", "pypi-url": "index-url"}
+_SECTIONS = ("global", "install", ":env:")
+"""The sections that `pip install` reads. A later one overrides an earlier one."""
+_PIP_OVERRIDES = {
+    "PIP_REQUIRE_VIRTUALENV": "0",
+    "PIP_USER": "0",
+    "PIP_QUIET": "0",  # It would hide the settings and the progress, which are read from pip's output.
+    "PIP_DISABLE_PIP_VERSION_CHECK": "1",
+    "PIP_NO_INPUT": "1",
+    "PYTHONPATH": "",
+}
+
+
+class Installer:
+    """The programs that install into one environment, which needs no pip of its own.
+
+    Args:
+        venv: The environment's directory. It also keeps the programs that have to be downloaded.
+        python: The environment's interpreter.
+        locked: The entry of each package in a lock file, by name. It must include uv and pip.
+    """
+
+    def __init__(self, venv: Path, python: str, locked: Mapping[str, str]) -> None:
+        self._venv = venv
+        self._python = python
+        self._locked = locked
+        self._has_uv_failed = False
+
+    def install_locked(self, entries: Iterable[str]) -> None:
+        """Install entries of a lock file, or exit with an explanation."""
+        log("installing the locked packages")
+        self._install(self._write_requirements("requirements.txt", entries))
+
+    def list_installed(self) -> list[str]:
+        """Return the names of the environment's packages, as a lock file spells them."""
+        site = Path(sysconfig.get_path("purelib", "venv", vars={"base": str(self._venv)}))
+        return [re.sub(r"[_.]+", "-", path.name.partition("-")[0]).lower() for path in site.glob("*.dist-info")]
+
+    def install_editable(self, project: str) -> None:
+        """Install a project without its dependencies, using the environment's setuptools."""
+        log("installing kube32-sim")
+        self._install(["--no-build-isolation", "--editable", project])
+
+    def _install(self, arguments: list[str]) -> None:
+        """Install without dependencies. Always overwrite, because an interrupted installation can look complete."""
+        arguments = ["--no-deps", *arguments]
+        if not self._has_uv_failed:
+            problem = self._install_with_uv(arguments)
+            if problem is None:
+                return
+            log(f"using pip, which is slower, because {problem}")
+            self._has_uv_failed = True
+        # Python compiles modules on first import, and most of the installed ones are never imported.
+        command = [*self._pip, "--python", self._python, "install", "--ignore-installed", "--no-compile", *arguments]
+        result = _run(command, os.environ | _PIP_OVERRIDES)
+        if result.returncode != 0:
+            sys.stderr.write(result.stdout)
+            sys.exit(
+                "run.py: the installation failed; see pip's output above. It needs a network connection to PyPI, or to "
+                "the index in pip's settings. For systems that lack a package, see docs/reference/platforms.md."
+            )
+
+    def _install_with_uv(self, arguments: list[str]) -> str | None:
+        """Return None if uv has installed the packages, and otherwise the reason why it has not."""
+        try:
+            settings = parse_pip_settings(self._pip_listing)
+            environment = os.environ | build_uv_variables(settings)
+        except ValueError as error:
+            return f"pip's settings cannot be passed on to uv: {error}"
+        if settings.get("no-index", "").lower() in ("1", "true", "t", "yes", "y", "on"):
+            arguments = ["--no-index", *arguments]
+        uv = shutil.which("uv") or self._fetch_uv()
+        if uv is None:
+            return "uv could not be downloaded"
+        command = [uv, "pip", "install", "--python", self._python, "--reinstall", "--color=never", *arguments]
+        try:
+            # In the user's directory, uv would apply the settings of the project that it finds there.
+            result = _run(command, environment, cwd=self._venv.parent)
+        except OSError as error:
+            return f"uv cannot run: {error.strerror}"
+        if result.returncode != 0:
+            errors = re.findall(r"(?m)^\s*(?:error:|×) (.*)", result.stdout)
+            return f"uv failed: {errors[0] if errors else f'exit status {result.returncode}'}"
+        return None
+
+    def _fetch_uv(self) -> str | None:
+        """Return the path of the locked uv, after downloading it if needed. Return None if that fails."""
+        directory = self._venv / "uv"
+        if not directory.exists():
+            log("downloading uv")
+            partial = self._venv / "uv.partial"  # An interrupted download must not be taken for a complete one.
+            shutil.rmtree(partial, ignore_errors=True)
+            options = ["--target", str(partial), "--only-binary=:all:", "--no-deps", "--no-compile"]
+            options += self._write_requirements("uv.txt", [self._locked["uv"]])
+            if _run([*self._pip, "install", *options], os.environ | _PIP_OVERRIDES).returncode != 0:
+                return None
+            partial.rename(directory)
+        name = "uv.exe" if os.name == "nt" else "uv"
+        return next(map(str, directory.glob(f"*/{name}")), None)
+
+    def _write_requirements(self, name: str, entries: Iterable[str]) -> list[str]:
+        """Write entries to a file, because arguments cannot have hashes. Return the options that install it."""
+        path = self._venv / name
+        path.write_text("".join(entries), encoding="utf-8")
+        return ["--require-hashes", "--requirement", str(path)]
+
+    @cached_property
+    def _own_pip(self) -> list[str] | None:
+        return find_pip()
+
+    @cached_property
+    def _pip(self) -> list[str]:
+        """The command that runs pip. If this Python has none, it is downloaded."""
+        return self._own_pip or [sys.executable, str(fetch_pip(self._locked["pip"], self._venv) / "pip")]
+
+    @cached_property
+    def _pip_listing(self) -> str:
+        """The output of `pip config list`. A Python without pip has only the settings in the variables."""
+        if self._own_pip:
+            return _run([*self._own_pip, "config", "list"], os.environ | _PIP_OVERRIDES).stdout
+        variables = (item for item in os.environ.items() if item[0].startswith("PIP_"))
+        return "\n".join(f":env:.{name[4:].lower().replace('_', '-')}={value!r}" for name, value in variables)
+
+
+def find_pip() -> list[str] | None:
+    """Return a command that runs this Python's pip, or the one that it would give to a new environment."""
+    probe = [sys.executable, "-c", "import pip"]
+    if subprocess.call(probe, env=os.environ | _PIP_OVERRIDES, stderr=subprocess.DEVNULL) == 0:
+        return [sys.executable, "-m", "pip"]
+    # Linux distributions keep ensurepip's wheels outside of the standard library.
+    bundled = sysconfig.get_config_var("WHEEL_PKG_DIR") or Path(sysconfig.get_path("stdlib"), "ensurepip", "_bundled")
+    wheel = next(Path(bundled).glob("pip-*.whl"), None)
+    return None if wheel is None else [sys.executable, str(wheel / "pip")]
+
+
+def fetch_pip(entry: str, directory: Path) -> Path:
+    """Download the wheel that a lock file's entry for pip names, and return its path. It runs without installation."""
+    from urllib.parse import urljoin
+    from urllib.request import urlopen
+
+    version = entry.split()[0].removeprefix("pip==")
+    name = f"pip-{version}-py3-none-any.whl"
+    page = os.environ.get("PIP_INDEX_URL", "https://pypi.org/simple").rstrip("/") + "/pip/"
+    try:
+        with urlopen(page, timeout=60) as response:
+            link = re.search(rf'href="([^"]*{re.escape(name)}[^"]*)"', response.read().decode())
+        if link is None:
+            raise ValueError(f"the index has no {name}")
+        with urlopen(urljoin(response.url, html.unescape(link[1])), timeout=60) as response:
+            content = response.read()
+    except (OSError, ValueError) as error:
+        sys.exit(
+            f"run.py: this Python has no pip, and downloading it failed: {error}. Check the network connection, or "
+            "install pip (on Debian: apt install python3-pip)."
+        )
+    if f"--hash=sha256:{hashlib.sha256(content).hexdigest()}" not in entry:
+        sys.exit(f"run.py: the downloaded {name} does not have the locked hash")
+    (directory / name).write_bytes(content)
+    return directory / name
+
+
+def parse_pip_settings(listing: str) -> dict[str, str]:
+    """Return the settings that tell `pip install` where and how to download, from the output of `pip config list`.
+
+    Raises:
+        ValueError: Two files give a setting different values. Newer versions of pip list both, in the order of the
+            files' names, which does not tell which one applies.
+    """
+    sections: dict[str, dict[str, set[str]]] = defaultdict(lambda: defaultdict(set))
+    for section, key, text in re.findall(r"""(?m)^([\w:]+)\.([\w-]+)=(['"].*['"])$""", listing):
+        name = _ALIASES.get(key, key)
+        if (value := ast.literal_eval(text).strip()) and name in (*UV_VARIABLES, "no-index"):
+            sections[section][name].add(value)
+    values = {name: found for section in _SECTIONS for name, found in sections[section].items()}
+    if ambiguous := [name for name, found in values.items() if len(found) > 1]:
+        raise ValueError(f"several files set {ambiguous[0]}")
+    return {name: found.pop() for name, found in values.items()}
+
+
+def build_uv_variables(settings: Mapping[str, str]) -> dict[str, str]:
+    """Return the environment variables that give pip's settings to uv. Raise ValueError for an invalid timeout."""
+    # Like pip, look for a version in every index. That is safe here, because each file must have its locked hash.
+    variables = {"UV_INDEX_STRATEGY": "unsafe-first-match"}
+    for name, value in settings.items():
+        variables |= dict.fromkeys(UV_VARIABLES.get(name, ()), _format_for_uv(name, value))
+    if "proxy" in settings:
+        variables["NO_PROXY"] = ""  # pip sends everything through a proxy that its own settings name.
+    return variables
+
+
+def _format_for_uv(name: str, value: str) -> str:
+    match name:
+        case "find-links":
+            return ",".join(value.split())
+        case "extra-index-url" | "trusted-host":
+            return " ".join(value.split())
+        case "timeout":
+            return str(math.ceil(float(value)))
+        case "cert" | "client-cert":
+            return os.path.abspath(os.path.expanduser(value))
+    return value
+
+
+def _run(command: list[str], env: Mapping[str, str], cwd: Path | None = None) -> subprocess.CompletedProcess[str]:
+    """Run uv or pip, and return its exit status and its output, of which only the progress is shown."""
+    lines = []
+    collected = 0
+    with subprocess.Popen(
+        command, env=env, cwd=cwd, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, encoding="utf-8", errors="replace"
+    ) as process:
+        for line in process.stdout or ():
+            lines.append(line)
+            if large := re.fullmatch(r"Downloading ([\w-]+ \(\S+iB\))\n", line):  # uv names only the large packages.
+                log(f"downloading {large[1]}")
+            elif line.startswith(("Collecting ", "Processing ")):  # pip names each package of an index or a file.
+                collected += 1
+                if collected % 25 == 0:
+                    log(f"downloaded {collected} packages")
+    return subprocess.CompletedProcess(command, process.returncode, "".join(lines))
+
+
+def log(text: str) -> None:
+    print(f"run.py: {text}", file=sys.stderr, flush=True)
