@@ -281,6 +281,8 @@ class Cluster:
             )
             self.candidate.start()
             self._stop_stack.append(self.candidate)
+            # A lone server wins, and must not be ready before its nodes have registered.
+            await self.candidate.elector.wait_for_first_election()
             return
         self.controller_manager, kubelets = self._create_controllers(self.recorder)
         self.controller_manager.start()

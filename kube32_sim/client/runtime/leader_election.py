@@ -126,6 +126,7 @@ class LeaderElector:
         self._reported_leader = ""
         self._signal = clock.new_signal()
         self._task: asyncio.Task[None] | None = None
+        self._first_election_over = asyncio.Event()
         self._terms = 0
         self._failures = 0  # consecutive terms that failed to start
         self.is_leader = False
@@ -142,6 +143,10 @@ class LeaderElector:
     def start(self) -> None:
         log.info("%s is a candidate for the lease %s/%s", self.identity, self._config.namespace, self._config.name)
         self._task = self._clock.spawn(self._run(), f"candidate for {self._config.name}")
+
+    async def wait_for_first_election(self) -> None:
+        """Wait until this replica has lost its first election, or has won it and tried to start the leader's work."""
+        await self._first_election_over.wait()
 
     async def stop(self) -> None:
         """Stop the leader's work and release the Lease."""
@@ -164,9 +169,11 @@ class LeaderElector:
         period = self._config.retry_period
         while True:
             while not await self._try_acquire_or_renew(self._config.renew_deadline):
+                self._first_election_over.set()
                 jitter = ELECTION_JITTER * self._ids.generate_integer(_JITTER_STEPS) / _JITTER_STEPS
                 await self._pause(min(period * (1 + jitter), self._compute_seconds_until_expiry()))
             await self._lead()
+            self._first_election_over.set()  # The term may have ended before its work had started.
             if self._failures >= MAX_START_FAILURES:
                 await self._back_off()
 
@@ -252,6 +259,7 @@ class LeaderElector:
         try:
             await self._start_term(stack)
             self._failures = 0
+            self._first_election_over.set()
             await self._clock.new_signal().wait()
         except ApiError as error:
             self._failures += 1

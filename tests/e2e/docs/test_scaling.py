@@ -39,7 +39,6 @@ def test_replicas_share_state_and_survive_leader_kill(tmp_path: Path) -> None:
             servers.append(start_command([*shlex.split(line)[2:], *STABLE], log))
             stack.callback(clean_up_process, servers[-1])
             urls.append(wait_for_server_url(servers[-1], log))
-            until(lambda: "became leader" in (tmp_path / "server-0.log").read_text(), "the first replica is the leader")
         for number, line in enumerate(kubelet_lines):
             log = tmp_path / f"boards-{number}.log"
             process = start_command(shlex.split(line)[2:], log)

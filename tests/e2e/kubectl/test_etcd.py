@@ -9,7 +9,6 @@ from pathlib import Path
 
 import pytest
 
-from kube32_sim.apis.core.node_state import is_node_ready
 from tests.support.etcd import Etcd, running_etcd
 from tests.support.kubectl import Kubectl
 from tests.support.servers import FAST, run_python, running_server
@@ -30,8 +29,6 @@ def test_cluster_survives_etcd_outage_and_server_restart(own_etcd: Etcd, tmp_pat
     home.mkdir()
     with running_server(tmp_path, *options) as server:
         kubectl, http = Kubectl(server.kubeconfig, home), server.http()
-        # On etcd, the boards register after the election, in any order. The smaller one cannot run both pods.
-        until(lambda: sum(map(is_node_ready, http.get("/api/v1/nodes")["items"])) == 2, "both boards are ready")
         kubectl("create", "deployment", "web", "--image=web", "--replicas=2")
         kubectl("rollout", "status", "deployment/web")
         kubectl("expose", "deployment", "web", "--port=80")

@@ -30,7 +30,6 @@ PODS = "/api/v1/namespaces/default/pods"
 def replicas(tmp_path_factory: pytest.TempPathFactory, etcd: Etcd) -> Iterator[Replicas]:
     directory = tmp_path_factory.mktemp("replicas")
     with running_replicas(directory, f"{etcd.url}/serving", 3, *STABLE, "--nodes", "2") as started:
-        until(lambda: len(started[0].http().get("/api/v1/nodes")["items"]) == 2, "the leader's nodes are registered")
         yield started
 
 

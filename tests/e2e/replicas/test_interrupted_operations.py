@@ -34,8 +34,7 @@ async def pair(
     options = ServeOptions(port=0, nodes=0, store=f"{etcd.url}/{request.node.name}", election=ELECTION)
     async with Cluster(options) as leader:
         assert leader.candidate is not None
-        elector = leader.candidate.elector
-        await eventually(lambda: elector.is_leader, "the first replica leads")
+        assert leader.candidate.elector.is_leader
         follower = Cluster(options)
         await follower.start()
         try:

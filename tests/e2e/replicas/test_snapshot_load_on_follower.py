@@ -46,7 +46,7 @@ async def test_load_on_follower_neither_duplicates_pods_nor_collects_dependents(
     async with Cluster(nodes=0, **common) as leader, Cluster(nodes=0, **common) as follower:
         first = leader.candidate
         assert first is not None
-        await eventually(lambda: first.elector.is_leader, "the first leads")
+        assert first.elector.is_leader
         seen: set[str] = set()
         leader.store.subscribe(lambda event: seen.add(event.stored.uid), [("", "pods")])
         await load_objects(follower, objects, header)

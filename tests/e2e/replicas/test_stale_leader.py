@@ -28,8 +28,7 @@ async def test_stale_leader_writes_are_rejected(
     async with Cluster(options) as old:
         assert old.candidate is not None
         stale = old.candidate.elector
-        await eventually(lambda: stale.is_leader, "the first leads")
-        await eventually(lambda: old.store.count(("", "nodes")) == 1, "the node registers")
+        assert stale.is_leader
         renew, resume, blocked = LeaderElector._try_acquire_or_renew, asyncio.Event(), asyncio.Event()
 
         async def blocked_renew(elector: LeaderElector, timeout: float) -> bool:

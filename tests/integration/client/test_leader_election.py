@@ -478,3 +478,15 @@ async def test_leader_stops_as_soon_as_it_sees_another_holder(election: Election
     first.handle_lease_update(await election.set_holder("second"))
     await election.cluster.settle()
     assert election.events == ["first became leader", "first stopped leading"]
+
+
+async def test_first_election_is_over_even_if_the_leaders_work_fails_to_start(election: Election) -> None:
+    async def fail(stack: AsyncExitStack) -> None:
+        raise ApiError(503, "ServiceUnavailable", "etcd does not answer")
+
+    elector = election.build_elector("first", fail)
+    waiting = asyncio.create_task(elector.wait_for_first_election())
+    elector.start()
+    await election.cluster.advance(CONFIG.retry_period + 1)
+    assert waiting.done()
+    await elector.stop()

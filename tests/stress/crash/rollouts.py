@@ -11,7 +11,6 @@ from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
 
 from kube32_sim.apimachinery.meta import get_annotations, get_name
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.core.node_state import is_node_ready
 from kube32_sim.apis.kube32 import FIRMWARE_SHA256, FIRMWARE_STATE, RESTORE_FROM
 from kube32_sim.apis.kube32.migration import FINISHED_PHASES
 from kube32_sim.apis.kube32.strategy import is_rollout_active
@@ -166,13 +165,12 @@ class Kube32Rollouts(Rollouts):
         for name in self.MOVED_PODS:
             await self._create(PODS, pod(name))
         # Only a running pod can be moved, and crashes could keep the boards from ever starting one in time.
-        await eventually(self._can_move_pods, "both boards are ready and all pods run")
+        await eventually(self._are_pods_running, "all pods run")
         # This takes several requests, so on a slow machine a crash can interrupt every later attempt.
         await self._roll_out_firmware("first", "v0")
 
-    async def _can_move_pods(self) -> bool:
-        nodes, pods = (await self.client.list(NODES)).items, (await self.client.list(PODS)).items
-        return sum(map(is_node_ready, nodes)) == REPLICAS and all(_phase(item) == "Running" for item in pods)
+    async def _are_pods_running(self) -> bool:
+        return all(_phase(item) == "Running" for item in (await self.client.list(PODS)).items)
 
     async def _roll_out_firmware(self, name: str, version: str) -> None:
         digest = await stage_firmware(self.url, version)

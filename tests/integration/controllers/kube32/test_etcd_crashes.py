@@ -6,7 +6,6 @@ import pytest
 
 from kube32_sim import Cluster
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.apis.core.node_state import is_node_ready
 from kube32_sim.client import BLOBS, CHECKPOINTS, PODS
 from kube32_sim.storage.interface import StoreUnavailableError
 from tests.support.apiserver import list_names
@@ -32,10 +31,6 @@ def fail_after(cluster, monkeypatch, writes):
     return failed
 
 
-def count_ready_nodes(cluster):
-    return sum(is_node_ready(node.get_object()) for node in cluster.store.list(("", "nodes")))
-
-
 def phase(cluster, group, plural):
     return cluster.store.get((group, plural), "default/p").get_object()["status"].get("phase")
 
@@ -44,8 +39,6 @@ def phase(cluster, group, plural):
 async def test_interrupted_move_completes_after_restart(etcd, monkeypatch, writes):
     store, events = f"{etcd.url}{fresh_prefix()}", []
     async with Cluster(store=store, reconcile_interval=0.05) as cluster:
-        # On etcd, the boards register after the election, in any order. The pod must start on the larger one.
-        await eventually(lambda: count_ready_nodes(cluster) == 2, "both boards are ready")
         await cluster.client.create(PODS, "default", wasm_pod())
         await eventually(lambda: phase(cluster, "", "pods") == "Running", "the pod runs")
         cluster.store.subscribe(lambda event: events.append(event.type), [("", "pods")])
