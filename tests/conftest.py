@@ -30,7 +30,6 @@ from tests.support.servers import ADMIN_TOKEN, Server, admin_token_file, running
 from tests.support.suites import (  # noqa: F401 - hooks
     is_regular_suite,
     pytest_collection_modifyitems,
-    pytest_ignore_collect,
     pytest_make_collect_report,
 )
 

@@ -5,6 +5,11 @@ on:
     branches: [main]
   pull_request:
   workflow_call:
+    inputs:
+      command:
+        description: The command that runs the tests
+        type: string
+        required: true
 
 permissions:
   contents: read
@@ -26,7 +31,7 @@ jobs:
   check:
     name: Python ${{ matrix.python }}
     runs-on: ubuntu-latest
-    # The official image is based on Debian, from which .ci/run installs Chromium.
+    # The official image is based on Debian, from which `.ci/run release` installs Chromium and Wine.
     container:
       image: python:${{ matrix.python }}
       # Local programs and the comparison with real shells create namespaces and mounts. To test a system that forbids
@@ -34,7 +39,7 @@ jobs:
       options: >-
         --init --shm-size=1g --cap-add SYS_ADMIN --security-opt apparmor=unconfined
         --security-opt seccomp=unconfined --security-opt systempaths=unconfined
-    timeout-minutes: 60
+    timeout-minutes: 120
     strategy:
       fail-fast: false
       matrix:
@@ -51,7 +56,7 @@ jobs:
         run: echo 0 > /proc/sys/kernel/apparmor_restrict_unprivileged_userns
       - name: Take over the checkout, because root cannot write to another user's files in a user namespace
         run: chown -R 0:0 .
-      - run: bash .ci/run tests
+      - run: ${{ inputs.command || 'bash .ci/run tests' }}
       - uses: actions/upload-artifact@v4
         with:
           name: dist-${{ matrix.python }}

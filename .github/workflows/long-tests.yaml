@@ -1,6 +1,6 @@
 name: Long tests
 
-# CI runs a sample of the crashes, fuzzed requests and soak rounds. This runs all of them, and measures coverage.
+# Run the checks of a release, with the full number of crashes, fuzzed requests and soak rounds, and measure coverage.
 on:
   schedule:
     - cron: "17 3 * * *"
@@ -19,12 +19,12 @@ jobs:
       options: >-
         --init --shm-size=1g --cap-add SYS_ADMIN --security-opt apparmor=unconfined
         --security-opt seccomp=unconfined --security-opt systempaths=unconfined
-    timeout-minutes: 120
+    timeout-minutes: 180
     strategy:
       fail-fast: false
       matrix:
         include:
-          - {name: Long tests, python: "3.11", command: LONG_TESTS=1 PYTEST_TIMEOUT=3000 bash .ci/run tests}
+          - {name: Long tests, python: "3.11", command: LONG_TESTS=1 PYTEST_TIMEOUT=3000 bash .ci/run release}
           # Before Python 3.14, measuring branches makes the tests several times slower.
           - {name: Coverage, python: "3.14", command: bash .ci/run packages && bash .ci/coverage}
     steps:

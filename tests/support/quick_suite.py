@@ -17,25 +17,18 @@ QUICK_PATHS = {_CLONE / line for line in _LINES if line and not line.startswith(
 _PARENTS = {parent for path in QUICK_PATHS for parent in path.parents}
 
 
-def pytest_addoption(parser: pytest.Parser) -> None:
-    parser.addoption("--skip-quick", action="store_true", help="Run only the paths that tests/quick.txt leaves out.")
-
-
 def _is_quick_path(path: Path) -> bool:
     return not QUICK_PATHS.isdisjoint((path, *path.parents))
 
 
 def _is_quick_run(config: pytest.Config) -> bool:
     has_paths = config.args_source != pytest.Config.ArgsSource.TESTPATHS
-    has_filter = any(config.getoption(name, None) for name in ("keyword", "lf", "skip_quick"))
+    has_filter = any(config.getoption(name, None) for name in ("keyword", "lf"))
     return is_regular_suite(config) and not has_paths and not has_filter
 
 
 def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
-    if _is_quick_path(collection_path):
-        is_ignored = config.option.skip_quick
-    else:
-        is_ignored = _is_quick_run(config) and collection_path not in _PARENTS
+    is_ignored = _is_quick_run(config) and not _is_quick_path(collection_path) and collection_path not in _PARENTS
     return is_ignored or None  # False would override the other hooks.
 
 

@@ -9,7 +9,7 @@ T = TypeVar("T")
 
 
 def choose_size(usual: T, *, long: T) -> T:
-    """Return the amount of work that a test does: `long` if `LONG_TESTS=1` is set, and otherwise `usual`, as in CI."""
+    """Return the amount of work that a test does: `long` if `LONG_TESTS=1` is set, and otherwise `usual`."""
     return long if os.environ.get("LONG_TESTS") == "1" else usual
 
 

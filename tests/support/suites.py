@@ -6,25 +6,15 @@ import os
 import zlib
 from collections import defaultdict
 from collections.abc import Generator
-from pathlib import Path
 from random import Random
 
 import pytest
 
-_SLOW_MODULE = b"\npytestmark = pytest.mark.slow\n"
 _WORKER = os.environ.get("PYTEST_XDIST_WORKER", "")
 
 
 def is_regular_suite(config: pytest.Config) -> bool:
     return config.option.markexpr == "not slow"
-
-
-def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
-    """Do not import the modules that the regular suite would deselect entirely. Their libraries take seconds."""
-    is_test_module = collection_path.name.startswith("test_") and collection_path.suffix == ".py"
-    if is_test_module and is_regular_suite(config) and _SLOW_MODULE in collection_path.read_bytes():
-        return True
-    return None  # False would override the other hooks.
 
 
 @pytest.hookimpl(wrapper=True)

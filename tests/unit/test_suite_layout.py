@@ -64,7 +64,7 @@ def test_quick_suite_has_tests_of_every_package() -> None:
     ("arguments", "expected"),
     [
         ([], ["test_listed"]),
-        (["--skip-quick"], ["test_other"]),
+        (["suite", "--ignore=suite/listed"], ["test_other"]),
         (["suite"], ["test_listed", "test_other"]),
         (["-m", ""], ["test_listed", "test_other"]),
         (["-k", "test_other"], ["test_other"]),

@@ -1,4 +1,4 @@
-"""Run each test with several kubectl versions: the newest by default, also the oldest in CI, and all in long runs."""
+"""Run each test with several kubectl versions: the newest by default, the oldest as a slow test, all in long runs."""
 
 from __future__ import annotations
 
