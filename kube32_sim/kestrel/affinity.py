@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from itertools import chain
 
 from kube32_sim.kestrel.filters import selector_matches
-from kube32_sim.kestrel.models import NODE, TOPOLOGIES, ZONE, Labels, Node, PodSpec, Term
+from kube32_sim.kestrel.models import NODE, TOPOLOGIES, ZONE, Labels, LabelTest, Node, PodSpec, Term
 
 REASON_AFFINITY = "node(s) didn't match pod affinity rules"
 REASON_ANTI_AFFINITY = "node(s) didn't match pod anti-affinity rules"
@@ -70,12 +70,16 @@ class TopologyCounts:
 class SelectorEntry:
     """A label selector, with counts of the bound pods that match it or use it in an anti-affinity term."""
 
-    __slots__ = ("anti_affinity_counts", "counts", "match")
+    __slots__ = ("anti_affinity_counts", "counts", "match", "test")
 
-    def __init__(self, match: Labels) -> None:
+    def __init__(self, match: Labels, test: LabelTest | None) -> None:
         self.match = match
+        self.test = test
         self.counts = TopologyCounts()
         self.anti_affinity_counts = {topology: TopologyCounts() for topology in TOPOLOGIES}
+
+    def selects(self, label_set: LabelSet) -> bool:
+        return selector_matches(self.match, label_set.labels) and (self.test is None or self.test(label_set.labels))
 
 
 class LabelSet:
@@ -165,7 +169,7 @@ class AffinityIndex:
         self._infos: dict[tuple[Labels, tuple[Term, ...], tuple[Term, ...]], PodAffinityInfo] = {}
         self._label_sets: dict[Labels, LabelSet] = {}
         self._by_label: dict[tuple[str, str], list[LabelSet]] = {}
-        self._selectors: dict[Labels, SelectorEntry] = {}
+        self._selectors: dict[tuple[Labels, LabelTest | None], SelectorEntry] = {}
         self._selectors_by_label: dict[tuple[str, str] | None, list[SelectorEntry]] = {}
 
     def get_info(self, spec: PodSpec) -> PodAffinityInfo:
@@ -174,13 +178,9 @@ class AffinityIndex:
         info = self._infos.get(key)
         if info is None:
             label_set = self._intern_labels(spec.labels)
-            terms = (
-                AffinityTerm(
-                    term.topology, self._intern_selector(term.match), selector_matches(term.match, label_set.labels)
-                )
-                for term in spec.affinity_terms
-            )
-            anti_terms = tuple((term.topology, self._intern_selector(term.match)) for term in spec.anti_terms)
+            selectors = ((term.topology, self._intern_selector(term)) for term in spec.affinity_terms)
+            terms = (AffinityTerm(topology, entry, entry.selects(label_set)) for topology, entry in selectors)
+            anti_terms = tuple((term.topology, self._intern_selector(term)) for term in spec.anti_terms)
             info = self._infos[key] = PodAffinityInfo(label_set, tuple(terms), anti_terms)
         return info
 
@@ -192,19 +192,18 @@ class AffinityIndex:
                 self._by_label.setdefault(item, []).append(label_set)
             for key in (None, *labels):
                 candidates = self._selectors_by_label.get(key, ())
-                label_set.selected_by += (
-                    entry for entry in candidates if selector_matches(entry.match, label_set.labels)
-                )
+                label_set.selected_by += (entry for entry in candidates if entry.selects(label_set))
         return label_set
 
-    def _intern_selector(self, match: Labels) -> SelectorEntry:
-        entry = self._selectors.get(match)
+    def _intern_selector(self, term: Term) -> SelectorEntry:
+        match = term.match
+        entry = self._selectors.get((match, term.test))
         if entry is None:
-            entry = self._selectors[match] = SelectorEntry(match)
+            entry = self._selectors[match, term.test] = SelectorEntry(match, term.test)
             rarest = min(match, key=lambda item: len(self._selectors_by_label.get(item, ())), default=None)
             self._selectors_by_label.setdefault(rarest, []).append(entry)
             for label_set in self._find_candidates(match):
-                if selector_matches(match, label_set.labels):
+                if entry.selects(label_set):
                     label_set.selected_by.append(entry)
                     entry.counts.merge(label_set.counts)
         return entry

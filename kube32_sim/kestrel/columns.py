@@ -262,6 +262,8 @@ class NodeColumns:
             yield REASON_NODE_NAME, ~self.build_mask(name for name in [request.node_name] if name in self.rows)
         for item in request.selector:
             yield REASON_NODE_SELECTOR, ~self._get_label_mask(item)
+        for rule in request.node_rules:
+            yield rule.reason, ~self.build_mask(name for name, node in self._table.nodes.items() if rule.allows(node))
         if self._policy.taints and self._taints.keys() != {()}:
             fails = [find_untolerated_taint(taints, request.tolerations) is not None for taints in self._taints]
             yield REASON_TAINT, np.array(fails, np.bool_)[self._taint_ids]

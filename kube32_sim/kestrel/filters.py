@@ -53,6 +53,9 @@ def find_static_rejection_reason(policy: SchedulingPolicy, request: Request, nod
         return REASON_NODE_NAME
     if request.selector and not selector_matches(request.selector, node.labels):
         return REASON_NODE_SELECTOR
+    for rule in request.node_rules:
+        if not rule.allows(node):
+            return rule.reason
     if policy.taints and node.taints and find_untolerated_taint(node.taints, request.tolerations) is not None:
         return REASON_TAINT
     return ""

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
-from typing import NamedTuple
+from typing import NamedTuple, Protocol
 
 Amounts = tuple[int, ...]  # one amount per resource, in the order of `SchedulingPolicy.fitted`
 Labels = tuple[tuple[str, str], ...]  # sorted key-value pairs: hashable labels or a selector
+LabelTest = Callable[[Mapping[str, str]], bool]
 
 NODE = "node"
 ZONE = "zone"
@@ -32,10 +33,30 @@ class Toleration(NamedTuple):
 
 
 class Term(NamedTuple):
-    """An affinity or anti-affinity term: a label selector and a topology (node or zone)."""
+    """An affinity or anti-affinity term: a label selector and a topology (node or zone).
+
+    A selected pod has all the labels in `match`, by which the term is indexed, and also passes `test`, if there is one.
+    """
 
     match: Labels
     topology: str
+    test: LabelTest | None = None
+
+
+class NodeTerm(Protocol):
+    """A hashable condition on a node's name and labels."""
+
+    def matches(self, name: str, labels: Mapping[str, str]) -> bool: ...
+
+
+class NodeRule(NamedTuple):
+    """Terms of which a node must match at least one, and the reason for rejecting a node that matches none."""
+
+    terms: tuple[NodeTerm, ...]
+    reason: str
+
+    def allows(self, node: Node) -> bool:
+        return any(term.matches(node.name, node.labels) for term in self.terms)
 
 
 class ResourceCheck(NamedTuple):
@@ -58,6 +79,7 @@ class Request(NamedTuple):
     selector: Labels = ()
     tolerations: tuple[Toleration, ...] = ()
     node_name: str = ""
+    node_rules: tuple[NodeRule, ...] = ()
 
 
 def build_request(amounts: Amounts, selector: Labels = (), tolerations: tuple[Toleration, ...] = ()) -> Request:

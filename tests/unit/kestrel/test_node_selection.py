@@ -10,14 +10,16 @@ import pytest
 
 from kube32_sim.kestrel import columns, filters, ranking, selection
 from kube32_sim.kestrel.filters import REASON_NODE_NAME, REASON_NODE_SELECTOR, evaluate_node, format_fit_error
-from kube32_sim.kestrel.models import Node, Request, ResourceCheck, Taint, Toleration
+from kube32_sim.kestrel.models import Node, NodeRule, Request, ResourceCheck, Taint, Toleration
 from kube32_sim.kestrel.nodes import NodeTable
 from kube32_sim.kestrel.policies import KESTREL
 from kube32_sim.kestrel.score import build_rank_key
 from kube32_sim.kestrel.selection import NodePicker
 from kube32_sim.scheduler.kube32.model import KUBE32, NOT_READY, UNSCHEDULABLE
+from kube32_sim.scheduler.kubernetes.constraints import parse_node_term
 from tests.support.seeds import seeds
 
+ON_SSD = parse_node_term({"matchExpressions": [{"key": "disk", "operator": "In", "values": ["ssd"]}]})
 SCAN, RANKED, VECTORIZED = (10**9, 10**9), (0, 10**9), (0, 0)
 ALL_STRATEGIES = pytest.mark.parametrize("strategy", [SCAN, RANKED, VECTORIZED], ids=["scan", "ranked", "vectorized"])
 
@@ -93,7 +95,8 @@ class RandomNodes:
         )
         selector = (("disk", rng.choice(("ssd", "tape"))),) if rng.random() < 0.4 else ()
         tolerations = (Toleration("", "Exists", "", ""),) if rng.random() < 0.5 else ()
-        return Request(amounts, checks, selector, tolerations, "n3" if rng.random() < 0.1 else "")
+        rules = (NodeRule((ON_SSD,), "node(s) had no SSD"),) if rng.random() < 0.3 else ()
+        return Request(amounts, checks, selector, tolerations, "n3" if rng.random() < 0.1 else "", rules)
 
 
 @ALL_STRATEGIES
