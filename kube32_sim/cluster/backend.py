@@ -6,6 +6,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
 from kube32_controllers.common.scheduler import Scheduler
+from kube32_controllers.kube32.kestrel_scheduler import KestrelScheduler
 from kube32_controllers.kube32.scheduler import BoardScheduler, build_creation_event
 
 from kube32_sim.apimachinery.authorization import Authorizer
@@ -70,6 +71,11 @@ def build_backend(
     pod_binding = None
     if isinstance(scheduler, BoardScheduler):
         pod_binding = PodBindingHook(store, scheduler, record_creation_event)
+    if isinstance(scheduler, KestrelScheduler):
+        # Import this only for Kestrel, so that clusters with another scheduler start faster.
+        from kube32_sim.features.boards.kestrel_warnings import KestrelWarningHook
+
+        extra_hooks = [KestrelWarningHook(scheduler.cache, upstream=options.profile_choice.is_upstream), *extra_hooks]
     registry = build_registry(
         options=options,
         profile=profile,

@@ -95,7 +95,7 @@ def build_handlers(
         commands=simulation.executor,
         middleware=[
             *_list_clock_middleware(options, simulation),
-            *_list_middleware(profile, registry, fault_middleware),
+            *_list_middleware(profile, backend, fault_middleware),
             simulation.missing_logs.wrap,
         ],
         inner_middleware=[reports.wrap, *_list_inner_middleware(profile, backend, simulation)],
@@ -115,11 +115,12 @@ def _list_clock_middleware(options: ServeOptions, simulation: SimulationParts) -
     return [simulation.lease_watches.wrap] if options.clock != "real" else []
 
 
-def _list_middleware(profile: Profile, registry: Registry, faults: FaultMiddleware) -> list[Middleware]:
+def _list_middleware(profile: Profile, backend: ApiBackend, faults: FaultMiddleware) -> list[Middleware]:
     middleware: list[Middleware] = [faults.wrap]
     if profile.api.warn_about_boards:
-        rules = WarningRules(load_algorithm(profile.scheduler), strict=profile.api.strict)
-        middleware.append(partial(wrap_with_warnings, registry.blobs, rules))
+        cache = None if backend.scheduler is None else backend.scheduler.cache
+        rules = WarningRules(load_algorithm(profile.scheduler), strict=profile.api.strict, cache=cache)
+        middleware.append(partial(wrap_with_warnings, backend.registry.blobs, rules))
     return middleware
 
 

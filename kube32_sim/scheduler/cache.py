@@ -46,7 +46,6 @@ class PodRequirements:
     Attributes:
         spec: Input of the algorithm.
         usage: Amounts that a board deducts from its report while the pod runs.
-        unsupported_reason: Reason why the algorithm cannot schedule the pod, if any.
         uncountable_field: Field that makes the pod's resource usage unknown. If set, its node accepts no more pods.
         unsupported_terms: Anti-affinity terms that are missing from `spec`.
         ordinary_spec: Replaces `spec` on nodes that are not boards, where the pod may reserve more memory.
@@ -54,7 +53,6 @@ class PodRequirements:
 
     spec: PodSpec
     usage: Amounts
-    unsupported_reason: str = ""
     uncountable_field: str = ""
     unsupported_terms: tuple[UnsupportedTerm, ...] = ()
     ordinary_spec: PodSpec | None = None
@@ -354,6 +352,9 @@ class SchedulerCache:
     def collect_referenced_nodes(self) -> set[str]:
         """Return the names of all nodes, including missing ones that still have unfinished pods."""
         return self._nodes.keys() | self._assigned.keys()
+
+    def is_board(self, name: str) -> bool:
+        return self._nodes[name].reports_free_resources
 
     def get_topology_domains(self, label: str) -> dict[str | None, list[str]]:
         """Return sorted node names, grouped by the nodes' value of a label.

@@ -7,9 +7,9 @@ from __future__ import annotations
 
 from abc import ABC, abstractmethod
 from collections import Counter
-from collections.abc import Collection, Mapping
+from collections.abc import Collection
 from dataclasses import dataclass
-from typing import Any, ClassVar, Literal
+from typing import ClassVar, Literal
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Placement
@@ -59,14 +59,14 @@ class SchedulingAlgorithm(ABC):
     Attributes:
         name: The value of `--scheduler-profile`.
         model: Converts API objects to the records in the cache.
-        honored_fields: The fields of a pod's spec that this algorithm honors and kube32 ignores, as nested dicts.
-            A leaf is None, and stands for the whole field.
+        handled_fields: The fields of a pod's spec that kube32 ignores, and that this algorithm either honors or has
+            warnings of its own for.
         honored_taint_effects: The effects of the taints that this algorithm considers.
     """
 
     name: ClassVar[str]
     model: ResourceModel
-    honored_fields: ClassVar[Mapping[str, Any]] = {}
+    handled_fields: ClassVar[tuple[str, ...]] = ()
     honored_taint_effects: ClassVar[tuple[str, ...]] = ()
 
     def __init__(self) -> None:

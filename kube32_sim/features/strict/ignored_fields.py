@@ -9,6 +9,7 @@ from kube32_sim.apimachinery.group_resources import DAEMONSETS, DEPLOYMENTS, JOB
 from kube32_sim.apimachinery.meta import get_nested, list_or_empty
 from kube32_sim.apimachinery.types import GroupResource
 from kube32_sim.scheduler.algorithms import load_algorithm
+from kube32_sim.scheduler.cache import SchedulerCache
 from kube32_sim.scheduler.interface import SchedulingAlgorithm
 
 _POD_FIELDS = dict.fromkeys(
@@ -64,14 +65,17 @@ _DEFAULTS = {
 """Server-side defaults, which cause no warning when a client sends back an object that it has read."""
 _COUNTED_RESOURCES = ("memory", "esp32.io/", "esp.io/")
 _MAX_LISTED = 5
-_PRIORITY_FIELDS = ("priority", "priorityClassName")
 
 
 class WarningRules(NamedTuple):
-    """The settings of a server that decide which fields get a warning."""
+    """The settings of a server that decide which fields get a warning.
+
+    `cache` is that of the server's scheduler. Without it, Kestrel is not recommended for a pod.
+    """
 
     scheduler: type[SchedulingAlgorithm]
     strict: bool = False
+    cache: SchedulerCache | None = None
 
 
 class Differences(NamedTuple):
@@ -79,7 +83,7 @@ class Differences(NamedTuple):
 
     Attributes:
         is_ignored_here: This server also ignores one of their fields, or the whole object.
-        needs_kestrel: This server ignores one of their fields, and Kestrel would honor all of them.
+        needs_kestrel: This server ignores one of their fields, and Kestrel would handle all of them.
     """
 
     messages: list[str]
@@ -90,7 +94,7 @@ class Differences(NamedTuple):
 def describe_ignored_fields(group_resource: GroupResource, body: Any, rules: WarningRules) -> Differences:
     """Return warnings about fields that kube32 ignores and unquoted quantities that it counts as 0.
 
-    `body` is an object, a merge patch or a JSON Patch. A field that the server's scheduler honors is named only in
+    `body` is an object, a merge patch or a JSON Patch. A field that the server's scheduler handles is named only in
     strict mode.
     """
     differences = _find_differences(group_resource, body, rules)
@@ -101,13 +105,13 @@ def describe_ignored_fields(group_resource: GroupResource, body: Any, rules: War
 
 
 def _find_differences(group_resource: GroupResource, body: Any, rules: WarningRules) -> Differences:
-    fields: list[tuple[str, bool]] = []  # each path, and whether the scheduler honors it
+    fields: list[tuple[str, bool]] = []  # each path, and whether the scheduler handles it
     numbers: list[str] = []
     for obj in map(_expand_operation, body) if isinstance(body, list) else (body,):
         defaults = _DEFAULTS if get_nested(obj, "metadata.uid") else {}
         spec = get_nested(obj, "spec")
-        for path, value in _find_ignored_fields(spec, IGNORED_FIELDS[group_resource], "spec", defaults):
-            fields.append((path, _is_honored(group_resource, path, value, rules.scheduler)))
+        for path in _find_ignored_fields(spec, IGNORED_FIELDS[group_resource], "spec", defaults):
+            fields.append((path, path.rpartition(".")[2] in rules.scheduler.handled_fields))
         if group_resource == NODES:
             for taint in filter(_is_scheduling_taint, list_or_empty(get_nested(spec, "taints"))):
                 fields.append(("spec.taints", taint["effect"] in rules.scheduler.honored_taint_effects))
@@ -131,38 +135,19 @@ def _find_differences(group_resource: GroupResource, body: Any, rules: WarningRu
     return Differences(messages, is_ignored_here=not all(is_honored for _, is_honored in fields))
 
 
-def _is_honored(group_resource: GroupResource, path: str, value: Any, scheduler: type[SchedulingAlgorithm]) -> bool:
-    name = path.rpartition(".")[2]
-    # A DaemonSet's controller binds its pods itself. The scheduler reads only their priority, to choose victims.
-    if group_resource == DAEMONSETS and name not in _PRIORITY_FIELDS:
-        return False
-    return name in scheduler.honored_fields and _is_within(value, scheduler.honored_fields[name])
-
-
-def _is_within(value: Any, tree: Mapping[str, Any] | None) -> bool:
-    """Return whether a value sets only fields of `tree`, whose leaves are None."""
-    if tree is None or not isinstance(value, dict | list):
-        return True
-    if isinstance(value, list):
-        return all(_is_within(item, tree) for item in value)
-    return all(name in tree and _is_within(child, tree[name]) for name, child in value.items() if child)
-
-
 def _format_names(names: list[str]) -> str:
     unique = list(dict.fromkeys(names))
     return ", ".join(unique[:_MAX_LISTED]) + (" and more" if len(unique) > _MAX_LISTED else "")
 
 
-def _find_ignored_fields(
-    obj: Any, tree: Mapping[str, Any], path: str, defaults: Mapping[str, object]
-) -> Iterator[tuple[str, Any]]:
+def _find_ignored_fields(obj: Any, tree: Mapping[str, Any], path: str, defaults: Mapping[str, object]) -> Iterator[str]:
     for name, value in obj.items() if isinstance(obj, dict) else ():
         if name not in tree:
             continue
         if tree[name] is not None:
             yield from _find_ignored_fields(value, tree[name], f"{path}.{name}", defaults)
         elif value not in (None, "", [], {}, _NEUTRAL_VALUES.get(name), defaults.get(name)):
-            yield f"{path}.{name}", value
+            yield f"{path}.{name}"
 
 
 def _find_unquoted_quantities(obj: Any, *sections: str) -> Iterator[str]:

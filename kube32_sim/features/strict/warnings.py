@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Sequence
+from typing import Any
 
 import orjson
 from aiohttp import web
 
 from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.group_resources import NODES
 from kube32_sim.apimachinery.leniency import omits_probe_handler
 from kube32_sim.apimachinery.meta import get_nested
 from kube32_sim.apimachinery.paths import Endpoint, RequestTarget
@@ -71,7 +73,7 @@ def add_board_warning(
     messages = _describe_rejection(error)
     ignored = Differences([], is_ignored_here=group_resource in KIND_CONTROLLERS)
     if group_resource in IGNORED_FIELDS:
-        ignored = describe_ignored_fields(group_resource, body, rules)
+        ignored = _describe_ignored_fields(group_resource, body, result, rules)
         messages += (*ignored.messages, *_find_wasm_config_errors(blobs, result))
     return _merge_warnings(warnings, ignored._replace(messages=messages), result) if messages else list(warnings)
 
@@ -90,10 +92,28 @@ def _find_differences(context: RequestContext, data: bytes, result: bytes, rules
         body = surface.parse_body(context, data)
         error = error or surface.check_body(info, body)
         if group_resource in IGNORED_FIELDS:
-            ignored = describe_ignored_fields(group_resource, body, rules)
+            ignored = _describe_ignored_fields(group_resource, body, result, rules)
     if error is None and data:
         error = _check_stored_size(group_resource, result)
     return ignored._replace(messages=_describe_rejection(error) + ignored.messages)
+
+
+def _describe_ignored_fields(
+    group_resource: GroupResource, body: Any, result: bytes, rules: WarningRules
+) -> Differences:
+    """Call `describe_ignored_fields`, but recommend Kestrel only if it has no warning about the stored `result`."""
+    ignored = describe_ignored_fields(group_resource, body, rules)
+    if not ignored.needs_kestrel or group_resource == NODES:
+        return ignored
+    # Import this only for such fields, so that clusters with another scheduler start faster.
+    from kube32_sim.features.boards.kestrel_warnings import describe_pods
+
+    # A client can ask for a response without the spec, such as a Table.
+    stored = orjson.loads(result) if result.startswith(b"{") else {}
+    if rules.cache is None or "spec" not in stored:
+        return ignored._replace(needs_kestrel=False)
+    stored["spec"].pop("nodeName", None)  # kube32's scheduler binds a pod while it is being created.
+    return ignored._replace(needs_kestrel=not describe_pods(rules.cache, group_resource, stored, upstream=False))
 
 
 def _check_stored_size(group_resource: GroupResource, result: bytes) -> ApiError | None:

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
+from collections.abc import Mapping
+from dataclasses import dataclass, replace
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.kestrel.models import Node
@@ -22,6 +23,16 @@ from kube32_sim.scheduler.kestrel.translation.pins import PIN_COUNTS
 from kube32_sim.scheduler.kestrel.translation.resources import (
     RESOURCES,
 )
+from kube32_sim.scheduler.kestrel.translation.unsupported import FieldProblem
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class KestrelRequirements(PodRequirements):
+    """A pod's requirements, with the `problems` that make Kestrel refuse it anywhere. See also `PodTranslation`."""
+
+    problems: tuple[FieldProblem, ...]
+    linux_problems: tuple[FieldProblem, ...]
+    topology_fields: Mapping[str, str]
 
 
 def _read_node(obj: JsonObject) -> Node:
@@ -37,10 +48,12 @@ def _read_pod(pod: JsonObject, previous: PodInfo | None) -> PodRequirements:
         labels = build_pod_labels(pod)
         return old if old.spec.labels == labels else replace(old, spec=replace(old.spec, labels=labels))
     result = translate_pod(pod)
-    return PodRequirements(
+    return KestrelRequirements(
         result.spec,
         usage=result.usage,
-        unsupported_reason="; ".join(map(str, validate_new_pod(pod, result))),
+        problems=validate_new_pod(pod, result),
+        linux_problems=result.linux_problems,
+        topology_fields=result.topology_fields,
         uncountable_field=result.accounting_problems[0].field if result.accounting_problems else "",
         unsupported_terms=result.unsupported_terms,
     )

@@ -26,11 +26,9 @@ class KubernetesAlgorithm(SchedulingAlgorithm):
 
     name = "kubernetes"
     model = MODEL
-    honored_fields = dict.fromkeys(
-        (
-            *("affinity", "preemptionPolicy", "priority", "priorityClassName", "resourceClaims", "resources"),
-            *("schedulerName", "schedulingGates", "topologySpreadConstraints"),
-        )
+    handled_fields = (
+        *("affinity", "preemptionPolicy", "priority", "priorityClassName", "resourceClaims", "resources"),
+        *("schedulerName", "schedulingGates", "topologySpreadConstraints"),
     )
     honored_taint_effects = ("NoSchedule", "NoExecute", "PreferNoSchedule")
 

@@ -162,11 +162,11 @@ async def test_nominated_pod_binds_to_another_free_node(harness: SchedulerHarnes
                     {"maxSkew": 1, "topologyKey": ZONE, "whenUnsatisfiable": "DoNotSchedule", "labelSelector": {}}
                 ]
             },
-            "spec.topologySpreadConstraints: Kestrel does not support topology spread constraints",
+            "spec.topologySpreadConstraints[0].whenUnsatisfiable: Kestrel does not support DoNotSchedule",
         ),
         (
             {"volumes": [{"name": "v", "persistentVolumeClaim": {"claimName": "v"}}]},
-            "spec.volumes[0].persistentVolumeClaim: Kestrel ignores volumes",
+            "spec.volumes[0].persistentVolumeClaim: Kestrel supports volume claims only on boards",
         ),
         (
             affinity_spec("rack", app="x"),
@@ -189,6 +189,7 @@ async def test_unsupported_field_keeps_pod_pending_and_is_named(
 async def test_zone_affinity_requires_zone_labels(harness: SchedulerHarness) -> None:
     await harness.client.patch(NODES, "", "n1", {"metadata": {"labels": {ZONE: None}}})
     assert scheduling_message(await harness.pod("p", **affinity_spec(ZONE, app="x"))) == (
+        f"spec.affinity.podAntiAffinity.{REQUIRED}[0].topologyKey: "
         f"node n1 has no {ZONE} label, which the pod's affinity terms require"
     )
     assert (await harness.pod("q"))["spec"]["nodeName"] == "n1"
@@ -201,11 +202,11 @@ async def test_duplicate_hostname_labels_block_hostname_affinity(harness: Schedu
     await harness.node("n2")
     await harness.client.patch(NODES, "", "n2", {"metadata": {"labels": {HOSTNAME: "n1"}}})
     assert scheduling_message(await harness.pod("p", **affinity_spec(HOSTNAME, app="x"))).startswith(
-        "nodes n1, n2 share kubernetes.io/hostname=n1"
+        f"spec.affinity.podAntiAffinity.{REQUIRED}[0].topologyKey: nodes n1, n2 share kubernetes.io/hostname=n1"
     )
     assert (await harness.pod("plain"))["spec"]["nodeName"] == "n1"
     await harness.pod("loner", nodeName="n1", **affinity_spec(HOSTNAME, app="x"))
-    assert scheduling_message(await harness.pod("q")).startswith("nodes n1, n2 share")
+    assert scheduling_message(await harness.pod("q")).startswith("spec: nodes n1, n2 share")
 
 
 async def test_unsupported_anti_affinity_of_bound_pod_blocks_matching_pods(harness: SchedulerHarness) -> None:
@@ -214,7 +215,9 @@ async def test_unsupported_anti_affinity_of_bound_pod_blocks_matching_pods(harne
     elsewhere = await harness.client.create(PODS, "kube-system", objects.pod("p", labels={"app": "x"}))
     assert elsewhere["spec"]["nodeName"] == "n1"
     pending = await harness.pod("p", cpu="0", labels={"app": "x"})
-    assert scheduling_message(pending).startswith("pod default/odd on node n1: spec.affinity.podAntiAffinity")
+    assert scheduling_message(pending).startswith(
+        "metadata.labels: may match a term of pod default/odd on node n1: spec.affinity.podAntiAffinity"
+    )
     await harness.force_delete("odd")
     await harness.cluster.advance("2s")
     assert await harness.node_of("p") == "n1"
@@ -236,7 +239,12 @@ async def test_node_with_uncountable_pod_accepts_no_new_pods(harness: SchedulerH
     ("cpu", "spec", "reason"),
     [
         ("many", {}, "node(s) had a field that Kestrel cannot parse (status.allocatable[cpu])"),
-        ("1", affinity_spec(ZONE, app="x"), f"node n has no {ZONE} label, which the pod's affinity terms require"),
+        (
+            "1",
+            affinity_spec(ZONE, app="x"),
+            f"spec.affinity.podAntiAffinity.{REQUIRED}[0].topologyKey: "
+            f"node n has no {ZONE} label, which the pod's affinity terms require",
+        ),
     ],
 )
 def test_explanation_names_what_kestrel_cannot_evaluate(cpu: str, spec: JsonObject, reason: str) -> None:

@@ -2,7 +2,6 @@
 
 import pytest
 
-from kube32_sim.apis.core.pod import PREFERRED
 from kube32_sim.features.preview.output.warnings import format_warnings
 from kube32_sim.features.preview.questions.kestrel.placer import PodPlacer
 from kube32_sim.features.preview.results import CandidatePod, PreviewError
@@ -210,37 +209,29 @@ def node_name_affinity(operator, *names):
 @pytest.mark.parametrize(
     ("pod", "field"),
     [
-        (pod_to_translate(affinity=node_name_affinity("NotIn", "a")), "affinity.nodeAffinity"),
-        (pod_to_translate(affinity=node_name_affinity("In", "a", "b")), "affinity.nodeAffinity"),
         (pod_to_translate(schedulerName="other"), "schedulerName"),
-        (pod_to_translate(topologySpreadConstraints=[{}]), "topologySpreadConstraints"),
+        (pod_to_translate(topologySpreadConstraints=[{}]), "topologySpreadConstraints[0].whenUnsatisfiable"),
         (pod_to_translate(priorityClassName="unknown"), "priorityClassName"),
-        (pod_to_translate(affinity={"podAffinity": {PREFERRED: [{}]}}), f"affinity.podAffinity.{PREFERRED}"),
         (pod_to_translate(container({"cpu": "1", "memory": "x"})), "containers[0].resources.requests[memory]"),
         (pod_to_translate(tolerations=[{"key": "k", "operator": "Gt"}]), "tolerations[0].operator"),
         (pod_to_translate(tolerations=[{"value": "v"}]), "tolerations[0].key"),
         (pod_to_translate(container({"a.io/x": "0", "a.io/y": "1"})), "containers[0].resources.requests[a.io/y]"),
-        (pod_to_translate(container(ports=[{}, {"hostPort": 80}])), "containers[0].ports[1].hostPort"),
-        (pod_to_translate(container(ports=[{}]), hostNetwork=True), "containers[0].ports[0].containerPort"),
     ],
 )
 def test_field_that_kestrel_cannot_schedule_by_is_reported(pod, field):
     assert [problem.field for problem in validate_new_pod(pod, translate_pod(pod))] == [f"spec.{field}"]
 
 
-@pytest.mark.parametrize(
-    ("fields", "field"),
-    [
-        ({"labelSelector": {"matchExpressions": [{"key": "a", "operator": "Exists"}]}}, "matchExpressions"),
-        ({"matchLabelKeys": ["a"]}, "matchLabelKeys"),
-        ({"mismatchLabelKeys": ["a"]}, "mismatchLabelKeys"),
-        ({"namespaceSelector": {"matchLabels": {"a": "b"}}}, "namespaceSelector"),
-        ({"namespaces": ["a", "b"]}, "namespaces"),
-    ],
-)
-def test_affinity_term_that_kestrel_cannot_express_is_reported(fields, field):
-    (problem,) = translate_pod(pod_to_translate(affinity=affinity(term(**fields)))).placement_problems
-    assert problem.field.endswith(f".{field}")
+def test_only_a_namespace_selector_with_requirements_is_reported():
+    terms = term(namespaceSelector={"matchLabels": {}}), term(namespaceSelector={"matchLabels": {"a": "b"}})
+    (problem,) = translate_pod(pod_to_translate(affinity=affinity(*terms))).placement_problems
+    assert problem.field.endswith("[1].namespaceSelector")
+
+
+def test_expression_with_one_value_is_indexed_like_a_label():
+    selector = {"matchExpressions": [{"key": "app", "operator": "In", "values": ["store"]}]}
+    spec = translate_pod(pod_to_translate(affinity=affinity({**term(), "labelSelector": selector}))).spec
+    assert spec.anti_terms == (Term(((NAMESPACE, "default"), ("app", "store")), NODE),)
 
 
 def test_affinity_terms_are_translated_with_namespace():

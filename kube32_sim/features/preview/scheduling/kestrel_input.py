@@ -30,6 +30,7 @@ from kube32_sim.scheduler.cache import (
     get_effective_spec,
 )
 from kube32_sim.scheduler.kestrel.algorithm import KestrelAlgorithm
+from kube32_sim.scheduler.kestrel.refusals import ZONE_REMEDY, needs_linux
 from kube32_sim.scheduler.kestrel.translation.affinity import format_namespaced_name
 from kube32_sim.scheduler.kestrel.translation.objects import (
     FITTED_RESOURCES,
@@ -75,20 +76,20 @@ def load_kestrel(state: ClusterState, candidates: Sequence[CandidatePod], transl
         _with_priority(pod, state) for pod in sorted(filter(_is_bound, state.pods), key=get_binding_sort_key)
     )
     bound = [TranslatedPod(_describe_bound_pod(pod), pod, translator.translate_pod(pod)) for pod in bound_objects]
+    boards = {get_name(node): node for node in state.nodes if reports_free_resources(node)}
+    nodes = {node.name: node for node, _ in translated_nodes}
     users = _find_pod_per_topology(new, bound)
     lines = [f"node {node.name}: {problem}" for node, problems in translated_nodes for problem in problems]
     lines += [
-        _format_problem(pod, problem, "; remove it")
+        _format_problem(pod, problem, problem.remedy)
         for pod in new
-        for problem in validate_new_pod(pod.obj, pod.translation)
+        for problem in _validate_candidate(pod, nodes, boards)
     ]
     distinct_pods = {pod.translation.spec.labels: pod.obj for pod in new}.values()
     lines += [_format_problem(pod, problem) for pod in bound for problem in _validate_bound_pod(pod, distinct_pods)]
     lines += _validate_topology(state.nodes, users)
     if lines:
         raise PreviewError("\n".join(dict.fromkeys(lines)))
-    boards = {get_name(node): node for node in state.nodes if reports_free_resources(node)}
-    nodes = {node.name: node for node, _ in translated_nodes}
     _credit_reported_pods(nodes, boards, bound)
     warnings = Warnings()
     _check_nodes(state.nodes, nodes.values(), NODE in users, warnings)
@@ -192,9 +193,9 @@ def _describe_bound_pod(pod: JsonObject) -> str:
     return f"pod {format_namespaced_name(pod)} on node {pod['spec']['nodeName']}"
 
 
-def _format_problem(pod: TranslatedPod, problem: FieldProblem, advice: str = "") -> str:
+def _format_problem(pod: TranslatedPod, problem: FieldProblem, remedy: str | None = None) -> str:
     field = _map_to_manifest_path(pod, problem.field)
-    return f"{pod.source}: {field}: {problem.reason}{advice if problem.unsupported else ''}"
+    return f"{pod.source}: {field}: {problem.reason}" + (f"; {remedy}" if remedy else "")
 
 
 def _map_to_manifest_path(pod: TranslatedPod, field: str) -> str:
@@ -210,6 +211,15 @@ def _find_nodes_without_label(nodes: Iterable[JsonObject], label: str) -> list[s
     return [node["metadata"]["name"] for node in nodes if label not in (node["metadata"].get("labels") or {})]
 
 
+def _validate_candidate(
+    pod: TranslatedPod, nodes: Mapping[str, Node], boards: Collection[str]
+) -> Iterator[FieldProblem]:
+    translation = pod.translation
+    yield from validate_new_pod(pod.obj, translation)
+    if translation.linux_problems and needs_linux(translation.spec.request, nodes.values(), boards.__contains__):
+        yield from translation.linux_problems
+
+
 def _validate_bound_pod(pod: TranslatedPod, new: Collection[JsonObject]) -> Iterator[FieldProblem]:
     """Yield the problems in a bound pod's unsupported anti-affinity terms that may match a new pod."""
     for term in pod.translation.unsupported_terms:
@@ -221,8 +231,8 @@ def _find_pod_per_topology(new: Iterable[TranslatedPod], bound: Iterable[Transla
     """Map each topology that affects placement to the description of one pod whose affinity terms use it."""
     users: dict[str, str] = {}
     for pod in new:
-        for term in pod.translation.terms:
-            users.setdefault(term.topology, pod.source)
+        for topology in pod.translation.topology_fields:
+            users.setdefault(topology, pod.source)
     for pod in bound:
         if any(term.topology == NODE for term in pod.translation.spec.anti_terms):
             users.setdefault(NODE, pod.source)
@@ -234,7 +244,7 @@ def _validate_topology(nodes: Sequence[JsonObject], users: Mapping[str, str]) ->
     zoneless = _find_nodes_without_label(nodes, ZONE_LABEL)
     if ZONE in users and zoneless:
         location = format_noun_and_names("node", zoneless)
-        yield f"no label {ZONE_LABEL} on {location}, but {users[ZONE]} has zone affinity terms"
+        yield f"no label {ZONE_LABEL} on {location}, but {users[ZONE]} has zone affinity terms; {ZONE_REMEDY}"
     if NODE in users:
         for label, names in _group_by_hostname(nodes).items():
             if len(names) > 1:
@@ -254,12 +264,15 @@ def _assume_bound_pods(
     cache: SchedulerCache, bound: Iterable[TranslatedPod], objects: Sequence[JsonObject]
 ) -> Iterator[BoundPod]:
     zoneless = dict.fromkeys(_find_nodes_without_label(objects, ZONE_LABEL))
+    has_linux_nodes = not all(map(reports_free_resources, objects))
     for pod in bound:
         node = cache.table.nodes.get(pod.obj["spec"]["nodeName"])
         if node is None:
             continue
         ignored_constraints = [*pod.translation.placement_problems, *pod.translation.notes]
-        if zoneless and any(term.topology == ZONE for term in pod.translation.terms):
+        if has_linux_nodes:
+            ignored_constraints += pod.translation.linux_problems
+        if zoneless and ZONE in pod.translation.topology_fields:
             ignored_constraints.append(
                 FieldProblem(
                     "spec.affinity", f"has zone terms, but no zone is set on {format_noun_and_names('node', zoneless)}"

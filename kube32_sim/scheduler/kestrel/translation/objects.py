@@ -2,20 +2,22 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
-from kube32_sim.apimachinery.meta import get_revision
+from kube32_sim.apimachinery.meta import get_nested, get_revision
 from kube32_sim.apimachinery.quantity import QuantityError
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.core.node_state import reports_free_resources
+from kube32_sim.apis.core.pod import REQUIRED
 from kube32_sim.apis.core.pod.requests import compute_effective_pod_requests
-from kube32_sim.kestrel.models import Amounts, Node, PodSpec, Request, Taint, Term, Toleration, build_request
+from kube32_sim.kestrel.filters import REASON_NODE_SELECTOR
+from kube32_sim.kestrel.models import Amounts, Node, NodeRule, PodSpec, Request, Taint, Toleration, build_request
 from kube32_sim.kestrel.specs import TAINT_EFFECTS
 from kube32_sim.scheduler.cache import ZONE_LABEL
 from kube32_sim.scheduler.kestrel.translation.affinity import (
     ParsedTerm,
     build_pod_labels,
-    check_preferred_terms,
     format_namespaced_name,
     parse_required_terms,
 )
@@ -31,11 +33,13 @@ from kube32_sim.scheduler.kestrel.translation.resources import (
 from kube32_sim.scheduler.kestrel.translation.unsupported import (
     FieldProblem,
     build_unsupported_problem,
+    check_board_only_fields,
     check_creation_fields,
     check_pod_spec,
     find_pinned_node,
 )
 from kube32_sim.scheduler.kube32.model import KUBE32, compute_pod_request, get_container_memory, read_node
+from kube32_sim.scheduler.kubernetes.constraints import parse_node_selector, parse_node_term
 
 FITTED_RESOURCES = ("cpu", *KUBE32.fitted, *PIN_COUNTS)
 """The order of all amounts. CPU and memory are read as in Kubernetes, and the hardware after them as in kube32."""
@@ -43,6 +47,8 @@ UNSCHEDULABLE = Taint("node.kubernetes.io/unschedulable", "", "NoSchedule")
 """kube-scheduler treats `spec.unschedulable` as this taint, so a pod can tolerate it."""
 PREFER_NO_SCHEDULE = "PreferNoSchedule"
 NO_TIMESTAMP = "~"  # sorts after every timestamp, so a pod without one counts as the newest
+BOARD = "node:board"  # the pseudo-label of every board; real label keys have no colon
+_BOARD_TERM = parse_node_term({"matchExpressions": [{"key": BOARD, "operator": "Exists"}]})
 
 
 class Translator:
@@ -63,6 +69,8 @@ def translate_node(node: JsonObject) -> tuple[Node, list[FieldProblem]]:
     """
     name = node["metadata"]["name"]
     labels = node["metadata"].get("labels") or {}
+    if reports_free_resources(node):
+        labels = {**labels, BOARD: ""}
     zone = labels.get(ZONE_LABEL, f"/{name}")  # cannot collide: label values contain no slash
     taints = _parse_taints(node)
     problems = list(_validate_node(node))
@@ -77,12 +85,10 @@ def translate_node(node: JsonObject) -> tuple[Node, list[FieldProblem]]:
 def _validate_node(node: JsonObject) -> Iterator[FieldProblem]:
     for resource, amount in get_node_quantities(node).items():
         if resource in (*RESOURCES, "pods") and (reason := find_quantity_error(amount)):
-            yield FieldProblem(f"status.allocatable[{resource}]", reason, unsupported=False)
+            yield FieldProblem(f"status.allocatable[{resource}]", reason)
     for index, taint in enumerate(_parse_taints(node)):
         if taint.effect not in (*TAINT_EFFECTS, PREFER_NO_SCHEDULE):
-            yield FieldProblem(
-                f"spec.taints[{index}].effect", f"{taint.effect!r} is not a valid taint effect", unsupported=False
-            )
+            yield FieldProblem(f"spec.taints[{index}].effect", f"{taint.effect!r} is not a valid taint effect")
 
 
 def list_soft_taints(node: JsonObject) -> list[Taint]:
@@ -103,6 +109,8 @@ class PodTranslation:
         usage: The part of its requests that a board deducts from its report while the pod runs.
         accounting_problems: Problems that make the pod's usage or priority unknown.
         placement_problems: Problems that matter only when the pod is scheduled.
+        linux_problems: Problems that keep the pod off the nodes that are not boards.
+        topology_fields: For each topology that the pod's terms use, the path of one such `topologyKey`.
         unsupported_terms: Anti-affinity terms that are missing from `spec`.
         notes: Fields that Kestrel evaluates slightly differently from kube-scheduler.
     """
@@ -111,12 +119,10 @@ class PodTranslation:
     usage: Amounts
     accounting_problems: tuple[FieldProblem, ...]
     placement_problems: tuple[FieldProblem, ...]
+    linux_problems: tuple[FieldProblem, ...]
+    topology_fields: Mapping[str, str]
     unsupported_terms: tuple[ParsedTerm, ...]
     notes: tuple[FieldProblem, ...]
-
-    @property
-    def terms(self) -> tuple[Term, ...]:
-        return (*self.spec.affinity_terms, *self.spec.anti_terms)
 
 
 def translate_pod(pod: JsonObject) -> PodTranslation:
@@ -129,16 +135,17 @@ def translate_pod(pod: JsonObject) -> PodTranslation:
         amounts = compute_effective_requests(pod)
     except QuantityError as error:
         amounts = (0, 0)
-        accounting_problems += _find_invalid_quantities(spec) or [FieldProblem("status", str(error), unsupported=False)]
+        accounting_problems += _find_invalid_quantities(spec) or [FieldProblem("status", str(error))]
+    linux_problems = tuple(check_board_only_fields(spec))
     record = PodSpec(
-        _translate_request(spec, amounts),
+        _translate_request(spec, amounts, linux_problems),
         spec.get("priority") or 0,
         build_pod_labels(pod),
         tuple(parsed.term for parsed in affinity if parsed.term is not None),
         tuple(parsed.term for parsed in anti if parsed.term is not None),
         spec.get("preemptionPolicy") != "Never",
     )
-    placement_problems = [*check_pod_spec(spec), *check_preferred_terms(pod)]
+    placement_problems = list(check_pod_spec(spec))
     placement_problems += [problem for parsed in (*affinity, *anti) for problem in parsed.problems]
     unsupported_terms = tuple(parsed for parsed in anti if parsed.term is None)
     memory = compute_effective_pod_requests(spec, get_container_memory).get("memory", 0)
@@ -147,6 +154,8 @@ def translate_pod(pod: JsonObject) -> PodTranslation:
         (0, memory, *record.request.amounts[len(RESOURCES) : -1], 0),  # A board's total number of pins is constant.
         tuple(accounting_problems),
         tuple(placement_problems),
+        linux_problems,
+        {parsed.term.topology: f"{parsed.field}.topologyKey" for parsed in (*affinity, *anti) if parsed.term},
         unsupported_terms,
         tuple(_iter_affinity_caveats(record)),
     )
@@ -170,7 +179,7 @@ def get_binding_sort_key(pod: JsonObject) -> tuple[str, int, str]:
     return next(str(time) for time in times if time), get_revision(pod), format_namespaced_name(pod)
 
 
-def _translate_request(spec: JsonObject, amounts: tuple[int, ...]) -> Request:
+def _translate_request(spec: JsonObject, amounts: tuple[int, ...], linux_problems: Sequence[FieldProblem]) -> Request:
     selector = tuple(sorted((spec.get("nodeSelector") or {}).items()))
     tolerated = tuple(translate_tolerations(spec.get("tolerations") or ()))
     board = compute_pod_request(spec)
@@ -180,7 +189,15 @@ def _translate_request(spec: JsonObject, amounts: tuple[int, ...]) -> Request:
     )
     checks = (*build_request(amounts).checks, *hardware)
     amounts += board.amounts[1:] + count_pod_pins(spec, board.amounts)
-    return Request(amounts, checks, selector, tolerated, find_pinned_node(spec))
+    pinned_node = find_pinned_node(spec)
+    rules = []
+    terms = parse_node_selector(get_nested(spec, f"affinity.nodeAffinity.{REQUIRED}"))
+    # Checking a node's name is enough for a pinned pod, and spares each pod of a DaemonSet a pass over all nodes.
+    if terms is not None and not pinned_node:
+        rules.append(NodeRule(terms, REASON_NODE_SELECTOR))
+    if linux_problems and not spec.get("nodeName"):  # A preview that moves a bound pod warns about these instead.
+        rules.append(NodeRule((_BOARD_TERM,), f"node(s) were not boards ({linux_problems[0]})"))
+    return Request(amounts, checks, selector, tolerated, pinned_node, tuple(rules))
 
 
 def translate_tolerations(items: Iterable[JsonObject]) -> Iterator[Toleration]:
@@ -197,26 +214,27 @@ def translate_tolerations(items: Iterable[JsonObject]) -> Iterator[Toleration]:
 def _find_accounting_problems(pod: JsonObject) -> Iterator[FieldProblem]:
     spec = pod["spec"]
     if spec.get("resources"):
-        yield build_unsupported_problem("spec.resources", "counts only container requests")
-    if (pod.get("status") or {}).get("nodeAllocatableResourceClaimStatuses"):
-        yield build_unsupported_problem("status.nodeAllocatableResourceClaimStatuses", "counts only container requests")
-    if spec.get("priorityClassName") and spec.get("priority") is None:
-        yield FieldProblem(
-            "spec.priorityClassName", f"unknown PriorityClass {spec['priorityClassName']!r}", unsupported=False
+        yield build_unsupported_problem(
+            "spec.resources", "counts only container requests", "set the requests in the containers instead"
         )
+    if (pod.get("status") or {}).get("nodeAllocatableResourceClaimStatuses"):
+        yield FieldProblem("status.nodeAllocatableResourceClaimStatuses", "Kestrel counts only container requests")
+    if spec.get("priorityClassName") and spec.get("priority") is None:
+        yield FieldProblem("spec.priorityClassName", f"unknown PriorityClass {spec['priorityClassName']!r}")
 
 
 def _find_invalid_quantities(spec: JsonObject) -> list[FieldProblem]:
     return [
-        FieldProblem(field, reason, unsupported=False)
+        FieldProblem(field, reason)
         for field, name, amount in iter_requests(spec)
         if name in RESOURCES and (reason := find_quantity_error(amount))
     ]
 
 
 def _iter_affinity_caveats(spec: PodSpec) -> Iterator[FieldProblem]:
-    if len({term.match for term in spec.affinity_terms}) > 1:
-        yield build_unsupported_problem(
+    if len({(term.match, term.test) for term in spec.affinity_terms}) > 1:
+        yield FieldProblem(
             "spec.affinity.podAffinity",
-            "lets different pods satisfy each term, whereas kube-scheduler counts only pods that match all terms",
+            "Kestrel lets different pods satisfy each term, "
+            "whereas kube-scheduler counts only pods that match all terms",
         )

@@ -26,12 +26,9 @@ NODE_SPEC = {"cpu": 4000, "mem": 8192, "zone": "a"}
 
 VOLUME = {"name": "v", "persistentVolumeClaim": {"claimName": "c"}}
 EXPRESSIONS = {"matchExpressions": [{"key": "app", "operator": "Exists"}]}
-ON_NODE = [{"key": "metadata.name", "operator": "In", "values": ["n"]}]
-NODE_TERM = {"nodeSelectorTerms": [{"matchExpressions": [{"key": "disk", "operator": "Exists"}]}]}
-ANTI, AFFINITY = "spec.affinity.podAntiAffinity", "spec.affinity.podAffinity"
+ANTI = "spec.affinity.podAntiAffinity"
 SECOND_TERM = f"{ANTI}.{REQUIRED}[1]"
-ONLY_LABELS = "supports only matchLabels"
-IGNORES_VOLUMES = "ignores volumes, but this one may restrict the choice of node"
+ON_BOARDS = "only on boards; run the pod on a board, or use the kubernetes scheduler"
 
 
 def anti(**extra):
@@ -39,88 +36,99 @@ def anti(**extra):
 
 
 UNSUPPORTED_CASES = [
-    (anti(labelSelector=EXPRESSIONS), f"{SECOND_TERM}.labelSelector.matchExpressions", ONLY_LABELS),
-    (anti(matchLabelKeys=["k"]), f"{SECOND_TERM}.matchLabelKeys", ONLY_LABELS),
-    (anti(mismatchLabelKeys=["k"]), f"{SECOND_TERM}.mismatchLabelKeys", ONLY_LABELS),
     (
         anti(namespaceSelector={"matchLabels": {"team": "a"}}),
         f"{SECOND_TERM}.namespaceSelector",
-        "cannot select namespaces by label",
-    ),
-    (
-        anti(namespaces=["a", "b"]),
-        f"{SECOND_TERM}.namespaces",
-        "supports only one namespace or all namespaces per term",
+        "cannot select namespaces by label; list their names in the term's namespaces instead",
     ),
     (
         anti(topologyKey="topology.kubernetes.io/region"),
         f"{SECOND_TERM}.topologyKey",
-        "supports only kubernetes.io/hostname and topology.kubernetes.io/zone",
+        "supports only kubernetes.io/hostname and topology.kubernetes.io/zone; use one of them",
     ),
     (
-        {"affinity": affinity({**term({}), "labelSelector": EXPRESSIONS}, kind="podAffinity")},
-        f"{AFFINITY}.{REQUIRED}[0].labelSelector.matchExpressions",
-        ONLY_LABELS,
-    ),
-    ({"affinity": {"podAntiAffinity": {PREFERRED: [{}]}}}, f"{ANTI}.{PREFERRED}", "supports only required terms"),
-    ({"affinity": {"podAffinity": {PREFERRED: [{}]}}}, f"{AFFINITY}.{PREFERRED}", "supports only required terms"),
-    ({"affinity": {"nodeAffinity": {REQUIRED: NODE_TERM}}}, "spec.affinity.nodeAffinity", "supports only nodeSelector"),
-    ({"affinity": {"nodeAffinity": {PREFERRED: [{}]}}}, "spec.affinity.nodeAffinity", "supports only nodeSelector"),
-    (
-        {"topologySpreadConstraints": [{}]},
-        "spec.topologySpreadConstraints",
-        "does not support topology spread constraints",
+        {
+            "topologySpreadConstraints": [
+                {"whenUnsatisfiable": "ScheduleAnyway"},
+                {"whenUnsatisfiable": "DoNotSchedule"},
+            ]
+        },
+        "spec.topologySpreadConstraints[1].whenUnsatisfiable",
+        "does not support DoNotSchedule; "
+        "use ScheduleAnyway, or a required podAntiAffinity term for at most one pod in each node or zone",
     ),
     (
         {"schedulingGates": [{"name": "g"}]},
         "spec.schedulingGates",
-        "ignores scheduling gates and would schedule the pod immediately",
+        "ignores scheduling gates and would schedule the pod immediately; remove it",
     ),
-    ({"schedulingGroup": {"podGroupName": "g"}}, "spec.schedulingGroup", "does not support gang scheduling"),
-    ({"resourceClaims": [{"name": "gpu"}]}, "spec.resourceClaims", "does not support device allocation"),
-    ({"resources": {"requests": {"cpu": "1"}}}, "spec.resources", "counts only container requests"),
-    ({"nodeName": "n"}, "spec.nodeName", "chooses the node itself"),
-    ({"schedulerName": "mine"}, "spec.schedulerName", "cannot act as scheduler 'mine'"),
+    ({"schedulingGroup": {"podGroupName": "g"}}, "spec.schedulingGroup", "does not support gang scheduling; remove it"),
+    ({"resourceClaims": [{"name": "gpu"}]}, "spec.resourceClaims", "does not support device allocation; remove it"),
+    (
+        {"resources": {"requests": {"cpu": "1"}}},
+        "spec.resources",
+        "counts only container requests; set the requests in the containers instead",
+    ),
+    (
+        {"nodeName": "n"},
+        "spec.nodeName",
+        "chooses the node itself; select the node by its label kubernetes.io/hostname in nodeSelector",
+    ),
+    (
+        {"schedulerName": "mine"},
+        "spec.schedulerName",
+        "cannot act as scheduler 'mine'; use default-scheduler, or run that scheduler yourself",
+    ),
     (
         {"runtimeClassName": "gvisor"},
         "spec.runtimeClassName",
-        "does not support RuntimeClasses, which add overhead, a node selector and tolerations",
+        "does not support RuntimeClasses, which add overhead, a node selector and tolerations; "
+        "set the class's nodeSelector and tolerations in the pod instead",
     ),
     (
         {"tolerations": [{}, {"key": "k", "operator": "Gt", "value": "3"}]},
         "spec.tolerations[1].operator",
-        "supports only the operators Equal and Exists",
+        "supports only the operators Equal and Exists; use one of them",
     ),
-    ({"volumes": [{"name": "e", "emptyDir": {}}, VOLUME]}, "spec.volumes[1].persistentVolumeClaim", IGNORES_VOLUMES),
+    (
+        {"volumes": [{"name": "e", "emptyDir": {}}, VOLUME]},
+        "spec.volumes[1].persistentVolumeClaim",
+        f"supports volume claims {ON_BOARDS}",
+    ),
     (
         {"volumes": [{"name": "e", "ephemeral": {"volumeClaimTemplate": {}}}]},
         "spec.volumes[0].ephemeral",
-        IGNORES_VOLUMES,
+        f"supports volume claims {ON_BOARDS}",
+    ),
+    (
+        {"volumes": [{"name": "e", "iscsi": {}}]},
+        "spec.volumes[0].iscsi",
+        "cannot tell which nodes can attach this volume; remove it",
     ),
     (
         {"containers": [container(), container({"nvidia.com/gpu": "1"})]},
         "spec.containers[1].resources.requests[nvidia.com/gpu]",
-        "supports only cpu, memory and the boards' hardware",
+        "supports only cpu, memory and the boards' hardware; remove it",
     ),
     (
         {"initContainers": [container(limits={"ephemeral-storage": "1Gi"})]},
         "spec.initContainers[0].resources.limits[ephemeral-storage]",
-        "supports only cpu, memory and the boards' hardware",
+        f"supports ephemeral storage {ON_BOARDS}",
     ),
     (
         {"overhead": {"hugepages-2Mi": "2Mi"}},
         "spec.overhead[hugepages-2Mi]",
-        "supports only cpu, memory and the boards' hardware",
+        "supports only cpu, memory and the boards' hardware; remove it",
     ),
     (
         {"containers": [container(ports=[{"containerPort": 80}, {"containerPort": 81, "hostPort": 81}])]},
         "spec.containers[0].ports[1].hostPort",
-        "does not track host ports",
+        f"supports host ports {ON_BOARDS}",
     ),
     (
         {"hostNetwork": True, "containers": [container(ports=[{"containerPort": 80}])]},
         "spec.containers[0].ports[0].containerPort",
-        "does not track host ports (spec.hostNetwork)",
+        f"supports host ports {ON_BOARDS}",
     ),
 ]
 EACH_UNSUPPORTED_FIELD = pytest.mark.parametrize(
@@ -137,9 +145,10 @@ async def test_stateful_set_volume_errors_point_to_source_fields():
     stateful_set["spec"]["volumeClaimTemplates"] = [claim_manifest("a"), claim_manifest("b")]
     with pytest.raises(PreviewError) as caught:
         await simulate(STATE, to_manifests(stateful_set), "kestrel")
-    reason = f"{IGNORES_VOLUMES}; remove it"
+    reason = f"supports volume claims {ON_BOARDS}"
     assert [line.rpartition("): ")[2] for line in str(caught.value).splitlines()] == [
-        "spec.template.spec.schedulerName: Kestrel cannot act as scheduler 'mine'; remove it",
+        "spec.template.spec.schedulerName: Kestrel cannot act as scheduler 'mine'; "
+        "use default-scheduler, or run that scheduler yourself",
         f"spec.volumeClaimTemplates[0]: Kestrel {reason}",
         f"spec.volumeClaimTemplates[1]: Kestrel {reason}",
         f"spec.template.spec.volumes[2].persistentVolumeClaim: Kestrel {reason}",
@@ -151,28 +160,8 @@ def test_unsupported_field_is_rejected_with_its_path(spec, field, reason):
     obj = pod_to_translate(container({"cpu": "1"}), **spec)
     source = "app.yaml, document 1 (Deployment web)"
     lines = preview_errors(STATE, CandidatePod(obj, "Deployment/web", source))
-    assert f"{source}: spec.template.{field}: Kestrel {reason}; remove it" in lines
+    assert f"{source}: spec.template.{field}: Kestrel {reason}" in lines
     assert len(lines) == 1 + (spec.get("tolerations") is not None)
-
-
-@pytest.mark.parametrize(
-    ("terms", "extra"),
-    [
-        ([{"matchFields": ON_NODE}], {PREFERRED: [{}]}),
-        ([{"matchFields": ON_NODE}, {"matchFields": ON_NODE}], {}),
-        ([{"matchFields": ON_NODE, "matchExpressions": [{"key": "disk", "operator": "Exists"}]}], {}),
-        ([{"matchFields": ON_NODE * 2}], {}),
-        ([{"matchFields": [{**ON_NODE[0], "operator": "NotIn"}]}], {}),
-        ([{"matchFields": [{**ON_NODE[0], "values": ["n", "m"]}]}], {}),
-        ([{"matchFields": [{**ON_NODE[0], "key": "metadata.uid"}]}], {}),
-    ],
-)
-def test_node_affinity_beyond_single_node_name_is_rejected(terms, extra):
-    candidate = CandidatePod(
-        pod_to_translate(affinity={"nodeAffinity": {REQUIRED: {"nodeSelectorTerms": terms}, **extra}})
-    )
-    [line] = preview_errors(STATE, candidate)
-    assert line.startswith("pod default/p: spec.affinity.nodeAffinity: Kestrel supports only nodeSelector")
 
 
 INVALID_CASES = [
@@ -219,7 +208,7 @@ def test_errors_are_reported_together_without_duplicates():
     assert fields == [
         ["a.yaml", " spec.nodeName"],
         ["a.yaml", " spec.schedulerName"],
-        ["b.yaml", " spec.topologySpreadConstraints"],
+        ["b.yaml", " spec.topologySpreadConstraints[0].whenUnsatisfiable"],
     ]
 
 
@@ -235,7 +224,7 @@ def test_existing_pods_may_use_unsupported_fields(spec, field, reason):
     newcomer = CandidatePod(pod_to_translate(namespace="elsewhere"))
     affects_accounting = field == "spec.resources"
     repelling = field.startswith(f"{ANTI}.{REQUIRED}") and "namespaceSelector" in field
-    line = f"pod default/p on node n: {field}: Kestrel {reason}"
+    line = f"pod default/p on node n: {field}: Kestrel {reason.partition('; ')[0]}"
     if affects_accounting:
         assert exclusion_warning(existing) == f"{line}; the node is excluded"
     elif repelling:
@@ -247,15 +236,21 @@ def test_existing_pods_may_use_unsupported_fields(spec, field, reason):
 @pytest.mark.parametrize(
     ("extra", "could_match"),
     [
-        ({"labelSelector": EXPRESSIONS}, True),
-        ({"labelSelector": {"matchExpressions": [{"key": "app", "operator": "DoesNotExist"}]}}, False),
-        ({"labelSelector": EXPRESSIONS, "namespaces": ["other"]}, False),
-        ({"matchLabelKeys": ["app"]}, True),
+        ({"topologyKey": "rack", "labelSelector": EXPRESSIONS}, True),
+        (
+            {
+                "topologyKey": "rack",
+                "labelSelector": {"matchExpressions": [{"key": "app", "operator": "DoesNotExist"}]},
+            },
+            False,
+        ),
+        ({"topologyKey": "rack", "labelSelector": EXPRESSIONS, "namespaces": ["other"]}, False),
+        ({"topologyKey": "rack", "matchLabelKeys": ["app"]}, True),
         ({"topologyKey": "rack"}, True),
         ({"topologyKey": "rack", "labelSelector": {"matchLabels": {"app": "other"}}}, False),
         ({"topologyKey": "rack", "labelSelector": None}, False),
-        ({"namespaces": ["default", "other"]}, True),
-        ({"namespaces": ["another", "other"]}, False),
+        ({"topologyKey": "rack", "namespaces": ["default", "other"]}, True),
+        ({"topologyKey": "rack", "namespaces": ["another", "other"]}, False),
         ({"namespaceSelector": {"matchLabels": {"team": "a"}}}, True),
     ],
 )

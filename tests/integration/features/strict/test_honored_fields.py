@@ -19,6 +19,8 @@ APPS = "/apis/apps/v1/namespaces/default"
 PODS = "/api/v1/namespaces/default/pods"
 TERM = {"topologyKey": "kubernetes.io/hostname", "labelSelector": {"matchLabels": {"app": "a"}}}
 REQUIRED = {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [TERM]}}
+ZONE_TERM = {**TERM, "topologyKey": "topology.kubernetes.io/zone"}
+BY_ZONE = {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [ZONE_TERM]}}
 PREFERRED = {
     "podAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": [{"weight": 1, "podAffinityTerm": TERM}]}
 }
@@ -27,6 +29,7 @@ DAEMONS = {"selector": {"matchLabels": {"app": "a"}}, "template": pod_template("
 WRITES = {
     "required": (PODS, pod("p", spec={"affinity": REQUIRED})),
     "preferred": (PODS, pod("p", spec={"affinity": PREFERRED})),
+    "zone": (PODS, pod("p", spec={"affinity": BY_ZONE})),
     "priority": (PODS, pod("p", spec={"priorityClassName": "system-node-critical"})),
     "gates": (PODS, pod("p", spec={"schedulingGates": [{"name": "a"}]})),
     "spread": (PODS, pod("p", spec={"topologySpreadConstraints": SPREAD})),
@@ -50,7 +53,7 @@ async def get_warning(write: str, **options: Any) -> str:
 @pytest.mark.parametrize(
     ("scheduler", "write"),
     [
-        *(("kestrel", write) for write in ("required", "priority", "gates", "taint")),
+        *(("kestrel", write) for write in ("required", "priority", "gates", "taint", "daemons")),
         *(("kubernetes", write) for write in ("required", "preferred", "spread", "soft-taint")),
     ],
 )
@@ -63,12 +66,10 @@ async def test_honored_field_gets_no_warning(scheduler: str, write: str) -> None
     [
         ("kube32", "preferred", "spec.affinity"),
         ("kube32", "soft-taint", "spec.taints"),
-        ("kube32", "daemons", "spec.template.spec.affinity"),
-        ("kestrel", "preferred", "spec.affinity"),
-        ("kestrel", "spread", "spec.topologySpreadConstraints"),
+        ("kube32", "spread", "spec.topologySpreadConstraints"),
+        ("kube32", "zone", "spec.affinity"),
         ("kestrel", "soft-taint", "spec.taints"),
         ("kestrel", "paused", "spec.paused"),
-        ("kestrel", "daemons", "spec.template.spec.affinity"),
     ],
 )
 async def test_field_that_is_not_honored_gets_a_warning_with_advice(scheduler: str, write: str, field: str) -> None:
@@ -82,7 +83,12 @@ async def test_strict_mode_names_an_honored_field_without_advice(write: str, fie
 
 @pytest.mark.parametrize(
     ("write", "field"),
-    [("required", "spec.affinity"), ("taint", "spec.taints"), ("priority", "spec.priorityClassName")],
+    [
+        ("required", "spec.affinity"),
+        ("taint", "spec.taints"),
+        ("priority", "spec.priorityClassName"),
+        ("daemons", "spec.template.spec.affinity"),
+    ],
 )
 async def test_field_that_kestrel_honors_gets_advice_for_both_profiles(write: str, field: str) -> None:
     assert await get_warning(write) == (
