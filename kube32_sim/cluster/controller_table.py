@@ -84,7 +84,8 @@ def _create_kube32_deployment(context: ControllerContext) -> Controller:
 def _create_kube32_daemonset(context: ControllerContext) -> Controller:
     from kube32_controllers.kube32.daemonset import Kube32DaemonSetController
 
-    return Kube32DaemonSetController()
+    scheduler = context.scheduler
+    return Kube32DaemonSetController(honors_constraints=scheduler is not None and scheduler.honors_node_constraints)
 
 
 def _create_kube32_job(context: ControllerContext) -> Controller:
@@ -156,7 +157,8 @@ def _create_stateful_set(context: ControllerContext) -> Controller:
 def _create_daemonset(context: ControllerContext) -> Controller:
     from kube32_controllers.upstream.daemonset.controller import DaemonSetController, SelfBindingDaemonSetController
 
-    # Daemon pods select their node by affinity, which the board schedulers do not fully support.
+    # Daemon pods select their node by affinity, which kube32's scheduler ignores. Kestrel would refuse many of them,
+    # for their host ports.
     return SelfBindingDaemonSetController() if context.has_board_scheduler else DaemonSetController()
 
 

@@ -151,6 +151,11 @@ class Scheduler(SweepingController):
         self._last_reported: tuple[int, str, int] | tuple[()] = ()
         self._has_backlog = False
 
+    @property
+    def honors_node_constraints(self) -> bool:
+        """Whether taints and required node affinity keep pods off nodes. Each algorithm honors both or neither."""
+        return bool(self.algorithm.honored_taint_effects)
+
     def follow(self, store: Store) -> None:
         """Load the stored objects that affect scheduling into the cache, and keep it up to date."""
         self.cache.load(store.list(NODES.group_resource), store.list(PODS.group_resource))

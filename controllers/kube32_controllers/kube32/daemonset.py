@@ -2,11 +2,14 @@
 
 Each pod is pinned to its node by a `kubernetes.io/hostname` node selector. A finished pod is replaced only if it is
 deleted or the template changes.
+
+kube32 matches nodes by `nodeSelector` alone. Beside a scheduler that honors taints and node affinity, the controller
+must honor them too, because a pod that stays Pending would use up `maxUnavailable` and stall every update.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from functools import partial
 
 from kube32_controllers.common.util.daemons import (
@@ -16,6 +19,7 @@ from kube32_controllers.common.util.daemons import (
     build_creation_cause,
     build_deletion_cause,
     compute_max_unavailable,
+    match_pod_spec,
 )
 from kube32_controllers.common.util.pod_control import (
     BURST,
@@ -56,6 +60,15 @@ def find_matching_nodes(daemonset: JsonObject, nodes: Iterable[JsonObject]) -> l
     )
 
 
+def match_nodes(daemonset: JsonObject, nodes: Iterable[JsonObject], *, honors_constraints: bool) -> dict[str, bool]:
+    """Match nodes as `match_pod_spec` does, but only by nodeSelector unless `honors_constraints` is set."""
+    if not honors_constraints:
+        return dict.fromkeys(find_matching_nodes(daemonset, nodes), True)
+    spec = daemonset["spec"]["template"]["spec"]
+    tolerations = _build_tolerations(spec.get("tolerations", []))
+    return match_pod_spec({**spec, "tolerations": tolerations, "nodeName": None}, nodes)
+
+
 def build_pod(daemonset: JsonObject, reference: JsonObject, node: str) -> JsonObject:
     """Build a DaemonSet pod that is pinned to `node` by a node selector. A nodeName in the template is ignored."""
     labels = {HASH_LABEL: compute_revision_hash(daemonset)}
@@ -81,18 +94,26 @@ def _get_target_node(pod: JsonObject) -> str:
     return str(pod["spec"].get("nodeSelector", {}).get(HOSTNAME_LABEL) or pod["spec"].get("nodeName", ""))
 
 
-def reconcile_daemonset(daemonset: JsonObject, pods: Sequence[WorkloadPod], nodes: Iterable[str]) -> ReconcileResult:
-    """Compute the actions for a DaemonSet, given its pods in order of name and the names of its matching nodes."""
+def reconcile_daemonset(
+    daemonset: JsonObject, pods: Sequence[WorkloadPod], nodes: Iterable[str], closed_nodes: Collection[str] = ()
+) -> ReconcileResult:
+    """Compute the actions for a DaemonSet, given its pods in order of name and the names of its matching nodes.
+
+    `closed_nodes` accept no new pod. As in Kubernetes, a pod that is already on one stays until it is outdated.
+    """
     if is_terminating(daemonset):
         return ReconcileResult()
     eligible = set(nodes)
     by_node: dict[str, WorkloadPod] = {}
+    misscheduled = []
     to_delete = []
     for pod in pods:
         if pod.is_terminating:
             continue
         node = pod.target_node
-        if node not in eligible:
+        if pod.node in closed_nodes:
+            misscheduled.append(pod)
+        elif node not in eligible:
             to_delete.append((pod, "NotWanted"))
         elif node in by_node:
             to_delete.append((pod, "TooMany"))
@@ -101,7 +122,8 @@ def reconcile_daemonset(daemonset: JsonObject, pods: Sequence[WorkloadPod], node
     revision = compute_revision_hash(daemonset)
     ready = sum(map(is_running_and_ready, by_node.values()))
     stale = [pod for _, pod in sorted(by_node.items()) if not has_hash(pod.labels, HASH_LABEL, revision)]
-    for pod in _select_pods_to_replace(daemonset["spec"], stale, desired=len(eligible), ready=ready):
+    outdated = stale + [pod for pod in misscheduled if not has_hash(pod.labels, HASH_LABEL, revision)]
+    for pod in _select_pods_to_replace(daemonset["spec"], outdated, desired=len(eligible), ready=ready):
         to_delete.append((pod, "OldTemplate"))
     reference = build_object_reference("apps/v1", "DaemonSet", daemonset)
     trigger = build_cause_ref("DaemonSet", daemonset)
@@ -121,7 +143,8 @@ def reconcile_daemonset(daemonset: JsonObject, pods: Sequence[WorkloadPod], node
     status = {
         "desiredNumberScheduled": len(eligible),
         "currentNumberScheduled": sum(pod.node == node for node, pod in by_node.items()),
-        "numberMisscheduled": sum(reason == "NotWanted" and bool(pod.node) for pod, reason in to_delete),
+        "numberMisscheduled": len(misscheduled)
+        + sum(reason == "NotWanted" and bool(pod.node) for pod, reason in to_delete),
         "numberReady": ready,
         "updatedNumberScheduled": len(by_node) - len(stale),
         "numberAvailable": ready,
@@ -148,7 +171,7 @@ def _select_pods_to_replace(
 
 
 class Kube32DaemonSetController(Kube32WorkloadController):
-    """Reconciles DaemonSets as kube32 does."""
+    """Reconciles DaemonSets as kube32 does. With `honors_constraints`, it also follows taints and node affinity."""
 
     resource = DAEMONSETS
     kind = "DaemonSet"
@@ -157,8 +180,10 @@ class Kube32DaemonSetController(Kube32WorkloadController):
         partial(summarize_workload_pod, get_owner=get_controller_or_first_owner, get_target_node=_get_target_node)
     )
 
-    def __init__(self) -> None:
-        self._nodes = NodeTracker(find_matching_nodes)
+    def __init__(self, *, honors_constraints: bool = False) -> None:
+        self._nodes = NodeTracker(
+            partial(match_nodes, honors_constraints=honors_constraints), taints=honors_constraints
+        )
 
     def map_to_keys(self, resource: Resource, obj: JsonObject, lister: Lister) -> Iterable[str]:
         if resource == NODES:
@@ -166,4 +191,6 @@ class Kube32DaemonSetController(Kube32WorkloadController):
         return super().map_to_keys(resource, obj, lister)
 
     def sync(self, workload: JsonObject, pods: Sequence[WorkloadPod], lister: Lister, now: float) -> ReconcileResult:
-        return reconcile_daemonset(workload, pods, self._nodes.match(workload, lister))
+        nodes = self._nodes.match(workload, lister)
+        closed = {name for name, is_open in nodes.items() if not is_open}
+        return reconcile_daemonset(workload, pods, nodes.keys() - closed, closed)

@@ -2,20 +2,24 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from typing import Generic, TypeVar
 
 from kube32_controllers.common.util.pod_control import resolve_int_or_percent
+from kube32_sim.apimachinery.meta import get_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.causes import Cause, ObjectRef
 from kube32_sim.apis.core.pod import REQUIRED
+from kube32_sim.apis.core.taints import NO_EXECUTE, NO_SCHEDULE, is_tolerated
 from kube32_sim.client import DAEMONSETS, NODES
 from kube32_sim.client.runtime.controller import Lister
+from kube32_sim.scheduler.kubernetes.constraints import parse_node_selector
 
 T = TypeVar("T")
 
 COMPONENT = "daemonset-controller"
 HASH_LABEL = "controller-revision-hash"
+_CORDON_TAINT = {"key": "node.kubernetes.io/unschedulable", "effect": NO_SCHEDULE}
 _DELETE_MESSAGES = {
     "NotWanted": "DaemonSet {name} should not run on the pod's node",
     "TooMany": "DaemonSet {name} already has a pod on the same node",
@@ -51,18 +55,43 @@ def get_required_affinity(spec: JsonObject) -> JsonObject | None:
     return affinity.get(REQUIRED)
 
 
+def match_pod_spec(spec: JsonObject, nodes: Iterable[JsonObject]) -> dict[str, bool]:
+    """Return the nodes on which a pod may run, as a dict ordered by node name.
+
+    A value is true if a new pod may be scheduled on the node. It is false if the node has an untolerated NoSchedule
+    taint, which only allows an existing pod to keep running. As in the scheduler, a cordon counts as such a taint.
+    """
+    selector = spec.get("nodeSelector", {}).items()
+    terms = parse_node_selector(get_required_affinity(spec))
+    matching = {}
+    for node in sorted(nodes, key=get_name):
+        name = get_name(node)
+        labels = node["metadata"].get("labels") or {}
+        if spec.get("nodeName") and spec["nodeName"] != name:
+            continue
+        if not selector <= labels.items():
+            continue
+        taints = list(node.get("spec", {}).get("taints") or ())
+        if node.get("spec", {}).get("unschedulable"):
+            taints.append(_CORDON_TAINT)
+        effects = {taint["effect"] for taint in taints if not is_tolerated(taint, spec.get("tolerations"))}
+        if NO_EXECUTE not in effects and (terms is None or any(term.matches(name, labels) for term in terms)):
+            matching[name] = NO_SCHEDULE not in effects
+    return matching
+
+
 class NodeTracker(Generic[T]):
     """Caches node labels in order to detect the node changes that affect DaemonSets.
 
     Args:
         match: Selects a DaemonSet's nodes. It gets them in no particular order, with only the tracked fields.
-        taints: Track the nodes' taints too.
+        taints: Track the nodes' taints and cordons too.
     """
 
     def __init__(self, match: Callable[[JsonObject, Sequence[JsonObject]], T], *, taints: bool = False) -> None:
         self._match = match
         self._last_match: tuple[JsonObject, T] | None = None  # with the pod template
-        self._taints = taints
+        self._spec_fields = ("taints", "unschedulable") if taints else ()
         self._seen: dict[str, JsonObject] = {}
 
     def match(self, daemonset: JsonObject, lister: Lister) -> T:
@@ -83,7 +112,7 @@ class NodeTracker(Generic[T]):
         if (latest := lister.get(NODES, "", name)) is not None:
             self._seen[name] = {
                 "metadata": {"name": name, "labels": latest["metadata"].get("labels", {})},
-                "spec": {"taints": latest.get("spec", {}).get("taints")} if self._taints else {},
+                "spec": {field: latest.get("spec", {}).get(field) for field in self._spec_fields},
             }
         if before == self._seen.get(name):
             return []

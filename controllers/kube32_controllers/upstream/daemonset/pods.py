@@ -4,14 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from kube32_controllers.common.util.daemons import HASH_LABEL, get_required_affinity
+from kube32_controllers.common.util.daemons import HASH_LABEL, match_pod_spec
 from kube32_controllers.common.util.pod_control import build_pod_from_template
 from kube32_sim.apimachinery.meta import get_annotations, get_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod import REQUIRED
-from kube32_sim.apis.core.taints import is_tolerated
 from kube32_sim.client.runtime.controller import build_object_reference
-from kube32_sim.scheduler.kubernetes.constraints import parse_node_selector
 
 _TOLERATED_TAINTS = {
     "not-ready": "NoExecute",
@@ -24,31 +22,9 @@ _TOLERATED_TAINTS = {
 
 
 def match_nodes(daemonset: JsonObject, nodes: Iterable[JsonObject]) -> dict[str, bool]:
-    """Return the nodes on which the DaemonSet's pods may run, as a dict ordered by node name.
-
-    A value is true if a new pod may be scheduled on the node. It is false if the node has an untolerated NoSchedule
-    taint, which only allows an existing pod to keep running.
-    """
+    """Return the result of `match_pod_spec` for the DaemonSet's pods."""
     spec = daemonset["spec"]["template"]["spec"]
-    selector = spec.get("nodeSelector", {}).items()
-    terms = parse_node_selector(get_required_affinity(spec))
-    tolerations = build_tolerations(spec)
-    matching = {}
-    for node in sorted(nodes, key=get_name):
-        name = get_name(node)
-        labels = node["metadata"].get("labels") or {}
-        if spec.get("nodeName") and spec["nodeName"] != name:
-            continue
-        if not selector <= labels.items():
-            continue
-        effects = {
-            taint["effect"]
-            for taint in node.get("spec", {}).get("taints") or ()
-            if not is_tolerated(taint, tolerations)
-        }
-        if "NoExecute" not in effects and (terms is None or any(term.matches(name, labels) for term in terms)):
-            matching[name] = "NoSchedule" not in effects
-    return matching
+    return match_pod_spec({**spec, "tolerations": build_tolerations(spec)}, nodes)
 
 
 def build_revision_labels(daemonset: JsonObject, revision_hash: str) -> dict[str, str]:
