@@ -43,6 +43,7 @@ from kube32_sim.features.why.diagnosis import (
 )
 from kube32_sim.features.why.journal import CREATED, Journal
 from kube32_sim.features.why.journal_index import RESOURCE_BY_KIND, JournalIndex
+from kube32_sim.features.why.priority import describe_priority
 from kube32_sim.features.why.reported_status import describe_node_mistakes
 from kube32_sim.features.why.shortages import describe_shortages
 from kube32_sim.features.why.upcoming import Forecast
@@ -250,7 +251,12 @@ class ExplanationResource:
                 pods += objects.list_waiting_pods(store, target.name)
             elif target.kind in workloads.KINDS and (target.kind != "DaemonSet" or self._may_list(user, "nodes")):
                 status["problems"] += workloads.describe_problems(
-                    target.kind, stored.get_object(), pods, store.list(NODES), upstream=self._is_upstream
+                    target.kind,
+                    stored.get_object(),
+                    pods,
+                    store.list(NODES),
+                    upstream=self._is_upstream,
+                    honors_constraints=self._scheduler is not None and self._scheduler.honors_node_constraints,
                 )
             elif target.kind == "DaemonSet":
                 status["notes"].append("the state of the rollout requires permission to list nodes")
@@ -417,6 +423,8 @@ class ExplanationResource:
         if pod is not None and may_list:
             if self._scheduler is not None:
                 status["problems"] += describe_shortages(self._scheduler.algorithm, get_namespaced_name(pod))
+                may_name_pods = self._may_list(request.user, "pods")
+                status["problems"] += describe_priority(self._scheduler.algorithm, pod, may_name_pods=may_name_pods)
             self._add_node_findings(status, [pod])
         if pod is not None:
             self._add_forecast(status, request.user, "Pod", pod, [pod])

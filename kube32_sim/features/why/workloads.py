@@ -24,11 +24,18 @@ KINDS = ("Deployment", "StatefulSet", "DaemonSet")
 
 
 def describe_problems(
-    kind: str, workload: JsonObject, pods: Sequence[JsonObject], nodes: Sequence[StoredObject], *, upstream: bool
+    kind: str,
+    workload: JsonObject,
+    pods: Sequence[JsonObject],
+    nodes: Sequence[StoredObject],
+    *,
+    upstream: bool,
+    honors_constraints: bool = False,
 ) -> list[str]:
     """Return why a workload of one of `KINDS` has an unfinished rollout, or no nodes to run on.
 
     `nodes` are all nodes. `upstream` says whether Kubernetes's controllers run, instead of kube32's.
+    `honors_constraints` says whether kube32's DaemonSets follow taints and node affinity, as upstream's always do.
     """
     spec = workload["spec"]
     status = workload.get("status") or {}
@@ -36,7 +43,7 @@ def describe_problems(
         updated = status.get("updatedNumberScheduled", 0)
         total = status.get("desiredNumberScheduled", 0)
         if not total:
-            return list(_describe_unmatched_nodes(workload, nodes, upstream=upstream))
+            return list(_describe_unmatched_nodes(workload, nodes, honors_constraints=upstream or honors_constraints))
     else:
         updated = status.get("updatedReplicas", 0)
         total = max(spec.get("replicas", 1), status.get("replicas", 0))
@@ -99,7 +106,9 @@ def _is_unavailable(pod: JsonObject) -> bool:
     return is_terminating(pod) or not is_ready(pod)
 
 
-def _describe_unmatched_nodes(daemonset: JsonObject, nodes: Sequence[StoredObject], *, upstream: bool) -> Iterator[str]:
+def _describe_unmatched_nodes(
+    daemonset: JsonObject, nodes: Sequence[StoredObject], *, honors_constraints: bool
+) -> Iterator[str]:
     """Yield the first constraint of a DaemonSet that leaves no node, if there is one."""
     spec = daemonset["spec"]["template"]["spec"]
     selector = spec.get("nodeSelector") or {}
@@ -108,7 +117,7 @@ def _describe_unmatched_nodes(daemonset: JsonObject, nodes: Sequence[StoredObjec
         yield "the cluster has no nodes"
     elif mismatch := describe_unmatched_selector(spec, nodes):
         yield mismatch
-    elif upstream and not any(match_nodes(daemonset, selected).values()):
+    elif honors_constraints and not any(match_nodes(daemonset, selected).values()):
         matching_without_taints = match_nodes(daemonset, ({"metadata": node["metadata"]} for node in selected))
         taints = {
             format_taint(taint)
