@@ -11,6 +11,8 @@ NOT_READY = "node.kubernetes.io/not-ready"
 UNREACHABLE = "node.kubernetes.io/unreachable"
 NO_SCHEDULE = "NoSchedule"
 NO_EXECUTE = "NoExecute"
+REMOVAL_TAINTS = ("ToBeDeletedByClusterAutoscaler", "karpenter.sh/disrupt", "node.cloudprovider.kubernetes.io/shutdown")
+"""The prefixes of the taints that mark a node as about to be removed."""
 
 
 def _matches_taint(toleration: JsonObject, taint_key: str, value: str, effect: str = NO_EXECUTE) -> bool:

@@ -8,8 +8,7 @@ from math import inf
 from kube32_sim.apimachinery.group_resources import CLAIMS, NODES, PODS
 from kube32_sim.apimachinery.meta import get_controller_of, get_nested
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.core.taints import NO_EXECUTE, compute_tolerated_seconds
-from kube32_sim.features.preview.cluster_copy.new_nodes import REMOVAL_TAINTS
+from kube32_sim.apis.core.taints import NO_EXECUTE, REMOVAL_TAINTS, compute_tolerated_seconds
 from kube32_sim.features.preview.cluster_copy.pod_roles import is_tied_to_node
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
 from kube32_sim.features.preview.warnings import Kind

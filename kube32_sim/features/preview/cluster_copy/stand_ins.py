@@ -158,6 +158,8 @@ class StandIns:
             is_displaced = is_preempted or pod["spec"].get("nodeName") in cluster.scope.failed_nodes
             if not (is_displaced and cluster.requeues_standalone_pods):
                 return
+            if is_preempted:  # Under Kestrel's rules, a victim never preempts.
+                pod = {**pod, "spec": {**pod["spec"], "preemptionPolicy": "Never"}}
         elif cluster.has_absent_controller(pod) and not is_tied_to_node(pod):
             cluster.warnings.add(Kind.OPERATOR_REPLACES_PODS, f"{owner['kind']}/{owner['name']}")
         else:

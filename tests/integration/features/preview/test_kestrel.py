@@ -16,13 +16,15 @@ from kube32_sim.kestrel.cluster import Cluster
 from kube32_sim.kestrel.specs import InvalidSpecError, parse_node, parse_pod
 from tests.integration.features.preview.exports import (
     MODE_VARIABLE,
+    failing,
     mounting,
     namespace,
+    service,
     updated,
     webhook,
     write_export,
 )
-from tests.integration.features.preview.helpers import HOSTNAME, NOW, machine, quota, to_manifests
+from tests.integration.features.preview.helpers import NOW, machine, quota, to_manifests
 from tests.integration.features.preview.translated import (
     REQUIRED,
     node_object,
@@ -328,41 +330,30 @@ def test_exceeding_node_pod_limit_warns():
     )
 
 
-def test_unsupported_fields_of_bound_pod_warn_only_on_eviction():
+def test_unsupported_fields_of_bound_pod_matter_only_on_eviction():
     victim = on_node(sized_pod("hopeful", cpu=6), "n1")
     victim["spec"]["topologySpreadConstraints"] = [{"topologyKey": "zone"}]
-    victim["spec"]["affinity"] = {"podAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": [{"weight": 1}]}}
     state = state_of([node("n1")], victim)
-    assert warnings_of(state, sized_pod("p", cpu=1, mem=1), sized_pod("q", cpu=9)) == []
+    placer, _ = place_pods(state, sized_pod("p", cpu=1, mem=1), sized_pod("q", cpu=9))
+    assert not placer.has_side_effects(state)
     placer, [actual] = place_pods(state, sized_pod("p", cpu=9, priority=1))
     assert actual.victims == (Victim("default/hopeful", 0),)
-    assert format_warnings(placer.warnings) == [
-        "for default/hopeful, Kestrel ignores PodDisruptionBudgets",
-        "for default/hopeful, Kestrel ignores spec.topologySpreadConstraints: "
-        "Kestrel does not support topology spread constraints",
-        "for default/hopeful, Kestrel ignores "
-        "spec.affinity.podAffinity.preferredDuringSchedulingIgnoredDuringExecution: "
-        "Kestrel supports only required terms",
-    ]
+    assert placer.has_side_effects(state)
 
 
 def test_unsupported_anti_affinity_matters_only_for_pods_it_selects():
     loner = on_node(sized_pod("loner", cpu=1, mem=1), "n2")
     selector = {"matchExpressions": [{"key": "app", "operator": "In", "values": ["db"]}]}
-    loner["spec"]["affinity"] = {"podAntiAffinity": {REQUIRED: [{"labelSelector": selector, "topologyKey": HOSTNAME}]}}
+    loner["spec"]["affinity"] = {"podAntiAffinity": {REQUIRED: [{"labelSelector": selector, "topologyKey": "rack"}]}}
     database = on_node(sized_pod("db", cpu=6, labels={"app": "db"}), "n1")
     state = state_of([node("n1"), node("n2", 8)], loner, database)
     assert warnings_of(state, sized_pod("p", cpu=1, mem=1)) == []
     placer, [actual] = place_pods(state, sized_pod("p", cpu=10, priority=1))
     assert actual.victims == (Victim("default/db", 0, "n2"),)
-    field = f"spec.affinity.podAntiAffinity.{REQUIRED}[0].labelSelector.matchExpressions of pod default/loner"
-    text = f"for default/db, Kestrel ignores {field}"
-    assert text in format_warnings(placer.warnings)
-    state.nodes[1]["spec"]["unschedulable"] = True
-    placer, [actual] = place_pods(state, sized_pod("p", cpu=10, priority=1))
-    assert actual.victims == (Victim("default/db", 0),)
-    assert text not in format_warnings(placer.warnings)
-    state.nodes[1]["spec"]["unschedulable"] = False
+    assert placer.has_side_effects(state)
+    database["metadata"]["labels"] = {"app": "web"}
+    placer, _ = place_pods(state, sized_pod("p", cpu=10, priority=1))
+    assert not placer.has_side_effects(state)
     selected = sized_pod("p", cpu=1, mem=1, labels={"app": "db"})
     with pytest.raises(PreviewError, match=r"^pod default/loner on node n2: spec\.affinity\.podAntiAffinity"):
         PodPlacer(state, [CandidatePod(selected)])
@@ -434,6 +425,11 @@ BEYOND_KESTREL = {
     "invalid image": ([], objects.pod_manifest({"image": "No Image"})),
     "nodeName": ([], objects.named_pod("p", nodeName="a")),
     "claim": ([objects.claim_manifest("data")], objects.named_pod("p", **mounting())),
+    "command": ([], objects.pod_manifest({"command": ["false"]})),
+    "init container": ([], objects.named_pod("p", initContainers=[objects.container(name="init")])),
+    "cordoned node": ([machine("b", unschedulable=True)], NEW_POD),
+    "failing pod": (failing("old", ["a"]), NEW_POD),
+    "Service": ([service("web", "web")], objects.with_metadata(NEW_POD, labels={"app": "web"})),
     "missing key": ([objects.namespaced_config_map("c")], objects.pod_manifest({"env": [MODE_VARIABLE]})),
     "missing Secret": ([], objects.pod_manifest({"envFrom": [{"secretRef": {"name": "db"}}]})),
 }

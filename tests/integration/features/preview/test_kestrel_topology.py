@@ -36,7 +36,8 @@ ONE_PER_NODE = pod_to_translate(labels={"app": "x"}, affinity=affinity(term({"ap
 def test_zone_terms_require_zone_label_on_every_node():
     state = ClusterState([labeled_node("n1", hostname="n1", zone="a"), labeled_node("n2", hostname="n2")], [])
     assert preview_errors(state, CandidatePod(ONE_PER_ZONE, source="app.yaml")) == [
-        "no label topology.kubernetes.io/zone on node n2, but app.yaml has zone affinity terms"
+        "no label topology.kubernetes.io/zone on node n2, but app.yaml has zone affinity terms; "
+        "label every node with topology.kubernetes.io/zone, or use the topologyKey kubernetes.io/hostname"
     ]
     placer = PodPlacer(state, [CandidatePod(ONE_PER_NODE)])
     assert format_warnings(placer.warnings) == []
@@ -65,14 +66,14 @@ def test_zone_anti_affinity_is_ignored_on_node_without_zone():
     assert placements(zoned, newcomer)[0].node == ""
 
 
-def test_evicting_pod_with_ignored_zone_terms_warns():
+def test_evicting_pod_with_ignored_zone_terms_needs_the_copy_of_the_cluster():
     everything = CandidatePod(pod_to_translate(container({"cpu": "4"}), priority=1))
     evicted = on_node(pod_to_translate(container({"cpu": "1"}), affinity=ONE_PER_ZONE["spec"]["affinity"]), "n")
-    text = "for default/p, Kestrel ignores spec.affinity: has zone terms"
-    for zone, warns in (({}, True), ({"zone": "a"}, False)):
-        placer = PodPlacer(ClusterState([labeled_node("n", hostname="n", **zone)], [evicted]), [everything])
+    for zone, needs_copy in (({}, True), ({"zone": "a"}, False)):
+        state = ClusterState([labeled_node("n", hostname="n", **zone)], [evicted])
+        placer = PodPlacer(state, [everything])
         assert len(placer.place(everything, details=False).victims) == 1
-        assert any(warning.startswith(text) for warning in format_warnings(placer.warnings)) == warns
+        assert placer.has_side_effects(state) == needs_copy
 
 
 def test_soft_taint_warning_lists_nodes():

@@ -1,6 +1,7 @@
 """Pass the pods of a Kestrel preview through the API server's admission plugins.
 
-Input that Kestrel does not model, and every error, is left to the copy of the cluster.
+Every error is left to the copy of the cluster. So is input that Kestrel does not model, and input about which the copy
+could have more to say, because this shortcut must give the same warnings.
 """
 
 from __future__ import annotations
@@ -11,14 +12,16 @@ from itertools import count
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.leniency import run_validation
-from kube32_sim.apimachinery.meta import get_annotations, get_labels, get_namespace_and_name
+from kube32_sim.apimachinery.meta import get_annotations, get_conditions, get_labels, get_namespace_and_name, get_nested
 from kube32_sim.apimachinery.strategy import ObjectReader, WriteContext
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.validation.meta import validate_metadata
-from kube32_sim.apis.core.node_state import BOARD_LABEL
-from kube32_sim.apis.core.pod.state import is_terminating
+from kube32_sim.apis.core.node_state import BOARD_LABEL, reports_free_resources
+from kube32_sim.apis.core.pod.state import is_finished, is_ready, is_terminating
+from kube32_sim.apis.core.taints import NO_EXECUTE, REMOVAL_TAINTS
 from kube32_sim.apis.kube32.memory import read_linear_memory
 from kube32_sim.apis.kube32.modules import find_module_source, get_image
+from kube32_sim.apis.sim.annotations import FAULT
 from kube32_sim.apiserver.admission.plugins import AdmissionConfig, build_chain
 from kube32_sim.client.manifests import Manifest
 from kube32_sim.features.preview.cluster_copy.admission import list_restricting_annotations
@@ -33,12 +36,29 @@ from kube32_sim.features.preview.warnings import Kind, Warnings
 from kube32_sim.kubelet.linux.images import check_image_name
 from kube32_sim.scheduler.cache import needs_scheduling
 from kube32_sim.scheduler.kestrel.algorithm import KestrelAlgorithm
+from kube32_sim.scheduler.kestrel.translation.affinity import get_namespace
 from kube32_sim.scheduler.kestrel.translation.resources import iter_requests
+from kube32_sim.scheduler.kestrel.translation.unsupported import describe_preferences, list_preferences
 from kube32_sim.scheduler.kube32.model import HARDWARE_PREFIXES, get_container_memory
 
 _KINDS_BY_RESOURCE = {group_resource: kind for kind, group_resource in SCHEDULING_KINDS.items()}
-_SIMULATED_ANNOTATIONS = ("helm.sh/hook", "argocd.argoproj.io/hook", "sim.kube32.io/")
-_SIMULATED_FIELDS = ("nodeName", "resourceClaims")
+_HEALTH_TAINTS = ("node.kubernetes.io/", *REMOVAL_TAINTS)
+_SIMULATED_ANNOTATIONS = ("helm.sh/hook", "argocd.argoproj.io/hook", "sim.kube32.io/", "kube32.io/")
+_SIMULATED_FIELDS = (
+    "imagePullSecrets",
+    "initContainers",
+    "nodeName",
+    "readinessGates",
+    "resourceClaims",
+    "securityContext",
+)
+# Other fields of a container, such as its command, probes and mounts, can make it fail when it runs.
+_PLAIN_CONTAINER_FIELDS = frozenset(
+    (
+        *("env", "envFrom", "image", "imagePullPolicy", "name", "ports", "resources"),
+        *("terminationMessagePath", "terminationMessagePolicy"),
+    )
+)
 
 
 class _StateReader(ObjectReader):
@@ -70,13 +90,17 @@ def admit_pods(
     """
     if not state.server_options.keys().isdisjoint(INHERITED_OPTIONS):
         return None
-    if any(state.objects.get(kind) for kind in (*DYNAMIC_ADMISSION_KINDS, "ContainerBehavior")):
+    if any(state.objects.get(kind) for kind in (*DYNAMIC_ADMISSION_KINDS, "ContainerBehavior", "CronJob")):
         return None
     if any(map(list_restricting_annotations, state.objects.get("Namespace", ()))):
         return None
     if any(needs_scheduling(pod, schedules_all_pods=True) or is_terminating(pod) for pod in state.pods):
         return None
+    if any(map(_is_failing, state.pods)) or any(map(_is_unusual_node, state.nodes)):
+        return None
     lenient = not choose_preview_profile(state, KestrelAlgorithm.name).is_upstream
+    if not lenient and any(map(reports_free_resources, state.nodes)):  # Upstream's controllers taint a full board.
+        return None
     # Admit the pods without the ServiceAccount plugin, because it changes nothing that the scheduler reads.
     config = config or AdmissionConfig(board_annotations=lenient)
     config = replace(config, plugins=config.plugins - {"ServiceAccount"})
@@ -94,6 +118,37 @@ def admit_pods(
     if any(_exceeds_request(pod.obj) for pod in pods) and any(BOARD_LABEL in get_labels(node) for node in state.nodes):
         return None
     return pods
+
+
+def _is_failing(pod: JsonObject) -> bool:
+    """Return whether an existing pod has started without becoming ready, which can cast doubt on a new one."""
+    return bool(get_nested(pod, "status.containerStatuses")) and not is_ready(pod) and not is_finished(pod)
+
+
+def _is_unusual_node(node: JsonObject) -> bool:
+    """Return whether a node is unhealthy or about to lose its pods, which may then need the room of the new ones."""
+    spec = node.get("spec") or {}
+    return (
+        bool(spec.get("unschedulable"))
+        or is_terminating(node)
+        or FAULT in get_annotations(node)
+        # Every condition but Ready names a problem.
+        or any((item.get("type") == "Ready") != (item.get("status") == "True") for item in get_conditions(node))
+        or any(
+            taint.get("effect") == NO_EXECUTE or taint["key"].startswith(_HEALTH_TAINTS)
+            for taint in spec.get("taints") or ()
+        )
+    )
+
+
+def is_behind_service(pod: JsonObject, state: ClusterState) -> bool:
+    """Return whether a Service selects a pod. Only the copy of the cluster follows a Service's endpoints."""
+    selectors = (
+        get_nested(service, "spec.selector")
+        for (namespace, _), service in state.index_objects("Service").items()
+        if namespace == get_namespace(pod)
+    )
+    return any(selector and selector.items() <= get_labels(pod).items() for selector in selectors)
 
 
 def _exceeds_request(pod: JsonObject) -> bool:
@@ -121,6 +176,7 @@ def _admit(
         or has_quota
         or get_namespace_and_name(pod) in names
         or _needs_simulation(pod)
+        or is_behind_service(pod, state)
     ):
         return None
     if not _has_references(pod, state, lenient=lenient):
@@ -141,11 +197,14 @@ def _admit(
     texts = [
         text for collect in (strategy.get_warnings, *plugins.policy_warnings) for text in collect(pod, None, context)
     ]
+    texts += describe_preferences(list_preferences(pod["spec"]))
     if lenient:
         # A late import saves about 300 ms for previews of files.
         from kube32_sim.features.strict.ignored_fields import WarningRules
         from kube32_sim.features.strict.warnings import add_board_warning
 
+        if len(pod["spec"]["containers"]) > 1:  # A board runs only the first.
+            return None
         # Only the copy can tell whether a board could load a module that is not built in.
         if get_image(pod).startswith("wasm://") and find_module_source(pod).kind != "embedded":
             return None
@@ -158,10 +217,12 @@ def _admit(
 
 def _needs_simulation(pod: JsonObject) -> bool:
     spec = pod.get("spec") or {}
-    containers = (*(spec.get("initContainers") or ()), *(spec.get("containers") or ()))
+    containers = spec.get("containers") or ()
     return (
         any(key.startswith(_SIMULATED_ANNOTATIONS) for key in get_annotations(pod))
         or any(check_image_name(container.get("image", "")) for container in containers)
+        or any(container.keys() - _PLAIN_CONTAINER_FIELDS for container in containers)
+        or bool(pod["metadata"].get("ownerReferences"))
         # Only a board's kubelet can tell whether a particular pin or bus is free.
         or any(name.startswith(HARDWARE_PREFIXES) for _, name, _ in iter_requests(spec))
         or any(spec.get(field) for field in _SIMULATED_FIELDS)

@@ -2,14 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import replace
 
 from kube32_sim.apimachinery.meta import get_name
 from kube32_sim.apimachinery.util.terminal import pluralize
 from kube32_sim.features.boards.hints import collect_hints
+from kube32_sim.features.preview.questions.kestrel.admission import is_behind_service
 from kube32_sim.features.preview.results import CandidatePod, Placement, Prediction, Victim, limit_results
-from kube32_sim.features.preview.scheduling.dry_run import BoundPod
+from kube32_sim.features.preview.scheduling.dry_run import DryRunScheduler
 from kube32_sim.features.preview.scheduling.kestrel_input import (
     check_pod_limits,
     check_victim_order,
@@ -98,18 +99,21 @@ class PodPlacer:
 
     def _record_victim(self, pod: Pod, preemptor: str) -> Victim:
         self._preemptors[pod] = preemptor
-        if pod in self._existing:
-            self.warnings.add(Kind.KESTREL_IGNORES, self._names[pod], constraint="PodDisruptionBudgets")
-            for constraint in self._find_ignored_constraints(self._existing[pod]):
-                self.warnings.add(Kind.KESTREL_IGNORES, self._names[pod], constraint=constraint)
         return Victim(self._names[pod], pod.spec.priority, pod.node.name if pod.node is not None else "")
 
-    def _find_ignored_constraints(self, victim: BoundPod) -> Iterator[str]:
-        yield from map(str, victim.ignored)
-        for other in self._existing.values() if victim.entry.node is not None else ():
-            for term in other.unsupported_terms:
-                if other is not victim and other.entry.node is not None and term.may_select(victim.obj):
-                    yield f"{term.problems[0].field} of pod {format_namespaced_name(other.obj)}"
+    def has_side_effects(self, state: ClusterState) -> bool:
+        """Return whether the fate of a victim depends on more than Kestrel's rules, or affects another object."""
+        if any(pod.node is not None and pod.node.name in self.scheduler.kubelet_nodes for pod in self._preemptors):
+            return True  # A board can reject the victim that has moved to it.
+        terms = [term for pod in self._existing.values() for term in pod.unsupported_terms]
+        return any(
+            victim.ignored
+            or victim.obj["metadata"].get("ownerReferences")
+            or state.objects.get("PodDisruptionBudget")
+            or is_behind_service(victim.obj, state)
+            or any(term.may_select(victim.obj) for term in terms)
+            for victim in filter(None, map(self._existing.get, self._preemptors))
+        )
 
 
 def place_pods(
@@ -120,9 +124,10 @@ def place_pods(
     limit: int = 0,
     progress: Callable[[int], object] = int,
     translator: Translator | None = None,
-) -> Prediction:
+) -> Prediction | None:
     """Place admitted pods in order, and call `progress` with 1 after each.
 
+    Return None if the result has consequences that only the copy of the cluster can describe.
     With `details`, each placement has the results of all nodes, or of the best `limit` nodes if that is not 0.
     """
     placer = PodPlacer(state, pods, translator)
@@ -133,8 +138,26 @@ def place_pods(
         placements.append(replace(placement, node_results=best, omitted=len(placement.node_results) - len(best)))
         progress(1)
     placements = placer.finalize(placements)
-    check_victim_order(state, placements, placer.warnings)
     unplaced = [placement.pod.obj for placement in placements if not placement.would_run]
-    for hint in collect_hints(state.nodes, unplaced, upstream=state.simulates_upstream):
-        placer.warnings.add(Kind.TOO_LARGE_FOR_BOARDS, map(format_namespaced_name, unplaced), hint=hint)
-    return Prediction(placements, warnings=[*state.warnings, *placer.warnings])
+    if placer.has_side_effects(state) or collect_hints(state.nodes, unplaced, upstream=state.simulates_upstream):
+        return None
+    warnings = placer.warnings
+    victims = [victim for item in placements for victim in item.victims]
+    warnings.add(Kind.VICTIM_STRANDED, (victim.pod for victim in victims if not victim.node))
+    warnings.add(Kind.KESTREL_IGNORES, (victim.pod for victim in victims), constraint="PodDisruptionBudgets")
+    check_victim_order(state, placements, warnings)
+    if placer.scheduler.kubelet_nodes:
+        _check_boards(placements, placer.scheduler)
+    return Prediction(placements, warnings=[*state.warnings, *warnings])
+
+
+def _check_boards(placements: Sequence[Placement], scheduler: DryRunScheduler) -> None:
+    # Import this only for boards, so that other previews start faster.
+    from kube32_sim.features.preview.questions.board_overhead import check_board_overhead
+
+    check_board_overhead(
+        ((item.node, item.pod.obj) for item in placements if item.would_run),
+        scheduler.kubelet_nodes.get,
+        lambda node: (pod.obj for pod in scheduler.existing_pods.get(node, ()) if pod.entry.node is not None),
+        scheduler.warnings,
+    )

@@ -1,0 +1,118 @@
+"""Test that the shortcut for bare pods under Kestrel agrees with a preview in the copy of the cluster."""
+
+from __future__ import annotations
+
+import random
+
+import pytest
+
+from kube32_sim import Cluster
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.core.pod import PREFERRED, REQUIRED
+from kube32_sim.client import DEPLOYMENTS, NODES, PODS, PRIORITY_CLASSES, SERVICES
+from kube32_sim.features.preview import resource
+from tests.integration.features.preview.helpers import HOSTNAME, WEB, nodes_of, preview
+from tests.support import objects
+from tests.support.seeds import choose_size, seeds
+
+ECHO = "wasm://embedded/echo"
+
+
+def build_pod(name: str, memory: str, priority: int = 0, app: str = "other", **fields) -> JsonObject:
+    container = objects.container(image=ECHO, resources={"limits": {"memory": memory}}, **fields)
+    return objects.pod(name, spec={"containers": [container], "priorityClassName": f"p{priority}"}, labels={"app": app})
+
+
+async def create_priority_classes(cluster: Cluster) -> None:
+    for value in range(3):
+        await cluster.client.create(PRIORITY_CLASSES, "", {"metadata": {"name": f"p{value}"}, "value": value})
+
+
+async def preview_both_ways(cluster: Cluster, *pods: JsonObject) -> list[str]:
+    """Assert that an unrelated object changes neither the placements nor the warnings, and return the warnings."""
+    bare = await preview(cluster, pods=list(pods))
+    full = await preview(cluster, pods=list(pods), objects=[objects.config_map_manifest("unrelated")])
+    assert sorted(bare.get("warnings", ())) == sorted(full.get("warnings", ()))
+    assert nodes_of(bare) == nodes_of(full)
+    return bare.get("warnings", [])
+
+
+@pytest.fixture
+async def cardputer():
+    async with Cluster(profile="kestrel", clock="virtual", nodes="cardputer=1") as cluster:
+        await create_priority_classes(cluster)
+        yield cluster
+
+
+async def test_preemption_warns_about_the_service_and_the_stranded_victim(cardputer: Cluster) -> None:
+    await cardputer.client.create(SERVICES, "default", objects.service("shop", {"app": "shop"}))
+    await cardputer.client.create(PODS, "default", build_pod("till", "80Ki", app="shop"))
+    await cardputer.advance("10s")
+    warnings = await preview_both_ways(cardputer, build_pod("alarm", "80Ki", priority=1))
+    assert "no ready pod would remain for Service default/shop" in warnings
+    assert "preempted pods would get no new node: default/till" in warnings
+
+
+async def test_pod_that_a_real_board_would_reject_gets_a_warning(cardputer: Cluster) -> None:
+    (warning,) = await preview_both_ways(cardputer, build_pod("tight", "100Ki"))
+    assert warning.startswith("on real boards, not all of these pods would start on cardputer-0")
+
+
+async def test_each_preemption_ends_before_the_next_pod_and_victims_do_not_preempt() -> None:
+    async with Cluster(profile="kestrel", clock="virtual", nodes="linux=2") as cluster:
+        await create_priority_classes(cluster)
+        await cluster.client.create(PODS, "default", build_pod("middle", "10Gi", priority=1))
+        await cluster.client.create(PODS, "default", build_pod("low", "10Gi"))
+        await cluster.advance("10s")
+        high = build_pod("high", "8Gi", priority=2)
+        high["spec"]["nodeSelector"] = {HOSTNAME: "linux-0"}
+        warnings = await preview_both_ways(cluster, high, build_pod("next", "7Gi"))
+    assert "preempted pods would get no new node: default/middle" in warnings
+
+
+async def test_plain_pod_needs_no_copy_of_the_cluster(cardputer: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.delattr(resource, "open_copy")
+    status = await preview(cardputer, pods=[build_pod("plain", "10Ki")])
+    assert status["placements"][0]["node"] == "cardputer-0"
+
+
+def build_random_pod(name: str, rng: random.Random, unit: str) -> JsonObject:
+    memory = f"{rng.choice((1, 2, 3, 5, 8, 10, 400))}{unit}"
+    fields = {"command": ["sh", "-c", "exit 1"]} if rng.random() < 0.05 else {}
+    pod = build_pod(name, memory, rng.randrange(3), rng.choice(("web", "shop", "other", "other")), **fields)
+    if rng.random() < 0.3:
+        rules = rng.choice(({REQUIRED: [WEB]}, {PREFERRED: [{"weight": 1, "podAffinityTerm": WEB}]}))
+        pod["spec"]["affinity"] = {"podAntiAffinity": rules}
+    if rng.random() < 0.05:
+        pod["spec"]["containers"].append(objects.container(name="second"))
+    return pod
+
+
+@pytest.mark.parametrize("seed", seeds(range(choose_size(6, long=300))))
+async def test_random_pods_get_the_same_answer_both_ways(seed: int) -> None:
+    rng = random.Random(seed)
+    node_type, unit = rng.choice((("cardputer", "0Ki"), ("linux", "Gi")))
+    system = rng.choice(("kube32", "kubernetes"))
+    nodes = f"{node_type}={rng.randint(1, 3)}"
+    async with Cluster(profile=system, scheduler_profile="kestrel", clock="virtual", nodes=nodes) as cluster:
+        client = cluster.client
+        await create_priority_classes(cluster)
+        await cluster.advance("5s")
+        if rng.random() < 0.4:
+            ports = [{"port": 80, "targetPort": rng.choice((80, "http"))}]
+            await client.create(SERVICES, "default", objects.service("shop", {"app": "shop"}, ports=ports))
+        if rng.random() < 0.3:
+            template = objects.pod_template("owned", **build_pod("owned", f"3{unit}")["spec"])
+            await client.create(DEPLOYMENTS, "default", objects.deployment("owned", template=template))
+        for number in range(rng.randint(0, 5)):
+            created = await client.create(PODS, "default", build_random_pod(f"old-{number}", rng, unit))
+            if not created["spec"].get("nodeName"):
+                await client.delete(PODS, "default", f"old-{number}")
+            await cluster.advance("11s")
+        if rng.random() < 0.15:
+            await client.patch(NODES, "", f"{node_type}-0", {"spec": {"unschedulable": True}})
+        await cluster.advance("11s")
+        for _ in range(3):
+            await preview_both_ways(
+                cluster, *(build_random_pod(f"new-{n}", rng, unit) for n in range(rng.randint(1, 3)))
+            )
