@@ -79,7 +79,9 @@ def add_parser(commands: Commands) -> None:
         help="Read the cluster from a file instead of a server, or use an empty cluster with N nodes or with counts "
         "by type, such as esp32-s3=20,linux=2.",
     )
-    add_serve_flags(parser, "board_file", "scheduler_config")
+    add_serve_flags(parser, "board_file")
+    config = SERVE_OPTIONS["scheduler_config"]
+    add_flag(parser, "scheduler_config", config._replace(help=config.help.replace("--scheduler-profile", "--profile")))
     _add_scheduling_options(parser)
 
 

@@ -167,3 +167,7 @@ def test_preview_does_not_import_heavy_modules() -> None:
     )
     process = run_python("-c", code)
     assert process.returncode == 0, process.stderr
+
+
+def test_help_names_no_option_that_only_serve_has(run_cli):
+    assert "--scheduler-" not in run_cli("preview", "--help").stdout.replace("--scheduler-config", "")
