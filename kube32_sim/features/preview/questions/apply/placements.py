@@ -150,8 +150,6 @@ class PlacementReporter:
                 )
             return SchedulingRecord("", None, get_skip_reason(pod, scheduler.cache.model))
         message = scheduler.algorithm.schedule(info).message or get_scheduled_condition(pod).get("message", "")
-        if message and (nominated := get_nested(pod, "status.nominatedNodeName")):
-            message += f" The pod waits for the pods that it has preempted to stop on {nominated}."
         # If the scheduler has no complaint, a node fits. The pod is then pending because its binding is rejected,
         # or because a volume or device is not provisioned.
         if not message and (error := self._cluster.list_controller_errors().get(("scheduler", key))):
