@@ -26,8 +26,8 @@ def add_parser(commands: Commands) -> None:
         "script",
         nargs="*",
         metavar="COMMAND",
-        help="The program and its arguments, which run without a shell. {url} is required, and is replaced with the "
-        "server's URL. {name} is replaced with a name for the node.",
+        help="The program and its arguments, which run without a shell. {url} becomes the server's URL, which is "
+        "also in $KUBECONFIG. {name} becomes a name for the node.",
     )
     for flag, verb in (("--only", "Run only"), ("--skip", "Skip")):
         parser.add_argument(

@@ -52,8 +52,6 @@ def _validate(parsed: argparse.Namespace) -> None:
         raise OptionError(
             "name a command, as in: -- python3 kubelet.py {url}; or check a board with --listen HOST:PORT"
         )
-    elif not any("{url}" in word for word in parsed.script):
-        raise OptionError("the command must contain {url}, for the server's URL, as in: -- python3 kubelet.py {url}")
     for flag, names in (("--only", parsed.only), ("--skip", parsed.skip)):
         for name in names:
             if name not in CHECKS:

@@ -308,9 +308,15 @@ def _explain_missing_node(bench: Bench) -> CheckError:
             "retry after a connection error, and register again if the Node or the Lease returns 404; until then, "
             "select one check with --only, and reset the board for each",
         )
+    has_connected = bench.cluster.get_last_request_time() > -inf
+    if not has_connected and not bench.script.gets_url:
+        return CheckError(
+            "no request arrived, so no node registered",
+            "add {url} to the command, which becomes the server's URL, or load the kubeconfig that KUBECONFIG names",
+        )
     if bench.exit_code is not None:
         return CheckError("no node registered", "fix any error in its output, and keep it running in the foreground")
-    if bench.cluster.get_last_request_time() == -inf:
+    if not has_connected:
         return CheckError("no request arrived, so no node became Ready", f"connect to {{url}} ({bench.cluster.url})")
     return CheckError("no node registered, so none became Ready", "POST a Node to {url}/api/v1/nodes")
 

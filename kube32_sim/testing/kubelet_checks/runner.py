@@ -23,7 +23,7 @@ from kube32_sim.testing.kubelet_checks.evidence import (
     explain_rejected_write,
     explain_unparsed_request,
 )
-from kube32_sim.testing.kubelet_checks.script import Script
+from kube32_sim.testing.kubelet_checks.script import Script, has_url
 
 
 @dataclass
@@ -74,12 +74,16 @@ class CheckRunner:
     on_finished: Callable[[str], None] = lambda name: None
     _join_failures: dict[str, str] = field(default_factory=dict, init=False)
     _pod_starts: _PodStarts = field(default_factory=_PodStarts, init=False)
+    _has_tried_to_join: asyncio.Event = field(default_factory=asyncio.Event, init=False)
 
     async def run(self, names: Sequence[str]) -> list[CheckResult]:
         """Return the results in order. A script that does not join, or starts no pod, fails only one check for it."""
         slots = asyncio.Semaphore(self.jobs or len(names))
 
         async def run_in_turn(name: str) -> CheckResult:
+            # A command without {url} may ignore KUBECONFIG too. Do not send a dozen copies of it to another server.
+            if name != names[0] and not has_url(self.command):
+                await self._has_tried_to_join.wait()
             async with slots:
                 return await self._run_check(name)
 
@@ -106,6 +110,8 @@ class CheckRunner:
             except CheckError as error:
                 self._join_failures[name] = describe_failure(bench, error)
                 return CheckResult(name, "Skipped")
+            finally:
+                self._has_tried_to_join.set()
             result = await _run_joined_check(name, bench)
             self._pod_starts.record(result, bench)
         self.on_finished(name)

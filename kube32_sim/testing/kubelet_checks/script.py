@@ -33,15 +33,21 @@ def _build_environment(kubeconfig: Path) -> dict[str, str]:
     }
 
 
+def has_url(command: list[str]) -> bool:
+    return any("{url}" in word for word in command)
+
+
 class Script:
     """A command that is pointed at one cluster. `directory` must be temporary, because it may be removed.
 
     Attributes:
         output: The end of its standard output and standard error.
+        gets_url: Whether the server's URL is among its arguments, and not only in its kubeconfig.
     """
 
     def __init__(self, command: list[str], access: Access, directory: Path) -> None:
         self.output = b""
+        self.gets_url = has_url(command)
         self._command = [word.replace("{url}", access.server).replace("{name}", NODE_NAME) for word in command]
         self._directory = directory / "script"
         self._directory.mkdir()

@@ -49,6 +49,21 @@ def test_script_that_exits_at_once_is_reported_once_with_its_output_escaped():
 
 
 @pytest.mark.slow
+def test_command_without_a_url_can_read_its_kubeconfig():
+    script = 'exec "$@" "$(grep -o "http://[0-9.:]*" "$KUBECONFIG")"'
+    result = run_command("--only=pod,job", "--", "sh", "-c", script, "sh", *FLAWED_KUBELET[:-1])
+    assert result.returncode == 0, result.stdout + result.stderr
+
+
+@pytest.mark.slow
+def test_command_without_a_url_that_does_not_register_runs_once_and_is_told_about_the_url(tmp_path):
+    result = run_command("--", "sh", "-c", 'echo started >>"$0"', str(tmp_path / "starts"))
+    assert "add {url} to the command" in result.stdout
+    assert (tmp_path / "starts").read_text() == "started\n"
+    assert result.returncode == 1
+
+
+@pytest.mark.slow
 @pytest.mark.parametrize(("number", "exit_code"), [(signal.SIGINT, 130), (signal.SIGKILL, -9)])
 def test_script_that_ignores_signals_and_its_daemon_end_with_the_command(tmp_path, number, exit_code):
     script = f"trap '' TERM INT; (setsid sleep {NEVER} & echo $$ $! >new); mv new pids; exec sleep {NEVER}"

@@ -169,7 +169,6 @@ def test_command_help_shows_defaults_and_examples(command: str, board: str, run_
         ("clock show 5s", "unrecognized arguments: 5s"),
         ("clock show --servr x", "unrecognized arguments: --servr; did you mean --server?"),
         ("clock show --server x --kubeconfig y", "not allowed with argument --server"),
-        ("check-kubelet -- kubelet {name}", "the command must contain {url}"),
         ("check-kubelet --only pod,jobs -- kubelet {url}", 'did you mean "job"?'),
         ("check-kubelet --skip x -- kubelet {url}", "no-response"),
         ("check-kubelet --only pod --skip pod -- kubelet {url}", "no check to run"),
