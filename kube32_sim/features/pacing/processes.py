@@ -1,4 +1,4 @@
-"""List the descendants of this process, and measure whether they and its threads are computing.
+"""List and kill the descendants of this process, and measure whether they and its threads are computing.
 
 On Linux, this reads /proc, which is fast and shows whether a thread wants a CPU. Elsewhere, it uses psutil.
 """
@@ -6,6 +6,7 @@ On Linux, this reads /proc, which is fast and shows whether a thread wants a CPU
 from __future__ import annotations
 
 import os
+import signal
 import sys
 import threading
 import time
@@ -30,12 +31,13 @@ _THREAD_COUNT = 17  # the position of that field in /proc/PID/stat, after the co
 
 
 class _Stat(NamedTuple):
-    """The state of a process, or of one of its threads. The last two fields are known only on Linux."""
+    """The state of a process, or of one of its threads. The last three fields are known only on Linux."""
 
     pid: int
     seconds: float  # of CPU time
     wants_cpu: bool = False
     parent: int = 0
+    start_ticks: int = 0
 
 
 def _read_file(path: str) -> bytes | None:
@@ -53,7 +55,7 @@ def _read_stat(pid: int, path: str) -> _Stat | None:
     if not fields or (fields[0] == b"Z" and fields[_THREAD_COUNT] == b"1"):
         return None
     seconds = (int(fields[11]) + int(fields[12])) / _TICKS_PER_SECOND
-    return _Stat(pid, seconds, wants_cpu=fields[0] == b"R", parent=int(fields[1]))
+    return _Stat(pid, seconds, wants_cpu=fields[0] == b"R", parent=int(fields[1]), start_ticks=int(fields[19]))
 
 
 def _list_ids(directory: str) -> set[int]:
@@ -78,7 +80,8 @@ def list_children(pid: int = 0, *, ignored: Set[int] = frozenset()) -> set[int]:
         return children - ignored
     try:
         # Most tests have no child at all, which one system call shows. WNOWAIT leaves an exit code to its owner.
-        os.waitid(os.P_ALL, 0, os.WEXITED | os.WNOHANG | os.WNOWAIT)
+        if pid == os.getpid():
+            os.waitid(os.P_ALL, 0, os.WEXITED | os.WNOHANG | os.WNOWAIT)
     except ChildProcessError:
         return set()
     lists = [_read_file(f"/proc/{pid}/task/{thread}/children") for thread in _list_ids(f"/proc/{pid}/task")]
@@ -100,6 +103,34 @@ def read_process_name(pid: int) -> str:
 
 def _list_tree(roots: Iterable[int]) -> set[int]:
     return {pid for root in roots for pid in (root, *_list_tree(list_children(root)))}
+
+
+def _read_start_time(pid: int) -> float | None:
+    """Return a value that tells a process from a later one with the same ID, or None if it has ended."""
+    if sys.platform == "linux":
+        stat = _read_stat(pid, f"/proc/{pid}")
+        return stat.start_ticks if stat else None
+    import psutil
+
+    with suppress(psutil.Error):
+        return float(psutil.Process(pid).create_time())
+    return None
+
+
+def list_descendants(pid: int) -> dict[int, float | None]:
+    """Return the start time of each descendant of a process, by ID. Once the process has ended, it has none."""
+    return {each: _read_start_time(each) for each in _list_tree(list_children(pid))}
+
+
+if sys.platform != "win32":
+
+    def kill_descendants(descendants: dict[int, float | None]) -> None:
+        """Kill what is left of a result of `list_descendants`, with its own descendants and process groups."""
+        running = [pid for pid, start in descendants.items() if start is not None and start == _read_start_time(pid)]
+        for pid in _list_tree(running):
+            for kill in (os.killpg, os.kill):
+                with suppress(OSError):  # It leads no group, has ended, or belongs to another user.
+                    kill(pid, signal.SIGKILL)
 
 
 class CpuMonitor:

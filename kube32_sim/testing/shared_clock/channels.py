@@ -36,6 +36,10 @@ def list_own_ends() -> list[str]:
     return [*_listeners.copy().values(), *_connections.copy().values()]
 
 
+def name_listener(port: object) -> str:
+    return _name_end(port)
+
+
 def note_listener(listener: socket.socket) -> None:
     _listeners[listener.fileno()] = _name_end(listener.getsockname())
 

@@ -6,7 +6,7 @@ import threading
 import traceback
 from pathlib import Path
 
-_HIDDEN_FILES = (str(Path(__file__).parent), threading.__file__, "<frozen runpy>")
+HIDDEN_FILES = (str(Path(__file__).parent), threading.__file__, "<frozen runpy>")
 _POD_REMEDY = (
     "hint: kube32.start() does not run a program in a pod, so there is no in-cluster configuration and no "
     "ServiceAccount file. Call config.load_config(), which works in both places; or run the program in a pod with "
@@ -21,7 +21,7 @@ def is_clean_exit(error: BaseException) -> bool:
 def describe_failure(error: BaseException) -> str:
     """Return a traceback without the frames that only run the program, and a remedy if the error shows one."""
     summary = traceback.TracebackException.from_exception(error)
-    summary.stack[:] = [frame for frame in summary.stack if not frame.filename.startswith(_HIDDEN_FILES)]
+    summary.stack[:] = [frame for frame in summary.stack if not frame.filename.startswith(HIDDEN_FILES)]
     text = "".join(summary.format()).rstrip()
     return f"{text}\n{_POD_REMEDY}" if _needs_pod(error) else text
 

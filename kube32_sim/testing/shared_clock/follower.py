@@ -28,9 +28,12 @@ class FollowingTimeline(Timeline):
         self.now()
 
     def now(self) -> float:
-        if self._shared[0] != self.lead or self._shared[1] != self._date_shift:
+        if self._shared.tolist() != [self._paused_at, self._paused_seconds, self.lead, self._date_shift]:
             with self._lock:
-                self._set_offsets(*self._shared)
+                paused_at, paused_seconds, lead, date_shift = self._shared
+                self._set_offsets(lead, date_shift)
+                if (paused_at, paused_seconds) != (self._paused_at, self._paused_seconds):
+                    self._set_pause(paused_at, paused_seconds)
         return super().now()
 
 

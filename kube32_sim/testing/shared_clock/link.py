@@ -28,7 +28,10 @@ TIME_FILE = "time"
 REPORTS_FILE = "reports"
 QUESTION_BYTES = 16  # A question is its serial number in this many digits. The line with its answer starts with them.
 
-ReportKind = Literal["crash", "exit", "missing-module", "refusal", "warning", "substitute", "signalled"]
+# An "exit" is a SystemExit, and an "abort" any other error that is no Exception, such as a CancelledError.
+ReportKind = Literal[
+    "crash", "abort", "exit", "missing-module", "refusal", "warning", "substitute", "signalled", "destination"
+]
 
 
 class Launch(NamedTuple):
@@ -64,7 +67,7 @@ class Answer(NamedTuple):
 
 
 def map_time(directory: Path) -> memoryview[float]:
-    """Return the lead and the shift of the date, in memory that both processes share until they release it."""
+    """Return the numbers of `share_pause` and `share_time`, in memory that is shared until it is released."""
     with FileIO(directory / TIME_FILE, "r+") as file:
         return memoryview(mmap.mmap(file.fileno(), 0)).cast("d")
 
@@ -84,6 +87,7 @@ class ScriptLink:
     ) -> None:
         self.name = name
         self.pid = pid
+        self.directory = directory
         self.check = check
         self.descriptor = connection.fileno()
         self.answer = Answer()
@@ -92,7 +96,7 @@ class ScriptLink:
         connection.setblocking(False)
         self._connection = connection
         with FileIO(directory / TIME_FILE, "w") as file:
-            file.write(bytes(16))
+            file.write(bytes(32))
         self._time = map_time(directory)
         self._lock = RLock()
         self._asked = self._answered = 0
@@ -110,10 +114,15 @@ class ScriptLink:
         """Return the real time for which the script has left all questions unanswered."""
         return max(0.0, get_real_time() - self._silent_since)
 
+    def share_pause(self, paused_at: float, paused_seconds: float) -> None:
+        with suppress(ValueError):  # Another thread has closed the link.
+            self._time[1] = paused_seconds
+            self._time[0] = paused_at
+
     def share_time(self, lead: float, date_shift: float) -> None:
         with suppress(ValueError):  # Another thread has closed the link.
-            self._time[1] = date_shift
-            self._time[0] = lead
+            self._time[3] = date_shift
+            self._time[2] = lead
 
     def ask(self) -> None:
         """Ask for an answer as soon as the script is idle. This also makes it look at the time."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import _thread
+import atexit
 import builtins
 import os
 import pickle
@@ -11,19 +12,23 @@ import socket
 import sys
 from _socket import socket as RawSocket  # noqa: N812
 from collections.abc import Callable
-from functools import partial
+from functools import lru_cache, partial
 from importlib.machinery import SourceFileLoader
 from json import dumps
 from pathlib import Path
 from types import ModuleType
+from typing import Any
 
+from kube32_sim.features.pacing import processes
 from kube32_sim.testing.isolation.guard import Guard
 from kube32_sim.testing.isolation.user_clusters import UserClusters
 from kube32_sim.testing.shared_clock import stdlib
+from kube32_sim.testing.shared_clock.channels import list_own_ends, name_listener
 from kube32_sim.testing.shared_clock.failures import describe_failure, is_clean_exit
 from kube32_sim.testing.shared_clock.follower import AnsweringThread, FollowingTimeline
 from kube32_sim.testing.shared_clock.link import REPORTS_FILE, Launch, ReportKind, map_time
 from kube32_sim.testing.shared_clock.sockets import find_ready, wait_for_selector
+from kube32_sim.testing.shared_clock.stacks import serve_stacks
 from kube32_sim.testing.shared_clock.threads import ThreadTable
 
 if sys.platform == "linux":
@@ -39,11 +44,14 @@ def main() -> None:
     pid = os.getpid()
 
     def report(kind: ReportKind, text: str) -> None:
-        if kind != "exit" or os.getpid() == pid:  # The exit status of a fork is for the script to judge.
+        if kind not in ("exit", "abort") or os.getpid() == pid:  # The exit status of a fork is for the script to judge.
             os.write(reports, f"{dumps([kind, text])}\n".encode())
 
     _end_with_parent(report)
+    atexit.register(_end_descendants, pid)
+    serve_stacks(launch.directory)
     _share_clock(launch, report)
+    _report_destinations(report)
     _refuse_exec(report)
     if launch.isolation:
         _isolate(*launch.isolation, report)
@@ -60,8 +68,11 @@ def main() -> None:
             report("missing-module", problem)
     except BaseException as error:
         if not is_clean_exit(error):
-            kind: ReportKind = "crash" if isinstance(error, Exception) else "exit"
-            report(kind, describe_failure(error) + _suggest_module(error, script))
+            kind: ReportKind = "crash" if isinstance(error, Exception) else "abort"
+            report(
+                "exit" if isinstance(error, SystemExit) else kind,
+                describe_failure(error) + _suggest_module(error, script),
+            )
         if sys.excepthook is sys.__excepthook__:
             sys.excepthook = lambda *_: None  # The test's report would show the traceback twice.
         raise
@@ -81,6 +92,12 @@ def _end_with_parent(report: Report) -> None:
             sys.exit(1)
     else:
         _thread.start_new_thread(_watch_parent, (pipe, report))
+
+
+def _end_descendants(pid: int) -> None:
+    """Kill the script's descendants as it exits. After that, pytest could not find those that have left its group."""
+    if sys.platform != "win32" and os.getpid() == pid:  # A fork inherits this exit handler.
+        processes.kill_descendants(processes.list_descendants(pid))
 
 
 def _watch_parent(pipe: int, report: Report) -> None:
@@ -108,6 +125,28 @@ def _share_clock(launch: Launch, report: Report) -> None:
     stdlib.patch_standard_library(table, wait_for_selector)
     stdlib.join_threads_at_exit(tracked)
     vars(_thread)["start_new_thread"] = stdlib.start_daemon_thread  # Scripts for MicroPython have no `threading`.
+
+
+def _report_destinations(report: Report) -> None:
+    """Report the addresses of other processes to which the script tries to connect, or which it cannot resolve."""
+    connect, resolve = socket.socket.connect, socket.getaddrinfo
+    report_once = lru_cache(report)
+
+    def report_and_connect(connection: socket.socket, address: Any) -> None:
+        is_tcp = isinstance(address, tuple) and connection.type == socket.SOCK_STREAM
+        if is_tcp and name_listener(address[1]) not in list_own_ends():
+            report_once("destination", f"{address[0]}:{address[1]}")
+        connect(connection, address)
+
+    def resolve_or_report(host: Any, port: Any, *args: Any, **named: Any) -> Any:
+        try:
+            return resolve(host, port, *args, **named)
+        except socket.gaierror:
+            report_once("destination", f"{host}:{port}")
+            raise
+
+    socket.socket.connect = report_and_connect  # type: ignore[assignment]
+    socket.getaddrinfo = resolve_or_report
 
 
 def _refuse_exec(report: Report) -> None:

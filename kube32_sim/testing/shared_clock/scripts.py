@@ -9,21 +9,23 @@ import socket
 import sys
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import ExitStack, suppress
+from datetime import timedelta
 from io import FileIO  # A test may have mocked `open`, or any function that is imported by name here.
 from json import loads
 from pathlib import Path
 from shutil import rmtree
 from subprocess import PIPE, Popen
 from tempfile import mkdtemp
-from threading import Event, RLock
+from threading import Event, RLock, Timer
 
 import pytest
 
 import kube32_sim
+from kube32_sim.apimachinery.util.durations import format_duration, to_seconds
 from kube32_sim.apimachinery.util.usage_errors import UsageValueError
 from kube32_sim.testing.isolation.plugin import ensure_isolation
 from kube32_sim.testing.options import add_warning
-from kube32_sim.testing.shared_clock.channels import send_without_delay
+from kube32_sim.testing.shared_clock.channels import name_listener, send_without_delay
 from kube32_sim.testing.shared_clock.driver import Driver
 from kube32_sim.testing.shared_clock.link import REPORTS_FILE, Launch, ReportKind, ScriptLink
 from kube32_sim.testing.shared_clock.sockets import open_socket_pair
@@ -32,10 +34,16 @@ from kube32_sim.testing.shared_clock.timeline import get_real_time
 
 if sys.platform == "win32":
     from kube32_sim.testing.windows_jobs import CREATE_SUSPENDED, kill_job, resume_in_job
+else:
+    from kube32_sim.features.pacing.processes import kill_descendants, list_descendants
 
 __tracebackhide__ = True
 
 GRACE_PERIOD = 30.0  # seconds of cluster time between SIGTERM and the kill, as for a pod
+WAIT_TIMEOUT = 600.0  # seconds of cluster time; the default of `wait`, as of `wait_for`
+# A test may advance past an intended exit, and only then call `wait`. So an exit status fails the test when that ends,
+# or else after this much cluster time, because the test may be waiting for the script for ever.
+EXIT_PATIENCE = 3600.0
 
 # The child must import this copy of the package, which may be only on pytest's path. time-machine would import pytest
 # if it could, which takes several times as long as the rest of the start.
@@ -76,8 +84,8 @@ class RunningScript:
 
     Attributes:
         failure: Describes how the script has first failed, until a test has reported that.
+        may_be_awaited: Whether that failure is only an exit status, which a call of `wait` may yet excuse.
         missing_module: Python's reason, if it could not find the module of `-m`.
-        ending: Describes an end that is no failure, but may explain one of the test.
     """
 
     def __init__(
@@ -91,13 +99,19 @@ class RunningScript:
     ) -> None:
         self.name = arguments[1] if arguments[0] == "-m" else Path(arguments[0]).name
         self.failure: str | None = None
+        self.may_be_awaited = False
         self.missing_module: str | None = None
-        self.ending: str | None = None
+        self._ending: str | None = None
         self._driver = driver
         self._config = config
         self._isolation = ensure_isolation(config)
         self._on_failure = on_failure
-        self._has_failed = self._is_stopping = self._is_signalled = False
+        self._has_crashed = self._has_exit_status = self._is_awaited = self._is_stopping = self._is_signalled = False
+        self._first_destination: str | None = None
+        self._has_found_test = False  # whether it has connected to the pytest process, or to another script
+        self._descendants: dict[int, float | None] = {}
+        self._patience = Timer(EXIT_PATIENCE, self._stop_expecting_wait)
+        self._patience.daemon = True
         self._has_ended = Event()
         self._lock = RLock()
         self._partial_report = b""
@@ -145,10 +159,12 @@ class RunningScript:
                 self._handle_report(*loads(line))
             if status is None:
                 return
-            if status != 0:
-                self._fail(f"it exited with status {status}" if status > 0 else _describe_signal(-status))
-            elif not self._is_stopping:
-                self.ending = "has exited by itself, with status 0"
+            if status > 0:
+                self._note_exit_status(f"it exited with status {status}")
+            elif status < 0 and not self._is_awaited:
+                self._fail(f"it was ended by signal {-status} ({signal.strsignal(-status)})")
+            elif status == 0 and not self._is_stopping:
+                self._ending = "has exited by itself, with status 0"
             self._cleanup.close()
             self._has_ended.set()
             self._driver.remove_script(self.link)
@@ -157,8 +173,13 @@ class RunningScript:
         match kind:
             case "crash" if self._is_stopping:
                 add_warning(self._config, f"the program {self.name} crashed while it was being stopped:\n{text}")
-            case "crash" | "exit":
+            case "crash" | "abort":
                 self._fail(text)
+            case "exit":
+                self._note_exit_status(text)
+            case "destination":
+                self._first_destination = self._first_destination or text
+                self._has_found_test |= self._driver.is_shared([name_listener(text.rpartition(":")[2])])
             case "missing-module":
                 self.missing_module = text
                 self._fail(text)
@@ -172,10 +193,45 @@ class RunningScript:
                 self._is_signalled = True
 
     def _fail(self, reason: str) -> None:
-        if not self._has_failed and not self._is_stopping:
-            self._has_failed = True
+        if not self._has_crashed and not self._is_stopping:
+            self._has_crashed = True
             self.failure = f"the program {self.name} failed:\n{reason}"
-            self._on_failure()
+            self._stop_expecting_wait()
+
+    def _note_exit_status(self, reason: str) -> None:
+        if not (self._has_crashed or self._has_exit_status or self._is_stopping):
+            self._has_exit_status = self.may_be_awaited = True
+            self.failure = f"the program {self.name} failed:\n{reason}"
+            self._patience.start()
+
+    def _stop_expecting_wait(self) -> None:
+        self.may_be_awaited = False
+        self._on_failure()
+
+    def list_observations(self) -> list[str]:
+        """Return what the script has done that is no failure, but may explain one of the test."""
+        lines = [f"the program {self.name} {self._ending}"] if self._ending and not self.missing_module else []
+        if self._first_destination and not self._has_found_test:
+            lines.append(
+                f"hint: the program {self.name} tried to connect to {self._first_destination}, and never to the "
+                "cluster, whose port differs in each run; pass kube32.url to it, or let it load its kubeconfig"
+            )
+        return lines
+
+    def wait(self, timeout: str | float | timedelta | None = None) -> int:
+        """Wait in cluster time until the script has ended, and return its exit status, which is then no failure."""
+        seconds = WAIT_TIMEOUT if timeout is None else to_seconds(timeout)
+        self._is_awaited = True
+        with self._driver.allow_skipping():
+            self._is_awaited = self._has_ended.wait(seconds)
+        if not self._is_awaited:
+            raise TimeoutError(f"the program {self.name} is still running after {format_duration(seconds)}")
+        self._patience.cancel()
+        if not self._has_crashed:
+            self.failure = self._ending = None
+        elif self.failure:
+            pytest.fail(self.failure, pytrace=False)
+        return self._process.returncode
 
     def stop(self) -> None:
         """Send SIGTERM, kill the script after 30 seconds of cluster time, and return once it has ended."""
@@ -184,7 +240,10 @@ class RunningScript:
                 self._terminate()
                 with self._driver.allow_skipping():
                     if not self._has_ended.wait(GRACE_PERIOD):
-                        self.ending = f"was killed, because it was still running {GRACE_PERIOD:g}s after SIGTERM"
+                        self._ending = f"was killed, because it was still running {GRACE_PERIOD:g}s after SIGTERM"
+                        add_warning(
+                            self._config, f"the program {self.name} {self._ending}; make it exit at that signal"
+                        )
         finally:
             self.kill()
 
@@ -199,6 +258,7 @@ class RunningScript:
         """Record the failures up to now, excuse any later exit, and return whether the script is running."""
         self.check()
         self._is_stopping = True
+        self._patience.cancel()
         return not self._has_ended.is_set()
 
     if sys.platform != "win32":
@@ -213,12 +273,20 @@ class RunningScript:
             return descriptor
 
         def _terminate(self) -> None:
+            self._note_descendants()
             self._process.terminate()
 
+        def _note_descendants(self) -> None:
+            """Remember the descendants while they can be found, because some may have a session of their own."""
+            if self._process.poll() is None:
+                self._descendants |= list_descendants(self._process.pid)
+
         def _kill_processes(self) -> None:
+            self._note_descendants()
             with suppress(OSError):  # All have ended.
                 os.killpg(self._process.pid, signal.SIGKILL)
             self._process.kill()  # It may have left its group.
+            kill_descendants(self._descendants)
 
     else:
 
@@ -250,7 +318,3 @@ class RunningScript:
 
         def _kill_processes(self) -> None:
             kill_job(self._job)
-
-
-def _describe_signal(number: int) -> str:
-    return f"it was ended by signal {number} ({signal.strsignal(number)})"

@@ -2,10 +2,12 @@
 
 import json
 import os
+import pdb
 import signal
 import socket
 import sys
 import textwrap
+import threading
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
@@ -125,8 +127,7 @@ def test_successful_exit_is_no_failure(kube32: Kube32, call: str) -> None:
 @pytest.mark.parametrize(
     ("statement", "message"),
     [
-        ("os._exit(3)", "it exited with status 3"),
-        ("sys.exit('no sensor')", "SystemExit: no sensor"),
+        ("raise KeyboardInterrupt", "KeyboardInterrupt"),
         ("threading.excepthook = id; threading.Thread(target=int, args='x').start(); time.sleep(1e6)", "ValueError"),
         ("os.execl(sys.executable, 'python', '-V')", r"use kill\(\) and start\(\)"),
         ("open('/var/run/secrets/kubernetes.io/serviceaccount/absent')", r"config\.load_config\(\).*run_locally"),
@@ -139,6 +140,58 @@ def test_late_failure_ends_the_tests_wait_at_its_time(kube32: Kube32, statement:
     with expect_failure(message):
         time.sleep(10_000)
     assert time.time() - start == near(1000)
+
+
+@pytest.mark.parametrize(
+    ("statement", "message"),
+    [("os._exit(3)", "it exited with status 3"), ("sys.exit('no sensor')", "SystemExit: no sensor")],
+)
+def test_exit_status_that_nobody_awaits_ends_an_endless_wait(kube32: Kube32, statement: str, message: str) -> None:
+    kube32.start(write(f"time.sleep(1000); {statement}"))
+    start = time.time()
+    with expect_failure(message):
+        threading.Event().wait()
+    assert time.time() - start == near(1000 + 3600)
+
+
+@pytest.mark.parametrize(
+    ("statement", "status"),
+    [
+        ("pass", 0),
+        ("sys.exit('election lost')", 1),
+        ("os._exit(3)", 3),
+        pytest.param("os.kill(os.getpid(), 9)", -9, marks=posix_only),
+    ],
+)
+def test_wait_returns_the_exit_status_at_its_time(kube32: Kube32, statement: str, status: int) -> None:
+    program = kube32.start(write(f"time.sleep(5000); {statement}"))
+    start = time.time()
+    with pytest.raises(TimeoutError, match=r"script\.py is still running after 10m"):
+        program.wait()
+    assert program.wait(timeout="2h") == status
+    assert time.time() - start == near(5000)
+    kube32.advance("2h")
+
+
+@pytest.mark.parametrize("seconds", [0, 60])
+def test_wait_excuses_an_exit_that_has_happened_already(kube32: Kube32, seconds: int) -> None:
+    program = kube32.start(write(f"time.sleep({seconds}); sys.exit(2)"))
+    kube32.advance("10m")
+    assert program.wait() == 2
+
+
+@pytest.mark.parametrize(
+    "statement", ["int('x')", "threading.Timer(10, int, 'x').start(); sys.exit(1)"], ids=["main", "after the exit"]
+)
+def test_wait_does_not_excuse_an_exception(kube32: Kube32, statement: str) -> None:
+    program = kube32.start(write(f"time.sleep(100); {statement}"))
+    with expect_failure("ValueError"):
+        program.wait()
+
+
+def test_wait_refuses_a_function(kube32: Kube32) -> None:
+    with pytest.raises(ValueError, match="start it as a script"):
+        kube32.start(int).wait()
 
 
 @pytest.mark.kube32(start_time="2031-01-01T00:00:00Z")
@@ -268,6 +321,25 @@ def test_kill_calls_no_handler_and_ends_the_scripts_children(kube32: Kube32) -> 
     assert read_notes() == []
 
 
+@pytest.mark.parametrize("end", ["stop", "kill", "wait"])
+def test_child_with_a_session_of_its_own_ends_with_the_script(kube32: Kube32, end: str) -> None:
+    write("connection = socket.create_connection(('127.0.0.1', sys.argv[1])); connection.recv(1)", "child.py")
+    text = """
+        import subprocess
+        subprocess.Popen([sys.executable, "child.py", sys.argv[1]], start_new_session=True)
+        while not os.path.exists("exit"):
+            time.sleep(0.05)
+    """
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        program = kube32.start(write(text), listener.getsockname()[1])
+        with listener.accept()[0] as connection, suppress(ConnectionResetError):
+            if end == "wait":
+                Path("exit").touch()
+            getattr(program, end)()
+            connection.settimeout(60)
+            assert connection.recv(1) == b""
+
+
 HOLDS = {
     "while True: pass": "is computing",
     "lock = threading.Lock(); lock.acquire(); lock.acquire()": "a bare lock",
@@ -289,6 +361,85 @@ def test_script_that_holds_the_clock_is_named(kube32: Kube32, statement: str, mo
     caught.match(rf"the program script\.py \(process \d+\), which .*{HOLDS[statement]}")
     assert time.time() - start == near(1000)
     program.kill()
+
+
+@posix_only
+def test_holder_is_shown_with_the_stacks_of_its_threads(kube32: Kube32, monkeypatch: pytest.MonkeyPatch) -> None:
+    text = """
+        def write_logs():
+            os.read(os.pipe()[0], 1)
+        def renew():
+            time.sleep(1000)
+            threading.Thread(target=write_logs, daemon=True).start()
+            time.sleep(1e6)
+        renew()
+    """
+    kube32.start(write(text))
+    monkeypatch.setattr(shared, "MAX_HELD_SECONDS", 0.3)
+    for _ in range(100):  # On a busy machine, the thread may not have reached its wait yet.
+        with pytest.raises(TimeoutError) as caught:
+            kube32.advance("1h")
+        if "write_logs" in str(caught.value):
+            break
+    thread = r'\n  a thread of the program \(most recent call first\):\n    File ".*script.py", line \d+ in '
+    caught.match(f'clock="ticking"\\){thread}write_logs{thread}renew\n.*script.py.*<module>$')
+
+
+class SlowTypist:
+    """The input of a debugger. It takes real time over each command, and records how far the clocks move meanwhile."""
+
+    def __init__(self, cluster: Kube32, *commands: str) -> None:
+        self.movements: list[list[float]] = []
+        self._cluster = cluster
+        self._commands = list(commands)
+
+    def readline(self) -> str:
+        before = self._read_clocks()
+        time.sleep(0.3)
+        self.movements.append([now - then for now, then in zip(self._read_clocks(), before, strict=True)])
+        return self._commands.pop(0)
+
+    def _read_clocks(self) -> list[float]:
+        return [time.monotonic(), time.time(), self._cluster.now.timestamp()]
+
+
+def test_time_stands_still_at_a_prompt_but_passes_during_commands(kube32: Kube32) -> None:
+    kube32.start(write("time.sleep(5000); note([time.monotonic(), time.time()])"))
+    start, date = time.monotonic(), time.time()
+    typist: Any = SlowTypist(kube32, "!kube32.advance(2000)", "next", "continue")
+    pdb.Pdb(stdin=typist, stdout=sys.stdout, nosigint=True, readrc=False).runcall(
+        lambda kube32: time.sleep(4000), kube32
+    )
+    assert typist.movements == [[0, 0, 0]] * 3
+    assert time.monotonic() - start == near(6000)
+    [[script_time, script_date]] = read_notes()
+    assert script_time - start == near(5000)
+    # The pauses add up to 0.9 seconds. A date that had run on would be that far ahead of the monotonic clock.
+    assert script_date - date == pytest.approx(script_time - start, abs=0.5)
+    assert time.time() - date == pytest.approx(time.monotonic() - start, abs=0.5)
+
+
+def test_prompt_neither_wakes_a_script_nor_holds_the_clock(
+    kube32: Kube32, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
+) -> None:
+    kube32.start(write("while True: time.sleep(0.05); note(time.monotonic())"))
+    typist: Any = SlowTypist(kube32, "continue")
+    readings = []
+    read_line = typist.readline
+
+    def read_line_with_short_notice() -> Any:
+        readings.append(time.monotonic())
+        CLOCK._slow_since = (CLOCK.get_active_time(), CLOCK.lead)
+        with monkeypatch.context() as patch:
+            patch.setattr(driver, "NOTICE_SECONDS", 0.1)
+            line = read_line()
+        readings.extend(read_notes())
+        return line
+
+    typist.readline = read_line_with_short_notice
+    pdb.Pdb(stdin=typist, stdout=sys.stdout, nosigint=True, readrc=False).runcall(lambda: None)
+    assert max(readings) == pytest.approx(readings[0], abs=0.04)
+    assert "held to real speed" not in caplog.text
 
 
 def sleep_after_last_moment(monkeypatch: pytest.MonkeyPatch, action: Any, seconds: float = 10_000) -> float:
