@@ -60,6 +60,7 @@ from kube32_sim.storage.interface import StoreUnavailableError
 
 if TYPE_CHECKING:
     from kube32_sim.cluster.python_api import BlockingCluster
+    from kube32_sim.features.event_log import EventLog
     from kube32_sim.features.request_log import RequestLog
     from kube32_sim.features.why.upcoming import Forecast
     from kube32_sim.kubelet.runtime.local.rules import LocalRule
@@ -102,6 +103,7 @@ class Cluster:
         self._ready = False
         self._fleet_names: list[str] = []
         self._request_log: RequestLog | None = None
+        self._event_log: EventLog | None = None
         self._latest_controllers: tuple[ControllerManager, LocalKubelets] | None = None
         self._stop_stack: list[Stoppable] = []
         self._blocking: BlockingCluster | None = None
@@ -150,6 +152,7 @@ class Cluster:
             is_leader=self._is_leader,
             create_forecast=self.create_forecast,
             list_fleet_names=lambda: self._fleet_names,
+            has_local_kubelet=self._has_local_kubelet,
         )
         self._expose(deps, build_components(self.options, self.profile, deps, callbacks))
 
@@ -317,6 +320,7 @@ class Cluster:
             cluster_metrics=self._components.backend.metrics,
             find_local_lease=kubelets.find_lease,
             external_heartbeats=self.external_kubelets,
+            get_api_outage_time=self.faults.get_last_outage_time,
         )
         self.external_kubelets.follow(manager.find_controller(NodeMonitorBase))  # type: ignore[type-abstract]
         self._latest_controllers = manager, kubelets
@@ -342,6 +346,9 @@ class Cluster:
 
     def _is_leader(self) -> bool | None:
         return None if self.candidate is None else self.candidate.elector.is_leader
+
+    def _has_local_kubelet(self, name: str) -> bool:
+        return self._latest_controllers is not None and self._latest_controllers[1].find_lease(name) is not None
 
     async def _start_term(self, stack: AsyncExitStack) -> None:
         """Start what runs only while this replica is the leader. Closing `stack` stops it in reverse order."""
@@ -474,6 +481,14 @@ class Cluster:
             self.handler.observer = self._request_log
             self.runtime.on_warning = self._request_log.add_warning
         return self._request_log
+
+    def log_events(self) -> EventLog:
+        """Return the log of the Events that the server has expired or dropped. Logging begins with the first call."""
+        from kube32_sim.features.event_log import EventLog  # `serve` does not need this module.
+
+        if self._event_log is None:
+            self._event_log = EventLog(self.store, strict=self.profile.api.strict)
+        return self._event_log
 
     def warn(self, subject: str, text: str) -> None:
         """Log a warning about a call such as `advance`. Under pytest, it also appears in the summary."""

@@ -68,6 +68,7 @@ def build_components(
     )
     registry = backend.registry
     faults = load_faults(options, registry)
+    faults.on_recovery = external_kubelets.note_recovery
     runtime = _build_runtime(options, profile, deps, registry)
     simulation = SimulationParts(
         runtime=runtime,

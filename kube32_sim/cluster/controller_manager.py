@@ -5,6 +5,7 @@ from __future__ import annotations
 import logging
 from collections.abc import Callable, Iterable, Sequence
 from functools import partial
+from math import inf
 from typing import TYPE_CHECKING, TypeVar
 
 from kube32_controllers.common.node_monitor import ExternalHeartbeats, LocalLease, NodeTimeouts, find_no_lease
@@ -86,6 +87,7 @@ def build_node_timeouts(
     store: Store,
     find_local_lease: Callable[[str], LocalLease | None],
     external: ExternalHeartbeats | None,
+    get_api_outage_time: Callable[[], float],
 ) -> NodeTimeouts:
     not_ready, eviction = options.node_timeouts
     return NodeTimeouts(
@@ -94,7 +96,7 @@ def build_node_timeouts(
         interval=options.lease_check_interval,
         find_local_lease=find_local_lease,
         external=external,
-        get_last_outage_time=store.get_last_outage_time,
+        get_last_outage_time=lambda: max(store.get_last_outage_time(), get_api_outage_time()),
     )
 
 
@@ -140,6 +142,7 @@ class ControllerManager:
         cluster_metrics: ClusterMetrics | None = None,
         find_local_lease: Callable[[str], LocalLease | None] = find_no_lease,
         external_heartbeats: ExternalHeartbeats | None = None,
+        get_api_outage_time: Callable[[], float] = lambda: -inf,
     ) -> None:
         """Create the runners. `ca` (PEM, or empty) and `key` are used to populate ServiceAccount token Secrets."""
         profile = resolve_profile(options)
@@ -150,7 +153,9 @@ class ControllerManager:
             clock=clock,
             enabled=profile.controllers,
             scheduler=scheduler,
-            node_timeouts=build_node_timeouts(options, store, find_local_lease, external_heartbeats),
+            node_timeouts=build_node_timeouts(
+                options, store, find_local_lease, external_heartbeats, get_api_outage_time
+            ),
             computed_resources=ComputedEndpoints.group_resources if profile.api.computed_endpoints else (),
             ca=ca,
             signing_key=key,

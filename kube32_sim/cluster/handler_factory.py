@@ -33,6 +33,7 @@ from kube32_sim.cluster.parts import ClusterCallbacks, SimulationParts
 from kube32_sim.cluster.profile import Profile
 from kube32_sim.cluster.wiring import FaultMiddleware
 from kube32_sim.features.boards.external_faults import wrap_with_node_faults
+from kube32_sim.features.boards.lease_warning import wrap_with_second_kubelet_warning
 from kube32_sim.features.boards.overcommit import OvercommitDetector
 from kube32_sim.features.kubectl_hints import KubectlHints
 from kube32_sim.features.snapshot.handback import wrap_with_handback
@@ -98,7 +99,11 @@ def build_handlers(
             *_list_middleware(profile, backend, fault_middleware),
             simulation.missing_logs.wrap,
         ],
-        inner_middleware=[reports.wrap, *_list_inner_middleware(profile, backend, simulation)],
+        inner_middleware=[
+            reports.wrap,
+            partial(wrap_with_second_kubelet_warning, registry.store, callbacks.has_local_kubelet),
+            *_list_inner_middleware(profile, backend, simulation),
+        ],
         request_filter=StrictFilter(registry, non_resource_handler) if profile.api.strict else None,
         intercept_non_resource=fault_middleware.intercept_non_resource,
         observe_refusal=reports.observe_refusal,

@@ -34,6 +34,7 @@ class ClusterCallbacks:
     is_leader: Callable[[], bool | None]
     create_forecast: Callable[[], Forecast | None]
     list_fleet_names: Callable[[], list[str]]
+    has_local_kubelet: Callable[[str], bool]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

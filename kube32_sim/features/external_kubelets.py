@@ -103,6 +103,7 @@ class ExternalKubelets(KindHook):
         self._recovery_deadlines: dict[str, float] = {}  # by node name, on the same clock; see `_awaits_recovery`
         self._credited_times: dict[str, float] = {}  # by node name; see `get_credited_time`
         self._repeats_renew_time: dict[str, bool] = {}  # by node name, for the last write of its Lease
+        self._recovered_at = -inf  # when the last outage of the API ended, from `read_uptime`
         self._seen_in_jump: set[str] | None = None  # None unless a jump is in progress
         self._failures_in_jump: list[str] = []
         self._jump_lock = asyncio.Lock()
@@ -156,6 +157,10 @@ class ExternalKubelets(KindHook):
         if self._seen_in_jump is not None:
             self._seen_in_jump.add(name)
 
+    def note_recovery(self) -> None:
+        """Record that an outage of the API has ended. Each kubelet now has one timeout in which to reconnect."""
+        self._recovered_at = self.read_uptime()
+
     def is_alive(self, node: JsonObject) -> bool:
         """Return whether a node has an external kubelet that must not fail, whatever the cluster's clock shows."""
         has_renewed_in_jump = get_name(node) in (self._seen_in_jump or ())
@@ -172,7 +177,7 @@ class ExternalKubelets(KindHook):
             return 0.0
         if self._monitor.has_local_kubelet(get_name(node)):
             return 0.0
-        return max(0.0, last_heartbeat + self._monitor.get_timeout(node) - self.read_uptime())
+        return max(0.0, max(last_heartbeat, self._recovered_at) + self._monitor.get_timeout(node) - self.read_uptime())
 
     def get_credited_time(self, name: str) -> float:
         """Return the latest Unix time of a heartbeat that the node's objects do not show, or -inf.

@@ -77,6 +77,7 @@ class RequestLog:
         latest_activity: The last request that started or ended, apart from streams that stay open and Lease renewals.
         activity_count: Increases whenever `latest_activity` is set.
         in_progress: The number of such requests that have not been answered yet.
+        logs_read: The namespace and name of each pod whose log the `logs` method has read, which needs no request.
     """
 
     def __init__(self, table: ResourceTable, clock: Clock) -> None:
@@ -85,6 +86,7 @@ class RequestLog:
         self.latest_activity: ClientRequest | None = None
         self.activity_count = 0
         self.in_progress = 0
+        self.logs_read: set[tuple[str, str]] = set()
         self._table = table
         self._clock = clock
         self._entries: deque[_Entry] = deque()

@@ -163,6 +163,7 @@ def pytest_runtest_teardown(item: pytest.Item) -> None:
     for entry in clusters:
         request_log = entry.cluster.cluster.log_requests()
         entry.first_request = request_log.count
+        request_log.logs_read.clear()
         entry.cluster.cluster.faults.injections.clear()
         entry.cluster.cluster.programs.has_skipped_timers = False
         entry.cluster.cluster.programs.unskipped_code.clear()

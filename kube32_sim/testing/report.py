@@ -12,13 +12,12 @@ from math import ceil, inf
 from kube32_sim.apimachinery.clock.process import SETTING
 from kube32_sim.apimachinery.clock.real import RealClock
 from kube32_sim.apimachinery.clock.virtual import VirtualClock
-from kube32_sim.apimachinery.meta import get_event_time
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.durations import format_duration
 from kube32_sim.apimachinery.util.terminal import pluralize
 from kube32_sim.apis.core.pod.state import is_ready
 from kube32_sim.apiserver.endpoints.verbs import READ_VERBS
-from kube32_sim.client import EVENTS, JOBS, NODES, PODS
+from kube32_sim.client import JOBS, NODES, PODS
 from kube32_sim.cluster.python_api.wait import (
     RunningCluster,
     describe_skipped_commands,
@@ -26,6 +25,7 @@ from kube32_sim.cluster.python_api.wait import (
     format_local_output,
     format_pod_problems,
     format_section,
+    list_events,
 )
 from kube32_sim.features.boards.hints import collect_hints
 from kube32_sim.features.request_log import ClientRequest
@@ -89,9 +89,9 @@ async def describe_cluster(cluster: RunningCluster, first_request: int, failure:
     requests = cluster.log_requests().list_requests(after=first_request)
     pods = (await cluster.client.list(PODS)).items
     unready = [pod for pod in pods if not is_ready(pod) and pod.get("status", {}).get("phase") != "Succeeded"]
-    events = (await cluster.client.list(EVENTS, field_selector="type=Warning")).items
-    events = [event for event in events if not unsimulated.is_notice(event)]
-    skipped = {message for pod in pods for message in list_skipped_commands(pod, cluster.runtime)}
+    events = await list_events(cluster)
+    events = [event for event in events if event.get("type") == "Warning" and not unsimulated.is_notice(event)]
+    skipped = {message for pod in pods for message in list_skipped_commands(pod, cluster.runtime, is_suspect=True)}
     mentioned = [message for message in skipped if message in failure]
     rejections = Counter(
         f"{request}: {request.code} {request.message}" for request in requests if (request.code or 0) >= 400
@@ -123,9 +123,7 @@ async def describe_cluster(cluster: RunningCluster, first_request: int, failure:
     )
     lines += [f"  hint: {hint}" for hint in hints[:1]]
     lines += await _describe_upcoming(cluster, pods)
-    lines += format_section(
-        "warning events", [format_event(event) for event in sorted(events, key=get_event_time)], last=True
-    )
+    lines += format_section("warning events", [format_event(event) for event in events], last=True)
     lines += format_section(
         "rejected requests",
         [text if count == 1 else f"{text} (x{count})" for text, count in rejections.items()],
@@ -135,7 +133,14 @@ async def describe_cluster(cluster: RunningCluster, first_request: int, failure:
     lines += format_section("injected API faults", faults, last=True)
     if "log of the local program" not in failure:
         lines += format_local_output(cluster.runtime)
-    lines += describe_skipped_commands(pods, cluster.runtime, "\n".join([failure, *lines]))
+    logs_read = {(each.namespace, each.name) for each in requests if (each.verb, each.subresource) == ("get", "log")}
+    logs_read |= cluster.log_requests().logs_read
+    lines += describe_skipped_commands(
+        pods,
+        cluster.runtime,
+        "\n".join([failure, *lines]),
+        is_suspect=lambda pod: (pod["metadata"]["namespace"], pod["metadata"]["name"]) in logs_read,
+    )
     unmatched = _list_unmatched(cluster, containers)
     lines += format_section("ContainerBehaviors that match no existing container", unmatched)
     return lines

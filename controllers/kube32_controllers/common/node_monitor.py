@@ -78,7 +78,7 @@ class NodeTimeouts:
         interval: Time between controller passes.
         find_local_lease: Maps a node name to its Lease renewals, or to None if its kubelet is not in this process.
         external: Can keep the node of an external kubelet alive although its timeout has passed on the cluster's clock.
-        get_last_outage_time: Returns the latest Unix time at which the store could not record renewals.
+        get_last_outage_time: Returns the latest Unix time at which the store or the API could not accept renewals.
     """
 
     not_ready: float = 15.0
@@ -413,7 +413,7 @@ class NodeMonitorBase(Controller):
     def _get_last_heartbeat(self, health: NodeHealth, node: JsonObject, now: float) -> float:
         """Return the Unix time from which the node's lease duration is counted, usually its last Lease renewal.
 
-        After the controller starts or stalls, the store recovers, or the clock is set back, a node gets a full lease
+        After the controller starts or stalls, an outage ends, or the clock is set back, a node gets a full lease
         duration because renewals may have been missed. A node that is already Unknown recovers only through a fresh
         renewal.
         """

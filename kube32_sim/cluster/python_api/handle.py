@@ -229,6 +229,7 @@ class BlockingCluster:
     async def _start(self) -> None:
         await self.cluster.start()
         self.cluster.log_requests()
+        self.cluster.log_events()
         if self.cluster.clock.mode == "Real":
             return
         try:

@@ -15,7 +15,6 @@ from typing import Any, Literal, Unpack
 import orjson
 
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.apimachinery.meta import get_event_time
 from kube32_sim.apimachinery.options import LogOptions
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.selectors import compile_label_selector
@@ -31,10 +30,11 @@ from kube32_sim.apimachinery.util.usage_errors import (
 from kube32_sim.apis.core.pod.state import get_default_container
 from kube32_sim.apiserver.endpoints import bodies
 from kube32_sim.apiserver.endpoints.apply_configuration import ApplyConfiguration
+from kube32_sim.apiserver.endpoints.log_stream import TRUNCATED_WARNING
 from kube32_sim.apiserver.loopback import LocalClient
 from kube32_sim.apiserver.registry import logs
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
-from kube32_sim.client import CONTAINER_BEHAVIORS, EVENTS
+from kube32_sim.client import CONTAINER_BEHAVIORS
 from kube32_sim.client.manifests import Manifests, load_objects
 from kube32_sim.client.models import Model, convert_models, is_model
 from kube32_sim.client.references import (
@@ -51,6 +51,7 @@ from kube32_sim.cluster.python_api.wait import (
     RunningCluster,
     format_event,
     format_section,
+    list_events,
     poll_real_time,
 )
 from kube32_sim.fault_kinds import ApiFaultName, NodeFaultName, PodFaultName
@@ -294,22 +295,27 @@ class ClusterOperations:
     async def events(self, reference: str = "", namespace: str | None = DEFAULT_NAMESPACE) -> Objects:
         """Return the events in a namespace, sorted by their last occurrence, oldest first.
 
+        Unlike `list("events")`, this includes those that the server has expired after an hour, or dropped in strict
+        mode. So a test can show that something never happened.
+
         Args:
             reference: Return only the events about an object such as `pod/web`, or about a type such as `pods`.
             namespace: The namespace, or None for all namespaces. It is ignored for cluster-scoped types, such as nodes.
+
+        Raises:
+            RuntimeError: The log of expired events overflowed, and lost some about this type.
         """
         target = parse_reference(self.cluster.registry.table, reference, namespace or "") if reference else None
         await self._wait_until_idle()
         if target is not None and not target.resource_type.namespaced:
             namespace = None
-        return await self._list_events(namespace or "", target)
-
-    async def _list_events(self, namespace: str, target: Reference | None) -> Objects:
-        selector = f"involvedObject.kind={target.resource_type.kind}" if target is not None else ""
-        if target is not None and target.name:
-            selector += f",involvedObject.name={target.name}"
-        result = await self._client.list(EVENTS, namespace, field_selector=selector)
-        return sorted(result.items, key=get_event_time)
+        kind, name = (target.resource_type.kind, target.name) if target else ("", "")
+        if self.cluster.log_events().has_lost(namespace or "", kind):
+            raise RuntimeError(
+                "the log of expired events overflowed and may have lost matching ones; ask for another type or "
+                'namespace, or call list("events") for those that the server still has'
+            )
+        return await list_events(self.cluster, namespace or "", kind, name)
 
     async def requests(
         self, verb: Verb | Literal[""] = "", reference: str = "", namespace: str | None = None
@@ -623,7 +629,10 @@ class ClusterOperations:
             wait = f'kube32.wait_for("pod/{request.name}", "jsonpath={{.status.phase}}=Succeeded")'
             error.add_note(f"  hint: logs() does not wait; first call {wait}, or wait for Running")
             raise error from None
+        self.cluster.log_requests().logs_read.add((namespace, request.name))
         warnings = self.cluster.missing_logs.list_warnings(namespace, request.name, options)
+        if contents and contents.truncated:
+            warnings.append(TRUNCATED_WARNING)
         self._warn(request.resource_type, request.name, warnings)
         return b"".join(chunk.text for chunk in contents.chunks).decode(errors="replace") if contents else ""
 
@@ -752,7 +761,7 @@ class ClusterOperations:
                 f"{target.display_name} does not match the expected fields",
                 *(f"  {line}" for line in format_differences(differences)),
             ]
-            events = await self._list_events(target.namespace, target)
+            events = await list_events(self.cluster, target.namespace, target.resource_type.kind, target.name)
             lines += format_section("events", [format_event(event) for event in events], last=True)
             raise UsageAssertionError("\n".join(lines))
         return obj

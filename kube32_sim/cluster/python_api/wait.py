@@ -36,6 +36,7 @@ from kube32_sim.cluster.python_api.conditions import (
 )
 from kube32_sim.cluster.python_api.outcomes import find_final_outcome
 from kube32_sim.features.boards.hints import collect_hints
+from kube32_sim.features.event_log import EventLog
 from kube32_sim.features.external_kubelets import ExternalKubelets
 from kube32_sim.features.faults.resource import FaultScenarioResource
 from kube32_sim.features.missing_logs import MissingLogs
@@ -65,6 +66,8 @@ if TYPE_CHECKING:
 Pacer: TypeAlias = "WaitPacer | SharedWait"
 
 MAX_LINES = 10  # per section of a failure message
+# A condition with one of these waits for a container to end, crash or restart, which depends on its program.
+_PROGRAM_OUTCOMES = ("containerStatuses", "=Succeeded", "=Failed", "Ready=False")
 
 
 def format_status(obj: JsonObject) -> str:
@@ -149,6 +152,8 @@ class RunningCluster(Protocol):
 
     def log_requests(self) -> RequestLog: ...
 
+    def log_events(self) -> EventLog: ...
+
     def warn(self, subject: str, text: str) -> None: ...
 
     async def advance(self, duration: str | float | timedelta) -> None: ...
@@ -162,11 +167,21 @@ class RunningCluster(Protocol):
     def create_forecast(self) -> Forecast | None: ...
 
 
-def describe_skipped_commands(pods: Iterable[JsonObject], runtime: ContainerRuntime, shown: str) -> Iterable[str]:
+async def list_events(cluster: RunningCluster, namespace: str = "", kind: str = "", name: str = "") -> list[JsonObject]:
+    """Return the stored and the removed Events about objects, oldest first. An empty argument matches anything."""
+    fields = {"involvedObject.kind": kind, "involvedObject.name": name}
+    selector = ",".join(f"{path}={value}" for path, value in fields.items() if value)
+    stored = await cluster.client.list(EVENTS, namespace, field_selector=selector)
+    return sorted([*cluster.log_events().list_removed(namespace, kind, name), *stored.items], key=get_event_time)
+
+
+def describe_skipped_commands(
+    pods: Iterable[JsonObject], runtime: ContainerRuntime, shown: str, *, is_suspect: Callable[[JsonObject], bool]
+) -> Iterable[str]:
     """Yield a section on the commands, probes and hooks that are not run, other than those that `shown` mentions."""
     first_pods: dict[str, str] = {}  # by message, which the pods of a workload have in common
     for pod in pods:
-        for message in list_skipped_commands(pod, runtime):
+        for message in list_skipped_commands(pod, runtime, is_suspect=is_suspect(pod)):
             first_pods.setdefault(message, pod["metadata"]["name"])
     lines = [f"pod/{name}: {message}" for message, name in first_pods.items() if message not in shown]
     return format_section("commands that are not simulated", lines)
@@ -410,16 +425,18 @@ class ConditionWaiter:
         # A ready pod does not hold up its workload, so its Events and skipped commands would only distract.
         suspects = [pod for pod in pods if self._target.resource not in ROLLOUT_RESOURCES or not is_ready(pod)]
         uids = {obj["metadata"]["uid"], *(pod["metadata"]["uid"] for pod in suspects)}
-        events = await self._client.list(EVENTS, obj["metadata"].get("namespace", ""))
         related = [
             event
-            for event in sorted(events.items, key=get_event_time)
+            for event in await list_events(self._cluster, obj["metadata"].get("namespace", ""))
             if event.get("involvedObject", {}).get("uid") in uids or self._is_event_for(event, obj)
         ]
         lines += format_section(
             "events", [format_event(event) for event in related if not unsimulated.is_notice(event)], last=True
         )
-        lines += describe_skipped_commands(suspects, self._cluster.runtime, "\n".join(lines))
+        awaits_program = any(word in self._keyword for word in _PROGRAM_OUTCOMES)
+        lines += describe_skipped_commands(
+            suspects, self._cluster.runtime, "\n".join(lines), is_suspect=lambda _: awaits_program
+        )
         return lines
 
     def _describe_upcoming(self, obj: JsonObject, pods: list[JsonObject]) -> list[str]:

@@ -126,8 +126,15 @@ async def get_object_name(context: RequestContext) -> str:
 
 async def find_lease_sender(store: Store, context: RequestContext) -> str:
     """Return the node whose Lease a request writes, or ""."""
-    is_renewal = context.info.namespace == LEASE_NAMESPACE and context.info.verb in ("create", "update", "patch")
-    return await get_object_name(context) if is_renewal else ""
+    is_write = context.info.namespace == LEASE_NAMESPACE and context.info.verb in ("create", "update", "patch")
+    return await get_object_name(context) if is_write else ""
+
+
+async def is_renewal(context: RequestContext) -> bool:
+    """Return whether a write of a Lease is a heartbeat. A board's PUT need not have a renewTime, but a patch must."""
+    if context.query.get("dryRun"):
+        return False
+    return context.info.verb != "patch" or b"renewTime" in await read_body(context.request)
 
 
 async def _find_node_sender(store: Store, context: RequestContext) -> str:

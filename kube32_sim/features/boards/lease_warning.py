@@ -1,16 +1,23 @@
-"""Tell the author of a kubelet why writing a Lease does not keep a node Ready, or make it Ready again."""
+"""Tell the author of a kubelet why writing a Lease does not decide whether its node is Ready."""
 
 from __future__ import annotations
 
+from collections.abc import Callable
+
+from aiohttp import web
 from kube32_controllers.common.node_monitor import REASON_STATUS_UNKNOWN
 
 from kube32_sim.apimachinery.clock.base import Clock
 from kube32_sim.apimachinery.clock.timestamps import format_rfc3339_micro
 from kube32_sim.apimachinery.group_resources import LEASES, NODES
 from kube32_sim.apimachinery.meta import get_conditions, get_name, get_nested
+from kube32_sim.apimachinery.paths import Endpoint, RequestTarget
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apis.core.node_state import LEASE_NAMESPACE, has_simulated_kubelet
+from kube32_sim.apis.sim.annotations import TAKEN_OVER
+from kube32_sim.apiserver.endpoints.request_context import HandlerFunc, RequestContext
 from kube32_sim.apiserver.registry.write import KindHook, Write
+from kube32_sim.features.boards.external_faults import find_lease_sender, is_renewal
 from kube32_sim.storage.interface import Store
 
 # A correct kubelet reports its status after each renewal, so its first renewal after an outage still finds the node
@@ -70,3 +77,30 @@ class LeaseWarningHook(KindHook):
         )
         if warning not in write.warnings:  # A commit is repeated after a conflict with another replica.
             write.warnings.append(warning)
+
+
+def wrap_with_second_kubelet_warning(
+    store: Store,
+    has_local_kubelet: Callable[[str], bool],
+    handler: HandlerFunc,
+    endpoint: Endpoint,
+    target: RequestTarget,
+) -> HandlerFunc:
+    """Wrap a request handler so that it warns a client that renews the Lease of a node that this server simulates.
+
+    The server's own kubelets do not use HTTP, so every renewal that arrives here is from another client.
+    """
+
+    async def handle(context: RequestContext, accept: str) -> web.StreamResponse:
+        name = await find_lease_sender(store, context)
+        stored = store.get(NODES, name) if has_local_kubelet(name) else None
+        # The kubelet of a deleted Node is idle, and one that stands in after a snapshot load is about to give way.
+        is_simulated = stored and stored.summarize(has_simulated_kubelet) and TAKEN_OVER.encode() not in stored.raw
+        if is_simulated and await is_renewal(context):
+            context.warnings.append(
+                f"two kubelets now run node {name}: this client and a simulated one, which keeps the node Ready and "
+                "runs its pods even if the client fails; use another name, or delete the Node first"
+            )
+        return await handler(context, accept)
+
+    return handle if target.resource_type.group_resource == LEASES else handler

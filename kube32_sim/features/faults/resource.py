@@ -11,10 +11,12 @@ from collections import Counter, deque
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 from itertools import count
+from math import inf
 from typing import TYPE_CHECKING, NamedTuple
 
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.clock.base import Clock
+from kube32_sim.apimachinery.clock.timers import Callback, do_nothing
 from kube32_sim.apimachinery.clock.timestamps import format_rfc3339_micro
 from kube32_sim.apimachinery.resources import ResourceTable
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
@@ -96,6 +98,7 @@ class ActiveScenario:
 
     Attributes:
         compacted: For each resource whose watch expired after a silence, the oldest revision that can be watched.
+        on_recovery: Is called when an outage for all clients ends.
     """
 
     def __init__(self, scenario: Scenario, clock: Clock, injections: Counter[str]) -> None:
@@ -108,6 +111,7 @@ class ActiveScenario:
         for rule in scenario.rules:
             self.add_rule(rule)
         self.compacted: dict[GroupResource, int] = {}
+        self.on_recovery: Callback = do_nothing
         self._outages: dict[str, Rule] = {}
         self._revisions_after_outage: dict[str, tuple[Rule, int]] = {}
         self._transcript: deque[JsonObject] = deque(maxlen=MAX_TRANSCRIPT_ENTRIES)
@@ -130,6 +134,11 @@ class ActiveScenario:
         """Whether an outage is in progress."""
         return bool(self._outages)
 
+    @property
+    def is_control_plane_down(self) -> bool:
+        """Whether an outage for all clients is in progress. One for only some of them stands for a partition."""
+        return any(rule.matches_all_clients for rule in self._outages.values())
+
     def find_outage(self, request: RequestAttributes) -> Rule | None:
         """Return the rule of an outage in progress that affects the sender of a request."""
         return next((rule for rule in self._outages.values() if rule.matches_client(request)), None)
@@ -138,6 +147,8 @@ class ActiveScenario:
         """Serve the rule's clients again. `revision` is the store's current one."""
         del self._outages[rule.name]
         self._revisions_after_outage[rule.name] = (rule, revision)
+        if rule.matches_all_clients:
+            self.on_recovery()
 
     def get_oldest_watchable_revision(self, request: RequestAttributes) -> int:
         """Return the oldest revision from which past faults allow a watch to resume, or 0 if there is no limit.
@@ -218,12 +229,15 @@ class FaultScenarioResource:
         active: None while no scenario is set.
         injections: The number of affected requests by rule summary, including rules that have been removed.
         inject_into_open_streams: Applies new rules to the streams that are already open, and returns warnings.
+        on_recovery: Is called when an outage for all clients ends, or is removed.
     """
 
     def __init__(self, clock: Clock, table: ResourceTable) -> None:
         self.active: ActiveScenario | None = None
         self.injections: Counter[str] = Counter()
         self.inject_into_open_streams: Callable[[ActiveScenario, Sequence[Rule]], list[str]] = lambda *_: []
+        self.on_recovery: Callback = do_nothing
+        self._recovered_at = -inf
         self._table = table
         self._clock = clock
         self._obj: JsonObject = {}
@@ -261,9 +275,21 @@ class FaultScenarioResource:
         """Describe the rules that have never injected a fault, including those that were removed or replaced."""
         return [*self._unused_removed_rules, *(self.active.describe_unused_rules() if self.active else ())]
 
+    def get_last_outage_time(self) -> float:
+        """Return the latest Unix time of an outage for all clients: now during one, or -inf if there has been none."""
+        now = self._clock.now()
+        return now if self.active and self.active.is_control_plane_down else min(now, self._recovered_at)
+
+    def _record_recovery(self) -> None:
+        self._recovered_at = self._clock.now()
+        self.on_recovery()
+
     def clear(self) -> None:
         if self.active is not None:
             self._unused_removed_rules += self.active.describe_unused_rules()
+            self.active.on_recovery = do_nothing  # An outage ends now, although its timer still fires later.
+            if self.active.is_control_plane_down:
+                self._record_recovery()
         self.active = None
         self._obj = {}
 
@@ -283,6 +309,7 @@ class FaultScenarioResource:
         if not dry_run:
             self.clear()
             self.active = active
+            active.on_recovery = self._record_recovery
             self._obj = created
             self._generation += 1
             warn(self.inject_into_open_streams(active, scenario.rules))

@@ -217,6 +217,10 @@ class Rule:
             for name in ("user", "user_agent")
         )
 
+    @property
+    def matches_all_clients(self) -> bool:
+        return all("*" in self.patterns.get(name, ("*",)) for name in ("user", "user_agent"))
+
     def is_quota_conflict(self, verb: str) -> bool:
         """Return whether the effect on this verb is a conflict over a ResourceQuota, which only a namespace has."""
         return self.effect.status == 409 and verb == "create"

@@ -14,9 +14,9 @@ from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.meta import get_annotations
 from kube32_sim.apimachinery.paths import Endpoint, RequestTarget
 from kube32_sim.apis.sim.annotations import FAULT, RUNS_AS, TAKEN_OVER
-from kube32_sim.apiserver.endpoints.request_context import HandlerFunc, RequestContext, read_body
+from kube32_sim.apiserver.endpoints.request_context import HandlerFunc, RequestContext
 from kube32_sim.client import LEASES, NODES, Client
-from kube32_sim.features.boards.external_faults import find_lease_sender
+from kube32_sim.features.boards.external_faults import find_lease_sender, is_renewal
 from kube32_sim.storage.interface import Store
 
 log = logging.getLogger(__name__)
@@ -40,7 +40,7 @@ def wrap_with_handback(
     async def handle(context: RequestContext, accept: str) -> web.StreamResponse:
         name = await find_lease_sender(store, context)
         stored = store.get(NODES.group_resource, name)
-        if stored is None or TAKEN_OVER.encode() not in stored.raw or not await _is_renewal(context):
+        if stored is None or TAKEN_OVER.encode() not in stored.raw or not await is_renewal(context):
             return await handler(context, accept)
         response = await handler(context, accept)
         state = get_annotations(stored.get_object()).get(TAKEN_OVER)
@@ -49,13 +49,6 @@ def wrap_with_handback(
         return response
 
     return handle
-
-
-async def _is_renewal(context: RequestContext) -> bool:
-    """Return whether a write of a Lease is a heartbeat. A board's PUT need not have a renewTime, but a patch must."""
-    if context.query.get("dryRun"):
-        return False
-    return context.info.verb != "patch" or b"renewTime" in await read_body(context.request)
 
 
 async def _give_back(client: Client, name: str, state: str) -> bool:

@@ -37,13 +37,22 @@ def explain_containers(pod: JsonObject, runtime: ContainerRuntime) -> list[Conta
     return [_explain(pod, entry, runtime) for entry in list_all_container_statuses(pod) if entry.get("name") in names]
 
 
-def list_skipped_commands(pod: JsonObject, runtime: ContainerRuntime) -> list[str]:
-    """Return the messages of a pod's NotSimulated Events, and one for each Linux server that is not run."""
+def list_skipped_commands(pod: JsonObject, runtime: ContainerRuntime, *, is_suspect: bool = False) -> list[str]:
+    """Return the messages of a pod's NotSimulated Events, and one for each Linux program that idles instead of running.
+
+    Nearly every server idles, and that rarely matters. So those are left out, unless the pod is meant to finish, or
+    `is_suspect` says that the caller has depended on what its programs do.
+    """
     record = runtime.find_record(pod)
     if record is None:
         return []
     notices = dict(record.notices)
-    if RUN_SECONDS not in get_annotations(pod) and not is_wasm_container(pod, pod["spec"]["containers"][0]):
+    may_matter = is_suspect or pod["spec"].get("restartPolicy", "Always") != "Always"
+    if (
+        may_matter
+        and RUN_SECONDS not in get_annotations(pod)
+        and not is_wasm_container(pod, pod["spec"]["containers"][0])
+    ):
         for name, attempt in record.attempts.items():
             if attempt.is_running and attempt.obstacle and attempt.behavior is None:
                 spec, kind = find_container(pod, name)

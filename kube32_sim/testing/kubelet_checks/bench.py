@@ -48,6 +48,7 @@ class Bench:
         self.script = script
         self.api = ClusterOperations(cluster)
         self.requests = cluster.log_requests()
+        cluster.log_events()  # A strict cluster drops old Events, which a check may look for.
         self.name = ""
         self.expected = "the command starts"
         self.lease_seconds = DEFAULT_LEASE_SECONDS

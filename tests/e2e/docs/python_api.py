@@ -27,6 +27,7 @@ INTERNAL = {
     "HeartbeatClient",
     "ExecResult.write_to",
     "Cluster.add_local_rules",
+    "Cluster.log_events",
     "Cluster.log_requests",
     "Cluster.warn",
 }

@@ -105,3 +105,41 @@ def test_timeout_and_report_say_why_a_bare_pod_never_finishes() -> None:
         ):
             cluster.wait_for("pod/task", "jsonpath={.status.phase}=Succeeded")
         assert "its command is not run" in get_report(cluster).splitlines()[-1]
+
+
+@pytest.fixture
+def server(cluster: Kube32) -> Kube32:
+    """A cluster with the Ready pod `web`, whose image is not run."""
+    cluster.wait_for(
+        cluster.create(objects.named_pod("web", containers=[{"name": "a", "image": "web:1"}])), "condition=Ready"
+    )
+    return cluster
+
+
+def test_idle_server_is_not_mentioned_without_evidence(server: Kube32) -> None:
+    with pytest.raises(TimeoutError) as caught:
+        server.wait_for("pod/web", "jsonpath={.spec.nodeName}=desk", timeout=0)
+    assert "is not run" not in str(caught.value)
+    assert get_report(server) == ""
+
+
+def test_idle_server_is_mentioned_in_a_wait_for_its_restart(server: Kube32) -> None:
+    with pytest.raises(TimeoutError, match="the program in its image is not run"):
+        server.wait_for("pod/web", "jsonpath={.status.containerStatuses[0].restartCount}=1", timeout=0)
+
+
+def test_idle_server_is_mentioned_once_the_test_has_read_its_log(server: Kube32) -> None:
+    assert server.logs("web") == ""
+    assert "the program in its image is not run" in get_report(server)
+
+
+def test_idle_server_is_mentioned_once_a_client_has_read_its_log(server: Kube32, api: client.CoreV1Api) -> None:
+    api.read_namespaced_pod_log("web", "default")
+    assert "the program in its image is not run" in get_report(server)
+
+
+def test_report_shows_a_warning_event_that_has_expired() -> None:
+    with Cluster(clock="virtual") as cluster:
+        cluster.fault("esp32-node-02", "partitioned:20s")
+        cluster.advance("2h")
+        assert "Warning NodeNotReady node/esp32-node-02" in get_report(cluster)

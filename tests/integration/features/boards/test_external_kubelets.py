@@ -154,3 +154,19 @@ async def test_newer_firmware_is_not_warned_and_keeps_its_memory_constant(cluste
         assert not (await send_kubelet_requests(api, "256Ki"))[-1].header("Warning")
     node = await cluster.client.get(NODES, "", "desk")
     assert (node["status"]["allocatable"]["memory"], is_node_ready(node)) == ("256Ki", True)
+
+
+@pytest.mark.parametrize("cluster", [False, True], indirect=True)
+async def test_renewing_the_lease_of_a_simulated_board_warns_about_two_kubelets(api):
+    path = LEASE.replace("desk", "esp32-node-02")
+    renewal = await api("PUT", path, {"metadata": {"name": "esp32-node-02"}}, User_Agent="kubelet/v1.33.0")
+    assert "two kubelets now run node esp32-node-02" in renewal.header("Warning")
+    assert "use another name, or delete the Node first" in renewal.header("Warning")
+
+
+async def test_other_writes_of_leases_do_not_warn_about_two_kubelets(api):
+    path = LEASE.replace("desk", "esp32-node-02")
+    assert not (await api("PUT", LEASE, {"metadata": {"name": "desk"}})).header("Warning")
+    assert "two kubelets" not in (await api.merge_patch(path, {"metadata": {"labels": {"a": "b"}}})).header("Warning")
+    await api("DELETE", "/api/v1/nodes/esp32-node-02")
+    assert "two kubelets" not in (await api("PUT", path, {"metadata": {"name": "esp32-node-02"}})).header("Warning")
