@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import faulthandler
 import os
-import re
 import signal
 import sys
 from contextlib import suppress
@@ -38,6 +37,9 @@ def describe_stacks(pid: int, directory: Path) -> str:
                 Wait().block(POLL_SECONDS)
                 dump += file.readall().decode(errors="replace")
     hidden = (_LAST_FRAME, *(f'File "{path}' for path in HIDDEN_FILES))
-    # faulthandler's "current" thread is merely the one that has received the signal.
-    lines = re.sub(r"(?m)^(Current thread|Thread) 0x\w+", "a thread of the program", dump).splitlines()
-    return "".join(f"\n  {line}" for line in lines if line and not line.lstrip().startswith(hidden))
+    lines = []
+    for thread in dump.split("\n\n"):
+        # A thread without other frames is one of ours.
+        if frames := [line for line in thread.splitlines()[1:] if not line.lstrip().startswith(hidden)]:
+            lines += ["a thread of the program (most recent call first):", *frames]
+    return "".join(f"\n  {line}" for line in lines)
