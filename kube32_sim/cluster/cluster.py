@@ -240,12 +240,12 @@ class Cluster:
             await ensure_storage_class(client, self.store)
 
     async def _start_server(self) -> ApiServer:
-        """Start serving, and set `port`, `url` and `access`."""
+        """Start serving, and set `server`, `port`, `url` and `access`."""
         crd_controller = self._components.crd_controller
         self._stop_stack += [self.runtime, self.registry.dynamic_admission, crd_controller.recovery]
         # Register the stored CRDs first, so that no request for a custom resource gets a 404 after a restart.
         await crd_controller.start()
-        server = ApiServer(self.handler, self.clock, self.options.limits)
+        server = self.server = ApiServer(self.handler, self.clock, self.options.limits)
         self._stop_stack.append(server)  # A failed start also needs cleaning up.
         context = self._credentials.context
         await server.start(self.options.host, self.options.port, context, allows_plain_http=not self.options.tls)

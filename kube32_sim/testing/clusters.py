@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+import inspect
+from collections.abc import Iterable, Iterator, Mapping
+from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
@@ -13,8 +15,10 @@ import pytest
 from kube32_sim.options import OptionError
 from kube32_sim.testing.isolation.plugin import ensure_isolation
 from kube32_sim.testing.options import (
+    FIXTURE,
     SESSION_FIXTURE,
     TEMPLATE_FIXTURE,
+    add_warning,
     build_options,
     merge_markers,
     read_settings,
@@ -22,6 +26,7 @@ from kube32_sim.testing.options import (
 )
 
 if TYPE_CHECKING:
+    from kube32_sim.apimachinery.users import User
     from kube32_sim.cluster.python_api import BlockingCluster
 
 
@@ -37,6 +42,12 @@ class FixtureCluster:
 
 
 CLUSTERS = pytest.StashKey[list[FixtureCluster]]()
+_WRONG_CLUSTER = (
+    f"this test has its own cluster, {FIXTURE}, but a client sent requests to the {{title}}. A client stays with that "
+    "cluster if it was configured while that was the default, as in a session's fixture or under --kube32-cluster. "
+    "Configure it in the test, or at import without that option. If you mean to use both clusters, add "
+    f"{SESSION_FIXTURE} to the test's arguments."
+)
 
 
 def start_cluster(
@@ -86,6 +97,38 @@ def start_cluster(
     has_default_clock = inherits_default and not settings["clock"] and "clock" not in merge_markers(markers)
     clusters.append(FixtureCluster(fixture, cluster, title, has_default_clock))
     return cluster
+
+
+@contextmanager
+def warn_about_shared_clusters(request: pytest.FixtureRequest) -> Iterator[None]:
+    """Warn if a client uses the session's or the suite's cluster in the block, unless the test has asked for it."""
+    from kube32_sim.testing.templates import find_local_pod  # A run without a cluster need not load this.
+
+    used: list[FixtureCluster] = []
+
+    def note_request(entry: FixtureCluster, user: User) -> str:
+        if entry not in used and find_local_pod(entry.cluster.cluster, user) is None:
+            used.append(entry)
+        return ""
+
+    with ExitStack() as cleanup:
+        for entry in request.config.stash[CLUSTERS]:
+            if entry.fixture == SESSION_FIXTURE:
+                # This must be the first of the checks, in order to see the requests that a template refuses.
+                denials = entry.cluster.cluster.handler.denials
+                denials.insert(0, observer := partial(note_request, entry))
+                cleanup.callback(denials.remove, observer)
+        yield
+    if used and SESSION_FIXTURE not in _list_named_fixtures(request):
+        add_warning(request.config, _WRONG_CLUSTER.format(title=used[0].title))
+
+
+def _list_named_fixtures(request: pytest.FixtureRequest) -> set[str]:
+    """Return the fixtures that a test has asked for itself, and not only through another fixture."""
+    item = request.node
+    names = set(request.fixturenames) - set(item.fixturenames)  # These come from `getfixturevalue`.
+    names.update(*(marker.args for marker in item.iter_markers("usefixtures")))
+    return names.union(inspect.signature(item.function).parameters) if isinstance(item, pytest.Function) else names
 
 
 def describe_unskipped_timers(clusters: Iterable[FixtureCluster]) -> str | None:

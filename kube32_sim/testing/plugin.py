@@ -22,11 +22,18 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from kube32_sim.testing import ApiWarning, Kube32Factory
-from kube32_sim.testing.clusters import CLUSTERS, describe_unskipped_timers, raise_background_errors, start_cluster
+from kube32_sim.testing.clusters import (
+    CLUSTERS,
+    describe_unskipped_timers,
+    raise_background_errors,
+    start_cluster,
+    warn_about_shared_clusters,
+)
 from kube32_sim.testing.isolation.plugin import ensure_isolation
 from kube32_sim.testing.options import (
     FIXTURE,
     KIND_PLUGIN,
+    SESSION_FIXTURE,
     SETTINGS,
     SHARED_CLOCK_PLUGIN,
     SUITE_PLUGIN,
@@ -275,7 +282,10 @@ def kube32(
 
         if problem := cluster.run(wait_for_watches(kube32_template.cluster, cluster.cluster)):
             pytest.fail(problem, pytrace=False)
-    with ensure_isolation(request.config).use_cluster(cluster, monkeypatch):
+    with (
+        warn_about_shared_clusters(request),
+        ensure_isolation(request.config).use_cluster(FIXTURE, cluster, monkeypatch),
+    ):
         yield cluster
 
 
@@ -294,7 +304,10 @@ def kube32_session(
         return
     cluster = _start_cluster(request, [], tmp_path_factory.mktemp(NAME) / "kubeconfig")
     try:
-        with pytest.MonkeyPatch.context() as patch, ensure_isolation(request.config).use_cluster(cluster, patch):
+        with (
+            pytest.MonkeyPatch.context() as patch,
+            ensure_isolation(request.config).use_cluster(SESSION_FIXTURE, cluster, patch),
+        ):
             yield cluster
     finally:
         _close_cluster(cluster)

@@ -38,7 +38,7 @@ class SuiteCluster:
             raise pytest.UsageError(f"--kube32-cluster: {error}") from None
         config.add_cleanup(self.cluster.close)
         isolation = ensure_isolation(config)
-        isolation.isolate_process(Target(self.cluster.kubeconfig, self.cluster.cluster.access))
+        isolation.isolate_process(Target(self.cluster.kubeconfig, self.cluster.cluster.access), self.cluster)
         # Exit handlers need a kubeconfig that still exists, or kubectl would try localhost:8080.
         config.add_cleanup(partial(isolation.retarget_process, None))
         self._has_run_tests = False

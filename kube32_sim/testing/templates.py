@@ -20,8 +20,8 @@ WATCH_TIMEOUT = 60.0  # real seconds for a program to open its first watch
 OTHER_WATCHES_TIMEOUT = 5.0  # real seconds for its other watches, which it may no longer need
 _REFUSAL = (
     f"this cluster is the template that {TEMPLATE_FIXTURE} returned, and not a test's copy, so it refuses HTTP "
-    f"clients; create the client in a function-scoped fixture that depends on {FIXTURE}, or make the change inside "
-    f"{TEMPLATE_FIXTURE}"
+    "clients; a client that was configured while the template was the default stays with it, so configure it at "
+    f"import or in a test that has {FIXTURE}, or make the change inside {TEMPLATE_FIXTURE}"
 )
 
 
@@ -32,7 +32,7 @@ def refuse_clients(template: object, request: pytest.FixtureRequest) -> None:
     handler = template.cluster.handler
 
     def find_denial(user: User) -> str:
-        return "" if _find_local_pod(template.cluster, user) else _REFUSAL
+        return "" if find_local_pod(template.cluster, user) else _REFUSAL
 
     async def end_watches() -> None:
         for watch in handler.streams.list_watches():
@@ -70,7 +70,7 @@ def _count_watching_pods(cluster: RunningCluster) -> Counter[tuple[str, GroupRes
     """
     watches = set()
     for watch in cluster.handler.streams.list_watches():
-        runtime = _find_local_pod(cluster, watch.user)
+        runtime = find_local_pod(cluster, watch.user)
         if runtime is None or is_terminating(runtime.pod):
             continue
         if not any(each.local_program and each.local_program.is_meant_to_finish for each in runtime.running.values()):
@@ -80,7 +80,7 @@ def _count_watching_pods(cluster: RunningCluster) -> Counter[tuple[str, GroupRes
     return Counter((workload, resource) for _, workload, resource in watches)
 
 
-def _find_local_pod(cluster: RunningCluster, user: User) -> PodRuntime | None:
+def find_local_pod(cluster: RunningCluster, user: User) -> PodRuntime | None:
     """Return the pod to which a client's token is bound, if it runs a local program."""
     uid = next(iter(user.extra.get("authentication.kubernetes.io/pod-uid", ())), "")
     runtime = cluster.runtime.pods.get(uid)

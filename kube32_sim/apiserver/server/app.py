@@ -119,7 +119,7 @@ class ApiServer:
 
         With a `context`, the port serves TLS, and plain HTTP only if that is allowed.
         """
-        server = _LimitEnforcingServer(self._handler, self._clock, self._limits)
+        server = self._server = _LimitEnforcingServer(self._handler, self._clock, self._limits)
         self._runner = web.ServerRunner(server, handle_signals=False, shutdown_timeout=SHUTDOWN_SECONDS)
         await self._runner.setup()
         # By default, this sets SO_REUSEADDR except on Windows, where it would let two servers bind the same port.
@@ -140,6 +140,10 @@ class ApiServer:
             )
             for listener in sockets:
                 self._tls_acceptor.listen(listener.dup(), LISTEN_BACKLOG)
+
+    def create_connection(self) -> Connection:
+        """Return the protocol for a connection that another listener in the same event loop has accepted."""
+        return self._server()
 
     async def stop(self) -> None:
         """Close the open streams, wait briefly for running requests and stop listening."""

@@ -68,10 +68,19 @@ class Connection(web.RequestHandler):
     aiohttp does not expose the state of its parser, so this class finds the end of the request headers itself.
     """
 
-    __slots__ = ("_body", "_connections", "_header_bytes", "_header_tail", "_in_request", "_max_header_bytes")
+    __slots__ = (
+        "_body",
+        "_connections",
+        "_header_bytes",
+        "_header_tail",
+        "_in_request",
+        "_max_header_bytes",
+        "has_ended",
+    )
 
     def __init__(self, manager: web.Server, connections: ConnectionTracker, **settings: Any) -> None:
         super().__init__(manager, **settings)
+        self.has_ended = False
         self._connections = connections
         self._max_header_bytes = connections.limits.max_header_bytes
         self._header_bytes = 0
@@ -93,6 +102,7 @@ class Connection(web.RequestHandler):
             self.reject(errors.too_many_requests(reason, limit=option))
 
     def connection_lost(self, exc: BaseException | None) -> None:
+        self.has_ended = True
         self._connections.count -= 1
         self._connections.awaiting_headers.pop(self, None)
         super().connection_lost(exc)

@@ -9,7 +9,7 @@ Both `with Cluster(...)` and the `kube32` pytest fixture provide a `BlockingClus
 
 from __future__ import annotations
 
-from kube32_sim.cluster.python_api.event_loop import acquire_loop, release_loop
+from kube32_sim.cluster.event_loop import acquire_loop, release_loop
 from kube32_sim.cluster.python_api.handle import AsyncCluster, BlockingCluster
 from kube32_sim.cluster.python_api.matching import Matching, matching
 from kube32_sim.features.request_log import ClientRequest

@@ -24,7 +24,7 @@ from kube32_sim.apimachinery.util.usage_errors import UsageError, UsageTypeError
 from kube32_sim.apiserver.loopback import LocalClient
 from kube32_sim.client.kubeconfig import to_absolute_path, write_kubeconfig
 from kube32_sim.client.models import convert_models
-from kube32_sim.cluster.python_api.event_loop import BackgroundLoop, acquire_loop, release_loop
+from kube32_sim.cluster.event_loop import BackgroundLoop, acquire_loop, release_loop
 from kube32_sim.cluster.python_api.examples import EXAMPLES, OVERVIEW, format_examples
 from kube32_sim.cluster.python_api.operations import ClusterOperations
 from kube32_sim.cluster.python_api.wait import RunningCluster

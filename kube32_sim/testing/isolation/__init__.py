@@ -4,4 +4,7 @@ This protects against mistakes, and is not a sandbox. `defaults` makes everythin
 to the simulator. `user_clusters` decides which clusters are the user's, and `guard` keeps connections and subprocesses
 away from them. `plugin` decides when this begins. It never ends, because threads, exit handlers and shared fixtures
 outlive a test.
+
+Clients outlive a test too, so the defaults name one `address`, which leads to each test's cluster in turn.
+`leftover_threads` keeps the threads of earlier tests away from it.
 """

@@ -24,7 +24,8 @@ from weakref import WeakKeyDictionary
 import pytest
 
 from kube32_sim.testing.environment import CLUSTER_SELECTORS
-from kube32_sim.testing.isolation.user_clusters import NOWHERE, split_kubeconfigs
+from kube32_sim.testing.isolation.address import ProcessAddress
+from kube32_sim.testing.isolation.user_clusters import split_kubeconfigs
 
 if TYPE_CHECKING:
     from kube32_sim.client.kubeconfig import Access
@@ -34,19 +35,9 @@ _HOME_VARIABLES = ("HOME", "USERPROFILE") if sys.platform == "win32" else ("HOME
 _PACKAGES = ("kubernetes", "kubernetes.aio", "kubernetes_asyncio")
 _LOCATION = "KUBE_CONFIG_DEFAULT_LOCATION"  # the copy of $KUBECONFIG that these packages make at import
 
-# An empty file would not do, because clients then fall back to localhost:8080 or to the credentials of their pod.
-NOWHERE_KUBECONFIG = f"""\
-apiVersion: v1
-kind: Config
-clusters: [{{name: kube32-sim, cluster: {{server: "{NOWHERE}"}}}}]
-users: [{{name: kube32-sim, user: {{}}}}]
-contexts: [{{name: kube32-sim, context: {{cluster: kube32-sim, user: kube32-sim}}}}]
-current-context: kube32-sim
-"""
-
 
 class Target(NamedTuple):
-    """A kubeconfig, and the connection settings of its cluster if it has one."""
+    """A kubeconfig, and its connection settings unless it names the process's address."""
 
     kubeconfig: Path
     access: Access | None = None
@@ -98,11 +89,12 @@ def _find_class(module: str, name: str) -> Any:
 class Defaults:
     """The environment, the state of client libraries, the options of other pytest plugins, and the private home."""
 
-    def __init__(self, options: Namespace, *, has_private_home: bool) -> None:
+    def __init__(self, options: Namespace, address: ProcessAddress, *, has_private_home: bool) -> None:
         self.process_target: Target | None = None
         self._targets: list[Target] = []  # The defaults lead to the last of these clusters of fixtures.
         self._saved: list[tuple[dict[str, str], dict[tuple[Any, str], Any]]] = []  # from before each of them started
         self._options = options
+        self._address = address
         self._home_variables = _HOME_VARIABLES if has_private_home else ()
         self._replaced_paths: set[str] = set()
         self._variables = self._read_variables()  # as this class last left them
@@ -115,7 +107,7 @@ class Defaults:
     @property
     def target(self) -> Target:
         """Where the defaults lead."""
-        return self._targets[-1] if self._targets else self.process_target or Target(self._directory / "nowhere")
+        return self._targets[-1] if self._targets else self.process_target or Target(self._directory / "kubeconfig")
 
     def read_changed_kubeconfig(self) -> str | None:
         """Return $KUBECONFIG if other code has set it since this object was created or last set it."""
@@ -199,9 +191,9 @@ class Defaults:
             shutil.rmtree(directory, ignore_errors=True)
 
     def _write_files(self) -> None:
-        """Write the kubeconfig that leads nowhere and that of the private home, which a test may have changed."""
+        """Write the kubeconfig of the process's address and that of the private home, which a test may have changed."""
         if self.target.kubeconfig.parent == self._directory:
-            self._replace_file(self.target.kubeconfig, NOWHERE_KUBECONFIG.encode())
+            self._replace_file(self.target.kubeconfig, self._address.kubeconfig_text.encode())
         if self._home_variables:
             with suppress(OSError):  # A test may have removed the cluster's file.
                 self._replace_file(self._directory / "home/.kube/config", self.target.kubeconfig.read_bytes())
@@ -229,7 +221,7 @@ class Defaults:
         With `keep_loaded`, a configuration that the suite has loaded itself stays in place.
         """
         access = self.target.access
-        host = access.server if access else NOWHERE
+        host = access.server if access else self._address.url
         for package in _PACKAGES:
             cls = _find_class(f"{package}.client.configuration", "Configuration")
             if cls is None or (keep_loaded and cls._default and self._hosts.get(cls._default, host) == host):

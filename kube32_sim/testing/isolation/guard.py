@@ -24,12 +24,12 @@ from typing import Any
 
 from kube32_sim.apimachinery.util.threads import THREAD_NAME
 from kube32_sim.testing.isolation.backups import KubeconfigBackups
-from kube32_sim.testing.isolation.user_clusters import NOWHERE_ADDRESS, UserClusters, parse_address
+from kube32_sim.testing.isolation.user_clusters import UserClusters, parse_address
 
 REMEDIES = (
-    "This whole pytest run is isolated from your own clusters. Create the client after the kube32 fixture, for example "
-    "in a fixture that depends on it; or use --kube32-cluster, which starts the cluster before the tests are imported. "
-    "Tests of a real cluster need a run of their own, with kube32_isolate = false."
+    "This whole pytest run is isolated from your own clusters. With kube32_isolate = true, the default kubeconfig "
+    "leads to the simulator even at import. Tests of a real cluster need a run of their own, with "
+    "kube32_isolate = false."
 )
 _PROXY_REQUEST = re.compile(rb"(?:CONNECT |[A-Z]+ (?=http://))([!-~]+) HTTP/")
 _SHELLS = ("sh", "bash", "dash", "zsh")
@@ -50,6 +50,7 @@ class Guard:
         has_seen_io: The current test has used the network or started a program.
         record_refusal: Is called with the message of each refusal, which must fail the test even if it is caught.
         cluster_ports: The ports that the simulator's thread serves.
+        check_own_port: Is called before a connection to one of those ports is opened or used, and may raise OSError.
     """
 
     def __init__(self, clusters: UserClusters, get_kubeconfig: Callable[[], Path], warn: Callable[[str], None]) -> None:
@@ -58,6 +59,7 @@ class Guard:
         self.first_advice = ""
         self.has_seen_io = False
         self.cluster_ports: set[int] = set()
+        self.check_own_port: Callable[[int], None] = lambda _: None
         self.backups = KubeconfigBackups(clusters)
         self._clusters = clusters
         self._warn = warn
@@ -71,9 +73,9 @@ class Guard:
         """Patch the ways to connect that are not patched yet."""
         import ssl  # A pytest run without a cluster need not load this.
 
-        self._patch(os, ["putenv"], self._put_variable)  # `os.environ` makes each change through this function.
-        self._patch(Socket, ["bind"], self._bind)
-        self._patch(Popen, ["__init__"], self._start_program)
+        self.patch(os, ["putenv"], self._put_variable)  # `os.environ` makes each change through this function.
+        self.patch(Socket, ["bind"], self._bind)
+        self.patch(Popen, ["__init__"], self._start_program)
         self._guard(socket, ["getaddrinfo"], self._check_lookup)
         self._guard(Socket, ["connect", "connect_ex"], self._check_connect)
         self._guard(Socket, ["send", "sendall", "sendmsg"], self._check_send)
@@ -91,7 +93,7 @@ class Guard:
         refusals, self._refusals = self._refusals, []
         return "\n".join(dict.fromkeys(refusals))
 
-    def _patch(self, owner: Any, names: list[str], replacement: Callable[..., Any]) -> None:
+    def patch(self, owner: Any, names: list[str], replacement: Callable[..., Any]) -> None:
         """Replace functions, once each. The replacement gets the original function as its first argument."""
         for name in names:
             if hasattr(owner, name) and (owner, name) not in self._patched:
@@ -99,7 +101,7 @@ class Guard:
                 setattr(owner, name, _wrap(getattr(owner, name), replacement))
 
     def _guard(self, owner: Any, names: list[str], check: Callable[..., None]) -> None:
-        self._patch(owner, names, partial(self._call_after_check, check))
+        self.patch(owner, names, partial(self._call_after_check, check))
 
     def _call_after_check(self, check: Callable[..., None], original: Any, /, *args: Any, **named: Any) -> Any:
         __tracebackhide__ = True
@@ -171,12 +173,14 @@ class Guard:
             raise
 
     def _check_send(self, connection: Socket, data: Any, *_: Any, **__: Any) -> None:
+        peer = None
         with suppress(OSError):  # If the socket is not connected, the original method reports that.
-            if isinstance(peer := connection.getpeername(), tuple):
-                # The name of a load balancer may resolve to other addresses than when the connection was opened.
-                self._check(getattr(connection, "server_hostname", None), peer[1], reads_files=False)
-                self._check(*peer[:2], reads_files=False)
-                self._check_deadlock(connection, peer)
+            peer = connection.getpeername()
+        if isinstance(peer, tuple):
+            # The name of a load balancer may resolve to other addresses than when the connection was opened.
+            self._check(getattr(connection, "server_hostname", None), peer[1], reads_files=False)
+            self._check(*peer[:2], reads_files=False)
+            self._check_deadlock(connection, peer)
         if isinstance(data, bytes) and (request := _PROXY_REQUEST.match(data)):
             self._check(*parse_address(request[1].decode()) or ())
 
@@ -191,12 +195,12 @@ class Guard:
             )
 
     def _check(self, host: Any = None, port: Any = None, *, reads_files: bool = True, **_: Any) -> None:
-        """Raise an error if the address is that of a user's cluster."""
+        """Raise an error if the address is that of a user's cluster, or if `check_own_port` does."""
         if not isinstance(host, str | bytes) or not str(port).isdecimal():
             return
         host, port = os.fsdecode(host).lower().rstrip("."), int(port)
-        if (host, port) == parse_address(NOWHERE_ADDRESS):
-            raise ConnectionRefusedError(f"this client was configured while no simulated cluster ran. {REMEDIES}")
+        if port in self.cluster_ports and self._clusters.has_bound(host, port):
+            self.check_own_port(port)
         if reads_files and not self._clusters.has_bound(host, port):
             self._clusters.refresh()
         if cluster := self._clusters.find_by_address(host, port):

@@ -8,13 +8,16 @@ from collections.abc import Generator, Iterator
 from contextlib import contextmanager
 from functools import partial
 from pathlib import Path
+from threading import Thread
 from typing import TYPE_CHECKING, Any
 
 import pytest
 
+from kube32_sim.testing.isolation.address import HOST, ProcessAddress
 from kube32_sim.testing.isolation.defaults import Defaults, Target, set_kubeconfig_variable, use_kubeconfig
 from kube32_sim.testing.isolation.guard import REMEDIES, Guard
-from kube32_sim.testing.isolation.user_clusters import NOWHERE_ADDRESS, UserClusters, split_kubeconfigs
+from kube32_sim.testing.isolation.leftover_threads import LeftoverThreads, Owner
+from kube32_sim.testing.isolation.user_clusters import UserClusters, split_kubeconfigs
 from kube32_sim.testing.options import (
     FIXTURE,
     ISOLATE_SETTING,
@@ -29,9 +32,10 @@ if TYPE_CHECKING:
 
 _ISOLATION = pytest.StashKey["Isolation"]()
 _IS_ISOLATED = "kube32_is_isolated"  # An xdist worker sets this in its reports and in its final output.
+_NO_CLUSTER_HINT = f"If this test needs a simulated cluster, add the {FIXTURE} fixture."
 _AUTO_ADVICE = (
-    " Also set kube32_isolate = true, because the default, auto, does not protect code that runs at import, or a run "
-    "that collects no test with a kube32 fixture."
+    " The default, auto, does not protect code that runs at import, or a run that collects no test with a kube32 "
+    "fixture, so set kube32_isolate = true."
 )
 
 
@@ -58,8 +62,15 @@ class Isolation:
         self._has_private_home = self._is_enabled and bool(wants_private_home)
         self.clusters = UserClusters()
         self._config = config
-        self._defaults = Defaults(config.option, has_private_home=self._has_private_home)
-        self.guard = Guard(self.clusters, lambda: self._defaults.target.kubeconfig, partial(add_warning, config))
+        warn = partial(add_warning, config)
+        self.address = ProcessAddress(warn)
+        config.add_cleanup(self.address.close)
+        self._fixture_clusters: dict[str, BlockingCluster] = {}  # by the name of the fixture
+        self._process_cluster: BlockingCluster | None = None  # that of --kube32-cluster or --kube32-kind
+        self._threads = LeftoverThreads(warn)
+        self._defaults = Defaults(config.option, self.address, has_private_home=self._has_private_home)
+        self.guard = Guard(self.clusters, lambda: self._defaults.target.kubeconfig, warn)
+        self.guard.check_own_port = self._check_own_port
         self.guard.first_advice = _AUTO_ADVICE if setting is None else ""
         self._has_begun = False
         self._items: list[pytest.Item] = []  # including those that are deselected later
@@ -75,6 +86,21 @@ class Isolation:
             self.clusters.export_sources()
             self._defaults.enter(self.clusters.named_kubeconfigs)
             self.guard.install()
+            self.guard.patch(Thread, ["start"], self._threads.start_thread)
+            self._allow_port(self.address.port)
+
+    def _allow_port(self, port: int) -> None:
+        self.clusters.note_bound_port(HOST, port)
+        self.guard.cluster_ports.add(port)
+
+    def _serve_address(self) -> None:
+        self.address.serve()
+        self._allow_port(self.address.port)  # A fork may have reserved another one.
+
+    def _check_own_port(self, port: int) -> None:
+        if port == self.address.port:
+            self._threads.check_current_thread()
+            self.address.check_is_served()
 
     def get_script_settings(self) -> tuple[UserClusters, Path] | None:
         """Return the user's clusters and the simulator's kubeconfig for a script's guard, or None if it needs none."""
@@ -86,37 +112,59 @@ class Isolation:
             return text
         return re.sub(r"(?<![^:])(~|\$HOME|\$\{HOME\})(?=[/\\])", lambda _: self.clusters.home, text)
 
-    def isolate_process(self, target: Target) -> None:
+    def isolate_process(self, target: Target, cluster: BlockingCluster | None = None) -> None:
         """Set a default for all tests."""
         use_kubeconfig(target.kubeconfig, pytest.MonkeyPatch())
-        self.retarget_process(target)
+        self.retarget_process(target, cluster)
 
-    def retarget_process(self, target: Target | None) -> None:
-        """Set where the defaults lead while no fixture has a cluster. None means nowhere."""
+    def retarget_process(self, target: Target | None, cluster: BlockingCluster | None = None) -> None:
+        """Set where the defaults and the process's address lead while no fixture has a cluster."""
         if self._has_begun:
+            self._process_cluster = cluster
+            self._redirect_address()
             self._defaults.set_process_target(target)
             if target is not None:  # The clusters that the kind stand-in has just written to this file must last.
                 self.guard.backups.discard(str(target.kubeconfig))
 
     def allow(self, cluster: BlockingCluster) -> None:
         """Allow connections to a cluster that the plugin has just started, and begin isolation if necessary."""
-        self.clusters.note_bound_port("127.0.0.1", cluster.port)
-        self.guard.cluster_ports.add(cluster.port)
+        self._allow_port(cluster.port)
         self._begin()
         if self._has_begun:
             self.guard.install()  # Starting the first cluster has imported uvloop, which must be guarded too.
 
     @contextmanager
-    def use_cluster(self, cluster: BlockingCluster, monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
+    def use_cluster(self, fixture: str, cluster: BlockingCluster, monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
         """Make a fixture's cluster the default. `monkeypatch` records the changes only if isolation is disabled."""
-        if self._is_enabled:
-            with self._defaults.lead_to(Target(cluster.kubeconfig, cluster.cluster.access)):
-                yield
-            # Each new connection reads the named files again, so do not let one for each test accumulate.
-            self.clusters.named_kubeconfigs.discard(str(cluster.kubeconfig))
-        else:
-            use_kubeconfig(cluster.kubeconfig, monkeypatch)
+        path = cluster.kubeconfig
+        if not self._is_enabled:
+            use_kubeconfig(path, monkeypatch)
             yield
+            return
+        self._serve_address()  # This fixture may have begun isolation.
+        target = Target(path, cluster.cluster.access)
+        if fixture == FIXTURE and not cluster.options.requires_authentication:
+            # A client that this test caches must find the cluster of the next test too.
+            own_url = cluster.cluster.access.server
+            path.write_bytes(path.read_bytes().replace(own_url.encode(), self.address.url.encode()))
+            target = Target(path)
+        self._fixture_clusters[fixture] = cluster
+        self._redirect_address()
+        try:
+            with self._defaults.lead_to(target):
+                yield
+        finally:
+            if fixture == FIXTURE:
+                # A thread whose watch is about to end would reconnect at once, and reach the session's cluster.
+                self._threads.end_test()
+            del self._fixture_clusters[fixture]
+            self._redirect_address()
+        # Each new connection reads the named files again, so do not let one for each test accumulate.
+        self.clusters.named_kubeconfigs.discard(str(path))
+
+    def _redirect_address(self) -> None:
+        clusters = self._fixture_clusters
+        self.address.lead_to(clusters.get(FIXTURE) or clusters.get(SESSION_FIXTURE) or self._process_cluster)
 
     @pytest.hookimpl(hookwrapper=True, tryfirst=True)
     def pytest_cmdline_main(self) -> Generator[None, Any, None]:
@@ -171,8 +219,12 @@ class Isolation:
             self._begin()
 
     @pytest.hookimpl(hookwrapper=True, tryfirst=True)
-    def pytest_runtest_setup(self) -> Generator[None, Any, None]:
+    def pytest_runtest_setup(self, item: pytest.Item) -> Generator[None, Any, None]:
+        self._threads.end_test()
+        self._threads.owner = Owner(item.nodeid)
         if self._has_begun:
+            self._serve_address()
+            self.address.has_refused = False
             self.guard.has_seen_io = False
             self.guard.backups.undo_mistakes()
             self._defaults.repair()
@@ -180,6 +232,15 @@ class Isolation:
             self.guard.install()
             self._defaults.configure_clients(keep_loaded=True)
         yield
+
+    @pytest.hookimpl(hookwrapper=True)
+    def pytest_fixture_setup(self, request: pytest.FixtureRequest) -> Generator[None, Any, None]:
+        """Let the threads of a fixture with a wider scope outlive the test that happens to set it up."""
+        owner = self._threads.owner
+        if request.scope != "function":
+            self._threads.owner = None
+        yield
+        self._threads.owner = owner
 
     def pytest_fixture_post_finalizer(self) -> None:
         if self._has_begun:
@@ -199,16 +260,13 @@ class Isolation:
         if self._has_begun:
             setattr(report, _IS_ISOLATED, True)
             if not message and hasattr(report.longrepr, "addsection") and self._may_lack_cluster(item, report):
-                report.longrepr.addsection(
-                    "kube32-sim: isolation",
-                    f"The defaults lead to a fixture's cluster, or else nowhere ({NOWHERE_ADDRESS}). {REMEDIES}",
-                )
+                report.longrepr.addsection("kube32-sim: isolation", f"{_NO_CLUSTER_HINT} {REMEDIES}")
 
     def _may_lack_cluster(self, item: pytest.Item, report: pytest.TestReport) -> bool:
         """Return whether isolation could explain a failure."""
-        text = report.longreprtext + report.capstdout + report.capstderr
-        if re.search(rf"{NOWHERE_ADDRESS}\b", text):
+        if self.address.has_refused:
             return True
-        # A test may hide kubectl's output, and a client that misses its context fails before it connects.
+        # A client that misses its context fails before it connects.
+        text = report.longreprtext + report.capstdout + report.capstderr
         has_cluster = _has_cluster_fixture(item) or self._defaults.process_target is not None
         return not has_cluster and (self.guard.has_seen_io or bool(re.search("(?i)kube.?config", text)))

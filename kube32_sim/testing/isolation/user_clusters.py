@@ -24,9 +24,6 @@ from urllib.parse import urlsplit
 
 from kube32_sim.apimachinery.util.hosts import format_url_host
 
-NOWHERE_ADDRESS = "127.0.0.1:4"
-NOWHERE = f"http://{NOWHERE_ADDRESS}/no-simulated-cluster"
-"""The default server while there is no cluster. Its port is privileged and unassigned."""
 _SOURCES_VARIABLE = "KUBE32_USER_CLUSTERS"
 _DEFAULT_PORTS = {"http": 80, "socks5": 1080, "socks5h": 1080}
 # k3d writes 0.0.0.0 into kubeconfigs, and a connection to that address arrives at the loopback interface.
@@ -132,7 +129,7 @@ class UserClusters:
         return sorted(paths)
 
     def _add_server(self, url: str, source: str) -> None:
-        if url != NOWHERE and (address := parse_address(url)):
+        if address := parse_address(url):
             host, port = address
             self._servers.setdefault(port, {}).setdefault(host, _describe_server(url, source))
 

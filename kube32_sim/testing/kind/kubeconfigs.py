@@ -8,22 +8,24 @@ import yaml
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client.kubeconfig import Access, build_kubeconfig, load_kubeconfig, save_kubeconfig
-from kube32_sim.testing.isolation.defaults import NOWHERE_KUBECONFIG
 from kube32_sim.testing.kind.command import KindError
 
 _SECTIONS = ("clusters", "users", "contexts")
 
 
-def edit_kubeconfig(path: Path, context: str, access: Access | None, *, selects: bool = True) -> JsonObject:
+def edit_kubeconfig(
+    path: Path, context: str, access: Access | None, *, placeholder: str, selects: bool = True
+) -> JsonObject:
     """Replace the entries named `context`, or remove them if `access` is None. Return the result.
 
-    The new context becomes the current one if `selects` is true, or if the file was empty.
+    The new context becomes the current one if `selects` is true, or if the file was empty. A file that holds the
+    kubeconfig `placeholder` counts as empty.
 
     Raises:
         KindError, KubeconfigError: The file is invalid or cannot be written.
     """
     old = load_kubeconfig(path) if path.is_file() else {}
-    if old == yaml.safe_load(NOWHERE_KUBECONFIG):
+    if old == yaml.safe_load(placeholder):
         old = {}
     added = build_kubeconfig(access, context) if access else {}
     new = added | old

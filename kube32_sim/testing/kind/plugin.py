@@ -25,7 +25,7 @@ from kube32_sim.cluster.python_api import BlockingCluster
 from kube32_sim.options import OptionError
 from kube32_sim.options.platforms import require_posix
 from kube32_sim.testing.clusters import raise_background_errors, start_cluster
-from kube32_sim.testing.isolation.defaults import NOWHERE_KUBECONFIG, Target
+from kube32_sim.testing.isolation.defaults import Target
 from kube32_sim.testing.isolation.plugin import ensure_isolation
 from kube32_sim.testing.kind import command
 from kube32_sim.testing.kind.bootstrap import bootstrap
@@ -61,6 +61,8 @@ class KindStandIn:
             raise pytest.UsageError(str(error)) from None
         self._config = config
         self._isolation = ensure_isolation(config)
+        # An empty kubeconfig would not do, because clients then fall back to localhost:8080.
+        self._placeholder = self._isolation.address.kubeconfig_text
         self._clusters: dict[str, _KindCluster] = {}
         self._unchecked: list[BlockingCluster] = []  # whose background errors have not been raised
         self._warned_about: set[str] = set()
@@ -72,7 +74,7 @@ class KindStandIn:
         atexit.register(shutil.rmtree, self._directory, ignore_errors=True)
         self._default_kubeconfig = self._directory / "kubeconfig"
         if not config.known_args_namespace.kube32_cluster:
-            self._default_kubeconfig.write_text(NOWHERE_KUBECONFIG)
+            self._default_kubeconfig.write_text(self._placeholder)
             self._isolation.isolate_process(Target(self._default_kubeconfig))
         self._program = self._install_program()
 
@@ -176,7 +178,7 @@ class KindStandIn:
         # Skipping the file would not be safe: the suite would go on to use the cluster that the file selects.
         if self._belongs_to_user(path):
             raise KindError(f"{path} is your own kubeconfig, which is never written; choose another with --kubeconfig")
-        edit_kubeconfig(Path(path), f"kind-{name}", self._clusters[name].access)
+        edit_kubeconfig(Path(path), f"kind-{name}", self._clusters[name].access, placeholder=self._placeholder)
         # The kubeconfig in the private home is a copy of the default one, so a choice must be made there to last.
         self._update_default(name, self._clusters[name].access, selects=Path(path) == Path.home() / ".kube/config")
         return _Reply(notice=f'Set kubectl context to "kind-{name}"')
@@ -186,7 +188,7 @@ class KindStandIn:
             self._clusters.pop(name).handle.close()
             for path in kubeconfigs:
                 if not self._belongs_to_user(path):
-                    edit_kubeconfig(Path(path), f"kind-{name}", None)
+                    edit_kubeconfig(Path(path), f"kind-{name}", None, placeholder=self._placeholder)
         self._update_default(name, None)
         return _Reply(notice=f'Deleting cluster "{name}" ...')
 
@@ -203,15 +205,16 @@ class KindStandIn:
         """
         suite = self._config.pluginmanager.get_plugin(SUITE_PLUGIN)
         path = suite.cluster.kubeconfig if suite else self._default_kubeconfig
-        content = edit_kubeconfig(path, f"kind-{name}", access, selects=selects)
+        content = edit_kubeconfig(path, f"kind-{name}", access, placeholder=self._placeholder, selects=selects)
         if not path.is_file():
             return  # An exit handler has run kind after the end of --kube32-cluster.
         if not content.get("contexts"):
-            path.write_text(NOWHERE_KUBECONFIG)
+            path.write_text(self._placeholder)
         elif (suite or access) and not content.get("current-context"):
             # Select the cluster of --kube32-cluster, or else the new one. Otherwise, kubectl would try localhost:8080.
             content["current-context"] = content["contexts"][0 if suite else -1]["name"]
             save_kubeconfig(path, content)
         current = self._clusters.get(content.get("current-context", "").removeprefix("kind-"))
         handle = current.handle if current else suite.cluster if suite else None
-        self._isolation.retarget_process(Target(path, handle.cluster.access if handle else None))
+        target = Target(path, handle.cluster.access if handle else None)
+        self._isolation.retarget_process(target, suite.cluster if suite else handle)

@@ -22,18 +22,24 @@ SELECTORS = (
     "KUBE_CONFIG_PATHS",
     "KUBE_HOST",
 )
-REFUSAL = (
-    "*tried to reach {0.url}, which is listed in {0.kubeconfig}. *Create *--kube32-cluster*kube32_isolate = false*"
-)
+REFUSAL = "*tried to reach {0.url}, which is listed in {0.kubeconfig}. *kube32_isolate = true*kube32_isolate = false*"
 HELPERS = """
 import contextlib, os, pathlib, socket, subprocess, sys, urllib.request, pytest, yaml
 
 REAL_HOME, REAL_URL = os.environ["REAL_HOME"], os.environ["REAL_URL"]
-NOWHERE = "http://127.0.0.1:4/no-simulated-cluster"
 
 def server(path=None):
     text = pathlib.Path(path or os.environ["KUBECONFIG"]).expanduser().read_text()
     return yaml.safe_load(text)["clusters"][0]["cluster"]["server"]
+
+def assert_no_cluster(url):
+    with pytest.raises(urllib.error.HTTPError, match="add the kube32 fixture"):
+        urllib.request.urlopen(url)
+
+def assert_leads_to(url, cluster):
+    urllib.request.urlopen(f"{url}/api/v1/limitranges").close()
+    assert cluster.requests("list", "limitranges")
+    cluster.clear_requests()
 
 def reach(resource="secrets"):
     urllib.request.urlopen(f"{REAL_URL}/api/v1/{resource}").close()
@@ -98,7 +104,7 @@ def test_script_of_start_is_isolated(suite: Suite, production: Kube32) -> None:
             socket.create_connection(("127.0.0.1", port)).close()
 
         def test_variable(kube32):
-            kube32.start("script.py", f"assert server() == {kube32.url!r}", env={"KUBECONFIG": ".kube/config"})
+            kube32.start("script.py", f"assert server() == {server()!r}", env={"KUBECONFIG": ".kube/config"})
         """,
     )
     result = suite.run("-okube32_clock=shared")
@@ -111,24 +117,22 @@ LIFETIMES = """
 from helpers import *
 from unittest import mock
 
-def assert_default(url):
-    assert server() == url
+def assert_default(cluster):
+    assert_leads_to(server(), cluster) if cluster else assert_no_cluster(server())
     assert os.environ["HOME"] == REAL_HOME
 
 @pytest.fixture
 def early():
-    assert_default(NOWHERE)
-    with pytest.raises(OSError, match="Create the client after the kube32 fixture"):
-        urllib.request.urlopen(server())
+    assert_default(None)
     yield
-    assert_default(NOWHERE)
+    assert_default(None)
 
 def test_isolation_has_begun_before_the_first_cluster(early): ...
 
 def test_defaults_lead_nowhere_and_then_to_the_cluster(early, kube32, monkeypatch, pytestconfig):
     monkeypatch.undo()
-    assert_default(kube32.url)
-    assert server(pytestconfig.option.kube_config) == kube32.url
+    assert_default(kube32)
+    assert_leads_to(server(pytestconfig.option.kube_config), kube32)
     assert [name for name, value in os.environ.items() if value == "selects"] == []
     assert not {"kubernetes", "kubernetes_asyncio", "kr8s", "lightkube"} & set(sys.modules)
 def test_variable_is_patched_beyond_the_end_of_the_cluster(early, kube32, monkeypatch):
@@ -140,7 +144,7 @@ def test_factory_sets_no_default(early, kube32_factory):
 @pytest.fixture(scope="session")
 def outermost():
     yield
-    assert_default(NOWHERE)
+    assert_default(None)
 
 @pytest.fixture
 def saved_environment():
@@ -148,13 +152,13 @@ def saved_environment():
         yield
 
 def test_shared_cluster_starts_during_a_test(outermost, saved_environment, kube32, request):
-    assert_default(request.getfixturevalue("kube32_session").url)
+    assert_default(request.getfixturevalue("kube32_session"))
 
 def test_removes_the_variable():
     del os.environ["KUBECONFIG"]
 
 def test_shared_cluster_stays_the_default(kube32_session):
-    assert_default(kube32_session.url)
+    assert_default(kube32_session)
 
 @pytest.fixture(scope="class")
 def identity(kube32_session):
@@ -164,7 +168,7 @@ def identity(kube32_session):
 @pytest.mark.usefixtures("identity")
 class TestIdentityOfSharedFixture:
     def test_gives_way_to_a_new_cluster(self, kube32):
-        assert_default(kube32.url)
+        assert_default(kube32)
 
     @pytest.mark.parametrize("name", ["KUBECONFIG", "HELM_KUBEASUSER"])
     def test_lasts(self, name):
@@ -262,7 +266,8 @@ def saved_environment():
 
 def test_request_at_run_time(request, saved_environment):
     reach("nodes")
-    assert request.getfixturevalue("kube32").url == server()
+    cluster = request.getfixturevalue("kube32")
+    assert_leads_to(server(), cluster)
 """
 
 
@@ -315,7 +320,7 @@ from conftest import *
 
 def test_variables_from_import_are_replaced():
     assert "HELM_KUBEAPISERVER" not in os.environ
-    assert server() == NOWHERE
+    assert_no_cluster(server())
 
 def test_copied_environment(kube32_factory):
     subprocess.run(["kubectl", "get", "secrets"], check=True, env=ENVIRONMENT)
@@ -328,7 +333,7 @@ def test_true_isolates_code_that_runs_at_import(suite: Suite) -> None:
     (suite.home / "pyproject.toml").write_text("[tool.pytest]\nkube32_isolate = true\n")
     result = suite.run("-c", "pyproject.toml")
     result.assert_outcomes(passed=1, failed=1)
-    result.stdout.fnmatch_lines(["_* test_copied_environment *", "*nowhere*Create the client after*"])
+    result.stdout.fnmatch_lines(["_* test_copied_environment *", "*add the kube32 fixture*is isolated*"])
 
 
 EARLY_PLUGIN = """
@@ -414,7 +419,7 @@ def test_kubeconfig_of_a_fixture_is_protected(suite: Suite, production: Kube32, 
     suite.write(conftest=STAGING, test_it=CHOSEN_BY_A_FIXTURE)
     result = suite.run(mode, "-rN")
     result.assert_outcomes(passed=1, failed=2)
-    result.stdout.fnmatch_lines([f"*{production.url}, which is listed in {staging}. *--kube32-cluster*"] * 2)
+    result.stdout.fnmatch_lines([f"*{production.url}, which is listed in {staging}. *kube32_isolate = true*"] * 2)
     assert result.stdout.str().count("set kube32_isolate = true") == (1 if "auto" in mode else 0)
 
 
@@ -605,7 +610,7 @@ def test_new_client(create, kube32):
 
 @pytest.mark.parametrize("login", [kopf.login_via_client, kopf.login_with_kubeconfig])
 def test_kopf(kube32, login):
-    assert login(logger=logging.getLogger(), settings=kopf.OperatorSettings()).server == kube32.url
+    assert login(logger=logging.getLogger(), settings=kopf.OperatorSettings()).server == server(kube32.kubeconfig)
 
 @pytest.mark.parametrize("command", ["kubectl get secrets --kubeconfig ~/.kube/config", "unset KUBECONFIG; helm list"])
 def test_command(kube32, command):
@@ -637,14 +642,14 @@ def test_imports(kube32):
 
 def test_stopped_cluster_is_forgotten():
     from kubernetes import client, config
-    assert client.Configuration.get_default_copy().host == NOWHERE
-    assert config.new_client_from_config().configuration.host == NOWHERE
+    assert_no_cluster(client.Configuration.get_default_copy().host)
+    assert_no_cluster(config.new_client_from_config().configuration.host)
     client.ApiClient.set_default(client.ApiClient())
     client.Configuration.set_default(client.Configuration(host="chosen"))
 
 def test_default_client_is_replaced(kube32):
     from kubernetes import client
-    assert client.VersionApi().api_client.configuration.host == kube32.url
+    assert_leads_to(client.VersionApi().api_client.configuration.host, kube32)
 
 def test_chosen_configuration_is_restored():
     from kubernetes import client
@@ -666,10 +671,16 @@ from kubernetes import client
 
 URL = server()
 atexit.register(try_to_reach)
-atexit.register(lambda: pathlib.Path("at-exit").write_text(server()))
+
+@atexit.register
+def record_refusal():
+    try:
+        urllib.request.urlopen(server())
+    except OSError as error:
+        pathlib.Path("at-exit").write_text(str(error))
 
 def test_own_cluster(kube32):
-    assert server() == server("~/.kube/config") == kube32.url != URL
+    assert server() == server("~/.kube/config") == server(kube32.kubeconfig) != URL
 
 def test_defaults(pytestconfig):
     assert server() == server(pytestconfig.option.kube_config) == client.Configuration.get_default_copy().host == URL
@@ -692,7 +703,7 @@ def test_cluster_option_isolates_the_process_and_its_workers(suite: Suite, produ
     suite.write(test_it=WHOLE_PROCESS, other_plugin=OPTION_PLUGIN)
     result = suite.run("--kube32-cluster", "-p", "other_plugin", "-n", "1")
     result.assert_outcomes(passed=3, failed=1)
-    assert "no-simulated-cluster" in (suite.home / "at-exit").read_text()
+    assert "no simulated cluster is running" in (suite.home / "at-exit").read_text()
     result.stdout.fnmatch_lines(["_* test_attempt *", REFUSAL.format(production)])
 
 

@@ -63,7 +63,7 @@ def test_fails():
 def test_delete():
     run("KUBECONFIG=own:$KUBECONFIG kind delete cluster --name big")
     assert run("kind get clusters") == ""
-    assert "no-simulated-cluster" in read_default()["clusters"][0]["cluster"]["server"]
+    assert "no simulated cluster is running" in run("kubectl get nodes", 1)
 
 def test_delete_keeps_the_entry_of_another_cluster():
     text = "clusters: [{name: kind-real, cluster: {server: 'https://real.invalid'}}]"
@@ -77,7 +77,7 @@ def test_only_cluster_is_the_default_despite_its_own_file():
     run("kind create cluster --kubeconfig other")
     assert read_default()["current-context"] == "kind-kind"
     run("kind delete cluster --kubeconfig other")
-    assert "no-simulated-cluster" in read_default()["clusters"][0]["cluster"]["server"]
+    assert "no simulated cluster is running" in run("kubectl get nodes", 1)
 """
 
 

@@ -21,9 +21,9 @@ def early():
     return subprocess.run(["kubectl", "delete", "deployment/web"], capture_output=True, text=True)
 
 def test_early_fixture_cannot_change_the_template(early, kube32):
-    assert "create the client in a function-scoped fixture" in early.stderr
+    assert "this cluster is the template" in early.stderr
     assert kube32.get("deployment/web")
-    assert kube32.url in read_default()
+    assert read_default() == kube32.kubeconfig.read_text()
 
 @pytest.mark.kube32(nodes=3, clock="virtual")
 def test_kubectl_reaches_the_copy(kube32, kube32_session, kube32_factory):
@@ -57,7 +57,7 @@ def kube32_template(kube32_session):
 def test_request_is_forbidden(kube32_template):
     with pytest.raises(urllib.error.HTTPError, match="403") as caught:
         urllib.request.urlopen(f"{kube32_template.url}/api/v1/secrets")
-    assert b"depends on kube32" in caught.value.read()
+    assert b"in a test that has kube32" in caught.value.read()
 
 def test_earlier_watch_ends(kube32_template):
     assert WATCHES[0].read() == b""

@@ -23,9 +23,10 @@ import uvloop
 from kube32_sim.client.kubeconfig import Access
 from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.kubelet.runtime.local import listeners
+from kube32_sim.testing.isolation.address import ProcessAddress
 from kube32_sim.testing.isolation.defaults import Defaults, Target
 from kube32_sim.testing.isolation.guard import Guard, IsolationError
-from kube32_sim.testing.isolation.user_clusters import NOWHERE, UserClusters
+from kube32_sim.testing.isolation.user_clusters import UserClusters
 
 PRINT_KUBECONFIG = ["sh", "-c", 'echo "$KUBECONFIG"']
 
@@ -53,13 +54,21 @@ def has_private_home() -> bool:
 
 
 @pytest.fixture
-def defaults(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, has_private_home: bool) -> Iterator[Defaults]:
+def address(warnings: list[str]) -> Iterator[ProcessAddress]:
+    with closing(ProcessAddress(warnings.append)) as address:
+        yield address
+
+
+@pytest.fixture
+def defaults(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, address: ProcessAddress, has_private_home: bool
+) -> Iterator[Defaults]:
     """Defaults that leave the client libraries of this process alone, and whose variables are restored."""
     (tmp_path / "notes").write_text("the simulator's")
     monkeypatch.setattr(tempfile, "tempdir", str(tmp_path))
     monkeypatch.setattr("kube32_sim.testing.isolation.defaults.sys", Namespace(modules={}))
     with patch.dict(os.environ, HOME=str(tmp_path)):
-        yield Defaults(Namespace(), has_private_home=has_private_home)
+        yield Defaults(Namespace(), address, has_private_home=has_private_home)
 
 
 @pytest.fixture
@@ -412,35 +421,39 @@ def test_condition_on_the_clusters_thread_may_connect_to_another_server(guard: G
 
 
 @pytest.mark.parametrize("has_private_home", [False])
-def test_home_is_unchanged_by_default(defaults: Defaults, tmp_path: Path) -> None:
+def test_home_is_unchanged_by_default(defaults: Defaults, address: ProcessAddress, tmp_path: Path) -> None:
     defaults.enter()
     assert os.environ["HOME"] == str(tmp_path)
-    assert "no-simulated-cluster" in Path(os.environ["KUBECONFIG"]).read_text()
+    assert address.url in Path(os.environ["KUBECONFIG"]).read_text()
 
 
-def test_private_home_holds_only_a_copy_of_the_kubeconfig(defaults: Defaults, tmp_path: Path) -> None:
+def test_private_home_holds_only_a_copy_of_the_kubeconfig(
+    defaults: Defaults, address: ProcessAddress, tmp_path: Path
+) -> None:
     config = Path(".kube/config")
     with defaults.lead_to(Target(tmp_path / "notes")):
         assert sorted(path.relative_to(Path.home()) for path in Path.home().rglob("*")) == [config.parent, config]
         assert (Path.home() / config).read_text() == "the simulator's"
         (Path.home() / config).write_text("edited")
     assert (tmp_path / "notes").read_text() == "the simulator's"
-    assert "no-simulated-cluster" in (Path.home() / config).read_text()
+    assert address.url in (Path.home() / config).read_text()
 
 
-def test_fork_does_not_change_the_home_of_its_parent(defaults: Defaults, tmp_path: Path) -> None:
+def test_fork_does_not_change_the_home_of_its_parent(
+    defaults: Defaults, address: ProcessAddress, tmp_path: Path
+) -> None:
     defaults.enter()
     parent_config = Path.home() / ".kube/config"
     with patch("os.getpid", return_value=-1), defaults.lead_to(Target(tmp_path / "notes")):
         assert (Path.home() / ".kube/config").read_text() == "the simulator's"
-        assert "no-simulated-cluster" in parent_config.read_text()
+        assert address.url in parent_config.read_text()
 
 
-def test_library_that_is_still_being_imported_is_configured(defaults: Defaults) -> None:
+def test_library_that_is_still_being_imported_is_configured(defaults: Defaults, address: ProcessAddress) -> None:
     module = Namespace(Configuration=type("Configuration", (), {"_default": None}))
     with patch("kube32_sim.testing.isolation.defaults.sys.modules", {"kubernetes.client.configuration": module}):
         defaults.enter()
-    assert module.Configuration._default.host == NOWHERE
+    assert module.Configuration._default.host == address.url
 
 
 def test_library_gets_the_credentials_of_a_cluster_only_while_it_runs(defaults: Defaults, tmp_path: Path) -> None:

@@ -68,7 +68,7 @@ def test_paths_lead_above_the_target_of_a_symbolic_link(tmp_path: Path) -> None:
 
 def test_special_file_is_not_replaced_by_a_kubeconfig(tmp_path: Path) -> None:
     os.mkfifo(tmp_path / "pipe")
-    edit_kubeconfig(tmp_path / "pipe", "kind-kind", Access("https://localhost"))
+    edit_kubeconfig(tmp_path / "pipe", "kind-kind", Access("https://localhost"), placeholder="")
     assert (tmp_path / "pipe").is_fifo()
 
 
@@ -76,5 +76,5 @@ def test_special_file_is_not_replaced_by_a_kubeconfig(tmp_path: Path) -> None:
 def test_other_file_is_not_turned_into_a_kubeconfig(tmp_path: Path, text: str) -> None:
     (tmp_path / "file").write_text(text)
     with pytest.raises(KubeconfigError, match="is not a kubeconfig"):
-        edit_kubeconfig(tmp_path / "file", "kind-kind", Access("https://localhost"))
+        edit_kubeconfig(tmp_path / "file", "kind-kind", Access("https://localhost"), placeholder="")
     assert (tmp_path / "file").read_text() == text

@@ -21,8 +21,8 @@ from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.client import PODS
 from kube32_sim.client.http import HttpClient
 from kube32_sim.client.kubeconfig import read_access
+from kube32_sim.cluster.event_loop import THREAD_NAME
 from kube32_sim.cluster.python_api import BlockingCluster
-from kube32_sim.cluster.python_api.event_loop import THREAD_NAME
 from kube32_sim.options import OptionError, ServeOptions
 from tests.support import objects
 from tests.support.crds import definition

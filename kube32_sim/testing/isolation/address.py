@@ -1,0 +1,122 @@
+"""Give a pytest process one address, which leads to the cluster of whichever test is running.
+
+A client that was created at import, or cached, therefore works in every test. The address is served in the event loop
+that all blocking clusters share. So a cluster takes a connection as if it had arrived at its own port, and the shared
+clock has no further thread to watch.
+"""
+
+from __future__ import annotations
+
+import os
+import threading
+from collections.abc import Callable
+from contextlib import suppress
+from inspect import isbuiltin
+from os import unlink  # This code runs while a test's mocks are in place.
+from socket import socket as Socket  # noqa: N812 - pytest-socket replaces `socket.socket` while tests run.
+from tempfile import gettempdir
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from kube32_sim.cluster.python_api import BlockingCluster
+    from kube32_sim.testing.isolation.address_server import AddressServer
+
+HOST = "127.0.0.1"
+NO_CLUSTER = (
+    "no simulated cluster is running; add the kube32 fixture to the test or fixture that sends this request, and send "
+    "no request at import"
+)
+NEEDS_CREDENTIALS = (
+    "this client was configured before the cluster started, but a cluster with TLS or tokens is served only on its own "
+    "port; load the kubeconfig again and create a new client, or start the cluster without those options"
+)
+
+
+class ProcessAddress:
+    """A loopback port, which is reserved on first use, and the cluster to which it leads.
+
+    Attributes:
+        has_refused: Whether a client has been refused since the owner last reset this.
+    """
+
+    def __init__(self, warn: Callable[[str], None]) -> None:
+        self.has_refused = False
+        self._warn = warn
+        self._listener: Socket | None = None
+        self._port = 0
+        self._server: AddressServer | None = None
+        self._cluster: BlockingCluster | None = None
+
+    @property
+    def port(self) -> int:
+        if not self._port:
+            self._listener = Socket()
+            self._listener.bind((HOST, 0))
+            self._port = self._listener.getsockname()[1]
+        return self._port
+
+    @property
+    def url(self) -> str:
+        return f"http://{HOST}:{self.port}"
+
+    @property
+    def kubeconfig_text(self) -> str:
+        """The default kubeconfig. The Node.js client requires `insecure-skip-tls-verify` for plain HTTP."""
+        return (
+            "apiVersion: v1\n"
+            "kind: Config\n"
+            f'clusters: [{{name: kube32-sim, cluster: {{server: "{self.url}", insecure-skip-tls-verify: true}}}}]\n'
+            "users: [{name: kube32-sim, user: {}}]\n"
+            "contexts: [{name: kube32-sim, context: {cluster: kube32-sim, user: kube32-sim}}]\n"
+            "current-context: kube32-sim\n"
+        )
+
+    def serve(self) -> None:
+        """Begin to answer, unless that has been done. Call this only after imports, because it starts a thread."""
+        if self._server is not None and self._server.pid != os.getpid():
+            self._server, self._port = None, 0  # This is a fork, and its parent answers on the inherited port.
+        # If gevent or eventlet has turned threads into greenlets, an event loop would block the whole process.
+        if self._server is None and isbuiltin(threading.get_ident):
+            from kube32_sim.testing.isolation.address_server import AddressServer  # Only isolated runs need asyncio.
+
+            assert self.port and self._listener  # noqa: PT018
+            self._server = AddressServer(self._listener, self._choose_cluster)
+
+    def close(self) -> None:
+        if self._server is not None:
+            self._server.close()
+            self._server = None
+        if self._listener is not None:
+            self._listener.close()
+
+    def lead_to(self, cluster: BlockingCluster | None) -> None:
+        """Lead to another cluster, end the open connections, and remove what clients have saved about the old one."""
+        if cluster is self._cluster:
+            return
+        self._cluster = cluster
+        if self._server is not None:
+            self._server.end_connections()
+        self._remove_discovery_cache()
+
+    def check_is_served(self) -> None:
+        """Raise an error with the reason if nobody would answer, as at import. The system's error would give none."""
+        if self._server is None:
+            raise ConnectionRefusedError(f"kube32-sim: {NO_CLUSTER}")
+
+    def _choose_cluster(self) -> BlockingCluster | str:
+        """Return the cluster for a new connection, or else the reason to refuse it."""
+        cluster = self._cluster
+        if cluster is None or cluster.is_closed:
+            self.has_refused = True
+            return NO_CLUSTER
+        if cluster.options.requires_authentication:  # This includes every cluster that can run local programs.
+            self._warn(f"a client was refused: {NEEDS_CREDENTIALS}")
+            return NEEDS_CREDENTIALS
+        return cluster
+
+    def _remove_discovery_cache(self) -> None:
+        """Remove the file in which the dynamic clients of `kubernetes` and `kubernetes_asyncio` list resource types."""
+        from hashlib import md5  # A pytest run without a cluster need not load this.
+
+        with suppress(OSError):
+            unlink(f"{gettempdir()}/osrcp-{md5(self.url.encode(), usedforsecurity=False).hexdigest()}.json")

@@ -1,0 +1,89 @@
+"""Accept the connections of the process's address, and give each to a cluster or refuse it."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+from collections.abc import Callable
+from json import dumps
+from socket import SOMAXCONN, socket
+from typing import TYPE_CHECKING, Any
+
+from kube32_sim.apimachinery.util.tasks import yield_to_loop
+from kube32_sim.cluster.event_loop import acquire_loop, release_loop
+
+if TYPE_CHECKING:
+    from kube32_sim.apiserver.server.connections import Connection
+    from kube32_sim.cluster.python_api import BlockingCluster
+
+
+class _Refusal(asyncio.Protocol):
+    """Answers a request with a 503."""
+
+    transport: asyncio.Transport | None = None
+    has_ended = False
+
+    def __init__(self, reason: str) -> None:
+        text = f"kube32-sim: {reason}"
+        status = {"kind": "Status", "apiVersion": "v1", "status": "Failure", "reason": "ServiceUnavailable"}
+        body = dumps(status | {"code": 503, "message": text})
+        # Some clients show only the status line or only the body. Of a failed discovery, kubectl shows only warnings.
+        self._response = (
+            f'HTTP/1.1 503 {text}\r\nWarning: 299 - "{text}"\r\nContent-Type: application/json\r\n'
+            f"Content-Length: {len(body)}\r\nConnection: close\r\n\r\n{body}"
+        ).encode()
+
+    def connection_made(self, transport: Any) -> None:
+        self.transport = transport
+
+    def connection_lost(self, exc: Exception | None) -> None:
+        self.has_ended = True
+
+    def data_received(self, data: bytes) -> None:
+        # Let the client close the connection. If it is still sending, it would otherwise lose the response.
+        if self.transport is not None and self._response:
+            self.transport.write(self._response)
+            self._response = b""
+
+
+class AddressServer:
+    """Listens on a bound socket, in the event loop of the blocking clusters.
+
+    Args:
+        choose_cluster: Returns the cluster for a new connection, or else the reason to refuse it.
+    """
+
+    def __init__(self, listener: socket, choose_cluster: Callable[[], BlockingCluster | str]) -> None:
+        self.pid = os.getpid()
+        self._choose_cluster = choose_cluster
+        self._connections: list[Connection | _Refusal] = []
+        self._loop = acquire_loop()
+        self._server = self._loop.run(self._listen(listener))
+
+    def end_connections(self) -> None:
+        self._loop.run(self._abort_connections())
+
+    def close(self) -> None:
+        self._loop.run(self._stop())
+        release_loop()
+
+    async def _listen(self, listener: socket) -> asyncio.Server:
+        return await asyncio.get_running_loop().create_server(self._create_connection, sock=listener, backlog=SOMAXCONN)
+
+    def _create_connection(self) -> asyncio.Protocol:
+        chosen = self._choose_cluster()
+        connection = _Refusal(chosen) if isinstance(chosen, str) else chosen.cluster.server.create_connection()
+        self._connections = [*(each for each in self._connections if not each.has_ended), connection]
+        return connection
+
+    async def _abort_connections(self) -> None:
+        connections, self._connections = self._connections, []
+        # A connection that has just been created gets its transport in the loop's next round.
+        await yield_to_loop()
+        for connection in connections:
+            if connection.transport is not None:
+                connection.transport.abort()
+
+    async def _stop(self) -> None:
+        self._server.close()
+        await self._abort_connections()

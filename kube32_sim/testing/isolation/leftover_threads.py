@@ -1,0 +1,67 @@
+"""Keep a thread that a test has left running away from the clusters of later tests.
+
+A thread belongs to the test during which it was started. The threads that it starts belong to that test too, whenever
+it starts them. A thread from import or from a fixture with a wider scope belongs to no test, and neither does a pool's.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass
+from threading import Thread, current_thread
+from weakref import WeakKeyDictionary
+
+from kube32_sim.apimachinery.util.threads import THREAD_NAME
+
+# A pool's thread works for whichever test calls the pool. It has its type or its target in one of these modules.
+_POOL_MODULES = ("concurrent.futures.", "multiprocessing.", "anyio._backends.", "anyio.from_thread", "trio._core.")
+_POOL_NAMES = (THREAD_NAME, "Kr8sSyncRunnerThread")
+
+
+@dataclass(slots=True)
+class Owner:
+    """A test, as the owner of threads."""
+
+    test: str
+    has_ended: bool = False
+
+
+class LeftoverThreads:
+    """Knows which test has started each thread.
+
+    Attributes:
+        owner: The test that is running, unless a fixture with a wider scope is being set up.
+    """
+
+    def __init__(self, warn: Callable[[str], None]) -> None:
+        self.owner: Owner | None = None
+        self._warn = warn
+        self._owners: WeakKeyDictionary[Thread, Owner | None] = WeakKeyDictionary()
+
+    def start_thread(self, start: Callable[[Thread], None], thread: Thread) -> None:
+        """Stand in for `Thread.start`."""
+        if not _belongs_to_pool(thread):
+            self._owners.setdefault(thread, self._owners.get(current_thread(), self.owner))
+        start(thread)
+
+    def end_test(self) -> None:
+        if self.owner is not None:
+            self.owner.has_ended = True
+        self.owner = None
+
+    def check_current_thread(self) -> None:
+        """Warn and raise ConnectionRefusedError if the calling thread has outlived its test."""
+        thread = current_thread()
+        owner = self._owners.get(thread)
+        if owner is not None and owner.has_ended:
+            text = (
+                f"thread {thread.name!r} was refused, because {owner.test} left it running, and it would reach the "
+                "cluster of another test; stop it in that test, or in a fixture that depends on kube32"
+            )
+            self._warn(text)
+            raise ConnectionRefusedError(f"kube32-sim: {text}")
+
+
+def _belongs_to_pool(thread: Thread) -> bool:
+    modules = (str(getattr(each, "__module__", "")) for each in (type(thread), getattr(thread, "_target", None)))
+    return getattr(thread, "_name", "") in _POOL_NAMES or any(module.startswith(_POOL_MODULES) for module in modules)
