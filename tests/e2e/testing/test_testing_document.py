@@ -16,13 +16,32 @@ from tests.support.servers import CLONE
 pytestmark = pytest.mark.slow
 
 
-DOCUMENT = Page("docs/how-to/testing.md").text + Page("docs/reference/pytest.md").text
+INTRODUCTION, _, GUIDE = Page("docs/how-to/testing.md").text.partition("\n## ")
+DOCUMENT = GUIDE + Page("docs/reference/pytest.md").text
 EXAMPLES = CLONE / "examples/testing"
 KUBELET_GUIDE = Page("docs/how-to/external-kubelet.md").text
 
 
 def example_sources() -> str:
     return "".join(path.read_text(encoding="utf-8") for path in sorted(EXAMPLES.glob("*.py")))
+
+
+def test_first_program_of_the_guide_passes_its_tests(suite: Suite) -> None:
+    [settings] = blocks(INTRODUCTION, "ini")
+    program, tests, _ = blocks(INTRODUCTION, "python")
+    suite.settings(settings)
+    suite.write(boards=program, test_boards=tests)
+    suite.run("-pno:asyncio").assert_outcomes(passed=2, warnings=0)
+
+
+def test_recipe_serves_a_program_that_only_loads_the_in_cluster_configuration(suite: Suite) -> None:
+    [settings] = blocks(INTRODUCTION, "ini")
+    program, tests, recipe = blocks(INTRODUCTION, "python")
+    suite.settings(settings)
+    suite.write(boards=program.replace("load_kube_config", "load_incluster_config"), test_boards=tests)
+    suite.run("-pno:asyncio").assert_outcomes(errors=1)
+    suite.write(conftest=recipe)
+    suite.run("-pno:asyncio").assert_outcomes(passed=2)
 
 
 def test_guide_code_blocks_pass(suite: Suite) -> None:
