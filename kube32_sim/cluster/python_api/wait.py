@@ -24,6 +24,7 @@ from kube32_sim.apis.core.node_state import LEASE_NAMESPACE
 from kube32_sim.apis.core.pod.state import is_ready
 from kube32_sim.apiserver.loopback import LocalClient
 from kube32_sim.apiserver.registry.registry import Registry
+from kube32_sim.apiserver.server.app import ApiServer
 from kube32_sim.apiserver.server.handler import ApiHandler
 from kube32_sim.client import CLOCKS, EVENTS, JOBS, LEASES, NODES, PODS
 from kube32_sim.client.kubeconfig import Access
@@ -137,6 +138,7 @@ class RunningCluster(Protocol):
     external_kubelets: ExternalKubelets
     faults: FaultScenarioResource
     handler: ApiHandler
+    server: ApiServer
     programs: OtherPrograms
     access: Access
     url: str
