@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from kube32_controllers.common.event_ttl import EventTTLController
 from kube32_controllers.common.garbage_collector import GarbageCollector
-from kube32_controllers.common.namespace import UPSTREAM_DELAY, NamespaceController
+from kube32_controllers.common.namespace import NamespaceController
 from kube32_controllers.common.node_fault import NodeFaultController
 from kube32_controllers.common.pod_garbage_collector import CHECK_PERIOD, PodGarbageCollector
 from kube32_controllers.common.resource_quota import ResourceQuotaController
@@ -785,7 +785,7 @@ CONTROLLERS = (
     ControllerDescriptor(
         name="namespace",
         create=lambda context: NamespaceController(
-            context.store, context.table, context.computed_resources, UPSTREAM_DELAY, pods_first=True
+            context.store, context.table, context.computed_resources, pods_first=True
         ),
         profiles=UPSTREAM,
         aliases=("namespace-controller",),

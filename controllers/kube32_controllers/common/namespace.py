@@ -33,7 +33,9 @@ from kube32_sim.storage.objects import Event, StoredObject
 COMPONENT = "namespace-controller"
 _METADATA_FIELDS = ("name", "uid", "deletionTimestamp", "deletionGracePeriodSeconds", "finalizers")
 _DELETION_FAILED = "Failed to delete all resource types, {} remaining: {}"
-UPSTREAM_DELAY = 5.0  # seconds before kube-controller-manager starts to empty a namespace
+# Like kube-controller-manager, wait this many seconds before emptying a namespace. `kubectl delete -f` would otherwise
+# fail to find the objects that follow their Namespace in a file.
+DELETION_DELAY = 5.0
 DELETE_BATCH_SIZE = 1000  # objects per type and pass, so that requests are served in between
 
 
@@ -103,7 +105,7 @@ def _compute_overdue_time(namespace: JsonObject, pods: Sequence[JsonObject]) -> 
     grace: int = max(pod["metadata"].get("deletionGracePeriodSeconds", 0) for pod in pods)
     # Upstream checks at intervals of just over half the grace period, and complains once that period has passed.
     interval = grace // 2 + 1
-    return parse_time(namespace["metadata"]["deletionTimestamp"]) + UPSTREAM_DELAY + 2 * interval
+    return parse_time(namespace["metadata"]["deletionTimestamp"]) + DELETION_DELAY + 2 * interval
 
 
 def _build_finalize_update(namespace: JsonObject) -> Update:
@@ -177,7 +179,6 @@ class NamespaceController(SweepingController):
         store: Store,
         table: ResourceTable,
         computed: Iterable[tuple[str, str]] = (),
-        delay: float = 0,
         *,
         pods_first: bool = False,
     ) -> None:
@@ -187,10 +188,8 @@ class NamespaceController(SweepingController):
             store: Store from which to read the contents of namespaces.
             table: Resource types that the server serves.
             computed: Read-only group-resources, whose objects are not deleted.
-            delay: Seconds to wait after a namespace's deletion timestamp before emptying the namespace.
             pods_first: Delete other objects only once no pods remain.
         """
-        self._delay = delay
         self._pods_first = pods_first
         self._computed = frozenset(computed)
         self._store = store
@@ -225,8 +224,8 @@ class NamespaceController(SweepingController):
         if namespace is None:
             return ReconcileResult()
         deleted = namespace["metadata"].get("deletionTimestamp")
-        if self._delay and deleted:
-            start = parse_time(deleted) + self._delay
+        if deleted:
+            start = parse_time(deleted) + DELETION_DELAY
             if now < start:
                 return ReconcileResult(requeue_at=start)
         content = [

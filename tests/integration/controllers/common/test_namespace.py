@@ -2,16 +2,19 @@
 
 from copy import deepcopy
 
-from kube32_sim.client import NAMESPACES
+from kube32_sim.client import CONFIG_MAPS, NAMESPACES
 from tests.support.apiserver import list_names
 
 
-async def test_kube32_profile_deletes_empty_namespace_immediately(make_env):
+async def test_kube32_profile_keeps_a_deleted_namespace_for_five_seconds(make_env):
     env = await make_env(profile="kube32", nodes=0)
     await env.client.create(NAMESPACES, "", {"metadata": {"name": "play"}})
     await env.wait(0)
+    await env.client.create(CONFIG_MAPS, "play", {"metadata": {"name": "toy"}})
     await env.client.delete(NAMESPACES, "", "play")
-    await env.wait(0)
+    await env.wait(4.9)
+    assert await env.client.get(CONFIG_MAPS, "play", "toy")
+    await env.wait(0.1)
     assert "play" not in await list_names(env.cluster, NAMESPACES)
 
 

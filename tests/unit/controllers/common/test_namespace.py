@@ -145,7 +145,7 @@ async def test_large_namespace_is_emptied_in_batches(monkeypatch):
             metadata = {"name": f"m{number:03}", "finalizers": ["x.example/y"] if number < 30 else []}
             await cluster.client.create(CONFIG_MAPS, "large", {"metadata": metadata})
         await cluster.client.delete(NAMESPACES, "", "large")
-        await cluster.settle()
+        await cluster.advance("5s")
         remaining = [stored.name for stored in cluster.store.list(("", "configmaps"), "large")]
         assert remaining == [f"m{number:03}" for number in range(30)]
         conditions = (await cluster.client.get(NAMESPACES, "", "large"))["status"]["conditions"]
