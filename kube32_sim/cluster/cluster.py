@@ -184,7 +184,7 @@ class Cluster:
         # Import this only for a file, so that other clusters start faster.
         from kube32_sim.cluster.fleet_file import read_fleet
 
-        return read_fleet(path, self.profile.load_node_types())
+        return read_fleet(path, self.profile.load_node_types(), self.profile.firmware)
 
     async def _apply_fleet(self, fleet: dict[str, JsonObject]) -> None:
         # If the option names a file that was not read, it comes from the store or the template, which has the Nodes.

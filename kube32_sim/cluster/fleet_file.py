@@ -24,13 +24,18 @@ from kube32_sim.features.preview.warnings import Warnings
 from kube32_sim.features.snapshot.importer.conversion import adopt_node
 from kube32_sim.features.snapshot.reader import read_snapshot
 from kube32_sim.kubelet.node_types import NodeType
-from kube32_sim.kubelet.takeover.nodes import forget_previous_type, format_unknown_type, resolve_node_type
-from kube32_sim.options import CommandError, OptionError
+from kube32_sim.kubelet.takeover.nodes import (
+    describe_conflicting_amount,
+    forget_previous_type,
+    format_unknown_type,
+    resolve_node_type,
+)
+from kube32_sim.options import CommandError, Firmware, OptionError
 
 log = logging.getLogger(__name__)
 
 
-def read_fleet(path: Path, node_types: Mapping[str, NodeType]) -> dict[str, JsonObject]:
+def read_fleet(path: Path, node_types: Mapping[str, NodeType], firmware: Firmware) -> dict[str, JsonObject]:
     """Return the Nodes in a file by name, ready to be created.
 
     Raises:
@@ -43,7 +48,7 @@ def read_fleet(path: Path, node_types: Mapping[str, NodeType]) -> dict[str, Json
         for manifest in parse_manifests(zip(map(orjson.loads, contents.lines), sources, strict=True)):
             if manifest.name in nodes and manifest.kind == "Node":
                 raise ManifestError(f"{manifest.display_name}: the name is already used; rename or remove one Node")
-            nodes[manifest.name] = _build_node(manifest, node_types)
+            nodes[manifest.name] = _build_node(manifest, node_types, firmware)
     except CommandError as error:
         raise OptionError(f"--nodes {error}") from None
     if not nodes:
@@ -51,7 +56,7 @@ def read_fleet(path: Path, node_types: Mapping[str, NodeType]) -> dict[str, Json
     return nodes
 
 
-def _build_node(manifest: Manifest, node_types: Mapping[str, NodeType]) -> JsonObject:
+def _build_node(manifest: Manifest, node_types: Mapping[str, NodeType], firmware: Firmware) -> JsonObject:
     title = manifest.display_name
     if (manifest.api_version, manifest.kind) != ("v1", "Node"):
         raise ManifestError(f"{title}: expected kind Node with apiVersion v1; create other objects with kubectl apply")
@@ -66,6 +71,8 @@ def _build_node(manifest: Manifest, node_types: Mapping[str, NodeType]) -> JsonO
         raise ManifestError(f"{title}: {'; '.join(map(str, problems))}")
     if get_runs_as(node) is None and not node["status"].get("allocatable"):
         raise ManifestError(f"{title}: the Node has no type; add an annotation such as {RUNS_AS}: esp32-c3")
+    if conflict := describe_conflicting_amount(manifest.obj, node_types, firmware):
+        raise ManifestError(f"{manifest.source}: {conflict}")
     forget_previous_type(node)
     if adopt_node(node, (), ()):
         log.warning("node %s is not Ready in --nodes, so it starts with the fault stopped", manifest.name)

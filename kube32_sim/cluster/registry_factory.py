@@ -34,6 +34,7 @@ from kube32_sim.cluster.profile import Profile
 from kube32_sim.cluster.wiring import build_admission_config, register_metrics_api
 from kube32_sim.features.boards.external_faults import NodeFaultHook
 from kube32_sim.features.boards.lease_warning import LeaseWarningHook
+from kube32_sim.features.boards.load_balancer_warning import LoadBalancerWarningHook
 from kube32_sim.features.boards.node_type_hook import NodeTypeHook
 from kube32_sim.features.boards.pod_warnings import PodWarningHook
 from kube32_sim.features.boards.workload_counts import WorkloadCountHook
@@ -165,12 +166,13 @@ def _attach_features(registry: Registry, profile: Profile) -> None:
 
 def _build_board_hooks(profile: Profile, deps: ClusterDependencies, *, has_scheduler: bool) -> list[KindHook]:
     hooks: list[KindHook] = [
-        NodeTypeHook(profile.load_node_types),
+        NodeTypeHook(profile.load_node_types, profile.firmware),
         NodeFaultHook(ignores_pressure=profile.api.lenient and has_scheduler),
     ]
     if profile.api.warn_about_boards and profile.has_controllers:
         blobs = BlobStore(deps.store, deps.clock, deps.ids)
-        hooks.append(PodWarningHook(deps.store, blobs, profile.firmware, has_scheduler=has_scheduler))
+        scheduler = profile.scheduler if has_scheduler else None
+        hooks += (PodWarningHook(deps.store, blobs, profile.firmware, scheduler=scheduler), LoadBalancerWarningHook())
     if profile.api.lenient or "node-lifecycle" in profile.controllers:
         hooks.append(LeaseWarningHook(deps.store, deps.clock))
     if profile.api.lenient and "deployment" in profile.controllers:

@@ -7,7 +7,9 @@ from contextlib import suppress
 from itertools import islice
 
 from kube32_sim.apimachinery.group_resources import BLOBS, JOBS, NODES, PODS
+from kube32_sim.apimachinery.leniency import BOARD_DOMAINS
 from kube32_sim.apimachinery.meta import get_annotations, get_name, get_nested
+from kube32_sim.apimachinery.quantity import parse_amount
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.terminal import format_noun_and_names
@@ -20,8 +22,10 @@ from kube32_sim.apiserver.admission.plugins.wasm_overhead import set_overhead
 from kube32_sim.apiserver.registry.kinds.inline_images import BlobStore
 from kube32_sim.apiserver.registry.write import KindHook, Write
 from kube32_sim.features.boards.hints import explain_oversized_pod, uses_hardware
-from kube32_sim.kubelet.board.firewall import is_misspelled_resource
+from kube32_sim.kubelet.board.firewall import describe_extra_volume_claims, is_misspelled_resource
+from kube32_sim.kubelet.state.rejection import CAPABILITY_FAILURE
 from kube32_sim.options import Firmware
+from kube32_sim.scheduler.kube32.model import KUBE32
 from kube32_sim.storage.interface import Store
 
 WORKLOAD_APIS = ("apps/v1", "batch/v1")
@@ -29,16 +33,16 @@ MAX_CHECKED_BOARDS = 16  # bounds the work of one write in a large cluster
 
 
 class PodWarningHook(KindHook):
-    """Hook that warns about oversized pods, extra containers, unknown nodes and resources, and unusable modules.
+    """Hook that warns about oversized pods, extra containers and claims, unknown nodes and resources, and bad modules.
 
-    `has_scheduler` tells whether the pods of a missing node are rescheduled.
+    `scheduler` names the scheduler, or is None if none runs.
     """
 
-    def __init__(self, store: Store, blobs: BlobStore, firmware: Firmware, *, has_scheduler: bool) -> None:
+    def __init__(self, store: Store, blobs: BlobStore, firmware: Firmware, *, scheduler: str | None) -> None:
         self._firmware = firmware
         self._store = store
         self._blobs = blobs
-        self._has_scheduler = has_scheduler
+        self._scheduler = scheduler
 
     def applies_to(self, resource_type: ResourceType) -> bool:
         return resource_type.group_resource == PODS or resource_type.group_resource in POD_TEMPLATE_PATHS
@@ -72,10 +76,31 @@ class PodWarningHook(KindHook):
         if problem := self._check_module(pod, write):
             yield problem
         yield from self._check_containers(pod["spec"])
+        yield from self._check_volume_claims(pod["spec"])
+        yield from self._check_resources(pod["spec"])
         if write.request.strict:
             yield from self._check_interface(pod, write)
-        for name in sorted(filter(is_misspelled_resource, _collect_resource_names(pod["spec"]))):
+
+    def _check_resources(self, spec: JsonObject) -> Iterator[str]:
+        declared = _list_resources(spec)
+        for name in sorted({name for name, _ in declared if is_misspelled_resource(name)}):
             yield f"boards ignore the unknown resource {name}; they have {', '.join((*PERIPHERALS, PSRAM))}"
+        foreign = {name for name, amount in declared if not _is_expected_resource(name) and parse_amount(amount)}
+        # The other schedulers count such a resource, or refuse the pod.
+        if foreign and self._scheduler == KUBE32.name:
+            yield (
+                f"kube32 does not count {format_noun_and_names('resource', sorted(foreign))}, so any number of these "
+                "pods can run on any node; choose the node with a nodeSelector"
+                + ("" if uses_hardware(spec) else ", or use --profile kubernetes")
+            )
+
+    def _check_volume_claims(self, spec: JsonObject) -> Iterator[str]:
+        problem = describe_extra_volume_claims(spec.get("volumes") or [])
+        if problem and not self._has_only_linux_nodes():
+            yield (
+                f"a board fails this pod with {CAPABILITY_FAILURE}: {problem}; keep one claim in spec.volumes"
+                + ("" if uses_hardware(spec) else ", or use --profile kubernetes")
+            )
 
     def _check_containers(self, spec: JsonObject) -> Iterator[str]:
         others = [container["name"] for container in spec["containers"][1:]]
@@ -92,7 +117,7 @@ class PodWarningHook(KindHook):
 
     def _check_node_name(self, pod: JsonObject) -> Iterator[str]:
         node = pod["spec"].get("nodeName")
-        if node and self._has_scheduler and self._store.get(NODES, node) is None:
+        if node and self._scheduler and self._store.get(NODES, node) is None:
             yield (
                 f"spec.nodeName: node {node} does not exist; the pod skips the scheduler now, but will be rescheduled "
                 "to another node unless that node registers first"
@@ -182,9 +207,15 @@ class PodWarningHook(KindHook):
         return list(islice(filter(reports_free_resources, selected), MAX_CHECKED_BOARDS))
 
 
-def _collect_resource_names(spec: JsonObject) -> set[str]:
+def _list_resources(spec: JsonObject) -> list[tuple[str, str]]:
+    """Return the name and amount of each request and limit of a pod's containers."""
     resources = [container.get("resources") or {} for container in spec["containers"]]
-    return {name for each in resources for field in ("requests", "limits") for name in each.get(field) or ()}
+    return [item for each in resources for field in ("requests", "limits") for item in (each.get(field) or {}).items()]
+
+
+def _is_expected_resource(name: str) -> bool:
+    """Return whether a resource is one of the boards', or is in so many manifests that a warning would be noise."""
+    return name in ("cpu", "ephemeral-storage", "memory") or name.startswith(BOARD_DOMAINS)
 
 
 def _has_resource(node: JsonObject, name: str) -> bool:

@@ -115,14 +115,20 @@ def _add_request(claims: HardwareClaims, name: str, amount: int) -> None:
 def _add_volumes(claims: HardwareClaims, volumes: list[JsonObject]) -> None:
     names = sorted(set(_iter_volume_claim_names(volumes)))
     claims.needs_card |= any(volume.get(SD_SOURCE) is not None for volume in volumes)
-    if len(names) > 1:
-        claims.problem = f"a pod can use only one volume claim, but this pod has {', '.join(names)}"
+    if problem := describe_extra_volume_claims(volumes):
+        claims.problem = problem
     elif names and not re.fullmatch("[a-z0-9][a-z0-9-]{0,31}", names[0]):
         claims.problem = (
             f"volume claim name '{names[0]}' must have 1 to 32 characters (a-z, 0-9, '-') and not start with '-'"
         )
     elif claims.needs_card and not names:
         claims.problem = f"{CARD_RESOURCE} requires a persistentVolumeClaim or {SD_SOURCE} volume"
+
+
+def describe_extra_volume_claims(volumes: list[JsonObject]) -> str | None:
+    """Return why a board refuses a pod whose volumes name more than one claim, or None if they do not."""
+    names = sorted(set(_iter_volume_claim_names(volumes)))
+    return f"a pod can use only one volume claim, but this pod has {', '.join(names)}" if len(names) > 1 else None
 
 
 def _iter_volume_claim_names(volumes: list[JsonObject]) -> Iterator[str]:

@@ -9,13 +9,16 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 
 from kube32_sim.apimachinery.group_resources import NODES
-from kube32_sim.apimachinery.meta import get_name
+from kube32_sim.apimachinery.meta import find_condition, get_name, get_nested
+from kube32_sim.apimachinery.quantity import parse_amount
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.node_state import get_node_type_name, get_runs_as, get_simulated_node_type
+from kube32_sim.apis.kube32.node_files import CARD_RESOURCE
 from kube32_sim.apis.sim.annotations import RUNS_AS
+from kube32_sim.kubelet.node.objects import RESOURCE_ALIASES, format_amount
 from kube32_sim.kubelet.node_types import NodeType, detect_node_type
 from kube32_sim.kubelet.takeover.imported_nodes import build_imported_type, format_runs_as_annotation
-from kube32_sim.options import ServeOptions
+from kube32_sim.options import Firmware, ServeOptions
 from kube32_sim.storage.interface import Store
 
 
@@ -51,6 +54,36 @@ def format_unknown_type(node: JsonObject, node_types: Iterable[str]) -> str:
         f'annotation {RUNS_AS} of node {get_name(node)} names the unknown type "{get_runs_as(node)}"; '
         f"use one of {', '.join(node_types)}, or define it in a board file"
     )
+
+
+def describe_conflicting_amount(
+    manifest: JsonObject, node_types: Mapping[str, NodeType], firmware: Firmware
+) -> str | None:
+    """Return a message if a hand-written Node declares another amount of a resource than its type has.
+
+    The manifest must be as it was written, because defaulting copies the capacity to `status.allocatable`.
+    """
+    node_type = node_types.get(get_runs_as(manifest) or "")
+    if node_type is None or _is_export(manifest):
+        return None
+    node_type = node_type.with_role_of(manifest).with_firmware(firmware)
+    absent = dict.fromkeys((*RESOURCE_ALIASES, CARD_RESOURCE), 0) if node_type.chip else {}
+    defined = {"capacity": node_type.compute_capacity(), "allocatable": node_type.compute_allocatable()}
+    for field, amounts in defined.items():
+        for name, declared in (get_nested(manifest, f"status.{field}") or {}).items():
+            amount = (absent | amounts).get(name.replace("esp.io/", "esp32.io/"))
+            if amount is not None and parse_amount(declared) != amount:
+                return (
+                    f"status.{field}.{name} of node {get_name(manifest)} is {declared}, but its type {node_type.name} "
+                    f"has {format_amount(name, amount)}; remove the field, or define your own type with --board-file"
+                )
+    return None
+
+
+def _is_export(node: JsonObject) -> bool:
+    """Return whether a manifest has fields that only a server or a kubelet writes."""
+    has_heartbeat = "lastHeartbeatTime" in find_condition(node, "Ready")
+    return bool(has_heartbeat or get_nested(node, "metadata.uid") or get_simulated_node_type(node))
 
 
 def list_simulated_types(options: ServeOptions, store: Store, node_types: Mapping[str, NodeType]) -> list[str]:

@@ -21,18 +21,37 @@ from kube32_sim.features.preview.source.decoding import NODE
 from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.kubelet.node_types import NodeType, detect_node_type, get_builtin_node_types
 from kube32_sim.kubelet.platforms import select_platform
-from kube32_sim.kubelet.takeover.nodes import forget_previous_type, format_unknown_type, resolve_node_type
-from kube32_sim.options import Firmware, KubeletRules
+from kube32_sim.kubelet.takeover.nodes import (
+    describe_conflicting_amount,
+    forget_previous_type,
+    format_unknown_type,
+    resolve_node_type,
+)
+from kube32_sim.options import Firmware, KubeletRules, OptionError
 
 
 def complete_nodes(state: ClusterState, path: str, firmware: Firmware) -> ClusterState:
-    """Return the state of a file with its annotated Nodes completed. Raise PreviewError for an unknown type."""
+    """Return the state of a file with its annotated Nodes completed.
+
+    Raises:
+        OptionError: A hand-written Node declares another amount of a resource than its type has.
+        PreviewError: A Node names an unknown type.
+    """
     node_types = index_node_types(state)
+    for node in state.nodes:
+        if conflict := describe_conflicting_amount(_undo_default_allocatable(node), node_types, firmware):
+            raise OptionError(f"--nodes {path}: {conflict}")
     nodes = [complete_node(node, node_types, firmware, has_pods=bool(state.pods)) for node in state.nodes]
     for node in nodes:
         if get_runs_as(node) is not None and resolve_node_type(node, node_types) is None:
             raise PreviewError(f"{path}: {format_unknown_type(node, node_types)}")
     return replace(state, nodes=nodes)
+
+
+def _undo_default_allocatable(node: JsonObject) -> JsonObject:
+    status = node.get("status") or {}
+    is_copy = status.get("allocatable") == status.get("capacity")
+    return {**node, "status": {**status, "allocatable": None}} if is_copy else node
 
 
 def index_node_types(state: ClusterState) -> dict[str, NodeType]:

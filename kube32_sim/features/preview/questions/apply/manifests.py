@@ -37,6 +37,7 @@ from kube32_sim.features.strict.ignored_fields import WarningRules
 from kube32_sim.features.strict.surface import PERSISTED_RESOURCES, check_write
 from kube32_sim.features.strict.warnings import add_board_warning
 from kube32_sim.kubelet.node_types import NodeType
+from kube32_sim.kubelet.takeover.nodes import describe_conflicting_amount
 from kube32_sim.storage.objects import StoredObject
 
 HELM_HOOK = "helm.sh/hook"
@@ -217,6 +218,11 @@ class Applier:
         if not cluster.is_upstream and resource_type.group_resource in PERSISTED_RESOURCES:
             # kubectl's copy of the manifest doubles the space that the object takes in a board's store.
             obj["metadata"]["annotations"] = {**get_annotations(obj), LAST_APPLIED: format_last_applied(obj)}
+        # The Node is written with its kubelet's status below, so the server cannot give this warning itself.
+        if manifest.kind == "Node" and (
+            conflict := describe_conflicting_amount(manifest.obj, self._node_types, cluster.state.firmware)
+        ):
+            self._received_warnings.append(conflict)
         resource = to_resource(resource_type)
         if verb == "create":
             if manifest.kind == "Node":
