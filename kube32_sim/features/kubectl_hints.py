@@ -1,7 +1,7 @@
-"""Explain the kubectl commands that would otherwise hang, or print an empty answer without a reason.
+"""Explain the kubectl and Helm commands that would otherwise hang, or print an empty answer without a reason.
 
 kubectl names its command in a request header. That tells `rollout history` from `describe`, which sends the same
-request and needs no warning. Other clients send no such header, so their responses are unchanged.
+request and needs no warning. Helm is recognized by its User-Agent. The responses to other clients are unchanged.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ import orjson
 from aiohttp import web
 
 from kube32_sim.apimachinery import errors, quantity
-from kube32_sim.apimachinery.group_resources import NODES, PODS
+from kube32_sim.apimachinery.group_resources import NODES, PODS, REPLICA_SETS
 from kube32_sim.apimachinery.meta import get_annotations, get_name, get_nested
 from kube32_sim.apimachinery.options import LogOptions
 from kube32_sim.apimachinery.paths import Endpoint, RequestTarget
@@ -34,7 +34,7 @@ _USE_KUBERNETES = "use --profile kubernetes to simulate Kubernetes"
 
 @dataclass(frozen=True)
 class KubectlHints:
-    """Middleware that adds a warning or an error to the requests of certain kubectl commands.
+    """Middleware that adds a warning or an error to the requests of certain kubectl and Helm commands.
 
     Attributes:
         has_kube32_workloads: Workloads have kube32's controllers, which keep no revisions and ignore StatefulSets.
@@ -52,6 +52,12 @@ class KubectlHints:
             elif (command, endpoint.verb) == ("debug", "create"):
                 encoding = get_body_encoding(context.request.content_type)
                 self._check_debugging_copy(decode_untyped(await context.request.read(), encoding, ("v1", "Pod")))
+            elif self.has_kube32_workloads and _is_helm_waiting_for_replica_set(context, accept):
+                raise errors.bad_request(
+                    "Helm would wait forever for a ReplicaSet, which kube32 never creates; "
+                    "omit --wait and --atomic and run `kubectl rollout status` instead, use Helm 4's plain --wait, "
+                    f"or {_USE_KUBERNETES}"
+                )
             response = await handler(context, accept)
             if (
                 command
@@ -134,6 +140,20 @@ class KubectlHints:
                 warnings = [self._explain_silence(pod).get(spec["name"], "") for spec in pod["spec"]["containers"]]
                 return warnings[0] if all(warnings) else ""
         return ""
+
+
+def _is_helm_waiting_for_replica_set(context: RequestContext, accept: str) -> bool:
+    """Return whether a request comes from Helm 3's `--wait` or Helm 4's `--wait=legacy`.
+
+    These use a typed client, which accepts several media types. Helm 4's plain `--wait` needs no ReplicaSet, but sends
+    the same URL. Like a template's `lookup`, it uses a dynamic client, which accepts only JSON.
+    """
+    return (
+        context.resource_type.group_resource == REPLICA_SETS
+        and "labelSelector" in context.query
+        and context.request.headers.get("User-Agent", "").startswith("Helm/")
+        and accept.startswith(("application/vnd.kubernetes.protobuf", "application/json, */*"))
+    )
 
 
 def _check_room_to_debug(node: JsonObject) -> None:

@@ -3,14 +3,18 @@
 from __future__ import annotations
 
 import json
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
+import yaml
 
+from kube32_sim import Cluster
 from kube32_sim.version import KUBERNETES
 from tests.support import programs
 from tests.support.helm import Helm, filter_stderr
 from tests.support.kubectl import Kubectl
+from tests.support.objects import deployment_manifest
 from tests.support.servers import Server
 from tests.support.waiting import WAIT_TIMEOUT
 
@@ -168,3 +172,30 @@ def test_stderr_filter_drops_only_cancelled_watch_messages() -> None:
         f"W{prefix[1:]}context canceled",
     ):
         assert filter_stderr(other) == other
+
+
+@pytest.fixture
+def helm_on_boards(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Helm]:
+    """Run Helm against boards, beside a chart `web` that has one Deployment and looks up the ReplicaSets."""
+    templates = tmp_path / "web/templates"
+    templates.mkdir(parents=True)
+    (tmp_path / "web/Chart.yaml").write_text("{apiVersion: v2, name: web, version: 1.0.0}", encoding="utf-8")
+    (templates / "web.yaml").write_text(yaml.safe_dump(deployment_manifest("web", replicas=1)), encoding="utf-8")
+    (templates / "NOTES.txt").write_text('{{ lookup "apps/v1" "ReplicaSet" "default" "" }}', encoding="utf-8")
+    kubeconfig = tmp_path / "kubeconfig"
+    with Cluster(kubeconfig=kubeconfig, reconcile_interval="100ms"):
+        yield Helm(programs.HELM[request.param].path(), request.param, kubeconfig, tmp_path, "default")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("helm_on_boards", "flag"), [(3, "--wait"), (4, "--wait=legacy")], indirect=["helm_on_boards"])
+def test_wait_for_a_replica_set_fails_on_boards_with_the_reason(helm_on_boards, flag):
+    assert "would wait forever for a ReplicaSet" in helm_on_boards.fails("install", "web", "./web", flag)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("helm_on_boards", [4], indirect=True)
+def test_plain_wait_of_helm_4_works_on_boards(helm_on_boards):
+    result = helm_on_boards.run("install", "web", "./web", *WAIT_FLAGS)
+    assert result.returncode == 0, result.stderr
+    assert "ReplicaSet" not in result.stderr
