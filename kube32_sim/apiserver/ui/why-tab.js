@@ -62,7 +62,7 @@ function describeNodes({ nodes = [], nodesLeftOut }) {
 
 function causeItem({ time, reason, message = "", actor, about, because = [], source = "Recorded", count, firstTime }, index, ref) {
   const facts = [`by ${actor}`];
-  if (because.length) facts.push(`because of ${because.map((index) => index + 1).join(" and ")}`);
+  if (because.length) facts.push(`as a result of ${because.length === 1 ? "step" : "steps"} ${because.map((index) => index + 1).join(" and ")}`);
   if (source !== "Recorded") facts.push(source === "Event" ? "inferred from an event" : "inferred from the object");
   if (count) facts.push(`${count} times since ${formatTime(firstTime)}`);
   return h("li", { value: index + 1 },

@@ -82,9 +82,10 @@ def _render(explanation: JsonObject, output: str) -> str:
         lines += [*(f"     {line}" for line in log["lines"]), ""]
     now = parse_time(status["now"])
     shown = [number for number, cause in enumerate(causes) if not cause.get("collapsed")]
+    lines += ["History, oldest step first:"] if shown else []
     lines += [line for number in shown for line in _format_cause(number, causes[number], target["uid"], now)]
     if len(shown) < len(causes):
-        lines.append(f"Note: {len(shown)} of {len(causes)} entries are shown; use -o yaml to see the older ones.")
+        lines.append(f"Note: {len(shown)} of {len(causes)} steps are shown; use -o yaml to see the older ones.")
     lines += _format_node_reasons(status)
     if containers := status.get("containers"):
         lines += ["", *(f"Container {container['name']}: {container['message']}." for container in containers)]
@@ -94,24 +95,24 @@ def _render(explanation: JsonObject, output: str) -> str:
 
 
 def _format_cause(number: int, cause: JsonObject, uid: str, now: float) -> list[str]:
-    """Format a cause as two lines: its time, reason and subject, followed by its message."""
+    """Format a cause as two lines: what happened, when and why, and then who did it and how."""
     timestamp = parse_time(cause["time"])
     subject = cause.get("about", {})
-    age = format_duration(max(0.0, round(now - timestamp, 1)))
+    age = format_duration(max(0, round(now - timestamp)))
     kind = subject.get("kind", "").lower()
     reference = f"{kind}/{subject.get('name', '')}"
-    facts = [reference if subject.get("uid") != uid else f"this {kind}", f"by {cause['actor']}"]
-    if cause.get("revision"):
-        facts.append(f"revision {cause['revision']}")
-    because = [str(index + 1) for index in cause.get("because", [])]
-    if because:
-        facts.append(f"because of {' and '.join(because)}")
+    place = "" if subject.get("uid") == uid else f" ({reference})"
+    facts = [f"{cause['reason']}{place}"]
+    if because := [str(index + 1) for index in cause.get("because", [])]:
+        facts.append(f"as a result of {'step' if len(because) == 1 else 'steps'} {' and '.join(because)}")
     if cause.get("source", "Recorded") != "Recorded":
         facts.append(f"inferred from {'an event' if cause['source'] == 'Event' else 'the pod itself'}")
     if cause.get("count"):
         facts.append(f"{cause['count']} times since {format_rfc3339(parse_time(cause['firstTime']))}")
-    heading = f"{number + 1:>3}  {format_rfc3339(timestamp)} ({age} ago)  {cause['reason']}: {', '.join(facts)}"
-    return [heading, f"     {cause.get('message', '')}"]
+    heading = f"{number + 1:>3}  {format_rfc3339(timestamp)} ({age} ago)  {', '.join(facts)}"
+    message = cause.get("message", "")
+    author = "" if cause["actor"] in message else f"{cause['actor']}: "
+    return [heading, f"     {author}{message}"]
 
 
 def _format_node_reasons(status: JsonObject) -> list[str]:

@@ -38,14 +38,15 @@ def test_why_command_prints_causal_chain(server: Kube32, why: RunCommand) -> Non
     result = why("pod/one", "--server", server.url)
     assert result.exit_code == 0
     assert result.stderr == ""
-    head, _, created, creator, scheduled, binding, _, container, hint = result.stdout.splitlines()
+    head, _, title, created, creator, scheduled, binding, _, container, hint = result.stdout.splitlines()
     assert hint.startswith("Hint: real boards run only WebAssembly")
     assert container.startswith("Container c: the program in its image is not run: the image's entrypoint is unknown")
     assert head.startswith("pod/one in default: ")
-    assert created.startswith("  1  2026-01-01T00:00:00Z (0s ago)  Created: this pod, by system:admin, revision ")
+    assert title == "History, oldest step first:"
+    assert created == "  1  2026-01-01T00:00:00Z (0s ago)  Created"
     assert creator.startswith("     created by ")
-    assert scheduled.endswith(", because of 1")
-    assert binding.strip().startswith("bound to esp32-node-01 with score ")
+    assert scheduled == "  2  2026-01-01T00:00:00Z (0s ago)  Scheduled, as a result of step 1"
+    assert binding.strip().startswith("default-scheduler: bound to esp32-node-01 with score ")
 
 
 @pytest.mark.parametrize("name", ["one", "pods/one", "po/one", "Pod/one", "pod one"])
@@ -119,7 +120,7 @@ def test_history_of_a_flapping_node_is_shortened_but_keeps_its_cause(why: RunCom
         cluster.advance("20m")
         text = why("node/esp32-node-02", "--server", cluster.url).stdout
     (expiry,) = (line for line in text.splitlines() if "LeaseExpired" in line)
-    assert expiry.endswith("because of 2, 30 times since 2026-01-01T00:00:15Z")
+    assert expiry.endswith("as a result of step 2, 30 times since 2026-01-01T00:00:15Z")
     assert len(text.splitlines()) < 20
     assert "(none) -> flapping" in text
     assert "node esp32-node-02 (flapping) comes back online at " in text.partition("Due next:\n")[2]
