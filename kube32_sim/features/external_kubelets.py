@@ -12,7 +12,12 @@ import logging
 from collections.abc import Callable, Iterator
 from math import ceil, inf
 
-from kube32_controllers.common.node_monitor import NodeMonitorBase, is_marked_unknown, is_self_reported
+from kube32_controllers.common.node_monitor import (
+    NodeMonitorBase,
+    has_never_had_status,
+    is_marked_unknown,
+    is_self_reported,
+)
 
 from kube32_sim.apimachinery.clock.base import Clock, ClockPauses
 from kube32_sim.apimachinery.clock.driver import ClockDriver
@@ -29,7 +34,7 @@ from kube32_sim.apimachinery.util.durations import format_duration
 from kube32_sim.apimachinery.util.terminal import format_names
 from kube32_sim.apimachinery.warning_log import WarningLog
 from kube32_sim.apis.core.node_state import LEASE_NAMESPACE, get_simulated_node_type, is_node_ready
-from kube32_sim.apis.sim.annotations import FAULT, get_fault_period, get_node_fault, get_reconnect_time
+from kube32_sim.apis.sim.annotations import FAULT, RUNS_AS, get_fault_period, get_node_fault, get_reconnect_time
 from kube32_sim.apiserver.registry.write import KindHook, Write
 from kube32_sim.storage.interface import Store
 
@@ -51,17 +56,27 @@ _FAILURE_HINTS = {
 progress_log = logging.getLogger("kube32_sim.progress")  # The pytest plugin shows these records despite its capture.
 
 
+def _is_status_report(write: Write) -> bool:
+    """Return whether someone other than the node controller writes the status of an existing Node."""
+    writes_status = write.request.subresource == "status" or write.request.with_status
+    return writes_status and write.old is not None and is_self_reported(write.obj)
+
+
 def _get_heartbeat_timestamps(write: Write, monitor: NodeMonitorBase) -> tuple[object, object]:
     """Return the old and new value of the timestamp that makes a write a heartbeat, or None twice if it has none."""
     request = write.request
-    writes_status = request.subresource == "status" or request.with_status
     old = new = None
     if request.resource_type.group_resource == LEASES:
         if request.namespace == LEASE_NAMESPACE:
             old, new = (get_nested(lease, "spec.renewTime") for lease in (write.old, write.obj))
-    elif write.old is not None and monitor.counts_status_reports and writes_status and is_self_reported(write.obj):
+    elif monitor.counts_status_reports and _is_status_report(write):
         old, new = (find_condition(node, "Ready").get("lastHeartbeatTime") for node in (write.old, write.obj))
     return old, new
+
+
+def _has_new_renew_time(old: JsonObject, new: JsonObject) -> bool:
+    time = (new.get("spec") or {}).get("renewTime")
+    return bool(time) and time != (old.get("spec") or {}).get("renewTime")
 
 
 def _is_reading_of(timestamp: float, now: float, delay: float = 0.0) -> bool:
@@ -104,6 +119,7 @@ class ExternalKubelets(KindHook):
         self._credited_times: dict[str, float] = {}  # by node name; see `get_credited_time`
         self._repeats_renew_time: dict[str, bool] = {}  # by node name, for the last write of its Lease
         self._recovered_at = -inf  # when the last outage of the API ended, from `read_uptime`
+        self._reporting_nodes: set[str] = set()  # whose Ready condition has been reported since they were created
         self._seen_in_jump: set[str] | None = None  # None unless a jump is in progress
         self._failures_in_jump: list[str] = []
         self._jump_lock = asyncio.Lock()
@@ -130,6 +146,11 @@ class ExternalKubelets(KindHook):
         name = get_name(write.obj)
         if monitor is None or write.request.dry_run or monitor.has_local_kubelet(name):
             return
+        # Nearly every write here is an ordinary renewal, which needs none of the checks below.
+        if write.old and write.request.namespace == LEASE_NAMESPACE and _has_new_renew_time(write.old, write.obj):
+            self._repeats_renew_time[name] = False
+            self.note_heartbeat(name)
+            return
         # A kubelet that works would have renewed its Lease until its flapping node went offline, even in skipped time.
         if write.old and _is_flapping_off(write.old, write.obj) and self.is_alive(write.old):
             self._credited_times[name] = self._clock.now()
@@ -139,6 +160,10 @@ class ExternalKubelets(KindHook):
         # it cannot change.
         is_registration = write.old is None and write.request.resource_type.group_resource == NODES
         is_heartbeat = time is not None and (new != old or _is_reading_of(time, self._clock.now()))
+        if is_registration:
+            self._reporting_nodes.discard(name)
+        elif _is_status_report(write) and not has_never_had_status(write.obj):
+            self._reporting_nodes.add(name)
         if is_registration or is_heartbeat:
             self.note_heartbeat(name)
         # A node's status holds only whole seconds. A script that the test drives can report the system time many times
@@ -260,15 +285,7 @@ class ExternalKubelets(KindHook):
             )
         timeout = format_duration(monitor.get_timeout(node))
         if not monitor.has_had_lease(name):
-            alternative = (
-                "or report a new lastHeartbeatTime as often"
-                if monitor.counts_status_reports
-                else "because kube32 counts no status report as a heartbeat; to count those, use --profile kubernetes"
-            )
-            return (
-                f"node {name} failed and has no Lease; its kubelet must create the Lease {name} in namespace "
-                f"{LEASE_NAMESPACE} and renew it more often than every {timeout}, {alternative}"
-            )
+            return self._explain_missing_lease(node, timeout, counts_status_reports=monitor.counts_status_reports)
         if self._repeats_renew_time.get(name):
             return (
                 f"node {name} failed because the spec.renewTime of its Lease did not change for {timeout}; a write "
@@ -276,7 +293,30 @@ class ExternalKubelets(KindHook):
             )
         if self.blocking_call:
             return f"node {name} failed because its Lease was not renewed for {timeout}; {self.blocking_call}"
-        return _FAILURE_HINTS.get(self._clock.mode, "").format(name=name, timeout=timeout)
+        return _FAILURE_HINTS[self._clock.mode].format(name=name, timeout=timeout) if self._clock.is_lockstep else ""
+
+    def _explain_missing_lease(self, node: JsonObject, timeout: str, *, counts_status_reports: bool) -> str:
+        name = get_name(node)
+        renew = (
+            f"must create the Lease {name} in namespace {LEASE_NAMESPACE} and renew it more often than every {timeout}"
+        )
+        simulate = (
+            f"set its annotation {RUNS_AS} to a node type such as esp32-c3, or to {{}} to keep the resources in its "
+            "status"
+        )
+        if has_never_had_status(node):
+            return (
+                f"node {name} failed and has no Lease, because no kubelet has reported for it; to simulate one, "
+                f"{simulate}; your own kubelet {renew}"
+            )
+        alternative = (
+            "or report a new lastHeartbeatTime as often"
+            if counts_status_reports
+            else "because kube32 counts no status report as a heartbeat; to count those, use --profile kubernetes"
+        )
+        hint = f"node {name} failed and has no Lease; its kubelet {renew}, {alternative}"
+        # A Ready condition that the Node was created with may come from a script or from a hand-written manifest.
+        return hint if name in self._reporting_nodes else f"{hint}; if the node has no kubelet, {simulate}"
 
     def list_live_nodes(self) -> list[str]:
         """Return the names of the nodes whose external kubelets count as alive. Only a ticking clock has any."""

@@ -33,6 +33,7 @@ from kube32_sim.storage.objects import Event
 
 COMPONENT = "node-controller"
 REASON_STATUS_UNKNOWN = "NodeStatusUnknown"
+_NEVER_POSTED = "Kubelet never posted node status."
 REASON_NEVER_UPDATED = "NodeStatusNeverUpdated"
 STALL_THRESHOLD = 5.0
 """If a check is late by two intervals plus this many seconds, the controller stalled (for example, the host slept)."""
@@ -136,6 +137,12 @@ def is_self_reported(node: JsonObject) -> bool:
     return not (condition.get("status") == "Unknown" and has_controller_reason)
 
 
+def has_never_had_status(node: JsonObject) -> bool:
+    """Return whether nobody but this controller has given a node a Ready condition."""
+    condition = find_condition(node, "Ready")
+    return not condition or condition.get("message") == _NEVER_POSTED
+
+
 def _build_conditions_update(node: JsonObject, conditions: Sequence[JsonObject], cause: Cause) -> Update:
     status = {**(node.get("status") or {}), "conditions": list(conditions)}
     return Update(NODES, "", {**node, "status": status}, "status", cause)
@@ -166,7 +173,7 @@ def build_unknown_status_update(
     unknown["lastTransitionTime"] = format_rfc3339(now)
     conditions = [old | unknown if old.get("type") in affected else old for old in get_conditions(node)]
     if not find_condition(node, "Ready"):
-        missing = {**unknown, **(missing_fields or {}), "message": "Kubelet never posted node status."}
+        missing = {**unknown, **(missing_fields or {}), "message": _NEVER_POSTED}
         present = {condition.get("type") for condition in conditions}
         conditions += [{"type": kind, **missing} for kind in affected if kind not in present]
     when = f" at {format_rfc3339(expired)}" if expired > 0 else ""

@@ -11,7 +11,7 @@ from functools import cached_property
 from math import ceil, inf
 from typing import Protocol, TypeVar
 
-from kube32_controllers.common.node_monitor import NodeMonitorBase, is_marked_unknown
+from kube32_controllers.common.node_monitor import NodeMonitorBase, is_marked_unknown, is_self_reported
 from kube32_controllers.kube32.eviction import compute_eviction_time
 from kube32_controllers.kube32.node_lifecycle import NodeLifecycleController
 from kube32_controllers.upstream.job.controller import UpstreamJobController
@@ -103,7 +103,7 @@ class Forecast:
 
     def explain_failures(self, nodes: Iterable[JsonObject]) -> list[str]:
         """Return hints for the first nodes that have failed because their external kubelets sent no heartbeat."""
-        failed = (node for node in nodes if is_marked_unknown(node) and self._get_expiry(node) <= self._now)
+        failed = (node for node in nodes if not is_self_reported(node) and self._get_expiry(node) <= self._now)
         return list(filter(None, map(self._external_kubelets.explain_failure, failed)))[:MAX_HINTS]
 
     def iter_node_forecasts(self) -> Iterator[JsonObject | None]:

@@ -1,5 +1,9 @@
 """Test what the author of a kubelet that never creates a Lease is told."""
 
+import pytest
+
+from kube32_sim.apis.core.node_state import is_node_ready
+from kube32_sim.apis.sim.annotations import RUNS_AS
 from kube32_sim.client import NODES
 from kube32_sim.cluster.cluster import Cluster
 from tests.support.explanations import explain
@@ -27,3 +31,25 @@ async def test_failure_is_logged_once_although_the_node_keeps_reporting(caplog) 
     (line,) = caplog.messages
     assert "kube-node-lease" in line
     assert "--profile kubernetes" in line
+
+
+@pytest.mark.parametrize("profile", ["kube32", "kubernetes"])
+def test_node_that_nobody_runs_is_cured_by_the_advised_annotation(profile: str) -> None:
+    with Cluster(profile=profile, clock="virtual", nodes=0) as cluster:
+        cluster.client.create(NODES, "", {"metadata": {"name": "pi"}, "status": {"capacity": {"memory": "2Gi"}}})
+        cluster.advance("2m")
+        (note,) = explain(cluster, "Node", "pi")["notes"]
+        assert f"{RUNS_AS} to a node type such as esp32-c3, or to {{}}" in note
+        assert "--profile" not in note
+        cluster.client.patch(NODES, "", "pi", {"metadata": {"annotations": {RUNS_AS: "{}"}}})
+        cluster.advance("2m")
+        assert is_node_ready(cluster.get("node/pi"))
+
+
+def test_node_that_was_created_ready_gets_the_annotation_advised_until_it_reports(fleet: Cluster) -> None:
+    for name in ("manifest", "script"):
+        fleet.client.create(NODES, "", node(name, conditions=READY))
+    fleet.client.patch(NODES, "", "script", {"status": {"conditions": READY}}, subresource="status")
+    fleet.advance("1m")
+    assert RUNS_AS in explain(fleet, "Node", "manifest")["notes"][0]
+    assert RUNS_AS not in explain(fleet, "Node", "script")["notes"][0]
