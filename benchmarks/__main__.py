@@ -69,6 +69,7 @@ BENCHMARKS: dict[str, Benchmark] = {
     "month": clock.measure_idle_month,
     "month-blocked": clock.measure_blocked_months,
     "failure": clock.measure_node_failure,
+    "default-clock": clock.measure_default_clock,
     "reactions": reactions.measure_reactions,
     "shared-clock": shared_clock.measure_shared_clock,
     "scripts": scripts.measure_scripts,

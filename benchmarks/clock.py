@@ -1,22 +1,30 @@
-"""Benchmark the virtual clock with idle months and a node failure."""
+"""Benchmark the virtual clock with idle months and a node failure, and the default clock against the real one."""
 
 from __future__ import annotations
 
 import json
 import time
+from collections.abc import Awaitable, Callable
 from contextlib import AsyncExitStack
+from statistics import median
 
 import aiohttp
 
-from benchmarks.bodies import encode_create_request
-from benchmarks.load import encode_request, send_request
-from benchmarks.measurement import Bench, Measurement
+from benchmarks.bodies import (
+    CONFIG_MAPS,
+    PODS,
+    build_config_map,
+    build_renewal_source,
+    encode_create_request,
+    generate_node_requests,
+)
+from benchmarks.load import LoadResult, connect, drive, encode_request, send_request
+from benchmarks.measurement import NO_KUBELET_OPTIONS, Bench, Measurement, measure_cost
 from benchmarks.processes import Process
 
 ADVANCE = "/apis/sim.kube32.io/v1alpha1/clocks/cluster/advance"
 NODES = "/api/v1/nodes"
 DEPLOYMENTS = "/apis/apps/v1/namespaces/default/deployments"
-PODS = "/api/v1/namespaces/default/pods"
 QUOTAS = "/api/v1/namespaces/default/resourcequotas"
 MONTH = 30 * 24 * 3600
 NODE_OPTIONS = {"kube32": ("--board", "esp32-s3"), "kubernetes": ("--profile", "kubernetes")}
@@ -122,3 +130,38 @@ async def measure_node_failure(bench: Bench) -> list[Measurement]:
     title = "node failure to pod eviction, 10 boards"
     note = f"median of {len(times)}: {sorted(times)[len(times) // 2]:.2f} s"
     return [Measurement("failure", title, min(times), "s", 1.0, note=note)]
+
+
+async def measure_default_clock(bench: Bench) -> list[Measurement]:
+    """Compare the CPU time of writes on the default clock, which nobody advances, with that on the real clock."""
+    count = bench.scale_count(320)
+    connections = 8
+    nodes = [f"node-{number:04}" for number in range(count)]
+    lease_versions: dict[int, dict[str, str]] = {}  # by the server's port
+
+    async def create(port: int, run: int) -> LoadResult:
+        maps = (build_config_map(f"map-{run}-{number}") for number in range(count))
+        return await drive(port, [encode_create_request(CONFIG_MAPS, each) for each in maps], connections)
+
+    async def renew(port: int, run: int) -> LoadResult:
+        versions = lease_versions.setdefault(port, {})
+        shares = [nodes[index::connections] for index in range(connections)]
+        sources = [build_renewal_source(versions, share, range(run, run + 1)) for share in shares]
+        return await (await connect(port, sources)).run()
+
+    async def compare(name: str, title: str, work: Callable[[int, int], Awaitable[LoadResult]]) -> Measurement:
+        """Return the median ratio of many short pairs of runs, in which the servers take turns to go first."""
+        ratios = []
+        for run in range(25 * bench.runs):
+            order = (default, real) if run % 2 else (real, default)
+            costs = {server.port: await measure_cost(server, work(server.port, run)) for server in order}
+            ratios.append(costs[default.port].cpu / costs[real.port].cpu)
+        return Measurement(name, f"{title}: CPU on the default clock / on the real one", median(ratios), "x", 1.05)
+
+    async with bench.run_server() as default, bench.run_server(*NO_KUBELET_OPTIONS, "--clock=real") as real:
+        for server in (default, real):
+            await drive(server.port, generate_node_requests(count), connections)
+        return [
+            await compare("default-clock-create", "create ConfigMap", create),
+            await compare("default-clock-lease", "renew a node's Lease", renew),
+        ]

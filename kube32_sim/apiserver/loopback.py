@@ -15,8 +15,8 @@ from typing import Any
 import orjson
 
 from kube32_sim.apimachinery import errors, group_resources
+from kube32_sim.apimachinery.clock.base import get_tracking_clock
 from kube32_sim.apimachinery.clock.timestamps import format_rfc3339
-from kube32_sim.apimachinery.clock.virtual import is_tracked_by_virtual_clock
 from kube32_sim.apimachinery.field_selectors import compile_field_selector
 from kube32_sim.apimachinery.options import parse_delete_options, parse_resource_version
 from kube32_sim.apimachinery.resources import ResourceType
@@ -191,7 +191,7 @@ class LocalClient(EventClient, HeartbeatClient):
         if (
             clock.deferred_writes
             and resource_type.group_resource == group_resources.EVENTS
-            and not is_tracked_by_virtual_clock()
+            and get_tracking_clock() is not clock
         ):
             await clock.wait_until_idle()
         await self._registry.ensure_fresh(resource_type)

@@ -56,8 +56,8 @@ def format_banner(options: ServeOptions, node_types: list[str], url: str, port: 
             f"Simulated nodes ignore --not-ready-timeout, because their Lease of {lease}s takes precedence. "
             "To change that, set --node-lease-duration-seconds."
         )
-    if options.clock != "real":
-        lines.append(f"The clock is {options.clock}. To advance it, run:  {get_sim_command()} clock advance 10s")
+    if options.clock_mode != "real":
+        lines.append(f"The clock is {options.clock_mode}. To advance it, run:  {get_sim_command()} clock advance 10s")
     return lines
 
 

@@ -74,7 +74,7 @@ def build_components(
         runtime=runtime,
         executor=ContainerExecutor(runtime),
         external_kubelets=external_kubelets,
-        clients=ClientActivity(deps.store),
+        clients=ClientActivity(deps.store, is_dormant=not deps.clock.is_lockstep),
         lease_watches=LeaseWatches(deps.store, deps.clock),
         faults=faults,
         missing_logs=MissingLogs(registry, options.election, callbacks.is_leader),

@@ -5,11 +5,12 @@ from __future__ import annotations
 import logging
 import ssl
 from collections.abc import Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from functools import partial
 
 from kube32_sim.apimachinery.clock import process
 from kube32_sim.apimachinery.clock.base import Clock
+from kube32_sim.apimachinery.clock.host import HostClock
 from kube32_sim.apimachinery.clock.real import RealClock
 from kube32_sim.apimachinery.clock.ticking import TickingClock
 from kube32_sim.apimachinery.clock.timestamps import parse_time, round_to_micros
@@ -84,19 +85,22 @@ class _StoreCloser:
 
 
 def _build_clock(options: ServeOptions, start: float | None = None) -> Clock:
-    """Create a clock that starts at `--start-time`, or else at `start`. An existing store then sets its own time."""
-    if options.clock == "real":
+    """Create a clock that starts at `start`, or else at `--start-time`. An existing store then sets its own time."""
+    if options.clock_mode == "real":
         return RealClock()
-    if options.start_time not in (None, "now"):
+    has_start_time = options.start_time not in (None, "now")
+    if start is None and has_start_time:
         start = parse_time(str(options.start_time))
-    if options.clock == "ticking":
+    if options.clock is None and options.clock_speed == 1 and not has_start_time:
+        return HostClock(start)
+    if options.clock_mode == "ticking":
         return TickingClock(start, options.clock_speed)
     if options.clock == "shared":
         from kube32_sim.apimachinery.clock.shared import SharedClock  # Only a project with that setting loads this.
 
         assert process.installed is not None
         return SharedClock(process.installed, start)
-    if options.start_time == "now":
+    if start is None and options.start_time == "now":
         start = RealClock().now() // 1  # Keep timers on whole seconds, as with the default start time.
     return VirtualClock() if start is None else VirtualClock(start)
 
@@ -138,7 +142,7 @@ async def copy_dependencies(
     await template_store.wait_until_writable()
 
     # Nothing suspends from here until the logs are exported, so the time, the objects and the logs agree.
-    clock = _build_clock(replace(options, start_time=None), round_to_micros(template_clock.now()))
+    clock = _build_clock(options, round_to_micros(template_clock.now()))
     table = build_builtin_table()
     assert isinstance(template_store, MemoryStore)  # Every backend subclasses MemoryStore.
     store = ClonedStore(template_store, table, clock, omit_private=is_credential)
@@ -157,7 +161,7 @@ async def copy_dependencies(
 
 
 def _build_id_generator(options: ServeOptions, store: Store) -> IdGenerator:
-    seed = 0 if options.clock != "real" and options.seed is None else options.seed
+    seed = 0 if options.clock not in (None, "real") and options.seed is None else options.seed
     # The revision keeps a restarted cluster from generating the same names and UIDs again.
     return IdGenerator(seed, get_last_revision(store))
 

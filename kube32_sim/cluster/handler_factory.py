@@ -115,9 +115,9 @@ def build_handlers(
 
 def _list_clock_middleware(options: ServeOptions, simulation: SimulationParts) -> list[Middleware]:
     """Return the middleware that lets clients follow a simulated clock. It must also see the delays of API faults."""
-    if options.clock == "ticking":
+    if options.clock_mode == "ticking":
         return [simulation.clients.wrap, simulation.lease_watches.wrap]
-    return [simulation.lease_watches.wrap] if options.clock != "real" else []
+    return [simulation.lease_watches.wrap] if options.clock_mode != "real" else []
 
 
 def _list_middleware(profile: Profile, backend: ApiBackend, faults: FaultMiddleware) -> list[Middleware]:

@@ -212,18 +212,18 @@ class ServeOptions(OptionSet):
         section=Section.SIMULATION,
         common=True,
     ).field()
-    clock: str = Option(
+    clock: str | None = Option(
         Choice(get_args(ClockMode), "MODE"),
         help="Clock mode: real, virtual or ticking. A virtual clock moves only when it is advanced, for example by "
         "`clock advance`. A ticking clock moves by itself and can also be advanced. In pytest's settings, shared puts "
         "the test process on the cluster's clock.",
-        default="real",
+        default_text="ticking, and never behind the host's date; real with etcd",
         section=Section.SIMULATION,
         common=True,
     ).field()
     clock_speed: float = Option(
         PositiveNumber(maximum=1_000_000),
-        help="Simulated seconds per real second. Requires --clock ticking.",
+        help="Simulated seconds per real second. Requires a ticking clock.",
         default=1.0,
         section=Section.SIMULATION,
     ).field()
@@ -243,7 +243,7 @@ class ServeOptions(OptionSet):
     seed: int | None = Option(
         Integer(),
         help="Seed that makes generated names and UIDs reproducible.",
-        default_text="random with the real clock, otherwise 0",
+        default_text="0 if --clock selects a simulated clock, otherwise random",
         section=Section.SIMULATION,
     ).field()
     faults: Path | None = Option(
@@ -470,6 +470,11 @@ class ServeOptions(OptionSet):
         return choose_profile(self.profile, "kubernetes" if self.scheduler_config else self.scheduler_profile)
 
     @property
+    def clock_mode(self) -> str:
+        """The clock that `clock` selects, or else the default for the store."""
+        return self.clock or ("real" if self.store_config.kind == "etcd" else "ticking")
+
+    @property
     def heartbeat(self) -> HeartbeatConfig:
         """The heartbeat timing. An unset Lease duration or renewal interval is derived from the other."""
         lease = self.node_lease_duration_seconds
@@ -590,7 +595,7 @@ class OptionKeywords(TypedDict, total=False):
     profile: ProfileName | None
     firmware: FirmwareName | None
     strict: bool
-    clock: ClockMode
+    clock: ClockMode | None
     clock_speed: float
     reaction_time: DurationLike
     start_time: str | datetime | None
@@ -685,9 +690,9 @@ def _check_clock(options: ServeOptions) -> None:
                 f"--clock shared works only in a pytest run whose settings have `{process.SETTING}`, because Python "
                 "must be patched before any test is imported; add that setting, or use --clock ticking"
             )
-    if options.clock_speed != 1 and options.clock != "ticking":
-        raise OptionError(f"--clock-speed requires --clock ticking, not {options.clock}")
-    if options.start_time is not None and options.clock == "real":
+    if options.clock_speed != 1 and options.clock_mode != "ticking":
+        raise OptionError(f"--clock-speed requires --clock ticking, not {options.clock_mode}")
+    if options.start_time is not None and options.clock_mode == "real":
         raise OptionError("--start-time requires --clock virtual or --clock ticking, not real")
 
 
@@ -704,7 +709,7 @@ def _check_replica_options(options: ServeOptions) -> None:
         if options.leader_election_enabled:
             raise OptionError(f"--leader-elect requires --store etcd://HOST:PORT, not {options.store}")
         return
-    if options.clock != "real":
+    if options.clock_mode != "real":
         raise OptionError(f"--clock {options.clock} cannot be used with etcd; use --store memory or sqlite:PATH")
     if options.seed is not None:
         raise OptionError("--seed cannot be used with etcd: all replicas would generate the same names and UIDs")

@@ -78,8 +78,9 @@ def normalize_virtual(output: str) -> str:
 
 
 def normalize_real(output: str) -> str:
-    """Mask the output that varies on a real clock, which also includes ages and generated names."""
-    output = re.sub(r"(?<!-)\b(\d+[smh])+\b", "<age>", normalize_virtual(output))
+    """Mask the output that varies on a running clock, which also includes times, ages and generated names."""
+    output = re.sub(r"\d{4}-\d\d-\d\dT[\d:.]+Z", "<time>", normalize_virtual(output))
+    output = re.sub(r"(?<!-)\b(\d+[smh])+\b", "<age>", output)
     return re.sub(r"(-[0-9a-z]{8,10})?-([bcdfghjklmnpqrstvwxz2456789]{5}|[0-9a-f]{5})\b", "-<generated>", output)
 
 

@@ -6,6 +6,7 @@ Each clock has a module, and `base.py` has their interface:
 - `virtual.py` moves only when it is advanced. It fires its timers (`timers.py`) in order, and after each one it waits
   until all tasks are idle (`activity.py`). A run therefore has the same result every time.
 - `ticking.py` is a virtual clock that also moves by itself, except while the process is suspended (`uptime.py`).
+- `host.py` is the default: a ticking clock that keeps up with the host's date.
 - `shared.py` is a virtual clock that the whole test process runs on, through the interface in `process.py`.
 
 A long advance is fast because it skips heartbeats and other routine work that nobody would see, and makes only the

@@ -27,7 +27,7 @@ class ClockNotVirtualError(Exception):
     """An attempt was made to advance a real clock."""
 
     def __init__(self) -> None:
-        super().__init__("the clock is real; only a virtual clock can be advanced")
+        super().__init__("the real clock cannot be advanced; only a ticking or virtual clock can, and not with etcd")
 
 
 class _TaskActivity:
@@ -49,6 +49,12 @@ def get_tracking_clock() -> Clock | None:
     return None if activity is None else activity.clock
 
 
+def is_tracked_in_lockstep() -> bool:
+    """Return whether the current task belongs to a clock that waits for it, and on which its work takes no time."""
+    clock = get_tracking_clock()
+    return clock is not None and clock.is_lockstep
+
+
 class ClockPauses(Protocol):
     """Interrupts an advance, so that programs outside the simulator can keep up with it."""
 
@@ -65,10 +71,12 @@ class Clock(ABC):
     Once a task or timer has crashed, `settle`, `advance` and `step` raise `BackgroundTaskError`.
 
     Attributes:
+        is_lockstep: Timers and requests wait for the running work, which therefore seems to take no time.
         is_observed: If set, returns whether someone would notice if the clock skipped a periodic timer.
     """
 
     mode: str
+    is_lockstep = False
     speed = 1.0  # simulated seconds per real second
 
     def __init__(self) -> None:

@@ -14,7 +14,7 @@ from collections.abc import Awaitable, Callable
 from contextlib import AbstractAsyncContextManager
 from functools import partial
 
-from kube32_sim.apimachinery.clock.base import Clock, ClockPauses, get_tracking_clock
+from kube32_sim.apimachinery.clock.base import Clock, ClockPauses
 from kube32_sim.apimachinery.clock.timers import (
     Callback,
     PeriodicTimer,
@@ -36,11 +36,6 @@ EPOCH = 1_767_225_600.0  # 2026-01-01T00:00:00Z, the default start of a virtual 
 WAKEUPS_PER_YIELD = 64  # yield periodically, so that a long advance does not starve the event loop
 
 
-def is_tracked_by_virtual_clock() -> bool:
-    """Return whether the current task, or one of its ancestors, was started with a virtual clock's `spawn`."""
-    return isinstance(get_tracking_clock(), VirtualClock)
-
-
 def compute_advance_end(start: float, seconds: float) -> float:
     """Return the Unix time at which an advance would end, or raise ValueError if the duration is invalid."""
     if not 0 <= seconds < math.inf:
@@ -57,6 +52,7 @@ class VirtualClock(Clock):
     """A deterministic clock that moves only when it is advanced."""
 
     mode = "Virtual"
+    is_lockstep = True
     speed = 0.0
     _burst_seconds = 0.0  # how far apart the timers of a burst may be
 

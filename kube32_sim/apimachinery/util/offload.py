@@ -17,7 +17,7 @@ from functools import wraps
 from typing import Any, ParamSpec, TypeVar
 from weakref import WeakValueDictionary
 
-from kube32_sim.apimachinery.clock.virtual import is_tracked_by_virtual_clock
+from kube32_sim.apimachinery.clock.base import is_tracked_in_lockstep
 from kube32_sim.apimachinery.util.metrics import stopwatch
 
 P = ParamSpec("P")
@@ -62,18 +62,18 @@ async def run_step(step: Callable[..., T], *args: Any, size: int = 0) -> T:
         pass
     finally:
         _CURRENT_STEP.reset(token)
-    if is_tracked_by_virtual_clock():
+    if is_tracked_in_lockstep():
         return step(*args)
     async with _RESTART_SLOTS.setdefault(asyncio.get_running_loop(), asyncio.Semaphore(MAX_RESTARTED_STEPS)):
         return await offload(step, *args)
 
 
 async def offload(step: Callable[..., T], *args: Any) -> T:
-    """Return `step(*args)`, computed in a worker thread unless a virtual clock tracks the calling task.
+    """Return `step(*args)`, computed in a worker thread unless a clock in lockstep tracks the calling task.
 
     If the caller is cancelled, the step stops at its next call to `report_work`.
     """
-    if is_tracked_by_virtual_clock():
+    if is_tracked_in_lockstep():
         return step(*args)
     loop = asyncio.get_running_loop()
     context = copy_context()

@@ -28,7 +28,7 @@ class IdleWaiter:
         After one request has given up, later ones do not wait until the simulator has been idle again.
         """
         counter = self._clock.task_counter
-        if not counter.is_busy:
+        if not self._clock.is_lockstep or not counter.is_busy:
             return True
         if self._abandoned_period == counter.times_idle:
             return False

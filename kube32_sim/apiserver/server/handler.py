@@ -211,8 +211,8 @@ class ApiHandler:
         # Operators keep watches open throughout a test, and most of those cannot see a deferred write. That
         # includes watches of Leases, because the clock does not put off the renewals that they select.
         is_blind = endpoint.verb == "watch" and target.resource_type.group_resource not in (NODES, EVENTS)
-        if self._registry.clock.mode != "Real" and not is_advance and not is_blind:
-            handler = partial(self._handle_without_deferring, handler)
+        if not is_advance and not is_blind:
+            handler = partial(self._forbid_deferring, handler)
         if self._filter is not None:
             handler = partial(self._filter.handle, handler)
         for wrap in reversed(self._middleware):
@@ -327,6 +327,15 @@ class ApiHandler:
                 if info.kind != "resource":  # kubectl hides the message of a failed discovery, but prints warnings.
                     error.headers = (build_warning_header(denial),)
                 raise error
+
+    def _forbid_deferring(
+        self, handler: HandlerFunc, context: RequestContext, accept: str
+    ) -> Awaitable[web.StreamResponse]:
+        # Until a clock runs in lockstep, it puts off no writes. A watch may still be open when that changes.
+        may_see_deferral = self._registry.clock.is_lockstep or context.info.verb == "watch"
+        return (
+            self._handle_without_deferring(handler, context, accept) if may_see_deferral else handler(context, accept)
+        )
 
     async def _handle_without_deferring(
         self, handler: HandlerFunc, context: RequestContext, accept: str

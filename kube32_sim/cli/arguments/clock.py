@@ -18,7 +18,7 @@ def add_parser(commands: Commands) -> None:
         "clock",
         "Show or advance the clock of a running simulator",
         usage="ACTION [OPTION]...",
-        details=["The real clock, which is the default of `serve --clock`, cannot be advanced."],
+        details=["A skip cannot be undone. A server with `--clock real` or on etcd cannot skip time."],
         examples={"Show the current time": "show", "Skip five minutes": "advance 5m"},
     )
     actions = add_action_subparsers(parser)

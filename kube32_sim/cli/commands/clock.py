@@ -34,12 +34,23 @@ def run(parsed: argparse.Namespace) -> int:
     call = _get_clock if parsed.action == "show" else _build_advance_call(parsed.duration)
     obj = call_server(access, call, lambda error: _explain_error(access.server, error), timeout=None)
     write_stdout(_render(obj, parsed.output))
+    if parsed.action == "advance" and is_stderr_tty():
+        _explain_lead(parse_time(obj["status"]["now"]))
     return 0
+
+
+def _explain_lead(cluster_time: float) -> None:
+    """Say how far a cluster is ahead of this host, because kubectl computes some ages from the host's date."""
+    if (lead := round(cluster_time - RealClock().now())) > 0:
+        print_stderr(
+            f"kube32-sim: the cluster is now {format_duration(lead)} ahead of this host, so `kubectl describe` and "
+            "`kubectl events` will show some ages as <invalid>"
+        )
 
 
 def _explain_error(server: str, error: ApiError) -> str:
     if error.code == 409:
-        return f"cannot advance the real clock of {server}; start the simulator with `serve --clock virtual` or ticking"
+        return f"cannot advance the real clock of {server}; start the simulator without `--clock real`, and not on etcd"
     if error.code == 404:
         return f"{server} does not serve the Clock API: it is not kube32-sim, or its version is too old"
     return ""

@@ -69,6 +69,7 @@ def build_options(flags: Flags) -> ServeOptions:
         enabled.append("ServiceAccount")
     options = ServeOptions(
         profile="kubernetes",
+        clock="real",
         controllers=flags.take("simulated-controllers", "none"),
         nodes=flags.take("simulated-nodes", "0"),
         host=host,

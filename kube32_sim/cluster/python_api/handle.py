@@ -212,7 +212,7 @@ class BlockingCluster:
 
     def __repr__(self) -> str:
         closed = ", closed" if self._closed else ""
-        return f"<cluster at {self.url}, {self.options.clock} clock{closed}>"
+        return f"<cluster at {self.url}, {self.options.clock_mode} clock{closed}>"
 
     if not TYPE_CHECKING:  # Type checkers would accept every attribute.
 
@@ -305,7 +305,7 @@ class BlockingCluster:
     def _get_process_clock(self, method: str) -> ProcessClock:
         if process.installed is None or self.options.clock != "shared":
             raise UsageValueError(
-                f"{method}() needs the shared clock, but this cluster's is {self.options.clock}; put "
+                f"{method}() needs the shared clock, but this cluster's is {self.options.clock_mode}; put "
                 f"`{process.SETTING}` in pytest's settings, and choose no other clock in a marker"
             )
         return process.installed

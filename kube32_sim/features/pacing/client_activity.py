@@ -113,7 +113,9 @@ class ClientActivity:
         revisions: The revision of each subject's last change, or 0.
     """
 
-    def __init__(self, store: Store) -> None:
+    def __init__(self, store: Store, *, is_dormant: bool = False) -> None:
+        """Create the middleware. While it `is_dormant`, until the first advance or wait, it records only streams."""
+        self._is_dormant = is_dormant
         self.last_activity = -inf
         self.in_progress = 0
         self.last_writer = ""
@@ -130,6 +132,9 @@ class ClientActivity:
     def record_polls(self) -> Iterator[None]:
         """Take the reads in the block for polls. The test is blocked meanwhile, so they are not its own."""
         self.blocked_calls += 1
+        self._is_dormant = False
+        if self.streams or self.polls:
+            self._subscribe()
         try:
             yield
         finally:
@@ -149,7 +154,17 @@ class ClientActivity:
         return poll.revision < self.revisions[poll.subject]
 
     def wrap(self, handler: HandlerFunc, endpoint: Endpoint, target: RequestTarget) -> HandlerFunc:
-        return partial(self._handle, handler)
+        if endpoint.verb == "watch" or endpoint.subresource in ("attach", "exec", "log"):
+            return partial(self._handle, handler)
+        return lambda context, accept: (
+            handler(context, accept) if self._is_dormant else self._handle(handler, context, accept)
+        )
+
+    def _subscribe(self) -> None:
+        """Begin to follow the store. This is put off so that a cluster without watchers and pollers pays nothing."""
+        if not self._is_subscribed and not self._is_dormant:
+            self._is_subscribed = True
+            self._store.subscribe(self._note_change)
 
     async def _handle(self, handler: HandlerFunc, context: RequestContext, accept: str) -> web.StreamResponse:
         info = context.info
@@ -162,10 +177,8 @@ class ClientActivity:
         is_stream = info.verb == "watch" or is_session or is_followed
         if await is_kubelet_work(self._store, context):
             return await handler(context, accept)
-        # Subscribe only now, so that a cluster without watchers and pollers pays nothing.
-        if not self._is_subscribed and (is_stream or self.blocked_calls):
-            self._is_subscribed = True
-            self._store.subscribe(self._note_change)
+        if is_stream or self.blocked_calls:
+            self._subscribe()
         return await (self._handle_stream if is_stream else self._handle_read)(handler, context, accept)
 
     async def _handle_write(self, handler: HandlerFunc, context: RequestContext, accept: str) -> web.StreamResponse:

@@ -91,7 +91,7 @@ class SqliteStore(MemoryStore):
         elif state["time"] > clock.now() + _MAX_CLOCK_SKEW:
             log.warning(
                 "the time in %s is %s, but the system time is %s: object ages and pod run times do not advance until "
-                "the system time catches up; use --clock virtual to resume from the stored time",
+                "the system time catches up; omit --clock real to resume from the stored time",
                 file.path,
                 format_rfc3339(state["time"]),
                 clock.now_rfc3339(),

@@ -18,11 +18,12 @@ from pathlib import Path
 import pytest
 import yaml
 
+from kube32_sim import Cluster
 from kube32_sim.cli.arguments import build_parser
 from kube32_sim.options import ServeOptions
 from tests.support.commands import CommandResult, RunCommand
 from tests.support.objects import restarting_pod
-from tests.support.servers import Server, command_environment, running_server
+from tests.support.servers import Server, command_environment, killable_server, running_server
 from tests.support.waiting import WAIT_TIMEOUT, until
 
 CLOCK = "/apis/sim.kube32.io/v1alpha1/clocks/cluster"
@@ -102,15 +103,37 @@ def test_kubeconfig_comes_from_flag_environment_or_default_path(
     assert clock("show", "--kubeconfig", str(virtual_server.kubeconfig)).exit_code == 0
 
 
-def test_real_clock_can_be_shown_but_not_advanced(full_server: Server, clock: RunCommand) -> None:
-    result = clock("show", "--server", full_server.url)
-    assert result.exit_code == 0
-    assert result.stdout.startswith("real clock, 20")
-    result = clock("advance", "1s", "--server", full_server.url)
+def test_real_clock_can_be_shown_but_not_advanced(clock: RunCommand) -> None:
+    with Cluster(clock="real", nodes=0) as cluster:
+        shown = clock("show", "--server", cluster.url)
+        result = clock("advance", "1s", "--server", cluster.url)
+    assert shown.exit_code == 0
+    assert shown.stdout.startswith("real clock, 20")
     assert result.exit_code == 1
     assert result.stdout == ""
     (line,) = result.stderr.splitlines()
-    assert line.startswith(f"kube32-sim: cannot advance the real clock of {full_server.url}")
+    assert line.startswith(f"kube32-sim: cannot advance the real clock of {cluster.url}")
+
+
+@pytest.mark.parametrize("is_terminal", [True, False])
+def test_advance_explains_the_lead_only_on_a_terminal(
+    clock: RunCommand, monkeypatch: pytest.MonkeyPatch, is_terminal: bool
+) -> None:
+    monkeypatch.setattr("kube32_sim.cli.commands.clock.is_stderr_tty", lambda: is_terminal)
+    with Cluster(nodes=0) as cluster:
+        result = clock("advance", "6m", "--server", cluster.url)
+    assert result.stdout.startswith("ticking clock, 20")
+    assert ("ahead of this host" in result.stderr) == is_terminal
+    assert ("<invalid>" in result.stderr) == is_terminal
+
+
+@pytest.mark.slow
+def test_skip_of_the_default_clock_survives_a_kill(clock: RunCommand, tmp_path: Path) -> None:
+    store = f"--store=sqlite:{tmp_path / 'state'}"
+    with killable_server(tmp_path, store, "--nodes=0") as server:
+        skipped_to = json.loads(clock("advance", "24h", "-o", "json", "--server", server.url).stdout)["status"]["now"]
+    with running_server(tmp_path, store) as server:
+        assert json.loads(clock("show", "-o", "json", "--server", server.url).stdout)["status"]["now"] >= skipped_to
 
 
 def test_request_failure_names_the_server(clock: RunCommand, bare_server: Server, virtual_server: Server) -> None:

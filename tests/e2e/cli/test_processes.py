@@ -31,7 +31,8 @@ def test_serve_exits_cleanly_on_signal(tmp_path: Path, signum: signal.Signals) -
         rest = stdout.read()
         assert process.wait(timeout=WAIT_TIMEOUT) == 0
     assert first.startswith("kube32-sim is serving on http://127.0.0.1:")
-    kubectl_hint, ui_hint, profile = rest.splitlines()
+    kubectl_hint, ui_hint, profile, clock_hint = rest.splitlines()
+    assert clock_hint.startswith("The clock is ticking")
     assert profile.startswith("Profile: kube32")
     assert profile.endswith("as nodes, by type: 1 generic, 1 cardputer")
     assert kubectl_hint == f"kubectl: export KUBECONFIG={kubeconfig} && kubectl get nodes"

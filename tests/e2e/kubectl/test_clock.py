@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager
 from pathlib import Path
 
 import pytest
 
+from kube32_sim import Cluster
 from tests.support.kubectl import Kubectl
 from tests.support.servers import Server
 
@@ -36,6 +37,13 @@ def test_virtual_clock_can_be_read_and_advanced(
         ]
 
 
+@pytest.fixture
+def kubectl(tmp_path: Path) -> Iterator[Kubectl]:
+    """Return a kubectl for a cluster on the real clock."""
+    with Cluster(clock="real", nodes=0, kubeconfig=tmp_path / "kubeconfig"):
+        yield Kubectl(tmp_path / "kubeconfig", tmp_path)
+
+
 @pytest.mark.slow
 def test_real_clock_is_read_only(kubectl: Kubectl) -> None:
     assert kubectl("get", "clock/cluster", "--no-headers").split()[:2] == ["cluster", "Real"]
@@ -45,5 +53,5 @@ def test_real_clock_is_read_only(kubectl: Kubectl) -> None:
     served = kubectl("api-resources", "--api-group", "sim.kube32.io", "--no-headers").splitlines()
     assert ["clocks", "sim.kube32.io/v1alpha1", "false", "Clock"] in [line.split() for line in served]
     error = kubectl.fails("create", "--raw", ADVANCE, "-f", "-", stdin=json.dumps(BODY))
-    assert "the clock is real; only a virtual clock" in error
+    assert "the real clock cannot be advanced" in error
     assert "MethodNotAllowed" in kubectl.fails("delete", "clock", "cluster")

@@ -12,11 +12,13 @@ from typing import Any
 import pytest
 import pytest_asyncio
 
+from kube32_sim.apimachinery.clock.real import RealClock
 from kube32_sim.apimachinery.clock.timestamps import parse_time
 from kube32_sim.apimachinery.clock.virtual import EPOCH
 from kube32_sim.apiserver.endpoints.openapi import handler
 from kube32_sim.client import CLOCKS, LEASES, PODS
 from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.options.serve import ClockMode
 from tests.support.loop_time import skip_time
 from tests.support.objects import pod, restarting_pod
 from tests.support.servers import ADMIN_TOKEN, Server, admin_token_file
@@ -74,11 +76,13 @@ async def test_clock_table_shows_mode_and_time(virtual: RawConnection) -> None:
     assert [row["cells"] for row in table["rows"]] == [["cluster", "Virtual", "2026-01-01T00:00:00.000000Z"]]
 
 
-async def test_real_clock_reports_system_time(wire: RawConnection, bare: Cluster) -> None:
-    before = bare.clock.now()
-    status = (await wire("GET", CLOCK)).json()["status"]
-    assert status["mode"] == "Real"
-    assert before - 1e-6 <= parse_time(status["now"]) <= bare.clock.now() + 1e-6
+@pytest.mark.parametrize(("clock", "mode"), [("real", "Real"), (None, "Ticking")])
+async def test_real_and_default_clocks_report_system_time(clock: ClockMode | None, mode: str) -> None:
+    async with Cluster(clock=clock, nodes=0) as cluster, connected(cluster.port) as wire:
+        before = RealClock().now()
+        status = (await wire("GET", CLOCK)).json()["status"]
+    assert status["mode"] == mode
+    assert before - 1e-6 <= parse_time(status["now"]) <= RealClock().now() + 1e-6
 
 
 async def test_clock_appears_in_discovery_and_openapi(wire: RawConnection) -> None:
@@ -156,13 +160,14 @@ async def test_dry_run_advance_returns_target_time_without_advancing(virtual: Ra
     assert await elapsed_seconds(virtual) == 0
 
 
-async def test_real_clock_cannot_be_advanced(wire: RawConnection) -> None:
-    response = await wire("POST", ADVANCE, advance("1s"))
+async def test_real_clock_cannot_be_advanced() -> None:
+    async with Cluster(clock="real", nodes=0) as cluster, connected(cluster.port) as wire:
+        response = await wire("POST", ADVANCE, advance("1s"))
     status = response.json()
     assert (response.status, status["reason"]) == (409, "Conflict")
     assert status["message"] == (
         'Operation cannot be fulfilled on clocks.sim.kube32.io "cluster": '
-        "the clock is real; only a virtual clock can be advanced"
+        "the real clock cannot be advanced; only a ticking or virtual clock can, and not with etcd"
     )
 
 

@@ -249,7 +249,7 @@ async def test_restarted_server_continues_a_jobs_attempts(database: str) -> None
 
 
 async def test_external_kubelet_follows_behaviors() -> None:
-    async with Cluster(profile="kubernetes", nodes=0) as cluster:
+    async with Cluster(profile="kubernetes", nodes=0, clock="real") as cluster:
         pods = PodCluster(cluster)
         await pods.set_behavior(runs=[{"duration": "0s", "exitCode": 3}])
         await pods.create(nodeName="remote", restartPolicy="Never")

@@ -49,7 +49,7 @@ def test_banner_offers_kubectl_for_a_server_with_tokens() -> None:
 
 
 def test_banner_says_when_a_lease_option_overrides_the_not_ready_timeout() -> None:
-    assert "ignore --not-ready-timeout" in banner_lines(not_ready_timeout="3s", lease_interval="1s")[-1]
+    assert "ignore --not-ready-timeout" in banner_lines(not_ready_timeout="3s", lease_interval="1s")[-2]
     assert banner_lines(not_ready_timeout="3s") == banner_lines()
 
 
@@ -58,7 +58,8 @@ def test_loopback_banner_shows_url_kubeconfig_and_ui() -> None:
     kubectl_line = "kubectl: export KUBECONFIG=/k && kubectl get nodes"
     ui_line = "Web UI:  http://127.0.0.1:1/ui/  in a browser"
     profile_line = "Profile: kube32, with ESP32 microcontroller boards as nodes, by type: 1 generic, 1 cardputer"
-    assert banner_lines() == [first, kubectl_line, ui_line, profile_line]
+    assert banner_lines(clock="real") == [first, kubectl_line, ui_line, profile_line]
+    assert banner_lines()[-1].startswith("The clock is ticking. To advance it")
     clock_line = "The clock is virtual. To advance it, run:  kube32-sim clock advance 10s"
     assert banner_lines(clock="virtual") == [first, kubectl_line, ui_line, profile_line, clock_line]
     assert banner_lines(nodes=0)[3] == "Profile: kube32, with no simulated nodes"
@@ -80,7 +81,7 @@ def test_loopback_banner_shows_url_kubeconfig_and_ui() -> None:
     ],
 )
 def test_banner_for_wildcard_host_shows_remote_urls(options: dict[str, Any], expected: str) -> None:
-    first, _, _, line, _ = banner_lines(**{"host": "0.0.0.0", **options})
+    first, _, _, line, _, _ = banner_lines(**{"host": "0.0.0.0", **options})
     assert first.startswith("kube32-sim is serving on http")
     assert line == f"Remote:  {expected}"
 

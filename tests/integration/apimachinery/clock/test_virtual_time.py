@@ -23,7 +23,7 @@ READY_LATER = {"sim.kube32.io/ready-after-seconds": "20"}
 @pytest.fixture
 async def real_cluster() -> AsyncIterator[Cluster]:
     """Start a cluster with one node, all controllers and a real clock."""
-    async with Cluster(nodes=1) as cluster:
+    async with Cluster(nodes=1, clock="real") as cluster:
         yield cluster
 
 
@@ -60,7 +60,7 @@ async def test_advance_rejects_time_beyond_year_9999(virtual_cluster: Cluster) -
 
 
 async def test_advance_rejects_real_clock(real_cluster: Cluster) -> None:
-    with pytest.raises(ClockNotVirtualError, match="the clock is real; only a virtual clock"):
+    with pytest.raises(ClockNotVirtualError, match="the real clock cannot be advanced"):
         await real_cluster.advance("1s")
 
 

@@ -79,7 +79,7 @@ async def test_date_header_follows_clock_advance(advanced_cluster: Cluster) -> N
     assert moved.total_seconds() == 90
 
 
-async def test_date_header_has_system_time_with_real_clock(wire: RawConnection) -> None:
+async def test_date_header_has_system_time_with_default_clock(wire: RawConnection) -> None:
     before = int(RealClock().now())
     reported = parsedate_to_datetime((await wire("GET", "/livez")).header("date")).timestamp()
     assert before <= reported <= RealClock().now()

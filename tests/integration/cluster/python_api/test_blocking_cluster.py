@@ -62,7 +62,7 @@ def test_wait_for_times_out_with_diagnostics(cluster: BlockingCluster) -> None:
 
 
 def test_wait_for_works_with_real_clock() -> None:
-    with Cluster(nodes=1) as cluster:
+    with Cluster(nodes=1, clock="real") as cluster:
         cluster.apply(POD)
         cluster.wait_for("pod/led", lambda pod: pod["status"]["phase"] == "Running")
         with pytest.raises(TimeoutError, match=r"within 50ms \(real time\)"):
