@@ -69,7 +69,7 @@ def _get_heartbeat_timestamps(write: Write, monitor: NodeMonitorBase) -> tuple[o
     if request.resource_type.group_resource == LEASES:
         if request.namespace == LEASE_NAMESPACE:
             old, new = (get_nested(lease, "spec.renewTime") for lease in (write.old, write.obj))
-    elif monitor.counts_status_reports and _is_status_report(write):
+    elif write.old is not None and monitor.counts_status_reports and _is_status_report(write):
         old, new = (find_condition(node, "Ready").get("lastHeartbeatTime") for node in (write.old, write.obj))
     return old, new
 
