@@ -11,7 +11,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod import PREFERRED, REQUIRED
 from kube32_sim.client import DEPLOYMENTS, NODES, PODS, PRIORITY_CLASSES, SERVICES
 from kube32_sim.features.preview import resource
-from tests.integration.features.preview.helpers import HOSTNAME, WEB, preview
+from tests.integration.features.preview.helpers import HOSTNAME, WEB, nodes_of, preview
 from tests.support import objects
 from tests.support.seeds import choose_size, seeds
 
@@ -33,7 +33,7 @@ async def preview_both_ways(cluster: Cluster, *pods: JsonObject) -> list[str]:
     bare = await preview(cluster, pods=list(pods))
     full = await preview(cluster, pods=list(pods), objects=[objects.config_map_manifest("unrelated")])
     assert sorted(bare.get("warnings", ())) == sorted(full.get("warnings", ()))
-    assert bare["placements"] == full["placements"]
+    assert nodes_of(bare) == nodes_of(full)
     return bare.get("warnings", [])
 
 
@@ -58,7 +58,7 @@ async def test_pod_that_a_real_board_would_reject_gets_a_warning(cardputer: Clus
     assert warning.startswith("on real boards, not all of these pods would start on cardputer-0")
 
 
-async def test_victim_preempts_no_other_pod() -> None:
+async def test_each_preemption_ends_before_the_next_pod_and_victims_do_not_preempt() -> None:
     async with Cluster(profile="kestrel", clock="virtual", nodes="linux=2") as cluster:
         await create_priority_classes(cluster)
         await cluster.client.create(PODS, "default", build_pod("middle", "10Gi", priority=1))
@@ -66,7 +66,7 @@ async def test_victim_preempts_no_other_pod() -> None:
         await cluster.advance("10s")
         high = build_pod("high", "8Gi", priority=2)
         high["spec"]["nodeSelector"] = {HOSTNAME: "linux-0"}
-        warnings = await preview_both_ways(cluster, high)
+        warnings = await preview_both_ways(cluster, high, build_pod("next", "7Gi"))
     assert "preempted pods would get no new node: default/middle" in warnings
 
 

@@ -163,6 +163,10 @@ class Applier:
             if manifest.namespace in unprepared or (CRD_KIND in unprepared and is_custom_group(manifest.group)):
                 await self._cluster.catch_up()
                 unprepared.clear()
+            # Kestrel finishes a preemption before it places the next pod, as the shortcut for bare pods does.
+            follows_preemptor = bool(self.applied and get_nested(self.applied[-1][1], "status.nominatedNodeName"))
+            if manifest.kind == "Pod" and follows_preemptor and self._cluster.requeues_standalone_pods:
+                await self._cluster.settle()
             for text in manifest.warnings:
                 self._cluster.warnings.add(Kind.INVALID_FIELD, manifest.source, problem=text)
             self._received_warnings = []

@@ -138,9 +138,6 @@ def place_pods(
         placements.append(replace(placement, node_results=best, omitted=len(placement.node_results) - len(best)))
         progress(1)
     placements = placer.finalize(placements)
-    # In a cluster, the next pod arrives while the victims are still stopping, and can take the preemptor's place.
-    if any(placement.victims for placement in placements[:-1]):
-        return None
     unplaced = [placement.pod.obj for placement in placements if not placement.would_run]
     if placer.has_side_effects(state) or collect_hints(state.nodes, unplaced, upstream=state.simulates_upstream):
         return None
