@@ -8,7 +8,7 @@ from typing import NamedTuple
 import orjson
 
 from kube32_sim.apimachinery.clock.timestamps import parse_optional_time
-from kube32_sim.apimachinery.group_resources import EVENTS
+from kube32_sim.apimachinery.group_resources import EVENTS, NAMESPACES
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client.runtime.recorder import TTL
 from kube32_sim.features.strict.surface import MAX_EVENTS
@@ -65,6 +65,9 @@ class EventLog:
             self._lost.add((oldest.namespace, oldest.kind))
 
     def _is_removed_by_server(self, deletion: Event) -> bool:
-        """Return whether an Event was old enough to expire, or had no room. Otherwise, a client wanted it gone."""
+        """Return whether an Event has lost its namespace, expired or had no room. If not, a client wanted it gone."""
+        namespace = self._store.get(NAMESPACES, deletion.stored.namespace)
+        if namespace is None or namespace.deleting:
+            return True
         created = parse_optional_time(deletion.stored.get_object()["metadata"].get("creationTimestamp")) or 0.0
         return deletion.time >= created + TTL or (self._strict and self._store.count(EVENTS) >= MAX_EVENTS)

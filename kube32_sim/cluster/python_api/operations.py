@@ -296,7 +296,7 @@ class ClusterOperations:
         """Return the events in a namespace, sorted by their last occurrence, oldest first.
 
         Unlike `list("events")`, this includes those that the server has expired after an hour, or dropped in strict
-        mode. So a test can show that something never happened.
+        mode or with their namespace. So a test can show that something never happened.
 
         Args:
             reference: Return only the events about an object such as `pod/web`, or about a type such as `pods`.

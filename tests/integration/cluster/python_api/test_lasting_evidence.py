@@ -61,6 +61,18 @@ def test_event_that_the_test_deletes_is_gone(cluster: Kube32) -> None:
     assert cluster.events("pods") == []
 
 
+@pytest.mark.parametrize("profile", ["kube32", "kubernetes"])
+def test_events_outlast_their_namespace(profile: str) -> None:
+    with Cluster(clock="virtual", profile=profile, nodes=1) as cluster:
+        cluster.create({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "lab"}})
+        cluster.create(named_pod("a", nodeSelector={"absent": "label"}), namespace="lab")
+        assert [event["reason"] for event in cluster.events("pod/a", "lab")] == ["FailedScheduling"]
+        cluster.delete("namespace/lab")
+        cluster.wait_for("namespace/lab", "delete")
+        assert cluster.list("events", namespace="lab") == []
+        assert "FailedScheduling" in [event["reason"] for event in cluster.events("pod/a", "lab")]
+
+
 def test_overflow_is_an_error_only_for_the_type_that_has_lost_events(
     cluster: Kube32, monkeypatch: pytest.MonkeyPatch
 ) -> None:
