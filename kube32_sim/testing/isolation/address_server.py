@@ -5,8 +5,9 @@ from __future__ import annotations
 import asyncio
 import os
 from collections.abc import Callable
+from contextlib import suppress
 from json import dumps
-from socket import SOMAXCONN, socket
+from socket import SHUT_RDWR, SOMAXCONN, socket
 from typing import TYPE_CHECKING, Any
 
 from kube32_sim.apimachinery.util.tasks import yield_to_loop
@@ -46,6 +47,15 @@ class _Refusal(asyncio.Protocol):
             self._response = b""
 
 
+def _disconnect(transport: asyncio.Transport) -> None:
+    """End a connection, even if a forked process has inherited its socket, so that closing that would not be enough."""
+    # uvloop allows `shutdown` only on a duplicate, and has no socket once the transport is closed.
+    if (accepted := transport.get_extra_info("socket")) is not None and hasattr(os, "fork"):
+        with suppress(OSError), accepted.dup() as duplicate:
+            duplicate.shutdown(SHUT_RDWR)
+    transport.abort()
+
+
 class AddressServer:
     """Listens on a bound socket, in the event loop of the blocking clusters.
 
@@ -82,7 +92,7 @@ class AddressServer:
         await yield_to_loop()
         for connection in connections:
             if connection.transport is not None:
-                connection.transport.abort()
+                _disconnect(connection.transport)
 
     async def _stop(self) -> None:
         self._server.close()

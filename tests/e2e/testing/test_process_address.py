@@ -370,3 +370,29 @@ def test_new_client(kube32):
 def test_fork_that_runs_a_test_has_its_own_address(suite: Suite) -> None:
     suite.write(test_it=FORK)
     suite.run().assert_outcomes(passed=3)
+
+
+FORKED_WORKER = """
+from helpers import *
+from concurrent.futures import ProcessPoolExecutor
+import multiprocessing
+
+WORKERS = ProcessPoolExecutor(1, multiprocessing.get_context("fork"))
+POOLED = http.client.HTTPConnection("127.0.0.1", PORT, timeout=30)
+
+def test_forks_with_an_open_connection(kube32):
+    POOLED.request("GET", "/version")
+    POOLED.getresponse().read()
+    WORKERS.submit(int).result()
+
+def test_connection_has_ended(kube32):
+    with WORKERS, contextlib.closing(POOLED):
+        assert POOLED.sock.recv(1) == b""
+"""
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("clock", ["ticking", "shared"])
+def test_connection_ends_even_if_a_forked_worker_has_inherited_it(suite: Suite, clock: str) -> None:
+    suite.write(test_it=FORKED_WORKER)
+    suite.run(f"-okube32_clock={clock}").assert_outcomes(passed=2)
