@@ -1,6 +1,6 @@
 """Make the defaults from which Kubernetes clients pick a cluster lead to the simulator.
 
-No client library is imported here. One that is imported later finds the cluster through the environment.
+No client library is imported here. One that is imported later is configured then, or reads the environment.
 """
 
 from __future__ import annotations
@@ -13,11 +13,13 @@ import site
 import sys
 import tempfile
 from argparse import Namespace
-from collections.abc import Collection, Iterable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from copy import copy
-from functools import cache
+from functools import cache, partial
+from importlib.machinery import ModuleSpec, PathFinder
 from pathlib import Path
+from types import ModuleType
 from typing import TYPE_CHECKING, Any, NamedTuple
 from weakref import WeakKeyDictionary
 
@@ -33,6 +35,7 @@ if TYPE_CHECKING:
 _VARIABLES = re.compile(f"{CLUSTER_SELECTORS.pattern}|KUBECONFIG|KUBECACHEDIR|KUBERC")
 _HOME_VARIABLES = ("HOME", "USERPROFILE") if sys.platform == "win32" else ("HOME",)
 _PACKAGES = ("kubernetes", "kubernetes.aio", "kubernetes_asyncio")
+_CONFIGURATION_MODULES = {f"{package}.client.configuration" for package in _PACKAGES}
 _LOCATION = "KUBE_CONFIG_DEFAULT_LOCATION"  # the copy of $KUBECONFIG that these packages make at import
 
 
@@ -86,6 +89,23 @@ def _find_class(module: str, name: str) -> Any:
     return getattr(sys.modules.get(module), name, None)
 
 
+class _ConfigurationFinder:
+    """An import hook that calls a function as soon as a client library has defined its `Configuration`."""
+
+    def __init__(self, on_import: Callable[[], None]) -> None:
+        self._on_import = on_import
+
+    def find_spec(self, name: str, path: Any = None, target: ModuleType | None = None) -> ModuleSpec | None:
+        spec = PathFinder.find_spec(name, path, target) if name in _CONFIGURATION_MODULES else None
+        if spec is not None and spec.loader is not None:
+            spec.loader.exec_module = partial(self._execute, spec.loader.exec_module)  # type: ignore[method-assign]
+        return spec
+
+    def _execute(self, exec_module: Callable[[ModuleType], None], module: ModuleType) -> None:
+        exec_module(module)
+        self._on_import()
+
+
 class Defaults:
     """The environment, the state of client libraries, the options of other pytest plugins, and the private home."""
 
@@ -122,6 +142,10 @@ class Defaults:
         self._replaced_paths.update(user_kubeconfigs)
         self._apply()
         self._outdated.add(("KUBECONFIG", os.environ["KUBECONFIG"]))
+
+    def configure_later_imports(self) -> None:
+        """Configure each library as it is imported, because a program may create its client in the next line."""
+        sys.meta_path.insert(0, _ConfigurationFinder(partial(self.configure_clients, keep_loaded=True)))
 
     def end_collection(self) -> None:
         """Remove the selectors that importing the tests has set, and leave later choices of $KUBECONFIG alone."""

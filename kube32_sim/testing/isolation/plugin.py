@@ -85,6 +85,7 @@ class Isolation:
             self.clusters.refresh()
             self.clusters.export_sources()
             self._defaults.enter(self.clusters.named_kubeconfigs)
+            self._defaults.configure_later_imports()
             self.guard.install()
             self.guard.patch(Thread, ["start"], self._threads.start_thread)
             self._allow_port(self.address.port)

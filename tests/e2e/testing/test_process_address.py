@@ -396,3 +396,23 @@ def test_connection_has_ended(kube32):
 def test_connection_ends_even_if_a_forked_worker_has_inherited_it(suite: Suite, clock: str) -> None:
     suite.write(test_it=FORKED_WORKER)
     suite.run(f"-okube32_clock={clock}").assert_outcomes(passed=2)
+
+
+UNCONFIGURED_CLIENT = """
+from helpers import *
+import kubernetes, kubernetes_asyncio
+
+CORE = kubernetes.client.CoreV1Api()
+assert kubernetes_asyncio.client.Configuration.get_default_copy().host == ADDRESS
+
+@twice
+def test_client(kube32, attempt):
+    CORE.create_namespaced_config_map("default", {"metadata": {"name": "settings"}})
+    assert saved(kube32) == ["settings"]
+"""
+
+
+@pytest.mark.slow
+def test_client_from_import_that_loads_no_kubeconfig_reaches_each_cluster(suite: Suite) -> None:
+    suite.write(test_it=UNCONFIGURED_CLIENT)
+    suite.run().assert_outcomes(passed=2)
