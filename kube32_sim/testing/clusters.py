@@ -45,8 +45,8 @@ CLUSTERS = pytest.StashKey[list[FixtureCluster]]()
 _WRONG_CLUSTER = (
     f"this test has its own cluster, {FIXTURE}, but a client sent requests to the {{title}}. A client stays with that "
     "cluster if it was configured while that was the default, as in a session's fixture or under --kube32-cluster. "
-    "Configure it in the test, or at import without that option. If you mean to use both clusters, add "
-    f"{SESSION_FIXTURE} to the test's arguments."
+    "Configure it in the test, or at import without that option. A fixture that uses the client must depend on "
+    f"{FIXTURE}. If you mean to use both clusters, add {SESSION_FIXTURE} to the test's arguments."
 )
 
 
@@ -112,7 +112,7 @@ def warn_about_shared_clusters(request: pytest.FixtureRequest) -> Iterator[None]
         return ""
 
     with ExitStack() as cleanup:
-        for entry in request.config.stash[CLUSTERS]:
+        for entry in request.config.stash.get(CLUSTERS, ()):
             if entry.fixture == SESSION_FIXTURE:
                 # This must be the first of the checks, in order to see the requests that a template refuses.
                 denials = entry.cluster.cluster.handler.denials

@@ -51,6 +51,7 @@ if TYPE_CHECKING:
 NAME = FIXTURE
 _FAILURE = pytest.StashKey[str]()  # the text of a failed test's report
 _HAS_USED_MARKERS = pytest.StashKey[bool]()
+_IS_WATCHED = pytest.StashKey[bool]()  # for requests to the session's cluster
 
 
 class _ProgressHandler(logging.Handler):
@@ -234,7 +235,18 @@ def _close_cluster(cluster: BlockingCluster) -> None:
 
 @pytest.hookimpl(hookwrapper=True)
 def pytest_fixture_setup(request: pytest.FixtureRequest) -> Generator[None, Any, None]:
-    """Close a template to HTTP clients once its fixture has returned it, until just before that fixture's teardown."""
+    """Keep clients from using a shared cluster unnoticed.
+
+    A test with its own cluster is watched from its first fixture on, which may start before `kube32` and end after it.
+    A template is closed to HTTP clients once its fixture has returned it, until just before that fixture's teardown.
+    """
+    has_own_cluster = FIXTURE in (request.fixturename, *request.fixturenames)
+    if request.scope == "function" and has_own_cluster and not request.node.stash.get(_IS_WATCHED, False):
+        watch = ExitStack()
+        request.node.addfinalizer(watch.close)
+        request.node.stash[_IS_WATCHED] = True
+        watch.callback(request.node.stash.__delitem__, _IS_WATCHED)  # A plugin may run the test again.
+        watch.enter_context(warn_about_shared_clusters(request))
     outcome = yield
     if request.fixturename == TEMPLATE_FIXTURE and outcome.excinfo is None and outcome.get_result() is not None:
         # A late import saves about 600 ms for pytest runs that start no cluster.
@@ -282,10 +294,7 @@ def kube32(
 
         if problem := cluster.run(wait_for_watches(kube32_template.cluster, cluster.cluster)):
             pytest.fail(problem, pytrace=False)
-    with (
-        warn_about_shared_clusters(request),
-        ensure_isolation(request.config).use_cluster(FIXTURE, cluster, monkeypatch),
-    ):
+    with ensure_isolation(request.config).use_cluster(FIXTURE, cluster, monkeypatch):
         yield cluster
 
 

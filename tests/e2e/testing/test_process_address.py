@@ -416,3 +416,36 @@ def test_client(kube32, attempt):
 def test_client_from_import_that_loads_no_kubeconfig_reaches_each_cluster(suite: Suite) -> None:
     suite.write(test_it=UNCONFIGURED_CLIENT)
     suite.run().assert_outcomes(passed=2)
+
+
+OUTER_FIXTURES = """
+from helpers import *
+
+@pytest.fixture(scope="module", autouse=True)
+def shared(kube32_session):
+    save("prepared")
+    yield
+    save("cleaned-up")
+
+@pytest.fixture
+def early():
+    save("early")
+
+@pytest.fixture
+def late():
+    yield
+    save("late")
+
+def test_first(kube32): ...
+def test_set_up(early, kube32): ...
+def test_teardown(late, kube32): ...
+def test_last(kube32): ...
+"""
+
+
+@pytest.mark.slow
+def test_fixture_that_reaches_the_session_before_or_after_kube32_gets_a_warning(suite: Suite) -> None:
+    suite.write(test_it=OUTER_FIXTURES)
+    result = suite.run()
+    result.assert_outcomes(passed=4, warnings=2)
+    result.stdout.fnmatch_lines(["*::test_set_up", "*::test_teardown", "*must depend on kube32*"])
