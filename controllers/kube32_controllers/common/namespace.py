@@ -36,6 +36,7 @@ _DELETION_FAILED = "Failed to delete all resource types, {} remaining: {}"
 # Like kube-controller-manager, wait this many seconds before emptying a namespace. `kubectl delete -f` would otherwise
 # fail to find the objects that follow their Namespace in a file.
 DELETION_DELAY = 5.0
+MAX_CLOCK_SKEW = 5.0  # seconds by which the replica that deleted a namespace can be ahead of this one
 DELETE_BATCH_SIZE = 1000  # objects per type and pass, so that requests are served in between
 
 
@@ -226,7 +227,8 @@ class NamespaceController(SweepingController):
         deleted = namespace["metadata"].get("deletionTimestamp")
         if deleted:
             start = parse_time(deleted) + DELETION_DELAY
-            if now < start:
+            # On the real clock, a store or snapshot can bring a deletion from skipped time. Do not wait for that date.
+            if now < start <= now + DELETION_DELAY + MAX_CLOCK_SKEW:
                 return ReconcileResult(requeue_at=start)
         content = [
             RemainingObjects(resource_type, [obj.summarize(_summarize_metadata) for obj in batch], omitted)
