@@ -37,7 +37,9 @@ class NodeTypeHook(KindHook):
         return resource_type.group_resource == NODES
 
     def prepare(self, write: Write) -> None:
-        if not write.request.subresource and "metadata" in write.obj and get_runs_as(write.obj) is not None:
+        # Applying a file again patches only the status, which kube32 takes for a write of that subresource.
+        is_manifest = not write.request.subresource or write.request.manager == "kubectl-client-side-apply"
+        if is_manifest and "metadata" in write.obj and get_runs_as(write.obj) is not None:
             self._warn_about_amounts(write)
         if write.old is None and "metadata" in write.obj:
             forget_previous_type(write.obj)

@@ -61,6 +61,14 @@ async def test_api_warns_about_an_edit_but_not_about_the_reported_status(cluster
     assert CONFLICT in (await api("PATCH", f"{NODE_PATH}/bay", board(SMALL), **merge)).header("Warning")
 
 
+async def test_api_warns_when_kubectl_applies_the_same_file_again(cluster, api):
+    await api("POST", NODE_PATH, board(SMALL))
+    await cluster.advance("1m")
+    path = f"{NODE_PATH}/bay?fieldManager=kubectl-client-side-apply"
+    response = await api("PATCH", path, {"status": SMALL}, Content_Type="application/strategic-merge-patch+json")
+    assert CONFLICT in response.header("Warning")
+
+
 async def test_export_of_a_busy_board_declares_nothing(cluster, api, tmp_path):
     await api("POST", NODE_PATH, board({}))
     await cluster.client.create(PODS, "default", sized_pod("p", "64Ki"))
