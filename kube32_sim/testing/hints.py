@@ -19,7 +19,10 @@ _REMEDY = re.compile(
 )
 _MENTION = re.compile(rf"{_QUOTATION}|(?<![\w/-])(?P<flag>{_FLAG})(?: (?P<value>\w+(?:\.\d+)?))?", re.MULTILINE)
 _MARKER = re.compile(rf"@pytest\.mark\.{FIXTURE}\((\w+)=True\)")
-_BOARD_FLAGS = "with --nodes or --board-file"
+_BOARD_REMEDIES = {
+    "with --nodes or --board-file": "with the option nodes or board_file",
+    "type with --board-file": "type with the option board_file",
+}
 # Pytest has no exception class for this error, so only its text identifies it.
 _SCOPE_MISMATCH = re.compile(rf"ScopeMismatch: .* function scoped fixture ({FIXTURE}|{FIXTURE}_factory) with")
 
@@ -38,7 +41,9 @@ def explain_scope_mismatch(failure: str) -> str | None:
 def reword_hints(text: str, fixture: str = FIXTURE) -> str:
     """Replace a remedy such as `use --profile kubernetes` with the marker, or with a setting for `kube32_session`."""
     text = _REMEDY.sub(partial(_reword_remedy, fixture), text)
-    return text.replace(_BOARD_FLAGS, "with the option nodes or board_file")
+    for flags, options in _BOARD_REMEDIES.items():
+        text = text.replace(flags, options)
+    return text
 
 
 def replace_flags(text: str, fixture: str = FIXTURE) -> str:

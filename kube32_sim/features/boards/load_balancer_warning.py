@@ -8,8 +8,8 @@ from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apiserver.registry.write import KindHook, Write
 
 WARNING = (
-    "spec.type: kube32 gives a LoadBalancer Service no external address, so it stays <pending>; use another type, or "
-    "--profile kubernetes to simulate Kubernetes"
+    "spec.type: kube32 gives a LoadBalancer Service no external address, so it stays <pending>; choose another type, "
+    "or use --profile kubernetes to simulate Kubernetes"
 )
 
 
