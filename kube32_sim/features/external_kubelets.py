@@ -358,6 +358,9 @@ class ExternalKubelets(KindHook):
             f'or first stop the node with fault("{slowest}", "stopped") or '
             f"`{get_sim_command()} faults node {slowest} stopped`"
         )
+        has_written_lease = slowest in self._repeats_renew_time
+        if not has_written_lease and slowest not in self._reporting_nodes:
+            remedy += f"; if it has no kubelet, set its annotation {RUNS_AS} to a node type such as esp32-c3"
         notice = (
             f"the clock is waiting for a heartbeat from {format_names([f'node {name}' for name in seconds_left])}, "
             f"for up to {format_duration(ceil(seconds_left[slowest]))} more of real time; {remedy}"

@@ -53,3 +53,20 @@ def test_node_that_was_created_ready_gets_the_annotation_advised_until_it_report
     fleet.advance("1m")
     assert RUNS_AS in explain(fleet, "Node", "manifest")["notes"][0]
     assert RUNS_AS not in explain(fleet, "Node", "script")["notes"][0]
+
+
+@pytest.mark.parametrize("has_reported", [False, True])
+async def test_long_wait_for_a_heartbeat_advises_the_annotation_only_without_a_kubelet(
+    has_reported: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async with Cluster(clock="ticking", nodes=0, not_ready_timeout="1h", eviction_timeout="2h") as cluster:
+        await cluster.client.create(NODES, "", node("pi"))
+        if has_reported:
+            await cluster.client.patch(NODES, "", "pi", {"status": {"conditions": READY}}, subresource="status")
+        await cluster.clock.settle()
+        kubelets = cluster.external_kubelets
+        since = kubelets.read_uptime()
+        monkeypatch.setattr(kubelets, "read_uptime", lambda: since + 60)
+        notice = kubelets.announce_long_wait(since, until=cluster.clock.now() + 7200)
+    assert "waiting for a heartbeat from node pi" in notice
+    assert (RUNS_AS in notice) == (not has_reported)
