@@ -1,4 +1,4 @@
-"""Test that under Kestrel, a DaemonSet leaves out the nodes on which its pods would stay Pending."""
+"""Test that a DaemonSet leaves out the nodes on which the scheduler would leave its pods Pending."""
 
 from __future__ import annotations
 
@@ -16,9 +16,9 @@ NOT_FIRST = {"key": HOSTNAME_LABEL, "operator": "NotIn", "values": ["cardputer-0
 AFFINITY = {"nodeAffinity": {REQUIRED: {"nodeSelectorTerms": [{"matchExpressions": [NOT_FIRST]}]}}}
 
 
-@pytest.fixture
-def cluster():
-    with Cluster(profile="kestrel", clock="virtual", nodes="cardputer=3") as cluster:
+@pytest.fixture(params=["kestrel", "kubernetes"])
+def cluster(request):
+    with Cluster(profile="kube32", scheduler_profile=request.param, clock="virtual", nodes="cardputer=3") as cluster:
         yield cluster
 
 
