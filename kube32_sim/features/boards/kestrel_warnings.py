@@ -15,7 +15,7 @@ from kube32_sim.apiserver.registry.write import KindHook, Write
 from kube32_sim.features.boards.pod_warnings import WORKLOAD_APIS
 from kube32_sim.scheduler.cache import SchedulerCache
 from kube32_sim.scheduler.kestrel.model import MODEL
-from kube32_sim.scheduler.kestrel.refusals import list_refusals
+from kube32_sim.scheduler.kestrel.refusals import list_daemon_refusals, list_refusals
 from kube32_sim.scheduler.kestrel.translation.unsupported import describe_preferences, list_preferences
 
 _KUBE32_SOURCES = frozenset((PODS, DEPLOYMENTS, DAEMONSETS, JOBS))
@@ -54,10 +54,15 @@ def describe_pods(cache: SchedulerCache, resource: GroupResource, obj: JsonObjec
     source = _read_pod_source(resource, obj, upstream=upstream)
     if source.pod["spec"].get("nodeName"):
         return []
-    fields = defaultdict(list)
-    for field, reason, remedy in list_refusals(cache, MODEL.read_pod(source.pod, None)):
-        fields[reason, remedy].append(source.locate(field))
+    requirements = MODEL.read_pod(source.pod, None)
+    problems = list_refusals(cache, requirements)
     subject = "the pod" if resource == PODS else "the pods"
+    if resource == DAEMONSETS and not problems:
+        problems += list_daemon_refusals(cache, requirements)
+        subject = "the pods for Linux nodes"
+    fields = defaultdict(list)
+    for field, reason, remedy in problems:
+        fields[reason, remedy].append(source.locate(field))
     refusals = [
         f"{format_names(paths)}: {reason}, so {subject} will stay Pending; {remedy or 'correct the field'}"
         for (reason, remedy), paths in fields.items()

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterator
 
-from kube32_sim.kestrel.filters import REASON_NODE_SELECTOR, selector_matches
+from kube32_sim.kestrel.filters import REASON_NODE_SELECTOR, find_untolerated_taint, selector_matches
 from kube32_sim.kestrel.models import NODE, ZONE, Node, Request
 from kube32_sim.scheduler.cache import HOSTNAME_LABEL, ZONE_LABEL, PodRequirements, SchedulerCache
 from kube32_sim.scheduler.kestrel.model import KestrelRequirements
@@ -37,6 +37,19 @@ def needs_linux(request: Request, nodes: Collection[Node], is_board: Callable[[s
                 return False
             selects_linux = True
     return selects_linux or (bool(nodes) and not any(is_board(node.name) for node in nodes))
+
+
+def list_daemon_refusals(cache: SchedulerCache, requirements: PodRequirements) -> tuple[FieldProblem, ...]:
+    """Return the reasons why Kestrel cannot schedule the pods that a DaemonSet creates for Linux nodes."""
+    assert isinstance(requirements, KestrelRequirements)
+    request = requirements.spec.request
+    linux_nodes = (node for node in cache.table.nodes.values() if not cache.is_board(node.name))
+    if requirements.linux_problems and any(
+        _selects(request, node) and find_untolerated_taint(node.taints, request.tolerations) is None
+        for node in linux_nodes
+    ):
+        return requirements.linux_problems
+    return ()
 
 
 def _selects(request: Request, node: Node) -> bool:

@@ -165,6 +165,22 @@ async def test_refusals_of_upstream_kinds_name_the_fields_that_their_authors_wro
         assert warning.startswith("spec.jobTemplate.spec.template.spec.topologySpreadConstraints[0]")
 
 
+async def test_daemon_set_is_warned_about_the_linux_nodes_among_its_boards() -> None:
+    spec = ONLY_ON_BOARDS["volumes[0].persistentVolumeClaim"]
+
+    async def create_daemon_set(name: str, **fields: JsonObject) -> list[str]:
+        template = objects.pod_template(name, **spec, **fields)
+        return await create(cluster, objects.workload(name, template=template), f"{APPS}/daemonsets")
+
+    async with Cluster(profile="kestrel", clock="virtual", nodes="linux=1,cardputer=1") as cluster:
+        (warning,) = await create_daemon_set("everywhere")
+        assert warning.startswith("spec.template.spec.volumes[0].persistentVolumeClaim: ")
+        assert "so the pods for Linux nodes will stay Pending" in warning
+        assert await create_daemon_set("boards", affinity=avoid_node("linux-0")) == []
+        await cluster.client.patch(NODES, "", "linux-0", {"spec": {"taints": [{"key": "a", "effect": "NoSchedule"}]}})
+        assert await create_daemon_set("untolerating") == []
+
+
 async def test_daemon_set_whose_controller_binds_its_pods_gets_no_warning() -> None:
     template = objects.pod_template("agent", **ONLY_ON_BOARDS["containers[0].ports[0].hostPort"])
     async with Cluster(profile="kubernetes", scheduler_profile="kestrel", clock="virtual") as cluster:
