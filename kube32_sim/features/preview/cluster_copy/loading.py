@@ -31,7 +31,7 @@ from kube32_sim.apis.core.node_state import reports_free_resources
 from kube32_sim.apis.core.pod.state import is_active, is_finished, is_terminating, list_container_statuses
 from kube32_sim.apis.core.quota_usage import find_group_resource
 from kube32_sim.apis.kube32 import EVENT_TOPICS
-from kube32_sim.apis.sim.annotations import FAULT
+from kube32_sim.apis.sim.annotations import FAULT, NO_FAULT, parse_fault
 from kube32_sim.client.manifests import Manifest
 from kube32_sim.features.preview.cluster_copy.admission import translate_project_selector
 from kube32_sim.features.preview.cluster_copy.control_plane import ControlPlane
@@ -110,14 +110,28 @@ def assume_ready(node: JsonObject) -> JsonObject:
     return {**node, "status": status}
 
 
-class StateLoader:
-    """Loader of one state. It bypasses admission, because the objects already exist, and does not modify them."""
+def _without_slowness(node: JsonObject) -> JsonObject:
+    """Return a Node without its fault if that only delays its kubelet, which does not change the final state."""
+    annotations = dict(get_annotations(node))
+    if (parse_fault(annotations.pop(FAULT, "")) or NO_FAULT).kind != "slow":
+        return node
+    return {**node, "metadata": {**node["metadata"], "annotations": annotations}}
 
-    def __init__(self, control_plane: ControlPlane, state: ClusterState, *, upstream: bool) -> None:
+
+class StateLoader:
+    """Loader of one state. It bypasses admission, because the objects already exist, and does not modify them.
+
+    With `assumes_ready`, a Node without a Ready condition counts as Ready.
+    """
+
+    def __init__(
+        self, control_plane: ControlPlane, state: ClusterState, *, upstream: bool, assumes_ready: bool
+    ) -> None:
         self._control_plane = control_plane
         self._registry = control_plane.registry
         self._state = state
         self._upstream = upstream
+        self._assumes_ready = assumes_ready
         self._long_ago = format_rfc3339(control_plane.registry.clock.now() - 86400)
         self._objects: Objects = defaultdict(dict)
         self._uids: set[str] = set()
@@ -233,8 +247,9 @@ class StateLoader:
             **node,
             "status": {**status, "capacity": status.get("capacity") or status.get("allocatable", {})},
         }
-        if self._upstream:
+        if self._assumes_ready:
             node = assume_ready(node)
+        node = _without_slowness(node)
         is_ready = any((item.get("type"), item.get("status")) == ("Ready", "True") for item in get_conditions(node))
         if not is_ready or FAULT in (node["metadata"].get("annotations") or ()):
             self._result.down_nodes.add(get_name(node))

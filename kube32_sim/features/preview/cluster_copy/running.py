@@ -191,7 +191,9 @@ class ClusterCopy:
         cache = self.scheduler.cache
         related = cache.model.related_kinds
         self.store.subscribe(cache.observe, related)
-        loader = StateLoader(self._control_plane, self.state, upstream=self.is_upstream)
+        # Only kube32's scheduler requires a Ready condition. The others place pods on a handwritten Node without one.
+        assumes_ready = self.is_upstream or self.profile.scheduler != "kube32"
+        loader = StateLoader(self._control_plane, self.state, upstream=self.is_upstream, assumes_ready=assumes_ready)
         with pause_gc():
             self.loaded = await loader.load(manifests, cache)
         self.scope = RunScope(self.store, self.loaded, {manifest.kind for manifest in manifests}, hooks=set())

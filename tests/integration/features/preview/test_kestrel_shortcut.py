@@ -11,7 +11,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod import PREFERRED, REQUIRED
 from kube32_sim.client import DEPLOYMENTS, NODES, PODS, PRIORITY_CLASSES, SERVICES
 from kube32_sim.features.preview import resource
-from tests.integration.features.preview.helpers import HOSTNAME, WEB, nodes_of, preview
+from tests.integration.features.preview.helpers import HOSTNAME, WEB, board, machine, nodes_of, preview
 from tests.support import objects
 from tests.support.seeds import choose_size, seeds
 
@@ -74,6 +74,30 @@ async def test_plain_pod_needs_no_copy_of_the_cluster(cardputer: Cluster, monkey
     monkeypatch.delattr(resource, "open_copy")
     status = await preview(cardputer, pods=[build_pod("plain", "10Ki")])
     assert status["placements"][0]["node"] == "cardputer-0"
+
+
+def preview_file_both_ways(preview_files, existing: list[JsonObject], pod: JsonObject):
+    """Assert that an unrelated object does not change the output for a cluster in a file, and return the result."""
+    manifest = objects.with_kind("Pod", pod)
+    bare, full = (
+        preview_files(existing, [manifest, *others], "--profile", "kestrel", output="table")
+        for others in ([], [objects.config_map_manifest("unrelated")])
+    )
+    assert bare == full
+    return bare
+
+
+def test_handwritten_board_needs_no_ready_condition(preview_files) -> None:
+    node = objects.with_kind("Node", board("a"))
+    del node["status"]["conditions"]
+    pod = objects.pod("new", spec={"containers": [objects.container(resources={"limits": {"memory": "10Ki"}})]})
+    assert preview_file_both_ways(preview_files, [node], pod).exit_code == 0
+
+
+def test_limit_for_a_board_fails_on_a_linux_node_both_ways(preview_files) -> None:
+    spec = {"containers": [objects.container(image="app:1", resources={"limits": {"memory": "64Ki"}})]}
+    result = preview_file_both_ways(preview_files, [machine("a")], objects.pod("new", spec=spec))
+    assert "the pod does not start on a" in result.stdout
 
 
 def build_random_pod(name: str, rng: random.Random, unit: str) -> JsonObject:

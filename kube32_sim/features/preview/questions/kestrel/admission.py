@@ -34,6 +34,7 @@ from kube32_sim.features.preview.source.server_options import INHERITED_OPTIONS
 from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.features.preview.warnings import Kind, Warnings
 from kube32_sim.kubelet.linux.images import check_image_name
+from kube32_sim.kubelet.linux.start_checks.cgroups import check_limits, get_limit
 from kube32_sim.scheduler.cache import needs_scheduling
 from kube32_sim.scheduler.kestrel.algorithm import KestrelAlgorithm
 from kube32_sim.scheduler.kestrel.translation.affinity import get_namespace
@@ -149,6 +150,14 @@ def is_behind_service(pod: JsonObject, state: ClusterState) -> bool:
         if namespace == get_namespace(pod)
     )
     return any(selector and selector.items() <= get_labels(pod).items() for selector in selectors)
+
+
+def has_fatal_limits(pod: JsonObject) -> bool:
+    """Return whether a container has limits with which a Linux node cannot start it, such as those for a board."""
+    return any(
+        check_limits(memory=get_limit(container, "memory"), cpus=get_limit(container, "cpu"))
+        for container in pod["spec"]["containers"]
+    )
 
 
 def _exceeds_request(pod: JsonObject) -> bool:

@@ -8,7 +8,7 @@ from dataclasses import replace
 from kube32_sim.apimachinery.meta import get_name
 from kube32_sim.apimachinery.util.terminal import pluralize
 from kube32_sim.features.boards.hints import collect_hints
-from kube32_sim.features.preview.questions.kestrel.admission import is_behind_service
+from kube32_sim.features.preview.questions.kestrel.admission import has_fatal_limits, is_behind_service
 from kube32_sim.features.preview.results import CandidatePod, Placement, Prediction, Victim, limit_results
 from kube32_sim.features.preview.scheduling.dry_run import DryRunScheduler
 from kube32_sim.features.preview.scheduling.kestrel_input import (
@@ -138,6 +138,9 @@ def place_pods(
         placements.append(replace(placement, node_results=best, omitted=len(placement.node_results) - len(best)))
         progress(1)
     placements = placer.finalize(placements)
+    boards = placer.scheduler.kubelet_nodes
+    if any(item.node and item.node not in boards and has_fatal_limits(item.pod.obj) for item in placements):
+        return None
     unplaced = [placement.pod.obj for placement in placements if not placement.would_run]
     if placer.has_side_effects(state) or collect_hints(state.nodes, unplaced, upstream=state.simulates_upstream):
         return None
@@ -146,7 +149,7 @@ def place_pods(
     warnings.add(Kind.VICTIM_STRANDED, (victim.pod for victim in victims if not victim.node))
     warnings.add(Kind.KESTREL_IGNORES, (victim.pod for victim in victims), constraint="PodDisruptionBudgets")
     check_victim_order(state, placements, warnings)
-    if placer.scheduler.kubelet_nodes:
+    if boards:
         _check_boards(placements, placer.scheduler)
     return Prediction(placements, warnings=[*state.warnings, *warnings])
 
