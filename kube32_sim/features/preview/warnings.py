@@ -397,6 +397,11 @@ class Kind(Enum):
         "pods that stop slowly",
         "the change may have to wait for Terminating pods with a long grace period: {objects}",
     )
+    VICTIMS_STOPPING = Definition(
+        Severity.DELAY,
+        "preempted pods that are still stopping",
+        "the pod waits for {objects} to stop on {node}",
+    )
     ENDPOINTS_INTERRUPTED = Definition(
         Severity.DELAY,
         "brief gaps in endpoints",

@@ -263,6 +263,7 @@ class ExplanationResource:
             self._add_diagnosis(status, user, [pod for pod in pods if _may_have_problem_for(target.kind, pod)])
             status["problems"] += self._describe_claims(user, target.namespace, pods)
             if self._may_list(user, "nodes"):
+                status["problems"] += self._describe_priorities(user, pods)
                 self._add_node_findings(status, pods)
         else:
             pods = []
@@ -280,6 +281,15 @@ class ExplanationResource:
             ]
             status["problems"] += objects.describe_events(events)
         status["hints"] = list(islice(self._iter_hints(status, user, target.kind, stored.get_object(), pods), 1))
+
+    def _describe_priorities(self, user: User, pods: Sequence[JsonObject]) -> list[str]:
+        """Describe the priority of the first pending pod, preferring one that waits for its victims."""
+        pending = (pod for pod in pods if not pod["spec"].get("nodeName"))
+        pod = max(pending, key=lambda pod: "nominatedNodeName" in pod.get("status", ()), default=None)
+        if pod is None or self._scheduler is None:
+            return []
+        lines = describe_priority(self._scheduler.algorithm, pod, may_name_pods=self._may_list(user, "pods"))
+        return [f"pod {pod['metadata']['name']}: {line}" for line in lines]
 
     def _iter_hints(
         self, status: JsonObject, user: User, kind: str, obj: JsonObject, pods: Sequence[JsonObject]

@@ -176,7 +176,8 @@ def inspect_pods(objects: Objects, now: float, result: LoadedState) -> None:
             result.failed_pods.append(pod)
         if (not is_steady or ("", node) not in objects["Node"]) and (is_terminating(pod) or not is_finished(pod)):
             result.unusual_pods[get_namespaced_name(pod)] = node
-        if not node and get_scheduled_condition(pod).get("reason") == "Unschedulable":
+        has_prospect = node or pod["status"].get("nominatedNodeName")
+        if not has_prospect and get_scheduled_condition(pod).get("reason") == "Unschedulable":
             result.unschedulable_pods.add(get_namespaced_name(pod))
         # A kubelet sets the grace period to 0 when it has stopped a pod. Such a pod is not stuck in its kubelet, but
         # only waits for finalizers.

@@ -15,6 +15,7 @@ from kube32_controllers.upstream.statefulset.identity import REVISION_LABEL
 from kube32_sim.apimachinery.group_resources import PODS
 from kube32_sim.apimachinery.meta import get_labels, get_namespaced_name, get_nested
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.core.pod.state import is_terminating
 from kube32_sim.features.preview.accounting.audit import Audit
 from kube32_sim.features.preview.accounting.census import take_census
 from kube32_sim.features.preview.cluster_copy.change_log import find_workload, list_workload_pods
@@ -132,6 +133,9 @@ def _check_other_replicas(cluster: ClusterCopy, pod: JsonObject) -> None:
 def audit_pending_pod(cluster: ClusterCopy, placement: Placement) -> None:
     """Warn about what the explanation of an existing pending pod leaves out, given a copy that has only settled."""
     Audit(cluster).report(take_census(cluster), {placement.pod.key, *(victim.pod for victim in placement.victims)})
+    if node := get_nested(placement.pod.obj, "status.nominatedNodeName"):
+        stopping = (pod for pod in cluster.state.pods if pod["spec"].get("nodeName") == node and is_terminating(pod))
+        cluster.warnings.add(Kind.VICTIMS_STOPPING, map(get_namespaced_name, stopping), node=node)
 
 
 def iter_headroom(scheduler: DryRunScheduler, pod: JsonObject) -> Iterator[RequestHeadroom]:
