@@ -133,7 +133,7 @@ async def test_refusal_of_a_workload_names_the_field_in_its_template(profile: st
         assert await create(cluster, objects.deployment("store", template=template), f"{APPS}/deployments") == [
             "spec.template.spec.topologySpreadConstraints[0].whenUnsatisfiable: "
             "Kestrel does not support DoNotSchedule, so the pods will stay Pending; "
-            "use ScheduleAnyway, or a required podAntiAffinity term for at most one pod in each node or zone"
+            "use a required podAntiAffinity term for one pod in each node or zone, or ScheduleAnyway, which is ignored"
         ]
         await cluster.advance("5s")
         (pod,) = (await cluster.client.list(PODS, "default")).items

@@ -84,7 +84,7 @@ def check_pod_spec(spec: JsonObject) -> Iterator[FieldProblem]:
         yield build_unsupported_problem(
             f"{field}.whenUnsatisfiable",
             "does not support DoNotSchedule",
-            "use ScheduleAnyway, or a required podAntiAffinity term for at most one pod in each node or zone",
+            "use a required podAntiAffinity term for one pod in each node or zone, or ScheduleAnyway, which is ignored",
         )
     if (spec.get("schedulerName") or "") not in SCHEDULER_NAMES:
         yield build_unsupported_problem(

@@ -55,7 +55,7 @@ UNSUPPORTED_CASES = [
         },
         "spec.topologySpreadConstraints[1].whenUnsatisfiable",
         "does not support DoNotSchedule; "
-        "use ScheduleAnyway, or a required podAntiAffinity term for at most one pod in each node or zone",
+        "use a required podAntiAffinity term for one pod in each node or zone, or ScheduleAnyway, which is ignored",
     ),
     (
         {"schedulingGates": [{"name": "g"}]},
