@@ -36,6 +36,8 @@ UV_VARIABLES = {
 _ALIASES = {"default-timeout": "timeout", "pypi-url": "index-url"}
 _SECTIONS = ("global", "install", ":env:")
 """The sections that `pip install` reads. A later one overrides an earlier one."""
+_DESTINATIONS = ("target", "prefix", "root")
+"""Settings with which pip would install outside of the environment. No option or variable can switch them off."""
 _PIP_OVERRIDES = {
     "PIP_REQUIRE_VIRTUALENV": "0",
     "PIP_USER": "0",
@@ -64,7 +66,9 @@ class Installer:
     def install_locked(self, entries: Iterable[str]) -> None:
         """Install entries of a lock file, or exit with an explanation."""
         log("installing the locked packages")
-        self._install(self._write_requirements("requirements.txt", entries))
+        entries = list(entries)
+        required = {entry.partition("==")[0] for entry in entries if ";" not in entry}  # The others have a marker.
+        self._install(self._write_requirements("requirements.txt", entries), required)
 
     def list_installed(self) -> list[str]:
         """Return the names of the environment's packages, as a lock file spells them."""
@@ -74,17 +78,25 @@ class Installer:
     def install_editable(self, project: str) -> None:
         """Install a project without its dependencies, using the environment's setuptools."""
         log("installing kube32-sim")
-        self._install(["--no-build-isolation", "--editable", project])
+        self._install(["--no-build-isolation", "--editable", project], {"kube32-sim"})
 
-    def _install(self, arguments: list[str]) -> None:
+    def _install(self, arguments: list[str], required: set[str]) -> None:
         """Install without dependencies. Always overwrite, because an interrupted installation can look complete."""
         arguments = ["--no-deps", *arguments]
         if not self._has_uv_failed:
             problem = self._install_with_uv(arguments)
             if problem is None:
-                return
+                # uv's own settings can make it skip a package, or install it elsewhere.
+                missing = required.difference(self.list_installed())
+                if not missing:
+                    return
+                problem = f"uv did not install {min(missing)}"
             log(f"using pip, which is slower, because {problem}")
             self._has_uv_failed = True
+        if destination := self._find_pip_destination():
+            sys.exit(
+                f"run.py: pip's setting {destination} would install outside of {self._venv}; unset it, or install uv"
+            )
         # Python compiles modules on first import, and most of the installed ones are never imported.
         command = [*self._pip, "--python", self._python, "install", "--ignore-installed", "--no-compile", *arguments]
         result = _run(command, os.environ | _PIP_OVERRIDES)
@@ -104,6 +116,8 @@ class Installer:
             return f"pip's settings cannot be passed on to uv: {error}"
         if settings.get("no-index", "").lower() in ("1", "true", "t", "yes", "y", "on"):
             arguments = ["--no-index", *arguments]
+        if "index-url" in settings:
+            environment.pop("UV_DEFAULT_INDEX", None)  # It would take precedence.
         uv = shutil.which("uv") or self._fetch_uv()
         if uv is None:
             return "uv could not be downloaded"
@@ -122,6 +136,8 @@ class Installer:
         """Return the path of the locked uv, after downloading it if needed. Return None if that fails."""
         directory = self._venv / "uv"
         if not directory.exists():
+            if self._find_pip_destination():
+                return None
             log("downloading uv")
             partial = self._venv / "uv.partial"  # An interrupted download must not be taken for a complete one.
             shutil.rmtree(partial, ignore_errors=True)
@@ -132,6 +148,12 @@ class Installer:
             partial.rename(directory)
         name = "uv.exe" if os.name == "nt" else "uv"
         return next(map(str, directory.glob(f"*/{name}")), None)
+
+    def _find_pip_destination(self) -> str | None:
+        """Return a setting, such as `global.target`, that gives `pip install` another destination."""
+        keys = {f"{section}.{name}" for section in _SECTIONS for name in _DESTINATIONS}
+        settings = (line.partition("=") for line in self._pip_listing.splitlines())
+        return next((key for key, _, value in settings if key in keys and value != "''"), None)
 
     def _write_requirements(self, name: str, entries: Iterable[str]) -> list[str]:
         """Write entries to a file, because arguments cannot have hashes. Return the options that install it."""
@@ -170,20 +192,27 @@ def find_pip() -> list[str] | None:
 
 def fetch_pip(entry: str, directory: Path) -> Path:
     """Download the wheel that a lock file's entry for pip names, and return its path. It runs without installation."""
-    from urllib.parse import urljoin
-    from urllib.request import urlopen
+    from http.client import HTTPException
+    from urllib import request
+    from urllib.parse import unquote, urljoin, urlsplit
 
     version = entry.split()[0].removeprefix("pip==")
     name = f"pip-{version}-py3-none-any.whl"
-    page = os.environ.get("PIP_INDEX_URL", "https://pypi.org/simple").rstrip("/") + "/pip/"
+    index = urlsplit(os.environ.get("PIP_INDEX_URL", "https://pypi.org/simple"))
+    # urllib would take a user and a password for part of the host's name, and print them in its error.
+    host = index.netloc.rpartition("@")[2]
+    passwords = request.HTTPPasswordMgrWithDefaultRealm()
+    if index.username:
+        passwords.add_password(None, f"{index.scheme}://{host}", unquote(index.username), unquote(index.password or ""))
+    urlopen = request.build_opener(request.HTTPBasicAuthHandler(passwords)).open
     try:
-        with urlopen(page, timeout=60) as response:
+        with urlopen(f"{index.scheme}://{host}{index.path.rstrip('/')}/pip/", timeout=60) as response:
             link = re.search(rf'href="([^"]*{re.escape(name)}[^"]*)"', response.read().decode())
         if link is None:
             raise ValueError(f"the index has no {name}")
         with urlopen(urljoin(response.url, html.unescape(link[1])), timeout=60) as response:
             content = response.read()
-    except (OSError, ValueError) as error:
+    except (OSError, ValueError, HTTPException) as error:
         sys.exit(
             f"run.py: this Python has no pip, and downloading it failed: {error}. Check the network connection, or "
             "install pip (on Debian: apt install python3-pip)."

@@ -179,8 +179,9 @@ def test_uv_uses_only_the_directory_of_an_offline_pip(machine: Machine, index: I
     [
         ("#!/missing/ld-linux.so\n", "uv cannot run: No such file or directory"),
         ("#!/bin/sh\nkill -KILL $$\n", "uv failed: exit status -9"),
+        pytest.param("#!/bin/sh\n", "uv did not install blinky", marks=pytest.mark.slow),
     ],
-    ids=["cannot start", "crashes"],
+    ids=["cannot start", "crashes", "installs nothing"],
 )
 def test_pip_installs_where_uv_cannot_run(
     script: str, reason: str, machine: Machine, capfd: pytest.CaptureFixture[str]
@@ -229,6 +230,14 @@ def test_error_without_a_network_names_it_and_the_next_run_succeeds(machine: Mac
     assert machine.find_installer() == "uv"
 
 
+@pytest.mark.slow
+def test_pip_that_would_install_elsewhere_is_not_run(machine: Machine, index: Index, tmp_path: Path) -> None:
+    machine.configure_pip(f"http://{index.address}/simple", f"target = {tmp_path}/elsewhere")
+    with pytest.raises(SystemExit, match=r"pip's setting install\.target would install outside of"):
+        machine.install()
+    assert not (tmp_path / "elsewhere").exists()
+
+
 def test_python_without_pip_takes_the_index_from_the_variable(
     machine: Machine, index: Index, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -242,7 +251,7 @@ def test_python_without_pip_takes_the_index_from_the_variable(
 def test_downloaded_pip_must_have_the_locked_hash(
     machine: Machine, index: Index, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setenv("PIP_INDEX_URL", f"http://{index.address}/simple")
+    monkeypatch.setenv("PIP_INDEX_URL", f"http://user:secret@{index.address}/simple")
     index.publish("pip", "pip/__main__.py", "print('locked')")
     wheel = fetch_pip(index.locked["pip"], machine.venv)
     assert subprocess.check_output([sys.executable, wheel / "pip"], text=True) == "locked\n"
