@@ -67,7 +67,10 @@ class StoreDriver:
             )
         check_consistency(self.store)
         self.store.journal._retry()
-        await asyncio.wrap_future(self.store.journal._in_flight.commit)  # type: ignore[union-attr,arg-type]
+        probe = self.store.journal._in_flight
+        await asyncio.wrap_future(probe.commit)  # type: ignore[union-attr,arg-type]
+        # A future is done before its thread has called the journal's callback. Calling that twice does no harm.
+        self.store.journal._on_commit_done(probe)  # type: ignore[arg-type]
         await self.store.journal.wait_for_commit()
         self.remember()
 
