@@ -110,7 +110,7 @@ async def test_store_and_clock_metrics_are_reported(bare: Cluster, wire: RawConn
     assert page.sum("apiserver_storage_objects", resource="pods") == 1
     assert page.sum("kube32_sim_store_revision") == bare.store.revision
     assert page.sum("kube32_sim_store_up") == 1
-    assert page.sum("kube32_sim_clock_seconds", mode="Real") > 1e9
+    assert page.sum("kube32_sim_clock_seconds", mode="Ticking") > 1e9
 
 
 async def test_standard_process_metrics_are_reported(wire: RawConnection) -> None:

@@ -113,7 +113,7 @@ async def test_stored_time_ahead_of_system_clock_logs_warning(tmp_path: Path, ca
         (record,) = caplog.records
         text = record.getMessage()
         assert f"is {format_rfc3339(reached)}, but the system time is " in text
-        assert "use --clock virtual to resume" in text
+        assert "omit --clock real to resume" in text
         caplog.clear()
     async with Cluster(store=store, clock="virtual", **BARE) as cluster:
         assert cluster.clock.now() == pytest.approx(reached)
