@@ -77,7 +77,8 @@ class _StoreCloser:
 
     async def stop(self) -> None:
         try:
-            if isinstance(self._clock, VirtualClock):
+            # A store that is failing has already logged why, and its error promises a retry that will not come.
+            if isinstance(self._clock, VirtualClock) and not self._store.health_error:
                 await self._store.persist_time(self._clock.now())
         except StoreUnavailableError as error:
             log.error("failed to persist the virtual time: %s", error)
