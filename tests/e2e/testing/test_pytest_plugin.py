@@ -201,7 +201,8 @@ def test_failed_clusters_are_closed():
 PRINT_THREADS_CONFTEST = """
 import atexit, threading
 
-def pytest_unconfigure():
+@atexit.register  # The process's address is served until pytest's last cleanup, which follows every hook.
+def print_threads():
     names = [thread.name for thread in threading.enumerate()]
     print("threads at the end:", names)
 """

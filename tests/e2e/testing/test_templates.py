@@ -116,7 +116,8 @@ def test_each_test_gets_its_own_copy(suite: Suite, options: tuple[str, ...]) -> 
     assert "copy of kube32_template: a copy cannot change profile from 'kube32' to 'kubernetes'" in output
     assert "copy of kube32_template: it must return a cluster" in output
     assert "cluster of the kube32 fixture" in output
-    assert "cluster of the kube32_session fixture" not in output
+    assert "kube32-sim: cluster of the kube32_session fixture" not in output
+    assert "a client sent requests to the cluster of the kube32_session fixture" in output  # The early fixture did.
 
 
 @pytest.mark.slow
