@@ -24,6 +24,7 @@ from kube32_sim.apis.apiextensions.decoding import decode_custom_resource
 from kube32_sim.apis.builtin import get_deprecation_warning
 from kube32_sim.apiserver.registry.field_manager import format_last_applied
 from kube32_sim.client.manifests import Manifest
+from kube32_sim.features.boards.hints import uses_hardware
 from kube32_sim.features.preview.cluster_copy.admission import translate_project_selector
 from kube32_sim.features.preview.cluster_copy.change_log import Workload
 from kube32_sim.features.preview.cluster_copy.loading import assume_ready, without_conversion_webhook
@@ -164,7 +165,9 @@ class Applier:
                 await self._cluster.catch_up()
                 unprepared.clear()
             # Kestrel finishes a preemption before it places the next pod, as the shortcut for bare pods does.
-            follows_preemptor = bool(self.applied and get_nested(self.applied[-1][1], "status.nominatedNodeName"))
+            # A pod that needs hardware never takes that shortcut, and can lose its nomination as in a cluster.
+            previous = self.applied[-1][1] if self.applied else {}
+            follows_preemptor = get_nested(previous, "status.nominatedNodeName") and not uses_hardware(previous["spec"])
             if manifest.kind == "Pod" and follows_preemptor and self._cluster.requeues_standalone_pods:
                 await self._cluster.settle()
             for text in manifest.warnings:
