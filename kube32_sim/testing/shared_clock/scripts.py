@@ -106,7 +106,7 @@ class RunningScript:
         self._config = config
         self._isolation = ensure_isolation(config)
         self._on_failure = on_failure
-        self._has_crashed = self._has_exit_status = self._is_stopping = self._is_signalled = False
+        self._has_crashed = self._has_exit_status = self._is_awaited = self._is_stopping = self._is_signalled = False
         self._first_destination: str | None = None
         self._has_found_test = False  # whether it has connected to the pytest process, or to another script
         self._descendants: dict[int, float | None] = {}
@@ -161,9 +161,9 @@ class RunningScript:
                 return
             if status > 0:
                 self._note_exit_status(f"it exited with status {status}")
-            elif status < 0:
-                self._note_exit_status(f"it was ended by signal {-status} ({signal.strsignal(-status)})")
-            elif not self._is_stopping:
+            elif status < 0 and not self._is_awaited:
+                self._fail(f"it was ended by signal {-status} ({signal.strsignal(-status)})")
+            elif status == 0 and not self._is_stopping:
                 self._ending = "has exited by itself, with status 0"
             self._cleanup.close()
             self._has_ended.set()
@@ -196,8 +196,7 @@ class RunningScript:
         if not self._has_crashed and not self._is_stopping:
             self._has_crashed = True
             self.failure = f"the program {self.name} failed:\n{reason}"
-            self.may_be_awaited = False
-            self._on_failure()
+            self._stop_expecting_wait()
 
     def _note_exit_status(self, reason: str) -> None:
         if not (self._has_crashed or self._has_exit_status or self._is_stopping):
@@ -206,10 +205,8 @@ class RunningScript:
             self._patience.start()
 
     def _stop_expecting_wait(self) -> None:
-        if self.failure and self.may_be_awaited:
-            self.failure += "\nhint: if this exit is intended, call wait() on the program before an hour has passed"
-            self.may_be_awaited = False
-            self._on_failure()
+        self.may_be_awaited = False
+        self._on_failure()
 
     def list_observations(self) -> list[str]:
         """Return what the script has done that is no failure, but may explain one of the test."""
@@ -224,9 +221,10 @@ class RunningScript:
     def wait(self, timeout: str | float | timedelta | None = None) -> int:
         """Wait in cluster time until the script has ended, and return its exit status, which is then no failure."""
         seconds = WAIT_TIMEOUT if timeout is None else to_seconds(timeout)
+        self._is_awaited = True
         with self._driver.allow_skipping():
-            has_ended = self._has_ended.wait(seconds)
-        if not has_ended:
+            self._is_awaited = self._has_ended.wait(seconds)
+        if not self._is_awaited:
             raise TimeoutError(f"the program {self.name} is still running after {format_duration(seconds)}")
         self._patience.cancel()
         if not self._has_crashed:

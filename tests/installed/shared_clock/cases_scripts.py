@@ -131,6 +131,7 @@ def test_successful_exit_is_no_failure(kube32: Kube32, call: str) -> None:
         ("threading.excepthook = id; threading.Thread(target=int, args='x').start(); time.sleep(1e6)", "ValueError"),
         ("os.execl(sys.executable, 'python', '-V')", r"use kill\(\) and start\(\)"),
         ("open('/var/run/secrets/kubernetes.io/serviceaccount/absent')", r"config\.load_config\(\).*run_locally"),
+        pytest.param("os.kill(os.getpid(), 9)", "ended by signal 9", marks=posix_only),
     ],
 )
 def test_late_failure_ends_the_tests_wait_at_its_time(kube32: Kube32, statement: str, message: str) -> None:
@@ -143,16 +144,12 @@ def test_late_failure_ends_the_tests_wait_at_its_time(kube32: Kube32, statement:
 
 @pytest.mark.parametrize(
     ("statement", "message"),
-    [
-        ("os._exit(3)", "it exited with status 3"),
-        ("sys.exit('no sensor')", "SystemExit: no sensor"),
-        pytest.param("os.kill(os.getpid(), 9)", "ended by signal 9", marks=posix_only),
-    ],
+    [("os._exit(3)", "it exited with status 3"), ("sys.exit('no sensor')", "SystemExit: no sensor")],
 )
 def test_exit_status_that_nobody_awaits_ends_an_endless_wait(kube32: Kube32, statement: str, message: str) -> None:
     kube32.start(write(f"time.sleep(1000); {statement}"))
     start = time.time()
-    with expect_failure(rf"{message}.*\nhint: if this exit is intended, call wait\(\)"):
+    with expect_failure(message):
         threading.Event().wait()
     assert time.time() - start == near(1000 + 3600)
 
@@ -181,13 +178,6 @@ def test_wait_excuses_an_exit_that_has_happened_already(kube32: Kube32, seconds:
     program = kube32.start(write(f"time.sleep({seconds}); sys.exit(2)"))
     kube32.advance("10m")
     assert program.wait() == 2
-
-
-@posix_only
-def test_wait_excuses_a_signal_that_has_ended_the_script_already(kube32: Kube32) -> None:
-    program = kube32.start(write("time.sleep(60); os.kill(os.getpid(), 15)"))
-    kube32.advance("10m")
-    assert program.wait() == -signal.SIGTERM
 
 
 @pytest.mark.parametrize(
