@@ -35,8 +35,9 @@ def add_parser(commands: Commands) -> None:
         usage="(-f FILE... | QUESTION | --operations FILE) [OPTION]...",
         details=[
             "The preview applies your manifests to a temporary copy of the cluster, and reports where the pods end up.",
-            "You can also ask a QUESTION about the cluster's capacity, with --explain, --survive, --drain or "
-            "--nodes-needed. Add -f to include new manifests in the answer.",
+            "You can also ask a QUESTION about the cluster's capacity, with --explain, --how-many, --survive, "
+            "--drain or --nodes-needed. Add -f to include new manifests in the answer. These questions are "
+            "provisional: their options and output can change in any release.",
             SERVER_LOOKUP_HELP,
             "To work offline, pass a file from `kube32-sim snapshot save` to --nodes.",
         ],
@@ -132,7 +133,8 @@ def _add_scheduling_options(parser: argparse.ArgumentParser) -> None:
 
 
 def add_analysis_options(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument(
+    group = parser.add_argument_group("capacity questions (provisional)")
+    group.add_argument(
         "--explain",
         action=_StoreQuestion,
         default=None,
@@ -140,13 +142,13 @@ def add_analysis_options(parser: argparse.ArgumentParser) -> None:
         help="Suggest the smallest changes that would make this pod fit. Without -f, POD is a Pending pod in the "
         "cluster.",
     )
-    parser.add_argument(
+    group.add_argument(
         "--how-many",
         action="store_true",
         help="Count how many more of these pods fit in addition to the existing pods. Multiple workloads are "
         "scaled in proportion.",
     )
-    parser.add_argument(
+    group.add_argument(
         "--count",
         type=_parse_count,
         action="append",
@@ -154,7 +156,7 @@ def add_analysis_options(parser: argparse.ArgumentParser) -> None:
         metavar="NAME=N",
         help="With --how-many, use N instead of the replica count of the workload NAME. Can be repeated.",
     )
-    parser.add_argument(
+    group.add_argument(
         "--survive",
         action=_StoreQuestion,
         choices=("node", "zone"),
@@ -162,7 +164,7 @@ def add_analysis_options(parser: argparse.ArgumentParser) -> None:
         help="Check whether all pods still fit after the loss of any one DOMAIN: node or zone. With --how-many, "
         "count how many more pods fit in that case.",
     )
-    parser.add_argument(
+    group.add_argument(
         "--drain",
         action=_StoreQuestion,
         default=None,
@@ -170,7 +172,7 @@ def add_analysis_options(parser: argparse.ArgumentParser) -> None:
         help="Check whether `kubectl drain --ignore-daemonsets` finishes for a node, or for the nodes that match a "
         "label selector, and show what blocks it.",
     )
-    parser.add_argument(
+    group.add_argument(
         "--nodes-needed",
         action="store_true",
         help="Count how many nodes you must add for all pods to fit, and show which existing nodes they should "
