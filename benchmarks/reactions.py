@@ -11,14 +11,14 @@ from typing import Any
 
 from benchmarks.clock import build_deployment
 from benchmarks.measurement import Bench, Measurement
-from kube32_sim.cluster.cluster import Cluster
-from kube32_sim.cluster.python_api import BlockingCluster
+from kube32_sim import Cluster
+from kube32_sim.testing import Kube32
 
 QUIET_ADVANCES = 200
 STARTUP_SECONDS = 2.0  # The first advance always gives new threads this long.
 
 
-def start_watch(cluster: BlockingCluster, kind: str) -> None:
+def start_watch(cluster: Kube32, kind: str) -> None:
     """Read a watch of `pods`, `nodes` or `leases` in a thread, until the cluster stops."""
     from kubernetes import client, watch  # The other benchmarks do not need the official client.
 
@@ -39,13 +39,13 @@ def start_watch(cluster: BlockingCluster, kind: str) -> None:
     cluster.wait_for_watch(kind)
 
 
-def _time_advance(cluster: BlockingCluster, duration: str) -> float:
+def _time_advance(cluster: Kube32, duration: str) -> float:
     start = time.perf_counter()
     cluster.advance(duration)
     return time.perf_counter() - start
 
 
-def _spin(cluster: BlockingCluster) -> None:
+def _spin(cluster: Kube32) -> None:
     while not cluster.is_closed:
         pass
 

@@ -15,9 +15,9 @@ from typing import Literal
 import yaml
 
 from benchmarks.measurement import Bench, Measurement
-from kube32_sim import Cluster
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import ENDPOINT_SLICES, ENDPOINTS, Resource
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.cluster.python_api.operations import ClusterOperations
 
 Profile = Literal["kube32", "kubernetes"]
@@ -29,10 +29,10 @@ NOT_RECONCILED = {("kube32", "cronjob"), ("kube32", "statefulset")}
 _crd_numbers = itertools.count()
 
 
-def create_cluster(profile: Profile, nodes: int, clock: Literal["virtual", "ticking"] = "virtual") -> Cluster:
+def create_cluster(profile: Profile, nodes: int, clock: Literal["virtual", "ticking"] = "virtual") -> Engine:
     if profile == "kube32":
-        return Cluster(nodes=nodes, clock=clock, board="generic")
-    return Cluster(profile=profile, nodes=nodes, clock=clock)
+        return Engine(nodes=nodes, clock=clock, board="generic")
+    return Engine(profile=profile, nodes=nodes, clock=clock)
 
 
 async def time_cpu(*steps: Awaitable[object]) -> float:
@@ -135,7 +135,9 @@ async def time_activity(profile: Profile, activity: str, method: str, seconds: i
         await ClusterOperations(cluster).apply([ACTIVITIES[activity], timer])
         if method == "advance":
             return await time_cpu(cluster.advance(seconds))
-        return await time_cpu(cluster.wait_for("pod/timer", "jsonpath={.status.phase}=Succeeded", timeout=2 * seconds))
+        return await time_cpu(
+            ClusterOperations(cluster).wait_for("pod/timer", "jsonpath={.status.phase}=Succeeded", timeout=2 * seconds)
+        )
 
 
 async def measure_idle_nodes(bench: Bench) -> list[Measurement]:

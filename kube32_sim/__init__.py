@@ -1,6 +1,7 @@
 """kube32-sim: a Kubernetes-API-compatible fake control plane for ESP32 boards.
 
-As a library: `async with kube32_sim.Cluster(kube32_sim.ServeOptions(port=0)) as cluster`.
+Start a cluster with `with kube32_sim.Cluster() as cluster`. This package also exports its options and errors.
+The types of the handles are in `kube32_sim.testing`.
 """
 
 from __future__ import annotations
@@ -8,20 +9,38 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
-    from kube32_sim.cluster.cluster import Cluster
-    from kube32_sim.options import ServeOptions
+    from kube32_sim.cluster.python_api import (
+        ApiError,
+        BackgroundTaskError,
+        Cluster,
+        EtcdTlsOptions,
+        LeaderElectionOptions,
+        Limits,
+        OptionError,
+        ServeOptions,
+        StoreError,
+        UnknownOptionError,
+    )
 
-__all__ = ["Cluster", "ServeOptions"]
+__all__ = [
+    "ApiError",
+    "BackgroundTaskError",
+    "Cluster",
+    "EtcdTlsOptions",
+    "LeaderElectionOptions",
+    "Limits",
+    "OptionError",
+    "ServeOptions",
+    "StoreError",
+    "UnknownOptionError",
+]
 
+if not TYPE_CHECKING:  # Type checkers would accept every name.
 
-def __getattr__(name: str) -> Any:
-    """Import the public classes lazily, so that `kube32-sim --help` starts quickly."""
-    if name == "Cluster":
-        from kube32_sim.cluster.cluster import Cluster
+    def __getattr__(name: str) -> Any:
+        """Import the public classes lazily, so that `kube32-sim --help` starts quickly."""
+        if name in __all__:
+            from kube32_sim.cluster import python_api
 
-        return Cluster
-    if name == "ServeOptions":
-        from kube32_sim.options import ServeOptions
-
-        return ServeOptions
-    raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+            return getattr(python_api, name)
+        raise AttributeError(f"module {__name__!r} has no attribute {name!r}")

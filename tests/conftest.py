@@ -34,7 +34,7 @@ from tests.support.suites import (  # noqa: F401 - hooks
 )
 
 if TYPE_CHECKING:
-    from kube32_sim.cluster.cluster import Cluster  # Slow to import.
+    from kube32_sim.cluster.engine import Engine  # Slow to import.
 
 
 collect_ignore = ["installed"]  # .ci/wheel runs these tests in other environments.
@@ -139,10 +139,10 @@ def etcd(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Etcd]:
 
 
 @pytest_asyncio.fixture
-async def virtual_cluster() -> AsyncIterator[Cluster]:
+async def virtual_cluster() -> AsyncIterator[Engine]:
     """An in-process cluster with two nodes, all controllers and a virtual clock."""
-    from kube32_sim.cluster.cluster import Cluster
+    from kube32_sim.cluster.engine import Engine
     from kube32_sim.options import ServeOptions
 
-    async with Cluster(ServeOptions(port=0, board="esp32-s3", clock="virtual")) as cluster:
+    async with Engine(ServeOptions(port=0, board="esp32-s3", clock="virtual")) as cluster:
         yield cluster

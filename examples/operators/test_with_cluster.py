@@ -9,24 +9,23 @@ test's event loop, so call blocking clients in a thread. Run a program under tes
 from __future__ import annotations
 
 import asyncio
-from pathlib import Path
+from typing import Any
 
 import pytest
 from kubernetes import client, config
 
 from kube32_sim import Cluster
-from kube32_sim.client import write_kubeconfig
 
-POD = {"metadata": {"name": "led"}, "spec": {"containers": [{"name": "led", "image": "blinky:1.4"}]}}
+POD: Any = {"metadata": {"name": "led"}, "spec": {"containers": [{"name": "led", "image": "blinky:1.4"}]}}
 
 
 @pytest.mark.asyncio
-async def test_a_pod_runs(tmp_path: Path) -> None:
+async def test_a_pod_runs() -> None:
     async with Cluster(nodes=2, clock="virtual", tls_self_signed=True) as cluster:
-        kubeconfig = write_kubeconfig(tmp_path / "kubeconfig", cluster.access)
-        with config.new_client_from_config(str(kubeconfig)) as api:
+        with config.new_client_from_config(str(cluster.kubeconfig)) as api:
             core = client.CoreV1Api(api)
             await asyncio.to_thread(core.create_namespaced_pod, "default", POD)
             await cluster.advance("10s")
             pod = await asyncio.to_thread(core.read_namespaced_pod, "led", "default")
+            assert pod.status is not None
             assert pod.status.phase == "Running"

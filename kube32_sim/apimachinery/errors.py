@@ -158,23 +158,25 @@ class PlainError(NamedTuple):
 
 
 class ApiError(Exception):
-    """An error that is returned to the client as a `Status` object.
+    """A request that the API server has rejected. Over HTTP, the client gets it as a `Status` object.
 
     Attributes:
         code: HTTP status code.
         reason: Kubernetes StatusReason, or "".
+        message: The explanation for a human reader.
         details: The `details` field of the Status, or None to leave that field out.
         headers: Additional response headers, such as Retry-After.
-        warnings: Messages to send in Warning headers.
-        limit: If the request exceeded a server limit, the name of that limit, which is usually a flag. Otherwise "".
-        denied_by: Whether an exceeded ResourceQuota or an admission webhook denied the request. A Status lacks this.
-        plain: What kube-apiserver sends instead of a Status, if this error arises outside a request's handler.
     """
 
+    # These are for the server's own use, and are not part of the Python API.
     warnings: Sequence[str] = ()
+    """Messages to send in Warning headers."""
     limit = ""
+    """If the request exceeded a server limit, the name of that limit, which is usually a flag."""
     denied_by: Literal["quota", "webhook"] | None = None
+    """Whether an exceeded ResourceQuota or an admission webhook denied the request. A Status lacks this."""
     plain: PlainError | None = None
+    """What kube-apiserver sends instead of a Status, if this error arises outside a request's handler."""
 
     def __init__(
         self,

@@ -13,7 +13,7 @@ from dataclasses import replace
 from kube32_sim.cli.background_output import drain_stderr, write_in_background
 from kube32_sim.cli.banner import format_banner
 from kube32_sim.client.kubeconfig import to_absolute_path
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.kubelet.takeover.nodes import list_simulated_types
 from kube32_sim.options import ServeOptions
 from kube32_sim.storage.gc_pause import pause_gc
@@ -35,7 +35,7 @@ async def serve(options: ServeOptions) -> None:
     path = None if options.kubeconfig is None else to_absolute_path(options.kubeconfig)
     async with AsyncExitStack() as stack:
         with pause_gc():  # avoid repeatedly scanning the objects being loaded from the store
-            cluster = await stack.enter_async_context(Cluster(replace(options, kubeconfig=path)))
+            cluster = await stack.enter_async_context(Engine(replace(options, kubeconfig=path)))
             _tune_gc()
         if path is not None:
             if os.environ.get("KUBE32_API_TOKEN"):

@@ -7,6 +7,7 @@ from pathlib import Path
 import orjson
 
 from kube32_sim.apimachinery import errors
+from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.serializer.field_validation import STRICT
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.special_files import read_with_timeout
@@ -14,7 +15,7 @@ from kube32_sim.apimachinery.validation.names import validate_dns1123_subdomain
 from kube32_sim.apis.sim import API_VERSION, GROUP, VERSION
 from kube32_sim.apis.sim.container_behaviors import KIND, validate_spec
 from kube32_sim.apiserver.endpoints import bodies
-from kube32_sim.client import CONTAINER_BEHAVIORS, ApiError, Client
+from kube32_sim.client import CONTAINER_BEHAVIORS, Client
 from kube32_sim.client.documents import parse_documents
 from kube32_sim.client.manifests import Manifest, ManifestError, parse_manifests
 from kube32_sim.options import OptionError

@@ -1,4 +1,4 @@
-"""Build the parts of a cluster and connect them to each other. `Cluster` then starts them."""
+"""Build the parts of a cluster and connect them to each other. `Engine` then starts them."""
 
 from __future__ import annotations
 

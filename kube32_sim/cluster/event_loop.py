@@ -23,15 +23,15 @@ class BackgroundLoop:
 
     def __init__(self) -> None:
         self.pid = os.getpid()
-        self._loop = create_event_loop()
+        self.loop = create_event_loop()
         # The name lets a wait tell these workers from the threads of the code under test.
-        self._loop.set_default_executor(ThreadPoolExecutor(thread_name_prefix=THREAD_NAME))
-        self._thread = threading.Thread(target=self._loop.run_forever, name=THREAD_NAME, daemon=True)
+        self.loop.set_default_executor(ThreadPoolExecutor(thread_name_prefix=THREAD_NAME))
+        self._thread = threading.Thread(target=self.loop.run_forever, name=THREAD_NAME, daemon=True)
         self._thread.start()
 
     def submit(self, coroutine: Coroutine[Any, Any, T]) -> Future[T]:
         """Schedule a coroutine on the loop. Cancelling the returned future cancels the coroutine."""
-        return asyncio.run_coroutine_threadsafe(coroutine, self._loop)
+        return asyncio.run_coroutine_threadsafe(coroutine, self.loop)
 
     def run(self, coroutine: Coroutine[Any, Any, T]) -> T:
         """Run a coroutine and return its result. Raise RuntimeError if called from the loop's own thread."""
@@ -45,12 +45,12 @@ class BackgroundLoop:
             future.cancel()  # has an effect only if the wait was interrupted
 
     def stop(self) -> None:
-        if self._loop.is_closed():
+        if self.loop.is_closed():
             return
         self.run(self._cancel_tasks())
-        self._loop.call_soon_threadsafe(self._loop.stop)
+        self.loop.call_soon_threadsafe(self.loop.stop)
         self._thread.join()
-        self._loop.close()
+        self.loop.close()
 
     async def _cancel_tasks(self) -> None:
         pending = asyncio.all_tasks() - {asyncio.current_task()}
@@ -58,8 +58,8 @@ class BackgroundLoop:
             task.cancel()
         if pending:
             await asyncio.wait(pending, timeout=SHUTDOWN_TIMEOUT)  # some tasks suppress cancellation
-        await self._loop.shutdown_asyncgens()
-        await self._loop.shutdown_default_executor()
+        await self.loop.shutdown_asyncgens()
+        await self.loop.shutdown_default_executor()
 
 
 _lock = threading.Lock()

@@ -13,6 +13,7 @@ from collections.abc import Callable, Collection, Mapping
 from dataclasses import replace
 from typing import Any
 
+from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.leniency import LAST_APPLIED
 from kube32_sim.apimachinery.meta import get_annotations, get_labels, get_name, get_nested
 from kube32_sim.apimachinery.patch.three_way import build_patch
@@ -26,7 +27,7 @@ from kube32_sim.apis.core.node_state import (
     get_simulated_node_type,
 )
 from kube32_sim.apis.sim.annotations import FAULT, RUNS_AS, TAKEN_OVER
-from kube32_sim.client import NODES, ApiError, Client
+from kube32_sim.client import NODES, Client
 from kube32_sim.cluster.profile import Profile
 from kube32_sim.kubelet.node.objects import RESOURCE_FIELDS
 from kube32_sim.kubelet.node_types import NodeType, load_node_types

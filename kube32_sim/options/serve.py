@@ -88,6 +88,9 @@ class ServeOptions(OptionSet):
     OptionError.
 
     Give a duration as a number of seconds, a string such as `"500ms"`, or a timedelta. It is stored in seconds.
+
+    Only the fields are public, and `scheduler_config` reads back as an opaque value. The properties that derive values
+    from the fields can change in any release.
     """
 
     host: str = Option(

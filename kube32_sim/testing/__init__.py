@@ -1,8 +1,7 @@
 """The pytest plugin, and the checks of kubelet scripts.
 
-`Kube32` is the type of the fixtures, and `matching` compares selected fields of an object. `ExecRequest` and
-`ExecResult` are for functions that answer exec, and `ClientRequest` is what `requests` returns. These load on first
-use, because pytest imports this package on every run, even in projects that do not use it.
+This package exports the types of the handles, and of what their methods return. These load on first use, because pytest
+imports this package on every run, even in projects that do not use it.
 
 May import every package except `cli`.
 """
@@ -13,11 +12,30 @@ import sys
 from typing import TYPE_CHECKING, Any, Protocol, Unpack
 
 if TYPE_CHECKING:
-    from kube32_sim.cluster.python_api import BlockingCluster as Kube32
-    from kube32_sim.cluster.python_api import ClientRequest, ExecRequest, ExecResult, matching
+    from kube32_sim.cluster.python_api import (
+        AsyncKube32,
+        ClientRequest,
+        ExecRequest,
+        ExecResult,
+        Kube32,
+        Matching,
+        Program,
+        matching,
+    )
     from kube32_sim.options import OptionKeywords
 
-__all__ = ["ApiWarning", "ClientRequest", "ExecRequest", "ExecResult", "Kube32", "Kube32Factory", "matching"]
+__all__ = [
+    "ApiWarning",
+    "AsyncKube32",
+    "ClientRequest",
+    "ExecRequest",
+    "ExecResult",
+    "Kube32",
+    "Kube32Factory",
+    "Matching",
+    "Program",
+    "matching",
+]
 
 # Pytest rewrites the assertions in every module of a distribution that has a plugin, which for the simulator takes
 # seconds in each new environment. It has no public way to opt out. If its private attribute goes, only speed is lost.
@@ -35,9 +53,11 @@ class Kube32Factory(Protocol):
     def __call__(self, **options: Unpack[OptionKeywords]) -> Kube32: ...
 
 
-def __getattr__(name: str) -> Any:
-    if name in __all__:
-        from kube32_sim.cluster import python_api
+if not TYPE_CHECKING:  # Type checkers would accept every name.
 
-        return python_api.BlockingCluster if name == "Kube32" else getattr(python_api, name)
-    raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+    def __getattr__(name: str) -> Any:
+        if name in __all__:
+            from kube32_sim.cluster import python_api
+
+            return getattr(python_api, name)
+        raise AttributeError(f"module {__name__!r} has no attribute {name!r}")

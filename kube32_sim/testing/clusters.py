@@ -27,7 +27,9 @@ from kube32_sim.testing.options import (
 
 if TYPE_CHECKING:
     from kube32_sim.apimachinery.users import User
-    from kube32_sim.cluster.python_api import BlockingCluster
+    from kube32_sim.cluster.engine import Engine
+    from kube32_sim.cluster.python_api import Kube32
+    from kube32_sim.cluster.python_api.running import RunningCluster
 
 
 @dataclass(slots=True)
@@ -35,10 +37,25 @@ class FixtureCluster:
     """The cluster of a fixture, and the count of its request log when the current test began."""
 
     fixture: str
-    cluster: BlockingCluster
+    handle: Kube32
+    running: RunningCluster
     title: str
     has_default_clock: bool  # No setting or marker has chosen one.
     first_request: int = 0
+
+    @property
+    def engine(self) -> Engine:
+        return self.running.engine
+
+    def close(self) -> None:
+        """Stop the cluster, and raise its background errors."""
+        self.running.close()
+        self.raise_background_errors()
+
+    def raise_background_errors(self) -> None:
+        """Raise the error of a crashed component or `on_exec` function, which makes the tests' results unreliable."""
+        self.engine.clock.crashes.raise_if_crashed()
+        self.engine.executor.raise_function_error()
 
 
 CLUSTERS = pytest.StashKey[list[FixtureCluster]]()
@@ -57,7 +74,7 @@ def start_cluster(
     kubeconfig: Path,
     kind_name: str = "",
     template: object = None,
-) -> BlockingCluster:
+) -> FixtureCluster:
     """Start a fixture's cluster with the pytest settings and the markers' options, and add it to `CLUSTERS`.
 
     `template` is the value of `kube32_template`. If it is a cluster, start a copy with its options as the settings.
@@ -66,7 +83,7 @@ def start_cluster(
         pytest.UsageError: An option is invalid, or the store cannot be opened.
     """
     # A late import saves about 800 ms for pytest runs that start no cluster.
-    from kube32_sim.cluster.cluster import Cluster
+    from kube32_sim.cluster.python_api.handle import Cluster, Kube32, get_running_cluster
     from kube32_sim.storage.interface import StoreError
     from kube32_sim.testing.hints import replace_flags, reword_hints
     from kube32_sim.testing.reminders import ensure_reminders
@@ -78,25 +95,26 @@ def start_cluster(
     try:
         if template is None:
             unstarted = Cluster(build_options(settings, markers, kubeconfig))
-        elif isinstance(original := getattr(template, "cluster", None), Cluster):
-            unstarted = original.copy(**merge_markers(markers), kubeconfig=kubeconfig)
+        elif isinstance(template, Kube32):
+            unstarted = template.copy(**merge_markers(markers), kubeconfig=kubeconfig)
         else:
             raise OptionError(f"it must return a cluster such as {SESSION_FIXTURE}, or None, but returned {template!r}")
-        cluster = unstarted.__enter__()
+        handle = unstarted.__enter__()
     except (OptionError, StoreError) as error:
         context = "" if template is None else f"cannot start a copy of {TEMPLATE_FIXTURE}: "
         raise pytest.UsageError(context + replace_flags(str(error), fixture)) from None
-    isolation.allow(cluster)
+    running = get_running_cluster(handle)
+    isolation.allow(running)
     # A marker cannot change the profile of a copy, so suggest the settings, which configure its template.
-    cluster.operations.reword_hints = partial(reword_hints, fixture=fixture if template is None else SESSION_FIXTURE)
+    running.operations.reword_hints = partial(reword_hints, fixture=fixture if template is None else SESSION_FIXTURE)
     # pytest's summary shows the API's warnings, so keep them out of the records that a test checks with `caplog`.
-    cluster.cluster.handler.warning_log = None
+    running.engine.handler.warning_log = None
     title = f'kind cluster "{kind_name}"' if kind_name else f"cluster of the {fixture} fixture"
     clusters = config.stash.setdefault(CLUSTERS, [])
-    inherits_default = template is None or any(each.cluster is template and each.has_default_clock for each in clusters)
+    inherits_default = template is None or any(each.handle is template and each.has_default_clock for each in clusters)
     has_default_clock = inherits_default and not settings["clock"] and "clock" not in merge_markers(markers)
-    clusters.append(FixtureCluster(fixture, cluster, title, has_default_clock))
-    return cluster
+    clusters.append(FixtureCluster(fixture, handle, running, title, has_default_clock))
+    return clusters[-1]
 
 
 @contextmanager
@@ -107,7 +125,7 @@ def warn_about_shared_clusters(request: pytest.FixtureRequest) -> Iterator[None]
     used: list[FixtureCluster] = []
 
     def note_request(entry: FixtureCluster, user: User) -> str:
-        if entry not in used and find_local_pod(entry.cluster.cluster, user) is None:
+        if entry not in used and find_local_pod(entry.engine, user) is None:
             used.append(entry)
         return ""
 
@@ -115,7 +133,7 @@ def warn_about_shared_clusters(request: pytest.FixtureRequest) -> Iterator[None]
         for entry in request.config.stash.get(CLUSTERS, ()):
             if entry.fixture == SESSION_FIXTURE:
                 # This must be the first of the checks, in order to see the requests that a template refuses.
-                denials = entry.cluster.cluster.handler.denials
+                denials = entry.engine.handler.denials
                 denials.insert(0, observer := partial(note_request, entry))
                 cleanup.callback(denials.remove, observer)
         yield
@@ -133,7 +151,7 @@ def _list_named_fixtures(request: pytest.FixtureRequest) -> set[str]:
 
 def describe_unskipped_timers(clusters: Iterable[FixtureCluster]) -> str | None:
     """Return a warning if a clock that nobody has chosen has skipped time beside other code in the current test."""
-    programs = [each.cluster.cluster.programs for each in clusters if each.has_default_clock]
+    programs = [each.engine.programs for each in clusters if each.has_default_clock]
     if not (names := sorted({name for each in programs for name in each.unskipped_code})):
         return None
     from kube32_sim.apimachinery.util.terminal import format_names  # A run without a cluster need not load this.
@@ -143,9 +161,3 @@ def describe_unskipped_timers(clusters: Iterable[FixtureCluster]) -> str | None:
         "test can miss what that code does later. In pytest's settings, choose `kube32_clock = shared` to skip its "
         "timers too (for a script, use kube32.start), or `kube32_clock = ticking` to end this warning."
     )
-
-
-def raise_background_errors(cluster: BlockingCluster) -> None:
-    """Raise the error of a crashed component or `on_exec` function, which makes the tests' results unreliable."""
-    cluster.cluster.clock.crashes.raise_if_crashed()
-    cluster.cluster.executor.raise_function_error()

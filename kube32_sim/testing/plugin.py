@@ -24,8 +24,8 @@ import pytest
 from kube32_sim.testing import ApiWarning, Kube32Factory
 from kube32_sim.testing.clusters import (
     CLUSTERS,
+    FixtureCluster,
     describe_unskipped_timers,
-    raise_background_errors,
     start_cluster,
     warn_about_shared_clusters,
 )
@@ -46,7 +46,7 @@ from kube32_sim.testing.options import (
 from kube32_sim.testing.suite import SuiteCluster
 
 if TYPE_CHECKING:
-    from kube32_sim.cluster.python_api import BlockingCluster
+    from kube32_sim.cluster.python_api import Kube32
 
 NAME = FIXTURE
 _FAILURE = pytest.StashKey[str]()  # the text of a failed test's report
@@ -137,21 +137,21 @@ def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, Any, None]:
     if hint := explain_scope_mismatch(report.longreprtext):
         report.sections.append(("kube32-sim", hint))
     for entry in item.config.stash[CLUSTERS]:
-        has_requests = entry.cluster.cluster.log_requests().count > entry.first_request
+        has_requests = entry.engine.log_requests().count > entry.first_request
         is_used = entry.fixture in getattr(item, "fixturenames", ()) or (
             (item.config.option.kube32_cluster or item.config.option.kube32_kind) and has_requests
         )
         # A test on a copy depends on the template's fixture, but the template's state says nothing about its failure.
-        if isinstance(item, pytest.Function) and entry.cluster is (item.funcargs or {}).get(TEMPLATE_FIXTURE):
+        if isinstance(item, pytest.Function) and entry.handle is (item.funcargs or {}).get(TEMPLATE_FIXTURE):
             is_used = not {entry.fixture, TEMPLATE_FIXTURE}.isdisjoint(inspect.signature(item.function).parameters)
-        if entry.cluster.is_closed or not is_used:
+        if entry.running.is_closed or not is_used:
             continue
         # A late import saves about 600 ms for pytest runs that start no cluster.
         from kube32_sim.testing.report import describe_cluster
 
         try:
-            lines = entry.cluster.run(describe_cluster(entry.cluster.cluster, entry.first_request, report.longreprtext))
-            lines = list(map(entry.cluster.operations.reword_hints, lines))
+            lines = entry.running.run(describe_cluster(entry.engine, entry.first_request, report.longreprtext))
+            lines = list(map(entry.running.operations.reword_hints, lines))
             # A wait that has timed out may have given the same hint.
             lines = [line for line in lines if not (line.startswith("  hint: ") and line in report.longreprtext)]
         except Exception as error:  # An exception in this hook would abort the whole run.
@@ -169,17 +169,17 @@ def pytest_runtest_teardown(item: pytest.Item) -> None:
     item.config.stash[WARNINGS] = []
     clock_warning = describe_unskipped_timers(clusters)
     for entry in clusters:
-        request_log = entry.cluster.cluster.log_requests()
+        request_log = entry.engine.log_requests()
         entry.first_request = request_log.count
         request_log.logs_read.clear()
-        entry.cluster.cluster.faults.injections.clear()
-        entry.cluster.cluster.programs.has_skipped_timers = False
-        entry.cluster.cluster.programs.unskipped_code.clear()
-        texts += map(entry.cluster.operations.reword_hints, request_log.pop_warnings())
-        if entry.cluster.is_closed:
+        entry.engine.faults.injections.clear()
+        entry.engine.programs.has_skipped_timers = False
+        entry.engine.programs.unskipped_code.clear()
+        texts += map(entry.running.operations.reword_hints, request_log.pop_warnings())
+        if entry.running.is_closed:
             # If a fault rule matched no request, the test has passed without exercising the failure that it is about.
-            texts += entry.cluster.cluster.faults.describe_unused_rules()
-    clusters[:] = [entry for entry in clusters if not entry.cluster.is_closed]
+            texts += entry.engine.faults.describe_unused_rules()
+    clusters[:] = [entry for entry in clusters if not entry.running.is_closed]
     for text in texts:
         # Do not warn that a command was not run if the test's failure report already says so. A warning has the form
         # "subject: message", and the report contains only the message.
@@ -218,7 +218,7 @@ def _read_marker_options(request: pytest.FixtureRequest) -> list[Mapping[str, An
 
 def _start_cluster(
     request: pytest.FixtureRequest, markers: list[Mapping[str, Any]], kubeconfig: Path, template: object = None
-) -> BlockingCluster:
+) -> FixtureCluster:
     try:
         return start_cluster(request.config, request.fixturename or NAME, markers, kubeconfig, template=template)
     except pytest.UsageError as error:
@@ -226,11 +226,6 @@ def _start_cluster(
     # Fail outside the `except` block. Inside it, the exceptions would be chained, and pytest would print the message
     # twice.
     pytest.fail(reason, pytrace=False)
-
-
-def _close_cluster(cluster: BlockingCluster) -> None:
-    cluster.close()
-    raise_background_errors(cluster)
 
 
 @pytest.hookimpl(hookwrapper=True)
@@ -259,7 +254,7 @@ def pytest_fixture_setup(request: pytest.FixtureRequest) -> Generator[None, Any,
 def _kube32_loop() -> Iterator[None]:
     """Share one event loop thread among the clusters of all tests."""
     # A late import saves about 600 ms for pytest runs that start no cluster.
-    from kube32_sim.cluster.python_api import acquire_loop, release_loop
+    from kube32_sim.cluster.event_loop import acquire_loop, release_loop
 
     acquire_loop()
     yield
@@ -267,7 +262,7 @@ def _kube32_loop() -> Iterator[None]:
 
 
 @pytest.fixture(scope="session")
-def kube32_template() -> BlockingCluster | None:
+def kube32_template() -> Kube32 | None:
     """Override this fixture to return a prepared cluster. Each test's `kube32` then starts as a copy of it."""
     return None
 
@@ -277,9 +272,9 @@ def kube32(
     request: pytest.FixtureRequest,
     tmp_path: Path,
     monkeypatch: pytest.MonkeyPatch,
-    kube32_template: BlockingCluster | None,
+    kube32_template: Kube32 | None,
     _kube32_loop: None,
-) -> Iterator[BlockingCluster]:
+) -> Iterator[Kube32]:
     """Start a cluster for this test and point $KUBECONFIG at it.
 
     By default, the cluster's clock runs in real time, and the test can also skip ahead. To change this or another
@@ -287,21 +282,21 @@ def kube32(
     """
     cluster = _start_cluster(request, _read_marker_options(request), tmp_path / "kubeconfig", kube32_template)
     # If the wait fails, the cluster must keep running until the report has described it.
-    request.addfinalizer(partial(_close_cluster, cluster))  # noqa: PT021
+    request.addfinalizer(cluster.close)  # noqa: PT021
     if kube32_template is not None:
         # A late import saves about 600 ms for pytest runs that start no cluster.
         from kube32_sim.testing.templates import wait_for_watches
 
-        if problem := cluster.run(wait_for_watches(kube32_template.cluster, cluster.cluster)):
+        if problem := cluster.running.run(wait_for_watches(kube32_template, cluster.engine)):
             pytest.fail(problem, pytrace=False)
-    with ensure_isolation(request.config).use_cluster(FIXTURE, cluster, monkeypatch):
-        yield cluster
+    with ensure_isolation(request.config).use_cluster(FIXTURE, cluster.running, monkeypatch):
+        yield cluster.handle
 
 
 @pytest.fixture(scope="session")
 def kube32_session(
     request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory, _kube32_loop: None
-) -> Iterator[BlockingCluster]:
+) -> Iterator[Kube32]:
     """Start one cluster for the whole session, configured by the pytest settings.
 
     Once it has started, $KUBECONFIG points at the shared cluster, except during tests that use the `kube32` fixture.
@@ -309,17 +304,17 @@ def kube32_session(
     If you run pytest with `--kube32-cluster`, a shared cluster is already running, and this fixture returns it.
     """
     if (suite := request.config.pluginmanager.get_plugin(SUITE_PLUGIN)) is not None:
-        yield suite.cluster
+        yield suite.cluster.handle
         return
     cluster = _start_cluster(request, [], tmp_path_factory.mktemp(NAME) / "kubeconfig")
     try:
         with (
             pytest.MonkeyPatch.context() as patch,
-            ensure_isolation(request.config).use_cluster(SESSION_FIXTURE, cluster, patch),
+            ensure_isolation(request.config).use_cluster(SESSION_FIXTURE, cluster.running, patch),
         ):
-            yield cluster
+            yield cluster.handle
     finally:
-        _close_cluster(cluster)
+        cluster.close()
 
 
 @pytest.fixture
@@ -328,14 +323,14 @@ def kube32_factory(request: pytest.FixtureRequest, tmp_path: Path, _kube32_loop:
 
     $KUBECONFIG does not point at these clusters. Connect to one with its `kubeconfig` attribute.
     """
-    clusters: list[BlockingCluster] = []
+    clusters: list[FixtureCluster] = []
     cleanup = ExitStack()
 
-    def start(**options: Any) -> BlockingCluster:
+    def start(**options: Any) -> Kube32:
         path = tmp_path / f"{NAME}-{len(clusters)}" / "kubeconfig"
         clusters.append(_start_cluster(request, [options, *_read_marker_options(request)], path))
-        cleanup.callback(_close_cluster, clusters[-1])
-        return clusters[-1]
+        cleanup.callback(clusters[-1].close)
+        return clusters[-1].handle
 
     with cleanup:
         yield start

@@ -18,8 +18,8 @@ from kube32_sim.apimachinery.util.terminal import pluralize
 from kube32_sim.apis.core.pod.state import is_ready
 from kube32_sim.apiserver.endpoints.verbs import READ_VERBS
 from kube32_sim.client import JOBS, NODES, PODS
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.cluster.python_api.wait import (
-    RunningCluster,
     describe_skipped_commands,
     format_event,
     format_local_output,
@@ -80,18 +80,18 @@ PYTHON_ERROR_HINTS = {
 Container = tuple[JsonObject, JsonObject]  # a pod, and the spec of one of its containers
 
 
-async def describe_cluster(cluster: RunningCluster, first_request: int, failure: str = "") -> list[str]:
+async def describe_cluster(engine: Engine, first_request: int, failure: str = "") -> list[str]:
     """Return lines about unready pods, what is due next, warning Events, rejected requests, faults and behaviors.
 
     `first_request` is the count of the cluster's request log when the test began. A command that is not run is left
     out if the text of the test's `failure` already mentions it.
     """
-    requests = cluster.log_requests().list_requests(after=first_request)
-    pods = (await cluster.client.list(PODS)).items
+    requests = engine.log_requests().list_requests(after=first_request)
+    pods = (await engine.client.list(PODS)).items
     unready = [pod for pod in pods if not is_ready(pod) and pod.get("status", {}).get("phase") != "Succeeded"]
-    events = await list_events(cluster)
+    events = await list_events(engine)
     events = [event for event in events if event.get("type") == "Warning" and not unsimulated.is_notice(event)]
-    skipped = {message for pod in pods for message in list_skipped_commands(pod, cluster.runtime, is_suspect=True)}
+    skipped = {message for pod in pods for message in list_skipped_commands(pod, engine.runtime, is_suspect=True)}
     mentioned = [message for message in skipped if message in failure]
     rejections = Counter(
         f"{request}: {request.code} {request.message}" for request in requests if (request.code or 0) >= 400
@@ -102,55 +102,55 @@ async def describe_cluster(cluster: RunningCluster, first_request: int, failure:
     containers = [*_list_containers(pods), *launched]
 
     lines = [f"  hint: {hint}" for pattern, hint in PYTHON_ERROR_HINTS.items() if re.search(pattern, failure)]
-    lines += [f"  hint: {hint}" for hint in _describe_unused_runs(cluster, launched)]
-    if "was not met within" not in failure and (hint := _describe_slow_clock(cluster, requests, containers)):
+    lines += [f"  hint: {hint}" for hint in _describe_unused_runs(engine, launched)]
+    if "was not met within" not in failure and (hint := _describe_slow_clock(engine, requests, containers)):
         lines.append(f"  hint: {hint}")
-    if lease_hint := _describe_clock_difference(cluster, requests):
+    if lease_hint := _describe_clock_difference(engine, requests):
         lines.append(f"  hint: {lease_hint}")
-    if cluster.programs.has_skipped_timers:
+    if engine.programs.has_skipped_timers:
         lines.append(f"  hint: {TIMERS_HINT}")
-    if activity := _find_wait_on_frozen_clock(cluster, requests):
+    if activity := _find_wait_on_frozen_clock(engine, requests):
         lines.append(f"  hint: {FROZEN_CLOCK_HINT.format(activity=activity)}")
-    lines += [f"  hint: {text}" for text in cluster.faults.describe_unused_rules()]
-    lines += [f"  hint: {hint}" for hint in list_unused_rules(cluster.runtime)]
-    problems = format_pod_problems(cluster.registry, pods)
+    lines += [f"  hint: {text}" for text in engine.faults.describe_unused_rules()]
+    lines += [f"  hint: {hint}" for hint in list_unused_rules(engine.runtime)]
+    problems = format_pod_problems(engine.registry, pods)
     lines += [_shorten(line, mentioned) for line in problems]
     hints = collect_hints(
-        cluster.registry.store,
+        engine.registry.store,
         unready,
-        get_firmware(cluster.options.firmware),
-        upstream=cluster.options.profile_choice.is_upstream,
+        get_firmware(engine.options.firmware),
+        upstream=engine.options.profile_choice.is_upstream,
     )
     lines += [f"  hint: {hint}" for hint in hints[:1]]
-    lines += await _describe_upcoming(cluster, pods)
+    lines += await _describe_upcoming(engine, pods)
     lines += format_section("warning events", [format_event(event) for event in events], last=True)
     lines += format_section(
         "rejected requests",
         [text if count == 1 else f"{text} (x{count})" for text, count in rejections.items()],
         last=True,
     )
-    faults = [f"{rule}: {pluralize(count, 'request')}" for rule, count in cluster.faults.injections.items()]
+    faults = [f"{rule}: {pluralize(count, 'request')}" for rule, count in engine.faults.injections.items()]
     lines += format_section("injected API faults", faults, last=True)
     if "log of the local program" not in failure:
-        lines += format_local_output(cluster.runtime)
+        lines += format_local_output(engine.runtime)
     logs_read = {(each.namespace, each.name) for each in requests if (each.verb, each.subresource) == ("get", "log")}
-    logs_read |= cluster.log_requests().logs_read
+    logs_read |= engine.log_requests().logs_read
     lines += describe_skipped_commands(
         pods,
-        cluster.runtime,
+        engine.runtime,
         "\n".join([failure, *lines]),
         is_suspect=lambda pod: (pod["metadata"]["namespace"], pod["metadata"]["name"]) in logs_read,
     )
-    unmatched = _list_unmatched(cluster, containers)
+    unmatched = _list_unmatched(engine, containers)
     lines += format_section("ContainerBehaviors that match no existing container", unmatched)
     return lines
 
 
-async def _describe_upcoming(cluster: RunningCluster, pods: Sequence[JsonObject]) -> list[str]:
+async def _describe_upcoming(engine: Engine, pods: Sequence[JsonObject]) -> list[str]:
     """Return a section on what is due next, and the hints about failed nodes."""
-    nodes = (await cluster.client.list(NODES)).items
-    jobs = (await cluster.client.list(JOBS)).items
-    forecast = cluster.create_forecast()
+    nodes = (await engine.client.list(NODES)).items
+    jobs = (await engine.client.list(JOBS)).items
+    forecast = engine.create_forecast()
     if forecast is None:
         return []
     hints = [f"  hint: {hint}" for hint in forecast.explain_failures(nodes)]
@@ -176,11 +176,11 @@ def _list_containers(pods: Iterable[JsonObject]) -> list[Container]:
     return [(pod, spec) for pod in pods for spec, _ in iter_containers(pod)]
 
 
-def _list_unmatched(cluster: RunningCluster, containers: Sequence[Container]) -> list[str]:
+def _list_unmatched(engine: Engine, containers: Sequence[Container]) -> list[str]:
     """Describe the behaviors whose patterns may be mistaken, such as `etl` for the image `etl:1`."""
     images = [spec.get("image", "") for _, spec in containers]
     lines = []
-    for behavior in cluster.runtime.behaviors if containers else ():
+    for behavior in engine.runtime.behaviors if containers else ():
         if any(behavior.matches(pod, spec) for pod, spec in containers):
             continue
         line = behavior.display_name
@@ -199,27 +199,25 @@ def _strip_tag(image: str) -> str:
     return re.sub(r":[^/]*$", "", image)
 
 
-def _describe_unused_runs(cluster: RunningCluster, launched: Iterable[Container]) -> Iterator[str]:
+def _describe_unused_runs(engine: Engine, launched: Iterable[Container]) -> Iterator[str]:
     """Yield a hint for each behavior whose later `runs` seem to be meant for a launcher's next pod."""
     counts: Counter[tuple[str, str]] = Counter()
     for pod, spec in launched:
-        behavior = cluster.runtime.behaviors.find(pod, spec)
+        behavior = engine.runtime.behaviors.find(pod, spec)
         if behavior is not None and len(behavior.runs) > 1 and pod["spec"].get("restartPolicy") == "Never":
             counts[behavior.display_name, spec["name"]] += 1
     return (RUNS_HINT.format(count=count, behavior=name) for (name, _), count in counts.items() if count > 1)
 
 
-def _describe_slow_clock(
-    cluster: RunningCluster, requests: Sequence[ClientRequest], containers: Iterable[Container]
-) -> str:
+def _describe_slow_clock(engine: Engine, requests: Sequence[ClientRequest], containers: Iterable[Container]) -> str:
     """Return a hint if a client gave up on a container that needed more time on the ticking clock, or else ""."""
-    clock = cluster.clock
+    clock = engine.clock
     reads = [request for request in requests if request.verb in ("get", "list", "watch")]
     is_waiting = len(reads) >= MIN_POLLS or any(request.verb == "watch" for request in reads)
     if clock.mode != "Ticking" or not is_waiting:
         return ""
     waited = clock.now() - reads[0].time
-    durations = [seconds for container in containers for seconds in _list_durations(cluster, *container)]
+    durations = [seconds for container in containers for seconds in _list_durations(engine, *container)]
     longest = max((seconds for seconds in durations if seconds < inf), default=0.0)
     if not MIN_WAIT * clock.speed <= waited < longest:
         return ""
@@ -228,27 +226,27 @@ def _describe_slow_clock(
     return SLOW_CLOCK_HINT.format(duration=format_duration(longest), waited=format_duration(round(waited)), speed=speed)
 
 
-def _describe_clock_difference(cluster: RunningCluster, requests: Iterable[ClientRequest]) -> str | None:
+def _describe_clock_difference(engine: Engine, requests: Iterable[ClientRequest]) -> str | None:
     """Return a hint if a client may have compared a Lease with the system time, which the cluster's clock has left."""
     has_read_leases = any(request.resource == "leases" and request.verb in READ_VERBS for request in requests)
-    lead = cluster.clock.now() - RealClock().now()
-    if not has_read_leases or cluster.clock.mode == "Shared" or abs(lead) < MIN_CLOCK_DIFFERENCE:
+    lead = engine.clock.now() - RealClock().now()
+    if not has_read_leases or engine.clock.mode == "Shared" or abs(lead) < MIN_CLOCK_DIFFERENCE:
         return None
     direction = "ahead of" if lead > 0 else "behind"
     return LEASE_AGE_HINT.format(difference=format_duration(round(abs(lead))), direction=direction)
 
 
-def _list_durations(cluster: RunningCluster, pod: JsonObject, spec: JsonObject) -> list[float]:
+def _list_durations(engine: Engine, pod: JsonObject, spec: JsonObject) -> list[float]:
     """Return the seconds that a container's behavior gives to its runs, or else those that its command sleeps."""
-    behavior = cluster.runtime.behaviors.find(pod, spec)
+    behavior = engine.runtime.behaviors.find(pod, spec)
     described = [run.duration for run in behavior.runs if run.duration is not None] if behavior else []
     command = " ".join((*(spec.get("command") or ()), *(spec.get("args") or ())))
     return described or [float(seconds) for seconds in re.findall(r"\bsleep (\d+)\b", command)]
 
 
-def _find_wait_on_frozen_clock(cluster: RunningCluster, requests: Sequence[ClientRequest]) -> str:
+def _find_wait_on_frozen_clock(engine: Engine, requests: Sequence[ClientRequest]) -> str:
     """Describe how a client waited since the clock last moved, or return "" if no wait can be blamed on the clock."""
-    clock = cluster.clock
+    clock = engine.clock
     if not isinstance(clock, VirtualClock) or clock.speed:
         return ""
     if clock.get_next_event_time() > clock.now() + DUE_HORIZON:

@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.testing.clusters import CLUSTERS, raise_background_errors, start_cluster
+from kube32_sim.testing.clusters import CLUSTERS, start_cluster
 from kube32_sim.testing.isolation.defaults import Target
 from kube32_sim.testing.isolation.plugin import ensure_isolation
 from kube32_sim.testing.options import SESSION_FIXTURE
@@ -36,9 +36,11 @@ class SuiteCluster:
             self.cluster = start_cluster(config, SESSION_FIXTURE, [], Path(directory, "kubeconfig"))
         except (pytest.UsageError, OSError) as error:
             raise pytest.UsageError(f"--kube32-cluster: {error}") from None
-        config.add_cleanup(self.cluster.close)
+        config.add_cleanup(self.cluster.running.close)
         isolation = ensure_isolation(config)
-        isolation.isolate_process(Target(self.cluster.kubeconfig, self.cluster.cluster.access), self.cluster)
+        isolation.isolate_process(
+            Target(self.cluster.handle.kubeconfig, self.cluster.engine.access), self.cluster.running
+        )
         # Exit handlers need a kubeconfig that still exists, or kubectl would try localhost:8080.
         config.add_cleanup(partial(isolation.retarget_process, None))
         self._has_run_tests = False
@@ -47,7 +49,7 @@ class SuiteCluster:
     @pytest.hookimpl(hookwrapper=True)
     def pytest_runtest_makereport(self, item: pytest.Item) -> Generator[None, Any, None]:
         report = (yield).get_result()
-        times = (entry.cluster.cluster.get_last_request_time() for entry in item.config.stash[CLUSTERS])
+        times = (entry.engine.get_last_request_time() for entry in item.config.stash[CLUSTERS])
         setattr(report, HAS_REQUESTS, any(time >= 0 for time in times))
 
     def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
@@ -57,10 +59,10 @@ class SuiteCluster:
     @pytest.hookimpl(trylast=True)
     def pytest_runtest_teardown(self, nextitem: pytest.Item | None) -> None:
         if nextitem is None:
-            raise_background_errors(self.cluster)
+            self.cluster.raise_background_errors()
 
     def pytest_terminal_summary(self, terminalreporter: Any) -> None:
         has_failed_to_collect = not self._has_run_tests and "error" in terminalreporter.stats
-        has_requests = self._has_requests or self.cluster.cluster.get_last_request_time() >= 0
+        has_requests = self._has_requests or self.cluster.engine.get_last_request_time() >= 0
         if (self._has_run_tests or has_failed_to_collect) and not has_requests:
             terminalreporter.write_line(NO_REQUESTS, yellow=True)

@@ -11,8 +11,9 @@ from kube32_sim.apimachinery.meta import get_controller_of, get_name
 from kube32_sim.apimachinery.types import GroupResource
 from kube32_sim.apimachinery.users import User
 from kube32_sim.apis.core.pod.state import is_terminating
-from kube32_sim.cluster.python_api import BlockingCluster
-from kube32_sim.cluster.python_api.wait import RunningCluster, poll_real_time
+from kube32_sim.cluster.engine import Engine
+from kube32_sim.cluster.python_api.handle import Kube32, get_running_cluster
+from kube32_sim.cluster.python_api.wait import poll_real_time
 from kube32_sim.kubelet.runtime.pod_runtime import PodRuntime
 from kube32_sim.testing.options import FIXTURE, TEMPLATE_FIXTURE
 
@@ -27,12 +28,13 @@ _REFUSAL = (
 
 def refuse_clients(template: object, request: pytest.FixtureRequest) -> None:
     """Make a template serve only its own local programs, until the teardown of the request's fixture begins."""
-    if not isinstance(template, BlockingCluster) or template.is_closed:
+    if not isinstance(template, Kube32) or template.is_closed:
         return  # The `kube32` fixture reports these mistakes.
-    handler = template.cluster.handler
+    running = get_running_cluster(template)
+    handler = running.engine.handler
 
     def find_denial(user: User) -> str:
-        return "" if find_local_pod(template.cluster, user) else _REFUSAL
+        return "" if find_local_pod(running.engine, user) else _REFUSAL
 
     async def end_watches() -> None:
         for watch in handler.streams.list_watches():
@@ -41,12 +43,12 @@ def refuse_clients(template: object, request: pytest.FixtureRequest) -> None:
 
     handler.denials.append(find_denial)
     request.addfinalizer(partial(handler.denials.remove, find_denial))
-    template.run(end_watches())
+    running.run(end_watches())
 
 
-async def wait_for_watches(template: RunningCluster, copy: RunningCluster) -> str:
+async def wait_for_watches(template: Kube32, copy: Engine) -> str:
     """Wait until the local programs that watch the template also watch its copy. Return what went wrong, or ""."""
-    expected = _count_watching_pods(template)
+    expected = _count_watching_pods(get_running_cluster(template).engine)
 
     def list_missing_workloads() -> list[str]:
         return [workload for workload, resource in expected - _count_watching_pods(copy) if resource is None]
@@ -62,15 +64,15 @@ async def wait_for_watches(template: RunningCluster, copy: RunningCluster) -> st
     return ""
 
 
-def _count_watching_pods(cluster: RunningCluster) -> Counter[tuple[str, GroupResource | None]]:
+def _count_watching_pods(engine: Engine) -> Counter[tuple[str, GroupResource | None]]:
     """Count the pods with watches by workload and resource, where None stands for any resource.
 
     Pods of one workload are interchangeable, because another replica may become the leader in a copy. Programs that
     are stopping or meant to finish are left out, because they do not continue there.
     """
     watches = set()
-    for watch in cluster.handler.streams.list_watches():
-        runtime = find_local_pod(cluster, watch.user)
+    for watch in engine.handler.streams.list_watches():
+        runtime = find_local_pod(engine, watch.user)
         if runtime is None or is_terminating(runtime.pod):
             continue
         if not any(each.local_program and each.local_program.is_meant_to_finish for each in runtime.running.values()):
@@ -80,8 +82,8 @@ def _count_watching_pods(cluster: RunningCluster) -> Counter[tuple[str, GroupRes
     return Counter((workload, resource) for _, workload, resource in watches)
 
 
-def find_local_pod(cluster: RunningCluster, user: User) -> PodRuntime | None:
+def find_local_pod(engine: Engine, user: User) -> PodRuntime | None:
     """Return the pod to which a client's token is bound, if it runs a local program."""
     uid = next(iter(user.extra.get("authentication.kubernetes.io/pod-uid", ())), "")
-    runtime = cluster.runtime.pods.get(uid)
+    runtime = engine.runtime.pods.get(uid)
     return runtime if runtime and any(each.local_program for each in runtime.running.values()) else None

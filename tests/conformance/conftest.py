@@ -7,10 +7,10 @@ from collections.abc import Iterator
 import pytest
 
 from kube32_sim import Cluster
-from kube32_sim.cluster.python_api.handle import BlockingCluster
+from kube32_sim.testing import Kube32
 
 
 @pytest.fixture
-def cluster() -> Iterator[BlockingCluster]:
+def cluster() -> Iterator[Kube32]:
     with Cluster(profile="kubernetes", clock="virtual") as started:
         yield started

@@ -19,7 +19,7 @@ import yaml
 from kubernetes import client, config
 from kubernetes.stream import stream
 
-from kube32_sim.client import ApiError
+from kube32_sim import ApiError
 from kube32_sim.testing import Kube32
 
 pytestmark = pytest.mark.filterwarnings("ignore::kube32_sim.testing.ApiWarning")

@@ -6,7 +6,7 @@ from collections.abc import AsyncIterator
 
 import pytest_asyncio
 
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.options import ServeOptions
 from tests.support.loop_time import pace_event_loop
 from tests.support.rules.fixtures import (  # noqa: F401 - fixtures and a hook
@@ -21,22 +21,22 @@ from tests.support.wire import RawConnection, connected
 
 
 @pytest_asyncio.fixture
-async def bare() -> AsyncIterator[Cluster]:
+async def bare() -> AsyncIterator[Engine]:
     """A cluster without controllers or nodes."""
     pace_event_loop()
-    async with Cluster(ServeOptions(port=0, nodes=0, controllers="none", profile="kubernetes", seed=1)) as cluster:
+    async with Engine(ServeOptions(port=0, nodes=0, controllers="none", profile="kubernetes", seed=1)) as cluster:
         yield cluster
 
 
 @pytest_asyncio.fixture
-async def wire(bare: Cluster) -> AsyncIterator[RawConnection]:
+async def wire(bare: Engine) -> AsyncIterator[RawConnection]:
     """A connection to the bare server."""
     async with connected(bare.port) as connection:
         yield connection
 
 
 @pytest_asyncio.fixture
-async def api(cluster: Cluster) -> AsyncIterator[RawConnection]:
+async def api(cluster: Engine) -> AsyncIterator[RawConnection]:
     """A connection to the `cluster` that the test's module or folder defines."""
     async with connected(cluster.port) as connection:
         yield connection

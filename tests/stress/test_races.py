@@ -26,7 +26,7 @@ from kube32_sim.client import (
     SERVICES,
     Resource,
 )
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.options import ServeOptions
 from tests.support.objects import config_map, pod, pod_spec, service, sized_deployment, workload
 from tests.support.seeds import seeds
@@ -43,7 +43,7 @@ def template(app: str, **spec: Any) -> JsonObject:
 class RandomClients:
     """Clients that perform random operations on a small set of names."""
 
-    def __init__(self, cluster: Cluster, seed: int) -> None:
+    def __init__(self, cluster: Engine, seed: int) -> None:
         self._cluster = cluster
         self._rng = random.Random(seed)
         self.outcomes: Counter[str] = Counter()
@@ -104,7 +104,7 @@ class RandomClients:
         ]
 
 
-async def unblock_and_converge(cluster: Cluster) -> None:
+async def unblock_and_converge(cluster: Engine) -> None:
     """Uncordon the nodes, remove pod finalizers and let the controllers converge."""
     assert isinstance(cluster.clock, VirtualClock)
     for node in (await cluster.client.list(NODES)).items:
@@ -119,7 +119,7 @@ async def unblock_and_converge(cluster: Cluster) -> None:
 @pytest.mark.parametrize("seed", seeds(range(4)))
 async def test_cluster_converges_after_random_concurrent_writes(seed: int, caplog: pytest.LogCaptureFixture) -> None:
     caplog.set_level(logging.WARNING)
-    async with Cluster(ServeOptions(port=0, nodes=2, board="generic", clock="virtual", seed=seed)) as cluster:
+    async with Engine(ServeOptions(port=0, nodes=2, board="generic", clock="virtual", seed=seed)) as cluster:
         assert isinstance(cluster.clock, VirtualClock)
         clients = RandomClients(cluster, seed)
         for _ in range(12):
@@ -135,14 +135,14 @@ async def test_cluster_converges_after_random_concurrent_writes(seed: int, caplo
     assert not [record for record in caplog.records if record.levelno >= logging.ERROR]
 
 
-def check_owners(cluster: Cluster, pods: list[JsonObject]) -> None:
+def check_owners(cluster: Engine, pods: list[JsonObject]) -> None:
     for item in pods:
         for owner in item["metadata"].get("ownerReferences", ()):
             assert cluster.store.get_by_uid(owner["uid"]) is not None, f"{item['metadata']['name']} outlived its owner"
         assert "deletionTimestamp" not in item["metadata"], item["metadata"]
 
 
-def check_capacity(cluster: Cluster, pods: list[JsonObject]) -> None:
+def check_capacity(cluster: Engine, pods: list[JsonObject]) -> None:
     """Assert that no node's memory is overcommitted. Manually bound pods have no requests."""
     for node in cluster.store.list(("", "nodes")):
         capacity = node.get_object()["status"]["capacity"]["memory"]
@@ -155,7 +155,7 @@ def check_capacity(cluster: Cluster, pods: list[JsonObject]) -> None:
         assert sum(map(quantity.parse_value, requests)) <= quantity.parse_value(capacity)
 
 
-async def check_workloads(cluster: Cluster, pods: list[JsonObject]) -> None:
+async def check_workloads(cluster: Engine, pods: list[JsonObject]) -> None:
     for kind, desired in ((DEPLOYMENTS, lambda o: o["spec"]["replicas"]), (DAEMONSETS, lambda o: 2)):
         for obj in (await cluster.client.list(kind)).items:
             owned = [p for p in pods if owner_of(p) == obj["metadata"]["uid"]]
@@ -170,7 +170,7 @@ def owner_of(obj: JsonObject) -> str:
 @pytest.mark.parametrize("seed", seeds(range(3)))
 async def test_namespace_deletion_removes_concurrently_created_objects(seed: int) -> None:
     rng = random.Random(seed)
-    async with Cluster(ServeOptions(port=0, nodes=1, clock="virtual", seed=seed)) as cluster:
+    async with Engine(ServeOptions(port=0, nodes=1, clock="virtual", seed=seed)) as cluster:
         assert isinstance(cluster.clock, VirtualClock)
         client = cluster.client
         await client.create(NAMESPACES, "", {"metadata": {"name": "going"}})
@@ -207,7 +207,7 @@ async def test_namespace_deletion_removes_concurrently_created_objects(seed: int
 
 
 async def test_concurrent_owner_deletion_collects_dependents() -> None:
-    async with Cluster(ServeOptions(port=0, nodes=0, clock="virtual")) as cluster:
+    async with Engine(ServeOptions(port=0, nodes=0, clock="virtual")) as cluster:
         assert isinstance(cluster.clock, VirtualClock)
         client = cluster.client
         owners = [await client.create(CONFIG_MAPS, "default", config_map(f"owner{n}")) for n in range(5)]
@@ -239,7 +239,7 @@ async def test_concurrent_owner_deletion_collects_dependents() -> None:
 @pytest.mark.slow
 async def test_same_seed_produces_identical_history() -> None:
     async def history() -> list[bytes]:
-        async with Cluster(ServeOptions(port=0, nodes=2, board="generic", clock="virtual", seed=7)) as cluster:
+        async with Engine(ServeOptions(port=0, nodes=2, board="generic", clock="virtual", seed=7)) as cluster:
             assert isinstance(cluster.clock, VirtualClock)
             seen: list[bytes] = []
             cluster.store.subscribe(lambda event: seen.append(event.type.encode() + event.stored.raw))

@@ -35,7 +35,7 @@ from kube32_sim.client import (
     STATEFUL_SETS,
     Resource,
 )
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from tests.support import policies
 from tests.support.apiserver import POLICIES, POLICY_BINDINGS
 from tests.support.crds import CRDS, crd_resource, custom_object, definition, object_schema, version
@@ -48,7 +48,7 @@ from tests.support.wire import RawConnection, connected
 class ChurnRound:
     """One round of churn with unique names. Requires a virtual clock and at least two nodes."""
 
-    def __init__(self, cluster: Cluster, number: int) -> None:
+    def __init__(self, cluster: Engine, number: int) -> None:
         self._cluster = cluster
         self._client = cluster.client
         self._number = number

@@ -8,7 +8,7 @@ from urllib.parse import urlencode
 import aiohttp
 
 from kube32_sim.client import PODS
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from tests.support.objects import container, pod
 from tests.support.wire import request_once
 
@@ -28,7 +28,7 @@ class Output:
         return 0 if self.status == SUCCESS else int(self.status["details"]["causes"][0]["message"])
 
 
-async def start_pod(cluster: Cluster, name: str, **fields: Any) -> None:
+async def start_pod(cluster: Engine, name: str, **fields: Any) -> None:
     await cluster.settle()
     spec = {"containers": [container(**fields)], "restartPolicy": "Never"}
     await cluster.client.create(PODS, "default", pod(name, spec=spec))
@@ -58,7 +58,7 @@ async def run(http: aiohttp.ClientSession, *command: str, name: str = "p", **fla
         return await read_output(socket)
 
 
-async def get_error(cluster: Cluster, path: str, method: str = "GET", **headers: str) -> tuple[int, str]:
+async def get_error(cluster: Engine, path: str, method: str = "GET", **headers: str) -> tuple[int, str]:
     response = await request_once(
         cluster.port, method, path, **{"Upgrade": "websocket", "Connection": "Upgrade", **headers}
     )

@@ -2,10 +2,11 @@
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import EXPLANATIONS
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.testing import Kube32
+from tests.support.handles import BlockingClient
 
 
-def explain(cluster: Cluster, kind: str, name: str) -> JsonObject:
+def explain(cluster: Kube32, kind: str, name: str) -> JsonObject:
     body = {"spec": {"object": {"kind": kind, "name": name}}}
-    status: JsonObject = cluster.client.create(EXPLANATIONS, "", body)["status"]
+    status: JsonObject = BlockingClient(cluster).create(EXPLANATIONS, "", body)["status"]
     return status

@@ -13,27 +13,27 @@ from urllib.request import Request, urlopen
 from kube32_sim.apimachinery.meta import find_condition
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.tasks import cancel_and_wait
-from kube32_sim.cluster.cluster import Cluster
-from kube32_sim.cluster.python_api import BlockingCluster
+from kube32_sim.cluster.engine import Engine
+from kube32_sim.testing import Kube32
 
 BOARD = "esp32-node-02"
 
 
-def build_cluster(**options: Any) -> Cluster:
+def build_cluster(**options: Any) -> Engine:
     """Build a cluster whose clock does not noticeably move by itself."""
-    return Cluster(clock="ticking", clock_speed=1e-9, start_time="2026-01-01T00:00:00Z", **options)
+    return Engine(clock="ticking", clock_speed=1e-9, start_time="2026-01-01T00:00:00Z", **options)
 
 
 def get_readiness(node: JsonObject) -> str:
     return str(find_condition(node, "Ready")["status"])
 
 
-def read_readiness(kube32: BlockingCluster, name: str = BOARD) -> str:
+def read_readiness(kube32: Kube32, name: str = BOARD) -> str:
     with urlopen(f"{kube32.url}/api/v1/nodes/{name}") as response:
         return get_readiness(json.load(response))
 
 
-def annotate(kube32: BlockingCluster, value: object) -> None:
+def annotate(kube32: Kube32, value: object) -> None:
     body = json.dumps({"metadata": {"annotations": {"note": str(value)}}}).encode()
     headers = {"Content-Type": "application/merge-patch+json"}
     urlopen(Request(f"{kube32.url}/api/v1/namespaces/default", body, headers, method="PATCH")).close()

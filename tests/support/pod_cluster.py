@@ -11,7 +11,7 @@ from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import is_ready
 from kube32_sim.client import CONTAINER_BEHAVIORS, EVENTS, PODS
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.cluster.python_api.operations import ClusterOperations
 from kube32_sim.storage.objects import Event
 
@@ -45,7 +45,7 @@ def _summarize(status: JsonObject) -> str:
 class PodCluster:
     """Each method that writes lets the cluster settle. The pod is named `p` unless `name` is given."""
 
-    def __init__(self, cluster: Cluster) -> None:
+    def __init__(self, cluster: Engine) -> None:
         self.cluster = cluster
         self.client = cluster.client
         self.advance = cluster.advance
@@ -179,5 +179,5 @@ class PodCluster:
 async def running_pod_cluster(profile: str = "kubernetes", **options: Any) -> AsyncIterator[PodCluster]:
     """Start a cluster whose pods start and stop without latency, so that a container's times count from `create`."""
     defaults = {"nodes": 1, "pod_start_latency": 0, "pod_stop_latency": 0}
-    async with Cluster(profile=profile, clock="virtual", **(defaults | options)) as cluster:
+    async with Engine(profile=profile, clock="virtual", **(defaults | options)) as cluster:
         yield PodCluster(cluster)

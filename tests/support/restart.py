@@ -7,7 +7,7 @@ from pathlib import Path
 from types import TracebackType
 from typing import Any, Literal
 
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.options import ServeOptions
 from tests.support.boards import with_equal_boards
 
@@ -17,7 +17,7 @@ RestartMode = Literal["stop", "crash"]
 class RestartableCluster:
     """A cluster backed by a SQLite file in `directory`. `options` are `ServeOptions` fields."""
 
-    cluster: Cluster
+    cluster: Engine
 
     def __init__(self, directory: Path, **options: Any) -> None:
         self._directory = directory
@@ -28,14 +28,14 @@ class RestartableCluster:
     def path(self) -> Path:
         return self._directory / f"store-{self._number}"
 
-    async def start(self, **options: Any) -> Cluster:
+    async def start(self, **options: Any) -> Engine:
         """Start the cluster. `options` also apply to later restarts."""
         self._options |= options
-        self.cluster = Cluster(ServeOptions(**{"store": f"sqlite:{self.path}", **with_equal_boards(self._options)}))
+        self.cluster = Engine(ServeOptions(**{"store": f"sqlite:{self.path}", **with_equal_boards(self._options)}))
         await self.cluster.start()
         return self.cluster
 
-    async def restart(self, mode: RestartMode = "crash", **options: Any) -> Cluster:
+    async def restart(self, mode: RestartMode = "crash", **options: Any) -> Engine:
         """Restart the cluster. A "crash" simulates SIGKILL by copying the durable files before shutdown."""
         old_path, store = self.path, self.cluster.store
         if mode == "crash":
@@ -57,7 +57,7 @@ class RestartableCluster:
         await self.cluster.stop()
 
 
-def contents(cluster: Cluster) -> dict[tuple[str, str, str], bytes]:
+def contents(cluster: Engine) -> dict[tuple[str, str, str], bytes]:
     """Return the raw bytes of every stored object, keyed by (group, plural, key)."""
     store = cluster.store
     return {

@@ -27,7 +27,7 @@ from kube32_sim.client import (
     Client,
 )
 from kube32_sim.client.http import HttpClient
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.storage.objects import Event
 from tests.support.objects import job, pod, pod_spec, service
 
@@ -99,12 +99,12 @@ async def run_phases(client: Client, advance: Advance) -> None:
         await phase(client, advance)
 
 
-async def in_process(cluster: Cluster) -> None:
+async def in_process(cluster: Engine) -> None:
     await run_phases(cluster.client, cluster.advance)
     await cluster.settle()
 
 
-async def over_http(cluster: Cluster) -> None:
+async def over_http(cluster: Engine) -> None:
     """Run the scenario with sequential HTTP requests."""
     async with HttpClient(cluster.access) as client:
 
@@ -124,7 +124,7 @@ async def run(driver: str, seed: int | None) -> list[str]:
     def record(event: Event) -> None:
         lines.append(f"{event.type} {event.stored.group_resource} {event.stored.key} {event.stored.raw.decode()}")
 
-    async with Cluster(nodes=4, board="esp32-s3", clock="virtual", seed=seed) as cluster:
+    async with Engine(nodes=4, board="esp32-s3", clock="virtual", seed=seed) as cluster:
         cluster.store.subscribe(record)
         await DRIVERS[driver](cluster)
         for group_resource in sorted(cluster.store.list_group_resources()):

@@ -8,10 +8,10 @@ from typing import Any
 
 import orjson
 
-from kube32_sim import Cluster
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import Resource
 from kube32_sim.client.http import HttpClient
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.features.snapshot.load import LoadOptions, LoadResult, load
 from kube32_sim.features.snapshot.reader import SnapshotContents, SourceLocation, read_snapshot
 from kube32_sim.features.snapshot.save import SnapshotSaver
@@ -20,12 +20,12 @@ KIND = str(Path(__file__).with_name("kind.yaml"))
 COMPUTED = ("Endpoints", "EndpointSlice")
 
 
-async def load_files(cluster: Cluster, *files: str, **options: Any) -> LoadResult:
+async def load_files(cluster: Engine, *files: str, **options: Any) -> LoadResult:
     return await _load(cluster, read_snapshot(files), LoadOptions(**options))
 
 
 async def load_objects(
-    cluster: Cluster, objects: Iterable[JsonObject], header: JsonObject | None = None, **options: Any
+    cluster: Engine, objects: Iterable[JsonObject], header: JsonObject | None = None, **options: Any
 ) -> LoadResult:
     """Load objects into a cluster. Without a snapshot `header`, they are treated as a foreign export."""
     lines = [orjson.dumps(obj) for obj in objects]
@@ -35,12 +35,12 @@ async def load_objects(
     )
 
 
-async def _load(cluster: Cluster, objects: SnapshotContents, options: LoadOptions) -> LoadResult:
+async def _load(cluster: Engine, objects: SnapshotContents, options: LoadOptions) -> LoadResult:
     async with HttpClient(cluster.access) as client:
         return await load(client, "test", objects, options, lambda sent: None)
 
 
-async def save_all(cluster: Cluster, *excluded: Resource) -> list[JsonObject]:
+async def save_all(cluster: Engine, *excluded: Resource) -> list[JsonObject]:
     """Return the snapshot header followed by all objects."""
     async with HttpClient(cluster.access) as client:
         snapshot = await SnapshotSaver(client, frozenset(excluded)).read(lambda types, done: None)

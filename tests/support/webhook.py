@@ -18,7 +18,7 @@ from aiohttp import web
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import Resource
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from tests.support.certificates import certificates_for
 
 ReviewHandler = Callable[[JsonObject], Any]
@@ -109,7 +109,7 @@ class WebhookServer:
 
     async def configure(
         self,
-        cluster: Cluster,
+        cluster: Engine,
         kind: Resource,
         name: str,
         *rules: JsonObject,
@@ -120,7 +120,7 @@ class WebhookServer:
         await self.configure_all(cluster, kind, name, {name: {"rules": list(rules), **fields}})
         self.handlers[name] = handler or (lambda _: ALLOWED)
 
-    async def configure_all(self, cluster: Cluster, kind: Resource, name: str, hooks: dict[str, JsonObject]) -> None:
+    async def configure_all(self, cluster: Engine, kind: Resource, name: str, hooks: dict[str, JsonObject]) -> None:
         """Create a configuration with a webhook `<path>.example.com` for each entry of `hooks`."""
         webhooks = [
             {

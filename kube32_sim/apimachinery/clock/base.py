@@ -21,9 +21,10 @@ from kube32_sim.apimachinery.clock.timestamps import (
     format_rfc3339,
 )
 from kube32_sim.apimachinery.util.crashes import CrashMonitor
+from kube32_sim.apimachinery.util.usage_errors import UsageValueError
 
 
-class ClockNotVirtualError(Exception):
+class ClockNotVirtualError(UsageValueError):
     """An attempt was made to advance a real clock."""
 
     def __init__(self) -> None:

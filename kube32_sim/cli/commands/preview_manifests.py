@@ -110,12 +110,12 @@ def _is_count(nodes: str) -> bool:
 async def _create_empty_cluster(parsed: argparse.Namespace, manifests: Sequence[Manifest]) -> ClusterState:
     """Return the state of the cluster that `serve` starts with the same `--nodes` and `--profile`."""
     # A late import saves about 600 ms for previews that need no cluster.
-    from kube32_sim.cluster.cluster import Cluster
+    from kube32_sim.cluster.engine import Engine
 
     only_linux = {kind for _, kind in ServeOptions(nodes=parsed.nodes, board_file=parsed.board_file).boards} == {LINUX}
     system = "kubernetes" if only_linux else "kube32"
     profile = choose_profile(system if parsed.profile in (None, "kestrel") else parsed.profile, parsed.profile)
-    cluster = Cluster(
+    cluster = Engine(
         nodes=parsed.nodes,
         profile=profile.system,
         scheduler_profile=profile.scheduler,

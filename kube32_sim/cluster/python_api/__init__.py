@@ -1,28 +1,39 @@
-"""The methods with which Python code uses a cluster, in a blocking and an asynchronous form.
+"""The public Python API, whose names users import from `kube32_sim` and `kube32_sim.testing`.
 
-Both `with Cluster(...)` and the `kube32` pytest fixture provide a `BlockingCluster`::
-
-    with Cluster(nodes=2, clock="virtual") as cluster:
-        cluster.advance("330s")
-        pods = cluster.list("pods")
+`handle.py` has `Cluster` and both handles. `operations.py` implements their methods once, and `running.py` runs the
+engine for them.
 """
 
 from __future__ import annotations
 
-from kube32_sim.cluster.event_loop import acquire_loop, release_loop
-from kube32_sim.cluster.python_api.handle import AsyncCluster, BlockingCluster
+from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.util.crashes import BackgroundTaskError
+from kube32_sim.cluster.python_api.handle import AsyncKube32, Cluster, Kube32
 from kube32_sim.cluster.python_api.matching import Matching, matching
+from kube32_sim.cluster.python_api.program import Program
 from kube32_sim.features.request_log import ClientRequest
 from kube32_sim.kubelet.runtime.exec_functions import ExecRequest, ExecResult
+from kube32_sim.options import EtcdTlsOptions, LeaderElectionOptions, Limits, ServeOptions
+from kube32_sim.options.errors import OptionError, UnknownOptionError
+from kube32_sim.storage.interface import StoreError
 
 __all__ = [
-    "AsyncCluster",
-    "BlockingCluster",
+    "ApiError",
+    "AsyncKube32",
+    "BackgroundTaskError",
     "ClientRequest",
+    "Cluster",
+    "EtcdTlsOptions",
     "ExecRequest",
     "ExecResult",
+    "Kube32",
+    "LeaderElectionOptions",
+    "Limits",
     "Matching",
-    "acquire_loop",
+    "OptionError",
+    "Program",
+    "ServeOptions",
+    "StoreError",
+    "UnknownOptionError",
     "matching",
-    "release_loop",
 ]

@@ -1,48 +1,39 @@
-"""Blocking and async handles for using a cluster from outside its event loop."""
+"""The blocking and the awaitable handle of a cluster, and `Cluster`, which starts one and returns its handle."""
 
 from __future__ import annotations
 
 import asyncio
-import atexit
 import inspect
-import shutil
-import tempfile
 from collections.abc import Callable, Coroutine, Mapping, Sequence
 from contextlib import AbstractContextManager
 from contextvars import copy_context
 from datetime import datetime
 from functools import wraps
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Concatenate, NoReturn, ParamSpec, TypeVar
+from typing import TYPE_CHECKING, Any, Concatenate, NoReturn, ParamSpec, TypeVar, Unpack
 
 from kube32_sim.apimachinery.clock import process
-from kube32_sim.apimachinery.clock.process import ProcessClock, Program, ProgramSource
+from kube32_sim.apimachinery.clock.process import ProcessClock, ProgramSource
 from kube32_sim.apimachinery.clock.timestamps import to_datetime
-from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.util.terminal import suggest
 from kube32_sim.apimachinery.util.usage_errors import UsageError, UsageTypeError, UsageValueError
-from kube32_sim.apiserver.loopback import LocalClient
-from kube32_sim.client.kubeconfig import to_absolute_path, write_kubeconfig
-from kube32_sim.client.models import convert_models
-from kube32_sim.cluster.event_loop import BackgroundLoop, acquire_loop, release_loop
+from kube32_sim.cluster.copy_options import derive_copy_options
+from kube32_sim.cluster.engine import Engine
+from kube32_sim.cluster.python_api.errors import EXPECTED_ERRORS, to_public_error
 from kube32_sim.cluster.python_api.examples import EXAMPLES, OVERVIEW, format_examples
 from kube32_sim.cluster.python_api.operations import ClusterOperations
-from kube32_sim.cluster.python_api.wait import RunningCluster
+from kube32_sim.cluster.python_api.program import Program
+from kube32_sim.cluster.python_api.running import RunningCluster
 from kube32_sim.features.pacing.concurrent_code import (
     BLOCKED_TASKS,
     BLOCKING_METHOD,
-    CALLER_TASKS,
-    awaits_current_task,
     describe_blocking_call,
     list_other_tasks,
 )
-from kube32_sim.options import ServeOptions
+from kube32_sim.options import CommandError, OptionError, OptionKeywords, ServeOptions
 
 P = ParamSpec("P")
 T = TypeVar("T")
-
-# These are raised again without the internal traceback.
-EXPECTED_ERRORS = (UsageError, ApiError)
 
 
 def _call_operation(
@@ -61,35 +52,33 @@ def _call_operation(
 
 
 def _prepare_error(error: Exception, operations: ClusterOperations, method: str = "", hint: str = "") -> Exception:
-    if isinstance(error, TypeError | ValueError):
-        hint += format_examples(EXAMPLES.get(method, ()), operations.cluster.registry.store)
-    if len(error.args) == 1 and isinstance(error.args[0], str):
-        error.args = (operations.reword_hints(error.args[0]) + hint,)
-    if type(error).__module__ == UsageError.__module__:
-        # Raise the built-in base class, because pytest would print the name of ours with its whole module path.
-        _, builtin = type(error).__bases__
-        error = builtin(*error.args)
-    return error.with_traceback(None)
+    public = to_public_error(error)
+    if isinstance(public, TypeError | ValueError):
+        hint += format_examples(EXAMPLES.get(method, ()), operations.engine.store)
+    if len(public.args) == 1 and isinstance(public.args[0], str):
+        public.args = (operations.reword_hints(public.args[0]) + hint,)
+    return public
 
 
 def _build_blocking_method(
     operation: Callable[Concatenate[ClusterOperations, P], Coroutine[Any, Any, T]],
-) -> Callable[Concatenate[BlockingCluster, P], T]:
+) -> Callable[Concatenate[Kube32, P], T]:
     name = operation.__name__
     blocked_tasks_hint = f"\n  hint: {describe_blocking_call(name)}"
 
     @wraps(operation)
-    def method(self: BlockingCluster, *args: P.args, **kwargs: P.kwargs) -> T:
+    def method(self: Kube32, *args: P.args, **kwargs: P.kwargs) -> T:
         __tracebackhide__ = True
+        operations = self._running.operations
         blocked_tasks = list_other_tasks()
         context = copy_context()  # The coroutine inherits the context from which it is submitted.
         context.run(BLOCKED_TASKS.set, blocked_tasks)
         context.run(BLOCKING_METHOD.set, name if blocked_tasks else None)
         try:
-            result: T = context.run(self.run, _call_operation(self.operations, name, args, kwargs))
+            result: T = context.run(self._running.run, _call_operation(operations, name, args, kwargs))
         except EXPECTED_ERRORS as error:
             hint = blocked_tasks_hint if blocked_tasks and isinstance(error, TimeoutError) else ""
-            raise _prepare_error(error, self.operations, name, hint) from None
+            raise _prepare_error(error, operations, name, hint) from None
         return result
 
     return method  # type: ignore[return-value]  # mypy treats a named `self` as a different signature
@@ -97,66 +86,147 @@ def _build_blocking_method(
 
 def _build_async_method(
     operation: Callable[Concatenate[ClusterOperations, P], Coroutine[Any, Any, T]],
-) -> Callable[Concatenate[AsyncCluster, P], Coroutine[Any, Any, T]]:
+) -> Callable[Concatenate[AsyncKube32, P], Coroutine[Any, Any, T]]:
+    name = operation.__name__
+
     @wraps(operation)
-    async def method(self: AsyncCluster, *args: P.args, **kwargs: P.kwargs) -> T:
+    async def method(self: AsyncKube32, *args: P.args, **kwargs: P.kwargs) -> T:
         __tracebackhide__ = True
+        operations = self._running.operations
         try:
-            result: T = await self.run(_call_operation(self.operations, operation.__name__, args, kwargs))
+            result: T = await self._running.run_async(_call_operation(operations, name, args, kwargs))
         except EXPECTED_ERRORS as error:
-            raise _prepare_error(error, self.operations, operation.__name__) from None
+            raise _prepare_error(error, operations, name) from None
         return result
 
     return method  # type: ignore[return-value]  # mypy treats a named `self` as a different signature
 
 
-def _build_client_method(
-    call: Callable[Concatenate[LocalClient, P], Coroutine[Any, Any, T]],
-) -> Callable[Concatenate[BlockingClient, P], T]:
-    @wraps(call)
-    def method(self: BlockingClient, *args: P.args, **kwargs: P.kwargs) -> T:
+class _Handle:
+    """The members that are the same in both handles, because they wait for nothing."""
+
+    def __init__(self, running: RunningCluster) -> None:
+        self._running = running
+
+    def __repr__(self) -> str:
+        closed = ", closed" if self.is_closed else ""
+        return f"<cluster at {self.url}, {self.options.clock_mode} clock{closed}>"
+
+    if not TYPE_CHECKING:  # Type checkers would accept every attribute.
+
+        def __getattr__(self, name: str) -> NoReturn:
+            __tracebackhide__ = True
+            if name.startswith("_"):  # Tools probe for such names, and `copy` does so before `_running` is set.
+                raise AttributeError(name)
+            public = [known for known in dir(self) if not known.startswith("_")]
+            # A name that only ends like a method, such as `fail_requests`, means something else.
+            hint = suggest(name, [known for known in public if known[0] == name[:1]]) or f"; it has {', '.join(public)}"
+            examples = format_examples(OVERVIEW, self._running.engine.store)
+            raise AttributeError(f"the cluster has no attribute {name!r}{hint}{examples}")
+
+    @property
+    def url(self) -> str:
+        """The URL of the API server. If its port serves both plain HTTP and TLS, this is the plain one."""
+        return self._running.engine.url
+
+    @property
+    def port(self) -> int:
+        """The port on which the API server listens."""
+        return self._running.engine.port
+
+    @property
+    def kubeconfig(self) -> Path:
+        """Path of the kubeconfig: the configured file, or else a temporary one that `close` deletes."""
+        return self._running.ensure_kubeconfig()
+
+    @property
+    def now(self) -> datetime:
+        """The current time on the cluster's clock, in UTC."""
+        return to_datetime(self._running.engine.clock.now())
+
+    @property
+    def options(self) -> ServeOptions:
+        """The options with which the cluster was started."""
+        return self._running.engine.options
+
+    @property
+    def is_closed(self) -> bool:
+        """Whether the cluster has been stopped."""
+        return self._running.is_closed
+
+    def copy(self, **fields: Unpack[OptionKeywords]) -> Cluster:
+        """Return a `Cluster` that starts as a copy of this one. Keyword arguments override this cluster's options.
+
+        The objects, logs, time and `run_locally` settings are copied when `with` or `async with` starts the new
+        cluster. The copy has its own port and credentials, and keeps its objects in memory.
+
+        A copy runs on the event loop of its original. So if `async with` has started the original, use it for the copy
+        too.
+
+        Raises:
+            OptionError: An option is invalid, or is one that a copy cannot change, such as `profile`.
+        """
+        __tracebackhide__ = True
+        copy = Cluster(derive_copy_options(self.options, fields))
+        copy._template = self._running
+        return copy
+
+    def real_time(self) -> AbstractContextManager[None]:
+        """Return a context in which the shared clock skips no time, as in `with kube32.real_time():`.
+
+        Use it around code that sleeps while it waits for something outside, such as a file or a database.
+
+        Raises:
+            ValueError: The cluster is on another clock.
+        """
         __tracebackhide__ = True
         try:
-            return self.cluster.run(call(self.cluster.cluster.client, *convert_models(args), **convert_models(kwargs)))
-        except EXPECTED_ERRORS as error:
-            raise _prepare_error(error, self.cluster.operations) from None
+            return self._get_process_clock("real_time").forbid_skipping()
+        except UsageError as error:
+            raise _prepare_error(error, self._running.operations) from None
 
-    return method  # type: ignore[return-value]  # mypy treats a named `self` as a different signature
-
-
-class BlockingClient:
-    """A synchronous version of `kube32_sim.client.Client`. Takes resources such as `kube32_sim.client.PODS`."""
-
-    def __init__(self, cluster: BlockingCluster) -> None:
-        self.cluster = cluster
-
-    get = _build_client_method(LocalClient.get)
-    list = _build_client_method(LocalClient.list)
-    create = _build_client_method(LocalClient.create)
-    update = _build_client_method(LocalClient.update)
-    patch = _build_client_method(LocalClient.patch)
-    delete = _build_client_method(LocalClient.delete)
-
-
-class AsyncCluster:
-    """Awaitable versions of the `BlockingCluster` methods, for callers that run their own asyncio loop."""
-
-    def __init__(self, operations: ClusterOperations, loop: BackgroundLoop) -> None:
-        self.operations = operations
-        self._loop = loop
-
-    async def run(self, coroutine: Coroutine[Any, Any, T]) -> T:
-        """Run a coroutine in the cluster's event loop and await its result in the current loop."""
+    def _start_program(self, source: ProgramSource, args: Sequence[object], env: Mapping[str, str] | None) -> Program:
+        __tracebackhide__ = True
         try:
-            asyncio.get_running_loop()
-        except RuntimeError:
-            coroutine.close()
-            raise RuntimeError(
-                "the .aio methods require a running asyncio event loop; without one, call the blocking methods"
-            ) from None
-        context = copy_context()  # The coroutine inherits the context from which it is submitted.
-        context.run(CALLER_TASKS.set, frozenset(task for task in list_other_tasks() if not awaits_current_task(task)))
-        return await asyncio.wrap_future(context.run(self._loop.submit, coroutine))
+            clock = self._get_process_clock("start")
+            if self._running.background is None:
+                raise UsageValueError(
+                    "start() would block the event loop on which `async with` runs this cluster; use the kube32 "
+                    "fixture or a plain `with`, or run your coroutine as a task"
+                )
+            program = clock.start_program(source, args, env)
+        except UsageError as error:
+            raise _prepare_error(error, self._running.operations) from None
+        self._running.programs.append(program)
+        return Program(program)
+
+    def _get_process_clock(self, method: str) -> ProcessClock:
+        if process.installed is None or self.options.clock != "shared":
+            raise UsageValueError(
+                f"{method}() needs the shared clock, but this cluster's is {self.options.clock_mode}; put "
+                f"`{process.SETTING}` in pytest's settings, and choose no other clock in a marker"
+            )
+        return process.installed
+
+
+class AsyncKube32(_Handle):
+    """The awaitable handle of a cluster, which you get from `kube32.aio` or `async with Cluster()`.
+
+    It has the properties and methods of `Kube32`. Await each method, except for `copy` and `real_time`.
+    """
+
+    async def close(self) -> None:
+        """Stop the cluster and release its port. Repeated calls have no effect."""
+        await self._running.close_async()
+
+    async def start(self, program: ProgramSource, *args: object, env: Mapping[str, str] | None = None) -> Program:
+        """Start a program, like `Kube32.start`. Your other tasks do not run until it first waits.
+
+        Raises:
+            ValueError: `Kube32.start` would raise it, or the cluster runs on the event loop of an `async with`.
+        """
+        __tracebackhide__ = True
+        return self._start_program(program, args, env)
 
     settle = _build_async_method(ClusterOperations.settle)
     advance = _build_async_method(ClusterOperations.advance)
@@ -182,86 +252,20 @@ class AsyncCluster:
     assert_object = _build_async_method(ClusterOperations.assert_object)
 
 
-class BlockingCluster:
-    """A synchronous handle to a cluster that runs in a background thread.
+class Kube32(_Handle):
+    """The blocking handle of a cluster, which you get from a fixture or from `with Cluster()`.
 
-    Methods block until they complete, and may be called from any thread except the cluster's own.
-
-    Attributes:
-        aio: The same methods as coroutines, which do not block the caller's event loop.
-        client: A synchronous low-level API client.
-        cluster: The underlying `Cluster`. Pass its coroutines to `run`.
+    The cluster runs in a background thread. Methods block until they complete, and you can call them from any thread.
     """
 
-    def __init__(self, cluster: RunningCluster) -> None:
-        """Start the cluster. Errors from `Cluster.start` propagate and leave nothing running."""
-        self.cluster = cluster
-        self.operations = ClusterOperations(cluster)
-        self._temp_dir: str | None = None
-        self._closed = False
-        self._programs: list[Program] = []
-        self._loop = acquire_loop()
-        try:
-            self._loop.run(self._start())
-        except BaseException:
-            release_loop()
-            raise
-        atexit.register(self.close)  # notebooks often never call close()
-        self.aio = AsyncCluster(self.operations, self._loop)
-        self.client = BlockingClient(self)
-
-    def __repr__(self) -> str:
-        closed = ", closed" if self._closed else ""
-        return f"<cluster at {self.url}, {self.options.clock_mode} clock{closed}>"
-
-    if not TYPE_CHECKING:  # Type checkers would accept every attribute.
-
-        def __getattr__(self, name: str) -> NoReturn:
-            __tracebackhide__ = True
-            public = [known for known in dir(self) if not known.startswith("_")]
-            # A name that only ends like a method, such as `fail_requests`, means something else.
-            hint = suggest(name, [known for known in public if known[0] == name[:1]])
-            hint = hint or f"; it has {', '.join(public)}"
-            if "aio" in vars(self):  # Otherwise the cluster has not started, and has no store.
-                hint += format_examples(OVERVIEW, self.cluster.registry.store)
-            raise AttributeError(f"the cluster has no attribute {name!r}{hint}")
-
-    async def _start(self) -> None:
-        await self.cluster.start()
-        self.cluster.log_requests()
-        self.cluster.log_events()
-        if self.cluster.clock.mode == "Real":
-            return
-        try:
-            await self.cluster.settle()
-        except BaseException:
-            await self.cluster.stop()
-            raise
+    @property
+    def aio(self) -> AsyncKube32:
+        """The same methods as coroutines, which do not block the caller's event loop."""
+        return AsyncKube32(self._running)
 
     def close(self) -> None:
         """Stop the cluster and release its port. Repeated calls have no effect."""
-        if self._closed:
-            return
-        for program in self._programs:  # They would otherwise fail for the loss of their server.
-            program.stop()
-        self._closed = True
-        atexit.unregister(self.close)
-        try:
-            self._loop.run(self.cluster.stop())
-        finally:
-            release_loop()
-            if self._temp_dir is not None:
-                shutil.rmtree(self._temp_dir, ignore_errors=True)
-
-    def run(self, coroutine: Coroutine[Any, Any, T]) -> T:
-        """Run a coroutine in the cluster's event loop, as in `kube32.run(kube32.cluster.settle())`."""
-        __tracebackhide__ = True
-        if not asyncio.iscoroutine(coroutine):
-            raise UsageTypeError("run() takes a coroutine that uses kube32.cluster; call your own code directly")
-        if self._closed:
-            coroutine.close()
-            raise RuntimeError("this cluster is closed")
-        return self._loop.run(coroutine)
+        self._running.close()
 
     def start(self, program: ProgramSource, *args: object, env: Mapping[str, str] | None = None) -> Program:
         """Run a Python script in a new process, or a function in a thread, and return once it first waits.
@@ -282,69 +286,7 @@ class BlockingCluster:
                 given `env`.
         """
         __tracebackhide__ = True
-        try:
-            self._programs.append(started := self._get_process_clock("start").start_program(program, args, env))
-        except UsageError as error:
-            raise _prepare_error(error, self.operations) from None
-        return started
-
-    def real_time(self) -> AbstractContextManager[None]:
-        """Return a context in which the shared clock skips no time, as in `with kube32.real_time():`.
-
-        Use it around code that sleeps while it waits for something outside, such as a file or a database.
-
-        Raises:
-            ValueError: The cluster is on another clock.
-        """
-        __tracebackhide__ = True
-        try:
-            return self._get_process_clock("real_time").forbid_skipping()
-        except UsageError as error:
-            raise _prepare_error(error, self.operations) from None
-
-    def _get_process_clock(self, method: str) -> ProcessClock:
-        if process.installed is None or self.options.clock != "shared":
-            raise UsageValueError(
-                f"{method}() needs the shared clock, but this cluster's is {self.options.clock_mode}; put "
-                f"`{process.SETTING}` in pytest's settings, and choose no other clock in a marker"
-            )
-        return process.installed
-
-    @property
-    def is_closed(self) -> bool:
-        """Whether `close` has been called."""
-        return self._closed
-
-    @property
-    def options(self) -> ServeOptions:
-        """The options with which the cluster was started."""
-        return self.cluster.options
-
-    @property
-    def url(self) -> str:
-        """The URL of the API server. If its port serves both plain HTTP and TLS, this is the plain one."""
-        return self.cluster.url
-
-    @property
-    def port(self) -> int:
-        """The port on which the API server listens."""
-        return self.cluster.port
-
-    @property
-    def now(self) -> datetime:
-        """The current time on the cluster's clock, in UTC."""
-        return to_datetime(self.cluster.clock.now())
-
-    @property
-    def kubeconfig(self) -> Path:
-        """Path of the kubeconfig: the configured file, or else a temporary one that `close` deletes."""
-        if self.options.kubeconfig is not None:
-            return to_absolute_path(self.options.kubeconfig)
-        if self._temp_dir is None:
-            temp_dir = tempfile.mkdtemp(prefix="kube32-sim-")
-            self._temp_dir = temp_dir
-            write_kubeconfig(Path(temp_dir) / "kubeconfig", self.cluster.access)
-        return Path(self._temp_dir) / "kubeconfig"
+        return self._start_program(program, args, env)
 
     settle = _build_blocking_method(ClusterOperations.settle)
     advance = _build_blocking_method(ClusterOperations.advance)
@@ -368,3 +310,95 @@ class BlockingCluster:
     wait_for = _build_blocking_method(ClusterOperations.wait_for)
     wait_for_watch = _build_blocking_method(ClusterOperations.wait_for_watch)
     assert_object = _build_blocking_method(ClusterOperations.assert_object)
+
+
+def get_running_cluster(handle: Kube32 | AsyncKube32) -> RunningCluster:
+    """Return what is behind a handle. This is for the simulator's own packages and tests."""
+    return handle._running
+
+
+class Cluster:
+    """Starts a cluster without pytest, for the duration of a `with` or `async with` block.
+
+    Pass options as keyword arguments, or as a `ServeOptions`. The defaults are those of `serve`, except that the port
+    is a free one, and that your kubeconfig files are not written.
+
+    `with` runs the cluster in a background thread, and gives you a `Kube32`. `async with` runs it on your event loop,
+    and gives you an `AsyncKube32`::
+
+        async with Cluster(nodes=2) as cluster:
+            await cluster.advance("330s")
+            pods = await cluster.list("pods")
+
+    Raises:
+        OptionError: An option is unknown or invalid, or a file that it names is.
+        OSError: A file cannot be accessed or the port cannot be bound.
+        StoreError: The store cannot be opened or written.
+    """
+
+    def __init__(self, options: ServeOptions | None = None, **fields: Unpack[OptionKeywords]) -> None:
+        self._options = Engine(options, **fields).options  # Building an engine checks the options, and starts nothing.
+        self._template: RunningCluster | None = None
+        self._running: RunningCluster | None = None
+
+    if not TYPE_CHECKING:  # Type checkers would accept every attribute.
+
+        def __getattr__(self, name: str) -> NoReturn:
+            __tracebackhide__ = True
+            raise AttributeError(
+                f"Cluster has no attribute {name!r}; start it with `with Cluster() as cluster` or `async with`, and "
+                "use the handle that you get"
+            )
+
+    def __enter__(self) -> Kube32:
+        __tracebackhide__ = True
+        running = self._prepare(in_background=True)
+        try:
+            running.run(running.start())
+        except BaseException as error:
+            running.close()
+            _raise_start_error(error)
+        return Kube32(running)
+
+    def __exit__(self, *_: object) -> None:
+        if self._running is not None:
+            self._running.close()
+
+    async def __aenter__(self) -> AsyncKube32:
+        __tracebackhide__ = True
+        running = self._prepare(in_background=self._template is not None and self._template.background is not None)
+        try:
+            await running.run_async(running.start())
+        except BaseException as error:
+            await running.close_async()
+            _raise_start_error(error)
+        return AsyncKube32(running)
+
+    async def __aexit__(self, *_: object) -> None:
+        if self._running is not None:
+            await self._running.close_async()
+
+    def _prepare(self, *, in_background: bool) -> RunningCluster:
+        """Return a new cluster to start. Raise RuntimeError if it cannot run where the caller has asked."""
+        __tracebackhide__ = True
+        if self._running is not None and not self._running.is_closed:
+            raise RuntimeError("this Cluster is already running; create another one for a second cluster")
+        template = self._template
+        if template is not None and template.background is None:
+            is_on_same_loop = not in_background and template.loop is asyncio.get_running_loop()
+            if not is_on_same_loop:  # Another thread would read the original's objects while they change.
+                raise RuntimeError("`async with` started the original, so start its copy that way, on the same loop")
+        engine = Engine(self._options)
+        engine.template = None if template is None else template.engine
+        self._running = RunningCluster(engine, in_background=in_background)
+        return self._running
+
+
+def _raise_start_error(error: BaseException) -> NoReturn:
+    """Raise an error of a cluster's start again, as one of the types that `Cluster` documents."""
+    __tracebackhide__ = True
+    if isinstance(error, CommandError):  # An option names a file that is not usable, such as a foreign kubeconfig.
+        raise OptionError(*error.args) from None
+    if isinstance(error, EXPECTED_ERRORS):
+        raise to_public_error(error) from None
+    raise error

@@ -1,4 +1,4 @@
-"""Implement the kubectl-like operations that `BlockingCluster` and `AsyncCluster` expose.
+"""Implement the kubectl-like operations that `Kube32` and `AsyncKube32` expose.
 
 References use kubectl syntax: `pod/web`, `deploy/web`, `blinkies.example.com/hall`, or `pods` for all pods. Rejected
 requests raise `ApiError`, and invalid arguments raise `ValueError`.
@@ -44,11 +44,11 @@ from kube32_sim.client.references import (
     parse_object_reference,
     parse_reference,
 )
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.cluster.python_api.behaviors import BehaviorFields, build_behavior, choose_name
 from kube32_sim.cluster.python_api.matching import find_differences, format_differences
 from kube32_sim.cluster.python_api.wait import (
     ConditionWaiter,
-    RunningCluster,
     format_event,
     format_section,
     list_events,
@@ -81,13 +81,13 @@ class ClusterOperations:
         reword_hints: Adapts the remedies in errors and warnings to the way in which the cluster is configured.
     """
 
-    def __init__(self, cluster: RunningCluster) -> None:
-        self.cluster = cluster
+    def __init__(self, engine: Engine) -> None:
+        self.engine = engine
         self.reword_hints: Callable[[str], str] = str
 
     @property
     def _client(self) -> LocalClient:
-        return self.cluster.client.with_identity(FIELD_MANAGER, strict=self.cluster.options.strict, warn=self._warn)
+        return self.engine.client.with_identity(FIELD_MANAGER, strict=self.engine.options.strict, warn=self._warn)
 
     def _warn(self, resource_type: ResourceType, name: str, texts: Iterable[str]) -> None:
         self._report_warnings(f"{resource_type.singular}/{name}" if name else resource_type.singular, texts)
@@ -95,21 +95,21 @@ class ClusterOperations:
     def _report_warnings(self, subject: str, texts: Iterable[str]) -> None:
         for text in texts:
             log.warning("%s: %s", subject, self.reword_hints(text))
-            self.cluster.log_requests().add_warning(subject, text)
+            self.engine.log_requests().add_warning(subject, text)
 
     def _check_strict(self, verb: str, resource_type: ResourceType, body: JsonObject, subresource: str = "") -> None:
         """In strict mode, raise `ApiError` if real kube32 would reject this write.
 
         Size limits are checked separately, by the registry.
         """
-        if self.cluster.options.strict and (error := surface.check_write(verb, resource_type, body, subresource)):
+        if self.engine.options.strict and (error := surface.check_write(verb, resource_type, body, subresource)):
             raise error
 
     async def _wait_until_idle(self) -> None:
-        await self.cluster.clock.wait_until_idle()
+        await self.engine.clock.wait_until_idle()
 
     def _parse_reference(self, reference: str, namespace: str) -> Reference:
-        return parse_object_reference(self.cluster.registry.table, reference, namespace)
+        return parse_object_reference(self.engine.registry.table, reference, namespace)
 
     async def settle(
         self, *, quiet: str | float | timedelta | None = None, timeout: str | float | timedelta | None = None
@@ -126,7 +126,7 @@ class ClusterOperations:
         Raises:
             TimeoutError: Clients were not quiet in time. The message names the last request.
         """
-        await self.cluster.settle(quiet=quiet, timeout=timeout)
+        await self.engine.settle(quiet=quiet, timeout=timeout)
 
     async def advance(self, duration: str | float | timedelta) -> None:
         """Advance the clock by `"330s"`, a number of seconds or a timedelta, and run all due work.
@@ -140,8 +140,11 @@ class ClusterOperations:
 
         On the shared clock, an advance is a sleep, during which your programs keep running. It raises TimeoutError if
         no time can be skipped for a real minute.
+
+        Raises:
+            ValueError: The duration is invalid, or the cluster is on the real clock.
         """
-        await self.cluster.advance(duration)
+        await self.engine.advance(duration)
 
     async def get(self, reference: str, namespace: str = DEFAULT_NAMESPACE) -> JsonObject:
         """Return the object for a reference such as `pod/web`. Raise `ApiError` (404) if it does not exist."""
@@ -160,7 +163,7 @@ class ClusterOperations:
             labels: A label selector such as `app=web`.
             fields: A field selector such as `spec.nodeName=esp32-node-01`.
         """
-        resource_type = find_type(self.cluster.registry.table, kind)
+        resource_type = find_type(self.engine.registry.table, kind)
         _check_selectors(labels=labels, fields=fields)
         target_namespace = (namespace or "") if resource_type.namespaced else ""
         resource = Reference(resource_type, target_namespace, "").resource
@@ -170,7 +173,7 @@ class ClusterOperations:
 
     async def create(self, obj: Mapping[str, Any] | Model, namespace: str = DEFAULT_NAMESPACE) -> JsonObject:
         """Create a dict or a model such as `V1Pod`, and return the stored object. Unknown fields are rejected."""
-        manifests = tuple(load_objects(obj, self.cluster.registry.table))
+        manifests = tuple(load_objects(obj, self.engine.registry.table))
         if len(manifests) != 1:
             raise UsageValueError(f"create() takes one object, not {len(manifests)}; call it for each, or use apply()")
         manifest = manifests[0]
@@ -195,7 +198,7 @@ class ClusterOperations:
         """
         with pause_gc():  # With large CRDs, collections would take a fifth of the time and free nothing.
             # Read everything first, so that a syntax error applies nothing.
-            objects = tuple(load_objects(manifests, self.cluster.registry.table))
+            objects = tuple(load_objects(manifests, self.engine.registry.table))
             return [await self._apply(obj, namespace) for obj in objects]
 
     async def _apply(self, obj: JsonObject, namespace: str) -> JsonObject:
@@ -215,12 +218,12 @@ class ClusterOperations:
             target_namespace,
             name,
             manager=FIELD_MANAGER,
-            strict=self.cluster.options.strict,
+            strict=self.engine.options.strict,
             warn=warnings.extend,
         )
         await self._wait_until_idle()
         configuration = ApplyConfiguration(orjson.dumps(obj), resource_type, field_validation.STRICT)
-        await self.cluster.registry.apply(request, configuration, force=True)
+        await self.engine.registry.apply(request, configuration, force=True)
         self._warn(resource_type, name, dict.fromkeys(warnings))
         return await self._client.get(Reference(resource_type, target_namespace, name).resource, target_namespace, name)
 
@@ -235,7 +238,7 @@ class ClusterOperations:
 
     def _resolve_resource_type(self, obj: Mapping[str, Any]) -> ResourceType:
         group, _, version = obj["apiVersion"].rpartition("/")
-        resource_type = self.cluster.registry.table.get_by_kind(group, version, obj["kind"])
+        resource_type = self.engine.registry.table.get_by_kind(group, version, obj["kind"])
         if resource_type is None:
             raise UsageValueError(
                 f"unknown kind {obj['kind']} in version {obj['apiVersion']}; "
@@ -305,17 +308,17 @@ class ClusterOperations:
         Raises:
             RuntimeError: The log of expired events overflowed, and lost some about this type.
         """
-        target = parse_reference(self.cluster.registry.table, reference, namespace or "") if reference else None
+        target = parse_reference(self.engine.registry.table, reference, namespace or "") if reference else None
         await self._wait_until_idle()
         if target is not None and not target.resource_type.namespaced:
             namespace = None
         kind, name = (target.resource_type.kind, target.name) if target else ("", "")
-        if self.cluster.log_events().has_lost(namespace or "", kind):
+        if self.engine.log_events().has_lost(namespace or "", kind):
             raise RuntimeError(
                 "the log of expired events overflowed and may have lost matching ones; ask for another type or "
                 'namespace, or call list("events") for those that the server still has'
             )
-        return await list_events(self.cluster, namespace or "", kind, name)
+        return await list_events(self.engine, namespace or "", kind, name)
 
     async def requests(
         self, verb: Verb | Literal[""] = "", reference: str = "", namespace: str | None = None
@@ -335,13 +338,13 @@ class ClusterOperations:
         """
         if verb and verb not in VERBS:
             raise UsageValueError(f"invalid verb {verb!r}: must be one of {', '.join(VERBS)}")
-        target = parse_reference(self.cluster.registry.table, reference) if reference else None
+        target = parse_reference(self.engine.registry.table, reference) if reference else None
 
         def is_selected(request_verb: str, group: str, plural: str) -> bool:
             has_type = target is None or target.resource_type.group_resource == (group, plural)
             return has_type and verb in ("", request_verb)
 
-        request_log = self.cluster.log_requests()
+        request_log = self.engine.log_requests()
         if any(is_selected(*dropped) for dropped in request_log.dropped):
             raise RuntimeError("the request log overflowed and lost matching requests; call clear_requests() earlier")
         return [
@@ -354,7 +357,7 @@ class ClusterOperations:
 
     async def clear_requests(self) -> None:
         """Forget the requests that clients have sent so far."""
-        self.cluster.log_requests().clear()
+        self.engine.log_requests().clear()
 
     async def fault(
         self,
@@ -411,7 +414,7 @@ class ClusterOperations:
             raise UsageTypeError(f"node must be the name of a node, not {type(target).__name__}")
         await self._wait_until_idle()
         # The client is not strict, so that a full store accepts faults.
-        client = self.cluster.client.with_identity(FIELD_MANAGER, warn=self._warn)
+        client = self.engine.client.with_identity(FIELD_MANAGER, warn=self._warn)
         if labels:
             if target not in ("node", "nodes") or container:
                 raise UsageValueError('labels selects nodes, so the target must be "nodes", without a container')
@@ -487,11 +490,11 @@ class ClusterOperations:
             if not isinstance(text, str):
                 raise UsageTypeError(f"{argument} must be a string, not {type(text).__name__}")
         rule = build_rule(verb, resource, _join_fault(fault, value), name=name, nth=nth, times=times)
-        self.cluster.faults.add_rule(rule, warn=partial(self._report_warnings, "api_fault"))
+        self.engine.faults.add_rule(rule, warn=partial(self._report_warnings, "api_fault"))
 
     async def clear_api_faults(self) -> None:
         """Stop injecting API faults. This does not repair a watch or other stream that a fault has already hit."""
-        self.cluster.faults.clear()
+        self.engine.faults.clear()
 
     async def set_behavior(self, name: str = "", **fields: Unpack[BehaviorFields]) -> JsonObject:
         """Decide what matching containers do, as in `set_behavior(image="etl:*", reason="OOMKilled")`.
@@ -584,7 +587,7 @@ class ClusterOperations:
         except ValueError as error:
             raise UsageValueError(str(error)) from None
         await self._wait_until_idle()
-        await self.cluster.add_local_rules([rule])
+        await self.engine.add_local_rules([rule])
 
     async def on_exec(self, function: ExecFunction) -> ExecFunction:
         """Register a function that answers `exec` requests. It is returned unchanged, so this works as a decorator.
@@ -601,7 +604,7 @@ class ClusterOperations:
         """
         if not callable(function):
             raise UsageTypeError(f"on_exec takes a function, not {type(function).__name__}")
-        self.cluster.executor.functions.append(function)
+        self.engine.executor.functions.append(function)
         return function
 
     async def logs(
@@ -620,17 +623,16 @@ class ClusterOperations:
         is_pod_name = isinstance(reference, str) and "/" not in reference
         pod = await self._find_pod(f"pod/{reference}" if is_pod_name else reference, namespace)
         options = LogOptions(container or get_default_container(pod), previous)
-        registry = self.cluster.registry
+        registry = self.engine.registry
         request = WriteRequest(find_type(registry.table, "pods"), namespace, pod["metadata"]["name"])
         try:
             contents = logs.read(registry, request, options)
-        except logs.ContainerWaitingError as waiting:
-            error = ApiError(waiting.code, waiting.reason, waiting.message)  # The subclass is not public.
+        except logs.ContainerWaitingError as error:
             wait = f'kube32.wait_for("pod/{request.name}", "jsonpath={{.status.phase}}=Succeeded")'
             error.add_note(f"  hint: logs() does not wait; first call {wait}, or wait for Running")
-            raise error from None
-        self.cluster.log_requests().logs_read.add((namespace, request.name))
-        warnings = self.cluster.missing_logs.list_warnings(namespace, request.name, options)
+            raise
+        self.engine.log_requests().logs_read.add((namespace, request.name))
+        warnings = self.engine.missing_logs.list_warnings(namespace, request.name, options)
         if contents and contents.truncated:
             warnings.append(TRUNCATED_WARNING)
         self._warn(request.resource_type, request.name, warnings)
@@ -698,17 +700,17 @@ class ClusterOperations:
         await self._wait_until_idle()
         _check_selectors(labels=labels)
         target, uid = self._resolve_wait_target(reference, namespace)
-        waiter = ConditionWaiter(self.cluster, target, condition, labels, uid)
+        waiter = ConditionWaiter(self.engine, target, condition, labels, uid)
         objects = await waiter.wait(
             timeout,
             may_others_act=self._may_others_act,
         )
-        await self.cluster.registry.store.persist_time(self.cluster.clock.now())
+        await self.engine.registry.store.persist_time(self.engine.clock.now())
         return objects
 
     def _resolve_wait_target(self, reference: Any, namespace: str) -> tuple[Reference, str]:
         """Return what to wait for, and its UID if the caller has passed a stored object."""
-        table = self.cluster.registry.table
+        table = self.engine.registry.table
         if not isinstance(reference, Mapping | list) and not is_model(reference):
             return parse_reference(table, reference, namespace), ""
         objects = tuple(load_objects(reference, table))
@@ -724,8 +726,8 @@ class ClusterOperations:
     def _may_others_act(self) -> bool:
         """Return whether other code may use the API during a wait, for example to recreate a failed Job."""
         # A thread that is older than the cluster, such as a worker of a global pool, counts once any client has acted.
-        old_threads = set() if self.cluster.log_requests().count else self.cluster.programs.threads_at_start
-        return bool(self.cluster.watchers() or self.cluster.runtime.local_programs) or has_concurrent_code(old_threads)
+        old_threads = set() if self.engine.log_requests().count else self.engine.programs.threads_at_start
+        return bool(self.engine.watchers() or self.engine.runtime.local_programs) or has_concurrent_code(old_threads)
 
     async def wait_for_watch(self, kind: str, timeout: str | float | timedelta = 10.0) -> None:
         """Wait until an external client, such as a newly started operator, watches a resource type.
@@ -733,13 +735,13 @@ class ClusterOperations:
         Raises:
             TimeoutError: No watch was opened within `timeout`, which is real time unless the clock is shared.
         """
-        group_resource = find_type(self.cluster.registry.table, kind).group_resource
+        group_resource = find_type(self.engine.registry.table, kind).group_resource
         seconds = to_seconds(timeout)
-        with self.cluster.clock.track_caller_wait():
-            is_watched = await poll_real_time(lambda: self.cluster.watchers(group_resource), seconds)
+        with self.engine.clock.track_caller_wait():
+            is_watched = await poll_real_time(lambda: self.engine.watchers(group_resource), seconds)
         if not is_watched:
             message = f"timed out after {seconds:g}s waiting for an external client to watch {kind}"
-            hints = [f"  hint: {hint}" for hint in list_local_program_hints(self.cluster.runtime)]
+            hints = [f"  hint: {hint}" for hint in list_local_program_hints(self.engine.runtime)]
             raise UsageTimeoutError("\n".join([message, *hints]))
 
     async def assert_object(self, reference: str, expected: Any, namespace: str = DEFAULT_NAMESPACE) -> JsonObject:
@@ -761,7 +763,7 @@ class ClusterOperations:
                 f"{target.display_name} does not match the expected fields",
                 *(f"  {line}" for line in format_differences(differences)),
             ]
-            events = await list_events(self.cluster, target.namespace, target.resource_type.kind, target.name)
+            events = await list_events(self.engine, target.namespace, target.resource_type.kind, target.name)
             lines += format_section("events", [format_event(event) for event in events], last=True)
             raise UsageAssertionError("\n".join(lines))
         return obj

@@ -7,28 +7,24 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from contextlib import ExitStack
 from datetime import timedelta
 from functools import partial
-from typing import TYPE_CHECKING, Protocol, TypeAlias, cast
+from typing import TYPE_CHECKING, TypeAlias, cast
 
-from kube32_sim.apimachinery.clock.base import Clock
 from kube32_sim.apimachinery.clock.real import IDLE_POLL_SECONDS, RealClock
 from kube32_sim.apimachinery.clock.timestamps import format_rfc3339
 from kube32_sim.apimachinery.clock.virtual import VirtualClock
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.meta import get_conditions, get_event_time, get_labels, get_name, get_namespaced_name
 from kube32_sim.apimachinery.selectors import parse_label_selector
-from kube32_sim.apimachinery.types import GroupResource, JsonObject
+from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.durations import format_duration, to_seconds
 from kube32_sim.apimachinery.util.terminal import escape_unprintable, format_closest_names, format_noun_and_names
 from kube32_sim.apimachinery.util.usage_errors import UsageTimeoutError, UsageValueError
 from kube32_sim.apis.core.node_state import LEASE_NAMESPACE
 from kube32_sim.apis.core.pod.state import is_ready
-from kube32_sim.apiserver.loopback import LocalClient
 from kube32_sim.apiserver.registry.registry import Registry
-from kube32_sim.apiserver.server.app import ApiServer
-from kube32_sim.apiserver.server.handler import ApiHandler
 from kube32_sim.client import CLOCKS, EVENTS, JOBS, LEASES, NODES, PODS
-from kube32_sim.client.kubeconfig import Access
 from kube32_sim.client.references import Reference
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.cluster.python_api.conditions import (
     ROLLOUT_RESOURCES,
     find_rollout_failure,
@@ -37,17 +33,10 @@ from kube32_sim.cluster.python_api.conditions import (
 )
 from kube32_sim.cluster.python_api.outcomes import find_final_outcome
 from kube32_sim.features.boards.hints import collect_hints
-from kube32_sim.features.event_log import EventLog
-from kube32_sim.features.external_kubelets import ExternalKubelets
-from kube32_sim.features.faults.resource import FaultScenarioResource
-from kube32_sim.features.missing_logs import MissingLogs
-from kube32_sim.features.pacing.programs import OtherPrograms
 from kube32_sim.features.pacing.waits import WaitPacer
-from kube32_sim.features.request_log import RequestLog
 from kube32_sim.features.why.diagnosis import PodDiagnoser, describe_label_values
 from kube32_sim.features.why.objects import describe_missing_controller, list_dependents, list_pods
 from kube32_sim.kubelet.runtime import unsimulated
-from kube32_sim.kubelet.runtime.exec import ContainerExecutor
 from kube32_sim.kubelet.runtime.explain import (
     list_local_output,
     list_local_pods,
@@ -56,13 +45,11 @@ from kube32_sim.kubelet.runtime.explain import (
     list_unused_rules,
 )
 from kube32_sim.kubelet.runtime.manager import ContainerRuntime
-from kube32_sim.options import ServeOptions, get_firmware
+from kube32_sim.options import get_firmware
 from kube32_sim.storage.objects import StoredObject
 
 if TYPE_CHECKING:
     from kube32_sim.apimachinery.clock.shared import SharedClock, SharedWait
-    from kube32_sim.features.why.upcoming import Forecast
-    from kube32_sim.kubelet.runtime.local.rules import LocalRule
 
 Pacer: TypeAlias = "WaitPacer | SharedWait"
 
@@ -125,56 +112,12 @@ REAL_TIMEOUT = 30.0  # default timeout in seconds on the real clock
 LOCAL_TIMEOUT = 60.0  # default limit on the seconds for which local programs hold a wait to real time
 
 
-class RunningCluster(Protocol):
-    """The part of `Cluster` that this package uses."""
-
-    options: ServeOptions
-    clock: Clock
-    registry: Registry
-    missing_logs: MissingLogs
-    client: LocalClient
-    runtime: ContainerRuntime
-    executor: ContainerExecutor
-    external_kubelets: ExternalKubelets
-    faults: FaultScenarioResource
-    handler: ApiHandler
-    server: ApiServer
-    programs: OtherPrograms
-    access: Access
-    url: str
-    port: int
-
-    async def start(self) -> None: ...
-
-    async def stop(self) -> None: ...
-
-    async def settle(
-        self, *, quiet: str | float | timedelta | None = None, timeout: str | float | timedelta | None = None
-    ) -> None: ...
-
-    def log_requests(self) -> RequestLog: ...
-
-    def log_events(self) -> EventLog: ...
-
-    def warn(self, subject: str, text: str) -> None: ...
-
-    async def advance(self, duration: str | float | timedelta) -> None: ...
-
-    async def add_local_rules(self, rules: Sequence[LocalRule]) -> None: ...
-
-    def watchers(self, group_resource: GroupResource | None = None) -> int: ...
-
-    def get_last_request_time(self) -> float: ...
-
-    def create_forecast(self) -> Forecast | None: ...
-
-
-async def list_events(cluster: RunningCluster, namespace: str = "", kind: str = "", name: str = "") -> list[JsonObject]:
+async def list_events(engine: Engine, namespace: str = "", kind: str = "", name: str = "") -> list[JsonObject]:
     """Return the stored and the removed Events about objects, oldest first. An empty argument matches anything."""
     fields = {"involvedObject.kind": kind, "involvedObject.name": name}
     selector = ",".join(f"{path}={value}" for path, value in fields.items() if value)
-    stored = await cluster.client.list(EVENTS, namespace, field_selector=selector)
-    return sorted([*cluster.log_events().list_removed(namespace, kind, name), *stored.items], key=get_event_time)
+    stored = await engine.client.list(EVENTS, namespace, field_selector=selector)
+    return sorted([*engine.log_events().list_removed(namespace, kind, name), *stored.items], key=get_event_time)
 
 
 def describe_skipped_commands(
@@ -213,18 +156,18 @@ class ConditionWaiter:
 
     def __init__(
         self,
-        cluster: RunningCluster,
+        engine: Engine,
         target: Reference,
         condition: str | Callable[[JsonObject], object],
         labels: str = "",
         uid: str = "",
     ) -> None:
-        self._cluster = cluster
-        self._is_upstream = cluster.options.profile_choice.is_upstream
+        self._engine = engine
+        self._is_upstream = engine.options.profile_choice.is_upstream
         self._target = target
         self._labels = labels
         self._condition = parse_condition(condition)
-        self._client = cluster.client
+        self._client = engine.client
         self._keyword = self._condition.text if isinstance(condition, str) else ""  # A function may have any name.
         self._original_uids = {uid} if uid and self._keyword == "delete" else set()
         if self._keyword == "rollout" and target.resource not in ROLLOUT_RESOURCES:
@@ -243,19 +186,19 @@ class ConditionWaiter:
 
         A futile wait ends early unless `may_others_act`.
         """
-        cluster = self._cluster
-        default = VIRTUAL_TIMEOUT if isinstance(cluster.clock, VirtualClock) else REAL_TIMEOUT
+        engine = self._engine
+        default = VIRTUAL_TIMEOUT if isinstance(engine.clock, VirtualClock) else REAL_TIMEOUT
         seconds = default if timeout is None else to_seconds(timeout)
-        programs = cluster.programs
-        warn = partial(cluster.warn, "wait_for")
+        programs = engine.programs
+        warn = partial(engine.warn, "wait_for")
         # The condition can depend on a heartbeat or a futile retry only if it is about one of these resources.
         skip_idle = self._target.resource not in (NODES, LEASES, EVENTS, CLOCKS)
-        deferred = cluster.clock.deferred_writes
-        may_defer = skip_idle and isinstance(cluster.clock, VirtualClock)
+        deferred = engine.clock.deferred_writes
+        may_defer = skip_idle and isinstance(engine.clock, VirtualClock)
         with ExitStack() as stack:
             pacer: Pacer
-            if cluster.clock.mode == "Shared":
-                shared = cast("SharedClock", cluster.clock)
+            if engine.clock.mode == "Shared":
+                shared = cast("SharedClock", engine.clock)
                 programs.report_blocked_tasks(warn)
                 stack.callback(programs.store.subscribe(lambda _: shared.wake_waiters()))
                 pacer = shared.begin_wait(seconds)
@@ -267,7 +210,7 @@ class ConditionWaiter:
             stack.enter_context(deferred.allow() if may_defer else deferred.forbid())
             if self._keyword in ("delete", "rollout") and not self._original_uids:
                 self._original_uids = {obj["metadata"]["uid"] for obj in await self._read(self._labels)}
-            await cluster.settle()
+            await engine.settle()
             has_time_left = True
             while True:
                 objects = await self._fetch()
@@ -275,7 +218,7 @@ class ConditionWaiter:
                     raise UsageTimeoutError(await self._format_failure(objects, f"failed, because {failure}"))
                 if self._is_met(objects):
                     if deferred:
-                        await cluster.clock.wait_until_idle()  # This also waits for the deferred writes.
+                        await engine.clock.wait_until_idle()  # This also waits for the deferred writes.
                     return objects
                 if not has_time_left:
                     raise UsageTimeoutError(await self._format_timeout_message(objects, seconds, pacer))
@@ -316,7 +259,7 @@ class ConditionWaiter:
         return all(map(self._condition.is_met, objects))
 
     def _describe_final_outcome(self, objects: list[JsonObject], condition: str | None) -> str:
-        store = self._cluster.registry.store
+        store = self._engine.registry.store
         for obj in objects:
             outcome = find_final_outcome(store, self._target, obj, condition, upstream=self._is_upstream)
             if outcome and not self._condition.is_met(obj):
@@ -324,7 +267,7 @@ class ConditionWaiter:
         return ""
 
     async def _format_timeout_message(self, objects: list[JsonObject], seconds: float, pacer: Pacer) -> str:
-        clock = self._cluster.clock
+        clock = self._engine.clock
         problem = f"was not met within {format_duration(seconds)}"
         if not isinstance(clock, VirtualClock):  # which includes the ticking clock
             return await self._format_failure(objects, f"{problem} (real time)", timed_out=True)
@@ -333,7 +276,7 @@ class ConditionWaiter:
         return f"{message}\n  waited in real time for {pacer.waited_for}" if pacer.waited_for else message
 
     async def _format_failure(self, objects: list[JsonObject], problem: str, *, timed_out: bool = False) -> str:
-        self._cluster.clock.deferred_writes.flush()  # The forecast depends on the last heartbeats.
+        self._engine.clock.deferred_writes.flush()  # The forecast depends on the last heartbeats.
         lines = [f"{self._target.display_name}: {self._condition.text} {problem}"]
         waiting = [obj for obj in objects if not self._condition.is_met(obj)]
         if not objects:
@@ -350,45 +293,45 @@ class ConditionWaiter:
 
     def _iter_hints(self, waiting: list[JsonObject], *, timed_out: bool) -> Iterator[str]:
         """Yield the hints that the awaited objects and their pods support, the most decisive first."""
-        cluster = self._cluster
+        engine = self._engine
         resource_type = self._target.resource_type
         pods = [pod for obj in waiting for pod in self._list_pods(obj)]
         if self._keyword != "delete":
             if timed_out and (outcome := self._describe_final_outcome(waiting, None)):
                 yield f"{outcome}, so more time is unlikely to help"
             for obj in waiting:
-                yield from describe_missing_controller(cluster.registry, resource_type.group_resource, obj)
-            firmware = get_firmware(cluster.options.firmware)
-            yield from collect_hints(cluster.registry.store, pods, firmware, upstream=self._is_upstream)
-        if forecast := cluster.create_forecast():
+                yield from describe_missing_controller(engine.registry, resource_type.group_resource, obj)
+            firmware = get_firmware(engine.options.firmware)
+            yield from collect_hints(engine.registry.store, pods, firmware, upstream=self._is_upstream)
+        if forecast := engine.create_forecast():
             nodes = [node.get_object() for node in map(self._find_node, waiting) if node]
             yield from forecast.explain_failures(nodes or forecast.list_nodes_of(pods))
-        yield from list_unused_rules(cluster.runtime)
-        if resource_type.custom and not cluster.watchers(resource_type.group_resource):
+        yield from list_unused_rules(engine.runtime)
+        if resource_type.custom and not engine.watchers(resource_type.group_resource):
             yield "; ".join(
-                [f"no operator is watching {resource_type.plural}", *list_local_program_hints(cluster.runtime)]
+                [f"no operator is watching {resource_type.plural}", *list_local_program_hints(engine.runtime)]
             )
         tasks = (pod for pod in pods if is_ready(pod) and pod["spec"].get("restartPolicy") != "Always")
-        runtimes = (cluster.runtime.pods.get(pod["metadata"]["uid"]) for pod in tasks)
+        runtimes = (engine.runtime.pods.get(pod["metadata"]["uid"]) for pod in tasks)
         if timed_out and any(runtime and runtime.expects_exit() for runtime in runtimes):
             yield "a pod that is meant to finish is still running; to wait longer, pass a larger timeout"
 
     def _iter_missing_hints(self) -> Iterator[str]:
         """Yield the hints for a wait that has found no object, the most decisive first."""
-        store = self._cluster.registry.store
+        store = self._engine.registry.store
         resource_type, namespace, name = self._target
         selector = parse_label_selector(self._labels)
         everywhere = store.list(resource_type.group_resource) if resource_type.is_stored else ()
         matching = (item for item in everywhere if name in ("", item.name) and selector.matches(item.labels))
         if others := sorted({item.namespace for item in matching} - {namespace}):
             yield f'there is one in {format_noun_and_names("namespace", others)}; pass namespace="{others[0]}"'
-        yield from list_unused_rules(self._cluster.runtime)
+        yield from list_unused_rules(self._engine.runtime)
 
     def _describe_local_programs(self, described: Collection[str]) -> Iterable[str]:
         """Yield the failures and logs of local programs, because a wait often depends on one of them."""
-        runtime = self._cluster.runtime
+        runtime = self._engine.runtime
         pods = [pod for pod in list_local_pods(runtime) if pod["metadata"]["uid"] not in described]
-        yield from format_pod_problems(self._cluster.registry, pods)
+        yield from format_pod_problems(self._engine.registry, pods)
         yield from format_local_output(runtime)
 
     async def _describe_missing(self) -> str:
@@ -417,19 +360,19 @@ class ConditionWaiter:
             # A late import saves about 10 ms at startup, because this loads the controllers of both profiles.
             from kube32_sim.features.why import workloads
 
-            nodes = self._cluster.registry.store.list(NODES.group_resource)
+            nodes = self._engine.registry.store.list(NODES.group_resource)
             problems = workloads.describe_problems(
                 self._target.resource_type.kind, obj, pods, nodes, upstream=self._is_upstream
             )
             lines += format_section("problems", problems)
-        lines += format_pod_problems(self._cluster.registry, pods)
+        lines += format_pod_problems(self._engine.registry, pods)
         lines += format_section("due next", self._describe_upcoming(obj, pods))
         # A ready pod does not hold up its workload, so its Events and skipped commands would only distract.
         suspects = [pod for pod in pods if self._target.resource not in ROLLOUT_RESOURCES or not is_ready(pod)]
         uids = {obj["metadata"]["uid"], *(pod["metadata"]["uid"] for pod in suspects)}
         related = [
             event
-            for event in await list_events(self._cluster, obj["metadata"].get("namespace", ""))
+            for event in await list_events(self._engine, obj["metadata"].get("namespace", ""))
             if event.get("involvedObject", {}).get("uid") in uids or self._is_event_for(event, obj)
         ]
         lines += format_section(
@@ -437,18 +380,18 @@ class ConditionWaiter:
         )
         awaits_program = any(word in self._keyword for word in _PROGRAM_OUTCOMES)
         lines += describe_skipped_commands(
-            suspects, self._cluster.runtime, "\n".join(lines), is_suspect=lambda _: awaits_program
+            suspects, self._engine.runtime, "\n".join(lines), is_suspect=lambda _: awaits_program
         )
         return lines
 
     def _describe_upcoming(self, obj: JsonObject, pods: list[JsonObject]) -> list[str]:
         """Return what is due next for an object and its pods."""
-        forecast = self._cluster.create_forecast()
+        forecast = self._engine.create_forecast()
         if forecast is None:
             return []
         if node := self._find_node(obj):
             return forecast.describe(
-                nodes=[node.get_object()], pods=list_pods(self._cluster.registry.store, "Node", node)
+                nodes=[node.get_object()], pods=list_pods(self._engine.registry.store, "Node", node)
             )
         jobs = [obj] if self._target.resource == JOBS else []
         return forecast.describe(nodes=forecast.list_nodes_of(pods), jobs=jobs, pods=pods)
@@ -457,7 +400,7 @@ class ConditionWaiter:
         """Return the stored Node if an awaited object is a node or its Lease."""
         resource = self._target.resource
         names_node = resource == NODES or (resource == LEASES and obj["metadata"]["namespace"] == LEASE_NAMESPACE)
-        return self._cluster.registry.store.get(NODES.group_resource, get_name(obj)) if names_node else None
+        return self._engine.registry.store.get(NODES.group_resource, get_name(obj)) if names_node else None
 
     def _is_event_for(self, event: JsonObject, obj: JsonObject) -> bool:
         """Return whether an event refers to the object by kind and name. Node events do not carry the node's UID."""
@@ -469,7 +412,7 @@ class ConditionWaiter:
         """Return an awaited pod itself, or the pods that another object owns."""
         if self._target.resource == PODS:
             return [obj]
-        store = self._cluster.registry.store
+        store = self._engine.registry.store
         resource_type = self._target.resource_type
         stored = store.get(resource_type.group_resource, get_namespaced_name(obj)) if resource_type.is_stored else None
         dependents = list_dependents(store, stored) if stored else []

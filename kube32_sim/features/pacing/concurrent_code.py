@@ -91,7 +91,7 @@ def describe_blocking_call(method: str) -> str:
 
 def has_concurrent_code(old_threads: set[threading.Thread]) -> bool:
     """Return whether a task, a child process or a thread other than `old_threads` runs beside the waiting code."""
-    return bool(CALLER_TASKS.get() or list_threads() - old_threads or list_children())
+    return bool(CALLER_TASKS.get() or list_tasks_beside_cluster() or list_threads() - old_threads or list_children())
 
 
 def list_threads() -> set[threading.Thread]:

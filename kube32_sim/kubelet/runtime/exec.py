@@ -12,7 +12,7 @@ from kube32_sim.apimachinery.remote_command import KILLED_EXIT_CODE, ProcessStre
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.kubelet.runtime import sources, unsimulated
 from kube32_sim.kubelet.runtime.attempt import AttemptRuntime
-from kube32_sim.kubelet.runtime.exec_functions import ExecFunction, ExecFunctionCall, ExecResult
+from kube32_sim.kubelet.runtime.exec_functions import ExecFunction, ExecFunctionCall, ExecResult, write_result
 from kube32_sim.kubelet.runtime.explain import explain_containers
 from kube32_sim.kubelet.runtime.interface import find_container
 from kube32_sim.kubelet.runtime.manager import ContainerRuntime
@@ -49,7 +49,7 @@ class ContainerExecutor:
         if result is None:
             result = self._ask_behavior(pod, spec, command)
         if result is not None:
-            await result.write_to(streams)
+            await write_result(result, streams)
             return result.exit_code
         outcome = sources.find_shell_obstacle(pod, spec, strict=self._runtime.strict) or await self._run_in_shell(
             pod, container, command, streams

@@ -51,13 +51,15 @@ class ExecResult:
         if type(self.exit_code) is not int or not 0 <= self.exit_code <= 255:
             raise ValueError(f"exit_code must be an integer between 0 and 255, not {self.exit_code!r}")
 
-    async def write_to(self, streams: ProcessStreams) -> None:
-        for output, write in ((self.stdout, streams.write_stdout), (self.stderr, streams.write_stderr)):
-            data = output.encode() if isinstance(output, str) else output
-            for start in range(0, len(data), _WRITE_BYTES):
-                piece = data[start : start + _WRITE_BYTES]
-                await streams.drain()
-                write(piece.replace(b"\n", b"\r\n") if streams.tty else piece)
+
+async def write_result(result: ExecResult, streams: ProcessStreams) -> None:
+    """Send the output of a result to the client of an exec."""
+    for output, write in ((result.stdout, streams.write_stdout), (result.stderr, streams.write_stderr)):
+        data = output.encode() if isinstance(output, str) else output
+        for start in range(0, len(data), _WRITE_BYTES):
+            piece = data[start : start + _WRITE_BYTES]
+            await streams.drain()
+            write(piece.replace(b"\n", b"\r\n") if streams.tty else piece)
 
 
 ExecReturn = ExecResult | str | bytes | None
@@ -104,7 +106,7 @@ class ExecFunctionCall:
             # input at Ctrl-D and echo the rest.
             if self._streams.tty:
                 chunk, end_key, _ = chunk.replace(b"\r", b"\n").partition(_END_OF_INPUT_KEY)
-                await ExecResult(chunk).write_to(self._streams)
+                await write_result(ExecResult(chunk), self._streams)
             data += chunk
             if len(data) > MAX_STDIN_BYTES:
                 self._stdin.set_exception(ValueError(f"the input exceeds the limit of {MAX_STDIN_BYTES} bytes"))

@@ -18,7 +18,7 @@ from tempfile import gettempdir
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from kube32_sim.cluster.python_api import BlockingCluster
+    from kube32_sim.cluster.python_api.running import RunningCluster
     from kube32_sim.testing.isolation.address_server import AddressServer
 
 HOST = "127.0.0.1"
@@ -45,7 +45,7 @@ class ProcessAddress:
         self._listener: Socket | None = None
         self._port = 0
         self._server: AddressServer | None = None
-        self._cluster: BlockingCluster | None = None
+        self._cluster: RunningCluster | None = None
 
     @property
     def port(self) -> int:
@@ -89,7 +89,7 @@ class ProcessAddress:
         if self._listener is not None:
             self._listener.close()
 
-    def lead_to(self, cluster: BlockingCluster | None) -> None:
+    def lead_to(self, cluster: RunningCluster | None) -> None:
         """Lead to another cluster, end the open connections, and remove what clients have saved about the old one."""
         if cluster is self._cluster:
             return
@@ -103,13 +103,13 @@ class ProcessAddress:
         if self._server is None:
             raise ConnectionRefusedError(f"kube32-sim: {NO_CLUSTER}")
 
-    def _choose_cluster(self) -> BlockingCluster | str:
+    def _choose_cluster(self) -> RunningCluster | str:
         """Return the cluster for a new connection, or else the reason to refuse it."""
         cluster = self._cluster
         if cluster is None or cluster.is_closed:
             self.has_refused = True
             return NO_CLUSTER
-        if cluster.options.requires_authentication:  # This includes every cluster that can run local programs.
+        if cluster.engine.options.requires_authentication:  # This includes every cluster that can run local programs.
             self._warn(f"a client was refused: {NEEDS_CREDENTIALS}")
             return NEEDS_CREDENTIALS
         return cluster

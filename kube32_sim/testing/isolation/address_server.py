@@ -15,7 +15,7 @@ from kube32_sim.cluster.event_loop import acquire_loop, release_loop
 
 if TYPE_CHECKING:
     from kube32_sim.apiserver.server.connections import Connection
-    from kube32_sim.cluster.python_api import BlockingCluster
+    from kube32_sim.cluster.python_api.running import RunningCluster
 
 
 class _Refusal(asyncio.Protocol):
@@ -63,7 +63,7 @@ class AddressServer:
         choose_cluster: Returns the cluster for a new connection, or else the reason to refuse it.
     """
 
-    def __init__(self, listener: socket, choose_cluster: Callable[[], BlockingCluster | str]) -> None:
+    def __init__(self, listener: socket, choose_cluster: Callable[[], RunningCluster | str]) -> None:
         self.pid = os.getpid()
         self._choose_cluster = choose_cluster
         self._connections: list[Connection | _Refusal] = []
@@ -82,7 +82,7 @@ class AddressServer:
 
     def _create_connection(self) -> asyncio.Protocol:
         chosen = self._choose_cluster()
-        connection = _Refusal(chosen) if isinstance(chosen, str) else chosen.cluster.server.create_connection()
+        connection = _Refusal(chosen) if isinstance(chosen, str) else chosen.engine.server.create_connection()
         self._connections = [*(each for each in self._connections if not each.has_ended), connection]
         return connection
 

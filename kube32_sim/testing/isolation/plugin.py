@@ -28,7 +28,7 @@ from kube32_sim.testing.options import (
 )
 
 if TYPE_CHECKING:
-    from kube32_sim.cluster.python_api import BlockingCluster
+    from kube32_sim.cluster.python_api.running import RunningCluster
 
 _ISOLATION = pytest.StashKey["Isolation"]()
 _IS_ISOLATED = "kube32_is_isolated"  # An xdist worker sets this in its reports and in its final output.
@@ -65,8 +65,8 @@ class Isolation:
         warn = partial(add_warning, config)
         self.address = ProcessAddress(warn)
         config.add_cleanup(self.address.close)
-        self._fixture_clusters: dict[str, BlockingCluster] = {}  # by the name of the fixture
-        self._process_cluster: BlockingCluster | None = None  # that of --kube32-cluster or --kube32-kind
+        self._fixture_clusters: dict[str, RunningCluster] = {}  # by the name of the fixture
+        self._process_cluster: RunningCluster | None = None  # that of --kube32-cluster or --kube32-kind
         self._threads = LeftoverThreads(warn)
         self._defaults = Defaults(config.option, self.address, has_private_home=self._has_private_home)
         self.guard = Guard(self.clusters, lambda: self._defaults.target.kubeconfig, warn)
@@ -113,12 +113,12 @@ class Isolation:
             return text
         return re.sub(r"(?<![^:])(~|\$HOME|\$\{HOME\})(?=[/\\])", lambda _: self.clusters.home, text)
 
-    def isolate_process(self, target: Target, cluster: BlockingCluster | None = None) -> None:
+    def isolate_process(self, target: Target, cluster: RunningCluster | None = None) -> None:
         """Set a default for all tests."""
         use_kubeconfig(target.kubeconfig, pytest.MonkeyPatch())
         self.retarget_process(target, cluster)
 
-    def retarget_process(self, target: Target | None, cluster: BlockingCluster | None = None) -> None:
+    def retarget_process(self, target: Target | None, cluster: RunningCluster | None = None) -> None:
         """Set where the defaults and the process's address lead while no fixture has a cluster."""
         if self._has_begun:
             self._process_cluster = cluster
@@ -127,26 +127,26 @@ class Isolation:
             if target is not None:  # The clusters that the kind stand-in has just written to this file must last.
                 self.guard.backups.discard(str(target.kubeconfig))
 
-    def allow(self, cluster: BlockingCluster) -> None:
+    def allow(self, cluster: RunningCluster) -> None:
         """Allow connections to a cluster that the plugin has just started, and begin isolation if necessary."""
-        self._allow_port(cluster.port)
+        self._allow_port(cluster.engine.port)
         self._begin()
         if self._has_begun:
             self.guard.install()  # Starting the first cluster has imported uvloop, which must be guarded too.
 
     @contextmanager
-    def use_cluster(self, fixture: str, cluster: BlockingCluster, monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
+    def use_cluster(self, fixture: str, cluster: RunningCluster, monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
         """Make a fixture's cluster the default. `monkeypatch` records the changes only if isolation is disabled."""
-        path = cluster.kubeconfig
+        path = cluster.ensure_kubeconfig()
         if not self._is_enabled:
             use_kubeconfig(path, monkeypatch)
             yield
             return
         self._serve_address()  # This fixture may have begun isolation.
-        target = Target(path, cluster.cluster.access)
-        if fixture == FIXTURE and not cluster.options.requires_authentication:
+        target = Target(path, cluster.engine.access)
+        if fixture == FIXTURE and not cluster.engine.options.requires_authentication:
             # A client that this test caches must find the cluster of the next test too.
-            own_url = cluster.cluster.access.server
+            own_url = cluster.engine.access.server
             path.write_bytes(path.read_bytes().replace(own_url.encode(), self.address.url.encode()))
             target = Target(path)
         self._fixture_clusters[fixture] = cluster

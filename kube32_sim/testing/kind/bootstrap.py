@@ -10,12 +10,12 @@ from kube32_sim.apis.sim.annotations import RUNS_AS
 from kube32_sim.apiserver.server.certificate_authority import issue_client_certificate
 from kube32_sim.client.kubeconfig import Access
 from kube32_sim.cluster.credentials import ensure_ca
-from kube32_sim.cluster.python_api import BlockingCluster
+from kube32_sim.cluster.python_api.handle import Kube32, get_running_cluster
 from kube32_sim.options import LINUX
 from kube32_sim.testing.kind.config import NodePlan
 
 
-def bootstrap(cluster: BlockingCluster, nodes: list[NodePlan]) -> Access:
+def bootstrap(cluster: Kube32, nodes: list[NodePlan]) -> Access:
     """Create the nodes and system pods, wait until they are ready, and return settings with a client certificate."""
     annotations = {RUNS_AS: cluster.options.board or LINUX}  # This starts a kubelet, which supplies the rest.
     for plan in nodes:
@@ -26,6 +26,7 @@ def bootstrap(cluster: BlockingCluster, nodes: list[NodePlan]) -> Access:
     cluster.wait_for("daemonset/kube-proxy", f"jsonpath={{.status.numberReady}}={len(nodes)}", "kube-system")
 
     now = RealClock().now()
-    authority = cluster.run(ensure_ca(cluster.cluster.registry.store, now))
+    running = get_running_cluster(cluster)
+    authority = running.run(ensure_ca(running.engine.store, now))
     certificate, key = issue_client_certificate("kubernetes-admin", "system:masters", now, authority)
-    return replace(cluster.cluster.access, token="", client_certificate=certificate, client_key=key)
+    return replace(running.engine.access, token="", client_certificate=certificate, client_key=key)

@@ -21,10 +21,9 @@ import pytest
 
 from kube32_sim.apimachinery.serializer import yamltext
 from kube32_sim.client.kubeconfig import Access, build_kubeconfig, save_kubeconfig
-from kube32_sim.cluster.python_api import BlockingCluster
 from kube32_sim.options import OptionError
 from kube32_sim.options.platforms import require_posix
-from kube32_sim.testing.clusters import raise_background_errors, start_cluster
+from kube32_sim.testing.clusters import FixtureCluster, start_cluster
 from kube32_sim.testing.isolation.defaults import Target
 from kube32_sim.testing.isolation.plugin import ensure_isolation
 from kube32_sim.testing.kind import command
@@ -46,7 +45,7 @@ class _Reply(NamedTuple):
 
 
 class _KindCluster(NamedTuple):
-    handle: BlockingCluster
+    cluster: FixtureCluster
     access: Access
     nodes: list[str]
 
@@ -64,7 +63,7 @@ class KindStandIn:
         # An empty kubeconfig would not do, because clients then fall back to localhost:8080.
         self._placeholder = self._isolation.address.kubeconfig_text
         self._clusters: dict[str, _KindCluster] = {}
-        self._unchecked: list[BlockingCluster] = []  # whose background errors have not been raised
+        self._unchecked: list[FixtureCluster] = []  # whose background errors have not been raised
         self._warned_about: set[str] = set()
 
         # Only this user can enter the directory, and so reach the socket. It outlives the suite's exit handlers, whose
@@ -102,15 +101,15 @@ class KindStandIn:
 
     @pytest.hookimpl(trylast=True)
     def pytest_runtest_teardown(self, nextitem: pytest.Item | None) -> None:
-        for cluster in [cluster for cluster in self._unchecked if cluster.is_closed or nextitem is None]:
+        for cluster in [cluster for cluster in self._unchecked if cluster.running.is_closed or nextitem is None]:
             self._unchecked.remove(cluster)
-            raise_background_errors(cluster)
+            cluster.raise_background_errors()
 
     @pytest.hookimpl(hookwrapper=True)
     def pytest_unconfigure(self) -> Generator[None, Any, None]:
         yield
         while self._clusters:
-            self._clusters.popitem()[1].handle.close()
+            self._clusters.popitem()[1].cluster.running.close()
 
     def _serve(self, listener: socket.socket) -> None:
         while True:
@@ -160,12 +159,12 @@ class KindStandIn:
         options = {**_OPTIONS, "clock": "ticking"} if wants_shared_clock(self._config) else _OPTIONS
         cluster = start_cluster(self._config, SESSION_FIXTURE, [options], kubeconfig, kind_name=plan.name)
         try:
-            access = bootstrap(cluster, plan.nodes)
+            access = bootstrap(cluster.handle, plan.nodes)
             self._clusters[plan.name] = _KindCluster(cluster, access, [node.name for node in plan.nodes])
             reply = self._export(plan.name, request.kubeconfigs)
         except BaseException:
             self._clusters.pop(plan.name, None)
-            cluster.close()
+            cluster.running.close()
             raise
         self._unchecked.append(cluster)
         if ignored := [item for item in plan.ignored if item not in self._warned_about]:
@@ -185,7 +184,7 @@ class KindStandIn:
 
     def _delete(self, name: str, kubeconfigs: list[str]) -> _Reply:
         if name in self._clusters:  # Otherwise, an entry of that name may be that of a real cluster.
-            self._clusters.pop(name).handle.close()
+            self._clusters.pop(name).cluster.running.close()
             for path in kubeconfigs:
                 if not self._belongs_to_user(path):
                     edit_kubeconfig(Path(path), f"kind-{name}", None, placeholder=self._placeholder)
@@ -204,7 +203,7 @@ class KindStandIn:
         This file lists every cluster, because a suite may prefer the $KUBECONFIG that we export to its own file.
         """
         suite = self._config.pluginmanager.get_plugin(SUITE_PLUGIN)
-        path = suite.cluster.kubeconfig if suite else self._default_kubeconfig
+        path = suite.cluster.handle.kubeconfig if suite else self._default_kubeconfig
         content = edit_kubeconfig(path, f"kind-{name}", access, placeholder=self._placeholder, selects=selects)
         if not path.is_file():
             return  # An exit handler has run kind after the end of --kube32-cluster.
@@ -215,6 +214,7 @@ class KindStandIn:
             content["current-context"] = content["contexts"][0 if suite else -1]["name"]
             save_kubeconfig(path, content)
         current = self._clusters.get(content.get("current-context", "").removeprefix("kind-"))
-        handle = current.handle if current else suite.cluster if suite else None
-        target = Target(path, handle.cluster.access if handle else None)
-        self._isolation.retarget_process(target, suite.cluster if suite else handle)
+        suite_cluster = suite.cluster.running if suite else None
+        selected = current.cluster.running if current else suite_cluster
+        target = Target(path, selected.engine.access if selected else None)
+        self._isolation.retarget_process(target, suite_cluster or selected)

@@ -9,7 +9,7 @@ from kube32_sim.apimachinery.meta import get_nested
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.util.durations import format_duration
 from kube32_sim.apis.core.node_state import LEASE_NAMESPACE
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.cluster.python_api.operations import ClusterOperations
 from kube32_sim.features.request_log import ClientRequest
 from kube32_sim.testing.kubelet_checks.script import Script
@@ -43,7 +43,7 @@ class Bench:
         has_started_pod: `poll` has seen a pod that was Running or had Succeeded.
     """
 
-    def __init__(self, cluster: Cluster, script: Script | None, timeout: float | None) -> None:
+    def __init__(self, cluster: Engine, script: Script | None, timeout: float | None) -> None:
         self.cluster = cluster
         self.script = script
         self.api = ClusterOperations(cluster)

@@ -14,7 +14,7 @@ from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.group_resources import NODES
 from kube32_sim.apimachinery.meta import get_name
 from kube32_sim.apimachinery.util.hosts import get_client_host, list_remote_hosts
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.options import OptionKeywords, ServeOptions
 from kube32_sim.testing.kubelet_checks.bench import DEFAULT_LEASE_SECONDS, Bench, CheckError
 from kube32_sim.testing.kubelet_checks.checks import BEGIN_WITH_POD, CHECKS, NEED_POD, join
@@ -193,9 +193,9 @@ class BoardRunner:
         self.notify(f"Node {get_name(bench.node)} has registered. The checks take a few minutes...")
 
 
-def _build_cluster(**fields: Unpack[OptionKeywords]) -> Cluster:
+def _build_cluster(**fields: Unpack[OptionKeywords]) -> Engine:
     # With this eviction timeout, a node is tainted NoExecute as soon as its Lease expires.
-    return Cluster(ServeOptions(port=0, nodes=0, clock="real", eviction_timeout=DEFAULT_LEASE_SECONDS), **fields)
+    return Engine(ServeOptions(port=0, nodes=0, clock="real", eviction_timeout=DEFAULT_LEASE_SECONDS), **fields)
 
 
 async def _run_joined_check(name: str, bench: Bench) -> CheckResult:

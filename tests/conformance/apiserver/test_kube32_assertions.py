@@ -2,7 +2,7 @@
 
 import pytest
 
-from kube32_sim import Cluster
+from kube32_sim.cluster.engine import Engine
 from tests.support import objects
 from tests.support.kube32_api import CONTROL_PLANE, WORKER, wasm_pod
 from tests.support.wire import connected
@@ -44,7 +44,7 @@ ERRORS = [
 
 @pytest.fixture
 async def cluster(request):
-    async with Cluster(clock="virtual", strict=getattr(request, "param", True)) as cluster:
+    async with Engine(clock="virtual", strict=getattr(request, "param", True)) as cluster:
         yield cluster
 
 

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.options import ServeOptions
 from tests.conformance.kubectl_player import RELEASE, load_commands, play_commands
 from tests.conformance.player import load_cases, play
@@ -20,7 +20,7 @@ def options() -> ServeOptions:
 
 async def test_service_account_token_responses_match_recording_with_rbac() -> None:
     case = load_cases()["subresources/serviceaccount-token"]
-    async with Cluster(options()) as cluster:
+    async with Engine(options()) as cluster:
         result = await asyncio.to_thread(play, case, cluster.url)
     assert result.differing == {}
 
@@ -28,7 +28,7 @@ async def test_service_account_token_responses_match_recording_with_rbac() -> No
 @pytest.mark.slow
 async def test_kubectl_discovery_matches_recording_with_rbac() -> None:
     case = load_commands()["kubectl/discovery"]
-    async with Cluster(options()) as cluster:
+    async with Engine(options()) as cluster:
         kubectl = Path(await asyncio.to_thread(programs.KUBECTL[RELEASE].path))
         result = await asyncio.to_thread(play_commands, case, cluster.url, kubectl)
     assert result.differing == {}

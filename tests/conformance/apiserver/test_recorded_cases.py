@@ -9,7 +9,7 @@ from functools import partial
 
 import pytest
 
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.options import ServeOptions
 from tests.conformance.apis import recording
 from tests.conformance.evaluation import CASES, KNOWN_GAPS, MISSING_REASON, all_cases, check_result, replay
@@ -43,7 +43,7 @@ def test_responses_match_recording(identity: str, outcome: Outcome) -> None:
 
 async def test_compacted_resource_versions_match_recording() -> None:
     (identity,) = SPECIAL
-    async with Cluster(ServeOptions(port=0, nodes=0, controllers="none", profile="kubernetes")) as cluster:
+    async with Engine(ServeOptions(port=0, nodes=0, controllers="none", profile="kubernetes")) as cluster:
         cluster.store.compact(cluster.store.revision)
         check_result(identity, CASES[identity], await asyncio.to_thread(play, CASES[identity], cluster.url))
 

@@ -23,7 +23,6 @@ import orjson
 from kube32_controllers.common.util.daemons import get_target_node
 from kube32_controllers.common.util.source import to_resource
 
-from kube32_sim import Cluster
 from kube32_sim.apimachinery.clock.timestamps import format_rfc3339
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.meta import get_name
@@ -31,6 +30,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.client import PODS, Client, Resource
 from kube32_sim.cluster.controller_manager import CONTROLLER_MANAGER
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.features.why.journal import REMOVED
 from tests.conformance.controllers.normalization import Normalizer
 from tests.support.objects import node
@@ -148,7 +148,7 @@ class Lockstep:
         real: None if there is no `cache`. The caller must then compare `changes` with a recording.
     """
 
-    def __init__(self, cluster: Cluster, cache: WatchCache | None, namespace: str, timeout: float) -> None:
+    def __init__(self, cluster: Engine, cache: WatchCache | None, namespace: str, timeout: float) -> None:
         self._cluster, self._cache, self.namespace = cluster, cache, namespace
         self.simulated = Side(cluster.client, cluster.clock.now)
         self.real = Side(cache.client, lambda: datetime.now(UTC).timestamp()) if cache else None
@@ -393,7 +393,7 @@ async def lockstep(
     """
     controllers += ",-scheduler,-service-lb,-csi-attacher,-csi-resizer"  # not part of kube-controller-manager
     options = {"nodes": 0, "controllers": controllers, "not_ready_timeout": NEVER}
-    async with Cluster(profile="kubernetes", clock="virtual", **options) as cluster:
+    async with Engine(profile="kubernetes", clock="virtual", **options) as cluster:
         await cluster.client.delete(to_resource(TYPES["StorageClass"]), "", "standard")
         both = Lockstep(cluster, cache, namespace, timeout)
         await both.create("Namespace", {"metadata": {"name": namespace}})

@@ -18,8 +18,8 @@ import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.server.certificate_authority import generate_ca
-from kube32_sim.client import read_access
 from kube32_sim.client.http import HttpClient
+from kube32_sim.client.kubeconfig import read_access
 from tests.conformance.controllers import (  # noqa: F401
     batch_scenarios,
     certificate_scenarios,

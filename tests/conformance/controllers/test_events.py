@@ -6,10 +6,11 @@ from pathlib import Path
 
 import pytest
 
-from kube32_sim import Cluster
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.client import EVENTS, NODES, PODS, REPLICA_SETS, Client, Resource, read_access
+from kube32_sim.client import EVENTS, NODES, PODS, REPLICA_SETS, Client, Resource
 from kube32_sim.client.http import HttpClient
+from kube32_sim.client.kubeconfig import read_access
+from kube32_sim.cluster.engine import Engine
 from tests.support.objects import node, pod, replica_set
 from tests.support.real_control_plane import running_control_plane
 from tests.support.waiting import NEVER, eventually
@@ -49,7 +50,7 @@ async def provoke_events(client: Client) -> dict[tuple[str, str], JsonObject]:
 
 async def test_events_have_the_same_fields_as_real_ones(tmp_path: Path) -> None:
     async with (
-        Cluster(profile="kubernetes", nodes=0, not_ready_timeout=NEVER) as cluster,
+        Engine(profile="kubernetes", nodes=0, not_ready_timeout=NEVER) as cluster,
         HttpClient(cluster.access) as client,
     ):
         simulated = await provoke_events(client)

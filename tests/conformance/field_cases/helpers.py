@@ -5,7 +5,7 @@ The manifests come from bug reports and popular charts. Each is named after the 
 
 from pathlib import Path
 
-from kube32_sim.cluster.python_api.handle import BlockingCluster
+from kube32_sim.testing import Kube32
 
 
 def find_case(name: str) -> Path:
@@ -14,12 +14,12 @@ def find_case(name: str) -> Path:
     return {path.stem.partition("-")[2]: path for path in paths}[name]
 
 
-def apply_case(cluster: BlockingCluster, name: str) -> None:
+def apply_case(cluster: Kube32, name: str) -> None:
     cluster.apply(find_case(name))
     cluster.advance(5)
 
 
-def list_running(cluster: BlockingCluster) -> dict[str, str]:
+def list_running(cluster: Kube32) -> dict[str, str]:
     """Return the node of each running pod, by pod name."""
     pods = cluster.list("pods", fields="status.phase=Running")
     return {item["metadata"]["name"]: item["spec"]["nodeName"] for item in pods}

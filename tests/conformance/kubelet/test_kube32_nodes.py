@@ -11,7 +11,8 @@ import yaml
 
 from kube32_sim import Cluster
 from kube32_sim.client import NODES, PODS
-from kube32_sim.cluster.python_api import BlockingCluster
+from kube32_sim.cluster.engine import Engine
+from kube32_sim.testing import Kube32
 from tests.support.objects import node, pod, with_kind
 from tests.support.servers import CLONE
 from tests.support.snapshots import load_files
@@ -21,7 +22,7 @@ CONTROL_PLANE, WORKER = "esp32-node-01", "esp32-node-02"
 
 
 @pytest.fixture
-def cluster() -> Iterator[BlockingCluster]:
+def cluster() -> Iterator[Kube32]:
     with Cluster(clock="virtual") as started:
         yield started
 
@@ -31,7 +32,7 @@ def peripherals(**amounts: object) -> dict[str, str]:
     return {f"{domain}/{name}": str(amount) for name, amount in amounts.items() for domain in ("esp32.io", "esp.io")}
 
 
-def create_over_http(cluster: BlockingCluster, path: Path) -> list[tuple[int, str]]:
+def create_over_http(cluster: Kube32, path: Path) -> list[tuple[int, str]]:
     """Create a file's objects as an external client, and return each status code and warning."""
     results = []
     for obj in yaml.safe_load_all(path.read_text()):
@@ -44,14 +45,14 @@ def create_over_http(cluster: BlockingCluster, path: Path) -> list[tuple[int, st
     return results
 
 
-def conditions(cluster: BlockingCluster, name: str) -> dict[str, str]:
+def conditions(cluster: Kube32, name: str) -> dict[str, str]:
     return {item["type"]: item["status"] for item in cluster.get(f"node/{name}")["status"]["conditions"]}
 
 
 @pytest.mark.parametrize(
     ("name", "board", "role"), [(CONTROL_PLANE, "generic", "control-plane"), (WORKER, "cardputer", "worker")]
 )
-def test_node_has_kube32_metadata_and_status(cluster: BlockingCluster, name: str, board: str, role: str) -> None:
+def test_node_has_kube32_metadata_and_status(cluster: Kube32, name: str, board: str, role: str) -> None:
     cluster.advance("1m")
     node = cluster.get(f"node/{name}")
     assert node["metadata"]["labels"] == {
@@ -74,7 +75,7 @@ def test_node_has_kube32_metadata_and_status(cluster: BlockingCluster, name: str
     assert info["containerRuntimeVersion"].startswith("wasm3://")
 
 
-def test_reference_boards_report_kube32_resources(cluster: BlockingCluster) -> None:
+def test_reference_boards_report_kube32_resources(cluster: Kube32) -> None:
     generic, cardputer = (node["status"] for node in cluster.list("nodes"))
     for field, pool, heap in (("capacity", "1716Ki", "131Ki"), ("allocatable", "1540Ki", "107Ki")):
         assert generic[field] == {"cpu": "2", "memory": pool, **peripherals(gpio=33, adc=10, i2c=2, uart=2, psram=pool)}
@@ -83,7 +84,7 @@ def test_reference_boards_report_kube32_resources(cluster: BlockingCluster) -> N
 
 
 async def test_only_control_plane_reserves_memory_in_cluster_and_copy() -> None:
-    async with Cluster(board="generic", clock="virtual") as cluster, cluster.copy() as copy:
+    async with Engine(board="generic", clock="virtual") as cluster, cluster.copy() as copy:
         for target in (cluster, copy):
             await target.advance("1m")
             nodes = (await target.client.list(NODES)).items
@@ -91,9 +92,7 @@ async def test_only_control_plane_reserves_memory_in_cluster_and_copy() -> None:
 
 
 @pytest.mark.parametrize(("memory", "pressure"), [("83Ki", "False"), ("84Ki", "True")])
-def test_memory_pressure_and_gpio_alias_reflect_pod_requests(
-    cluster: BlockingCluster, memory: str, pressure: str
-) -> None:
+def test_memory_pressure_and_gpio_alias_reflect_pod_requests(cluster: Kube32, memory: str, pressure: str) -> None:
     manifest = with_kind("Pod", pod("p", requests={"memory": memory, "esp32.io/gpio": "2"}))
     manifest["spec"]["nodeName"] = WORKER
     cluster.apply(manifest)
@@ -113,7 +112,7 @@ def test_memory_pressure_and_gpio_alias_reflect_pod_requests(
         ("10-not-supported.yaml", {"web-server": CONTROL_PLANE}),
     ],
 )
-def test_manifest_runs_on_the_expected_nodes(cluster: BlockingCluster, file: str, expected: dict[str, str]) -> None:
+def test_manifest_runs_on_the_expected_nodes(cluster: Kube32, file: str, expected: dict[str, str]) -> None:
     cluster.apply(MANIFESTS / file)
     cluster.advance("10s")
     running = cluster.list("pods", fields="status.phase=Running")
@@ -123,7 +122,7 @@ def test_manifest_runs_on_the_expected_nodes(cluster: BlockingCluster, file: str
 async def test_imported_board_offers_the_pins_of_its_labeled_type(tmp_path: Path) -> None:
     path = tmp_path / "node.json"
     path.write_text(json.dumps(with_kind("Node", node("real", metadata={"labels": {"kube32.io/board": "cardputer"}}))))
-    async with Cluster(nodes=0, clock="virtual") as cluster:
+    async with Engine(nodes=0, clock="virtual") as cluster:
         await load_files(cluster, str(path))
         for pin in (2, 3):
             await cluster.client.create(PODS, "default", pod(f"pin-{pin}", requests={f"esp32.io/gpio-{pin}": "1"}))
@@ -131,7 +130,7 @@ async def test_imported_board_offers_the_pins_of_its_labeled_type(tmp_path: Path
         assert [item["status"]["phase"] for item in (await cluster.client.list(PODS)).items] == ["Running", "Failed"]
 
 
-def test_default_mode_warns_about_stateful_sets(cluster: BlockingCluster) -> None:
+def test_default_mode_warns_about_stateful_sets(cluster: Kube32) -> None:
     code, warning = create_over_http(cluster, MANIFESTS / "10-not-supported.yaml")[1]
     assert code == 201
     assert "--profile kubernetes" in warning

@@ -13,7 +13,7 @@ import yaml
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import DEPLOYMENTS, EVENTS, JOBS, NODES, PODS, Resource
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from tests.support import objects
 from tests.support.node_health import set_node_fault
 
@@ -25,9 +25,9 @@ upstream = pytest.mark.parametrize("cluster", ["kubernetes"], indirect=True)
 
 
 @pytest_asyncio.fixture
-async def cluster(request: pytest.FixtureRequest) -> AsyncIterator[Cluster]:
+async def cluster(request: pytest.FixtureRequest) -> AsyncIterator[Engine]:
     profile = getattr(request, "param", "kube32")
-    async with Cluster(clock="virtual", profile=profile, pod_start_latency=0, pod_stop_latency=0) as cluster:
+    async with Engine(clock="virtual", profile=profile, pod_start_latency=0, pod_stop_latency=0) as cluster:
         yield cluster
 
 
@@ -36,18 +36,18 @@ def load(number: int) -> Any:
     return yaml.safe_load(path.read_text())
 
 
-async def run(cluster: Cluster, pod: JsonObject, node: str = "") -> JsonObject:
+async def run(cluster: Engine, pod: JsonObject, node: str = "") -> JsonObject:
     await cluster.client.create(PODS, "default", {**pod, "spec": {**pod["spec"], "nodeName": node}})
     return await status_after(cluster, 0, pod["metadata"]["name"])
 
 
-async def status_after(cluster: Cluster, seconds: float, name: str = "p") -> JsonObject:
+async def status_after(cluster: Engine, seconds: float, name: str = "p") -> JsonObject:
     await cluster.settle()
     await cluster.advance(seconds)
     return dict((await cluster.client.get(PODS, "default", name))["status"])
 
 
-async def set_fault(cluster: Cluster, fault: str | None) -> None:
+async def set_fault(cluster: Engine, fault: str | None) -> None:
     await set_node_fault(cluster, GENERIC, fault)
     await cluster.settle()
 
@@ -61,14 +61,14 @@ def waiting(status: JsonObject) -> JsonObject:
     [(3, "", True), (4, "", True), (5, "", False), (6, GENERIC, False), (6, CARDPUTER, True)],
 )
 async def test_manifest_runs_or_fails_admission_as_on_kube32(
-    cluster: Cluster, number: int, node: str, runs: bool
+    cluster: Engine, number: int, node: str, runs: bool
 ) -> None:
     status = await run(cluster, load(number), node)
     expected = ("Running", None) if runs else ("Failed", "CapabilityAdmissionFailed")
     assert (status["phase"], status.get("reason")) == expected
 
 
-async def test_start_events_are_listed_in_order(cluster: Cluster) -> None:
+async def test_start_events_are_listed_in_order(cluster: Engine) -> None:
     await cluster.advance(1)
     await run(cluster, load(3), "")
     events = (await cluster.client.list(EVENTS, "default")).items
@@ -76,7 +76,7 @@ async def test_start_events_are_listed_in_order(cluster: Cluster) -> None:
     assert reasons == ["Scheduled", "Pulled", "Created", "Started"]
 
 
-async def test_node_reports_free_pool_under_both_prefixes(cluster: Cluster) -> None:
+async def test_node_reports_free_pool_under_both_prefixes(cluster: Engine) -> None:
     await run(cluster, load(4))
     await cluster.advance(5)
     free = (await cluster.client.get(NODES, "", GENERIC))["status"]["allocatable"]
@@ -84,7 +84,7 @@ async def test_node_reports_free_pool_under_both_prefixes(cluster: Cluster) -> N
 
 
 @both_profiles
-async def test_pod_waits_for_secret_and_key(cluster: Cluster) -> None:
+async def test_pod_waits_for_secret_and_key(cluster: Engine) -> None:
     secrets = Resource("", "v1", "secrets")
     status = await run(cluster, load(7))
     assert status["phase"] == "Pending"
@@ -99,7 +99,7 @@ async def test_pod_waits_for_secret_and_key(cluster: Cluster) -> None:
 
 
 @both_profiles
-async def test_pod_waiting_for_required_config_map_can_be_deleted(cluster: Cluster) -> None:
+async def test_pod_waiting_for_required_config_map_can_be_deleted(cluster: Engine) -> None:
     sources = [{"configMapRef": {"name": "a", "optional": True}}, {"configMapRef": {"name": "b"}}]
     status = await run(cluster, objects.pod_manifest({"envFrom": sources}))
     assert waiting(status)["message"] == 'configmap "b" not found'
@@ -109,7 +109,7 @@ async def test_pod_waiting_for_required_config_map_can_be_deleted(cluster: Clust
 
 
 @upstream
-async def test_init_container_waits_for_secret_on_linux(cluster: Cluster) -> None:
+async def test_init_container_waits_for_secret_on_linux(cluster: Engine) -> None:
     init = [objects.container(name="a"), objects.container(name="b", envFrom=[{"secretRef": {"name": "s"}}])]
     status = await run(cluster, objects.pod_manifest(initContainers=init))
     states = [item["state"] for item in (*status["initContainerStatuses"], *status["containerStatuses"])]
@@ -117,7 +117,7 @@ async def test_init_container_waits_for_secret_on_linux(cluster: Cluster) -> Non
     assert reasons == ["Completed", "CreateContainerConfigError", "PodInitializing"]
 
 
-async def test_pod_waits_for_free_memory(cluster: Cluster) -> None:
+async def test_pod_waits_for_free_memory(cluster: Engine) -> None:
     await run(cluster, objects.pod("first"), CARDPUTER)
     await run(cluster, objects.pod("p"), CARDPUTER)
     status = await status_after(cluster, 20)
@@ -130,7 +130,7 @@ async def test_pod_waits_for_free_memory(cluster: Cluster) -> None:
 
 
 async def test_strict_mode_fails_registry_images() -> None:
-    async with Cluster(clock="virtual", strict=True) as cluster:
+    async with Engine(clock="virtual", strict=True) as cluster:
         status = await run(cluster, objects.pod("p"))
         assert (status["phase"], status["reason"], waiting(status)["reason"]) == ("Failed", *["ErrImagePull"] * 2)
         inline = load(8)
@@ -138,7 +138,7 @@ async def test_strict_mode_fails_registry_images() -> None:
         assert [(await run(cluster, pod))["phase"] for pod in (inline, load(3))] == ["Running"] * 2
 
 
-async def test_only_first_container_runs_and_ignores_spec_changes(cluster: Cluster) -> None:
+async def test_only_first_container_runs_and_ignores_spec_changes(cluster: Engine) -> None:
     first, second, init = (objects.container(name=name) for name in "abc")
     before = await run(cluster, objects.pod_manifest(containers=[first, second], initContainers=[init]))
     assert [container["name"] for container in before["containerStatuses"]] == ["a"]
@@ -150,7 +150,7 @@ async def test_only_first_container_runs_and_ignores_spec_changes(cluster: Clust
 
 
 @pytest.mark.parametrize(("seconds", "delays"), [(1, [10, 20, 40, 80, 160, 300, 300]), (600, [10, 10])])
-async def test_every_restart_waits_for_backoff(cluster: Cluster, seconds: int, delays: list[int]) -> None:
+async def test_every_restart_waits_for_backoff(cluster: Engine, seconds: int, delays: list[int]) -> None:
     await run(cluster, objects.pod("p", annotations={RUN_SECONDS: str(seconds), EXIT_CODE: "137"}))
     for restarts, delay in enumerate(delays, 1):
         assert waiting(await status_after(cluster, seconds + delay - 1))["reason"] == "CrashLoopBackOff"
@@ -158,7 +158,7 @@ async def test_every_restart_waits_for_backoff(cluster: Cluster, seconds: int, d
         assert (container["restartCount"], container["lastState"]["terminated"]["reason"]) == (restarts, "OOMKilled")
 
 
-async def test_claims_are_released_during_backoff(cluster: Cluster) -> None:
+async def test_claims_are_released_during_backoff(cluster: Engine) -> None:
     await run(cluster, objects.pod("p", requests=PIN, annotations={RUN_SECONDS: "1"}), GENERIC)
     await cluster.advance(1)
     assert (await run(cluster, objects.pod("other", requests=PIN), GENERIC))["phase"] == "Running"
@@ -166,7 +166,7 @@ async def test_claims_are_released_during_backoff(cluster: Cluster) -> None:
 
 
 @pytest.mark.parametrize("policy", ["Always", "Never"])
-async def test_pod_restarts_after_reboot(cluster: Cluster, policy: str) -> None:
+async def test_pod_restarts_after_reboot(cluster: Engine, policy: str) -> None:
     await run(cluster, objects.pod("p", requests=PIN, spec={"restartPolicy": policy}), GENERIC)
     await set_fault(cluster, "stopped")
     await cluster.advance(8)
@@ -176,7 +176,7 @@ async def test_pod_restarts_after_reboot(cluster: Cluster, policy: str) -> None:
     assert (await run(cluster, objects.pod("other", requests=PIN), GENERIC))["phase"] == "Failed"
 
 
-async def test_second_delete_removes_pod_without_its_kubelet(cluster: Cluster) -> None:
+async def test_second_delete_removes_pod_without_its_kubelet(cluster: Engine) -> None:
     await run(cluster, objects.pod("p"), GENERIC)
     await set_fault(cluster, "partitioned")
     await cluster.client.delete(PODS, "default", "p")
@@ -186,7 +186,7 @@ async def test_second_delete_removes_pod_without_its_kubelet(cluster: Cluster) -
     assert not (await cluster.client.list(PODS)).items
 
 
-async def test_board_ignores_pre_stop_hook(cluster: Cluster) -> None:
+async def test_board_ignores_pre_stop_hook(cluster: Engine) -> None:
     await run(cluster, objects.pod_manifest({"lifecycle": {"preStop": {"sleep": {"seconds": 20}}}}))
     await cluster.client.delete(PODS, "default", "p")
     await cluster.settle()
@@ -195,13 +195,13 @@ async def test_board_ignores_pre_stop_hook(cluster: Cluster) -> None:
 
 async def test_pod_states_and_claims_survive_server_restart(tmp_path: Path) -> None:
     store = f"sqlite:{tmp_path}/state.db"
-    async with Cluster(clock="virtual", store=store) as cluster:
+    async with Engine(clock="virtual", store=store) as cluster:
         crashing = objects.pod("p", annotations={RUN_SECONDS: "1"})
         for pod in (load(5), load(7), crashing, objects.pod("holder", requests=PIN)):
             await run(cluster, pod, GENERIC)
         await cluster.advance(1)
         before = (await cluster.client.list(PODS)).items
-    async with Cluster(clock="virtual", store=store) as cluster:
+    async with Engine(clock="virtual", store=store) as cluster:
         await cluster.advance(9)
         assert (await cluster.client.list(PODS)).items == before
         assert not waiting(await status_after(cluster, 1))
@@ -209,7 +209,7 @@ async def test_pod_states_and_claims_survive_server_restart(tmp_path: Path) -> N
 
 
 @both_profiles
-async def test_job_and_hook_pods_exit_after_one_second(cluster: Cluster) -> None:
+async def test_job_and_hook_pods_exit_after_one_second(cluster: Engine) -> None:
     template = objects.pod_template("j", restartPolicy="OnFailure")
     await cluster.client.create(JOBS, "default", objects.job("j", template))
     hook = {"helm.sh/hook": "test"}
@@ -221,14 +221,14 @@ async def test_job_and_hook_pods_exit_after_one_second(cluster: Cluster) -> None
 
 
 @both_profiles
-async def test_kubelet_keeps_terminal_phase_from_other_client(cluster: Cluster) -> None:
+async def test_kubelet_keeps_terminal_phase_from_other_client(cluster: Engine) -> None:
     await run(cluster, objects.pod("p"))
     await cluster.client.patch(PODS, "default", "p", {"status": {"phase": "Failed"}}, subresource="status")
     assert (await status_after(cluster, 20))["phase"] == "Failed"
 
 
 @upstream
-async def test_linux_node_admits_advertised_extended_resource(cluster: Cluster) -> None:
+async def test_linux_node_admits_advertised_extended_resource(cluster: Engine) -> None:
     gpu = {"example.com/gpu": "1"}
     patch = {"status": {"capacity": gpu, "allocatable": gpu}}
     await cluster.client.patch(NODES, "", "linux-0", patch, subresource="status")
@@ -251,7 +251,7 @@ async def test_linux_node_admits_advertised_extended_resource(cluster: Cluster) 
         ("rmt-tx", "pin=2\n", "must be pin=<pin>"),
     ],
 )
-async def test_malformed_pin_annotation_is_rejected(cluster: Cluster, name: str, text: str, remedy: str) -> None:
+async def test_malformed_pin_annotation_is_rejected(cluster: Engine, name: str, text: str, remedy: str) -> None:
     pod = objects.pod("p", labels={"app": "d"}, annotations={f"kube32.io/{name}": text})
     for resource, obj, path in (
         (PODS, pod, ""),
@@ -264,12 +264,12 @@ async def test_malformed_pin_annotation_is_rejected(cluster: Cluster, name: str,
 
 
 @upstream
-async def test_kubernetes_profile_ignores_pin_annotations(cluster: Cluster) -> None:
+async def test_kubernetes_profile_ignores_pin_annotations(cluster: Engine) -> None:
     assert (await run(cluster, objects.pod("p", annotations={"kube32.io/rmt-tx": "?"})))["phase"] == "Running"
 
 
 @pytest.mark.parametrize(("cluster", "ready"), [("kube32", "False"), ("kubernetes", "True")], indirect=["cluster"])
-async def test_only_linux_kubelet_reverts_edited_condition(cluster: Cluster, ready: str) -> None:
+async def test_only_linux_kubelet_reverts_edited_condition(cluster: Engine, ready: str) -> None:
     await run(cluster, objects.pod("p"))
     patch = {"status": {"conditions": [{"type": "Ready", "status": "False"}]}}
     await cluster.client.patch(PODS, "default", "p", patch, subresource="status")
@@ -279,7 +279,7 @@ async def test_only_linux_kubelet_reverts_edited_condition(cluster: Cluster, rea
 
 async def test_rejected_pod_stays_failed_after_reboot_and_server_restart(tmp_path: Path) -> None:
     store = f"sqlite:{tmp_path}/state.db"
-    async with Cluster(clock="virtual", store=store) as cluster:
+    async with Engine(clock="virtual", store=store) as cluster:
         await run(cluster, objects.pod("holder", requests=PIN), GENERIC)
         rejected = await run(cluster, objects.pod("p", requests=PIN), GENERIC)
         assert (rejected["phase"], rejected["reason"]) == ("Failed", "CapabilityAdmissionFailed")
@@ -287,6 +287,6 @@ async def test_rejected_pod_stays_failed_after_reboot_and_server_restart(tmp_pat
         for fault in (None, "stopped", None, "brownout:10s", None):
             await set_fault(cluster, fault)
             assert await status_after(cluster, 12) == rejected
-    async with Cluster(clock="virtual", store=store) as cluster:
+    async with Engine(clock="virtual", store=store) as cluster:
         assert await status_after(cluster, 30) == rejected
         assert (await run(cluster, objects.pod("next", requests=PIN), GENERIC))["phase"] == "Running"

@@ -6,24 +6,25 @@ import yaml
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.cli import main
 from kube32_sim.client import CONFIG_MAPS
-from kube32_sim.cluster.python_api.handle import BlockingCluster
+from kube32_sim.testing import Kube32
 from tests.conformance.field_cases.helpers import apply_case, find_case, list_running
+from tests.support.handles import BlockingClient
 from tests.support.pod_cluster import running_pod_cluster
 from tests.support.scripts import execute
 
 PAYLOAD = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "payload"}, "data": {"PAYLOAD": "x" * 200_000}}
 
 
-def get_container(cluster: BlockingCluster, name: str) -> JsonObject:
+def get_container(cluster: Kube32, name: str) -> JsonObject:
     (status,) = cluster.get(f"pod/{name}")["status"]["containerStatuses"]
     return status
 
 
-def list_warnings(cluster: BlockingCluster) -> list[str]:
+def list_warnings(cluster: Kube32) -> list[str]:
     return [f"{event['reason']}: {event['message']}" for event in cluster.list("events", fields="type=Warning")]
 
 
-def test_status_has_the_complete_image_name_once_the_container_exists(cluster: BlockingCluster) -> None:
+def test_status_has_the_complete_image_name_once_the_container_exists(cluster: Kube32) -> None:
     cluster.apply(find_case("status-repeats-image-name"))
     cluster.advance(0.1)
     assert get_container(cluster, "web")["image"] == "nginx:1.27"
@@ -68,7 +69,7 @@ def test_impossible_start_fails_and_is_explained(
         cluster.wait_for(f"pod/{name}", "condition=Ready", timeout=1)
 
 
-def test_behavior_holds_up_the_creation_of_a_container(cluster: BlockingCluster) -> None:
+def test_behavior_holds_up_the_creation_of_a_container(cluster: Kube32) -> None:
     apply_case(cluster, "start-cannot-be-held-up")
     cluster.advance(15)
     message = "the container name is reserved"
@@ -82,7 +83,7 @@ def test_behavior_holds_up_the_creation_of_a_container(cluster: BlockingCluster)
     assert get_container(cluster, "task")["restartCount"] == 0
 
 
-def test_assumed_host_path_is_named(cluster: BlockingCluster, capsys) -> None:
+def test_assumed_host_path_is_named(cluster: Kube32, capsys) -> None:
     assumption = "the node has a socket file at the hostPath /var/run/docker.sock"
     assert (
         main.run(["preview", "-f", str(find_case("node-is-assumed-to-have-everything")), "--server", cluster.url]) == 0
@@ -95,11 +96,11 @@ def test_assumed_host_path_is_named(cluster: BlockingCluster, capsys) -> None:
     assert assumption in capsys.readouterr().out
 
 
-def list_notices(cluster: BlockingCluster) -> list[str]:
+def list_notices(cluster: Kube32) -> list[str]:
     return [event["message"] for event in cluster.list("events", fields="reason=NotSimulated")]
 
 
-def test_pod_that_starts_without_its_secret_names_it(cluster: BlockingCluster, capsys) -> None:
+def test_pod_that_starts_without_its_secret_names_it(cluster: Kube32, capsys) -> None:
     assert (
         main.run(["preview", "-f", str(find_case("missing-secret-is-silently-assumed")), "--server", cluster.url]) == 0
     )
@@ -111,7 +112,7 @@ def test_pod_that_starts_without_its_secret_names_it(cluster: BlockingCluster, c
     assert 'the missing Secret "databse"' in notice
 
 
-def test_pod_that_waits_for_a_program_says_how_to_let_it_start(cluster: BlockingCluster, capsys) -> None:
+def test_pod_that_waits_for_a_program_says_how_to_let_it_start(cluster: Kube32, capsys) -> None:
     cluster.apply(find_case("generated-object-never-appears"))
     cluster.advance(5)
     assert not get_container(cluster, "agent")["ready"]
@@ -120,12 +121,12 @@ def test_pod_that_waits_for_a_program_says_how_to_let_it_start(cluster: Blocking
     assert "kubectl create" in notice
     main.run(["why", "pod/agent", "--server", cluster.url])
     assert capsys.readouterr().out.count(notice.removeprefix("Container main: ")) == 1
-    cluster.client.create(CONFIG_MAPS, "default", {"metadata": {"name": "bundle"}})
+    BlockingClient(cluster).create(CONFIG_MAPS, "default", {"metadata": {"name": "bundle"}})
     cluster.advance(5)
     assert get_container(cluster, "agent")["ready"]
 
 
-def test_events_are_short_and_leave_the_remedy_to_why(cluster: BlockingCluster, capsys) -> None:
+def test_events_are_short_and_leave_the_remedy_to_why(cluster: Kube32, capsys) -> None:
     cluster.apply(find_case("warnings-bury-failures"))
     cluster.advance(5)
     notices = list_notices(cluster)
@@ -135,14 +136,14 @@ def test_events_are_short_and_leave_the_remedy_to_why(cluster: BlockingCluster, 
     assert "use a ContainerBehavior" in capsys.readouterr().out
 
 
-def test_pod_runs_on_node_that_advertises_its_extended_resource(cluster: BlockingCluster) -> None:
+def test_pod_runs_on_node_that_advertises_its_extended_resource(cluster: Kube32) -> None:
     gpu = {"example.com/gpu": "1"}
     cluster.patch("node/linux-1", {"status": {"capacity": gpu, "allocatable": gpu}}, subresource="status")
     apply_case(cluster, "extended-resource")
     assert list_running(cluster) == {"trainer": "linux-1"}
 
 
-def test_pod_beyond_the_attachment_limit_waits_for_a_detachment(cluster: BlockingCluster) -> None:
+def test_pod_beyond_the_attachment_limit_waits_for_a_detachment(cluster: Kube32) -> None:
     apply_case(cluster, "volume-attachment-limit")
     assert list_running(cluster) == {"first": "linux-0"}
     assert "1 node(s) exceed max volume count" in cluster.get("pod/second")["status"]["conditions"][0]["message"]
@@ -151,7 +152,7 @@ def test_pod_beyond_the_attachment_limit_waits_for_a_detachment(cluster: Blockin
     assert list_running(cluster) == {"second": "linux-0"}
 
 
-def test_replicas_run_while_devices_are_free(cluster: BlockingCluster) -> None:
+def test_replicas_run_while_devices_are_free(cluster: Kube32) -> None:
     apply_case(cluster, "dynamic-resource-allocation")
     assert len(cluster.list("resourceclaims")) == 3
     running = list_running(cluster)

@@ -5,7 +5,7 @@ import re
 import pytest
 
 from kube32_sim.cli import main
-from kube32_sim.cluster.python_api.handle import BlockingCluster
+from kube32_sim.testing import Kube32
 from tests.conformance.field_cases.helpers import apply_case, find_case, list_running
 
 
@@ -19,7 +19,7 @@ from tests.conformance.field_cases.helpers import apply_case, find_case, list_ru
     ],
 )
 def test_scheduler_and_preview_place_pods_as_upstream_does(
-    cluster: BlockingCluster, capsys: pytest.CaptureFixture[str], case: str, per_node: int, reason: str
+    cluster: Kube32, capsys: pytest.CaptureFixture[str], case: str, per_node: int, reason: str
 ) -> None:
     assert main.run(["preview", "-f", str(find_case(case)), "--kubeconfig", str(cluster.kubeconfig)]) == bool(reason)
     preview = capsys.readouterr().out
@@ -32,7 +32,7 @@ def test_scheduler_and_preview_place_pods_as_upstream_does(
     assert messages == ([f"0/2 nodes are available: 2 {reason}"] if reason else [])
 
 
-def test_provisioner_can_ask_for_another_node_before_the_pod_is_bound(cluster: BlockingCluster) -> None:
+def test_provisioner_can_ask_for_another_node_before_the_pod_is_bound(cluster: Kube32) -> None:
     selected_node = "volume.kubernetes.io/selected-node"
     apply_case(cluster, "bound-before-provisioning")
     assert cluster.get("pvc/data")["metadata"]["annotations"][selected_node] == "linux-0"

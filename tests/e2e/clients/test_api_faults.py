@@ -16,7 +16,7 @@ from kubernetes.informer import ADDED, DELETED, SharedInformer
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import CONFIG_MAPS
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from tests.support.faults import SCENARIO, rule, scenario
 from tests.support.http import Http
 from tests.support.kubectl import Kubectl
@@ -111,7 +111,7 @@ def test_informer_recovers_from_interrupted_watch(server: Server, http: Http, en
 
 async def test_kopf_operator_handles_all_objects_despite_faults(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("USER", "operator")  # kopf fails under a user ID without a name.
-    async with Cluster(nodes=0, controllers="none") as cluster:
+    async with Engine(nodes=0, controllers="none") as cluster:
         kopf_match = {"userAgents": ["kopf/*"]}
         cluster.faults.set(
             scenario(

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.cluster.python_api.operations import ClusterOperations
 from tests.support.kubectl import Kubectl
 from tests.support.objects import deployment_manifest, workload
@@ -76,7 +76,7 @@ def kubectl(tmp_path: Path) -> Kubectl:
 @pytest.fixture
 async def bare(profile: Any, kubectl: Kubectl) -> AsyncIterator[ClusterOperations]:
     """Start a cluster in which only the test changes objects."""
-    async with Cluster(profile=profile, controllers="none", nodes=0, kubeconfig=kubectl.kubeconfig) as cluster:
+    async with Engine(profile=profile, controllers="none", nodes=0, kubeconfig=kubectl.kubeconfig) as cluster:
         yield ClusterOperations(cluster)
 
 
@@ -93,7 +93,7 @@ async def ask_wait_for(
     cluster: ClusterOperations, reference: Any, condition: str, timeout: float = 0, labels: str = ""
 ) -> str:
     try:
-        await cluster.wait_for(reference, condition, timeout=timeout, labels=labels)
+        await ClusterOperations(cluster).wait_for(reference, condition, timeout=timeout, labels=labels)
     except (TimeoutError, ValueError) as error:
         return WAITING if "was not met within" in str(error) else FAILED
     return MET
@@ -169,12 +169,12 @@ async def test_replaced_object_counts_as_deleted_but_a_relabeled_one_does_not(
 
 
 async def test_waits_follow_the_controllers(profile: Any, kubectl: Kubectl) -> None:
-    async with Cluster(profile=profile, clock="virtual", kubeconfig=kubectl.kubeconfig) as running:
+    async with Engine(profile=profile, clock="virtual", kubeconfig=kubectl.kubeconfig) as running:
         cluster = ClusterOperations(running)
         await cluster.create(deployment_manifest("web", progressDeadlineSeconds=20))
-        await cluster.wait_for("deployments", "rollout")
+        await ClusterOperations(cluster).wait_for("deployments", "rollout")
         await cluster.patch("deploy/web", {"spec": {"replicas": 10}})
-        [web] = await cluster.wait_for("deploy/web", "condition=Available")
+        [web] = await ClusterOperations(cluster).wait_for("deploy/web", "condition=Available")
         assert web["status"]["readyReplicas"] >= 8
 
         await cluster.patch("deploy/web", {"spec": {"template": {"spec": {"nodeSelector": {"no": "node"}}}}})
@@ -184,6 +184,6 @@ async def test_waits_follow_the_controllers(profile: Any, kubectl: Kubectl) -> N
 
         if profile == "kubernetes":  # kube32 has no StatefulSet controller.
             await cluster.create({"apiVersion": "apps/v1", "kind": "StatefulSet", **workload("db")})
-            await cluster.wait_for("statefulset/db", "rollout")
+            await ClusterOperations(cluster).wait_for("statefulset/db", "rollout")
             await cluster.delete("pod/db-0")
-            assert await cluster.wait_for("pod/db-0", "delete") == []
+            assert await ClusterOperations(cluster).wait_for("pod/db-0", "delete") == []

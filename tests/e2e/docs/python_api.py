@@ -7,11 +7,12 @@ import inspect
 import re
 import textwrap
 from collections.abc import Iterator
+from dataclasses import is_dataclass
 from functools import cached_property
 from typing import Any
 
 import kube32_sim
-from kube32_sim import client, kestrel, testing
+from kube32_sim import kestrel, testing
 from kube32_sim.options import SERVE_OPTIONS
 from kube32_sim.testing import plugin
 from tests.support.documents import markdown_table
@@ -19,20 +20,10 @@ from tests.support.documents import markdown_table
 INTRO = """# Python API
 
 This page is generated from the docstrings of the public names, which are [stable](stability.md). For examples, see
-[Test with pytest](../how-to/testing.md).
+[Test with pytest](../how-to/testing.md). In signatures, `JsonObject` is a `dict`, and `Objects` is a list of them.
 """
 FIXTURES = ("kube32", "kube32_session", "kube32_factory", "kube32_template")
-INTERNAL = {
-    "EventClient",
-    "HeartbeatClient",
-    "ExecResult.write_to",
-    "Cluster.add_local_rules",
-    "Cluster.log_events",
-    "Cluster.log_requests",
-    "Cluster.warn",
-}
-"""Names that lack an underscore only because other packages of the simulator use them."""
-SHARED_METHODS = {"Cluster.settle", "Cluster.advance", "Cluster.wait_for"}
+OPTION_GROUPS = ("Limits", "LeaderElectionOptions", "EtcdTlsOptions")
 _SECTION = re.compile(r"(Args|Attributes|Raises|Returns|Yields):\n(.*)", re.S)
 
 
@@ -45,9 +36,9 @@ def render_python_api() -> str:
         parts += _render_object(name, getattr(testing, name))
     parts.append("## `kube32_sim`\n")
     parts += _render_object("Cluster", kube32_sim.Cluster)
-    parts.append("The coroutines `settle`, `advance` and `wait_for` work like the methods of `Kube32`.\n")
     parts += _render_options()
-    parts += _render_client()
+    for name in sorted({*kube32_sim.__all__} - {"Cluster", "ServeOptions", *OPTION_GROUPS}):
+        parts += _render_object(name, getattr(kube32_sim, name))
     parts.append("## `kube32_sim.kestrel`\n")
     parts += _render_object("run", kestrel.run)
     return "\n".join(parts)
@@ -64,16 +55,9 @@ def _render_options() -> Iterator[str]:
         if option.flag != "--" + name.replace("_", "-")
     ]
     yield markdown_table(("Field", "Type", "Flag"), rows)
-
-
-def _render_client() -> Iterator[str]:
-    yield "## `kube32_sim.client`\n"
-    members = {name: getattr(client, name) for name in client.__all__}
-    resources = [f"`{name}`" for name, value in members.items() if isinstance(value, client.Resource)]
-    yield textwrap.fill(f"These `Resource` constants are predefined: {', '.join(resources)}.", width=120) + "\n"
-    for name, value in members.items():
-        if callable(value) and name not in INTERNAL:
-            yield from _render_object(name, value)
+    for name in OPTION_GROUPS:
+        yield f"### `{name}`\n"
+        yield from _render_docstring(getattr(kube32_sim, name))
 
 
 def _render_object(name: str, value: Any) -> Iterator[str]:
@@ -83,21 +67,33 @@ def _render_object(name: str, value: Any) -> Iterator[str]:
         yield _format_code(_format_signature(value))
         yield from _render_docstring(value)
         return
-    if fields := [f"{field}: {ast.unparse(kind)}" for field, kind in _find_fields(value)]:
+    if is_dataclass(value):
+        fields = [f"{field}: {ast.unparse(kind)}" for field, kind in _find_fields(value)]
         yield _format_code("\n".join(fields).replace("'", '"'))  # ruff formats this page, and uses double quotes.
     yield from _render_docstring(value)
-    for member_name, member in vars(value).items():
-        if member_name.startswith("_") or f"{name}.{member_name}" in INTERNAL | SHARED_METHODS:
-            continue
+    if value is testing.AsyncKube32:  # Its members are those of `Kube32`.
+        return
+    for member_name, member in list_public_members(value).items():
         if isinstance(member, property | cached_property):
             getter = member.fget if isinstance(member, property) else member.func
             yield f"#### `{name}.{member_name}`\n"
             yield _format_code(f"{member_name}: {inspect.get_annotations(getter)['return']}")
             yield from _render_docstring(member)
-        elif inspect.isfunction(member):
+        else:
             yield f"#### `{name}.{member_name}`\n"
             yield _format_code(_format_signature(member))
             yield from _render_docstring(member)
+
+
+def list_public_members(cls: type) -> dict[str, Any]:
+    """Return the methods and properties of a class and of its bases in this project, by name."""
+    bases = [base for base in reversed(cls.__mro__) if base.__module__.startswith("kube32_sim")]
+    return {
+        name: member
+        for base in bases
+        for name, member in vars(base).items()
+        if not name.startswith("_") and (inspect.isfunction(member) or isinstance(member, property | cached_property))
+    }
 
 
 def _find_fields(cls: type) -> Iterator[tuple[str, ast.expr]]:

@@ -11,7 +11,7 @@ from tests.support.http import Http
 from tests.support.kubectl import Kubectl
 
 if TYPE_CHECKING:
-    from kube32_sim.cluster.cluster import Cluster
+    from kube32_sim.cluster.engine import Engine
 
 NO_NODE = {"nodeSelectorTerms": [{"matchExpressions": [{"key": "nowhere", "operator": "Exists"}]}]}
 # A real cluster would neither schedule nor start this pod.
@@ -58,7 +58,7 @@ def test_deployment_creates_no_replica_sets(kubectl: Kubectl) -> None:
     assert "No rollout history found" in kubectl("rollout", "history", "deployment/web")
 
 
-async def test_node_failure_evicts_pod_but_manual_no_execute_taint_does_not(virtual_cluster: Cluster) -> None:
+async def test_node_failure_evicts_pod_but_manual_no_execute_taint_does_not(virtual_cluster: Engine) -> None:
     client, clock = virtual_cluster.client, virtual_cluster.clock
     created = await client.create(PODS, "default", objects.with_kind("Pod", objects.pod("it", labels={"app": "it"})))
     node = created["spec"]["nodeName"]

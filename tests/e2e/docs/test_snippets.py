@@ -14,6 +14,7 @@ import yaml
 from kube32_sim import Cluster, kestrel
 from kube32_sim.cli.arguments import build_parser
 from kube32_sim.client import CONTAINER_BEHAVIORS, NODES
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.features.faults.scenario import decode_scenario, parse_spec
 from kube32_sim.kubelet.runtime.local.rules import parse_rule
 from kube32_sim.scheduler.kubernetes.config import parse_scheduler_config
@@ -109,7 +110,7 @@ def strip_indentation(code: str) -> str:
 
 
 async def test_yaml_blocks_are_valid() -> None:
-    async with Cluster(profile="kubernetes", nodes=0, clock="virtual") as cluster:
+    async with Engine(profile="kubernetes", nodes=0, clock="virtual") as cluster:
         for _, block in list_blocks("yaml"):
             match document := yaml.safe_load(block):
                 case [*rules]:

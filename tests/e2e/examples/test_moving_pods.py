@@ -9,12 +9,14 @@ from http.client import HTTPConnection
 
 import pytest
 
-from kube32_sim import Cluster
+from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.meta import get_name, is_condition_true
 from kube32_sim.apis.sim.annotations import FAULT, RUNS_AS
-from kube32_sim.client import NODES, PODS, ApiError
+from kube32_sim.client import NODES, PODS
+from kube32_sim.cluster.engine import Engine
 from tests.e2e.examples.helpers import CALL_METHODS, build_proxy
 from tests.support.fleets import described_node
+from tests.support.handles import BlockingClient
 from tests.support.objects import sized_deployment
 from tests.support.servers import CLONE
 from tests.support.waiting import WAIT_TIMEOUT
@@ -47,7 +49,7 @@ class MixedCluster:
     def restart(self):
         """Restart the server on a free port, and the script with that port."""
         self._cleanup.close()
-        cluster = Cluster(nodes=0, clock="virtual", store=self._store, strict=self._strict)
+        cluster = Engine(nodes=0, clock="virtual", store=self._store, strict=self._strict)
         self.cluster = self._cleanup.enter_context(cluster)
         self.script = self._connect(f"127.0.0.1:{self.cluster.port}")
 
@@ -60,17 +62,17 @@ class MixedCluster:
         if name == "desk":
             self.is_script_running = False
         else:
-            self.cluster.client.patch(NODES, "", name, {"metadata": {"annotations": {FAULT: "stopped"}}})
+            BlockingClient(self.cluster).patch(NODES, "", name, {"metadata": {"annotations": {FAULT: "stopped"}}})
 
     def delete_node(self, name):
         self.switch_off(name)
-        self.cluster.client.delete(NODES, "", name)
+        BlockingClient(self.cluster).delete(NODES, "", name)
 
     def drain(self, name):
-        self.cluster.client.patch(NODES, "", name, {"spec": {"unschedulable": True}})
+        BlockingClient(self.cluster).patch(NODES, "", name, {"spec": {"unschedulable": True}})
         (pod,) = map(get_name, self.cluster.list("pods"))
         eviction = {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": pod}}
-        self.cluster.client.create(PODS, "default", eviction, subresource="eviction", name=pod)
+        BlockingClient(self.cluster).create(PODS, "default", eviction, subresource="eviction", name=pod)
 
     def wait_for_pod_on(self, name):
         """Run the script and the clock until the only pod is Ready on a node, and return that pod."""
@@ -135,7 +137,7 @@ def test_moved_pod_keeps_only_the_start_time_from_its_old_kubelet(mixed, node_ty
 
 def test_script_takes_over_the_name_and_the_pod_of_a_simulated_board(mixed):
     mixed.start("desk")
-    mixed.cluster.client.patch(NODES, "", "desk", {"metadata": {"annotations": {RUNS_AS: None}}})
+    BlockingClient(mixed.cluster).patch(NODES, "", "desk", {"metadata": {"annotations": {RUNS_AS: None}}})
     mixed.restart()
     mixed.join_script()
     status = mixed.wait_for_pod_on("desk")["status"]
@@ -148,4 +150,4 @@ def test_report_with_host_addresses_that_disagree_is_still_refused(mixed):
     (name,) = map(get_name, mixed.cluster.list("pods"))
     status = {"hostIP": SCRIPT_ADDRESS, "hostIPs": [{"ip": "192.168.4.3"}]}
     with pytest.raises(ApiError, match="must be equal to `hostIP`"):
-        mixed.cluster.client.patch(PODS, "default", name, {"status": status}, subresource="status")
+        BlockingClient(mixed.cluster).patch(PODS, "default", name, {"status": status}, subresource="status")

@@ -5,8 +5,8 @@ from __future__ import annotations
 import asyncio
 from typing import Any
 
-from kube32_sim import Cluster
 from kube32_sim.client import NODES, PODS, PRIORITY_CLASSES, Resource
+from kube32_sim.cluster.engine import Engine
 from tests.support.etcd import Etcd
 from tests.support.objects import pod
 from tests.support.replicas import ELECTION
@@ -22,7 +22,7 @@ async def test_replicas_do_not_overcommit_node_and_leader_preempts(etcd: Etcd) -
         "reconcile_interval": 0.05,
         "election": ELECTION,
     }
-    async with Cluster(**options) as first, Cluster(**options) as second:
+    async with Engine(**options) as first, Engine(**options) as second:
         await first.client.create(PRIORITY_CLASSES, "", {"metadata": {"name": "high"}, "value": 100})
         await first.client.create(NODES, "", {"metadata": {"name": "n1", "labels": {"kubernetes.io/hostname": "n1"}}})
         allocatable = {"cpu": "3", "memory": "1Gi"}
@@ -58,6 +58,6 @@ async def test_replicas_do_not_overcommit_node_and_leader_preempts(etcd: Etcd) -
         assert sum("nodeName" in item["spec"] for item in pods) == 3
 
 
-def spec_of(cluster: Cluster, resource: Resource, key: str) -> dict[str, Any]:
+def spec_of(cluster: Engine, resource: Resource, key: str) -> dict[str, Any]:
     stored = cluster.store.get(("", resource.plural), key)
     return {} if stored is None else {"taints": None, **stored.get_object()["spec"]}

@@ -8,8 +8,9 @@ from collections.abc import AsyncIterator, Iterator
 import pytest
 from aetcd import rpc
 
-from kube32_sim import Cluster
-from kube32_sim.client import CONFIG_MAPS, ApiError
+from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.client import CONFIG_MAPS
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.options import LeaderElectionOptions
 from kube32_sim.storage.etcd.connection import REQUEST_TIMEOUT
 from tests.support.etcd import Etcd, fresh_prefix, stores_on
@@ -34,16 +35,16 @@ def member(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Etcd]:
 
 
 @pytest.fixture
-async def cluster(member: Etcd, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Cluster]:
+async def cluster(member: Etcd, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Engine]:
     """A server that writes no objects by itself."""
     monkeypatch.setattr("kube32_sim.storage.etcd.store.COMMIT_PROBE_INTERVAL", 0.05)
     election = LeaderElectionOptions(leader_elect=False)
-    async with Cluster(store=member.url + fresh_prefix(), nodes=0, controllers="none", election=election) as running:
+    async with Engine(store=member.url + fresh_prefix(), nodes=0, controllers="none", election=election) as running:
         await wait_for_status(running, "/readyz", 200)
         yield running
 
 
-async def wait_for_status(cluster: Cluster, path: str, status: int) -> None:
+async def wait_for_status(cluster: Engine, path: str, status: int) -> None:
     async def has_status() -> bool:
         async with connected(cluster.port) as wire:
             return (await wire("GET", path)).status == status
@@ -57,7 +58,7 @@ async def set_nospace_alarm(etcd: Etcd, action: str) -> None:
 
 
 @pytest.mark.parametrize("outage", ["paused", "killed", "no quorum"])
-async def test_readyz_fails_during_outage_and_recovers(cluster: Cluster, member: Etcd, outage: str) -> None:
+async def test_readyz_fails_during_outage_and_recovers(cluster: Engine, member: Etcd, outage: str) -> None:
     fail, recover = {
         "paused": (member.pause, member.resume),
         "killed": (member.kill, member.start),
@@ -71,7 +72,7 @@ async def test_readyz_fails_during_outage_and_recovers(cluster: Cluster, member:
     await wait_for_status(cluster, "/readyz", 200)
 
 
-async def test_nospace_alarm_fails_readyz_but_not_livez(cluster: Cluster, member: Etcd) -> None:
+async def test_nospace_alarm_fails_readyz_but_not_livez(cluster: Engine, member: Etcd) -> None:
     revision = cluster.store.revision
     await set_nospace_alarm(member, "ACTIVATE")
     await wait_for_status(cluster, "/readyz", 503)

@@ -6,9 +6,9 @@ from collections.abc import Sequence
 
 import pytest
 
-from kube32_sim import Cluster
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import CONFIG_MAPS, DEPLOYMENTS, PODS
+from kube32_sim.cluster.engine import Engine
 from tests.support.etcd import Etcd
 from tests.support.objects import deployment, namespaced_config_map
 from tests.support.replicas import ELECTION
@@ -19,14 +19,14 @@ REPLICAS, DEPENDENTS = 80, 100
 OWNER = "10000000-0000-4000-8000-000000000000"
 
 
-def available(cluster: Cluster, name: str, replicas: int) -> bool:
+def available(cluster: Engine, name: str, replicas: int) -> bool:
     stored = cluster.store.get(("apps", "deployments"), f"default/{name}")
     return stored is not None and (stored.get_object().get("status") or {}).get("availableReplicas") == replicas
 
 
 async def build_snapshot() -> Sequence[JsonObject]:
     """Return a snapshot with a running Deployment, and an owner that is listed after its dependents."""
-    async with Cluster(nodes=3, board="linux", port=0, reconcile_interval=0.05) as cluster:
+    async with Engine(nodes=3, board="linux", port=0, reconcile_interval=0.05) as cluster:
         await cluster.client.create(DEPLOYMENTS, "default", deployment("web", REPLICAS))
         await eventually(lambda: available(cluster, "web", REPLICAS), "all pods run")
         header, *objects = await save_all(cluster)
@@ -43,7 +43,7 @@ async def test_load_on_follower_neither_duplicates_pods_nor_collects_dependents(
     header, *objects = await build_snapshot()
     pods = {obj["metadata"]["uid"] for obj in objects if obj["kind"] == "Pod"}
     common = {"port": 0, "reconcile_interval": 0.05, "store": f"{etcd.url}/beside", "election": ELECTION}
-    async with Cluster(nodes=0, **common) as leader, Cluster(nodes=0, **common) as follower:
+    async with Engine(nodes=0, **common) as leader, Engine(nodes=0, **common) as follower:
         first = leader.candidate
         assert first is not None
         assert first.elector.is_leader

@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
-from kube32_sim import Cluster
 from kube32_sim.client import SERVICES
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.storage.interface import TransactionConflictError
 from tests.support.etcd import Etcd
 from tests.support.objects import named_pod, namespaced_config_map, service_manifest, with_metadata
@@ -23,7 +23,7 @@ SERVICE = with_metadata(service_manifest(), name="loaded", namespace="default")
 async def test_load_invalidates_guard_held_by_other_replica(etcd: Etcd, obj: dict[str, Any]) -> None:
     common = {"nodes": 0, "store": f"{etcd.url}/heeded-{obj['kind']}"}
     subject = f"{obj['kind'].lower()}s"
-    async with Cluster(**common) as loader, Cluster(**common) as other, other.store.guard(subject):
+    async with Engine(**common) as loader, Engine(**common) as other, other.store.guard(subject):
         await load_objects(loader, [obj])
         with pytest.raises(TransactionConflictError):
             await other.store.create(("", "configmaps"), "default/late", namespaced_config_map("late"))
@@ -33,7 +33,7 @@ async def test_load_invalidates_guard_held_by_other_replica(etcd: Etcd, obj: dic
 async def test_load_with_concurrent_service_creates_allocates_unique_ips(etcd: Etcd) -> None:
     common = {"nodes": 0, "store": f"{etcd.url}/outrun"}
     names = [f"s{number}" for number in range(40)]
-    async with Cluster(**common) as loader, Cluster(**common) as other:
+    async with Engine(**common) as loader, Engine(**common) as other:
         loaded = [with_metadata(SERVICE, name=name) for name in names]
         created: list[str] = []
 

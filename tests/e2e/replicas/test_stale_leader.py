@@ -9,7 +9,7 @@ import pytest
 
 from kube32_sim.client import DEPLOYMENTS, LEASES
 from kube32_sim.client.runtime.leader_election import LeaderElector
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.options import ServeOptions
 from tests.support.etcd import Etcd
 from tests.support.objects import deployment
@@ -25,7 +25,7 @@ async def test_stale_leader_writes_are_rejected(
     """The old leader's controllers keep running, so without fencing each pod would be created twice."""
     caplog.set_level(logging.DEBUG, "kube32_sim.client.runtime.runner")
     options = ServeOptions(port=0, nodes=1, reconcile_interval=0.05, store=f"{etcd.url}/deposed", election=ELECTION)
-    async with Cluster(options) as old:
+    async with Engine(options) as old:
         assert old.candidate is not None
         stale = old.candidate.elector
         assert stale.is_leader
@@ -40,7 +40,7 @@ async def test_stale_leader_writes_are_rejected(
         monkeypatch.setattr(LeaderElector, "_try_acquire_or_renew", blocked_renew)
         await eventually(blocked.is_set, "the first stops renewing")
         await old.client.patch(LEASES, "kube-system", "kube32-sim", {"spec": {"leaseDurationSeconds": 1}})
-        async with Cluster(options) as new:
+        async with Engine(options) as new:
             assert new.candidate is not None
             second = new.candidate.elector
             await eventually(lambda: second.is_leader, "the second leads")

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim import Cluster
 from kube32_sim.testing import Kube32
 from tests.support.plugin import Suite
 from tests.support.programs import HELM

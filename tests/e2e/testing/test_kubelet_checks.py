@@ -12,7 +12,7 @@ from unittest.mock import AsyncMock
 import aiohttp
 import pytest
 
-from kube32_sim import Cluster
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.testing.kubelet_checks.bench import Bench, CheckError
 from kube32_sim.testing.kubelet_checks.checks import CHECKS, join
 from kube32_sim.testing.kubelet_checks.evidence import describe_failure
@@ -129,7 +129,7 @@ class SteppedBench(Bench):
 
 
 async def run_stepped_check(check, flaw):
-    async with Cluster(nodes=0, clock="virtual", eviction_timeout=15) as cluster:
+    async with Engine(nodes=0, clock="virtual", eviction_timeout=15) as cluster:
         await run_check(check, SteppedBench(cluster, flaw))
 
 
@@ -152,7 +152,7 @@ async def test_pods_check_passes_a_watching_script_whose_deletions_arrive_late()
 
 
 async def test_pods_check_fails_a_kubelet_that_skips_only_the_replacement():
-    async with Cluster(nodes=0, clock="virtual") as cluster:
+    async with Engine(nodes=0, clock="virtual") as cluster:
         bench = SteppedBench(cluster, "starts-once")
         bench.kubelet.get_key = lambda pod: (pod["metadata"]["namespace"], pod["metadata"]["name"])
         with pytest.raises(CheckError, match="has replaced one of the same name"):
@@ -161,7 +161,7 @@ async def test_pods_check_fails_a_kubelet_that_skips_only_the_replacement():
 
 async def test_pods_check_fails_a_kubelet_whose_lease_expires_while_it_starts_pods():
     loop = asyncio.get_running_loop()
-    async with Cluster(nodes=0, clock="virtual") as cluster:
+    async with Engine(nodes=0, clock="virtual") as cluster:
         bench = SteppedBench(cluster, "")
         start = bench.kubelet.start
 
@@ -180,7 +180,7 @@ class SteppedRunner(CheckRunner):
     @asynccontextmanager
     async def _open_bench(self):
         flaw = self.command.pop(0)
-        async with Cluster(nodes=0, clock="virtual") as cluster:
+        async with Engine(nodes=0, clock="virtual") as cluster:
             yield SteppedBench(cluster, flaw)
 
 
@@ -205,14 +205,14 @@ async def create_bench_with_lease(cluster, seconds):
 
 
 async def test_default_timeout_follows_a_long_lease_even_after_its_deletion():
-    async with Cluster(nodes=0) as cluster:
+    async with Engine(nodes=0) as cluster:
         bench = await create_bench_with_lease(cluster, 100)
         await bench.api.delete("lease/desk", "kube-node-lease")
         assert bench.timeout == 100
 
 
 async def test_lease_check_refuses_to_wait_for_hours():
-    async with Cluster(nodes=0) as cluster:
+    async with Engine(nodes=0) as cluster:
         bench = await create_bench_with_lease(cluster, 15000)
         with pytest.raises(CheckError, match=r"lower spec\.leaseDurationSeconds"):
             await CHECKS["lease"](bench)
@@ -258,7 +258,7 @@ LOWERCASE_TRUE = (
     ],
 )
 async def test_remedy_names_the_rejected_or_missing_request(check, requests, remedy):
-    async with Cluster(nodes=0) as cluster, aiohttp.ClientSession(cluster.url) as session:
+    async with Engine(nodes=0) as cluster, aiohttp.ClientSession(cluster.url) as session:
         bench = Bench(cluster, AsyncMock(exit_code=None), timeout=0.001)
         for method, path, content_type, body in requests:
             (await session.request(method, path, json=body, headers={"Content-Type": content_type})).release()
@@ -273,7 +273,7 @@ async def fail_pod_check(bench):
 
 
 async def test_request_without_a_host_header_is_the_reason_and_evidence():
-    async with Cluster(nodes=0) as cluster, connected(cluster.port) as wire:
+    async with Engine(nodes=0) as cluster, connected(cluster.port) as wire:
         bench = Bench(cluster, AsyncMock(exit_code=None, output=b""), timeout=0.001)
         await wire.send(b"GET /api/v1/pods HTTP/1.1\r\n\r\n")
         await wire.read_response()
@@ -283,7 +283,7 @@ async def test_request_without_a_host_header_is_the_reason_and_evidence():
 
 
 async def test_value_of_the_wrong_type_is_named_first_without_the_whole_object():
-    async with Cluster(nodes=0) as cluster, connected(cluster.port) as wire:
+    async with Engine(nodes=0) as cluster, connected(cluster.port) as wire:
         bench = Bench(cluster, AsyncMock(exit_code=None, output=b""), timeout=0.001)
         await wire("POST", "/api/v1/nodes", DESK | READY)
         await wire("POST", "/api/v1/namespaces/default/pods", pod("other"))
@@ -295,7 +295,7 @@ async def test_value_of_the_wrong_type_is_named_first_without_the_whole_object()
 
 
 async def test_strict_check_suggests_decoding_chunks_to_a_script_that_lists_pods_but_runs_none():
-    async with Cluster(nodes=0, strict=True) as cluster, connected(cluster.port) as wire:
+    async with Engine(nodes=0, strict=True) as cluster, connected(cluster.port) as wire:
         bench = Bench(cluster, AsyncMock(exit_code=None, output=b""), timeout=0.001)
         await wire("POST", "/api/v1/nodes", DESK | READY)
         await wire("GET", "/api/v1/pods")

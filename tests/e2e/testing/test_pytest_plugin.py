@@ -278,7 +278,7 @@ from kube32_sim import Cluster
 def test_only_the_test_is_rewritten():
     rewritten = [name for name, module in list(sys.modules.items()) if "@pytest_ar" in getattr(module, "__dict__", ())]
     assert __name__ in rewritten
-    assert "kube32_sim.cluster.cluster" not in rewritten
+    assert "kube32_sim.cluster.engine" not in rewritten
     assert "kube32_controllers.common.node_monitor" not in rewritten
 """
 
@@ -329,7 +329,7 @@ def test_teardown_raises_a_background_crash(suite: Suite) -> None:
     suite.write(
         test_crash="""
         def test_passes(kube32):
-            kube32.cluster.store.subscribe(lambda event: 1 / 0, [("", "configmaps")])
+            kube32._running.engine.store.subscribe(lambda event: 1 / 0, [("", "configmaps")])
             kube32.create({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "a"}})
         """
     )

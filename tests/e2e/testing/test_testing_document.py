@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.cluster.python_api import AsyncCluster, BlockingCluster
+from kube32_sim.testing import AsyncKube32, Kube32
 from tests.support.documents import Page, blocks
 from tests.support.plugin import Suite
 from tests.support.servers import CLONE
@@ -166,9 +166,9 @@ def test_exception_in_exec_function_fails_the_test_at_teardown(suite: Suite) -> 
     result.stdout.fnmatch_lines(["*ZeroDivisionError*", "*passed to on_exec*"])
 
 
-@pytest.mark.parametrize("cluster_class", [BlockingCluster, AsyncCluster])
+@pytest.mark.parametrize("cluster_class", [Kube32, AsyncKube32])
 def test_guide_documents_all_public_methods(cluster_class: type) -> None:
-    internal = {"run", "close", "port", "options"}
-    public = {name for name in vars(cluster_class) if not name.startswith("_")} - internal
+    internal = {"port", "options"}
+    public = {name for name in dir(cluster_class) if not name.startswith("_")} - internal
     missing = {name for name in public if not re.search(rf"`{name}\b", DOCUMENT)}
     assert missing == set()

@@ -18,6 +18,7 @@ from urllib.request import urlopen
 import pytest
 
 from kube32_sim.apimachinery.clock import process, shared
+from kube32_sim.cluster.python_api.handle import get_running_cluster
 from kube32_sim.testing import Kube32, Kube32Factory
 from kube32_sim.testing.shared_clock import driver
 
@@ -244,7 +245,7 @@ def test_script_uses_tls_and_sqlite_before_start_returns(kube32_factory: Kube32F
             urllib.request.urlopen(request, context=context, timeout=500).close()
             time.sleep(1000)
     """
-    access = cluster.cluster.access
+    access = get_running_cluster(cluster).engine.access
     cluster.start(
         write(text), f"{cluster.url}/api/v1/namespaces/default/secrets", access.token, env={"CA": access.ca.decode()}
     )

@@ -2,7 +2,7 @@
 
 import pytest
 
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from tests.support.objects import container, node, pod
 from tests.support.wire import connected
 
@@ -13,7 +13,7 @@ CARD = {"name": "card", "kube32.io/sd": {"claim": "diary"}}
 
 @pytest.fixture
 async def lenient():
-    async with Cluster(nodes=0, clock="virtual") as cluster, connected(cluster.port) as connection:
+    async with Engine(nodes=0, clock="virtual") as cluster, connected(cluster.port) as connection:
         yield connection
 
 

@@ -26,7 +26,7 @@ from kube32_sim.client import (
     SERVICES,
     Resource,
 )
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.options import ServeOptions
 from tests.support.apiserver import bare_cluster
 from tests.support.objects import DEPLOYMENT
@@ -36,7 +36,7 @@ def managers(obj: JsonObject) -> set[str]:
     return {entry["manager"] for entry in obj["metadata"]["managedFields"]}
 
 
-async def test_bootstrap_objects_are_managed_by_kube_apiserver(bare: Cluster) -> None:
+async def test_bootstrap_objects_are_managed_by_kube_apiserver(bare: Engine) -> None:
     everything = [
         *(await bare.client.list(NAMESPACES)).items,
         *(await bare.client.list(SERVICES)).items,
@@ -48,7 +48,7 @@ async def test_bootstrap_objects_are_managed_by_kube_apiserver(bare: Cluster) ->
     assert {name for obj in everything for name in managers(obj)} == {"kube-apiserver"}
 
 
-async def test_bootstrap_ip_address_has_same_managed_fields_as_client_create(bare: Cluster) -> None:
+async def test_bootstrap_ip_address_has_same_managed_fields_as_client_create(bare: Engine) -> None:
     bootstrapped = await bare.client.get(IP_ADDRESSES, "", "10.96.0.1")
     body = {
         "metadata": {"name": "10.96.0.9", "labels": bootstrapped["metadata"]["labels"]},
@@ -59,7 +59,7 @@ async def test_bootstrap_ip_address_has_same_managed_fields_as_client_create(bar
     assert [entry | {"manager": "", "time": ""}] == [item | {"manager": "", "time": ""} for item in entries]
 
 
-async def test_bootstrap_roles_are_byte_identical_to_client_creates(bare: Cluster) -> None:
+async def test_bootstrap_roles_are_byte_identical_to_client_creates(bare: Engine) -> None:
     async with bare_cluster(authorization_mode="AlwaysAllow") as empty_cluster:
         client = empty_cluster.client.with_identity(API_SERVER_MANAGER)
         for policy in load_bootstrap_objects():
@@ -86,7 +86,7 @@ async def test_bootstrap_apiservices_equal_client_creates() -> None:
             assert json.dumps(bootstrapped) == json.dumps(created)
 
 
-async def test_bootstrap_creates_apiservices_for_builtin_groups(bare: Cluster) -> None:
+async def test_bootstrap_creates_apiservices_for_builtin_groups(bare: Engine) -> None:
     served = {(resource_type.group, resource_type.version) for resource_type in bare.registry.table}
     api_services = {
         (obj["spec"].get("group", ""), obj["spec"]["version"]): obj
@@ -103,7 +103,7 @@ async def test_bootstrap_creates_apiservices_for_builtin_groups(bare: Cluster) -
     assert groups[:3] == ["", "apps", "events.k8s.io"]
 
 
-async def test_bootstrap_creates_mandatory_flow_control_objects(bare: Cluster) -> None:
+async def test_bootstrap_creates_mandatory_flow_control_objects(bare: Engine) -> None:
     levels = {obj["metadata"]["name"]: obj["spec"] for obj in (await bare.client.list(PRIORITY_LEVELS)).items}
     schemas = {obj["metadata"]["name"]: obj for obj in (await bare.client.list(FLOW_SCHEMAS)).items}
     assert {name: spec["type"] for name, spec in levels.items()} == {"exempt": "Exempt", "catch-all": "Limited"}
@@ -116,7 +116,7 @@ async def test_bootstrap_creates_mandatory_flow_control_objects(bare: Cluster) -
 @pytest.mark.parametrize("controllers", ["none", "default"])
 async def test_kubernetes_service_points_to_api_server(controllers: str) -> None:
     overrides = {"controllers": "none"} if controllers == "none" else {}
-    async with Cluster(ServeOptions(port=0, nodes=0, clock="virtual"), **overrides) as cluster:
+    async with Engine(ServeOptions(port=0, nodes=0, clock="virtual"), **overrides) as cluster:
         endpoints = await cluster.client.get(ENDPOINTS, "default", "kubernetes")
         subset = {
             "addresses": [{"ip": "127.0.0.1"}],
@@ -148,7 +148,7 @@ def test_advertise_address_is_derived_from_host(host: str, address: str) -> None
     assert build_endpoint_slice(address, 6443)["addressType"] == ("IPv6" if ":" in address else "IPv4")
 
 
-async def test_events_are_managed_by_their_component(virtual_cluster: Cluster) -> None:
+async def test_events_are_managed_by_their_component(virtual_cluster: Engine) -> None:
     await virtual_cluster.client.create(DEPLOYMENTS, "default", DEPLOYMENT)
     await virtual_cluster.advance("30s")
     by_component: dict[str, set[str]] = {}

@@ -7,8 +7,8 @@ from hashlib import sha256
 
 import pytest
 
-from kube32_sim import Cluster
 from kube32_sim.client import BLOBS, DEPLOYMENTS, PODS
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.options import CommandError
 from tests.support import objects
 from tests.support.apiserver import list_names
@@ -26,7 +26,7 @@ MERGE = {"Content_Type": "application/strategic-merge-patch+json"}
 @pytest.fixture
 async def cluster(request):
     """The two reference boards on a virtual clock. An indirect parameter sets `strict`."""
-    async with Cluster(clock="virtual", strict=getattr(request, "param", False)) as cluster:
+    async with Engine(clock="virtual", strict=getattr(request, "param", False)) as cluster:
         yield cluster
 
 
@@ -179,7 +179,7 @@ async def test_dry_runs_and_rejected_writes_store_no_module(cluster, api):
 
 async def test_strict_store_counts_each_referenced_module_once():
     first, second = inline(MODULE * 1200), inline(MODULE * 1000)
-    async with Cluster(clock="virtual", strict=True, nodes=0) as cluster, connected(cluster.port) as api:
+    async with Engine(clock="virtual", strict=True, nodes=0) as cluster, connected(cluster.port) as api:
         for name, module, code in (("a", first, 201), ("b", first, 201), ("c", second, 500)):
             assert (await api("POST", POD_PATH, wasm_pod(name, annotations=module))).status == code
         assert len(await list_names(cluster, BLOBS)) == 1
@@ -200,10 +200,10 @@ async def test_only_referenced_and_recent_modules_are_retained(cluster):
 @pytest.mark.slow
 async def test_module_survives_restart_copy_and_snapshot(cluster, tmp_path):
     options = {"clock": "virtual", "store": f"sqlite:{tmp_path}/state.db"}
-    async with Cluster(**options) as first:
+    async with Engine(**options) as first:
         for name, module in (("a", MODULE), ("b", b"shared")):
             await first.client.create(PODS, "default", wasm_pod(name, annotations=inline(module)))
-    async with Cluster(**options) as second, second.copy() as copy:
+    async with Engine(**options) as second, second.copy() as copy:
         assert await download(second, MODULE) == await download(copy, MODULE) == MODULE
         header, *saved = await save_all(second)
     await cluster.client.create(PODS, "default", wasm_pod(annotations=inline(b"shared")))
@@ -212,7 +212,7 @@ async def test_module_survives_restart_copy_and_snapshot(cluster, tmp_path):
 
 
 async def test_kubernetes_profile_has_no_kube32_group():
-    async with Cluster(profile="kubernetes", clock="virtual") as cluster, connected(cluster.port) as api:
+    async with Engine(profile="kubernetes", clock="virtual") as cluster, connected(cluster.port) as api:
         pod = await cluster.client.create(PODS, "default", wasm_pod(annotations=inline(MODULE)))
         assert pod["metadata"]["annotations"] == inline(MODULE)
         for path in ("", "/devices", "/firmware"):

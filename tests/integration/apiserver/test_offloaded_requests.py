@@ -13,7 +13,6 @@ from typing import Any
 import aiohttp
 import pytest
 
-from kube32_sim import Cluster
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.util.offload import (
     LARGE_INPUT_BYTES,
@@ -29,6 +28,7 @@ from kube32_sim.apiserver.endpoints import bodies
 from kube32_sim.apiserver.endpoints.openapi.documents import DocumentCache
 from kube32_sim.apiserver.registry import prepare
 from kube32_sim.client import CONFIG_MAPS, NAMESPACES, Resource
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.features.preview import resource as previews
 from kube32_sim.features.snapshot.importer.validation import ImportValidator
 from tests.support import crds, policies
@@ -43,8 +43,8 @@ Interleave = Callable[[Any, str, Callable[[], Awaitable[Any]]], None]
 
 
 @pytest.fixture
-async def cluster() -> AsyncIterator[Cluster]:
-    async with Cluster(clock="virtual", nodes=1) as running:
+async def cluster() -> AsyncIterator[Engine]:
+    async with Engine(clock="virtual", nodes=1) as running:
         await running.settle()
         yield running
 
@@ -69,7 +69,7 @@ async def interleave(monkeypatch: pytest.MonkeyPatch) -> Interleave:
     return install
 
 
-async def send(cluster: Cluster, method: str, path: str, body: Any, content_type: str = "application/json") -> Any:
+async def send(cluster: Engine, method: str, path: str, body: Any, content_type: str = "application/json") -> Any:
     async with aiohttp.request(
         method, cluster.url + path, json=body, headers={"Content-Type": content_type}
     ) as response:
@@ -97,14 +97,14 @@ async def send(cluster: Cluster, method: str, path: str, body: Any, content_type
     ],
 )
 async def test_another_write_completes_during_an_expensive_request(
-    cluster: Cluster, interleave: Interleave, owner: Any, name: str, path: str, body: Any
+    cluster: Engine, interleave: Interleave, owner: Any, name: str, path: str, body: Any
 ) -> None:
     interleave(owner, name, lambda: cluster.client.create(CONFIG_MAPS, "default", config_map("other")))
     await send(cluster, "POST" if body else "GET", path, body)
     assert await cluster.client.get(CONFIG_MAPS, "default", "other")
 
 
-async def test_validation_of_a_pod_with_large_defaults_is_offloaded(cluster: Cluster, interleave: Interleave) -> None:
+async def test_validation_of_a_pod_with_large_defaults_is_offloaded(cluster: Engine, interleave: Interleave) -> None:
     limits = [{"type": "Container", "default": {f"example.com/r{number}": "1" for number in range(1000)}}]
     limit_range = {"metadata": {"name": "large"}, "spec": {"limits": limits}}
     await cluster.client.create(Resource("", "v1", "limitranges"), "default", limit_range)
@@ -114,7 +114,7 @@ async def test_validation_of_a_pod_with_large_defaults_is_offloaded(cluster: Clu
 
 
 @pytest.mark.parametrize("step", ["_validate_create", "_validate_update"])
-async def test_large_apply_merges_with_a_concurrent_apply(cluster: Cluster, interleave: Interleave, step: str) -> None:
+async def test_large_apply_merges_with_a_concurrent_apply(cluster: Engine, interleave: Interleave, step: str) -> None:
     def apply(manager: str, value: str) -> Awaitable[Any]:
         body = config_map_manifest(**{manager: value})
         return send(cluster, "PATCH", f"{MAPS_PATH}/c?fieldManager={manager}", body, "application/apply-patch+yaml")
@@ -126,7 +126,7 @@ async def test_large_apply_merges_with_a_concurrent_apply(cluster: Cluster, inte
 
 
 async def test_large_create_fails_if_its_namespace_is_deleted_meanwhile(
-    cluster: Cluster, interleave: Interleave
+    cluster: Engine, interleave: Interleave
 ) -> None:
     await cluster.client.create(NAMESPACES, "", {"metadata": {"name": "doomed", "finalizers": ["example.com/hold"]}})
     await cluster.settle()
@@ -137,7 +137,7 @@ async def test_large_create_fails_if_its_namespace_is_deleted_meanwhile(
 
 @pytest.mark.parametrize("with_policy", [False, True])
 async def test_concurrent_patches_of_a_large_object_all_succeed(
-    cluster: Cluster, monkeypatch: pytest.MonkeyPatch, with_policy: bool
+    cluster: Engine, monkeypatch: pytest.MonkeyPatch, with_policy: bool
 ) -> None:
     if with_policy:
         await enforce_policy(cluster, policies.policy("true", rules=[rule(["configmaps"], ["UPDATE"])]))
@@ -147,7 +147,7 @@ async def test_concurrent_patches_of_a_large_object_all_succeed(
     assert (await cluster.client.get(CONFIG_MAPS, "default", "c"))["data"].keys() == set("abcd")
 
 
-async def test_stream_of_small_patches_does_not_starve_a_large_patch(cluster: Cluster) -> None:
+async def test_stream_of_small_patches_does_not_starve_a_large_patch(cluster: Engine) -> None:
     await cluster.client.create(CONFIG_MAPS, "default", config_map("c"))
     patch = {"data": {"large": LARGE}}
     large = asyncio.create_task(send(cluster, "PATCH", f"{MAPS_PATH}/c", patch, "application/merge-patch+json"))
@@ -184,7 +184,7 @@ async def test_only_expensive_cel_is_offloaded_to_worker_thread(count: int, offl
     "constraint", [{"pattern": "x|y{1000}"}, {"allOf": [{"minLength": 1}] * 20}], ids=["pattern", "allOf"]
 )
 async def test_expensive_schema_validation_of_a_small_object_is_offloaded(
-    cluster: Cluster, monkeypatch: pytest.MonkeyPatch, constraint: dict[str, Any]
+    cluster: Engine, monkeypatch: pytest.MonkeyPatch, constraint: dict[str, Any]
 ) -> None:
     schema = crds.object_schema(texts={"type": "array", "items": {"type": "string", **constraint}})
     await create_widget_crd(cluster, crds.version(schema=schema))

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim import Cluster
 from kube32_sim.testing import Kube32
 from tests.support.commands import CommandResult, RunCommand
 from tests.support.faults import SCENARIO, list_faults, rule, scenario

@@ -27,7 +27,7 @@ from kube32_sim.client import (
     WatchEvent,
 )
 from kube32_sim.client.http import HttpClient
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from tests.support.objects import config_map, deployment, node, pod, replica_set, service
 from tests.support.stores import check_consistency
 from tests.support.waiting import WAIT_TIMEOUT, eventually
@@ -40,15 +40,15 @@ GENERATED_FIELDS = ("uid", "creationTimestamp", "resourceVersion")
 
 
 @pytest_asyncio.fixture
-async def cluster() -> AsyncIterator[Cluster]:
+async def cluster() -> AsyncIterator[Engine]:
     """A cluster that runs only the Endpoints controller."""
-    async with Cluster(nodes=0, controllers="endpoints", clock="virtual") as started:
+    async with Engine(nodes=0, controllers="endpoints", clock="virtual") as started:
         yield started
         check_consistency(started.store)
 
 
 @pytest_asyncio.fixture(params=["in process", "over HTTP"])
-async def client(cluster: Cluster, request: pytest.FixtureRequest) -> AsyncIterator[Client]:
+async def client(cluster: Engine, request: pytest.FixtureRequest) -> AsyncIterator[Client]:
     if request.param == "in process":
         yield cluster.client
         return
@@ -194,7 +194,7 @@ async def test_events_and_hpas_convert_between_api_versions(client: Client) -> N
     assert (await client.patch(SCALERS[0], "default", "h", patch))["spec"]["targetCPUUtilizationPercentage"] == 50
 
 
-async def test_access_review_returns_result_without_being_stored(client: Client, cluster: Cluster) -> None:
+async def test_access_review_returns_result_without_being_stored(client: Client, cluster: Engine) -> None:
     before = cluster.store.revision
     review = {"metadata": {}, "spec": {"resourceAttributes": {"verb": "get", "resource": "pods"}}}
     assert (await client.create(REVIEWS, "", review))["status"]["allowed"] is True
@@ -275,7 +275,7 @@ async def test_fault_scenario_can_be_created_patched_and_updated(client: Client)
 
 @pytest.mark.sample(10)
 @pytest.mark.parametrize("failing", FAILURES.values(), ids=FAILURES)
-async def test_both_clients_return_the_same_errors(cluster: Cluster, failing: FailingRequest) -> None:
+async def test_both_clients_return_the_same_errors(cluster: Engine, failing: FailingRequest) -> None:
     await cluster.client.create(CONFIG_MAPS, "default", config_map("there"))
     await cluster.client.create(PODS, "default", pod("pod", spec={"nodeName": "n1"}))
     await cluster.client.create(REPLICA_SETS, "default", replica_set("set"))
@@ -319,7 +319,7 @@ async def test_watch_filters_by_label_and_field_selectors(client: Client) -> Non
         assert summarize(await take(events, 3)) == [("ADDED", "a"), ("DELETED", "a"), ("ADDED", "a")]
 
 
-async def test_expired_watch_receives_error_event(client: Client, cluster: Cluster) -> None:
+async def test_expired_watch_receives_error_event(client: Client, cluster: Engine) -> None:
     await client.create(CONFIG_MAPS, "default", config_map("a"))
     cluster.store.compact(cluster.store.revision)
     async with client.watch(CONFIG_MAPS, "default", resource_version="2") as events:
@@ -330,7 +330,7 @@ async def test_expired_watch_receives_error_event(client: Client, cluster: Clust
 
 
 @pytest.mark.parametrize("since", ["x", "-1", "1.5", "999999999", "9" * 30])
-async def test_watch_rejects_invalid_resource_version(cluster: Cluster, since: str) -> None:
+async def test_watch_rejects_invalid_resource_version(cluster: Engine, since: str) -> None:
     async def watch(client: Client) -> None:
         async with client.watch(CONFIG_MAPS, "default", resource_version=since):
             raise AssertionError("the watch should have been rejected")
@@ -339,7 +339,7 @@ async def test_watch_rejects_invalid_resource_version(cluster: Cluster, since: s
         assert await result_or_status(watch(cluster.client)) == await result_or_status(watch(over_http))
 
 
-async def test_closed_watch_is_unregistered(client: Client, cluster: Cluster) -> None:
+async def test_closed_watch_is_unregistered(client: Client, cluster: Engine) -> None:
     async with client.watch(CONFIG_MAPS) as events:
         await client.create(CONFIG_MAPS, "default", config_map("a"))
         await take(events, 1)

@@ -16,7 +16,7 @@ from kube32_sim.apimachinery.util.key_pairs import load_key_pair
 from kube32_sim.client import CONFIG_MAPS, DEPLOYMENTS, LEASES, NODES, PODS, Resource, UnreachableError, WatchEvent
 from kube32_sim.client.http import HttpClient, build_path
 from kube32_sim.client.kubeconfig import Access
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from tests.support.objects import manifest
 from tests.support.ports import reserve_port
 
@@ -211,7 +211,7 @@ def test_build_path_joins_and_escapes_segments() -> None:
     assert build_path(Resource("", "v1", "pods")) == "/api/v1/pods"
 
 
-async def test_http_writes_produce_same_watch_events_in_both_clients(virtual_cluster: Cluster) -> None:
+async def test_http_writes_produce_same_watch_events_in_both_clients(virtual_cluster: Engine) -> None:
     async with HttpClient(virtual_cluster.access) as client:
         revision = (await client.list(CONFIG_MAPS, "default")).resource_version
         created = await client.create(CONFIG_MAPS, "default", manifest("ConfigMap", "a"))
@@ -239,7 +239,7 @@ async def test_http_writes_produce_same_watch_events_in_both_clients(virtual_clu
 
 
 async def test_tls_requires_trusted_ca_and_valid_token() -> None:
-    async with Cluster(nodes=0, clock="virtual", tls_self_signed=True) as cluster:
+    async with Engine(nodes=0, clock="virtual", tls_self_signed=True) as cluster:
         async with HttpClient(cluster.access) as client:
             assert (await client.list(NODES)).items == []
         async with HttpClient(Access(cluster.url, token=cluster.access.token)) as client:
@@ -252,12 +252,12 @@ async def test_tls_requires_trusted_ca_and_valid_token() -> None:
 
 
 async def test_new_certificate_after_an_outage_is_logged_once_with_the_remedy(caplog: pytest.LogCaptureFixture) -> None:
-    async with Cluster(nodes=0, clock="virtual", tls_self_signed=True, port=reserve_port()) as first:
+    async with Engine(nodes=0, clock="virtual", tls_self_signed=True, port=reserve_port()) as first:
         access, port = first.access, first.port
     async with HttpClient(access, log_reachability=True) as client:
         with pytest.raises(UnreachableError):
             await client.list(NODES)
-        async with Cluster(nodes=0, clock="virtual", tls_self_signed=True, port=port):
+        async with Engine(nodes=0, clock="virtual", tls_self_signed=True, port=port):
             for _ in range(2):
                 with pytest.raises(UnreachableError):
                     await client.list(NODES)

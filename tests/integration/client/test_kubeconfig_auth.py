@@ -12,7 +12,6 @@ from typing import Any
 
 import pytest
 
-from kube32_sim import Cluster
 from kube32_sim.apimachinery.clock.timestamps import format_rfc3339
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.cli import main
@@ -20,6 +19,7 @@ from kube32_sim.client import UnreachableError
 from kube32_sim.client.exec_credentials import ExecPlugin, ExecPluginError
 from kube32_sim.client.http import HttpClient
 from kube32_sim.client.kubeconfig import Access, build_kubeconfig, find_access, read_access, write_kubeconfig
+from kube32_sim.cluster.engine import Engine
 from tests.support.certificates import WHOAMI, CertificateAuthority
 
 API_VERSION = "client.authentication.k8s.io/v1beta1"
@@ -59,10 +59,10 @@ def authority(tmp_path: Path) -> CertificateAuthority:
 
 
 @pytest.fixture
-async def cluster(tmp_path: Path, authority: CertificateAuthority) -> AsyncIterator[Cluster]:
+async def cluster(tmp_path: Path, authority: CertificateAuthority) -> AsyncIterator[Engine]:
     tokens = tmp_path / "tokens.csv"
     tokens.write_text("ann,ann,1,system:masters\nben,ben,2\n")
-    async with Cluster(nodes=0, tls_self_signed=True, token_file=tokens, client_ca_file=authority.file) as cluster:
+    async with Engine(nodes=0, tls_self_signed=True, token_file=tokens, client_ca_file=authority.file) as cluster:
         yield cluster
 
 
@@ -72,7 +72,7 @@ async def whoami(client: HttpClient) -> str:
 
 @pytest.mark.parametrize("certificate", [False, True])
 async def test_expired_credential_is_refreshed_once_and_cached(
-    cluster: Cluster, plugin: FakePlugin, authority: CertificateAuthority, certificate: bool
+    cluster: Engine, plugin: FakePlugin, authority: CertificateAuthority, certificate: bool
 ) -> None:
     def issue(user: str, lifetime: int) -> None:
         pem = authority.client(user).read_text()
@@ -89,9 +89,7 @@ async def test_expired_credential_is_refreshed_once_and_cached(
         assert len(plugin.read_calls()) == before + 1
 
 
-async def test_client_refreshes_after_401_and_recovers_from_plugin_failure(
-    cluster: Cluster, plugin: FakePlugin
-) -> None:
+async def test_client_refreshes_after_401_and_recovers_from_plugin_failure(cluster: Engine, plugin: FakePlugin) -> None:
     plugin.set_status(token="revoked")
     async with HttpClient(read_access([plugin.write_config(cluster.access)])) as client:
         with pytest.raises(ApiError, match="Unauthorized"):

@@ -20,7 +20,7 @@ from kube32_sim.client.runtime.leader_election import (
     LeaderElectionConfig,
     LeaderElector,
 )
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.storage.fencing import CURRENT_TERM
 from tests.support.waiting import eventually
 
@@ -82,7 +82,7 @@ class HangingClient(FlakyClient):
 class Election:
     """A set of election candidates. `terms` maps the current leader to its term."""
 
-    def __init__(self, cluster: Cluster) -> None:
+    def __init__(self, cluster: Engine) -> None:
         self.cluster = cluster
         self.terms: dict[str, str] = {}
         self.events: list[str] = []
@@ -121,7 +121,7 @@ class Election:
 
 @pytest_asyncio.fixture
 async def election() -> AsyncIterator[Election]:
-    async with Cluster(nodes=0, controllers="none", clock="virtual") as cluster:
+    async with Engine(nodes=0, controllers="none", clock="virtual") as cluster:
         election = Election(cluster)
         yield election
         await election.close()
@@ -358,7 +358,7 @@ async def test_term_stops_all_components_even_if_one_fails(
     recorder = FakeComponent("recorder")
 
     cluster = election.cluster
-    monkeypatch.setattr("kube32_sim.cluster.cluster.create_recorder", lambda *_: recorder)
+    monkeypatch.setattr("kube32_sim.cluster.engine.create_recorder", lambda *_: recorder)
     monkeypatch.setattr(cluster, "_create_controllers", lambda _: (controllers, kubelets))
     elector = election.build_elector("it", cluster._start_term)
     elector.start()

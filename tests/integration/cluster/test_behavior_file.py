@@ -7,7 +7,7 @@ import yaml
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import CONTAINER_BEHAVIORS
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.options import OptionError
 from tests.support.objects import manifest
 
@@ -24,7 +24,7 @@ async def test_file_creates_behaviors_and_replaces_them_on_restart(tmp_path: Pat
     other = behavior({}, name="other")
     for documents in ([behavior({"readyAfter": "1s"}), other], [behavior(SPEC)]):
         path.write_text(yaml.safe_dump_all(documents))
-        async with Cluster(nodes=0, clock="virtual", store=store, container_behaviors=path) as cluster:
+        async with Engine(nodes=0, clock="virtual", store=store, container_behaviors=path) as cluster:
             stored = (await cluster.client.list(CONTAINER_BEHAVIORS)).items
         assert [item["spec"] for item in stored] == [documents[0]["spec"], {}]
 
@@ -43,5 +43,5 @@ async def test_invalid_file_fails_before_the_store_is_created(tmp_path: Path, co
     path = tmp_path / "behaviors.yaml"
     path.write_text(content)
     with pytest.raises(OptionError, match=f"--container-behaviors .*{message}"):
-        await Cluster(nodes=0, store=f"sqlite:{tmp_path / 'cluster.db'}", container_behaviors=path).start()
+        await Engine(nodes=0, store=f"sqlite:{tmp_path / 'cluster.db'}", container_behaviors=path).start()
     assert not (tmp_path / "cluster.db").exists()

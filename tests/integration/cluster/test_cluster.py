@@ -12,7 +12,7 @@ import pytest
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.meta import get_name
 from kube32_sim.client import DEPLOYMENTS, ENDPOINTS, EVENTS, LEASES, NODES, PODS, SERVICES
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.cluster.profile import KUBE32
 from kube32_sim.options import ServeOptions
 from tests.support import objects
@@ -70,7 +70,7 @@ async def test_pods_move_off_stopped_node(virtual_cluster):
 
 
 async def test_cluster_serves_http_and_releases_port_and_tasks_on_exit():
-    async with Cluster(ServeOptions(port=0, nodes=1, clock="virtual")) as cluster:
+    async with Engine(ServeOptions(port=0, nodes=1, clock="virtual")) as cluster:
         client = Http(cluster.url)
         nodes = await asyncio.to_thread(client.get, "/api/v1/nodes")
         assert [node["metadata"]["name"] for node in nodes["items"]] == ["esp32-node-01"]
@@ -92,9 +92,9 @@ async def run_deployment(cluster, replicas):
 
 async def test_clusters_in_one_process_are_isolated():
     options = ServeOptions(port=0, clock="virtual", seed=3)
-    async with Cluster(options) as alone:
+    async with Engine(options) as alone:
         expected = await run_deployment(alone, 3)
-    async with Cluster(options) as primary, Cluster(options) as other:
+    async with Engine(options) as primary, Engine(options) as other:
         await other.clock.advance(1000)
         first, second = await asyncio.gather(run_deployment(primary, 3), run_deployment(other, 2))
         assert first == expected
@@ -108,7 +108,7 @@ async def test_clusters_in_one_process_are_isolated():
 
 async def test_concurrent_clusters_use_their_own_options():
     bare = {"profile": "kubernetes", "nodes": 0, "controllers": "none", "service_cluster_ip_range": "10.7.0.0/24"}
-    async with Cluster(clock="virtual") as full, Cluster(clock="virtual", **bare) as other:
+    async with Engine(clock="virtual") as full, Engine(clock="virtual", **bare) as other:
         body = objects.service("s", {"a": "b"})
         assert (await full.client.create(SERVICES, "default", body))["spec"]["clusterIP"].startswith("10.96.")
         assert (await other.client.create(SERVICES, "default", body))["spec"]["clusterIP"].startswith("10.7.0.")
@@ -126,16 +126,16 @@ async def test_concurrent_clusters_use_their_own_options():
 
 
 async def test_failed_start_leaks_no_tasks():
-    async with Cluster(ServeOptions(port=0, nodes=0, controllers="none")) as first:
+    async with Engine(ServeOptions(port=0, nodes=0, controllers="none")) as first:
         before = asyncio.all_tasks()
         with pytest.raises(OSError, match="address already in use"):
-            await Cluster(ServeOptions(port=first.port, nodes=2)).start()
+            await Engine(ServeOptions(port=first.port, nodes=2)).start()
         assert asyncio.all_tasks() == before
         assert (await first.client.list(NODES)).items == []
 
 
 async def test_stop_is_idempotent():
-    cluster = Cluster(ServeOptions(port=0, nodes=1, clock="virtual"))
+    cluster = Engine(ServeOptions(port=0, nodes=1, clock="virtual"))
     await cluster.start()
     await cluster.stop()
     await cluster.stop()
@@ -143,10 +143,10 @@ async def test_stop_is_idempotent():
 
 START_SCRIPT = """
 import asyncio, sys
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 
 async def start():
-    async with Cluster(nodes=1, clock="virtual"):
+    async with Engine(nodes=1, clock="virtual"):
         print(*sys.modules)
 
 asyncio.run(start())
@@ -175,6 +175,6 @@ def test_startup_does_not_import_lazy_modules():
 
 
 def test_scheduler_profile_overrides_only_the_algorithm():
-    profile = Cluster(scheduler_profile="kestrel").profile
+    profile = Engine(scheduler_profile="kestrel").profile
     assert profile.scheduler == "kestrel"
-    assert replace(profile, scheduler=KUBE32.scheduler) == Cluster().profile
+    assert replace(profile, scheduler=KUBE32.scheduler) == Engine().profile

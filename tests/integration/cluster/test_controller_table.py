@@ -6,10 +6,12 @@ import re
 
 import pytest
 
-from kube32_sim import Cluster, ServeOptions
+from kube32_sim import ServeOptions
 from kube32_sim.client import ENDPOINT_SLICES, ENDPOINTS, JOBS, SERVICES, VOLUMES
 from kube32_sim.cluster.controller_table import CONTROLLERS, UNSIMULATED_CONTROLLERS
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.cluster.profile import resolve_profile
+from kube32_sim.cluster.python_api.operations import ClusterOperations
 from kube32_sim.options import PROFILES, OptionError
 from tests.support.objects import job, pod_template, service
 
@@ -77,11 +79,11 @@ def test_enabling_takes_precedence_over_disabling() -> None:
 )
 def test_invalid_selection_is_rejected(options: dict[str, str], message: str) -> None:
     with pytest.raises(OptionError, match=re.escape(message)):
-        Cluster(profile="kubernetes", **options)
+        Engine(profile="kubernetes", **options)
 
 
 async def test_enabling_an_unsimulated_controller_logs_a_warning(caplog: pytest.LogCaptureFixture) -> None:
-    async with Cluster(nodes=0, clock="virtual", controllers="*,-ttl,tokencleaner,cronjob"):
+    async with Engine(nodes=0, clock="virtual", controllers="*,-ttl,tokencleaner,cronjob"):
         assert caplog.messages == [
             "--controllers enables tokencleaner, which the kube32 profile does not simulate",
             "--controllers enables cronjob, which the kube32 profile does not simulate",
@@ -95,13 +97,13 @@ async def test_enabling_an_unsimulated_controller_logs_a_warning(caplog: pytest.
 async def test_disabling_computed_endpoints_logs_a_warning(
     caplog: pytest.LogCaptureFixture, profile: str, controllers: str, warns: bool
 ) -> None:
-    async with Cluster(nodes=0, clock="virtual", profile=profile, controllers=controllers):
+    async with Engine(nodes=0, clock="virtual", profile=profile, controllers=controllers):
         assert ("the kube32 profile always computes Endpoints" in caplog.text) is warns
 
 
 @pytest.mark.parametrize(("controllers", "jobs"), [("*", 0), ("*,-ttl-after-finished", 1)])
 async def test_job_expiry_can_be_disabled_without_jobs(controllers: str, jobs: int) -> None:
-    async with Cluster(profile="kubernetes", clock="virtual", controllers=controllers) as cluster:
+    async with Engine(profile="kubernetes", clock="virtual", controllers=controllers) as cluster:
         await cluster.client.create(JOBS, "default", EXPIRING_JOB)
         await cluster.advance("1m")
         assert len(cluster.store.list(("batch", "jobs"))) == jobs
@@ -109,13 +111,13 @@ async def test_job_expiry_can_be_disabled_without_jobs(controllers: str, jobs: i
 
 async def test_binder_starts_for_a_volume_without_any_claim() -> None:
     spec = {"capacity": {"storage": "1Gi"}, "accessModes": ["ReadWriteOnce"], "hostPath": {"path": "/data"}}
-    async with Cluster(profile="kubernetes", clock="virtual") as cluster:
+    async with Engine(profile="kubernetes", clock="virtual") as cluster:
         await cluster.client.create(VOLUMES, "", {"metadata": {"name": "disk"}, "spec": spec})
-        await cluster.wait_for("pv/disk", "jsonpath={.status.phase}=Available", timeout="1s")
+        await ClusterOperations(cluster).wait_for("pv/disk", "jsonpath={.status.phase}=Available", timeout="1s")
 
 
 async def test_finished_job_expires_without_the_job_controller() -> None:
-    async with Cluster(profile="kubernetes", clock="virtual", controllers="*,-job") as cluster:
+    async with Engine(profile="kubernetes", clock="virtual", controllers="*,-job") as cluster:
         await cluster.client.create(JOBS, "default", EXPIRING_JOB)
         now = cluster.clock.now_rfc3339()
         conditions = [
@@ -123,7 +125,7 @@ async def test_finished_job_expires_without_the_job_controller() -> None:
         ]
         status = {"startTime": now, "conditions": conditions}
         await cluster.client.patch(JOBS, "default", "etl", {"status": status}, subresource="status")
-        await cluster.wait_for("job/etl", "delete", timeout="6s")
+        await ClusterOperations(cluster).wait_for("job/etl", "delete", timeout="6s")
 
 
 @pytest.mark.parametrize(
@@ -139,7 +141,7 @@ async def test_finished_job_expires_without_the_job_controller() -> None:
 async def test_endpoints_and_slices_are_enabled_separately(
     controllers: str, has_endpoints: bool, has_slice: bool
 ) -> None:
-    async with Cluster(profile="kubernetes", nodes=0, clock="virtual", controllers=controllers) as cluster:
+    async with Engine(profile="kubernetes", nodes=0, clock="virtual", controllers=controllers) as cluster:
         await cluster.client.create(SERVICES, "kube-public", service("web", {"app": "web"}))
         await cluster.settle()
         assert len((await cluster.client.list(ENDPOINTS, "kube-public")).items) == has_endpoints

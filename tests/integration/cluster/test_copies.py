@@ -11,9 +11,11 @@ import pytest
 
 from kube32_sim import Cluster
 from kube32_sim.client import API_SERVICES, CONFIG_MAPS, PODS, Resource
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.options import OptionError
 from tests.support import objects
 from tests.support.crds import CRDS, definition, version
+from tests.support.handles import BlockingClient, get_engine
 from tests.support.local_programs import IMAGE, OPTIONS, build_local_pod, is_alive, start
 from tests.support.pod_cluster import PodCluster, running_pod_cluster
 from tests.support.scripts import script
@@ -23,7 +25,7 @@ from tests.support.waiting import until
 
 @pytest.mark.parametrize(("profile", "count"), [("kube32", 3), ("kubernetes", 4)])  # kube32 runs no StatefulSets.
 async def test_copy_writes_to_no_pod_or_workload(profile: Any, count: int) -> None:
-    async with Cluster(profile=profile, clock="virtual") as template:
+    async with Engine(profile=profile, clock="virtual") as template:
         for kind in ("Deployment", "StatefulSet", "DaemonSet"):
             resource = Resource("apps", "v1", f"{kind.lower()}s")
             await template.client.create(resource, "default", objects.workload(kind.lower()))
@@ -38,7 +40,7 @@ async def test_copy_writes_to_no_pod_or_workload(profile: Any, count: int) -> No
 
 async def test_changes_reach_neither_the_template_nor_its_files(tmp_path: Path) -> None:
     options: Any = {"clock": "virtual", "store": f"sqlite:{tmp_path}/db", "kubeconfig": tmp_path / "config"}
-    async with Cluster(**options) as template:
+    async with Engine(**options) as template:
         shared = await template.client.create(CONFIG_MAPS, "default", objects.config_map("shared"))
         async with template.copy() as copy:
             await template.client.create(CONFIG_MAPS, "default", objects.config_map("new"))
@@ -52,7 +54,7 @@ async def test_changes_reach_neither_the_template_nor_its_files(tmp_path: Path) 
 
 async def test_copy_keeps_custom_resources_and_their_api_services() -> None:
     bolts = Resource("example.com", "v2", "bolts")
-    async with Cluster(nodes=0, clock="virtual") as template:
+    async with Engine(nodes=0, clock="virtual") as template:
         await template.client.create(CRDS, "", definition("axles", "Axle", version("v1"), scope="Cluster"))
         await template.client.create(CRDS, "", definition("bolts", "Bolt", version("v2"), scope="Cluster"))
         bolt = await template.client.create(bolts, "", objects.manifest("Bolt", "b", apiVersion="example.com/v2"))
@@ -78,7 +80,7 @@ async def test_copy_neither_repeats_nor_skips_log_lines() -> None:
 
 
 async def test_copy_publishes_its_own_ca() -> None:
-    async with Cluster(**OPTIONS) as template, template.copy() as copy:
+    async with Engine(**OPTIONS) as template, template.copy() as copy:
         await copy.settle()
         assert copy.access.token != template.access.token
         for name, key in (("kube-root-ca.crt", "ca.crt"), ("extension-apiserver-authentication", "client-ca-file")):
@@ -88,7 +90,7 @@ async def test_copy_publishes_its_own_ca() -> None:
 
 @pytest.mark.parametrize("option", [{"profile": "kubernetes"}, {"start_time": "now"}, {"store": "sqlite:x"}], ids=str)
 async def test_copy_rejects_an_option_that_a_restart_could_not_change(option: Any) -> None:
-    async with Cluster(nodes=0, clock="virtual") as template:
+    async with Engine(nodes=0, clock="virtual") as template:
         template.copy(profile="kube32")
         with pytest.raises(OptionError, match="a copy cannot change"):
             template.copy(**option)
@@ -96,12 +98,12 @@ async def test_copy_rejects_an_option_that_a_restart_could_not_change(option: An
 
 async def test_copy_needs_a_running_template() -> None:
     with pytest.raises(OptionError, match="the template is not running"):
-        await Cluster().copy().start()
+        await Engine().copy().start()
 
 
 @pytest.mark.slow
 async def test_template_does_not_keep_its_copies_alive() -> None:
-    async with Cluster(clock="virtual") as template:
+    async with Engine(clock="virtual") as template:
         async with template.copy() as copy:
             await copy.client.create(PODS, "default", objects.pod("p"))
             await copy.advance(5)
@@ -120,10 +122,10 @@ def test_copy_starts_its_own_local_program_but_none_for_a_changed_pod() -> None:
         template.create(build_local_pod("sleep 600", name="changed", container={"image": "x"}, restartPolicy="Always"))
         template.advance(1)
         change = {"spec": {"containers": [{"name": "main", "image": IMAGE}]}}
-        template.client.patch(PODS, "default", "changed", change, kind="strategic")
+        BlockingClient(template).patch(PODS, "default", "changed", change, kind="strategic")
         template.advance(60)
-        with template.cluster.copy() as copy:
+        with template.copy() as copy:
             [own] = until(lambda: copy.logs("p").split()[1:], "the program starts again")
             assert own != process
-            assert copy.cluster.runtime.find_record(copy.get("pod/changed")).attempts["main"].local_rule is None
+            assert get_engine(copy).runtime.find_record(copy.get("pod/changed")).attempts["main"].local_rule is None
         assert (is_alive(process), is_alive(own)) == (True, False)

@@ -11,25 +11,26 @@ import pytest
 
 from kube32_sim.apimachinery.util.crashes import BackgroundTaskError
 from kube32_sim.client import CONFIG_MAPS
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
+from kube32_sim.cluster.python_api.operations import ClusterOperations
 
 
 def crash(*_: object) -> NoReturn:
     raise LookupError("broken")
 
 
-def crash_task(cluster: Cluster) -> None:
+def crash_task(cluster: Engine) -> None:
     async def work() -> None:
         crash()
 
     cluster.clock.spawn(work(), "example")
 
 
-def crash_timer(cluster: Cluster) -> None:
+def crash_timer(cluster: Engine) -> None:
     cluster.clock.call_at(cluster.clock.now(), crash)
 
 
-def crash_listener(cluster: Cluster) -> None:
+def crash_listener(cluster: Engine) -> None:
     cluster.store.subscribe(crash, [("", "configmaps")])
 
 
@@ -42,14 +43,14 @@ async def fetch(url: str) -> tuple[int, str]:
 @pytest.mark.parametrize("inject", [crash_task, crash_timer, crash_listener])
 @pytest.mark.logs_exception
 async def test_crash_is_logged_fails_readiness_and_is_raised(
-    inject: Callable[[Cluster], None], clock: str, caplog: pytest.LogCaptureFixture
+    inject: Callable[[Engine], None], clock: str, caplog: pytest.LogCaptureFixture
 ) -> None:
-    async with Cluster(nodes=0, controllers="none", clock=clock) as cluster:
+    async with Engine(nodes=0, controllers="none", clock=clock) as cluster:
         assert await fetch(f"{cluster.url}/readyz") == (200, "ok")
         inject(cluster)
         await cluster.client.create(CONFIG_MAPS, "default", {"metadata": {"name": "a"}})
         with pytest.raises(BackgroundTaskError, match="crashed with LookupError: broken") as raised:
-            await cluster.wait_for("pod/none", "create", timeout="30s")
+            await ClusterOperations(cluster).wait_for("pod/none", "create", timeout="30s")
         assert isinstance(raised.value.__cause__, LookupError)
         assert "LookupError: broken" in caplog.text
         with pytest.raises(BackgroundTaskError):
@@ -61,7 +62,7 @@ async def test_crash_is_logged_fails_readiness_and_is_raised(
 
 
 @pytest.mark.logs_exception
-async def test_advance_reports_a_crash_in_python_and_over_http(virtual_cluster: Cluster) -> None:
+async def test_advance_reports_a_crash_in_python_and_over_http(virtual_cluster: Engine) -> None:
     virtual_cluster.clock.call_at(virtual_cluster.clock.now() + 5, crash)
     with pytest.raises(BackgroundTaskError, match="a timer crashed"):
         await virtual_cluster.advance("10s")
@@ -71,7 +72,7 @@ async def test_advance_reports_a_crash_in_python_and_over_http(virtual_cluster: 
         assert "LookupError: broken" in await response.text()
 
 
-async def test_cancelled_and_awaited_tasks_are_not_crashes(virtual_cluster: Cluster) -> None:
+async def test_cancelled_and_awaited_tasks_are_not_crashes(virtual_cluster: Engine) -> None:
     async def work() -> None:
         crash()
 

@@ -27,8 +27,8 @@ from kube32_sim.apiserver.server.certificate_authority import issue_server_certi
 from kube32_sim.client import CONFIG_MAPS, NODES, SECRETS, SERVICE_ACCOUNTS, Resource
 from kube32_sim.client.http import HttpClient
 from kube32_sim.client.kubeconfig import Access
-from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.cluster.credentials import ensure_ca, get_last_revision
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.options import ServeOptions
 from kube32_sim.storage.memory import MemoryStore
 from kube32_sim.storage.objects import Event
@@ -44,7 +44,7 @@ YEAR = 365 * 86400.0
 BARE: JsonObject = {"nodes": 0, "controllers": "serviceaccount,serviceaccount-token", "clock": "real"}
 
 
-async def create_robot(cluster: Cluster) -> None:
+async def create_robot(cluster: Engine) -> None:
     """Create the ServiceAccount `robot` and its token Secret."""
     await cluster.client.create(SERVICE_ACCOUNTS, "default", {"metadata": {"name": "robot"}})
     metadata = {"name": "robot", "annotations": {"kubernetes.io/service-account.name": "robot"}}
@@ -54,23 +54,23 @@ async def create_robot(cluster: Cluster) -> None:
 
 
 @pytest.fixture
-async def original() -> AsyncIterator[Cluster]:
-    async with Cluster(nodes=0, clock="virtual") as cluster:
+async def original() -> AsyncIterator[Engine]:
+    async with Engine(nodes=0, clock="virtual") as cluster:
         await create_robot(cluster)
         yield cluster
 
 
-async def request_token(cluster: Cluster) -> str:
+async def request_token(cluster: Engine) -> str:
     created = await cluster.client.create(SERVICE_ACCOUNTS, "default", {"spec": {}}, subresource="token", name="robot")
     return str(created["status"]["token"])
 
 
-async def read_stored_token(cluster: Cluster) -> str:
+async def read_stored_token(cluster: Engine) -> str:
     secret = await cluster.client.get(SECRETS, "default", "robot")
     return base64.b64decode(secret["data"]["token"]).decode()
 
 
-async def identify(cluster: Cluster, token: str, ca: bytes | None = None) -> str:
+async def identify(cluster: Engine, token: str, ca: bytes | None = None) -> str:
     """Return the user that `token` authenticates as, or the reason for its rejection."""
     async with HttpClient(Access(cluster.url, token, ca)) as client:
         try:
@@ -82,7 +82,7 @@ async def identify(cluster: Cluster, token: str, ca: bytes | None = None) -> str
 
 @pytest.mark.sample(1)
 @pytest.mark.parametrize("get_token", [read_stored_token, request_token])
-async def test_tokens_work_only_in_their_own_cluster(original: Cluster, get_token) -> None:
+async def test_tokens_work_only_in_their_own_cluster(original: Engine, get_token) -> None:
     async with original.copy() as copy:
         for issuer, other in ((original, copy), (copy, original)):
             token = await get_token(issuer)
@@ -90,7 +90,7 @@ async def test_tokens_work_only_in_their_own_cluster(original: Cluster, get_toke
             assert await identify(other, token) == REJECTED
 
 
-async def test_copy_does_not_sign_forged_claims(original: Cluster) -> None:
+async def test_copy_does_not_sign_forged_claims(original: Engine) -> None:
     victim = await original.client.get(SERVICE_ACCOUNTS, "kube-system", "default")
     forged = sign_token(build_legacy_claims(victim["metadata"], "robot"), SigningKey())
     patch = {"data": {"token": base64.b64encode(forged.encode()).decode()}}
@@ -101,12 +101,12 @@ async def test_copy_does_not_sign_forged_claims(original: Cluster) -> None:
 
 @pytest.mark.sample(1)
 @pytest.mark.parametrize("has_uid", [True, False])
-async def test_loaded_snapshot_shares_no_tokens_with_original(original: Cluster, has_uid: bool) -> None:
+async def test_loaded_snapshot_shares_no_tokens_with_original(original: Engine, has_uid: bool) -> None:
     header, *objects = await save_all(original)
     if not has_uid:
         (secret,) = (obj for obj in objects if obj["kind"] == "Secret")
         del secret["metadata"]["annotations"][UID_ANNOTATION]
-    async with Cluster(nodes=0, clock="virtual") as loaded:
+    async with Engine(nodes=0, clock="virtual") as loaded:
         await load_objects(loaded, objects, header["spec"])
         await loaded.settle()
         for get_token in (request_token, read_stored_token):
@@ -115,7 +115,7 @@ async def test_loaded_snapshot_shares_no_tokens_with_original(original: Cluster,
             assert await identify(loaded, await get_token(original)) == REJECTED
 
 
-async def test_restoring_own_snapshot_keeps_stored_token_valid(original: Cluster) -> None:
+async def test_restoring_own_snapshot_keeps_stored_token_valid(original: Engine) -> None:
     token = await read_stored_token(original)
     header, *objects = await save_all(original)
     await load_objects(original, objects, header["spec"], on_conflict="Replace")
@@ -125,7 +125,7 @@ async def test_restoring_own_snapshot_keeps_stored_token_valid(original: Cluster
 @pytest.mark.parametrize("store", ["memory", pytest.param("sqlite:{}", marks=pytest.mark.slow)])
 async def test_service_account_token_is_rejected_by_other_cluster(tmp_path: Path, store: str) -> None:
     options = {**BARE, "seed": 1, "token_file": admin_token_file(tmp_path), "authorization_mode": "AlwaysAllow"}
-    primary, other = (Cluster(store=store.format(tmp_path / name), **options) for name in ("primary", "other"))
+    primary, other = (Engine(store=store.format(tmp_path / name), **options) for name in ("primary", "other"))
     async with primary, other:
         for cluster in (primary, other):
             await create_robot(cluster)
@@ -157,7 +157,7 @@ async def test_kubeconfig_and_service_account_tokens_survive_restart(tmp_path: P
 async def test_memory_store_generates_new_credentials() -> None:
     created = []
     for _ in range(2):
-        async with Cluster(port=0, nodes=0, controllers="none", tls_self_signed=True) as cluster:
+        async with Engine(port=0, nodes=0, controllers="none", tls_self_signed=True) as cluster:
             created.append(cluster.access)
     assert created[0].token != created[1].token
     assert created[0].ca != created[1].ca
@@ -237,7 +237,7 @@ async def test_certificate_for_wildcard_host_covers_hostname_and_local_ips(monke
 
     monkeypatch.setattr(tls, "create_self_signed_context", recording_context)
     options = ServeOptions(host="0.0.0.0", port=0, nodes=0, controllers="none", tls_self_signed=True)
-    async with Cluster(options) as cluster:
+    async with Engine(options) as cluster:
         assert cluster.url == f"https://0.0.0.0:{cluster.port}"
         assert cluster.access.server == f"https://127.0.0.1:{cluster.port}"
         async with HttpClient(cluster.access) as client:

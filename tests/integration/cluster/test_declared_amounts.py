@@ -2,8 +2,8 @@
 
 import pytest
 
-from kube32_sim import Cluster
 from kube32_sim.client import NODES, PODS
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.options import OptionError
 from tests.support.fleets import described_node, write_fleet
 from tests.support.objects import sized_pod
@@ -20,7 +20,7 @@ def board(status):
 
 @pytest.fixture
 async def cluster():
-    async with Cluster(clock="virtual", nodes=0) as cluster:
+    async with Engine(clock="virtual", nodes=0) as cluster:
         yield cluster
 
 
@@ -36,7 +36,7 @@ async def cluster():
 )
 async def test_fleet_file_with_another_amount_is_refused(tmp_path, status, field):
     with pytest.raises(OptionError, match=f"{field}.*--board-file"):
-        await Cluster(clock="virtual", nodes=write_fleet(tmp_path / "fleet.yaml", board(status))).start()
+        await Engine(clock="virtual", nodes=write_fleet(tmp_path / "fleet.yaml", board(status))).start()
 
 
 async def test_amounts_of_the_type_and_foreign_resources_get_no_warning(api):
@@ -75,7 +75,7 @@ async def test_export_of_a_busy_board_declares_nothing(cluster, api, tmp_path):
     await cluster.advance("1m")
     export = await cluster.client.get(NODES, "", "bay")
     assert export["status"]["allocatable"]["memory"] == "160Ki"
-    async with Cluster(clock="virtual", nodes=write_fleet(tmp_path / "fleet.yaml", export)):
+    async with Engine(clock="virtual", nodes=write_fleet(tmp_path / "fleet.yaml", export)):
         pass
     await cluster.client.delete(NODES, "", "bay")
     assert not (await api("POST", NODE_PATH, board(export["status"]))).header("Warning")

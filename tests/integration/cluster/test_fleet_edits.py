@@ -11,8 +11,10 @@ from kube32_sim.apimachinery.meta import get_annotations, get_labels, get_name, 
 from kube32_sim.apis.core.node_state import BOARD_LABEL, CONTROL_PLANE_LABEL, WORKER_LABEL, is_node_ready
 from kube32_sim.apis.sim.annotations import RUNS_AS, TAKEN_OVER
 from kube32_sim.client import NODES
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.options import OptionError
 from tests.support.fleets import described_node, write_fleet
+from tests.support.handles import BlockingClient
 from tests.support.objects import sized_pod, with_metadata
 from tests.support.policies import binding, policy
 
@@ -31,7 +33,7 @@ def start(tmp_path, monkeypatch):
 
     def build(*entries, count=2):
         nodes = write_fleet(tmp_path / "fleet.yaml", *entries) if entries else count
-        return Cluster(clock="virtual", store=f"sqlite:{tmp_path}/state.db", nodes=nodes)
+        return Engine(clock="virtual", store=f"sqlite:{tmp_path}/state.db", nodes=nodes)
 
     return build
 
@@ -44,7 +46,7 @@ def observe_bay(cluster):
 
 
 def patch_bay(cluster, **patch):
-    cluster.client.patch(NODES, "", "bay", patch)
+    BlockingClient(cluster).patch(NODES, "", "bay", patch)
 
 
 def describe_nodes(cluster):
@@ -67,7 +69,7 @@ def replace_bay_by_a_real_board(cluster):
     cluster.delete("node/bay")
     manifest = {"apiVersion": "v1", "kind": "Node", "metadata": {"name": "bay"}}
     applied = with_metadata(manifest, annotations={LAST_APPLIED: json.dumps(manifest)})
-    return cluster.client.create(NODES, "", applied)["metadata"]["uid"]
+    return BlockingClient(cluster).create(NODES, "", applied)["metadata"]["uid"]
 
 
 def exported_board(*, ready="True", memory="90Ki"):

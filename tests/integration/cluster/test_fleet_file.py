@@ -12,6 +12,7 @@ from kube32_sim.apis.sim.annotations import FAULT, RUNS_AS
 from kube32_sim.cli.arguments import build_parser
 from kube32_sim.cli.commands.preview_manifests import read_input
 from kube32_sim.client import EVENTS, NODES, SERVICES
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.options import BOARDS, OptionError
 from tests.support.etcd import fresh_prefix
 from tests.support.explanations import explain
@@ -71,17 +72,17 @@ async def test_every_use_of_a_file_gives_the_same_nodes(tmp_path, firmware):
     options = {"clock": "virtual", "board_file": BOARD_FILE, "firmware": firmware}
     results = {}
 
-    async with Cluster(nodes=path, **options) as cluster:
+    async with Engine(nodes=path, **options) as cluster:
         served = await list_nodes(cluster)
         header, *saved = await save_all(cluster)
-    async with Cluster(nodes=0, **options) as cluster:
+    async with Engine(nodes=0, **options) as cluster:
         for node in (*workers, *control_planes):
             await cluster.client.create(NODES, "", node)
         results["created"] = await list_nodes(cluster)
-    async with Cluster(nodes=0, **options) as cluster:
+    async with Engine(nodes=0, **options) as cluster:
         await load_files(cluster, str(path))
         results["loaded"] = await list_nodes(cluster)
-    async with Cluster(nodes=0, **options | {"board_file": None}) as cluster:
+    async with Engine(nodes=0, **options | {"board_file": None}) as cluster:
         await load_objects(cluster, saved, header["spec"])
         results["restored"] = await list_nodes(cluster)
     arguments = ["preview", "--nodes", str(path), "--board-file", str(BOARD_FILE), "--firmware", firmware]
@@ -98,7 +99,7 @@ async def test_every_use_of_a_file_gives_the_same_nodes(tmp_path, firmware):
 @pytest.mark.parametrize(("kind", "labels"), [("generic", {CONTROL_PLANE_LABEL: ""}), ("linux", {})])
 async def test_described_node_equals_a_counted_one(tmp_path, kind, labels):
     path = write_fleet(tmp_path / "fleet.yaml", described_node(f"{kind}-0", kind, labels))
-    async with Cluster(nodes=f"{kind}=1", clock="virtual") as counted, Cluster(nodes=path, clock="virtual") as cluster:
+    async with Engine(nodes=f"{kind}=1", clock="virtual") as counted, Engine(nodes=path, clock="virtual") as cluster:
         (expected,) = (await list_nodes(counted)).values()
         (node,) = (await list_nodes(cluster)).values()
     expected["metadata"].setdefault("annotations", {})[RUNS_AS] = kind
@@ -107,7 +108,7 @@ async def test_described_node_equals_a_counted_one(tmp_path, kind, labels):
 
 async def test_nodes_are_ready_when_the_cluster_has_started(path, monkeypatch):
     monkeypatch.chdir(path.parent)
-    async with Cluster(nodes="fleet.yaml", clock="virtual") as cluster:
+    async with Engine(nodes="fleet.yaml", clock="virtual") as cluster:
         assert [is_node_ready(node) for node in (await cluster.client.list(NODES)).items] == [True, True]
 
 
@@ -115,7 +116,7 @@ async def test_export_of_real_nodes_keeps_their_resources_and_health(tmp_path):
     status = {"capacity": {"memory": "90Ki"}, "conditions": [{"type": "Ready", "status": "Unknown"}]}
     lost = REAL_BOARD | {"metadata": {"name": "lost", "uid": "2"}, "status": status}
     path = write_fleet(tmp_path / "nodes.yaml", {"apiVersion": "v1", "kind": "List", "items": [REAL_BOARD, lost]})
-    async with Cluster(nodes=path, clock="virtual") as cluster:
+    async with Engine(nodes=path, clock="virtual") as cluster:
         nodes = await list_nodes(cluster)
     assert is_node_ready(nodes["real"])
     assert nodes["real"]["status"]["allocatable"] == {"memory": "90Ki"}
@@ -126,7 +127,7 @@ async def test_export_of_real_nodes_keeps_their_resources_and_health(tmp_path):
 async def test_export_of_released_boards_gets_a_warning_on_the_baseline(tmp_path, caplog, is_snapshot):
     metadata = REAL_BOARD["metadata"] | {"annotations": {"kube32.io/memory-free": "80Ki"}}
     path = write_fleet(tmp_path / "nodes.yaml", REAL_BOARD | {"metadata": metadata})
-    async with Cluster(nodes=0 if is_snapshot else path, clock="virtual") as cluster:
+    async with Engine(nodes=0 if is_snapshot else path, clock="virtual") as cluster:
         if is_snapshot:
             await load_files(cluster, str(path))
         await cluster.advance("1m")
@@ -151,7 +152,7 @@ async def test_export_of_released_boards_gets_a_warning_on_the_baseline(tmp_path
 async def test_invalid_file_is_a_usage_error_before_the_store_is_created(tmp_path, objects, message):
     path = write_fleet(tmp_path / "fleet.yaml", BAY, *objects)
     with pytest.raises(OptionError, match=f"--nodes .*fleet.yaml, document 2.*{message}"):
-        await Cluster(nodes=path, store=f"sqlite:{tmp_path}/state.db").start()
+        await Engine(nodes=path, store=f"sqlite:{tmp_path}/state.db").start()
     assert list(tmp_path.iterdir()) == [path]
 
 
@@ -164,18 +165,18 @@ def test_serve_prints_each_error_of_a_file_on_its_own_line(tmp_path, run_cli):
 
 async def test_missing_or_empty_file_is_a_usage_error(tmp_path):
     with pytest.raises(OptionError, match=r"--nodes missing\.yaml: No such file"):
-        await Cluster(nodes="missing.yaml").start()
+        await Engine(nodes="missing.yaml").start()
     with pytest.raises(OptionError, match=r"--nodes .*empty\.yaml: the file is empty"):
-        await Cluster(nodes=write_fleet(tmp_path / "empty.yaml")).start()
+        await Engine(nodes=write_fleet(tmp_path / "empty.yaml")).start()
 
 
 def test_board_option_cannot_be_combined_with_a_file(path):
     with pytest.raises(OptionError, match="--board cannot be used"):
-        Cluster(nodes=path, board="esp32")
+        Engine(nodes=path, board="esp32")
 
 
 async def test_copy_has_the_templates_nodes_without_reading_the_file(path):
-    async with Cluster(nodes=path, clock="virtual") as template:
+    async with Engine(nodes=path, clock="virtual") as template:
         await template.client.delete(NODES, "", "pump")
         path.unlink()
         async with template.copy() as copy:
@@ -184,7 +185,7 @@ async def test_copy_has_the_templates_nodes_without_reading_the_file(path):
 
 async def test_snapshot_replaces_the_nodes_of_the_file_without_a_conflict(path):
     real = REAL_BOARD | {"metadata": REAL_BOARD["metadata"] | {"name": "pump"}}
-    async with Cluster(nodes=path, clock="virtual") as cluster:
+    async with Engine(nodes=path, clock="virtual") as cluster:
         await load_objects(cluster, [real])
         assert await list_ready_boards(cluster) == {"bay-1": "esp32-c3", "pump": "cardputer"}
         assert (await list_nodes(cluster))["pump"]["status"]["allocatable"] == {"memory": "90Ki"}
@@ -193,11 +194,11 @@ async def test_snapshot_replaces_the_nodes_of_the_file_without_a_conflict(path):
 @pytest.mark.parametrize("seed", [0, 1])
 async def test_snapshot_of_a_fleet_with_sensors_loads_into_the_same_fleet(seed):
     options = {"nodes": CLONE / "examples/fleet/fleet.yaml", "clock": "virtual"}
-    async with Cluster(**options) as cluster:
+    async with Engine(**options) as cluster:
         await cluster.advance("1m")
         header, *saved = await save_all(cluster)
         services = {item["metadata"]["uid"] for item in (await cluster.client.list(SERVICES)).items}
-    async with Cluster(**options, seed=seed) as cluster:
+    async with Engine(**options, seed=seed) as cluster:
         await cluster.advance("1m")
         await load_objects(cluster, saved, header["spec"])
         assert len(await list_ready_boards(cluster)) == 12
@@ -212,10 +213,10 @@ async def test_label_in_the_file_overrides_that_of_the_type(tmp_path):
 
 async def test_restart_without_options_does_not_need_the_file(tmp_path, path):
     options = {"clock": "virtual", "store": f"sqlite:{tmp_path}/state.db"}
-    async with Cluster(nodes=path, **options):
+    async with Engine(nodes=path, **options):
         path.unlink()
     for _ in range(2):
-        async with Cluster(**options) as cluster:
+        async with Engine(**options) as cluster:
             assert await list_ready_boards(cluster) == {"bay-1": "esp32-c3", "pump": "esp32-s3"}
 
 
@@ -253,7 +254,7 @@ def test_a_board_that_has_left_the_file_is_explained(tmp_path, path, caplog):
 
 
 async def test_a_misspelled_sensor_label_gets_a_warning(path, caplog):
-    async with Cluster(
+    async with Engine(
         clock="virtual", nodes=write_fleet(path, described_node("a", "esp32", {"i2c.kube32.io/77": "x"}))
     ):
         assert "label i2c.kube32.io/77=x attaches no sensor" in caplog.text
@@ -262,7 +263,7 @@ async def test_a_misspelled_sensor_label_gets_a_warning(path, caplog):
 @pytest.mark.slow
 async def test_replicas_that_start_together_share_the_fleet(etcd, path):
     store = etcd.url + fresh_prefix()
-    replicas = [Cluster(store=store, nodes=path) for _ in range(2)]
+    replicas = [Engine(store=store, nodes=path) for _ in range(2)]
     try:
         await asyncio.gather(*(replica.start() for replica in replicas))
 

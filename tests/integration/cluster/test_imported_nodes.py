@@ -7,10 +7,10 @@ from typing import Any
 
 import pytest
 
-from kube32_sim import Cluster
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apis.sim.annotations import RUNS_AS
 from kube32_sim.client import NODES
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.cluster.local_kubelets import LocalKubelets
 from kube32_sim.storage.fencing import CURRENT_TERM, fence_writes
 from kube32_sim.storage.memory import MemoryStore
@@ -20,7 +20,7 @@ LEASES = ("coordination.k8s.io", "leases")
 LOADED: JsonObject = {"metadata": {"name": "loaded", "annotations": {RUNS_AS: "esp32-s3"}}}
 
 
-async def replace_kubelets(cluster: Cluster) -> LocalKubelets:
+async def replace_kubelets(cluster: Engine) -> LocalKubelets:
     """Stop the cluster's own kubelets so that they do not pick up the node, and return new ones."""
     for component in [component for component in cluster._stop_stack if isinstance(component, LocalKubelets)]:
         cluster._stop_stack.remove(component)
@@ -44,7 +44,7 @@ async def test_imported_node_kubelet_writes_under_leader_term(monkeypatch: pytes
         return await create(store, group_resource, key, obj)
 
     monkeypatch.setattr(MemoryStore, "create", record_term)
-    async with Cluster(nodes=0, port=0, controllers="none") as cluster:
+    async with Engine(nodes=0, port=0, controllers="none") as cluster:
         kubelets = await replace_kubelets(cluster)
         with fence_writes("the first term"):
             await kubelets.start()
@@ -56,7 +56,7 @@ async def test_imported_node_kubelet_writes_under_leader_term(monkeypatch: pytes
 
 @pytest.mark.parametrize("iterations", range(6))
 async def test_stop_leaves_no_kubelet_task_at_any_stage_of_startup(iterations: int) -> None:
-    async with Cluster(nodes=0, port=0, controllers="none") as cluster:
+    async with Engine(nodes=0, port=0, controllers="none") as cluster:
         kubelets = await replace_kubelets(cluster)
         await kubelets.start()
         await cluster.client.create(NODES, "", LOADED)

@@ -3,8 +3,8 @@
 import pytest
 import yaml
 
-from kube32_sim import Cluster
 from kube32_sim.client.kubeconfig import Access, build_kubeconfig
+from kube32_sim.cluster.engine import Engine
 
 
 def write_contexts(path, namespaces):
@@ -18,12 +18,12 @@ def write_contexts(path, namespaces):
 
 @pytest.mark.parametrize("context", ["kube32-sim", "added"])
 async def test_context_whose_namespace_is_missing_is_logged_with_the_remedy(tmp_path, caplog, context):
-    async with Cluster(nodes=0, kubeconfig=write_contexts(tmp_path / "config", {context: "dev"})):
+    async with Engine(nodes=0, kubeconfig=write_contexts(tmp_path / "config", {context: "dev"})):
         assert f'context {context} in {tmp_path / "config"} selects the namespace "dev"' in caplog.text
         assert "kubectl create namespace dev" in caplog.text
         assert f"kubectl config set-context {context} --namespace=default" in caplog.text
 
 
 async def test_contexts_whose_namespaces_exist_are_not_logged(tmp_path, caplog):
-    async with Cluster(nodes=0, kubeconfig=write_contexts(tmp_path / "config", {"a": "kube-system", "b": ""})):
+    async with Engine(nodes=0, kubeconfig=write_contexts(tmp_path / "config", {"a": "kube-system", "b": ""})):
         assert "selects the namespace" not in caplog.text

@@ -11,6 +11,7 @@ from kube32_sim import Cluster
 from kube32_sim.cli.arguments import build_parser
 from kube32_sim.cli.arguments.serve import build_serve_options
 from kube32_sim.client import PODS
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.options import OptionError
 from kube32_sim.storage.interface import StoreError
 from tests.support.objects import named_pod, pod
@@ -20,7 +21,7 @@ SPREAD = str(CLONE / "examples/spread.yaml")
 KESTREL = {"profile": "kestrel", "clock": "virtual"}
 
 
-async def counts_cpu(cluster: Cluster) -> bool:
+async def counts_cpu(cluster: Engine) -> bool:
     """Return whether the scheduler refuses a pod for its CPU request, which kube32's ignores."""
     created = await cluster.client.create(PODS, "default", pod("large", requests={"cpu": "100"}))
     await cluster.client.delete(PODS, "default", "large")
@@ -31,7 +32,7 @@ async def counts_cpu(cluster: Cluster) -> bool:
 @pytest.mark.parametrize("options", [{}, {"strict": True}, {"firmware": "0.1"}, {"scheduler_profile": "kestrel"}])
 async def test_serve_option_selects_kestrel_for_boards(options: dict[str, Any]) -> None:
     parsed = build_serve_options(build_parser().parse_args(["serve", "--profile", "kestrel"]))
-    async with Cluster(parsed, port=0, clock="virtual", **options) as cluster:
+    async with Engine(parsed, port=0, clock="virtual", **options) as cluster:
         assert cluster.profile.name == "kube32"
         assert await counts_cpu(cluster)
 
@@ -52,7 +53,7 @@ def test_marker_selects_kestrel_for_boards(kube32) -> None:
 )
 def test_conflict_names_the_option_that_was_given(options: dict[str, Any], message: str) -> None:
     with pytest.raises(OptionError, match=message):
-        Cluster(**KESTREL, **options)
+        Engine(**KESTREL, **options)
 
 
 @pytest.mark.parametrize(
@@ -61,18 +62,18 @@ def test_conflict_names_the_option_that_was_given(options: dict[str, Any], messa
 )
 async def test_store_is_shared_with_kube32(first: Any, second: Any, uses_kestrel: bool, tmp_path: Path) -> None:
     store = f"sqlite:{tmp_path / 'store'}"
-    async with Cluster(profile=first, clock="virtual", store=store):
+    async with Engine(profile=first, clock="virtual", store=store):
         pass
-    async with Cluster(profile=second, clock="virtual", store=store) as cluster:
+    async with Engine(profile=second, clock="virtual", store=store) as cluster:
         assert await counts_cpu(cluster) is uses_kestrel
 
 
 async def test_store_of_kubernetes_is_refused(tmp_path: Path) -> None:
     store = f"sqlite:{tmp_path / 'store'}"
-    async with Cluster(profile="kubernetes", clock="virtual", store=store):
+    async with Engine(profile="kubernetes", clock="virtual", store=store):
         pass
     with pytest.raises(StoreError, match=r"--profile kestrel conflicts with .* the kubernetes profile"):
-        await Cluster(**KESTREL, store=store).start()
+        await Engine(**KESTREL, store=store).start()
 
 
 @pytest.mark.parametrize(
@@ -80,12 +81,12 @@ async def test_store_of_kubernetes_is_refused(tmp_path: Path) -> None:
     [("kestrel", {}, True), ("kube32", {"profile": "kestrel"}, True), ("kestrel", {"profile": "kube32"}, False)],
 )
 async def test_copy_keeps_or_changes_the_scheduler(profile: Any, overrides: dict[str, Any], uses_kestrel: bool) -> None:
-    async with Cluster(profile=profile, clock="virtual") as template, template.copy(**overrides) as copy:
+    async with Engine(profile=profile, clock="virtual") as template, template.copy(**overrides) as copy:
         assert await counts_cpu(copy) is uses_kestrel
 
 
 async def test_copy_of_kubernetes_cannot_change_to_kestrel() -> None:
-    async with Cluster(profile="kubernetes", clock="virtual") as template:
+    async with Engine(profile="kubernetes", clock="virtual") as template:
         with pytest.raises(OptionError, match="cannot change profile from 'kubernetes' to 'kestrel'"):
             template.copy(profile="kestrel")
 
@@ -96,13 +97,13 @@ async def test_copy_of_kubernetes_cannot_change_to_kestrel() -> None:
 )
 async def test_store_remembers_the_last_scheduler_that_ran(between: dict[str, Any], name: str, tmp_path: Path) -> None:
     for options in ({"scheduler_profile": "kestrel"}, between, {}):
-        async with Cluster(clock="virtual", store=f"sqlite:{tmp_path / 'store'}", **options) as cluster:
+        async with Engine(clock="virtual", store=f"sqlite:{tmp_path / 'store'}", **options) as cluster:
             pass
     assert cluster.profile.scheduler == name
 
 
 async def test_copy_can_choose_its_scheduler_with_another_option() -> None:
-    async with Cluster(**KESTREL) as template, template.copy(scheduler_profile="kube32") as copy:
+    async with Engine(**KESTREL) as template, template.copy(scheduler_profile="kube32") as copy:
         assert not await counts_cpu(copy)
 
 
@@ -132,7 +133,7 @@ async def test_only_a_change_of_the_stored_scheduler_is_logged(
 ) -> None:
     profiles: list[Any] = ["kestrel", None, "kube32", "kube32", "kestrel"]
     for profile in profiles:
-        async with Cluster(clock="virtual", store=f"sqlite:{tmp_path / 'store'}", profile=profile):
+        async with Engine(clock="virtual", store=f"sqlite:{tmp_path / 'store'}", profile=profile):
             pass
     assert [message for message in caplog.messages if "scheduler" in message] == [
         "the store's scheduler changes from kestrel to kube32; to change it back, use --scheduler-profile kestrel",

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from kube32_sim.client import ENDPOINT_SLICES, NAMESPACES, NODES, PODS, SERVICES, Resource
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.options import CommandError
 from kube32_sim.storage.interface import StoreError
 from tests.support.objects import container, namespaced_config_map, node, pod, service
@@ -19,13 +19,13 @@ BARE: dict[str, Any] = {"nodes": 0, "controllers": "none", "clock": "virtual"}
 OLD_STORE = Path(__file__).parents[1] / "storage/store.sqlite.gz"
 
 
-async def list_names(cluster: Cluster, resource: Resource, selector: str = "") -> list[str]:
+async def list_names(cluster: Engine, resource: Resource, selector: str = "") -> list[str]:
     return [obj["metadata"]["name"] for obj in (await cluster.client.list(resource, "", label_selector=selector)).items]
 
 
 @pytest.mark.parametrize(("profile", "is_kube32"), [("kube32", True), ("kubernetes", False)])
 async def test_api_rules_follow_profile_without_controllers(profile: str, is_kube32: bool) -> None:
-    async with Cluster(profile=profile, **BARE) as cluster:
+    async with Engine(profile=profile, **BARE) as cluster:
         await cluster.client.create(SERVICES, "default", service("web", {"app": "web"}))
         assert ("web" in await list_names(cluster, ENDPOINT_SLICES)) == is_kube32
         assert ("kube32-cluster" in await list_names(cluster, NAMESPACES)) == is_kube32
@@ -33,7 +33,7 @@ async def test_api_rules_follow_profile_without_controllers(profile: str, is_kub
 
 
 async def test_numbered_slice_is_renamed_when_new_service_needs_its_name() -> None:
-    async with Cluster(**BARE) as cluster:
+    async with Engine(**BARE) as cluster:
         client, label = cluster.client, "kubernetes.io/service-name"
         for port in (1, 2):
             spec = {"containers": [container(ports=[{"name": "http", "containerPort": port}])]}
@@ -50,14 +50,14 @@ async def test_numbered_slice_is_renamed_when_new_service_needs_its_name() -> No
 
 async def test_store_and_copy_preserve_profile(tmp_path: Path) -> None:
     path = tmp_path / "store"
-    async with Cluster(profile="kubernetes", store=f"sqlite:{path}", **BARE):
+    async with Engine(profile="kubernetes", store=f"sqlite:{path}", **BARE):
         pass
     before = path.read_bytes()
     for conflict in ({"profile": "kube32"}, {"strict": True}):
         with pytest.raises(StoreError, match="has the kubernetes profile"):
-            await Cluster(store=f"sqlite:{path}", **{**BARE, **conflict}).start()
+            await Engine(store=f"sqlite:{path}", **{**BARE, **conflict}).start()
     assert path.read_bytes() == before
-    async with Cluster(store=f"sqlite:{path}", clock="virtual", nodes=2) as cluster, cluster.copy() as copy:
+    async with Engine(store=f"sqlite:{path}", clock="virtual", nodes=2) as cluster, cluster.copy() as copy:
         await cluster.settle()
         assert await list_names(cluster, NODES) == ["linux-0", "linux-1"]
         assert copy.profile.name == "kubernetes"
@@ -67,11 +67,11 @@ async def test_store_without_profile_defaults_to_kube32(tmp_path: Path) -> None:
     path = tmp_path / "store"
     path.write_bytes(gzip.decompress(OLD_STORE.read_bytes()))
     with pytest.raises(StoreError, match="has the kube32 profile"):
-        await Cluster(profile="kubernetes", store=f"sqlite:{path}", **BARE).start()
+        await Engine(profile="kubernetes", store=f"sqlite:{path}", **BARE).start()
 
 
 async def test_snapshot_of_another_profile_is_rejected() -> None:
-    async with Cluster(profile="kubernetes", **BARE) as cluster:
+    async with Engine(profile="kubernetes", **BARE) as cluster:
         assert (await save_all(cluster))[0]["spec"]["profile"] == "kubernetes"
         for header in ({"profile": "kube32"}, {"foreign": False}):
             with pytest.raises(CommandError, match="start the server with --profile kube32"):

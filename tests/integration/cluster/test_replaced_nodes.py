@@ -5,10 +5,10 @@ import asyncio
 import aiohttp
 import pytest
 
-from kube32_sim import Cluster
 from kube32_sim.apis.core.node_state import BOARD_LABEL, is_node_ready
 from kube32_sim.apis.sim.annotations import FAULT, RUNS_AS
 from kube32_sim.client import NODES, PODS
+from kube32_sim.cluster.engine import Engine
 from tests.support.fleets import described_node
 from tests.support.objects import node, pod
 from tests.support.restart import RestartableCluster
@@ -149,14 +149,14 @@ async def test_changed_type_gets_a_warning_and_has_no_effect(server):
 
 @pytest.mark.parametrize("kind", ["esp32-c3", "linux"])
 async def test_node_can_be_replaced_with_the_manifest_that_created_it(kind):
-    async with Cluster(nodes=0, clock="virtual") as cluster:
+    async with Engine(nodes=0, clock="virtual") as cluster:
         await cluster.client.create(NODES, "", described_node(NAME, kind))
         await cluster.settle()
         assert await send(cluster, "PUT", f"/{NAME}", described_node(NAME, kind, {"bay": "south"})) == []
 
 
 async def test_unknown_type_gets_a_warning_and_can_be_corrected():
-    async with Cluster(nodes=0, clock="virtual", board_file=CLONE / "examples/boards.toml") as cluster:
+    async with Engine(nodes=0, clock="virtual", board_file=CLONE / "examples/boards.toml") as cluster:
         (warning,) = await send(cluster, "POST", "", described_node(NAME, "esp32c3"))
         assert "unknown type" in warning
         assert "esp32-c3, esp32-c6, " in warning
@@ -169,7 +169,7 @@ async def test_unknown_type_gets_a_warning_and_can_be_corrected():
 async def test_board_that_is_created_while_off_gets_its_labels_when_it_is_switched_on():
     board = described_node(NAME, "esp32-c3")
     board["metadata"]["annotations"][FAULT] = "stopped"
-    async with Cluster(nodes=0, clock="virtual") as cluster:
+    async with Engine(nodes=0, clock="virtual") as cluster:
         await cluster.client.create(NODES, "", board)
         await cluster.advance("1m")
         await annotate(cluster, {FAULT: None})
@@ -178,7 +178,7 @@ async def test_board_that_is_created_while_off_gets_its_labels_when_it_is_switch
 
 @pytest.mark.parametrize("iterations", range(6))
 async def test_node_that_is_deleted_while_its_kubelet_starts_stays_deleted(iterations):
-    async with Cluster(nodes=0, clock="virtual", controllers="none") as cluster:
+    async with Engine(nodes=0, clock="virtual", controllers="none") as cluster:
         await cluster.client.create(NODES, "", described_node(NAME, "esp32-c3"))
         for _ in range(iterations):
             await asyncio.sleep(0)

@@ -7,6 +7,7 @@ from unittest.mock import Mock
 import aiohttp
 import pytest
 
+from kube32_sim import Cluster
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.leniency import SD_SOURCE, run_validation
 from kube32_sim.apimachinery.serializer import yamltext
@@ -16,7 +17,7 @@ from kube32_sim.apis.apiextensions.validation.openapi import ValidationOptions
 from kube32_sim.apiserver.endpoints.openapi import documents
 from kube32_sim.apiserver.registry import field_manager
 from kube32_sim.client import Resource
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from tests.support.crd_objects import with_fields
 
 CRDS = Resource("apiextensions.k8s.io", "v1", "customresourcedefinitions")
@@ -47,7 +48,7 @@ async def create_crd(max_length: int) -> list[str]:
     """Create a CRD in a new cluster, and return the warnings."""
     warnings: list[str] = []
     field = {"type": "string", "format": "colour", "default": "red", "maxLength": max_length}
-    async with Cluster(clock="virtual", nodes=0) as cluster:
+    async with Engine(clock="virtual", nodes=0) as cluster:
         client = cluster.client.with_identity("test", warn=lambda _type, _name, texts: warnings.extend(texts))
         await client.create(CRDS, "", with_fields(colour=field))
     return warnings
@@ -83,7 +84,7 @@ def test_schema_is_checked_again_under_other_settings(monkeypatch: pytest.Monkey
 
 
 async def fetch_document(path: str, profile: str, field: str) -> str:
-    async with Cluster(profile=profile, clock="virtual", nodes=0) as cluster:
+    async with Engine(profile=profile, clock="virtual", nodes=0) as cluster:
         await cluster.client.create(CRDS, "", with_fields(**{field: {"type": "string"}}))
         async with aiohttp.request("GET", f"{cluster.url}/openapi/{path}", raise_for_status=True) as response:
             return await response.text()

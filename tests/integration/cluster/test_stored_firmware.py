@@ -4,6 +4,7 @@ import pytest
 
 from kube32_sim import Cluster
 from kube32_sim.client import NODES
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.options import OptionError
 from kube32_sim.storage.interface import StoreError
 from tests.support import objects
@@ -17,9 +18,9 @@ async def read_worker_memory(cluster):
 
 async def test_a_restart_and_a_copy_keep_the_firmware(tmp_path):
     store = f"sqlite:{tmp_path / 'cluster.db'}"
-    async with Cluster(clock="virtual", store=store, firmware="0.1"):
+    async with Engine(clock="virtual", store=store, firmware="0.1"):
         pass
-    async with Cluster(clock="virtual", store=store) as restarted, restarted.copy() as copy:
+    async with Engine(clock="virtual", store=store) as restarted, restarted.copy() as copy:
         assert await read_worker_memory(restarted) == "80Ki"
         assert await read_worker_memory(copy) == "80Ki"
         assert copy.options.firmware == "0.1"
@@ -28,22 +29,22 @@ async def test_a_restart_and_a_copy_keep_the_firmware(tmp_path):
 @conflicts
 async def test_another_firmware_is_refused_and_leaves_the_store_unchanged(tmp_path, saved, other):
     path = tmp_path / "cluster.db"
-    async with Cluster(clock="virtual", store=f"sqlite:{path}", firmware=saved) as template:
+    async with Engine(clock="virtual", store=f"sqlite:{path}", firmware=saved) as template:
         template.copy(firmware=saved or "baseline")
         with pytest.raises(OptionError, match="a copy cannot change firmware"):
             template.copy(firmware=other)
     before = path.read_bytes()
     with pytest.raises(StoreError, match=f"--firmware {other} conflicts .* has the {saved or 'baseline'} firmware"):
-        await Cluster(clock="virtual", store=f"sqlite:{path}", firmware=other).start()
+        await Engine(clock="virtual", store=f"sqlite:{path}", firmware=other).start()
     assert path.read_bytes() == before
 
 
 async def test_a_store_of_the_kubernetes_profile_takes_no_firmware(tmp_path):
     store = f"sqlite:{tmp_path / 'cluster.db'}"
-    async with Cluster(store=store, profile="kubernetes", controllers="none", nodes=0):
+    async with Engine(store=store, profile="kubernetes", controllers="none", nodes=0):
         pass
     with pytest.raises(StoreError, match=r"--firmware baseline conflicts .* has the kubernetes profile"):
-        await Cluster(store=store, firmware="baseline").start()
+        await Engine(store=store, firmware="baseline").start()
 
 
 @conflicts
@@ -66,4 +67,4 @@ def test_a_snapshot_loads_only_under_its_own_firmware(tmp_path, run_cli, saved, 
 @pytest.mark.parametrize("firmware", ["baseline", "0.1"])
 def test_the_kubernetes_profile_takes_no_firmware(firmware):
     with pytest.raises(OptionError, match="cannot be used with --profile kubernetes"):
-        Cluster(profile="kubernetes", firmware=firmware)
+        Engine(profile="kubernetes", firmware=firmware)

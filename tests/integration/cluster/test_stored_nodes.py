@@ -2,10 +2,10 @@
 
 import pytest
 
-from kube32_sim import Cluster
 from kube32_sim.apis.core.node_state import is_node_ready
 from kube32_sim.apis.sim.annotations import RUNS_AS
 from kube32_sim.client import NODES
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.kubelet.process import KubeletGroup
 from kube32_sim.kubelet.takeover.nodes import list_simulated_types
 from kube32_sim.storage.interface import StoreError
@@ -26,11 +26,11 @@ def without_record(monkeypatch):
     async def skip(store, options):
         pass
 
-    monkeypatch.setattr("kube32_sim.cluster.cluster.record_node_options", skip)
+    monkeypatch.setattr("kube32_sim.cluster.engine.record_node_options", skip)
 
 
 def build_cluster(**options):
-    return Cluster(clock="virtual", store="sqlite:fleet.db", **options)
+    return Engine(clock="virtual", store="sqlite:fleet.db", **options)
 
 
 async def run_server(**options):
@@ -76,7 +76,7 @@ async def test_explicit_options_replace_the_stored_ones():
 
 async def test_server_that_cannot_listen_does_not_replace_the_options():
     before = await run_server(nodes=3)
-    async with Cluster(nodes=0) as other:
+    async with Engine(nodes=0) as other:
         with pytest.raises(OSError, match="in use"):
             await run_server(nodes=1, port=other.port)
     assert await run_server() == before
@@ -110,5 +110,5 @@ async def test_missing_board_file_is_an_error_that_changes_nothing(tmp_path):
 
 async def test_replica_without_node_options_takes_those_of_the_cluster(etcd):
     store = etcd.url + fresh_prefix()
-    async with Cluster(store=store, nodes="esp32=1"), Cluster(store=store) as replica:
+    async with Engine(store=store, nodes="esp32=1"), Engine(store=store) as replica:
         assert replica.options.boards == [("esp32-0", "esp32")]

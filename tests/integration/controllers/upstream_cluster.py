@@ -3,9 +3,9 @@
 from contextlib import asynccontextmanager
 from typing import Any
 
-from kube32_sim import Cluster
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import EVENTS, NODES, PODS
+from kube32_sim.cluster.engine import Engine
 from tests.support.objects import container, pod
 
 
@@ -47,7 +47,7 @@ def _namespace(resource):
 
 @asynccontextmanager
 async def upstream_cluster(**options):
-    async with Cluster(profile="kubernetes", nodes=2, board="linux", clock="virtual", **options) as cluster:
+    async with Engine(profile="kubernetes", nodes=2, board="linux", clock="virtual", **options) as cluster:
         yield UpstreamCluster(cluster)
 
 

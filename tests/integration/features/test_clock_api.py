@@ -17,7 +17,7 @@ from kube32_sim.apimachinery.clock.timestamps import parse_time
 from kube32_sim.apimachinery.clock.virtual import EPOCH
 from kube32_sim.apiserver.endpoints.openapi import handler
 from kube32_sim.client import CLOCKS, LEASES, PODS
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.options.serve import ClockMode
 from tests.support.loop_time import skip_time
 from tests.support.objects import pod, restarting_pod
@@ -42,7 +42,7 @@ def advance(duration: Any, **fields: Any) -> dict[str, Any]:
 
 
 @pytest_asyncio.fixture
-async def virtual(virtual_cluster: Cluster) -> AsyncIterator[RawConnection]:
+async def virtual(virtual_cluster: Engine) -> AsyncIterator[RawConnection]:
     """Connect to a cluster with two nodes, all controllers and a virtual clock."""
     async with connected(virtual_cluster.port) as opened:
         yield opened
@@ -53,7 +53,7 @@ async def elapsed_seconds(wire: RawConnection) -> float:
     return parse_time((await wire("GET", CLOCK)).json()["status"]["now"]) - EPOCH
 
 
-async def test_clock_is_read_and_listed_without_a_write(virtual: RawConnection, virtual_cluster: Cluster) -> None:
+async def test_clock_is_read_and_listed_without_a_write(virtual: RawConnection, virtual_cluster: Engine) -> None:
     before = virtual_cluster.store.revision
     clock = (await virtual("GET", CLOCK)).json()
     assert (clock["apiVersion"], clock["kind"]) == ("sim.kube32.io/v1alpha1", "Clock")
@@ -78,7 +78,7 @@ async def test_clock_table_shows_mode_and_time(virtual: RawConnection) -> None:
 
 @pytest.mark.parametrize(("clock", "mode"), [("real", "Real"), (None, "Ticking")])
 async def test_real_and_default_clocks_report_system_time(clock: ClockMode | None, mode: str) -> None:
-    async with Cluster(clock=clock, nodes=0) as cluster, connected(cluster.port) as wire:
+    async with Engine(clock=clock, nodes=0) as cluster, connected(cluster.port) as wire:
         before = RealClock().now()
         status = (await wire("GET", CLOCK)).json()["status"]
     assert status["mode"] == mode
@@ -125,7 +125,7 @@ async def test_unsupported_clock_requests_are_rejected(
 
 async def test_anonymous_user_cannot_advance_clock(tmp_path: Path) -> None:
     options = {"nodes": 0, "controllers": "none", "token_file": admin_token_file(tmp_path)}
-    async with Cluster(clock="virtual", **options) as cluster, connected(cluster.port) as wire:
+    async with Engine(clock="virtual", **options) as cluster, connected(cluster.port) as wire:
         response = await wire("POST", ADVANCE, advance("1s"))
         allowed = await wire("POST", ADVANCE, advance("1s"), Authorization=f"Bearer {ADMIN_TOKEN}")
     assert (response.status, response.json()["reason"], allowed.status) == (403, "Forbidden", 201)
@@ -133,7 +133,7 @@ async def test_anonymous_user_cannot_advance_clock(tmp_path: Path) -> None:
     assert response.json()["message"].endswith(f'User "system:anonymous" cannot create {target}')
 
 
-async def test_in_process_client_can_read_and_advance_clock(virtual_cluster: Cluster) -> None:
+async def test_in_process_client_can_read_and_advance_clock(virtual_cluster: Engine) -> None:
     client = virtual_cluster.client
     created = await client.create(CLOCKS, "", advance("90"), subresource="advance", name="cluster")
     clock = await client.get(CLOCKS, "", "cluster")
@@ -141,7 +141,7 @@ async def test_in_process_client_can_read_and_advance_clock(virtual_cluster: Clu
     assert [item["status"] for item in (await client.list(CLOCKS)).items] == [clock["status"]]
 
 
-async def test_advance_responds_after_due_timers_have_run(virtual: RawConnection, virtual_cluster: Cluster) -> None:
+async def test_advance_responds_after_due_timers_have_run(virtual: RawConnection, virtual_cluster: Engine) -> None:
     response = await virtual("POST", ADVANCE, advance("1m1.5s"))
     assert response.status == 201
     created = response.json()
@@ -161,7 +161,7 @@ async def test_dry_run_advance_returns_target_time_without_advancing(virtual: Ra
 
 
 async def test_real_clock_cannot_be_advanced() -> None:
-    async with Cluster(clock="real", nodes=0) as cluster, connected(cluster.port) as wire:
+    async with Engine(clock="real", nodes=0) as cluster, connected(cluster.port) as wire:
         response = await wire("POST", ADVANCE, advance("1s"))
     status = response.json()
     assert (response.status, status["reason"]) == (409, "Conflict")
@@ -218,7 +218,7 @@ async def test_malformed_advance_request_is_rejected(
     assert await elapsed_seconds(virtual) == 0
 
 
-async def test_concurrent_advances_are_serialized(virtual: RawConnection, virtual_cluster: Cluster) -> None:
+async def test_concurrent_advances_are_serialized(virtual: RawConnection, virtual_cluster: Engine) -> None:
     async with connected(virtual_cluster.port) as second:
         await virtual.send_request("POST", ADVANCE, advance("1h"))
         await second.send_request("POST", ADVANCE, advance("30m"))
@@ -227,7 +227,7 @@ async def test_concurrent_advances_are_serialized(virtual: RawConnection, virtua
     assert sorted(responses)[0] in ("2026-01-01T01:00:00.000000Z", "2026-01-01T00:30:00.000000Z")
 
 
-async def test_queued_advance_past_maximum_time_is_rejected(virtual: RawConnection, virtual_cluster: Cluster) -> None:
+async def test_queued_advance_past_maximum_time_is_rejected(virtual: RawConnection, virtual_cluster: Engine) -> None:
     """Each advance would be valid on its own."""
     virtual_cluster.clock._now = parse_time("9999-12-31T23:50:00Z")  # type: ignore[attr-defined]
     async with connected(virtual_cluster.port) as second:
@@ -240,7 +240,7 @@ async def test_queued_advance_past_maximum_time_is_rejected(virtual: RawConnecti
 
 
 async def test_long_advance_allows_other_requests_and_stops_on_disconnect(
-    virtual: RawConnection, virtual_cluster: Cluster
+    virtual: RawConnection, virtual_cluster: Engine
 ) -> None:
     requester = await start_long_advance(virtual_cluster)
     first = await elapsed_seconds(virtual)
@@ -258,7 +258,7 @@ async def test_long_advance_allows_other_requests_and_stops_on_disconnect(
     check_consistency(virtual_cluster.store)
 
 
-async def start_long_advance(cluster: Cluster) -> RawConnection:
+async def start_long_advance(cluster: Engine) -> RawConnection:
     """Start a years-long advance and return the connection that awaits it."""
     await cluster.client.create(PODS, "default", restarting_pod())
     reader, writer = await asyncio.open_connection("127.0.0.1", cluster.port)
@@ -272,7 +272,7 @@ def advance_tasks() -> list[asyncio.Task[Any]]:
     return [task for task in asyncio.all_tasks() if task.get_name() == "advance"]
 
 
-async def test_watches_receive_events_during_advance(virtual: RawConnection, virtual_cluster: Cluster) -> None:
+async def test_watches_receive_events_during_advance(virtual: RawConnection, virtual_cluster: Engine) -> None:
     async with connected(virtual_cluster.port) as watcher:
         events = await watcher.watch("/api/v1/namespaces/default/pods?watch=true")
         await virtual("POST", "/api/v1/namespaces/default/pods", pod("p"))
@@ -288,7 +288,7 @@ async def test_watches_receive_events_during_advance(virtual: RawConnection, vir
         await eventually(lambda: not advance_tasks(), "the advance ends")
 
 
-async def test_watch_timeouts_use_real_time(virtual: RawConnection, virtual_cluster: Cluster) -> None:
+async def test_watch_timeouts_use_real_time(virtual: RawConnection, virtual_cluster: Engine) -> None:
     pods = "/api/v1/namespaces/default/pods"
     async with connected(virtual_cluster.port) as short, connected(virtual_cluster.port) as long:
         brief = await short.watch(f"{pods}?watch=true&timeoutSeconds={NEVER}")
@@ -302,7 +302,7 @@ async def test_watch_timeouts_use_real_time(virtual: RawConnection, virtual_clus
 
 
 async def test_shutdown_during_advance_reports_clock_time() -> None:
-    cluster = Cluster(nodes=1, clock="virtual")
+    cluster = Engine(nodes=1, clock="virtual")
     await cluster.start()
     requester = await start_long_advance(cluster)
     await asyncio.wait_for(cluster.stop(), WAIT_TIMEOUT)
@@ -331,7 +331,7 @@ def test_sigterm_during_advance_exits_cleanly(start_server: Callable[..., Abstra
 
 
 async def test_immediate_effects_of_write_are_visible_to_next_request(
-    virtual: RawConnection, virtual_cluster: Cluster
+    virtual: RawConnection, virtual_cluster: Engine
 ) -> None:
     """This must hold even for pipelined requests, or runs would not be deterministic."""
     await virtual.send_request("POST", "/api/v1/namespaces/default/pods", pod("p"))

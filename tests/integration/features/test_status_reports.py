@@ -4,10 +4,12 @@ from collections.abc import Iterator
 
 import pytest
 
+from kube32_sim import Cluster
 from kube32_sim.apiserver.registry import report_problems
 from kube32_sim.client import NODES, PODS
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.testing import Kube32
 from tests.support.explanations import explain
+from tests.support.handles import BlockingClient, run_in_cluster
 from tests.support.objects import node, pod
 from tests.support.wire import connected, request_once
 
@@ -22,18 +24,20 @@ RUNNING = {
 
 
 @pytest.fixture
-def desk() -> Iterator[Cluster]:
+def desk() -> Iterator[Kube32]:
     with Cluster(clock="virtual", nodes=0) as cluster:
-        cluster.client.create(NODES, "", node("desk"))
-        cluster.client.create(PODS, "default", pod("meter", labels={"key": "private"}, spec={"nodeName": "desk"}))
+        BlockingClient(cluster).create(NODES, "", node("desk"))
+        BlockingClient(cluster).create(
+            PODS, "default", pod("meter", labels={"key": "private"}, spec={"nodeName": "desk"})
+        )
         yield cluster
 
 
-def patch(cluster: Cluster, path: str, body: object, **headers: str) -> int:
-    return cluster.run(request_once(cluster.port, "PATCH", path, body, **headers)).status
+def patch(cluster: Kube32, path: str, body: object, **headers: str) -> int:
+    return run_in_cluster(cluster, request_once(cluster.port, "PATCH", path, body, **headers)).status
 
 
-def list_problems(cluster: Cluster, kind: str, name: str) -> list[str]:
+def list_problems(cluster: Kube32, kind: str, name: str) -> list[str]:
     """Return the problems of an object, without those of a node's pods."""
     return [line for line in explain(cluster, kind, name).get("problems", ()) if not line.startswith("pod ")]
 
@@ -134,7 +138,9 @@ def test_misunderstood_status_of_a_node_is_explained_until_it_is_corrected(desk,
 
 def test_suffix_in_a_registration_is_explained_until_that_quantity_changes(desk) -> None:
     path = "/api/v1/nodes/shelf"
-    desk.run(request_once(desk.port, "POST", "/api/v1/nodes", node("shelf", allocatable={"memory": "256KB"})))
+    run_in_cluster(
+        desk, request_once(desk.port, "POST", "/api/v1/nodes", node("shelf", allocatable={"memory": "256KB"}))
+    )
     patch(desk, path, {"status": {"conditions": [READY | {"reason": "KubeletReady"}]}})
     assert "256KB" in list_problems(desk, "Node", "shelf")[0]
 
@@ -145,7 +151,7 @@ def test_suffix_in_a_registration_is_explained_until_that_quantity_changes(desk)
 
 def test_pending_pod_names_the_mistake_of_a_node(desk) -> None:
     patch(desk, NODE, {"status": {"allocatable": {"memory": "256KB"}}})
-    desk.client.create(PODS, "default", pod("waiting"))
+    BlockingClient(desk).create(PODS, "default", pod("waiting"))
     assert explain(desk, "Pod", "waiting")["hints"][0].startswith(
         'node desk: status.allocatable.memory: quantity "256KB"'
     )
@@ -157,13 +163,13 @@ def test_dry_run_is_no_report(desk) -> None:
 
 
 @pytest.fixture
-def guarded(tmp_path) -> Iterator[Cluster]:
+def guarded(tmp_path) -> Iterator[Kube32]:
     """Run a cluster in which the user `script`, whose token is its name, has no permissions."""
     tokens = tmp_path / "tokens.csv"
     tokens.write_text("admin,admin,1,system:masters\nscript,script,2\n")
     with Cluster(clock="virtual", nodes=0, token_file=tokens, authorization_mode="RBAC") as cluster:
-        cluster.client.create(NODES, "", node("desk"))
-        cluster.client.create(PODS, "default", pod("meter", spec={"nodeName": "desk"}))
+        BlockingClient(cluster).create(NODES, "", node("desk"))
+        BlockingClient(cluster).create(PODS, "default", pod("meter", spec={"nodeName": "desk"}))
         yield cluster
 
 
@@ -186,7 +192,7 @@ def test_report_that_is_refused_before_its_body_arrives_is_explained(guarded) ->
         async with connected(guarded.port) as wire:
             return (await wire("PATCH", NODE, Authorization="Bearer wrong", Content_Length="20")).status
 
-    assert guarded.run(send_headers()) == 401
+    assert run_in_cluster(guarded, send_headers()) == 401
     assert "refused a status report with 401" in list_problems(guarded, "Node", "desk")[0]
 
 
@@ -197,7 +203,7 @@ def test_forbidden_write_that_is_no_report_is_not_explained(guarded) -> None:
 
 
 def test_pods_whose_reports_are_forbidden_share_a_line(guarded) -> None:
-    guarded.client.create(PODS, "default", pod("meter2", spec={"nodeName": "desk"}))
+    BlockingClient(guarded).create(PODS, "default", pod("meter2", spec={"nodeName": "desk"}))
     for path in (POD, f"{POD}2"):
         patch(guarded, f"{path}/status", {"status": {}}, Authorization="Bearer script")
     (problem,) = explain(guarded, "Node", "desk")["problems"]
@@ -212,17 +218,20 @@ def test_node_shows_the_misspelled_phase_of_a_ready_pod(desk) -> None:
 @pytest.mark.parametrize("name", ["desk", "esp32-node-01"])
 def test_refused_edit_of_a_node_is_no_report(name, caplog) -> None:
     with Cluster(clock="virtual", nodes=1) as cluster:
-        cluster.client.create(NODES, "", node("desk"))
+        BlockingClient(cluster).create(NODES, "", node("desk"))
         edited = cluster.get(f"node/{name}")
         edited["metadata"]["labels"] = {"room": "not valid"}
-        assert cluster.run(request_once(cluster.port, "PUT", f"/api/v1/nodes/{name}", edited)).status == 422
+        assert run_in_cluster(cluster, request_once(cluster.port, "PUT", f"/api/v1/nodes/{name}", edited)).status == 422
         assert list_problems(cluster, "Node", name) == []
     assert "status report" not in caplog.text
 
 
 def test_refused_put_that_changes_only_the_status_is_a_report(guarded) -> None:
     report = guarded.get("node/desk") | {"status": {"conditions": []}}
-    assert guarded.run(request_once(guarded.port, "PUT", NODE, report, Authorization="Bearer script")).status == 403
+    assert (
+        run_in_cluster(guarded, request_once(guarded.port, "PUT", NODE, report, Authorization="Bearer script")).status
+        == 403
+    )
     assert "refused a status report" in list_problems(guarded, "Node", "desk")[0]
 
 

@@ -5,10 +5,10 @@ from pathlib import Path
 import pytest
 import yaml
 
-from kube32_sim import Cluster
 from kube32_sim.apis.sim.annotations import BOARD_DEFINITION
 from kube32_sim.cli.main import run
 from kube32_sim.client import NODES, PODS
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.kubelet.node_types import detect_node_type, load_node_types
 from kube32_sim.kubelet.takeover.nodes import resolve_node_type
 from kube32_sim.options import OptionError
@@ -56,14 +56,14 @@ def test_invalid_file_is_rejected_before_startup(tmp_path: Path, text: str, mess
     path = tmp_path / "boards.toml"
     path.write_text(text)
     with pytest.raises(OptionError) as raised:
-        Cluster(nodes=0, board_file=path)
+        Engine(nodes=0, board_file=path)
     assert str(raised.value).startswith(f"--board-file {path}: {message}")
 
 
 async def test_node_enforces_the_definition_after_the_file_is_deleted(tmp_path: Path) -> None:
     path = tmp_path / "boards.toml"
     path.write_text(EXAMPLE.read_text())
-    async with Cluster(nodes=f"{NAME}=1", board_file=path, clock="virtual") as cluster:
+    async with Engine(nodes=f"{NAME}=1", board_file=path, clock="virtual") as cluster:
         path.unlink()
         for pin in (7, 8):
             requests = {"memory": "8Ki", f"esp32.io/gpio-{pin}": "1"}

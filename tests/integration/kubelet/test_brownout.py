@@ -8,7 +8,7 @@ from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.client import LEASES, NODES, PODS
 from kube32_sim.client.http import HttpClient
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.kubelet.kubelet import BOOT_SECONDS, Kubelet
 from kube32_sim.kubelet.node_types import get_builtin_node_types
 from kube32_sim.options import HeartbeatConfig
@@ -154,7 +154,7 @@ async def test_kubelet_restart_keeps_boot_id(pods: PodCluster) -> None:
 
 
 async def test_brownout_works_with_http_kubelet() -> None:
-    async with Cluster(nodes=0) as cluster, HttpClient(cluster.access, program="kubelet") as client:
+    async with Engine(nodes=0) as cluster, HttpClient(cluster.access, program="kubelet") as client:
         pods = PodCluster(cluster)
         kubelet = Kubelet(client, cluster.clock, IdGenerator(1), NODE, LINUX, HeartbeatConfig(report_interval=1.0))
         kubelet.start()

@@ -8,7 +8,7 @@ import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import NODES, PODS
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.kubelet.node_types import get_builtin_node_types
 from kube32_sim.kubelet.platforms import select_platform
 from kube32_sim.kubelet.takeover.imported_nodes import format_runs_as_annotation
@@ -20,7 +20,7 @@ CUSTOM_RESOURCES = {"example.com/laser": "1"}
 NAME = "esp32-node-01"
 
 
-async def node_report(cluster: Cluster) -> JsonObject:
+async def node_report(cluster: Engine) -> JsonObject:
     """Return the Node's labels and status, without conditions."""
     node = await cluster.client.get(NODES, "", NAME)
     return {"labels": node["metadata"]["labels"], **node["status"], "conditions": []}
@@ -29,7 +29,7 @@ async def node_report(cluster: Cluster) -> JsonObject:
 @pytest.mark.sample(1)
 @pytest.mark.parametrize(("before", "after"), PAIRS)
 async def test_node_reports_new_type_and_keeps_custom_fields(tmp_path: Path, before: str, after: str) -> None:
-    async with Cluster(nodes=1, board=after, clock="virtual") as fresh:
+    async with Engine(nodes=1, board=after, clock="virtual") as fresh:
         expected = await node_report(fresh)
     async with RestartableCluster(tmp_path, nodes=1, board=before) as server:
         labels = {"team": "blue", "hardware.kube32.io/laser": "true"}

@@ -9,7 +9,7 @@ import pytest
 
 from kube32_sim.apimachinery.clock.virtual import VirtualClock
 from kube32_sim.apiserver.loopback import LocalClient
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from tests.support.node_health import get_ready_condition, get_ready_status, get_renew_time, set_node_fault
 
 HOUR = 3600.0
@@ -44,21 +44,21 @@ class AdjustableClock(VirtualClock):
 
 
 @pytest.fixture(params=["heartbeat writer", "regular writes"])
-async def cluster(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Cluster]:
+async def cluster(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Engine]:
     monkeypatch.setattr("kube32_sim.cluster.dependencies.VirtualClock", AdjustableClock)
     if request.param == "regular writes":
         monkeypatch.setattr(LocalClient, "heartbeat_writer", lambda *_: None)
-    async with Cluster(nodes=2, clock="virtual") as started:
+    async with Engine(nodes=2, clock="virtual") as started:
         await started.advance(60)
         yield started
 
 
-def set_back(cluster: Cluster) -> None:
+def set_back(cluster: Engine) -> None:
     assert isinstance(cluster.clock, AdjustableClock)
     cluster.clock.behind += HOUR
 
 
-async def test_heartbeats_continue_after_clock_jump(cluster: Cluster) -> None:
+async def test_heartbeats_continue_after_clock_jump(cluster: Engine) -> None:
     set_back(cluster)
     before = await get_ready_condition(cluster, "esp32-node-01")
     for _ in range(6):
@@ -72,7 +72,7 @@ async def test_heartbeats_continue_after_clock_jump(cluster: Cluster) -> None:
 
 @pytest.mark.sample(2)
 @pytest.mark.parametrize("seconds_before_jump", [0.0, 7.0])
-async def test_node_lost_just_before_clock_jump_is_detected(cluster: Cluster, seconds_before_jump: float) -> None:
+async def test_node_lost_just_before_clock_jump_is_detected(cluster: Engine, seconds_before_jump: float) -> None:
     await set_node_fault(cluster, "esp32-node-01", "partitioned")
     await cluster.advance(seconds_before_jump)
     set_back(cluster)
@@ -81,7 +81,7 @@ async def test_node_lost_just_before_clock_jump_is_detected(cluster: Cluster, se
     assert await get_ready_status(cluster, "esp32-node-02") == "True"
 
 
-async def test_node_lost_after_clock_jump_is_detected_on_time(cluster: Cluster) -> None:
+async def test_node_lost_after_clock_jump_is_detected_on_time(cluster: Engine) -> None:
     set_back(cluster)
     await cluster.advance(60)
     await set_node_fault(cluster, "esp32-node-01", "partitioned")

@@ -11,7 +11,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.client import CONTAINER_BEHAVIORS
 from kube32_sim.client.http import HttpClient
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from tests.support.objects import manifest
 
 SPEC = {
@@ -31,7 +31,7 @@ def behavior(spec: JsonObject) -> JsonObject:
 
 @pytest.mark.parametrize("options", [{}, {"strict": True}, {"profile": "kubernetes"}], ids=str)
 async def test_behavior_is_stored_unchanged_and_inherited_by_copies(options: dict[str, Any]) -> None:
-    async with Cluster(nodes=0, clock="virtual", **options) as cluster, HttpClient(cluster.access) as client:
+    async with Engine(nodes=0, clock="virtual", **options) as cluster, HttpClient(cluster.access) as client:
         await client.create(CONTAINER_BEHAVIORS, "", behavior(SPEC))
         async with cluster.copy() as copy:
             assert (await copy.client.get(CONTAINER_BEHAVIORS, "", "b"))["spec"] == SPEC
@@ -46,7 +46,7 @@ async def test_invalid_behavior_is_rejected_with_its_fields() -> None:
         "stopAfter": -1,
         "exec": [{"exitCode": -1}],
     }
-    async with Cluster(nodes=0, clock="virtual") as cluster:
+    async with Engine(nodes=0, clock="virtual") as cluster:
         with pytest.raises(ApiError) as caught:
             await cluster.client.create(CONTAINER_BEHAVIORS, "", behavior(spec))
     assert caught.value.code == 422

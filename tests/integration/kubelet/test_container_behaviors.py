@@ -11,7 +11,8 @@ import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import EXPLANATIONS, JOBS, PODS
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
+from kube32_sim.cluster.python_api.operations import ClusterOperations
 from kube32_sim.kubelet.process import run_kubelets
 from kube32_sim.options import HeartbeatConfig
 from tests.support import objects
@@ -249,14 +250,14 @@ async def test_restarted_server_continues_a_jobs_attempts(database: str) -> None
 
 
 async def test_external_kubelet_follows_behaviors() -> None:
-    async with Cluster(profile="kubernetes", nodes=0, clock="real") as cluster:
+    async with Engine(profile="kubernetes", nodes=0, clock="real") as cluster:
         pods = PodCluster(cluster)
         await pods.set_behavior(runs=[{"duration": "0s", "exitCode": 3}])
         await pods.create(nodeName="remote", restartPolicy="Never")
 
         kubelets = asyncio.create_task(run_kubelets([cluster.access], ["remote"], "linux", HeartbeatConfig()))
         try:
-            await cluster.wait_for("pods", "jsonpath={.status.phase}=Failed", timeout="60s")
+            await ClusterOperations(cluster).wait_for("pods", "jsonpath={.status.phase}=Failed", timeout="60s")
         finally:
             kubelets.cancel()
             await asyncio.gather(kubelets, return_exceptions=True)

@@ -7,8 +7,8 @@ from typing import Any
 
 import pytest
 
-from kube32_sim import Cluster
 from kube32_sim.client import EVENTS, PODS
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.kubelet.kubelet import YIELD_EVERY, Kubelet
 from kube32_sim.kubelet.publish import MAX_EVENTS_PER_SYNC
 from tests.support.objects import named_pod
@@ -30,7 +30,7 @@ async def test_kubelets_yield_between_batches_of_pods(nodes: int, limit: int, mo
             await asyncio.sleep(0)
             iterations += 1
 
-    async with Cluster(nodes=nodes, board="linux", clock="virtual") as cluster:
+    async with Engine(nodes=nodes, board="linux", clock="virtual") as cluster:
         await cluster.settle()
         for number in range(YIELD_EVERY * 5):
             await cluster.client.create(PODS, "default", named_pod(f"p{number}", nodeName=f"linux-{number % nodes}"))
@@ -46,7 +46,7 @@ async def test_kubelets_yield_between_batches_of_pods(nodes: int, limit: int, mo
 
 async def test_events_of_a_pod_with_many_containers_are_limited() -> None:
     containers = [{"name": f"c{number}", "image": "i"} for number in range(MAX_EVENTS_PER_SYNC)]
-    async with Cluster(nodes=1, board="linux", clock="virtual") as cluster:
+    async with Engine(nodes=1, board="linux", clock="virtual") as cluster:
         await cluster.client.create(PODS, "default", named_pod("p", nodeName="linux-0", containers=containers))
         await cluster.settle()
         events = await cluster.client.list(EVENTS, field_selector="involvedObject.name=p")

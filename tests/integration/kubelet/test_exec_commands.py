@@ -9,7 +9,7 @@ import aiohttp
 import pytest
 
 from kube32_sim.client import NODES, PODS
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.cluster.python_api.operations import ClusterOperations
 from kube32_sim.kubelet.runtime.exec_functions import ExecResult
 from tests.support.apiserver import set_container_state
@@ -19,15 +19,15 @@ from tests.support.waiting import eventually
 
 
 @pytest.fixture
-async def cluster() -> AsyncIterator[Cluster]:
+async def cluster() -> AsyncIterator[Engine]:
     """A cluster in which the pod `p` is running."""
-    async with Cluster(profile="kubernetes", clock="virtual", nodes=1) as started:
+    async with Engine(profile="kubernetes", clock="virtual", nodes=1) as started:
         await start_pod(started, "p")
         yield started
 
 
 @pytest.fixture
-async def http(cluster: Cluster) -> AsyncIterator[aiohttp.ClientSession]:
+async def http(cluster: Engine) -> AsyncIterator[aiohttp.ClientSession]:
     async with aiohttp.ClientSession(cluster.url) as session:
         yield session
 
@@ -205,7 +205,7 @@ async def test_copy_inherits_logs_and_answers_exec(cluster) -> None:
 
 
 async def test_pod_of_external_kubelet_is_rejected() -> None:
-    async with Cluster(nodes=0, clock="virtual") as cluster:
+    async with Engine(nodes=0, clock="virtual") as cluster:
         await cluster.client.create(NODES, "", node("desk"))
         await cluster.client.create(PODS, "default", pod("p", spec={"nodeName": "desk"}))
         await set_container_state(cluster, {"running": {}})
@@ -215,7 +215,7 @@ async def test_pod_of_external_kubelet_is_rejected() -> None:
 
 
 async def test_webassembly_container_has_no_shell() -> None:
-    async with Cluster(clock="virtual") as cluster, aiohttp.ClientSession(cluster.url) as session:
+    async with Engine(clock="virtual") as cluster, aiohttp.ClientSession(cluster.url) as session:
         await start_pod(cluster, "p", image="wasm://blinky")
         await cluster.advance("5s")
         assert b"a WebAssembly image has no shell" in (await run(session, "sh")).stderr

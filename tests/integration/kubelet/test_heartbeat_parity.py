@@ -17,7 +17,7 @@ from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.loopback import LocalClient
 from kube32_sim.client import DEPLOYMENTS, LEASES, NODES, PODS
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.storage.interface import CompactedError
 from kube32_sim.storage.objects import StoredObject
 from kube32_sim.storage.watch import Selection
@@ -68,7 +68,7 @@ class RedSelector:
 class Scenario:
     """A random sequence of changes to Nodes, Leases and Pods, with a transcript of the results."""
 
-    def __init__(self, cluster: Cluster, seed: int) -> None:
+    def __init__(self, cluster: Engine, seed: int) -> None:
         self.cluster = cluster
         self.client = cluster.client
         self.rng = Random(seed)
@@ -215,7 +215,7 @@ class Scenario:
 
 
 async def run_scenario(seed: int) -> list[str]:
-    async with Cluster(nodes=NODE_COUNT, clock="virtual", seed=seed) as cluster:
+    async with Engine(nodes=NODE_COUNT, clock="virtual", seed=seed) as cluster:
         scenario = Scenario(cluster, seed)
         await scenario.run()
         port_pattern = re.compile(rf"\b{cluster.port}\b")  # the port differs between runs

@@ -7,7 +7,7 @@ import pytest
 
 from kube32_sim.apimachinery.clock.timestamps import parse_time
 from kube32_sim.client import LEASES, NAMESPACES, NODES, PODS
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.kubelet.kubelet import Kubelet
 from kube32_sim.kubelet.node.heartbeats import USAGE_REPORT_DELAY
 from kube32_sim.kubelet.node_types import get_builtin_node_types
@@ -22,7 +22,7 @@ on_linux = pytest.mark.parametrize("harness", ["linux"], indirect=True)
 class KubeletHarness(PodCluster):
     """One kubelet on a cluster without controllers, with shortcuts for tests."""
 
-    def __init__(self, cluster: Cluster, node_type: str) -> None:
+    def __init__(self, cluster: Engine, node_type: str) -> None:
         super().__init__(cluster)
         self.node_type = get_builtin_node_types()[node_type]
         self.pod_memory = "32Mi" if node_type == "linux" else "32Ki"
@@ -60,7 +60,7 @@ class KubeletHarness(PodCluster):
 
 @pytest.fixture
 async def harness(request: pytest.FixtureRequest) -> AsyncIterator[KubeletHarness]:
-    async with Cluster(clock="virtual", nodes=0, controllers="none") as cluster:
+    async with Engine(clock="virtual", nodes=0, controllers="none") as cluster:
         harness = KubeletHarness(cluster, getattr(request, "param", "esp32-s3"))
         await harness.start_kubelet()
         yield harness

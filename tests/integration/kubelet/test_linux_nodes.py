@@ -10,7 +10,7 @@ import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import DEPLOYMENTS, NODES, PODS
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.features.preview.results import CandidatePod
 from kube32_sim.features.preview.scheduling.profiles import create_dry_run
 from kube32_sim.features.preview.source.state import ClusterState
@@ -66,7 +66,7 @@ def test_linux_node_has_no_board_resources_or_labels() -> None:
 
 
 async def test_kubelet_holds_a_running_pod_only_as_the_stored_bytes() -> None:
-    async with Cluster(nodes=1, board=LINUX, clock="virtual") as cluster:
+    async with Engine(nodes=1, board=LINUX, clock="virtual") as cluster:
         await cluster.client.create(PODS, "default", pod("web", spec=nginx_spec()))
         await cluster.settle()
         (stored,) = cluster.store.list(("", "pods"))
@@ -85,7 +85,7 @@ def test_node_info_reports_simulated_linux() -> None:
 @pytest.mark.parametrize("runs_as", ["{}", LINUX])
 async def test_pod_on_hand_written_node_gets_an_address_from_the_linux_range(runs_as: str) -> None:
     metadata = {"annotations": {"sim.kube32.io/runs-as": runs_as}, "labels": {"kubernetes.io/os": "linux"}}
-    async with Cluster(profile="kubernetes", clock="virtual") as cluster:
+    async with Engine(profile="kubernetes", clock="virtual") as cluster:
         await cluster.client.create(NODES, "", objects.node("big", metadata=metadata))
         await cluster.client.create(PODS, "default", pod("web", spec=nginx_spec({"memory": "100Ki"}, nodeName="big")))
         await cluster.advance("5s")

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from kube32_sim import Cluster
 from kube32_sim.apis.core.node_state import is_node_ready
 from kube32_sim.client import NODES
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.kubelet.node.status import NodeStatusManager
 from tests.support.node_health import set_node_fault
 
@@ -17,7 +17,7 @@ from tests.support.node_health import set_node_fault
 async def test_pause_expires_only_the_lease_of_a_failed_node(
     monkeypatch: pytest.MonkeyPatch, profile: str, overrun: int
 ) -> None:
-    async with Cluster(profile=profile, clock="virtual") as cluster:
+    async with Engine(profile=profile, clock="virtual") as cluster:
         _, failed = (node["metadata"]["name"] for node in (await cluster.client.list(NODES)).items)
         await set_node_fault(cluster, failed, "stopped")
         await cluster.settle()

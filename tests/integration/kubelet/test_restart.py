@@ -12,7 +12,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.client import EVENTS, LEASES, NODES, PODS, SERVICES, Client
 from kube32_sim.client.http import HttpClient
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.kubelet.process import KubeletGroup
 from tests.support.node_health import get_ready_status, set_node_fault
 from tests.support.objects import pod, service
@@ -25,7 +25,7 @@ async def status_of(client: Client, name: str) -> JsonObject:
     return status
 
 
-def phases(cluster: Cluster) -> dict[str, str]:
+def phases(cluster: Engine) -> dict[str, str]:
     return {item.name: item.get_object()["status"]["phase"] for item in cluster.store.list(("", "pods"))}
 
 
@@ -180,7 +180,7 @@ async def test_node_fault_persists_across_restart(tmp_path: Path, fault: str) ->
 
 
 async def test_restarted_external_kubelet_resumes_its_pods() -> None:
-    async with Cluster(nodes=0, port=0) as cluster, HttpClient(cluster.access) as http:
+    async with Engine(nodes=0, port=0) as cluster, HttpClient(cluster.access) as http:
 
         async def start_kubelets() -> KubeletGroup:
             group = KubeletGroup(lambda _: http, RealClock(), IdGenerator())

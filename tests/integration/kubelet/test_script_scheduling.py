@@ -10,7 +10,7 @@ import aiohttp
 import pytest
 
 from kube32_sim.client import PODS
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.kubelet.runtime.scripts import runner
 from kube32_sim.shell import Session
 from tests.support.pod_cluster import PodCluster, running_pod_cluster
@@ -75,7 +75,7 @@ async def test_script_runs_until_it_blocks_before_another_continues(pods: PodClu
 
 @pytest.mark.parametrize("clock", ["real", "ticking", "virtual"])
 async def test_requests_are_served_while_a_script_computes(clock: str) -> None:
-    async with Cluster(profile="kubernetes", clock=clock, nodes=1) as cluster:
+    async with Engine(profile="kubernetes", clock=clock, nodes=1) as cluster:
         spec = {"containers": [script("echo started; while :; do :; done")], "terminationGracePeriodSeconds": 0}
         await cluster.settle()
         await cluster.client.create(PODS, "default", {"metadata": {"name": "p"}, "spec": spec})

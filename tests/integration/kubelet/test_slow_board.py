@@ -7,7 +7,8 @@ from itertools import pairwise
 import pytest
 
 from kube32_sim.client import PODS
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
+from kube32_sim.cluster.python_api.operations import ClusterOperations
 from tests.support.node_health import get_ready_status, get_renew_time, set_node_fault
 from tests.support.objects import named_pod, pod
 from tests.support.pod_cluster import PodCluster
@@ -35,7 +36,7 @@ async def test_pods_start_sequentially_with_delay(pods: PodCluster, fault: str, 
     await step_until(pods.cluster.clock, lambda: count_running(pods), "a pod runs", within=60)
     assert delay <= pods.cluster.clock.now() - started <= 2 * delay  # A status report may have been in progress.
     first = pods.cluster.clock.now()
-    await pods.cluster.wait_for("pods", "jsonpath={.status.phase}=Running", timeout="1m")
+    await ClusterOperations(pods.cluster).wait_for("pods", "jsonpath={.status.phase}=Running", timeout="1m")
     assert pods.cluster.clock.now() - first == 2 * delay
 
 
@@ -87,7 +88,7 @@ async def test_renewal_rate_is_unchanged_during_and_after_short_delay(pods: PodC
 
 @pytest.mark.parametrize(("fault", "left"), [("slow:40s", 5), ("slow:70s", 0)])
 async def test_busy_linux_node_loses_its_pods_only_if_the_delay_exceeds_the_timeout(fault: str, left: int) -> None:
-    async with Cluster(profile="kubernetes", clock="virtual") as cluster:
+    async with Engine(profile="kubernetes", clock="virtual") as cluster:
         await set_node_fault(cluster, "linux-0", fault)
         for name in "abcde":
             await cluster.client.create(PODS, "default", named_pod(name, nodeName="linux-0"))

@@ -12,8 +12,8 @@ from typing import Any, NamedTuple
 
 import pytest
 
-from kube32_sim import Cluster
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.kubelet.runtime.manager import MAX_FAULTLESS_SPECS
 from tests.support.pod_cluster import container
 from tests.support.pod_starts import (
@@ -478,7 +478,7 @@ def test_check_finds_the_problem_and_passes_the_nearest_good_pod(outcomes: dict[
 
 
 async def test_cache_of_results_has_a_size_limit() -> None:
-    async with Cluster(clock="virtual", nodes=0) as cluster:
+    async with Engine(clock="virtual", nodes=0) as cluster:
         for key in range(2 * MAX_FAULTLESS_SPECS):
             cluster.runtime.add_faultless_specs([key])
         assert 0 < len(cluster.runtime.faultless_specs) <= MAX_FAULTLESS_SPECS

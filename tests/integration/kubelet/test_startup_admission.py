@@ -11,7 +11,7 @@ import pytest
 
 from kube32_sim.apimachinery.errors import forbidden
 from kube32_sim.client import NODES, Resource
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.cluster.local_kubelets import LocalKubelets
 from kube32_sim.kubelet import process
 from kube32_sim.kubelet.kubelet import Kubelet
@@ -31,7 +31,7 @@ LEASE_WRITES = rule(["leases"], ["CREATE", "UPDATE"], "coordination.k8s.io")
 EVERYTHING = rule(["*/*"], ["*"], "*", "*")
 
 
-async def add_unreachable_webhook(cluster: Cluster, webhook_rule: dict[str, Any]) -> None:
+async def add_unreachable_webhook(cluster: Engine, webhook_rule: dict[str, Any]) -> None:
     hook = {
         "name": "away.example.com",
         "clientConfig": {"url": "https://127.0.0.1:1/x"},
@@ -111,7 +111,7 @@ async def test_registration_warning_names_the_rejected_node(
         await asyncio.Event().wait()
 
     monkeypatch.setattr(Kubelet, "_register", register)
-    async with Cluster(port=0, nodes=2, clock="real"):
+    async with Engine(port=0, nodes=2, clock="real"):
         (line,) = registration_warnings(caplog)
     assert line.endswith('will retry: esp32-node-02: nodes "esp32-node-02" is forbidden: not now')
 
@@ -120,9 +120,9 @@ async def test_registration_warning_names_the_rejected_node(
 async def test_rejected_registration_does_not_block_leadership(etcd: Etcd, caplog: pytest.LogCaptureFixture) -> None:
     options: dict[str, Any] = {"port": 0, "clock": "real", "store": f"{etcd.url}/refused"}
     caplog.set_level(logging.INFO)
-    async with Cluster(nodes=0, **options) as cluster:
+    async with Engine(nodes=0, **options) as cluster:
         await add_unreachable_webhook(cluster, rule(["nodes", "nodes/status"], ["CREATE", "UPDATE"]))
-    async with Cluster(nodes=1, **options) as cluster:
+    async with Engine(nodes=1, **options) as cluster:
         await eventually(lambda: bool(registration_warnings(caplog)), "the rejection is logged")
         assert cluster.candidate is not None
         assert cluster.candidate.elector.is_leader
@@ -135,7 +135,7 @@ async def test_rejected_registration_does_not_block_leadership(etcd: Etcd, caplo
 
 
 async def test_external_kubelet_retries_rejected_registration(caplog: pytest.LogCaptureFixture) -> None:
-    async with Cluster(nodes=0, clock="real") as cluster:
+    async with Engine(nodes=0, clock="real") as cluster:
         await add_unreachable_webhook(cluster, rule(["nodes"], ["CREATE"]))
         kubelets = asyncio.create_task(process.run_kubelets([cluster.access], ["desk"], "esp32-s3", HeartbeatConfig()))
         await eventually(lambda: bool(registration_warnings(caplog)), "the rejection is logged")

@@ -6,10 +6,10 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from typing import Any
 
-from kube32_sim import Cluster
 from kube32_sim.apimachinery.meta import find_condition
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import EVENTS, NODES, PODS, PRIORITY_CLASSES
+from kube32_sim.cluster.engine import Engine
 
 ZONE, HOSTNAME = "topology.kubernetes.io/zone", "kubernetes.io/hostname"
 REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
@@ -20,7 +20,7 @@ SCHEDULER_ONLY = {"nodes": 0, "clock": "virtual", "controllers": "scheduler"}
 class SchedulerHarness:
     """A cluster without kubelets, in which terminating pods remain until the test removes them."""
 
-    def __init__(self, cluster: Cluster) -> None:
+    def __init__(self, cluster: Engine) -> None:
         self.cluster, self.client = cluster, cluster.client
 
     async def node(self, name: str, cpu: str = "2", memory: str = "4Gi", zone: str = "a", **spec: Any) -> None:
@@ -67,7 +67,7 @@ class SchedulerHarness:
 @asynccontextmanager
 async def start_harness(**options: Any) -> AsyncIterator[SchedulerHarness]:
     """Start a cluster with the classes in `PRIORITIES` and one node, `n1`, that has two CPUs."""
-    async with Cluster(**SCHEDULER_ONLY, **options) as cluster:
+    async with Engine(**SCHEDULER_ONLY, **options) as cluster:
         for name, value in PRIORITIES.items():
             await cluster.client.create(PRIORITY_CLASSES, "", {"metadata": {"name": name}, "value": value})
         harness = SchedulerHarness(cluster)

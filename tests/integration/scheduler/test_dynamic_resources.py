@@ -16,10 +16,11 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.resource.expressions import encode_device, match_device
 from kube32_sim.apis.resource.pod_claims import FINALIZER
 from kube32_sim.client import EXPLANATIONS
-from kube32_sim.cluster.python_api.handle import BlockingCluster
+from kube32_sim.testing import Kube32
 from tests.conformance.scheduler.results import build_algorithm, put_objects, simulate
 from tests.integration.scheduler.harness import scheduling_message
 from tests.support import objects
+from tests.support.handles import BlockingClient
 
 DRIVER = "gpu.example.com"
 GPU = f'device.attributes["{DRIVER}"]'
@@ -46,20 +47,20 @@ def exactly(expression: str = "", **fields: Any) -> JsonObject:
 
 
 @pytest.fixture
-def cluster(tmp_path: Path) -> Iterator[BlockingCluster]:
+def cluster(tmp_path: Path) -> Iterator[Kube32]:
     with Cluster(profile="kubernetes", clock="virtual", kubeconfig=tmp_path / "kubeconfig") as started:
         started.apply(build("DeviceClass", "gpu"))
         yield started
 
 
-def start_pod(cluster: BlockingCluster, name: str, *claims: JsonObject, **spec: Any) -> JsonObject:
+def start_pod(cluster: Kube32, name: str, *claims: JsonObject, **spec: Any) -> JsonObject:
     entries = [{"name": f"c{index}", **claim} for index, claim in enumerate(claims or [{"resourceClaimName": "gpu"}])]
     cluster.apply(objects.named_pod(name, resourceClaims=entries, **spec))
     cluster.advance(5)
     return cluster.get(f"pod/{name}")
 
 
-def list_devices(cluster: BlockingCluster) -> list[str]:
+def list_devices(cluster: Kube32) -> list[str]:
     allocation = cluster.get("resourceclaim/gpu")["status"].get("allocation")
     return [result["device"] for result in allocation["devices"]["results"]] if allocation else []
 
@@ -77,13 +78,13 @@ ALTERNATIVES = [build_request(name="many", count=5), build_request(name="few", c
         ({"requests": [{"name": "gpu", "firstAvailable": ALTERNATIVES}]}, ["gpu-0", "gpu-1"]),
     ],
 )
-def test_claim_gets_matching_devices(cluster: BlockingCluster, devices: JsonObject, expected: list[str]) -> None:
+def test_claim_gets_matching_devices(cluster: Kube32, devices: JsonObject, expected: list[str]) -> None:
     cluster.apply([build_slice(4), build("ResourceClaim", "gpu", devices=devices)])
     assert start_pod(cluster, "p")["spec"]["nodeName"] == "linux-1"
     assert list_devices(cluster) == expected
 
 
-def test_shared_claim_is_released_after_its_last_pod(cluster: BlockingCluster) -> None:
+def test_shared_claim_is_released_after_its_last_pod(cluster: Kube32) -> None:
     cluster.apply([build_slice(1), build("ResourceClaim", "gpu", devices=exactly())])
     pods = [start_pod(cluster, name) for name in ("a", "b")]
     assert [pod["spec"]["nodeName"] for pod in pods] == ["linux-1", "linux-1"]
@@ -99,16 +100,16 @@ def test_shared_claim_is_released_after_its_last_pod(cluster: BlockingCluster) -
     assert "finalizers" not in claim["metadata"]
 
 
-def test_pod_that_bypasses_the_scheduler_waits_until_its_claim_is_allocated(cluster: BlockingCluster) -> None:
+def test_pod_that_bypasses_the_scheduler_waits_until_its_claim_is_allocated(cluster: Kube32) -> None:
     cluster.apply([build_slice(1), build("ResourceClaim", "gpu", devices=exactly())])
     assert start_pod(cluster, "pinned", nodeName="linux-1")["status"]["phase"] == "Pending"
-    explanation = cluster.client.create(EXPLANATIONS, "", {"spec": {"pod": {"name": "pinned"}}})
+    explanation = BlockingClient(cluster).create(EXPLANATIONS, "", {"spec": {"pod": {"name": "pinned"}}})
     assert "is not allowed to use ResourceClaim gpu" in explanation["status"]["problems"][0]
     start_pod(cluster, "scheduled")
     assert cluster.get("pod/pinned")["status"]["phase"] == "Running"
 
 
-def test_pod_waits_for_template_and_official_client_reads_the_results(cluster: BlockingCluster) -> None:
+def test_pod_waits_for_template_and_official_client_reads_the_results(cluster: Kube32) -> None:
     cluster.apply(build_slice(1))
     assert not find_condition(start_pod(cluster, "p", {"resourceClaimTemplateName": "gpu"}), "PodScheduled")
     assert "FailedResourceClaimCreation" in [event["reason"] for event in cluster.list("events")]
@@ -124,13 +125,13 @@ def test_pod_waits_for_template_and_official_client_reads_the_results(cluster: B
     assert claim.status.allocation.node_selector.node_selector_terms[0].match_fields[0].values == ["linux-1"]
 
 
-def test_more_claims_than_devices_fail_without_trying_every_permutation(cluster: BlockingCluster) -> None:
+def test_more_claims_than_devices_fail_without_trying_every_permutation(cluster: Kube32) -> None:
     cluster.apply([build_slice(8), build("ResourceClaimTemplate", "gpu", spec={"devices": exactly()})])
     pod = start_pod(cluster, "p", *[{"resourceClaimTemplateName": "gpu"}] * 9)
     assert "2 cannot allocate all claims. still not schedulable" in scheduling_message(pod)
 
 
-def test_unused_allocation_on_unsuitable_node_is_replaced(cluster: BlockingCluster) -> None:
+def test_unused_allocation_on_unsuitable_node_is_replaced(cluster: Kube32) -> None:
     cluster.apply([build_slice(1), build("ResourceClaim", "gpu", devices=exactly())])
     term = {"matchFields": [{"key": "metadata.name", "operator": "In", "values": ["gone"]}]}
     status = {"allocation": {"nodeSelector": {"nodeSelectorTerms": [term]}}}
@@ -139,7 +140,7 @@ def test_unused_allocation_on_unsuitable_node_is_replaced(cluster: BlockingClust
     assert start_pod(cluster, "p")["spec"]["nodeName"] == "linux-1"
 
 
-def test_quota_limits_devices_of_class(cluster: BlockingCluster) -> None:
+def test_quota_limits_devices_of_class(cluster: Kube32) -> None:
     hard = {"gpu.deviceclass.resource.k8s.io/devices": "2"}
     cluster.apply({"apiVersion": "v1", "kind": "ResourceQuota", "metadata": {"name": "q"}, "spec": {"hard": hard}})
     cluster.advance(1)
@@ -148,16 +149,18 @@ def test_quota_limits_devices_of_class(cluster: BlockingCluster) -> None:
         cluster.apply(build("ResourceClaim", "b", devices=exactly()))
 
 
-def test_why_explains_missing_claim(cluster: BlockingCluster) -> None:
+def test_why_explains_missing_claim(cluster: Kube32) -> None:
     start_pod(cluster, "p")
-    explanation = cluster.client.create(EXPLANATIONS, "", {"spec": {"pod": {"namespace": "default", "name": "p"}}})
+    explanation = BlockingClient(cluster).create(
+        EXPLANATIONS, "", {"spec": {"pod": {"namespace": "default", "name": "p"}}}
+    )
     assert explanation["status"]["nodes"][0]["reason"] == 'could not find ResourceClaim "default/gpu"'
 
 
-def test_why_compares_an_unallocated_claim_with_the_devices(cluster: BlockingCluster) -> None:
+def test_why_compares_an_unallocated_claim_with_the_devices(cluster: Kube32) -> None:
     cluster.apply([build_slice(1), build("ResourceClaim", "gpu", devices=exactly(count=2))])
     start_pod(cluster, "p")
-    assert cluster.client.create(EXPLANATIONS, "", {"spec": {"pod": {"name": "p"}}})["status"]["notes"] == [
+    assert BlockingClient(cluster).create(EXPLANATIONS, "", {"spec": {"pod": {"name": "p"}}})["status"]["notes"] == [
         "ResourceClaim gpu needs 2 devices of class gpu",
         "the ResourceSlices list 1 device of all classes, and claims hold 0",
     ]
@@ -184,14 +187,14 @@ def test_oversized_claim_or_inconsistent_pool_is_an_error(slices, slice_count, d
     assert simulate(algorithm, pod)["message"].endswith(error)
 
 
-def test_failing_selector_is_a_scheduler_error(cluster: BlockingCluster) -> None:
+def test_failing_selector_is_a_scheduler_error(cluster: Kube32) -> None:
     cluster.apply([build_slice(1), build("ResourceClaim", "gpu", devices=exactly(f"{GPU}.unknown"))])
     scheduled = find_condition(start_pod(cluster, "p"), "PodScheduled")
     assert scheduled["reason"] == "SchedulerError"
     assert scheduled["message"].endswith("claim default/gpu: selector #0: CEL runtime error: no such key: unknown")
 
 
-def test_selector_that_fails_during_preemption_replaces_the_other_reasons(cluster: BlockingCluster) -> None:
+def test_selector_that_fails_during_preemption_replaces_the_other_reasons(cluster: Kube32) -> None:
     high = {"apiVersion": "scheduling.k8s.io/v1", "kind": "PriorityClass", "metadata": {"name": "high"}, "value": 1}
     cluster.apply([high, build_slice(1), build("ResourceClaim", "gpu", devices=exactly(f"{GPU}.unknown"))])
     containers = [{"name": "c", "image": "i", "ports": [{"containerPort": 80, "hostPort": 80}]}]
@@ -209,7 +212,7 @@ def test_selector_that_fails_during_preemption_replaces_the_other_reasons(cluste
     ],
 )
 def test_unsupported_feature_is_named_in_warning_and_reason(
-    cluster: BlockingCluster, device: JsonObject, devices: JsonObject, field: str
+    cluster: Kube32, device: JsonObject, devices: JsonObject, field: str
 ) -> None:
     with config.new_client_from_config(str(cluster.kubeconfig)) as api:
         resources = client.ResourceV1Api(api)

@@ -6,11 +6,11 @@ from collections.abc import AsyncIterator
 
 import pytest
 
-from kube32_sim import Cluster
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.warning_headers import parse_warning_headers
 from kube32_sim.apis.core.pod import PREFERRED, REQUIRED
 from kube32_sim.client import NODES, PODS
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.scheduler.cache import HOSTNAME_LABEL, ZONE_LABEL, get_scheduled_condition
 from tests.integration.features.preview.helpers import nodes_of, preview
 from tests.support import objects
@@ -43,24 +43,24 @@ def avoid_node(name: str) -> JsonObject:
     return {"nodeAffinity": {REQUIRED: {"nodeSelectorTerms": [{"matchExpressions": [expression]}]}}}
 
 
-async def create(cluster: Cluster, obj: JsonObject, path: str = POD_PATH) -> list[str]:
+async def create(cluster: Engine, obj: JsonObject, path: str = POD_PATH) -> list[str]:
     """Create an object over HTTP, and return the warnings."""
     response = await request_once(cluster.port, "POST", path, obj)
     assert response.status == 201, response
     return list(parse_warning_headers(response.headers.get("warning", ())))
 
 
-async def get_node_name(cluster: Cluster, name: str) -> str | None:
+async def get_node_name(cluster: Engine, name: str) -> str | None:
     return (await cluster.client.get(PODS, "default", name))["spec"].get("nodeName")
 
 
 @pytest.fixture
-async def boards() -> AsyncIterator[Cluster]:
-    async with Cluster(profile="kestrel", clock="virtual", nodes="cardputer=2") as cluster:
+async def boards() -> AsyncIterator[Engine]:
+    async with Engine(profile="kestrel", clock="virtual", nodes="cardputer=2") as cluster:
         yield cluster
 
 
-async def test_anti_affinity_with_expressions_is_honored_without_a_warning(boards: Cluster) -> None:
+async def test_anti_affinity_with_expressions_is_honored_without_a_warning(boards: Engine) -> None:
     pods = [objects.pod(name, spec={"affinity": keep_apart()}, labels={"app": "store"}) for name in "abc"]
     assert nodes_of(await preview(boards, pods=pods)) == ["cardputer-0", "cardputer-1", None]
     for pod in pods:
@@ -68,7 +68,7 @@ async def test_anti_affinity_with_expressions_is_honored_without_a_warning(board
     assert [await get_node_name(boards, name) for name in "abc"] == ["cardputer-0", "cardputer-1", None]
 
 
-async def test_preemption_honors_node_affinity_and_expressions(boards: Cluster) -> None:
+async def test_preemption_honors_node_affinity_and_expressions(boards: Engine) -> None:
     await create(boards, objects.pod("first", spec={"nodeName": "cardputer-0"}, labels={"app": "cache"}))
     await create(boards, objects.pod("second", spec={"nodeName": "cardputer-1"}, labels={"app": "cache"}))
     spec = {"affinity": keep_apart() | avoid_node("cardputer-0"), "priorityClassName": "system-cluster-critical"}
@@ -81,7 +81,7 @@ async def test_preemption_honors_node_affinity_and_expressions(boards: Cluster) 
     }
 
 
-async def test_pod_with_preferences_is_scheduled_with_one_warning(boards: Cluster) -> None:
+async def test_pod_with_preferences_is_scheduled_with_one_warning(boards: Engine) -> None:
     spec = {
         "affinity": {"podAntiAffinity": {PREFERRED: [{"weight": 1, "podAffinityTerm": APART}]}},
         "topologySpreadConstraints": [{**SPREAD, "whenUnsatisfiable": "ScheduleAnyway"}],
@@ -95,7 +95,7 @@ async def test_pod_with_preferences_is_scheduled_with_one_warning(boards: Cluste
 
 @EACH_BOARD_FIELD
 async def test_field_that_restricts_no_board_keeps_a_pod_only_off_linux_nodes(field: str, spec: JsonObject) -> None:
-    async with Cluster(profile="kestrel", clock="virtual", nodes="linux=1,cardputer=1") as cluster:
+    async with Engine(profile="kestrel", clock="virtual", nodes="linux=1,cardputer=1") as cluster:
         assert await create(cluster, objects.pod("anywhere", spec=spec)) == []
         assert await get_node_name(cluster, "anywhere") == "cardputer-0"
         await cluster.client.patch(NODES, "", "cardputer-0", {"spec": {"unschedulable": True}})
@@ -107,7 +107,7 @@ async def test_field_that_restricts_no_board_keeps_a_pod_only_off_linux_nodes(fi
         assert "only on boards, so the pod will stay Pending; run the pod on a board" in warning
 
 
-async def test_zone_term_is_announced_only_while_a_node_has_no_zone(boards: Cluster) -> None:
+async def test_zone_term_is_announced_only_while_a_node_has_no_zone(boards: Engine) -> None:
     spec = {"affinity": keep_apart(topologyKey=ZONE_LABEL)}
     await boards.client.patch(NODES, "", "cardputer-0", {"metadata": {"labels": {ZONE_LABEL: "a"}}})
     (warning,) = await create(boards, objects.pod("early", spec=spec))
@@ -117,7 +117,7 @@ async def test_zone_term_is_announced_only_while_a_node_has_no_zone(boards: Clus
     assert await create(boards, objects.pod("late", spec=spec)) == []
 
 
-async def test_refusal_because_of_a_bound_pod_is_announced(boards: Cluster) -> None:
+async def test_refusal_because_of_a_bound_pod_is_announced(boards: Engine) -> None:
     spec = {"affinity": keep_apart(topologyKey="rack"), "nodeName": "cardputer-0"}
     assert await create(boards, objects.pod("forced", spec=spec)) == []
     (warning,) = await create(boards, objects.pod("p", labels={"app": "store"}))
@@ -129,7 +129,7 @@ async def test_refusal_of_a_workload_names_the_field_in_its_template(profile: st
     template = objects.pod_template(
         "store", topologySpreadConstraints=[SPREAD], priorityClassName="system-node-critical"
     )
-    async with Cluster(profile=profile, scheduler_profile="kestrel", clock="virtual") as cluster:
+    async with Engine(profile=profile, scheduler_profile="kestrel", clock="virtual") as cluster:
         assert await create(cluster, objects.deployment("store", template=template), f"{APPS}/deployments") == [
             "spec.template.spec.topologySpreadConstraints[0].whenUnsatisfiable: "
             "Kestrel does not support DoNotSchedule, so the pods will stay Pending; "
@@ -140,7 +140,7 @@ async def test_refusal_of_a_workload_names_the_field_in_its_template(profile: st
         assert "nodeName" not in pod["spec"]
 
 
-async def test_only_a_change_of_the_template_repeats_the_warning(boards: Cluster) -> None:
+async def test_only_a_change_of_the_template_repeats_the_warning(boards: Engine) -> None:
     template = objects.pod_template("store", topologySpreadConstraints=[SPREAD])
     await create(boards, objects.deployment("store", template=template), f"{APPS}/deployments")
     async with connected(boards.port) as connection:
@@ -158,7 +158,7 @@ async def test_refusals_of_upstream_kinds_name_the_fields_that_their_authors_wro
         "metadata": {"name": "report"},
         "spec": {"schedule": "@daily", "jobTemplate": {"spec": {"template": template}}},
     }
-    async with Cluster(profile="kubernetes", scheduler_profile="kestrel", clock="virtual") as cluster:
+    async with Engine(profile="kubernetes", scheduler_profile="kestrel", clock="virtual") as cluster:
         (warning,) = await create(cluster, stateful_set, f"{APPS}/statefulsets")
         assert warning.startswith("spec.volumeClaimTemplates[0]: Kestrel supports volume claims only on boards")
         (warning,) = await create(cluster, cron_job, f"{BATCH}/cronjobs")
@@ -172,7 +172,7 @@ async def test_daemon_set_is_warned_about_the_linux_nodes_among_its_boards() -> 
         template = objects.pod_template(name, **spec, **fields)
         return await create(cluster, objects.workload(name, template=template), f"{APPS}/daemonsets")
 
-    async with Cluster(profile="kestrel", clock="virtual", nodes="linux=1,cardputer=1") as cluster:
+    async with Engine(profile="kestrel", clock="virtual", nodes="linux=1,cardputer=1") as cluster:
         (warning,) = await create_daemon_set("everywhere")
         assert warning.startswith("spec.template.spec.volumes[0].persistentVolumeClaim: ")
         assert "so the pods for Linux nodes will stay Pending" in warning
@@ -183,5 +183,5 @@ async def test_daemon_set_is_warned_about_the_linux_nodes_among_its_boards() -> 
 
 async def test_daemon_set_whose_controller_binds_its_pods_gets_no_warning() -> None:
     template = objects.pod_template("agent", **ONLY_ON_BOARDS["containers[0].ports[0].hostPort"])
-    async with Cluster(profile="kubernetes", scheduler_profile="kestrel", clock="virtual") as cluster:
+    async with Engine(profile="kubernetes", scheduler_profile="kestrel", clock="virtual") as cluster:
         assert await create(cluster, objects.workload("agent", template=template), f"{APPS}/daemonsets") == []

@@ -7,10 +7,10 @@ from pathlib import Path
 
 import pytest
 
-from kube32_sim import Cluster
 from kube32_sim.apimachinery.meta import find_condition
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import NODES, PODS, PRIORITY_CLASSES
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.kestrel import selection
 from kube32_sim.scheduler.kestrel.algorithm import KestrelAlgorithm
 from tests.integration.scheduler.harness import (
@@ -255,7 +255,7 @@ def test_explanation_names_what_kestrel_cannot_evaluate(cpu: str, spec: JsonObje
 
 
 async def test_running_pods_are_not_counted_twice_on_boards() -> None:
-    async with Cluster(nodes=1, clock="virtual", scheduler_profile="kestrel") as cluster:
+    async with Engine(nodes=1, clock="virtual", scheduler_profile="kestrel") as cluster:
         client = cluster.client
         await cluster.advance("5s")
         total = int(
@@ -283,7 +283,7 @@ async def test_nominations_and_victim_order_survive_restart(tmp_path: Path) -> N
         await harness.pod("urgent", cpu="600m", level="high")
         await harness.cluster.advance("1s")
         assert await harness.terminating() == ["b"]
-    async with Cluster(**SCHEDULER_ONLY, **options) as cluster:
+    async with Engine(**SCHEDULER_ONLY, **options) as cluster:
         harness = SchedulerHarness(cluster)
         await harness.force_delete("b")
         assert (await harness.pod("thief", cpu="600m"))["spec"].get("nodeName") is None

@@ -6,9 +6,9 @@ import asyncio
 
 import pytest
 
-from kube32_sim import Cluster
 from kube32_sim.apimachinery.clock.timestamps import format_rfc3339
 from kube32_sim.client import DEPLOYMENTS, EVENTS, NODES, PODS
+from kube32_sim.cluster.engine import Engine
 from tests.support.objects import deployment, pod
 from tests.support.rules.environment import ClusterEnv, MakeEnv, VirtualEnv, condition, events_of, pods_of
 from tests.support.rules.scheduling import add_node, get_pod, node_of, patch_pod_status, place, pod_requesting
@@ -161,7 +161,7 @@ async def test_daemon_and_terminating_pods_stay_on_missing_node(empty_env: Clust
 @pytest.mark.rule("S2")
 async def test_first_retry_comes_one_interval_after_start(make_env: MakeEnv, tmp_path) -> None:
     store = f"sqlite:{tmp_path}/state"
-    async with Cluster(clock="virtual", nodes=1, controllers="none", store=store) as cluster:
+    async with Engine(clock="virtual", nodes=1, controllers="none", store=store) as cluster:
         await cluster.client.create(PODS, "default", pod("p"))
     env = await make_env(nodes=0, controllers="scheduler", store=store)
     await env.wait(0.5)

@@ -7,7 +7,6 @@ from pathlib import Path
 
 import pytest
 
-from kube32_sim import Cluster
 from kube32_sim.apimachinery.meta import find_condition, get_event_time
 from kube32_sim.client import (
     BUDGETS,
@@ -19,6 +18,7 @@ from kube32_sim.client import (
     STORAGE_CLASSES,
     VOLUMES,
 )
+from kube32_sim.cluster.engine import Engine
 from tests.integration.scheduler.harness import (
     HOSTNAME,
     REQUIRED,
@@ -46,7 +46,7 @@ async def placements(harness: SchedulerHarness, *names: str) -> list[str]:
 
 @pytest.mark.parametrize("option", ["profile", "scheduler_profile"])
 async def test_pod_is_bound_immediately_after_creation(option: str) -> None:
-    async with Cluster(clock="virtual", **{option: "kubernetes"}) as cluster:
+    async with Engine(clock="virtual", **{option: "kubernetes"}) as cluster:
         harness = SchedulerHarness(cluster)
         await cluster.advance(1)
         assert "nodeName" not in (await cluster.client.create(PODS, "default", objects.pod("p")))["spec"]
@@ -231,14 +231,14 @@ async def test_only_same_host_port_conflicts(harness: SchedulerHarness) -> None:
 
 async def test_service_spreads_pods_after_restart_until_it_is_deleted(tmp_path: Path) -> None:
     options, labels = {**SCHEDULER_ONLY, "profile": "kubernetes", "store": f"sqlite:{tmp_path}/db"}, {"app": "web"}
-    async with Cluster(**options) as cluster:
+    async with Engine(**options) as cluster:
         harness = SchedulerHarness(cluster)
         await harness.node("large", cpu="64")
         await harness.node("small", cpu="8")
         await cluster.client.create(SERVICES, "default", objects.service("web", labels))
         for name in "abc":
             await harness.pod(name, labels=labels, nodeName="large")
-    async with Cluster(**options) as cluster:
+    async with Engine(**options) as cluster:
         harness = SchedulerHarness(cluster)
         await harness.pod("d", labels=labels)
         assert await placements(harness, "d") == ["small"]

@@ -13,9 +13,9 @@ from pathlib import Path
 
 import pytest
 
-from kube32_sim import Cluster
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.client import CONFIG_MAPS, DEPLOYMENTS, NODES, PODS, Resource
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.storage.interface import StoreError
 from tests.support.snapshots import load_files
 
@@ -36,23 +36,23 @@ def unpack_store(name: str, directory: Path) -> Path:
 
 
 @pytest.fixture(params=["sqlite", "snapshot"])
-async def restored(request: pytest.FixtureRequest, tmp_path: Path) -> AsyncIterator[Cluster]:
+async def restored(request: pytest.FixtureRequest, tmp_path: Path) -> AsyncIterator[Engine]:
     if request.param == "sqlite":
         path = unpack_store("store-0.3.0.sqlite.gz", tmp_path)
-        async with Cluster(clock="virtual", store=f"sqlite:{path}") as cluster:
+        async with Engine(clock="virtual", store=f"sqlite:{path}") as cluster:
             yield cluster
     else:
-        async with Cluster(nodes=0, clock="virtual") as cluster:
+        async with Engine(nodes=0, clock="virtual") as cluster:
             await load_files(cluster, str(FIXTURES / "snapshot-0.3.0.jsonl.gz"))
             yield cluster
 
 
-async def running_pods(cluster: Cluster) -> dict[str, str]:
+async def running_pods(cluster: Engine) -> dict[str, str]:
     pods = (await cluster.client.list(PODS, "default")).items
     return {pod["metadata"]["name"]: pod["spec"]["nodeName"] for pod in pods if pod["status"]["phase"] == "Running"}
 
 
-async def test_restored_workloads_keep_their_pods_and_scale(restored: Cluster) -> None:
+async def test_restored_workloads_keep_their_pods_and_scale(restored: Engine) -> None:
     await restored.advance("60s")
     assert await running_pods(restored) == PLACEMENTS
     await restored.client.patch(DEPLOYMENTS, "default", "web", {"spec": {"replicas": 3}})
@@ -62,7 +62,7 @@ async def test_restored_workloads_keep_their_pods_and_scale(restored: Cluster) -
     assert pods.items() > PLACEMENTS.items()
 
 
-async def test_restored_nodes_keep_their_names_and_types_and_report_like_kube32(restored: Cluster) -> None:
+async def test_restored_nodes_keep_their_names_and_types_and_report_like_kube32(restored: Engine) -> None:
     await restored.advance("60s")
     nodes = (await restored.client.list(NODES)).items
     assert [node["metadata"]["name"] for node in nodes] == ["esp32-s3-0", "esp32-s3-1"]
@@ -75,7 +75,7 @@ async def test_restored_nodes_keep_their_names_and_types_and_report_like_kube32(
         assert len(status["addresses"]) == 1
 
 
-async def test_restored_objects_keep_their_content_and_schema(restored: Cluster) -> None:
+async def test_restored_objects_keep_their_content_and_schema(restored: Engine) -> None:
     assert (await restored.client.get(CONFIG_MAPS, "default", "settings"))["data"] == {"mode": "new"}
     assert (await restored.client.get(WIDGETS, "default", "sample"))["spec"] == {"size": 3}
     with pytest.raises(ApiError, match="greater than or equal to 1"):
@@ -87,12 +87,12 @@ async def test_store_from_before_the_first_release_is_rejected_and_unchanged(tmp
     path = unpack_store("store.sqlite.gz", tmp_path)
     content = path.read_bytes()
     with pytest.raises(StoreError, match=r"written by a version before 0\.3\.0"):
-        await Cluster(nodes=nodes, store=f"sqlite:{path}").start()
+        await Engine(nodes=nodes, store=f"sqlite:{path}").start()
     assert path.read_bytes() == content
 
 
 async def test_snapshot_without_a_profile_loads_as_kube32() -> None:
-    async with Cluster(nodes=0, clock="virtual") as cluster:
+    async with Engine(nodes=0, clock="virtual") as cluster:
         await load_files(cluster, str(FIXTURES / "snapshot.jsonl.gz"))
         await cluster.advance("10m")
         assert set(await running_pods(cluster)) == {

@@ -12,6 +12,7 @@ from kube32_sim.apimachinery.clock.virtual import EPOCH
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import CLOCKS, CONFIG_MAPS, LEASES, NAMESPACES, PODS
 from kube32_sim.client.http import HttpClient
+from kube32_sim.cluster.python_api.operations import ClusterOperations
 from tests.support.objects import config_map, pod
 from tests.support.ports import reserve_port
 from tests.support.restart import RestartableCluster, RestartMode, contents
@@ -42,7 +43,9 @@ async def test_time_reached_by_wait_for_is_persisted(tmp_path: Path) -> None:
     async with RestartableCluster(tmp_path, **BARE) as server:
         clock = server.cluster.clock
         clock.call_at(EPOCH + 100, lambda: None)
-        await server.cluster.wait_for("namespace/default", lambda _: clock.now() >= EPOCH + 100, timeout="200s")
+        await ClusterOperations(server.cluster).wait_for(
+            "namespace/default", lambda _: clock.now() >= EPOCH + 100, timeout="200s"
+        )
         assert (await server.restart()).clock.now() == EPOCH + 100
 
 

@@ -8,11 +8,12 @@ from typing import Any
 import pytest
 from kubernetes import client, config
 
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim import Cluster
 from kube32_sim.testing import Kube32
 from kube32_sim.testing.hints import reword_hints
 from kube32_sim.testing.report import describe_cluster
 from tests.support import objects
+from tests.support.handles import get_engine, run_in_cluster
 
 
 def run_once_pod(name: str, **container: Any) -> dict[str, Any]:
@@ -33,7 +34,7 @@ def api(cluster: Kube32) -> Iterator[client.CoreV1Api]:
 
 
 def get_report(cluster: Kube32, failure: str = "") -> str:
-    return reword_hints("\n".join(cluster.run(describe_cluster(cluster.cluster, 0, failure))))
+    return reword_hints("\n".join(run_in_cluster(cluster, describe_cluster(get_engine(cluster), 0, failure))))
 
 
 def test_remedy_for_a_command_that_is_not_run_is_a_complete_call(cluster: Kube32) -> None:

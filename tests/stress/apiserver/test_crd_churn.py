@@ -15,7 +15,7 @@ import pytest
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import CLUSTER_ROLES, NAMESPACES, Resource
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.storage.objects import Event
 from tests.support.crds import (
     ANY_OBJECT_SCHEMA,
@@ -54,7 +54,7 @@ SPECS: list[JsonObject] = [{}, {"a": 3}, {"a": 7}, {"a": "x"}, {"replicas": 2}]
 class RandomChurn:
     """A seeded sequence of random writes. `log` records every store event."""
 
-    def __init__(self, cluster: Cluster, seed: int) -> None:
+    def __init__(self, cluster: Engine, seed: int) -> None:
         self.cluster, self.client, self.random = cluster, cluster.client, Random(seed)
         self.log: list[str] = []
         self.succeeded = 0
@@ -207,7 +207,7 @@ def resource_rule(group: str, operations: list[str]) -> JsonObject:
 
 
 async def run_churn(seed: int, steps: int) -> RandomChurn:
-    async with Cluster(nodes=0, clock="virtual", seed=seed) as cluster:
+    async with Engine(nodes=0, clock="virtual", seed=seed) as cluster:
         churn = RandomChurn(cluster, seed)
         await churn.run(steps)
         await churn.clean_up()

@@ -15,7 +15,7 @@ from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import CONFIG_MAPS, NODES, Client, Resource, WatchEvent
 from kube32_sim.client.http import HttpClient
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.options import ServeOptions
 from tests.support.properties import property_settings
 from tests.support.stores import check_consistency
@@ -170,7 +170,7 @@ async def write(client: Client, step: Write) -> None:
 
 async def run_history(history: Sequence[Step], over_http: bool) -> None:
     options = ServeOptions(port=0, nodes=0, controllers="none", clock="virtual")
-    async with Cluster(options) as cluster, AsyncExitStack() as stack:
+    async with Engine(options) as cluster, AsyncExitStack() as stack:
         client: Client = await stack.enter_async_context(HttpClient(cluster.access)) if over_http else cluster.client
         reflectors: list[tuple[Reflector, asyncio.Task[None]]] = []
         first = cluster.store.revision

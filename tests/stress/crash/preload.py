@@ -5,13 +5,13 @@ import gc
 
 import kube32_sim.storage.etcd.store
 import kube32_sim.storage.sqlite.store  # noqa: F401
-from kube32_sim import Cluster
+from kube32_sim.cluster.engine import Engine
 from tests.stress.crash.rollouts import ROLLOUTS
 
 
 async def warm_up() -> None:
     for profile, rollouts_class in ROLLOUTS.items():
-        async with Cluster(profile=profile, clock="virtual") as cluster:
+        async with Engine(profile=profile, clock="virtual") as cluster:
             rollouts = rollouts_class()
             rollouts.client, rollouts.url = cluster.client, cluster.url
             await rollouts.set_up()

@@ -20,7 +20,7 @@ from kube32_controllers.kube32 import checkpoint
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import Resource
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.kubelet import kubelet
 from kube32_sim.kubelet.board import firmware
 from kube32_sim.options import ServeOptions
@@ -78,7 +78,7 @@ def _run(options: ServeOptions, resources: Sequence[Resource], log: Path, pipe: 
 
 
 async def _serve(options: ServeOptions, resources: Sequence[Resource], pipe: Connection) -> None:
-    async with Cluster(options) as cluster:
+    async with Engine(options) as cluster:
         pipe.send((cluster.url, cluster.store.revision))
         while True:
             command, *arguments = await asyncio.to_thread(pipe.recv)
@@ -87,7 +87,7 @@ async def _serve(options: ServeOptions, resources: Sequence[Resource], pipe: Con
 
 
 async def _read_history(
-    cluster: Cluster, resources: Sequence[Resource], after: int, at_least: int
+    cluster: Engine, resources: Sequence[Resource], after: int, at_least: int
 ) -> tuple[int, list[Write]]:
     store = cluster.store
     await eventually(lambda: store.revision >= at_least, f"the store reaches the observed revision {at_least}")
@@ -101,7 +101,7 @@ async def _read_history(
     return revision, sorted(writes, key=lambda write: write.revision)
 
 
-async def _crash_after(cluster: Cluster, resources: Sequence[Resource], writes: int) -> None:
+async def _crash_after(cluster: Engine, resources: Sequence[Resource], writes: int) -> None:
     seen = count(1)
 
     def on_write(_: object) -> None:

@@ -14,8 +14,9 @@ from pathlib import Path
 
 import pytest
 
-from kube32_sim.client import LEASES, Access, Client, UnreachableError
+from kube32_sim.client import LEASES, Client, UnreachableError
 from kube32_sim.client.http import HttpClient
+from kube32_sim.client.kubeconfig import Access
 from kube32_sim.options import ServeOptions
 from tests.stress.crash.rollouts import REPLICAS, ROLLOUTS, Rollouts, State
 from tests.stress.crash.server import CrashingServer, Write

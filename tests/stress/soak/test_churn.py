@@ -16,7 +16,7 @@ import pytest
 
 from kube32_sim.apimachinery.util.event_loops import create_event_loop
 from kube32_sim.client import NODES, PODS
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from tests.support.churn import ChurnRound
 from tests.support.memory_usage import Census, census, changed_counts, in_use, resident_bytes
 from tests.support.objects import pod
@@ -38,20 +38,20 @@ def refreeze_gc() -> Iterator[None]:
     gc.freeze()
 
 
-def cluster(profile: str, store: str, folder: Path) -> Cluster:
+def cluster(profile: str, store: str, folder: Path) -> Engine:
     url = store if store == "memory" else f"{store}:{folder / 'state'}"
-    return Cluster(
+    return Engine(
         profile=profile, nodes=4, board="generic" if profile == "kube32" else None, clock="virtual", store=url
     )
 
 
-async def churn(cluster: Cluster, numbers: range, pause: str) -> None:
+async def churn(cluster: Engine, numbers: range, pause: str) -> None:
     for number in numbers:
         await ChurnRound(cluster, number).run()
         await cluster.advance(pause)
 
 
-async def replace_last_seen_pods(cluster: Cluster) -> None:
+async def replace_last_seen_pods(cluster: Engine) -> None:
     """Run and delete the same pod on each node, because an idle kubelet's loop variables refer to its last pod."""
     for node in (await cluster.client.list(NODES)).items:
         await cluster.client.create(PODS, "default", pod("last", spec={"nodeName": node["metadata"]["name"]}))
@@ -60,7 +60,7 @@ async def replace_last_seen_pods(cluster: Cluster) -> None:
         await cluster.advance("1m")
 
 
-async def reset_scheduler_snapshot(cluster: Cluster) -> None:
+async def reset_scheduler_snapshot(cluster: Engine) -> None:
     """Schedule a pod after a node was removed, which empties the `kubernetes` scheduler's size-limited caches."""
     await cluster.client.create(NODES, "", {"metadata": {"name": "last"}})
     await cluster.client.delete(NODES, "", "last")
@@ -70,7 +70,7 @@ async def reset_scheduler_snapshot(cluster: Cluster) -> None:
     await cluster.advance("1m")
 
 
-async def take_idle_census(cluster: Cluster) -> Census:
+async def take_idle_census(cluster: Engine) -> Census:
     """Take a census after expiring events, clearing the history and journal, and flushing the store."""
     await reset_scheduler_snapshot(cluster)
     await replace_last_seen_pods(cluster)

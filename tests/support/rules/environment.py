@@ -12,7 +12,7 @@ from typing import Protocol, TypeVar
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import EVENTS, NODES, PODS, Client, Resource
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from tests.support.waiting import WAIT_TIMEOUT, step_until
 
 T = TypeVar("T")
@@ -64,7 +64,7 @@ class VirtualEnv:
 
     namespace = "default"
 
-    def __init__(self, cluster: Cluster, timings: Timings) -> None:
+    def __init__(self, cluster: Engine, timings: Timings) -> None:
         self.cluster = cluster
         self.client = cluster.client
         self.timings = timings

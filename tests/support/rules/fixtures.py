@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 import pytest_asyncio
 
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from tests.support.boards import with_equal_boards
 from tests.support.rules.environment import ClusterEnv, MakeEnv, Timings, VirtualEnv
 from tests.support.rules.processes import Servers, process_env
@@ -54,7 +54,7 @@ async def make_env(request: pytest.FixtureRequest, env_defaults: dict[str, Any])
 
 
 async def _virtual_env(stack: AsyncExitStack, options: dict[str, Any]) -> VirtualEnv:
-    cluster = await stack.enter_async_context(Cluster(clock="virtual", **with_equal_boards(options)))
+    cluster = await stack.enter_async_context(Engine(clock="virtual", **with_equal_boards(options)))
     effective = cluster.options
     timings = Timings(
         lease=round(effective.node_timeouts[0])

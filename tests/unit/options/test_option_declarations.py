@@ -9,10 +9,10 @@ from typing import Any, get_args, get_type_hints
 
 import pytest
 
-from kube32_sim import Cluster
 from kube32_sim.cli import main
 from kube32_sim.cli.arguments import build_parser
 from kube32_sim.cli.arguments.serve import build_serve_options
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.options import (
     SERVE_OPTIONS,
     EtcdTlsOptions,
@@ -77,7 +77,7 @@ def test_value_of_the_wrong_type_is_rejected(options_class: type, name: str, opt
 
 @pytest.mark.parametrize("value", ["1.5s", "1500ms", "1500", 1.5, timedelta(seconds=1.5)])
 def test_duration_is_stored_in_seconds(value: Any) -> None:
-    assert Cluster(reconcile_interval=value).options.reconcile_interval == 1.5
+    assert Engine(reconcile_interval=value).options.reconcile_interval == 1.5
 
 
 def test_duration_string_without_a_unit_is_read_like_the_flag() -> None:
@@ -97,7 +97,7 @@ def test_duration_string_without_a_unit_is_read_like_the_flag() -> None:
 @pytest.mark.parametrize("error_type", [OptionError, TypeError])
 def test_unknown_keyword_gets_a_suggestion(name: str, hint: str, error_type: type[Exception]) -> None:
     with pytest.raises(error_type) as caught:
-        Cluster(**{name: 1})
+        Engine(**{name: 1})
     assert str(caught.value).startswith(f"unknown option {name}; {hint}")
 
 

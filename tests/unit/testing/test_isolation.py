@@ -20,13 +20,14 @@ from unittest.mock import patch
 import pytest
 import uvloop
 
+from kube32_sim import Cluster
 from kube32_sim.client.kubeconfig import Access
-from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.kubelet.runtime.local import listeners
 from kube32_sim.testing.isolation.address import ProcessAddress
 from kube32_sim.testing.isolation.defaults import Defaults, Target
 from kube32_sim.testing.isolation.guard import Guard, IsolationError
 from kube32_sim.testing.isolation.user_clusters import UserClusters
+from tests.support.handles import run_in_cluster
 
 PRINT_KUBECONFIG = ["sh", "-c", 'echo "$KUBECONFIG"']
 
@@ -405,7 +406,7 @@ def test_request_of_a_finalizer_on_the_clusters_thread_fails_at_once(guard: Guar
     with Cluster(nodes=0) as kube32, closing(HTTPConnection("127.0.0.1", kube32.port, timeout=3)) as connection:
         if is_connected:
             connection.connect()
-        kube32.run(finalize())
+        run_in_cluster(kube32, finalize())
     (error,) = errors
     assert "sent from the cluster's own thread" in str(error)
 

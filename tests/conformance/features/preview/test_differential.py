@@ -19,7 +19,7 @@ from pathlib import Path
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.client import read_access
+from kube32_sim.client.kubeconfig import read_access
 from kube32_sim.features.preview.output.warnings import format_warnings
 from kube32_sim.features.preview.source.reading import read_cluster
 from kube32_sim.features.preview.source.state import ClusterState

@@ -7,7 +7,7 @@ import pytest
 import yaml
 
 from kube32_sim.cli import main
-from kube32_sim.cluster.python_api.handle import BlockingCluster
+from kube32_sim.testing import Kube32
 from tests.conformance.field_cases.helpers import apply_case, find_case
 from tests.integration.features.preview.exports import write_export
 from tests.integration.features.preview.helpers import requesting, status_of, web
@@ -15,7 +15,7 @@ from tests.support.objects import container, pod, pod_manifest, with_kind
 
 
 @pytest.fixture
-def cluster(cluster: BlockingCluster) -> BlockingCluster:
+def cluster(cluster: Kube32) -> Kube32:
     cluster.advance(5)
     return cluster
 

@@ -14,7 +14,8 @@ from kube32_sim.apimachinery.clock.timestamps import parse_time
 from kube32_sim.apimachinery.clock.virtual import EPOCH
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import EVENTS, LEASES, NODES, PODS, Resource
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
+from kube32_sim.cluster.python_api.operations import ClusterOperations
 from kube32_sim.storage.objects import Event
 from tests.support.objects import container, pod
 
@@ -23,7 +24,7 @@ LEASES_PATH = f"/apis/coordination.k8s.io/v1/namespaces/{LEASE_NAMESPACE}/leases
 IDLE_BOARD = "esp32-node-02"
 
 
-async def start_active_pod(cluster: Cluster, rounds: int = 100, period: int = 5) -> None:
+async def start_active_pod(cluster: Engine, rounds: int = 100, period: int = 5) -> None:
     """Start a pod on the first node that has work every `period` seconds, so that no time is idle."""
     node = (await cluster.client.list(NODES)).items[0]["metadata"]["name"]
     script = container(command=["sh", "-c", f"for i in $(seq {rounds}); do sleep {period}; done"])
@@ -31,17 +32,17 @@ async def start_active_pod(cluster: Cluster, rounds: int = 100, period: int = 5)
     await cluster.client.create(PODS, "default", pod("active", spec=spec))
 
 
-async def queue_pod(cluster: Cluster) -> None:
+async def queue_pod(cluster: Engine) -> None:
     await cluster.client.create(PODS, "default", pod("queued", spec={"nodeSelector": {"disk": "ssd"}}))
     await cluster.settle()
 
 
-async def get_scheduling_event(cluster: Cluster) -> JsonObject:
+async def get_scheduling_event(cluster: Engine) -> JsonObject:
     (event,) = (await cluster.client.list(EVENTS, "default", field_selector="reason=FailedScheduling")).items
     return event
 
 
-def record_write_times(cluster: Cluster, resource: Resource, prefix: str) -> list[float]:
+def record_write_times(cluster: Engine, resource: Resource, prefix: str) -> list[float]:
     times: list[float] = []
 
     def record(event: Event) -> None:
@@ -53,7 +54,7 @@ def record_write_times(cluster: Cluster, resource: Resource, prefix: str) -> lis
 
 
 @asynccontextmanager
-async def interrupt_advance(cluster: Cluster, seconds: float) -> AsyncIterator[None]:
+async def interrupt_advance(cluster: Engine, seconds: float) -> AsyncIterator[None]:
     """Run the block in the middle of an advance, which is held up as a webhook would do it."""
     reached, finished = asyncio.Event(), asyncio.Event()
 
@@ -76,11 +77,11 @@ async def interrupt_advance(cluster: Cluster, seconds: float) -> AsyncIterator[N
 @pytest.mark.parametrize(("profile", "node"), [("kube32", IDLE_BOARD), ("kubernetes", "linux-1")])
 @pytest.mark.parametrize(("clock", "waits"), [("virtual", False), ("virtual", True), ("ticking", True)])
 async def test_active_pod_does_not_make_an_idle_node_write(profile: str, node: str, clock: str, waits: bool) -> None:
-    async with Cluster(profile=profile, clock=clock) as cluster:
+    async with Engine(profile=profile, clock=clock) as cluster:
         await start_active_pod(cluster)
         renewals = record_write_times(cluster, LEASES, node)
         if waits:
-            await cluster.wait_for("pod/active", "jsonpath={.status.phase}=Succeeded", timeout="1h")
+            await ClusterOperations(cluster).wait_for("pod/active", "jsonpath={.status.phase}=Succeeded", timeout="1h")
         else:
             await cluster.advance(500)
         assert len(renewals) < 15
@@ -89,7 +90,7 @@ async def test_active_pod_does_not_make_an_idle_node_write(profile: str, node: s
 
 @pytest.mark.parametrize("reader", ["get", "list", "http"])
 async def test_read_during_an_advance_sees_the_latest_heartbeat(reader: str) -> None:
-    async with Cluster(clock="virtual") as cluster, interrupt_advance(cluster, 1000):
+    async with Engine(clock="virtual") as cluster, interrupt_advance(cluster, 1000):
         if reader == "get":
             lease = await cluster.client.get(LEASES, LEASE_NAMESPACE, IDLE_BOARD)
         elif reader == "list":
@@ -101,7 +102,7 @@ async def test_read_during_an_advance_sees_the_latest_heartbeat(reader: str) -> 
 
 
 async def test_read_during_an_advance_sees_the_latest_count_of_an_event() -> None:
-    async with Cluster(clock="virtual") as cluster:
+    async with Engine(clock="virtual") as cluster:
         await queue_pod(cluster)
         async with interrupt_advance(cluster, 20.5):
             assert parse_time((await get_scheduling_event(cluster))["lastTimestamp"]) == EPOCH + 20
@@ -109,7 +110,7 @@ async def test_read_during_an_advance_sees_the_latest_count_of_an_event() -> Non
 
 @pytest.mark.parametrize(("path", "sees_leases"), [(LEASES_PATH, True), ("/api/v1/pods", False)])
 async def test_only_a_watch_that_can_see_heartbeats_keeps_them_current(path: str, sees_leases: bool) -> None:
-    async with Cluster(clock="virtual") as cluster:
+    async with Engine(clock="virtual") as cluster:
         await start_active_pod(cluster)
         renewals = record_write_times(cluster, LEASES, IDLE_BOARD)
         async with aiohttp.request("GET", f"{cluster.url}{path}?watch=true", raise_for_status=True):
@@ -118,7 +119,7 @@ async def test_only_a_watch_that_can_see_heartbeats_keeps_them_current(path: str
 
 
 async def test_in_process_watch_keeps_heartbeats_current() -> None:
-    async with Cluster(clock="virtual") as cluster, cluster.client.watch(LEASES):
+    async with Engine(clock="virtual") as cluster, cluster.client.watch(LEASES):
         await start_active_pod(cluster)
         renewals = record_write_times(cluster, LEASES, IDLE_BOARD)
         await cluster.advance(100)
@@ -127,7 +128,7 @@ async def test_in_process_watch_keeps_heartbeats_current() -> None:
 
 @pytest.mark.slow
 async def test_event_of_a_queued_pod_is_written_rarely_but_does_not_expire() -> None:
-    async with Cluster(clock="virtual") as cluster:
+    async with Engine(clock="virtual") as cluster:
         await queue_pod(cluster)
         await cluster.advance(60)
         before = await get_scheduling_event(cluster)

@@ -6,9 +6,9 @@ import re
 import aiohttp
 import pytest
 
-from kube32_sim import Cluster
 from kube32_sim.client import CONFIG_MAPS, EVENTS, LEASES, NODES, PODS, SECRETS
 from kube32_sim.client.http import build_path
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.options import Limits
 from tests.support.loop_time import skip_time
 from tests.support.objects import pod
@@ -28,7 +28,7 @@ async def can_resume(http, resource, revision):
 async def observe(options, *, is_busy, skips):
     """Return the objects after each period, and whether watches could resume from the end of each earlier period."""
     objects, resumable, revisions = [], {}, {}
-    async with Cluster(clock="virtual", seed=1, **options) as cluster, aiohttp.ClientSession(cluster.url) as http:
+    async with Engine(clock="virtual", seed=1, **options) as cluster, aiohttp.ClientSession(cluster.url) as http:
         if is_busy:
             await cluster.client.create(PODS, "default", pod("queued", spec={"nodeSelector": {"disk": "ssd"}}))
             annotations = {"sim.kube32.io/run-seconds": "70"}
@@ -66,7 +66,7 @@ async def test_client_sees_the_same_whether_heartbeats_are_skipped_or_performed(
 
 
 async def test_strict_watch_during_an_advance_resumes_only_from_a_recent_revision():
-    async with Cluster(clock="virtual", strict=True) as cluster, aiohttp.ClientSession(cluster.url) as http:
+    async with Engine(clock="virtual", strict=True) as cluster, aiohttp.ClientSession(cluster.url) as http:
         await cluster.advance("1m")
         old = cluster.store.revision
         with cluster.clock.deferred_writes.allow():
@@ -85,7 +85,7 @@ async def test_strict_watch_during_an_advance_resumes_only_from_a_recent_revisio
 
 
 async def test_quiet_watch_expires_only_if_kubernetes_has_no_cache_for_it():
-    async with Cluster(clock="virtual", profile="kubernetes") as cluster, aiohttp.ClientSession(cluster.url) as http:
+    async with Engine(clock="virtual", profile="kubernetes") as cluster, aiohttp.ClientSession(cluster.url) as http:
         await cluster.advance("1m")
         revision = cluster.store.revision
         await cluster.advance("4m")
@@ -99,7 +99,7 @@ async def test_quiet_watch_expires_only_if_kubernetes_has_no_cache_for_it():
 
 @pytest.mark.parametrize(("profile", "code"), [("kubernetes", 410), ("kube32", 200)])
 async def test_list_of_an_unchanged_resource_expires_only_in_kubernetes(profile, code):
-    async with Cluster(clock="virtual", profile=profile) as cluster, aiohttp.ClientSession(cluster.url) as http:
+    async with Engine(clock="virtual", profile=profile) as cluster, aiohttp.ClientSession(cluster.url) as http:
         async with http.get("/api/v1/namespaces?limit=1") as response:
             metadata = (await response.json())["metadata"]
         await cluster.advance("11m")
@@ -113,7 +113,7 @@ async def test_list_of_an_unchanged_resource_expires_only_in_kubernetes(profile,
 
 async def test_watch_of_events_gets_no_bookmarks_in_kubernetes():
     async with (
-        Cluster(profile="kubernetes", nodes=0, controllers="none") as cluster,
+        Engine(profile="kubernetes", nodes=0, controllers="none") as cluster,
         aiohttp.ClientSession(cluster.url) as http,
         http.get("/api/v1/events?watch=true&allowWatchBookmarks=true&timeoutSeconds=90") as watch,
     ):

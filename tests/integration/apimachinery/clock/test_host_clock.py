@@ -14,7 +14,9 @@ import pytest
 from kube32_sim import Cluster
 from kube32_sim.apis.core.node_state import is_node_ready
 from kube32_sim.client import NAMESPACES, NODES, PODS
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.options import ServeOptions
+from tests.support.handles import BlockingClient, get_engine
 from tests.support.objects import sized_pod
 from tests.support.waiting import eventually
 from tests.support.wire import connected
@@ -36,7 +38,7 @@ def test_default_clock_skips_the_wait_for_an_eviction() -> None:
         board = cluster.get("pod/led")["spec"]["nodeName"]
         cluster.fault(board, "stopped")
         cluster.advance("6m")
-        assert cluster.client.get(PODS, "default", "led")["spec"]["nodeName"] != board
+        assert BlockingClient(cluster).get(PODS, "default", "led")["spec"]["nodeName"] != board
 
 
 def test_etcd_keeps_the_real_clock() -> None:
@@ -44,14 +46,14 @@ def test_etcd_keeps_the_real_clock() -> None:
 
 
 async def test_uids_are_random() -> None:
-    async with Cluster(nodes=0) as first, Cluster(nodes=0) as second:
+    async with Engine(nodes=0) as first, Engine(nodes=0) as second:
         one, other = [await cluster.client.get(NAMESPACES, "", "default") for cluster in (first, second)]
     assert one["metadata"]["uid"] != other["metadata"]["uid"]
 
 
 @pytest.mark.parametrize("skip", [0, 60], ids=["before a skip", "after a skip"])
 async def test_clock_catches_up_with_the_host_and_no_node_fails(shift_date, skip: float) -> None:
-    async with Cluster(lease_interval="1s") as cluster:
+    async with Engine(lease_interval="1s") as cluster:
         await cluster.advance(skip)
         readiness: set[bool] = set()
         cluster.store.subscribe(
@@ -69,7 +71,7 @@ async def test_clock_catches_up_with_the_host_and_no_node_fails(shift_date, skip
     "options", [{"clock": "ticking"}, {"clock_speed": 2}, {"start_time": "2020-01-01T00:00:00Z"}], ids=str
 )
 async def test_chosen_clock_and_its_copy_ignore_the_date_of_the_host(shift_date, options) -> None:
-    async with Cluster(nodes=0, **options) as cluster:
+    async with Engine(nodes=0, **options) as cluster:
         start = cluster.clock.now()
         shift_date(DAY)
         await cluster.advance(1)
@@ -79,7 +81,7 @@ async def test_chosen_clock_and_its_copy_ignore_the_date_of_the_host(shift_date,
 
 
 async def test_clock_ticks_on_if_the_date_is_set_back(shift_date) -> None:
-    async with Cluster(nodes=0) as cluster:
+    async with Engine(nodes=0) as cluster:
         start = cluster.clock.now()
         shift_date(-DAY)
         fired = asyncio.Event()
@@ -91,17 +93,17 @@ async def test_clock_ticks_on_if_the_date_is_set_back(shift_date) -> None:
 
 async def test_clock_ticks_on_from_a_stored_skip(tmp_path: Path) -> None:
     store = f"sqlite:{tmp_path / 'state'}"
-    async with Cluster(nodes=0, store=store) as cluster:
+    async with Engine(nodes=0, store=store) as cluster:
         await cluster.advance(DAY)
         skipped_to = cluster.clock.now()
-    async with Cluster(store=store) as cluster:
+    async with Engine(store=store) as cluster:
         resumed_at = cluster.clock.now()
         assert resumed_at >= skipped_to
         await eventually(lambda: cluster.clock.now() > resumed_at, "the clock keeps moving")
 
 
 async def test_busy_task_delays_no_request_before_the_first_skip() -> None:
-    async with Cluster(nodes=0) as cluster, connected(cluster.port) as api:
+    async with Engine(nodes=0) as cluster, connected(cluster.port) as api:
         done = asyncio.Event()
 
         async def stay_busy() -> None:
@@ -115,12 +117,12 @@ async def test_busy_task_delays_no_request_before_the_first_skip() -> None:
 
 
 def test_first_advance_tracks_the_changes_for_a_watch_that_was_already_open() -> None:
-    with Cluster() as cluster, closing(HTTPConnection("127.0.0.1", cluster.cluster.port)) as watcher:
+    with Cluster() as cluster, closing(HTTPConnection("127.0.0.1", get_engine(cluster).port)) as watcher:
         cluster.apply(sized_pod("led", "24Ki"))
         watcher.request("GET", "/api/v1/pods?watch=true")
         response = watcher.getresponse()
         assert response.status == 200
         cluster.fault(cluster.get("pod/led")["spec"]["nodeName"], "stopped")
-        before = cluster.cluster.store.revision
+        before = get_engine(cluster).store.revision
         cluster.advance("6m")
-        assert cluster.cluster.programs.clients.revisions[PODS.group_resource, ""] > before
+        assert get_engine(cluster).programs.clients.revisions[PODS.group_resource, ""] > before

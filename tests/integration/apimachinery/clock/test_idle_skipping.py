@@ -11,6 +11,7 @@ from random import Random
 import pytest
 from kube32_controllers.upstream.autoscaler.controller import AutoscalerController
 
+from kube32_sim import Cluster
 from kube32_sim.apimachinery.clock.timestamps import parse_time
 from kube32_sim.apimachinery.clock.virtual import EPOCH
 from kube32_sim.apimachinery.errors import ApiError
@@ -31,9 +32,11 @@ from kube32_sim.client import (
     QUOTAS,
     Resource,
 )
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
+from kube32_sim.cluster.python_api.operations import ClusterOperations
 from kube32_sim.kubelet.pods.admission_retry import AdmissionRetries
 from kube32_sim.storage.objects import Event
+from tests.support.handles import BlockingClient
 from tests.support.node_health import set_node_fault
 from tests.support.objects import container, deployment, job, pod, pod_spec
 from tests.support.policies import binding, policy
@@ -65,14 +68,14 @@ def build_autoscaler() -> JsonObject:
     return {"metadata": {"name": "web"}, "spec": {"scaleTargetRef": target, "maxReplicas": 6}}
 
 
-async def list_node_names(cluster: Cluster) -> list[str]:
+async def list_node_names(cluster: Engine) -> list[str]:
     return [node["metadata"]["name"] for node in (await cluster.client.list(NODES)).items]
 
 
 class Scenario:
     """Random changes and advances, with a transcript of the states and of every write that is never skipped."""
 
-    def __init__(self, cluster: Cluster, seed: int, nodes: list[str], *, skips: bool) -> None:
+    def __init__(self, cluster: Engine, seed: int, nodes: list[str], *, skips: bool) -> None:
         self.cluster = cluster
         self.client = cluster.client
         self.rng = Random(seed)
@@ -164,7 +167,7 @@ class Scenario:
         waits = self.rng.random() < 0.3
         if self.skips and waits and seconds:
             with pytest.raises(TimeoutError):
-                await self.cluster.wait_for("configmap/missing", "create", timeout=seconds)
+                await ClusterOperations(self.cluster).wait_for("configmap/missing", "create", timeout=seconds)
             await self.cluster.settle()
             return
         if self.skips:
@@ -227,7 +230,7 @@ async def run_scenario(profile: str, seed: int, *, skips: bool) -> tuple[list[st
     """Return the transcript and the number of writes."""
     report_interval = Random(seed).choice((10, 10, 3, 45))
     options = {"profile": profile, "seed": seed, "node_status_update_frequency": report_interval}
-    async with Cluster(nodes=4, clock="virtual", **options) as cluster:
+    async with Engine(nodes=4, clock="virtual", **options) as cluster:
         scenario = Scenario(cluster, seed, await list_node_names(cluster), skips=skips)
         await scenario.run()
         return [REVISION.sub("", line) for line in scenario.transcript], cluster.store.revision
@@ -248,7 +251,7 @@ async def test_skipping_gives_the_same_result_as_firing_every_timer(profile: str
 @pytest.mark.parametrize("profile", PROFILES)
 @pytest.mark.parametrize("clock", ["virtual", "ticking"])
 async def test_idle_month_writes_only_the_last_heartbeats(profile: str, clock: str) -> None:
-    async with Cluster(profile=profile, clock=clock, nodes=3) as cluster:
+    async with Engine(profile=profile, clock=clock, nodes=3) as cluster:
         await cluster.client.create(DEPLOYMENTS, "default", build_web(3))
         await cluster.advance("2h")  # Events expire.
         before = cluster.store.revision
@@ -263,7 +266,7 @@ async def test_idle_month_writes_only_the_last_heartbeats(profile: str, clock: s
 @pytest.mark.parametrize("profile", PROFILES)
 @pytest.mark.parametrize("fault", [None, "stopped", "partitioned"])
 async def test_idle_cluster_has_no_timers_other_than_heartbeats(profile: str, fault: str | None) -> None:
-    async with Cluster(profile=profile, clock="virtual", nodes=3) as cluster:
+    async with Engine(profile=profile, clock="virtual", nodes=3) as cluster:
         await cluster.client.create(DEPLOYMENTS, "default", build_web(3))
         if profile == "kubernetes":
             await cluster.client.create(AUTOSCALERS, "default", build_autoscaler())
@@ -282,7 +285,7 @@ def test_wait_for_skips_idle_time() -> None:
     with Cluster(clock="virtual") as cluster:
         start = cluster.now
         long_pod = pod("p", spec={"restartPolicy": "Never"}, annotations={"sim.kube32.io/run-seconds": "86400"})
-        cluster.client.create(PODS, "default", long_pod)
+        BlockingClient(cluster).create(PODS, "default", long_pod)
         (finished,) = cluster.wait_for("pod/p", "jsonpath={.status.phase}=Succeeded", timeout="48h")
         assert (cluster.now - start).total_seconds() == 86400
         assert int(finished["metadata"]["resourceVersion"]) < 1000
@@ -290,7 +293,7 @@ def test_wait_for_skips_idle_time() -> None:
 
 async def record_autoscaling() -> list[tuple[float, int]]:
     """Change the load after long idle periods, and return the times and values of the Deployment's replica counts."""
-    async with Cluster(profile="kubernetes", clock="virtual") as cluster:
+    async with Engine(profile="kubernetes", clock="virtual") as cluster:
         replicas: list[tuple[float, int]] = []
 
         def record(event: Event) -> None:
@@ -316,17 +319,17 @@ async def test_paused_autoscaler_scales_at_the_same_times_as_a_polling_one(monke
     assert {1, 2, 6} <= {count for _, count in paused}
 
 
-async def list_warnings(cluster: Cluster) -> list[JsonObject]:
+async def list_warnings(cluster: Engine) -> list[JsonObject]:
     return (await cluster.client.list(EVENTS, "default", field_selector="type=Warning")).items
 
 
-async def create_quota_for_no_pods(cluster: Cluster) -> None:
+async def create_quota_for_no_pods(cluster: Engine) -> None:
     await cluster.client.create(QUOTAS, "default", {"metadata": {"name": "q"}, "spec": {"hard": {"pods": "0"}}})
 
 
 @pytest.mark.parametrize(("profile", "period"), [("kube32", 10), ("kubernetes", 300)])
 async def test_month_with_unschedulable_pod_counts_every_retry_in_few_writes(profile: str, period: int) -> None:
-    async with Cluster(profile=profile, clock="virtual") as cluster:
+    async with Engine(profile=profile, clock="virtual") as cluster:
         await cluster.client.create(PODS, "default", pod("p", spec={"nodeSelector": {"disk": "ssd"}}))
         await cluster.advance("10m")
         (before,) = await list_warnings(cluster)
@@ -349,7 +352,7 @@ async def test_month_with_unschedulable_pod_counts_every_retry_in_few_writes(pro
 
 
 async def test_skip_expires_only_the_events_that_do_not_repeat() -> None:
-    async with Cluster(profile="kubernetes", clock="virtual") as cluster:
+    async with Engine(profile="kubernetes", clock="virtual") as cluster:
         await cluster.client.create(PODS, "default", pod("runs"))
         for number in range(40):  # more than the recorder writes without yielding
             await cluster.client.create(PODS, "default", pod(f"p-{number}", spec={"nodeSelector": {"disk": "ssd"}}))
@@ -364,7 +367,7 @@ async def test_skip_expires_only_the_events_that_do_not_repeat() -> None:
 @pytest.mark.parametrize("profile", PROFILES)
 @pytest.mark.parametrize("resource", [DEPLOYMENTS, JOBS], ids=["deployment", "job"])
 async def test_month_over_quota_counts_every_retry_in_few_writes(profile: str, resource: Resource) -> None:
-    async with Cluster(profile=profile, clock="virtual") as cluster:
+    async with Engine(profile=profile, clock="virtual") as cluster:
         await create_quota_for_no_pods(cluster)
         await cluster.client.create(resource, "default", build_web(1) if resource == DEPLOYMENTS else build_job())
         await cluster.advance(MONTH)
@@ -382,7 +385,7 @@ async def test_month_over_quota_counts_every_retry_in_few_writes(profile: str, r
 @pytest.mark.parametrize("profile", PROFILES)
 @pytest.mark.parametrize("obstacle", ["room", "quota"])
 async def test_pod_starts_when_its_obstacle_disappears_in_the_middle_of_an_advance(profile: str, obstacle: str) -> None:
-    async with Cluster(profile=profile, clock="virtual", nodes=1) as cluster:
+    async with Engine(profile=profile, clock="virtual", nodes=1) as cluster:
         (node,) = (await cluster.client.list(NODES)).items
         memory = parse_value(node["status"]["allocatable"]["memory"]) * 2 // 3 if obstacle == "room" else 1024
         containers = [container(resources={"requests": {"memory": str(memory)}})]
@@ -403,7 +406,7 @@ async def test_pod_starts_when_its_obstacle_disappears_in_the_middle_of_an_advan
 
 
 async def test_job_over_its_quota_fails_at_its_deadline() -> None:
-    async with Cluster(profile="kubernetes", clock="virtual") as cluster:
+    async with Engine(profile="kubernetes", clock="virtual") as cluster:
         await create_quota_for_no_pods(cluster)
         await cluster.client.create(JOBS, "default", build_job(activeDeadlineSeconds=86400))
         await cluster.advance(MONTH)
@@ -414,7 +417,7 @@ async def test_job_over_its_quota_fails_at_its_deadline() -> None:
 
 async def start_pod_after_config_map(profile: str, spec: JsonObject) -> tuple[JsonObject, int]:
     """Create a pod's ConfigMap late, and return the state of its container and the number of writes."""
-    async with Cluster(profile=profile, clock="virtual") as cluster:
+    async with Engine(profile=profile, clock="virtual") as cluster:
         await cluster.client.create(PODS, "default", pod("p", spec=spec))
         with cluster.clock.deferred_writes.forbid():  # Every retry then shows in the heartbeats of all nodes.
             await cluster.advance(200.5)
@@ -448,7 +451,7 @@ async def test_pod_with_paused_retries_starts_at_the_same_time_as_a_polling_one(
 
 
 async def test_pod_that_waits_for_memory_starts_during_a_partition() -> None:
-    async with Cluster(clock="virtual") as cluster:
+    async with Engine(clock="virtual") as cluster:
         spec = {"nodeName": "esp32-node-02", "restartPolicy": "Never"}
         for name, seconds in (("first", "200"), ("second", "1000")):
             annotations = {"sim.kube32.io/run-seconds": seconds}

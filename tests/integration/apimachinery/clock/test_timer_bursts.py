@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from kube32_sim.client import DEPLOYMENTS, REPLICA_SETS
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from tests.support.objects import deployment
 
 NODES = 40
@@ -13,7 +13,7 @@ NODES = 40
 
 @pytest.mark.parametrize("method", ["advance", "step"])
 async def test_pods_that_become_ready_together_cause_one_status_update(method: str) -> None:
-    async with Cluster(profile="kubernetes", clock="virtual", nodes=NODES) as cluster:
+    async with Engine(profile="kubernetes", clock="virtual", nodes=NODES) as cluster:
         web = deployment("web", NODES)
         web["spec"]["template"]["metadata"]["annotations"] = {"sim.kube32.io/ready-after-seconds": "30"}
         await cluster.client.create(DEPLOYMENTS, "default", web)

@@ -5,7 +5,7 @@ from functools import partial
 import pytest
 
 from kube32_sim.client import NODES, PODS
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from tests.support.board import REGISTRATION, send_as_board
 from tests.support.objects import pod
 
@@ -17,7 +17,7 @@ def options():
 
 @pytest.fixture
 async def cluster(options):
-    async with Cluster(nodes=0, clock="virtual", **options) as running:
+    async with Engine(nodes=0, clock="virtual", **options) as running:
         await running.client.create(NODES, "", REGISTRATION)
         await running.client.create(PODS, "default", pod("p", spec={"nodeName": "n"}, labels={"app": "a"}))
         yield running

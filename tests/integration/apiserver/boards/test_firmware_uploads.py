@@ -4,8 +4,8 @@ from hashlib import sha256
 
 import pytest
 
-from kube32_sim import Cluster
 from kube32_sim.client import BLOBS
+from kube32_sim.cluster.engine import Engine
 from tests.support.apiserver import list_names
 from tests.support.firmware_images import DIGEST, FIRMWARE, IMAGE, staged, upload
 from tests.support.kube32_api import GROUP, wasm_pod
@@ -17,7 +17,7 @@ also_strict = pytest.mark.parametrize("options", [{}, {"strict": True}], ids=["d
 @pytest.fixture
 async def cluster(options):
     """The two reference boards on a virtual clock."""
-    async with Cluster(clock="virtual", **options) as cluster:
+    async with Engine(clock="virtual", **options) as cluster:
         yield cluster
 
 
@@ -60,7 +60,7 @@ async def test_firmware_and_images_require_authorization(tmp_path):
     tokens = tmp_path / "tokens.csv"
     tokens.write_text("root,root,1,system:masters\nguest,guest,2\n")
     options = {"token_file": tokens, "authorization_mode": "RBAC"}
-    async with Cluster(clock="virtual", nodes=0, **options) as cluster, connected(cluster.port) as api:
+    async with Engine(clock="virtual", nodes=0, **options) as cluster, connected(cluster.port) as api:
         for token, codes in (("unknown", [401, 401]), ("guest", [403, 403]), ("root", [200, 404])):
             header = {"Authorization": f"Bearer {token}"}
             responses = await upload(api, b"x", **header), await api("GET", f"{GROUP}/images/{DIGEST}", **header)

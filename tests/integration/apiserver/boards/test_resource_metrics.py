@@ -4,7 +4,7 @@ import pytest
 
 from kube32_sim.apiserver.registry.resource_metrics import MAX_SAMPLES
 from kube32_sim.client import NODES, PODS, Resource
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from tests.support.board import METRICS, POD
 from tests.support.objects import pod
 
@@ -88,7 +88,7 @@ async def test_simulated_usage_follows_the_requests_unless_annotated(profile, ki
 
     requests = {"cpu": "1m", "memory": "16Ki"}
     annotations = {"sim.kube32.io/memory-usage": "5Ki", "sim.kube32.io/cpu-usage": "invalid"}
-    async with Cluster(profile=profile, nodes=1, clock="virtual") as cluster:
+    async with Engine(profile=profile, nodes=1, clock="virtual") as cluster:
         await cluster.client.create(PODS, "default", pod("a", requests=requests))
         await cluster.client.create(PODS, "default", pod("b", requests=requests, annotations=annotations))
         await cluster.client.create(PODS, "default", pod("pending", requests={"memory": "900Gi"}))

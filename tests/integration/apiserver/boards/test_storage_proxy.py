@@ -2,9 +2,9 @@
 
 import pytest
 
-from kube32_sim import Cluster
 from kube32_sim.apiserver.endpoints import node_storage
 from kube32_sim.client import BLOBS
+from kube32_sim.cluster.engine import Engine
 from tests.support.kube32_api import CONTROL_PLANE, WORKER
 from tests.support.node_health import set_node_fault
 from tests.support.rbac import grant_to_user, rule
@@ -15,14 +15,14 @@ STORAGE = f"/api/v1/nodes/{WORKER}/proxy/storage"
 
 @pytest.fixture
 async def cluster():
-    async with Cluster(clock="virtual") as cluster:
+    async with Engine(clock="virtual") as cluster:
         yield cluster
 
 
 async def test_storage_requires_permission_for_the_verb_and_the_node(tmp_path):
     (tmp_path / "tokens.csv").write_text('admin,admin,1,"system:masters"\nann,ann,2\n')
     options = {"clock": "virtual", "authorization_mode": "RBAC", "token_file": tmp_path / "tokens.csv"}
-    async with Cluster(**options) as cluster, connected(cluster.port) as api:
+    async with Engine(**options) as cluster, connected(cluster.port) as api:
 
         async def try_verbs(path):
             methods = ("PUT", "GET", "DELETE")

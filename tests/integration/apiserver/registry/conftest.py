@@ -8,14 +8,14 @@ from pathlib import Path
 import pytest
 import pytest_asyncio
 
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.storage.sqlite import journal
 from tests.support.apiserver import bare_cluster
 from tests.support.stores import check_consistency
 
 
 @pytest_asyncio.fixture
-async def cluster() -> AsyncIterator[Cluster]:
+async def cluster() -> AsyncIterator[Engine]:
     """A bare API server."""
     async with bare_cluster(clock="virtual") as started:
         yield started
@@ -23,9 +23,9 @@ async def cluster() -> AsyncIterator[Cluster]:
 
 
 @pytest_asyncio.fixture
-async def scheduling() -> AsyncIterator[Cluster]:
+async def scheduling() -> AsyncIterator[Engine]:
     """A cluster that runs only the scheduler."""
-    async with Cluster(nodes=0, controllers="scheduler", clock="virtual") as started:
+    async with Engine(nodes=0, controllers="scheduler", clock="virtual") as started:
         yield started
         check_consistency(started.store)
 

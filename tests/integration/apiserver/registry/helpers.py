@@ -8,7 +8,7 @@ import threading
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.client import Resource
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.storage.sqlite.store import SqliteStore
 from tests.support.waiting import WAIT_TIMEOUT, eventually
 
@@ -16,7 +16,7 @@ SERVICE: JsonObject = {"metadata": {"name": "web"}, "spec": {"selector": {"app":
 
 
 def write_request(
-    cluster: Cluster, resource: Resource, name: str = "", subresource: str = "", *, dry_run: bool = False
+    cluster: Engine, resource: Resource, name: str = "", subresource: str = "", *, dry_run: bool = False
 ) -> WriteRequest:
     """Build a request in the namespace `default`, unless the resource is cluster-scoped."""
     resource_type = cluster.registry.table.get_by_path(*resource)

@@ -10,7 +10,7 @@ import pytest
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import IP_ADDRESSES, SERVICE_CIDRS, SERVICES
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from tests.integration.apiserver.registry.helpers import write_request
 from tests.support import objects
 from tests.support.apiserver import list_names
@@ -21,7 +21,7 @@ def service(name: str, **spec: Any) -> JsonObject:
     return objects.service(name, None, **{"ports": [{"port": 80}], **spec})
 
 
-async def create_service(cluster: Cluster, name: str, **spec: Any) -> JsonObject:
+async def create_service(cluster: Engine, name: str, **spec: Any) -> JsonObject:
     return await cluster.client.create(SERVICES, "default", service(name, **spec))
 
 
@@ -31,7 +31,7 @@ async def expect_invalid(request: Awaitable[Any]) -> str:
     return error.message
 
 
-async def test_bootstrap_creates_default_ipaddress_and_servicecidr(cluster: Cluster) -> None:
+async def test_bootstrap_creates_default_ipaddress_and_servicecidr(cluster: Engine) -> None:
     ip_address = await cluster.client.get(IP_ADDRESSES, "", "10.96.0.1")
     assert ip_address["spec"] == {"parentRef": {"resource": "services", "namespace": "default", "name": "kubernetes"}}
     assert ip_address["metadata"]["labels"] == {
@@ -46,7 +46,7 @@ async def test_bootstrap_creates_default_ipaddress_and_servicecidr(cluster: Clus
     assert condition["message"] == "Kubernetes default Service CIDR is ready"
 
 
-async def test_ipaddress_is_created_before_service_and_deleted_with_it(cluster: Cluster) -> None:
+async def test_ipaddress_is_created_before_service_and_deleted_with_it(cluster: Engine) -> None:
     created = await create_service(cluster, "a")
     address = created["spec"]["clusterIP"]
     ip_address = await cluster.client.get(IP_ADDRESSES, "", address)
@@ -57,7 +57,7 @@ async def test_ipaddress_is_created_before_service_and_deleted_with_it(cluster: 
     assert await list_names(cluster, IP_ADDRESSES) == ["10.96.0.1"]
 
 
-async def test_headless_and_externalname_services_have_no_ipaddress(cluster: Cluster) -> None:
+async def test_headless_and_externalname_services_have_no_ipaddress(cluster: Engine) -> None:
     await create_service(cluster, "headless", clusterIP="None")
     named = service("named", type="ExternalName", externalName="a.example.com")
     created = await cluster.client.create(SERVICES, "default", named)
@@ -73,7 +73,7 @@ async def test_headless_and_externalname_services_have_no_ipaddress(cluster: Clu
     assert await list_names(cluster, IP_ADDRESSES) == ["10.96.0.1"]
 
 
-async def test_dry_run_and_rejected_create_allocate_no_address(cluster: Cluster) -> None:
+async def test_dry_run_and_rejected_create_allocate_no_address(cluster: Engine) -> None:
     before = cluster.store.revision
     await cluster.registry.create(write_request(cluster, SERVICES, dry_run=True), service("a"))
     assert "already allocated" in await expect_invalid(create_service(cluster, "a", clusterIP="10.96.0.1"))
@@ -82,7 +82,7 @@ async def test_dry_run_and_rejected_create_allocate_no_address(cluster: Cluster)
     assert cluster.store.revision == before
 
 
-async def test_existing_ipaddress_blocks_allocation(cluster: Cluster) -> None:
+async def test_existing_ipaddress_blocks_allocation(cluster: Engine) -> None:
     spec = {"parentRef": {"resource": "gateways", "group": "example.com", "name": "g"}}
     await cluster.client.create(IP_ADDRESSES, "", {"metadata": {"name": "10.96.0.50"}, "spec": spec})
     manifest = service("a", clusterIP="10.96.0.50")
@@ -94,7 +94,7 @@ async def test_existing_ipaddress_blocks_allocation(cluster: Cluster) -> None:
     await cluster.client.create(SERVICES, "default", manifest)
 
 
-async def test_additional_servicecidr_provides_addresses_until_deleted(cluster: Cluster) -> None:
+async def test_additional_servicecidr_provides_addresses_until_deleted(cluster: Engine) -> None:
     manifest = service("a", clusterIP="10.200.0.7")
     out_of_range = "the provided network does not match the current range"
     assert out_of_range in await expect_invalid(cluster.client.create(SERVICES, "default", manifest))
@@ -106,7 +106,7 @@ async def test_additional_servicecidr_provides_addresses_until_deleted(cluster: 
     assert out_of_range in await expect_invalid(create_service(cluster, "b", clusterIP="10.200.0.8"))
 
 
-async def test_ipaddress_survives_immediate_reuse_by_another_service(cluster: Cluster) -> None:
+async def test_ipaddress_survives_immediate_reuse_by_another_service(cluster: Engine) -> None:
     client = cluster.client
     await create_service(cluster, "one", clusterIP="10.96.0.77")
     await client.delete(SERVICES, "default", "one")
@@ -118,7 +118,7 @@ async def test_ipaddress_survives_immediate_reuse_by_another_service(cluster: Cl
     assert "10.96.0.77" not in await list_names(cluster, IP_ADDRESSES)
 
 
-async def test_node_port_must_be_in_range_and_free(cluster: Cluster) -> None:
+async def test_node_port_must_be_in_range_and_free(cluster: Engine) -> None:
     def expose(name: str, node_port: int) -> Awaitable[JsonObject]:
         ports = [{"port": 80, "nodePort": node_port}]
         return create_service(cluster, name, type="NodePort", ports=ports)
@@ -133,7 +133,7 @@ async def test_node_port_must_be_in_range_and_free(cluster: Cluster) -> None:
     await expose("a", 32767)
 
 
-async def test_network_and_broadcast_addresses_are_not_allocated(cluster: Cluster) -> None:
+async def test_network_and_broadcast_addresses_are_not_allocated(cluster: Engine) -> None:
     await create_service(cluster, "highest", clusterIP="10.96.255.254")
     for address in ("10.96.0.0", "10.96.255.255"):
         request = create_service(cluster, "a", clusterIP=address)

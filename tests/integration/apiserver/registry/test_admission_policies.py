@@ -12,7 +12,7 @@ from kube32_sim.apiserver.registry import policies
 from kube32_sim.apiserver.registry.prepare import Preparer
 from kube32_sim.apiserver.registry.write import Write
 from kube32_sim.client import CONFIG_MAPS
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from tests.support.apiserver import POLICIES, POLICY_BINDINGS, enforce_policy
 from tests.support.objects import config_map
 from tests.support.policies import binding, policy
@@ -22,13 +22,13 @@ GROUP = "admissionregistration.k8s.io"
 MAP_RULES = [rule(["configmaps"], ["CREATE"])]
 
 
-def get_resource_type(cluster: Cluster, plural: str, group: str = "") -> ResourceType:
+def get_resource_type(cluster: Engine, plural: str, group: str = "") -> ResourceType:
     resource_type = cluster.registry.table.get_by_path(group, "v1", plural)
     assert resource_type is not None
     return resource_type
 
 
-async def test_admission_is_active_only_with_policy_and_binding(cluster: Cluster) -> None:
+async def test_admission_is_active_only_with_policy_and_binding(cluster: Engine) -> None:
     admission = policies.StorePolicyDispatcher(cluster.store, cluster.registry.table, cluster.registry.authorizer)
     maps = get_resource_type(cluster, "configmaps")
     assert not admission.is_active
@@ -45,7 +45,7 @@ async def test_admission_is_active_only_with_policy_and_binding(cluster: Cluster
     assert not admission.handles(maps, "", "CREATE")
 
 
-async def test_policies_do_not_apply_to_policies_or_access_reviews(cluster: Cluster) -> None:
+async def test_policies_do_not_apply_to_policies_or_access_reviews(cluster: Engine) -> None:
     await enforce_policy(cluster, policy("false"))
     handles = cluster.registry.dynamic_admission.handles
     for plural in ("policies", "policybindings"):
@@ -55,7 +55,7 @@ async def test_policies_do_not_apply_to_policies_or_access_reviews(cluster: Clus
     assert not handles(get_resource_type(cluster, "subjectaccessreviews", "authorization.k8s.io"), "", "CREATE")
 
 
-async def test_policy_is_compiled_once_per_revision(cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_policy_is_compiled_once_per_revision(cluster: Engine, monkeypatch: pytest.MonkeyPatch) -> None:
     seen: list[str] = []
     original = validating.compile_validating
 
@@ -78,7 +78,7 @@ async def test_policy_is_compiled_once_per_revision(cluster: Cluster, monkeypatc
     assert len(seen) == 2
 
 
-async def test_recreated_policy_is_recompiled(cluster: Cluster) -> None:
+async def test_recreated_policy_is_recompiled(cluster: Engine) -> None:
     await cluster.client.create(POLICY_BINDINGS, "", binding(actions=["Deny"]))
     for expression, allowed in (("false", False), ("true", True), ("false", False)):
         await cluster.client.create(POLICIES, "", policy(expression, rules=MAP_RULES))
@@ -93,7 +93,7 @@ async def test_recreated_policy_is_recompiled(cluster: Cluster) -> None:
 
 @pytest.mark.parametrize("operation", ["UPDATE", "DELETE"])
 async def test_retry_after_a_conflict_runs_a_policy_that_was_added_meanwhile(
-    cluster: Cluster, monkeypatch: pytest.MonkeyPatch, operation: str
+    cluster: Engine, monkeypatch: pytest.MonkeyPatch, operation: str
 ) -> None:
     client = cluster.client
     await client.create(CONFIG_MAPS, "default", config_map("a"))

@@ -6,12 +6,12 @@ import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import CLUSTER_ROLES
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from tests.support.rbac import rule
 
 
-def make_cluster(controllers: str = "job", mode: str = "AlwaysAllow") -> Cluster:
-    return Cluster(nodes=0, controllers=controllers, profile="kubernetes", clock="virtual", authorization_mode=mode)
+def make_cluster(controllers: str = "job", mode: str = "AlwaysAllow") -> Engine:
+    return Engine(nodes=0, controllers=controllers, profile="kubernetes", clock="virtual", authorization_mode=mode)
 
 
 def role(name: str, *rules: JsonObject, source: str = "") -> JsonObject:
@@ -23,7 +23,7 @@ def role(name: str, *rules: JsonObject, source: str = "") -> JsonObject:
     return obj
 
 
-async def rules(cluster: Cluster, name: str) -> list[JsonObject]:
+async def rules(cluster: Engine, name: str) -> list[JsonObject]:
     result: list[JsonObject] | None = (await cluster.client.get(CLUSTER_ROLES, "", name))["rules"]
     return result or []
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from kube32_sim.client import CONFIG_MAPS, NAMESPACES
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from tests.support.apiserver import POLICY_BINDINGS, enforce_policy, list_names
 from tests.support.objects import config_map
 from tests.support.policies import policy
@@ -11,7 +11,7 @@ from tests.support.webhook import rule
 
 
 async def test_blocked_namespace_reports_failure_and_is_deleted_once_unblocked() -> None:
-    async with Cluster(nodes=0, clock="virtual") as cluster:
+    async with Engine(nodes=0, clock="virtual") as cluster:
         client = cluster.client
         validation = {"expression": "false", "message": "not now"}
         await enforce_policy(cluster, policy(validation, rules=[rule(["configmaps"], ["DELETE"])]))

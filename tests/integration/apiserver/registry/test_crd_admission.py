@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
+from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.group_resources import API_SERVICES
 from kube32_sim.apiserver.registry.custom_types import CHECK_INTERVAL
-from kube32_sim.client import ApiError
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from tests.support.apiserver import (
     POLICY_BINDINGS,
     add_unreachable_webhook,
@@ -22,18 +22,18 @@ from tests.support.webhook import rule
 NAME = "widgets.example.com"
 
 
-async def deny(cluster: Cluster, operation: str, resource: str) -> None:
+async def deny(cluster: Engine, operation: str, resource: str) -> None:
     await enforce_policy(cluster, policy("false", rules=[rule([resource], [operation], "*")]))
 
 
-async def fail_in_webhook(cluster: Cluster, operation: str, resource: str) -> None:
+async def fail_in_webhook(cluster: Engine, operation: str, resource: str) -> None:
     await add_unreachable_webhook(cluster, rule([resource], [operation], "*"))
 
 
 @pytest.mark.parametrize("block", [deny, fail_in_webhook])
 @pytest.mark.parametrize(("operation", "resource"), [("UPDATE", "customresourcedefinitions"), ("DELETE", "widgets")])
 async def test_crd_deletion_is_not_blocked_by_rules_for_other_requests(
-    cluster: Cluster, block, operation: str, resource: str
+    cluster: Engine, block, operation: str, resource: str
 ) -> None:
     await create_widget_crd(cluster)
     await cluster.client.create(crd_resource(), "default", custom_object("w"))
@@ -42,14 +42,14 @@ async def test_crd_deletion_is_not_blocked_by_rules_for_other_requests(
     assert await list_names(cluster, CRDS) == []
 
 
-async def test_crd_deletion_is_subject_to_delete_admission(cluster: Cluster) -> None:
+async def test_crd_deletion_is_subject_to_delete_admission(cluster: Engine) -> None:
     await create_widget_crd(cluster)
     await deny(cluster, "DELETE", "customresourcedefinitions")
     with pytest.raises(ApiError, match="denied request"):
         await cluster.client.delete(CRDS, "", NAME)
 
 
-async def test_crd_deletion_finishes_once_status_updates_are_allowed(cluster: Cluster) -> None:
+async def test_crd_deletion_finishes_once_status_updates_are_allowed(cluster: Engine) -> None:
     await create_widget_crd(cluster)
     await deny(cluster, "UPDATE", "customresourcedefinitions/status")
     await cluster.client.delete(CRDS, "", NAME)
@@ -64,7 +64,7 @@ async def test_crd_deletion_finishes_once_status_updates_are_allowed(cluster: Cl
     ("operation", "resource"), [("UPDATE", "customresourcedefinitions/status"), ("CREATE", "apiservices")]
 )
 async def test_denied_follow_up_write_is_retried_and_does_not_fail_crd_creation(
-    cluster: Cluster, operation: str, resource: str
+    cluster: Engine, operation: str, resource: str
 ) -> None:
     await deny(cluster, operation, resource)
     await create_widget_crd(cluster)

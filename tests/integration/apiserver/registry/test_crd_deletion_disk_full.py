@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from kube32_sim import Cluster
 from kube32_sim.apiserver.registry import custom_types
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.storage.interface import StoreUnavailableError
 from kube32_sim.storage.sqlite.store import SqliteStore
 from tests.integration.apiserver.registry.helpers import Disk
@@ -19,7 +19,7 @@ NAME = "widgets.example.com"
 
 async def test_crd_deletion_is_retried_after_rollback(sqlite_url: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(custom_types, "CHECK_INTERVAL", 0.3)
-    async with Cluster(nodes=0, store=sqlite_url) as cluster:
+    async with Engine(nodes=0, store=sqlite_url) as cluster:
         store = cluster.store
         assert isinstance(store, SqliteStore)
         disk, controller = Disk(store), cluster._components.crd_controller
@@ -46,6 +46,6 @@ async def test_crd_deletion_is_retried_after_rollback(sqlite_url: str, monkeypat
         await eventually(lambda: _is_recovery_done(cluster), "recovery finishes")
 
 
-def _is_recovery_done(cluster: Cluster) -> bool:
+def _is_recovery_done(cluster: Engine) -> bool:
     task = cluster._components.crd_controller.recovery._task
     return task is not None and task.done()

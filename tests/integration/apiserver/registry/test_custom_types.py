@@ -11,7 +11,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.offload import LARGE_INPUT_BYTES
 from kube32_sim.apiserver.admission.policy.typechecking import collect_type_warnings
 from kube32_sim.client import API_SERVICES, CONFIG_MAPS, NAMESPACES, Resource
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from tests.support.apiserver import create_widget_crd, list_names
 from tests.support.crds import CRDS, crd_resource, custom_object, definition, object_schema, version
 from tests.support.objects import config_map, with_metadata
@@ -23,18 +23,18 @@ from tests.support.wire import connected
 WIDGETS = crd_resource()
 
 
-async def update_first_version(cluster: Cluster, **fields: Any) -> None:
+async def update_first_version(cluster: Engine, **fields: Any) -> None:
     crd = await cluster.client.get(CRDS, "", "widgets.example.com")
     crd["spec"]["versions"][0] |= fields
     await cluster.client.update(CRDS, "", crd)
 
 
-async def conditions(cluster: Cluster, name: str = "widgets.example.com") -> dict[str, str]:
+async def conditions(cluster: Engine, name: str = "widgets.example.com") -> dict[str, str]:
     crd = await cluster.client.get(CRDS, "", name)
     return {item["type"]: f"{item['status']} {item['reason']}" for item in crd["status"]["conditions"]}
 
 
-async def test_custom_resource_is_served_once_crd_create_returns(cluster: Cluster) -> None:
+async def test_custom_resource_is_served_once_crd_create_returns(cluster: Engine) -> None:
     assert (await expect_api_error(cluster.client.create(WIDGETS, "default", custom_object("a")))).code == 404
     await create_widget_crd(cluster)
     created = await cluster.client.create(WIDGETS, "default", custom_object("a", spec={"n": 1}))
@@ -47,7 +47,7 @@ async def test_custom_resource_is_served_once_crd_create_returns(cluster: Cluste
     assert (await cluster.client.get(API_SERVICES, "", "v1.example.com"))["spec"]["groupPriorityMinimum"] == 1000
 
 
-async def test_terminating_crd_is_removed_with_its_last_object(cluster: Cluster) -> None:
+async def test_terminating_crd_is_removed_with_its_last_object(cluster: Engine) -> None:
     await create_widget_crd(cluster)
     held = custom_object("held", metadata={"finalizers": ["example.com/wait"]})
     await cluster.client.create(WIDGETS, "default", held)
@@ -76,7 +76,7 @@ async def test_terminating_crd_is_removed_with_its_last_object(cluster: Cluster)
     await cluster.client.create(WIDGETS, "", custom_object("again"))
 
 
-async def test_removing_crd_finalizers_stops_serving_the_type(cluster: Cluster) -> None:
+async def test_removing_crd_finalizers_stops_serving_the_type(cluster: Engine) -> None:
     await create_widget_crd(cluster)
     held = custom_object("held", metadata={"finalizers": ["example.com/wait"]})
     await cluster.client.create(WIDGETS, "default", held)
@@ -86,7 +86,7 @@ async def test_removing_crd_finalizers_stops_serving_the_type(cluster: Cluster) 
 
 
 @pytest.mark.parametrize(("plural", "kind"), [("leases", "Rent"), ("rents", "Lease")])
-async def test_crd_does_not_shadow_builtin_resource(cluster: Cluster, plural: str, kind: str) -> None:
+async def test_crd_does_not_shadow_builtin_resource(cluster: Engine, plural: str, kind: str) -> None:
     leases, group = Resource("coordination.k8s.io", "v1", "leases"), "coordination.k8s.io"
     await cluster.client.create(leases, "default", {"metadata": {"name": "a"}, "spec": {"holderIdentity": "me"}})
     crd = definition(plural, kind, version(schema=object_schema()), group=group)
@@ -102,7 +102,7 @@ async def test_crd_does_not_shadow_builtin_resource(cluster: Cluster, plural: st
     assert lease.plural == "leases"
 
 
-async def test_crd_with_foreign_finalizer_is_still_served_after_cleanup(cluster: Cluster) -> None:
+async def test_crd_with_foreign_finalizer_is_still_served_after_cleanup(cluster: Engine) -> None:
     await cluster.client.create(CRDS, "", with_metadata(definition(), finalizers=["example.com/mine"]))
     await cluster.client.create(WIDGETS, "default", custom_object("a"))
     await cluster.client.delete(CRDS, "", "widgets.example.com")
@@ -111,7 +111,7 @@ async def test_crd_with_foreign_finalizer_is_still_served_after_cleanup(cluster:
     await cluster.client.create(WIDGETS, "default", custom_object("b"))
 
 
-async def test_conflicting_name_is_accepted_once_released(cluster: Cluster) -> None:
+async def test_conflicting_name_is_accepted_once_released(cluster: Engine) -> None:
     await create_widget_crd(cluster, names={"shortNames": ["x"]})
     other = definition("gizmos", "Widget")
     await cluster.client.create(CRDS, "", other)
@@ -126,7 +126,7 @@ SPEC = {"type": "object", "properties": {"size": {"type": "integer"}, "color": {
 NARROW = {"type": "object", "properties": {"size": {"type": "integer"}}}
 
 
-async def test_write_applies_defaults_of_request_and_storage_versions(cluster: Cluster) -> None:
+async def test_write_applies_defaults_of_request_and_storage_versions(cluster: Engine) -> None:
     both, text = {"type": "string", "default": "new"}, {"type": "string", "default": "added"}
     old = version("v1beta1", schema=object_schema(spec=object_schema(both={**both, "default": "old"})), stored=False)
     await create_widget_crd(cluster, old, version(schema=object_schema(spec=object_schema(both=both, more=text))))
@@ -135,7 +135,7 @@ async def test_write_applies_defaults_of_request_and_storage_versions(cluster: C
     assert (await cluster.client.get(WIDGETS, "default", "a"))["spec"] == {"both": "old", "more": "added"}
 
 
-async def test_versions_serve_the_same_objects(cluster: Cluster) -> None:
+async def test_versions_serve_the_same_objects(cluster: Engine) -> None:
     old = version("v1beta1", schema=object_schema(spec=NARROW), stored=False, deprecated=True)
     await create_widget_crd(cluster, version(schema=object_schema(spec=SPEC)), old)
     await cluster.client.create(WIDGETS, "default", custom_object("a", spec={"size": 1, "color": "red"}))
@@ -147,7 +147,7 @@ async def test_versions_serve_the_same_objects(cluster: Cluster) -> None:
     assert (await cluster.client.get(WIDGETS, "default", "a"))["spec"] == {"size": 2}, "color is pruned"
 
 
-async def test_unserved_version_returns_404(cluster: Cluster) -> None:
+async def test_unserved_version_returns_404(cluster: Engine) -> None:
     await create_widget_crd(cluster, version(), version("v2", stored=False))
     await cluster.client.create(crd_resource(name="v2"), "default", custom_object("a", api_version="example.com/v2"))
     await update_first_version(cluster, served=False)
@@ -156,7 +156,7 @@ async def test_unserved_version_returns_404(cluster: Cluster) -> None:
     assert (await expect_api_error(cluster.client.get(API_SERVICES, "", "v1.example.com"))).code == 404
 
 
-async def test_schema_change_applies_to_stored_objects(cluster: Cluster) -> None:
+async def test_schema_change_applies_to_stored_objects(cluster: Engine) -> None:
     await create_widget_crd(cluster, version(schema=object_schema(spec=SPEC)))
     before = await cluster.client.create(WIDGETS, "default", custom_object("a", spec={"size": 1, "color": "red"}))
     spec = object_schema(size={"type": "integer"}, more={"type": "string", "default": "d"})
@@ -166,7 +166,7 @@ async def test_schema_change_applies_to_stored_objects(cluster: Cluster) -> None
     assert after["metadata"]["resourceVersion"] == before["metadata"]["resourceVersion"], "it was not rewritten"
 
 
-async def test_new_selectable_field_matches_existing_objects(cluster: Cluster) -> None:
+async def test_new_selectable_field_matches_existing_objects(cluster: Engine) -> None:
     await create_widget_crd(cluster, version(schema=object_schema(spec=SPEC)))
     for name, color in (("a", "red"), ("b", "blue")):
         await cluster.client.create(WIDGETS, "default", custom_object(name, spec={"color": color}))
@@ -177,7 +177,7 @@ async def test_new_selectable_field_matches_existing_objects(cluster: Cluster) -
     assert [item["metadata"]["name"] for item in listed.items] == ["a"]
 
 
-async def test_status_increments_generation_only_without_subresource(cluster: Cluster) -> None:
+async def test_status_increments_generation_only_without_subresource(cluster: Engine) -> None:
     await create_widget_crd(cluster)
     await cluster.client.create(WIDGETS, "default", custom_object("a", spec={"n": 1}, status={"s": 1}))
     changed = await cluster.client.patch(WIDGETS, "default", "a", {"status": {"s": 2}})
@@ -195,7 +195,7 @@ async def test_status_increments_generation_only_without_subresource(cluster: Cl
 
 
 async def test_custom_resources_are_deleted_with_namespace_or_owner() -> None:
-    async with Cluster(nodes=0, clock="virtual") as cluster:
+    async with Engine(nodes=0, clock="virtual") as cluster:
         await create_widget_crd(cluster)
         await cluster.client.create(NAMESPACES, "", {"metadata": {"name": "ns"}})
         await cluster.client.create(WIDGETS, "ns", custom_object("inside"))
@@ -214,7 +214,7 @@ async def test_custom_resources_are_deleted_with_namespace_or_owner() -> None:
         check_consistency(cluster.store)
 
 
-async def apply_spec(cluster: Cluster, spec: JsonObject) -> JsonObject:
+async def apply_spec(cluster: Engine, spec: JsonObject) -> JsonObject:
     """Return the applied object, or the Status of the failure."""
     path = "/apis/example.com/v1/namespaces/default/widgets/a?fieldManager=test"
     headers = {"Content-Type": "application/apply-patch+yaml"}
@@ -223,7 +223,7 @@ async def apply_spec(cluster: Cluster, spec: JsonObject) -> JsonObject:
     return result
 
 
-async def test_apply_prunes_unknown_fields_below_object_that_preserves_them(cluster: Cluster) -> None:
+async def test_apply_prunes_unknown_fields_below_object_that_preserves_them(cluster: Engine) -> None:
     inner = object_schema(n={"type": "integer"})
     spec = object_schema(open=object_schema(inner=inner) | {"x-kubernetes-preserve-unknown-fields": True}, closed=inner)
     await create_widget_crd(cluster, version(schema=object_schema(spec=spec)))
@@ -232,7 +232,7 @@ async def test_apply_prunes_unknown_fields_below_object_that_preserves_them(clus
     assert "field not declared in schema" in (await apply_spec(cluster, {"closed": {"extra": 2}}))["message"]
 
 
-async def test_apply_checks_scalars_by_declared_type_and_format(cluster: Cluster) -> None:
+async def test_apply_checks_scalars_by_declared_type_and_format(cluster: Engine) -> None:
     size = {"type": "string", "x-kubernetes-int-or-string": True}
     spec = object_schema(size=size, when={"type": "string", "format": "date-time"})
     await create_widget_crd(cluster, version(schema=object_schema(spec=spec)))
@@ -240,7 +240,7 @@ async def test_apply_checks_scalars_by_declared_type_and_format(cluster: Cluster
     assert (await apply_spec(cluster, {"when": 1}))["code"] == 422
 
 
-async def test_apply_fails_if_stored_object_does_not_match_new_schema(cluster: Cluster) -> None:
+async def test_apply_fails_if_stored_object_does_not_match_new_schema(cluster: Engine) -> None:
     await create_widget_crd(cluster)
     await apply_spec(cluster, {"size": "large"})
     versions = [version(schema=object_schema(spec=object_schema(size={"type": "integer"})))]
@@ -253,7 +253,7 @@ async def test_apply_fails_if_stored_object_does_not_match_new_schema(cluster: C
     assert (await apply_spec(cluster, {"size": 2}))["reason"] == "Conflict"
 
 
-async def test_policy_type_checking_knows_metadata_of_custom_resource(cluster: Cluster) -> None:
+async def test_policy_type_checking_knows_metadata_of_custom_resource(cluster: Engine) -> None:
     await create_widget_crd(cluster)
     rules = [{"operations": ["*"], "apiGroups": ["example.com"], "apiVersions": ["v1"], "resources": ["widgets"]}]
     checked = policy(
@@ -267,7 +267,7 @@ async def test_only_one_concurrent_large_crd_with_same_kind_is_accepted() -> Non
     crds = [definition(f"{letter}s") for letter in "abcdefgh"]
     for crd in crds:
         crd["metadata"]["annotations"] = {"padding": "x" * LARGE_INPUT_BYTES}
-    async with Cluster(nodes=0, controllers="none") as cluster:
+    async with Engine(nodes=0, controllers="none") as cluster:
         await asyncio.gather(*(cluster.client.create(CRDS, "", crd) for crd in crds))
         stored = (await cluster.client.list(CRDS, "")).items
     assert [crd["status"]["acceptedNames"]["kind"] for crd in stored].count("Widget") == 1

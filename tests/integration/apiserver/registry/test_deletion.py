@@ -11,7 +11,7 @@ from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.options import DeleteOptions
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import CONFIG_MAPS, NODES, PODS, Client
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from tests.integration.apiserver.registry.helpers import write_request
 from tests.support.apiserver import list_names, patch_pod_status
 from tests.support.objects import config_map, node, pod, with_metadata
@@ -24,7 +24,7 @@ async def is_deleted(client: Client, name: str, resource: Any = CONFIG_MAPS) -> 
     return not listed.items
 
 
-async def test_object_remains_until_last_finalizer_is_removed(cluster: Cluster) -> None:
+async def test_object_remains_until_last_finalizer_is_removed(cluster: Engine) -> None:
     client = cluster.client
     await client.create(
         CONFIG_MAPS, "default", with_metadata(config_map("a"), finalizers=["x.example/one", "x.example/two"])
@@ -46,7 +46,7 @@ async def test_object_remains_until_last_finalizer_is_removed(cluster: Cluster) 
 
 
 @pytest.mark.parametrize(("policy", "finalizer"), [("Foreground", "foregroundDeletion"), ("Orphan", "orphan")])
-async def test_propagation_policy_sets_finalizer(cluster: Cluster, policy: str, finalizer: str) -> None:
+async def test_propagation_policy_sets_finalizer(cluster: Engine, policy: str, finalizer: str) -> None:
     await cluster.client.create(CONFIG_MAPS, "default", config_map("a"))
     marked = await cluster.client.delete(CONFIG_MAPS, "default", "a", options={"propagationPolicy": policy})
     assert marked["metadata"]["finalizers"] == [finalizer]
@@ -56,12 +56,12 @@ async def test_propagation_policy_sets_finalizer(cluster: Cluster, policy: str, 
     assert await is_deleted(cluster.client, "a")
 
 
-async def bound_pod(cluster: Cluster, **spec: Any) -> JsonObject:
+async def bound_pod(cluster: Engine, **spec: Any) -> JsonObject:
     await cluster.client.create(NODES, "", node("n1"))
     return await cluster.client.create(PODS, "default", pod("p", spec={"nodeName": "n1", **spec}))
 
 
-async def test_bound_pod_gets_its_grace_period(cluster: Cluster) -> None:
+async def test_bound_pod_gets_its_grace_period(cluster: Engine) -> None:
     await bound_pod(cluster, terminationGracePeriodSeconds=40)
     marked = await cluster.client.delete(PODS, "default", "p")
     assert marked["metadata"]["deletionGracePeriodSeconds"] == 40
@@ -71,7 +71,7 @@ async def test_bound_pod_gets_its_grace_period(cluster: Cluster) -> None:
     assert not await is_deleted(cluster.client, "p", PODS)
 
 
-async def test_grace_period_can_only_be_shortened(cluster: Cluster) -> None:
+async def test_grace_period_can_only_be_shortened(cluster: Engine) -> None:
     await bound_pod(cluster)
     client = cluster.client
     await client.delete(PODS, "default", "p")
@@ -89,7 +89,7 @@ async def test_grace_period_can_only_be_shortened(cluster: Cluster) -> None:
 
 
 @pytest.mark.parametrize(("requested", "granted"), [(10, 10), (9, 1), (-1, 1)])
-async def test_shortened_grace_period_never_ends_in_the_past(cluster: Cluster, requested: int, granted: int) -> None:
+async def test_shortened_grace_period_never_ends_in_the_past(cluster: Engine, requested: int, granted: int) -> None:
     await bound_pod(cluster)
     await cluster.client.delete(PODS, "default", "p")
     await cluster.advance(10)
@@ -98,7 +98,7 @@ async def test_shortened_grace_period_never_ends_in_the_past(cluster: Cluster, r
     assert shorter["metadata"]["deletionTimestamp"] == "2026-01-01T00:00:10Z"
 
 
-async def test_force_delete_waits_for_finalizers(cluster: Cluster) -> None:
+async def test_force_delete_waits_for_finalizers(cluster: Engine) -> None:
     created = await bound_pod(cluster)
     await cluster.client.patch(PODS, "default", "p", {"metadata": {"finalizers": ["x.example/one"]}})
     await cluster.client.delete(PODS, "default", "p", options={"gracePeriodSeconds": 0})
@@ -108,7 +108,7 @@ async def test_force_delete_waits_for_finalizers(cluster: Cluster) -> None:
     assert await is_deleted(cluster.client, "p", PODS)
 
 
-async def test_deletion_timestamp_is_capped_at_year_9999(cluster: Cluster) -> None:
+async def test_deletion_timestamp_is_capped_at_year_9999(cluster: Engine) -> None:
     await bound_pod(cluster)
     marked = await cluster.client.delete(PODS, "default", "p", options={"gracePeriodSeconds": 2**62})
     assert marked["metadata"]["deletionTimestamp"] == "9999-12-31T23:59:59Z"
@@ -117,7 +117,7 @@ async def test_deletion_timestamp_is_capped_at_year_9999(cluster: Cluster) -> No
     assert shorter["metadata"]["deletionTimestamp"] == "2026-01-01T00:00:15Z"
 
 
-async def test_deletecollection_skips_objects_deleted_or_created_after_listing(cluster: Cluster) -> None:
+async def test_deletecollection_skips_objects_deleted_or_created_after_listing(cluster: Engine) -> None:
     client, group_resource = cluster.client, ("", "configmaps")
     for name in "abc":
         await client.create(CONFIG_MAPS, "default", config_map(name))
@@ -131,7 +131,7 @@ async def test_deletecollection_skips_objects_deleted_or_created_after_listing(c
     assert await list_names(cluster, CONFIG_MAPS, "default") == ["b", "d"]
 
 
-async def test_deletecollection_enforces_preconditions(cluster: Cluster) -> None:
+async def test_deletecollection_enforces_preconditions(cluster: Engine) -> None:
     await cluster.client.create(CONFIG_MAPS, "default", config_map("a"))
     listed = cluster.store.list(("", "configmaps"), "default")
     for options in (DeleteOptions(uid="other"), DeleteOptions(resource_version="1")):
@@ -140,7 +140,7 @@ async def test_deletecollection_enforces_preconditions(cluster: Cluster) -> None
     assert not await is_deleted(cluster.client, "a")
 
 
-async def test_deletecollection_deletes_bound_pods_gracefully(cluster: Cluster) -> None:
+async def test_deletecollection_deletes_bound_pods_gracefully(cluster: Engine) -> None:
     await bound_pod(cluster)
     await cluster.client.create(PODS, "default", pod("unbound"))
     listed = cluster.store.list(("", "pods"), "default")
@@ -151,7 +151,7 @@ async def test_deletecollection_deletes_bound_pods_gracefully(cluster: Cluster) 
     assert [(p["metadata"]["name"], p["metadata"]["deletionGracePeriodSeconds"]) for p in remaining] == [("p", 7)]
 
 
-async def test_concurrent_writes_and_deletes_produce_consistent_events(cluster: Cluster) -> None:
+async def test_concurrent_writes_and_deletes_produce_consistent_events(cluster: Engine) -> None:
     client = cluster.client
     start = cluster.store.revision
 
@@ -184,7 +184,7 @@ async def test_concurrent_writes_and_deletes_produce_consistent_events(cluster: 
 
 
 @pytest.mark.parametrize("condition", [DeleteOptions(uid=""), DeleteOptions(resource_version="")])
-async def test_empty_precondition_never_matches(cluster: Cluster, condition: DeleteOptions) -> None:
+async def test_empty_precondition_never_matches(cluster: Engine, condition: DeleteOptions) -> None:
     await cluster.client.create(CONFIG_MAPS, "default", config_map("a"))
     error = await expect_api_error(cluster.registry.delete(write_request(cluster, CONFIG_MAPS, "a"), condition))
     assert error.code == 409

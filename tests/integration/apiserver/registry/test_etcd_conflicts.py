@@ -13,7 +13,7 @@ from kube32_sim.apimachinery.users import User
 from kube32_sim.apiserver.registry import registry
 from kube32_sim.apiserver.registry.binding import SCHEDULER_USER
 from kube32_sim.client import CONFIG_MAPS, NODES, PODS, SERVICES
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from tests.support.etcd import Etcd, fresh_prefix
 from tests.support.objects import config_map, sized_pod
 from tests.support.waiting import eventually
@@ -23,17 +23,17 @@ PODS_PER_NODE = 4
 
 
 @pytest_asyncio.fixture
-async def clusters(etcd: Etcd) -> AsyncIterator[list[Cluster]]:
+async def clusters(etcd: Etcd) -> AsyncIterator[list[Engine]]:
     """Two servers with schedulers but no kubelets, so that bound pods do not change."""
     store = f"{etcd.url}{fresh_prefix()}"
     async with (
-        Cluster(store=store, nodes=0, controllers="scheduler", reconcile_interval=0.05) as first,
-        Cluster(store=store, nodes=0, controllers="scheduler", reconcile_interval=0.05) as second,
+        Engine(store=store, nodes=0, controllers="scheduler", reconcile_interval=0.05) as first,
+        Engine(store=store, nodes=0, controllers="scheduler", reconcile_interval=0.05) as second,
     ):
         yield [first, second]
 
 
-async def add_node(cluster: Cluster, name: str) -> None:
+async def add_node(cluster: Engine, name: str) -> None:
     await cluster.client.create(NODES, "", {"metadata": {"name": name}})
     node = await cluster.client.get(NODES, "", name)
     status = {
@@ -43,7 +43,7 @@ async def add_node(cluster: Cluster, name: str) -> None:
     await cluster.client.update(NODES, "", {**node, "status": status}, subresource="status")
 
 
-def pods_by_node(cluster: Cluster) -> dict[str, list[str]]:
+def pods_by_node(cluster: Engine) -> dict[str, list[str]]:
     pods: dict[str, list[str]] = {name: [] for name in NAMES}
     for stored in cluster.store.list_unordered(("", "pods")):
         if stored.get_field_value("spec.nodeName"):
@@ -51,12 +51,12 @@ def pods_by_node(cluster: Cluster) -> dict[str, list[str]]:
     return pods
 
 
-def pod_counts(cluster: Cluster) -> Sequence[int]:
+def pod_counts(cluster: Engine) -> Sequence[int]:
     return [len(pods) for pods in pods_by_node(cluster).values()]
 
 
 @pytest.mark.slow
-async def test_concurrent_schedulers_do_not_overcommit_nodes(clusters: list[Cluster]) -> None:
+async def test_concurrent_schedulers_do_not_overcommit_nodes(clusters: list[Engine]) -> None:
     peak = [0]
 
     def record_peak(event: object) -> None:
@@ -81,7 +81,7 @@ async def test_concurrent_schedulers_do_not_overcommit_nodes(clusters: list[Clus
     assert peak[0] == PODS_PER_NODE
 
 
-async def test_binding_rechecks_fit_only_for_scheduler_user(clusters: list[Cluster]) -> None:
+async def test_binding_rechecks_fit_only_for_scheduler_user(clusters: list[Engine]) -> None:
     await add_node(clusters[0], NAMES[0])
     for number in range(PODS_PER_NODE + 1):
         await clusters[0].client.create(PODS, "default", sized_pod(f"p{number}", "100Ki"))
@@ -95,8 +95,8 @@ async def test_binding_rechecks_fit_only_for_scheduler_user(clusters: list[Clust
     assert pod_counts(clusters[0])[0] == PODS_PER_NODE + 1, "bindings by other users are not checked"
 
 
-async def test_node_ports_and_cluster_ips_are_allocated_once(clusters: list[Cluster]) -> None:
-    async def expose(cluster: Cluster, name: str) -> str:
+async def test_node_ports_and_cluster_ips_are_allocated_once(clusters: list[Engine]) -> None:
+    async def expose(cluster: Engine, name: str) -> str:
         spec = {"type": "NodePort", "ports": [{"port": 80, "nodePort": 30000 + int(name[1:]) % 5}]}
         service = {"metadata": {"name": name, "namespace": "default"}, "spec": spec}
         try:
@@ -116,7 +116,7 @@ async def test_node_ports_and_cluster_ips_are_allocated_once(clusters: list[Clus
 
 
 async def test_concurrent_patches_from_both_servers_all_succeed(
-    clusters: list[Cluster], monkeypatch: pytest.MonkeyPatch
+    clusters: list[Engine], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(registry, "MAX_ATTEMPTS", 1)  # It does not limit updates that need no webhook or policy.
     await clusters[0].client.create(CONFIG_MAPS, "default", config_map("shared"))
@@ -133,7 +133,7 @@ async def test_concurrent_patches_from_both_servers_all_succeed(
 
 @pytest.mark.slow
 async def test_update_is_not_rejected_because_of_an_outdated_cache(
-    clusters: list[Cluster], monkeypatch: pytest.MonkeyPatch
+    clusters: list[Engine], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     cluster = clusters[0]
     await cluster.client.create(CONFIG_MAPS, "default", config_map("shared"))

@@ -11,18 +11,18 @@ from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.registry import eviction
 from kube32_sim.client import BUDGETS, NODES, PODS
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from tests.integration.apiserver.registry.helpers import write_request
 from tests.support.apiserver import patch_pod_status
 from tests.support.objects import node, pod
 from tests.support.webhook import expect_api_error
 
 
-async def patch_budget_status(cluster: Cluster, **status: Any) -> None:
+async def patch_budget_status(cluster: Engine, **status: Any) -> None:
     await cluster.client.patch(BUDGETS, "default", "b", {"status": status}, subresource="status")
 
 
-async def create_pods_with_budget(cluster: Cluster, allowed: int, count: int = 3) -> None:
+async def create_pods_with_budget(cluster: Engine, allowed: int, count: int = 3) -> None:
     client = cluster.client
     await client.create(NODES, "", node("n1"))
     for number in range(count):
@@ -35,12 +35,12 @@ async def create_pods_with_budget(cluster: Cluster, allowed: int, count: int = 3
     )
 
 
-async def evict(cluster: Cluster, name: str, **options: Any) -> JsonObject:
+async def evict(cluster: Engine, name: str, **options: Any) -> JsonObject:
     body = {"metadata": {"name": name}, **({"deleteOptions": options} if options else {})}
     return await cluster.client.create(PODS, "default", body, subresource="eviction", name=name)
 
 
-async def test_concurrent_evictions_respect_budget(cluster: Cluster) -> None:
+async def test_concurrent_evictions_respect_budget(cluster: Engine) -> None:
     await create_pods_with_budget(cluster, allowed=1)
 
     async def attempt(name: str) -> int:
@@ -56,7 +56,7 @@ async def test_concurrent_evictions_respect_budget(cluster: Cluster) -> None:
     assert len(budget["status"]["disruptedPods"]) == 1
 
 
-async def test_eviction_sets_disruption_target_condition(cluster: Cluster) -> None:
+async def test_eviction_sets_disruption_target_condition(cluster: Engine) -> None:
     await create_pods_with_budget(cluster, allowed=3)
     await evict(cluster, "p0", gracePeriodSeconds=5)
     evicted = await cluster.client.get(PODS, "default", "p0")
@@ -65,7 +65,7 @@ async def test_eviction_sets_disruption_target_condition(cluster: Cluster) -> No
     assert (target["status"], target["reason"]) == ("True", "EvictionByEvictionAPI")
 
 
-async def test_eviction_enforces_preconditions(cluster: Cluster) -> None:
+async def test_eviction_enforces_preconditions(cluster: Engine) -> None:
     await create_pods_with_budget(cluster, allowed=3)
     seen = (await cluster.client.get(PODS, "default", "p0"))["metadata"]
     before = cluster.store.get(("", "pods"), "default/p0")
@@ -78,7 +78,7 @@ async def test_eviction_enforces_preconditions(cluster: Cluster) -> None:
     assert "deletionTimestamp" in (await cluster.client.get(PODS, "default", "p0"))["metadata"]
 
 
-async def test_pending_finished_and_terminating_pods_bypass_budget(cluster: Cluster) -> None:
+async def test_pending_finished_and_terminating_pods_bypass_budget(cluster: Engine) -> None:
     await create_pods_with_budget(cluster, allowed=0)
     await cluster.client.create(PODS, "default", pod("pending", labels={"app": "x"}))
     await patch_pod_status(cluster, "p1", phase="Failed")
@@ -101,7 +101,7 @@ async def test_pending_finished_and_terminating_pods_bypass_budget(cluster: Clus
         (1, "SyncFailed", "no scale", "does not allow evicting pods currently because it failed sync: no scale"),
     ],
 )
-async def test_exhausted_budget_returns_429_with_cause(cluster: Cluster, healthy, reason, message, detail) -> None:
+async def test_exhausted_budget_returns_429_with_cause(cluster: Engine, healthy, reason, message, detail) -> None:
     await create_pods_with_budget(cluster, allowed=0)
     timestamp = {"lastTransitionTime": "2026-01-01T00:00:00Z"}
     condition = {"type": "DisruptionAllowed", "status": "False", "reason": reason, "message": message, **timestamp}
@@ -113,7 +113,7 @@ async def test_exhausted_budget_returns_429_with_cause(cluster: Cluster, healthy
     assert error.headers == ()
 
 
-async def test_stale_budget_returns_retry_after(cluster: Cluster) -> None:
+async def test_stale_budget_returns_retry_after(cluster: Engine) -> None:
     await create_pods_with_budget(cluster, allowed=3)
     await cluster.client.patch(BUDGETS, "default", "b", {"spec": {"minAvailable": 2}})
     error = await expect_api_error(evict(cluster, "p0"))
@@ -123,7 +123,7 @@ async def test_stale_budget_returns_retry_after(cluster: Cluster) -> None:
     assert error.headers == (("Retry-After", "10"),)
 
 
-async def test_eviction_updates_budget_status(cluster: Cluster) -> None:
+async def test_eviction_updates_budget_status(cluster: Engine) -> None:
     await create_pods_with_budget(cluster, allowed=2)
     allowed = {"type": "DisruptionAllowed", "status": "True", "reason": "SufficientPods", "message": ""}
     others = {"type": "Mine", "status": "True", "reason": "R", "message": "m"}
@@ -144,7 +144,7 @@ async def test_eviction_updates_budget_status(cluster: Cluster) -> None:
     assert second == {**others, **common}
 
 
-async def test_unready_pod_eviction_follows_unhealthy_pod_policy(cluster: Cluster) -> None:
+async def test_unready_pod_eviction_follows_unhealthy_pod_policy(cluster: Engine) -> None:
     await create_pods_with_budget(cluster, allowed=0)
     for name in ("p0", "p1", "p2"):
         await patch_pod_status(cluster, name, conditions=[{"type": "Ready", "status": "False"}])
@@ -161,7 +161,7 @@ async def test_unready_pod_eviction_follows_unhealthy_pod_policy(cluster: Cluste
     await evict(cluster, "p1")  # allowed even though the budget's status is stale
 
 
-async def test_eviction_is_rejected_when_disrupted_pods_map_is_too_big(cluster: Cluster) -> None:
+async def test_eviction_is_rejected_when_disrupted_pods_map_is_too_big(cluster: Engine) -> None:
     await create_pods_with_budget(cluster, allowed=3)
     now = cluster.clock.now_rfc3339()
     await patch_budget_status(cluster, disruptedPods={f"gone-{number}": now for number in range(2000)})
@@ -171,7 +171,7 @@ async def test_eviction_is_rejected_when_disrupted_pods_map_is_too_big(cluster: 
     assert "DisruptedPods map too big" in error.message
 
 
-async def test_pod_with_two_budgets_returns_500(cluster: Cluster) -> None:
+async def test_pod_with_two_budgets_returns_500(cluster: Engine) -> None:
     await create_pods_with_budget(cluster, allowed=3)
     select_all: JsonObject = {"metadata": {"name": "all"}, "spec": {"selector": {}, "minAvailable": 0}}
     await cluster.client.create(BUDGETS, "default", select_all)
@@ -183,7 +183,7 @@ async def test_pod_with_two_budgets_returns_500(cluster: Cluster) -> None:
     await evict(cluster, "p0")
 
 
-async def test_dry_run_checks_budget_without_writing(cluster: Cluster) -> None:
+async def test_dry_run_checks_budget_without_writing(cluster: Engine) -> None:
     await create_pods_with_budget(cluster, allowed=1)
     before = cluster.store.revision
     await evict(cluster, "p0", dryRun=["All"])
@@ -205,7 +205,7 @@ async def test_dry_run_checks_budget_without_writing(cluster: Cluster) -> None:
     ],
 )
 async def test_invalid_delete_options_are_rejected(
-    cluster: Cluster, options: JsonObject, code: int, fragment: str
+    cluster: Engine, options: JsonObject, code: int, fragment: str
 ) -> None:
     await create_pods_with_budget(cluster, allowed=3)
     before = cluster.store.revision
@@ -215,13 +215,13 @@ async def test_invalid_delete_options_are_rejected(
     assert cluster.store.revision == before
 
 
-async def test_unscheduled_pod_is_evicted_immediately(cluster: Cluster) -> None:
+async def test_unscheduled_pod_is_evicted_immediately(cluster: Engine) -> None:
     await cluster.client.create(PODS, "default", pod("waits"))
     await evict(cluster, "waits")
     assert (await expect_api_error(cluster.client.get(PODS, "default", "waits"))).code == 404
 
 
-async def test_evicting_terminating_pod_adds_condition_once_and_keeps_deadline(cluster: Cluster) -> None:
+async def test_evicting_terminating_pod_adds_condition_once_and_keeps_deadline(cluster: Engine) -> None:
     await create_pods_with_budget(cluster, allowed=0)
     await cluster.client.delete(PODS, "default", "p0")
     before = await cluster.client.get(PODS, "default", "p0")

@@ -15,7 +15,7 @@ from kube32_sim.apimachinery.group_resources import IP_ADDRESSES
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.registry.service_addresses import build_ip_address
 from kube32_sim.client import CONFIG_MAPS, NAMESPACES, PODS, SERVICES
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from tests.support.crds import CRDS, definition
 from tests.support.etcd import Etcd, fresh_prefix
 from tests.support.kube32_api import GROUP, wasm_pod
@@ -29,19 +29,19 @@ OPTIONS = {"profile": "kubernetes", "nodes": 0, "controllers": "none"}
 
 
 @pytest_asyncio.fixture
-async def writer(etcd: Etcd) -> AsyncIterator[Cluster]:
-    async with Cluster(store=f"{etcd.url}{fresh_prefix()}", **OPTIONS) as cluster:
+async def writer(etcd: Etcd) -> AsyncIterator[Engine]:
+    async with Engine(store=f"{etcd.url}{fresh_prefix()}", **OPTIONS) as cluster:
         yield cluster
 
 
 @pytest_asyncio.fixture
-async def replica(writer: Cluster) -> AsyncIterator[Cluster]:
-    async with Cluster(store=writer.options.store, **OPTIONS) as cluster:
+async def replica(writer: Engine) -> AsyncIterator[Engine]:
+    async with Engine(store=writer.options.store, **OPTIONS) as cluster:
         cluster.store._etcd.timeout = WAIT_TIMEOUT
         yield cluster
 
 
-async def send(cluster: Cluster, path: str, method: str = "GET") -> tuple[int, str]:
+async def send(cluster: Engine, path: str, method: str = "GET") -> tuple[int, str]:
     """Return the status and the first line of a response."""
     async with aiohttp.ClientSession(cluster.url) as session, session.request(method, path) as response:
         return response.status, (await response.content.readline()).decode()
@@ -54,9 +54,7 @@ def build_service(name: str, address: str, node_port: int | None = None) -> Json
 
 @pytest.mark.sample(2)
 @pytest.mark.parametrize(("method", "suffix"), [("GET", "/new"), ("GET", ""), ("DELETE", "")])
-async def test_read_reflects_another_replicas_write(
-    writer: Cluster, replica: Cluster, method: str, suffix: str
-) -> None:
+async def test_read_reflects_another_replicas_write(writer: Engine, replica: Engine, method: str, suffix: str) -> None:
     paused = PausedWatch(replica.store)
     await writer.client.create(CONFIG_MAPS, "default", config_map("new"))
     assert (await send(replica, f"{MAPS_PATH}/new?resourceVersion=0"))[0] == 404
@@ -66,7 +64,7 @@ async def test_read_reflects_another_replicas_write(
 
 
 @pytest.mark.slow
-async def test_new_watch_starts_at_the_latest_state(writer: Cluster, replica: Cluster) -> None:
+async def test_new_watch_starts_at_the_latest_state(writer: Engine, replica: Engine) -> None:
     await replica.client.create(CONFIG_MAPS, "default", config_map("a"))
     paused = PausedWatch(replica.store)
     await writer.client.patch(CONFIG_MAPS, "default", "a", {"data": {"key": "new"}})
@@ -76,7 +74,7 @@ async def test_new_watch_starts_at_the_latest_state(writer: Cluster, replica: Cl
 
 @pytest.mark.slow
 @pytest.mark.parametrize("path", ["/apis/example.com/v1/lamps", "/apis/example.com/v1"])
-async def test_crd_of_another_replica_is_served(writer: Cluster, replica: Cluster, path: str) -> None:
+async def test_crd_of_another_replica_is_served(writer: Engine, replica: Engine, path: str) -> None:
     paused = PausedWatch(replica.store)
     await writer.client.create(CRDS, "", definition("lamps", "Lamp", scope="Cluster"))
     assert (await await_after_resume(paused, send(replica, path)))[0] == 200
@@ -85,7 +83,7 @@ async def test_crd_of_another_replica_is_served(writer: Cluster, replica: Cluste
 @pytest.mark.slow
 async def test_image_of_another_replica_is_served(etcd: Etcd) -> None:
     options = OPTIONS | {"profile": "kube32", "store": f"{etcd.url}{fresh_prefix()}"}
-    async with Cluster(**options) as writer, Cluster(**options) as replica:
+    async with Engine(**options) as writer, Engine(**options) as replica:
         replica.store._etcd.timeout = WAIT_TIMEOUT
         paused = PausedWatch(replica.store)
         pod = wasm_pod("a", annotations={"kube32.io/wasm-base64": b64encode(b"module").decode()})
@@ -95,7 +93,7 @@ async def test_image_of_another_replica_is_served(etcd: Etcd) -> None:
 
 
 @pytest.mark.slow
-async def test_namespace_of_another_replica_accepts_objects(writer: Cluster, replica: Cluster) -> None:
+async def test_namespace_of_another_replica_accepts_objects(writer: Engine, replica: Engine) -> None:
     with pytest.raises(ApiError, match='namespaces "new" not found'):
         await replica.client.create(CONFIG_MAPS, "new", config_map("a"))
     paused = PausedWatch(replica.store)
@@ -103,7 +101,7 @@ async def test_namespace_of_another_replica_accepts_objects(writer: Cluster, rep
     await await_after_resume(paused, replica.client.create(CONFIG_MAPS, "new", config_map("a")))
 
 
-async def test_node_port_is_unique_when_leftover_addresses_are_taken_over(writer: Cluster, replica: Cluster) -> None:
+async def test_node_port_is_unique_when_leftover_addresses_are_taken_over(writer: Engine, replica: Engine) -> None:
     first, second = (str(writer.options.service_network[number]) for number in (50, 51))
     for address in (first, second):
         leftover = build_ip_address(address, build_service("deleted", address), address, NOW)
@@ -114,7 +112,7 @@ async def test_node_port_is_unique_when_leftover_addresses_are_taken_over(writer
         await await_after_resume(paused, replica.client.create(SERVICES, "default", build_service("b", second, 30080)))
 
 
-async def test_repair_of_addresses_survives_another_replicas_write(writer: Cluster, replica: Cluster) -> None:
+async def test_repair_of_addresses_survives_another_replicas_write(writer: Engine, replica: Engine) -> None:
     first, second = (str(writer.options.service_network[number]) for number in (50, 51))
     await replica.client.create(SERVICES, "default", build_service("a", first))
     await replica.store.delete(IP_ADDRESSES, first, lambda stored: None)
@@ -124,7 +122,7 @@ async def test_repair_of_addresses_survives_another_replicas_write(writer: Clust
     assert {first, second} <= {stored.name for stored in replica.store.list(IP_ADDRESSES)}
 
 
-async def test_release_leaves_an_address_that_another_replica_reserved_again(writer: Cluster, replica: Cluster) -> None:
+async def test_release_leaves_an_address_that_another_replica_reserved_again(writer: Engine, replica: Engine) -> None:
     name = str(writer.options.service_network[50])
     await replica.store.create(IP_ADDRESSES, name, build_ip_address(name, build_service("old", name), "uid", NOW))
     await writer.store.catch_up()

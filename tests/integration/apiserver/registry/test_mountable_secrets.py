@@ -2,9 +2,9 @@
 
 import pytest
 
-from kube32_sim import Cluster
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.client import PODS, SERVICE_ACCOUNTS
+from kube32_sim.cluster.engine import Engine
 from tests.support.objects import container, pod
 
 
@@ -24,7 +24,7 @@ async def test_annotated_account_allows_only_its_listed_secrets() -> None:
     metadata = {"name": "strict", "annotations": {"kubernetes.io/enforce-mountable-secrets": "true"}}
     listed = [{"name": "listed"}]
     account = {"metadata": metadata, "secrets": listed, "imagePullSecrets": listed}
-    async with Cluster(profile="kubernetes", nodes=0) as cluster:
+    async with Engine(profile="kubernetes", nodes=0) as cluster:
         await cluster.client.create(SERVICE_ACCOUNTS, "default", account)
         for spec in secret_uses("listed").values():
             allowed = pod(generateName="p-", spec=spec | {"serviceAccountName": "strict"})

@@ -11,7 +11,7 @@ from kube32_sim.apiserver.loopback import LocalClient
 from kube32_sim.client import DEPLOYMENTS, EVENTS, PODS
 from kube32_sim.client.runtime.controller import Emit
 from kube32_sim.client.runtime.recorder import build_event
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from tests.support.apiserver import enforce_policy
 from tests.support.objects import deployment, pod
 from tests.support.policies import policy
@@ -19,7 +19,7 @@ from tests.support.webhook import rule
 
 
 async def record_events(profile: str) -> list[bytes]:
-    async with Cluster(profile=profile, clock="virtual", seed=1) as cluster:
+    async with Engine(profile=profile, clock="virtual", seed=1) as cluster:
         await cluster.client.create(DEPLOYMENTS, "default", deployment("web", 2))
         await cluster.advance(3)
         await cluster.client.create(PODS, "default", pod("pending", spec={"nodeSelector": {"no": "where"}}))
@@ -40,7 +40,7 @@ async def test_stored_events_equal_those_of_a_regular_create(profile: str, monke
 
 @pytest.mark.parametrize("obstacle", ["policy", "namespace", "name"])
 async def test_own_event_is_rejected_like_any_other(obstacle: str) -> None:
-    async with Cluster(profile="kubernetes", clock="virtual") as cluster:
+    async with Engine(profile="kubernetes", clock="virtual") as cluster:
         namespace = "missing" if obstacle == "namespace" else "default"
         emit = Emit({"kind": "Pod", "namespace": namespace, "name": "p"}, "Normal", "Reason", "message", "test")
         event = build_event(emit, "p.1", 0, 0, 1)

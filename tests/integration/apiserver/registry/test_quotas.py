@@ -12,7 +12,7 @@ import pytest_asyncio
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import CLAIMS, PODS, QUOTAS, SERVICES, Resource
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from tests.integration.apiserver.registry.helpers import write_request
 from tests.support import objects
 
@@ -20,9 +20,9 @@ RANGES = Resource("", "v1", "limitranges")
 
 
 @pytest_asyncio.fixture
-async def quota_cluster() -> AsyncIterator[Cluster]:
+async def quota_cluster() -> AsyncIterator[Engine]:
     """A cluster with a controller enabled, so that quota usage is computed from stored objects."""
-    async with Cluster(nodes=0, controllers="job", clock="virtual") as started:
+    async with Engine(nodes=0, controllers="job", clock="virtual") as started:
         yield started
 
 
@@ -33,11 +33,11 @@ async def forbidden_message(call: Awaitable[Any]) -> str:
     return caught.value.message
 
 
-async def create(cluster: Cluster, resource: Resource, name: str, **spec: Any) -> JsonObject:
+async def create(cluster: Engine, resource: Resource, name: str, **spec: Any) -> JsonObject:
     return await cluster.client.create(resource, "default", {"metadata": {"name": name}, "spec": spec})
 
 
-async def create_quota(cluster: Cluster, *scopes: str, **hard: str) -> JsonObject:
+async def create_quota(cluster: Engine, *scopes: str, **hard: str) -> JsonObject:
     names = {name.replace("__", "/").replace("_", "."): value for name, value in hard.items()}
     return await create(cluster, QUOTAS, "q", hard=names, **({"scopes": list(scopes)} if scopes else {}))
 
@@ -46,7 +46,7 @@ def container(name: str = "app", **resources: Any) -> JsonObject:
     return {"name": name, "image": "i", "resources": resources}
 
 
-async def test_concurrent_creates_do_not_exceed_quota(quota_cluster: Cluster) -> None:
+async def test_concurrent_creates_do_not_exceed_quota(quota_cluster: Engine) -> None:
     await create_quota(quota_cluster, pods="3")
     creates = [create(quota_cluster, PODS, f"p{item}", containers=[container()]) for item in range(8)]
     results = await asyncio.gather(*creates, return_exceptions=True)
@@ -57,7 +57,7 @@ async def test_concurrent_creates_do_not_exceed_quota(quota_cluster: Cluster) ->
     await create(quota_cluster, PODS, "more", containers=[container()])
 
 
-async def test_dry_run_checks_quota_without_consuming_it(quota_cluster: Cluster) -> None:
+async def test_dry_run_checks_quota_without_consuming_it(quota_cluster: Engine) -> None:
     await create_quota(quota_cluster, pods="1")
     request = write_request(quota_cluster, PODS, dry_run=True)
 
@@ -66,7 +66,7 @@ async def test_dry_run_checks_quota_without_consuming_it(quota_cluster: Cluster)
     assert "exceeded quota" in await forbidden_message(quota_cluster.registry.create(request, objects.pod("other")))
 
 
-async def test_quota_requires_requests_and_limits(quota_cluster: Cluster) -> None:
+async def test_quota_requires_requests_and_limits(quota_cluster: Engine) -> None:
     await create_quota(quota_cluster, requests_cpu="1", limits_memory="1Gi")
     first, second = container("a", requests={"cpu": "1"}), container("b")
     assert await forbidden_message(create(quota_cluster, PODS, "p", containers=[first, second])) == (
@@ -76,7 +76,7 @@ async def test_quota_requires_requests_and_limits(quota_cluster: Cluster) -> Non
     await create(quota_cluster, PODS, "p", containers=[first, second], resources=pod_resources)
 
 
-async def test_scoped_quota_ignores_pods_outside_scope(quota_cluster: Cluster) -> None:
+async def test_scoped_quota_ignores_pods_outside_scope(quota_cluster: Engine) -> None:
     await create_quota(quota_cluster, "Terminating", cpu="1")
     await create(quota_cluster, PODS, "p", containers=[container()])
     assert "must specify cpu for: app" in await forbidden_message(
@@ -84,7 +84,7 @@ async def test_scoped_quota_ignores_pods_outside_scope(quota_cluster: Cluster) -
     )
 
 
-async def test_service_writes_respect_node_port_and_load_balancer_quotas(quota_cluster: Cluster) -> None:
+async def test_service_writes_respect_node_port_and_load_balancer_quotas(quota_cluster: Engine) -> None:
     await create_quota(quota_cluster, services_nodeports="1", services_loadbalancers="0")
     ports = [{"port": 80}]
     await create(quota_cluster, SERVICES, "a", ports=ports, type="NodePort")
@@ -102,7 +102,7 @@ async def test_service_writes_respect_node_port_and_load_balancer_quotas(quota_c
     )
 
 
-async def test_quota_status_is_enforced_without_controllers(cluster: Cluster) -> None:
+async def test_quota_status_is_enforced_without_controllers(cluster: Engine) -> None:
     created = await create_quota(cluster, pods="1")
     await create(cluster, PODS, "a", containers=[container()])
     await create(cluster, PODS, "b", containers=[container()])
@@ -114,7 +114,7 @@ async def test_quota_status_is_enforced_without_controllers(cluster: Cluster) ->
     assert message.endswith("exceeded quota: q, requested: pods=1, used: pods=3, limited: pods=3")
 
 
-async def test_quota_with_unknown_usage_rejects_create(cluster: Cluster) -> None:
+async def test_quota_with_unknown_usage_rejects_create(cluster: Engine) -> None:
     created = await create_quota(cluster, pods="1")
     status = {"hard": {"pods": "3"}}
     await cluster.client.update(QUOTAS, "default", {**created, "status": status}, subresource="status")
@@ -122,7 +122,7 @@ async def test_quota_with_unknown_usage_rejects_create(cluster: Cluster) -> None
     assert message.endswith('pods "d" is forbidden: status unknown for quota: q, resources: pods')
 
 
-async def test_only_first_violated_limit_range_is_reported(cluster: Cluster) -> None:
+async def test_only_first_violated_limit_range_is_reported(cluster: Engine) -> None:
     for name, maximum in (("a", "2"), ("b", "1")):
         limits = [{"type": "Pod", "max": {"cpu": maximum}}, {"type": "Container", "max": {"cpu": maximum}}]
         await create(cluster, RANGES, name, limits=limits)
@@ -133,7 +133,7 @@ async def test_only_first_violated_limit_range_is_reported(cluster: Cluster) -> 
     )
 
 
-async def test_storage_allocated_to_claim_cannot_exceed_quota(quota_cluster: Cluster) -> None:
+async def test_storage_allocated_to_claim_cannot_exceed_quota(quota_cluster: Engine) -> None:
     await create_quota(quota_cluster, **{"requests.storage": "2Gi"})
     await create(quota_cluster, CLAIMS, "c", accessModes=["ReadWriteOnce"], resources={"requests": {"storage": "1Gi"}})
     patch = {"status": {"allocatedResources": {"storage": "3Gi"}}}

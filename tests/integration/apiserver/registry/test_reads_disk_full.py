@@ -9,8 +9,8 @@ import aiohttp
 import pytest
 import pytest_asyncio
 
-from kube32_sim import Cluster
 from kube32_sim.client import ENDPOINTS, NODES, SERVICES
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.storage.sqlite.store import SqliteStore
 from tests.integration.apiserver.registry.helpers import SERVICE, Disk
 from tests.support.waiting import eventually
@@ -20,18 +20,18 @@ SERVICES_PATH, ENDPOINTS_PATH = "/api/v1/namespaces/default/services", "/api/v1/
 
 
 @pytest_asyncio.fixture
-async def cluster(sqlite_url: str) -> AsyncIterator[Cluster]:
-    async with Cluster(nodes=0, store=sqlite_url) as cluster:
+async def cluster(sqlite_url: str) -> AsyncIterator[Engine]:
+    async with Engine(nodes=0, store=sqlite_url) as cluster:
         await cluster.client.create(SERVICES, "default", SERVICE)
         await cluster.client.get(ENDPOINTS, "default", "web")
     # Restart, because stored Endpoints fall behind their Service only until the server's first read of them.
-    async with Cluster(nodes=0, store=sqlite_url) as cluster:
+    async with Engine(nodes=0, store=sqlite_url) as cluster:
         await cluster.store.wait_until_durable(cluster.store.revision)
         yield cluster
 
 
 @pytest_asyncio.fixture
-async def request_(cluster: Cluster) -> AsyncIterator[Request]:
+async def request_(cluster: Engine) -> AsyncIterator[Request]:
     async with aiohttp.ClientSession(cluster.url) as session:
 
         async def request(verb: str, path: str) -> tuple[int, str, list[str]]:
@@ -42,12 +42,12 @@ async def request_(cluster: Cluster) -> AsyncIterator[Request]:
 
 
 @pytest.fixture
-def disk(cluster: Cluster) -> Disk:
+def disk(cluster: Engine) -> Disk:
     assert isinstance(cluster.store, SqliteStore)
     return Disk(cluster.store)
 
 
-async def test_stale_endpoints_are_served_with_warning(cluster: Cluster, disk: Disk, request_: Request) -> None:
+async def test_stale_endpoints_are_served_with_warning(cluster: Engine, disk: Disk, request_: Request) -> None:
     service = await cluster.client.get(SERVICES, "default", "web")
     service["metadata"]["labels"] = {"a": "b"}  # Endpoints inherit the Service's labels.
     await cluster.client.update(SERVICES, "default", service)
@@ -68,7 +68,7 @@ async def test_stale_endpoints_are_served_with_warning(cluster: Cluster, disk: D
     assert '"a":"b"' in text
 
 
-async def test_read_does_not_observe_rolled_back_delete(cluster: Cluster, disk: Disk, request_: Request) -> None:
+async def test_read_does_not_observe_rolled_back_delete(cluster: Engine, disk: Disk, request_: Request) -> None:
     disk.responsive.clear()
     deleted = asyncio.ensure_future(request_("DELETE", f"{SERVICES_PATH}/web"))
     await eventually(lambda: cluster.store.get(("", "services"), "default/web") is None, "the Service is deleted")
@@ -87,7 +87,7 @@ async def test_read_does_not_observe_rolled_back_delete(cluster: Cluster, disk: 
 
 @pytest.mark.parametrize(("profile", "timeout"), [("kube32", 15), ("kubernetes", 50)])
 async def test_nodes_get_a_full_timeout_after_an_outage(sqlite_url: str, profile: str, timeout: int) -> None:
-    async with Cluster(profile=profile, clock="virtual", store=sqlite_url) as cluster:
+    async with Engine(profile=profile, clock="virtual", store=sqlite_url) as cluster:
         failed: set[str] = set()
 
         def record_failure(event) -> None:

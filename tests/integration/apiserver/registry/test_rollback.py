@@ -8,9 +8,9 @@ from typing import Any
 
 import pytest
 
-from kube32_sim import Cluster
 from kube32_sim.apis.sim.annotations import FAULT
 from kube32_sim.client import DEPLOYMENTS, ENDPOINT_SLICES, ENDPOINTS, EXPLANATIONS, NODES, PODS, SERVICES
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.cluster.local_kubelets import LocalKubelets
 from kube32_sim.storage.sqlite.store import SqliteStore
 from tests.integration.apiserver.registry.helpers import SERVICE, Disk
@@ -20,7 +20,7 @@ from tests.support.scenario import template, workload
 from tests.support.waiting import eventually
 
 
-async def count_addresses(cluster: Cluster) -> tuple[int, int]:
+async def count_addresses(cluster: Engine) -> tuple[int, int]:
     """Count the addresses in the Endpoints and in the EndpointSlices."""
     subsets = (await cluster.client.get(ENDPOINTS, "default", "web")).get("subsets") or ()
     slices = (
@@ -35,7 +35,7 @@ async def count_addresses(cluster: Cluster) -> tuple[int, int]:
 
 @pytest.mark.parametrize("read_before", [False, True])
 async def test_rolled_back_endpoints_are_recomputed(sqlite_url: str, read_before: bool) -> None:
-    async with Cluster(nodes=1, store=sqlite_url) as cluster:
+    async with Engine(nodes=1, store=sqlite_url) as cluster:
         store = cluster.store
         assert isinstance(store, SqliteStore)
         disk = Disk(store)
@@ -58,7 +58,7 @@ async def test_rolled_back_endpoints_are_recomputed(sqlite_url: str, read_before
 
 
 @asynccontextmanager
-async def rolled_back(cluster: Cluster) -> AsyncIterator[None]:
+async def rolled_back(cluster: Engine) -> AsyncIterator[None]:
     """Roll back all writes made in the block."""
     store = cluster.store
     assert isinstance(store, SqliteStore)
@@ -73,7 +73,7 @@ async def rolled_back(cluster: Cluster) -> AsyncIterator[None]:
 
 
 async def test_kubelet_clears_rolled_back_fault(sqlite_url: str) -> None:
-    async with Cluster(nodes=1, store=sqlite_url) as cluster:
+    async with Engine(nodes=1, store=sqlite_url) as cluster:
         (local,) = (part for part in cluster._stop_stack if isinstance(part, LocalKubelets))
         assert local._kubelets is not None
         (kubelet,) = local._kubelets._kubelets.values()
@@ -83,7 +83,7 @@ async def test_kubelet_clears_rolled_back_fault(sqlite_url: str) -> None:
         await eventually(lambda: not kubelet._node.fault.kind, "the kubelet clears the fault")
 
 
-async def cause_reasons(cluster: Cluster, pod: str) -> list[str]:
+async def cause_reasons(cluster: Engine, pod: str) -> list[str]:
     body = {"spec": {"pod": {"name": pod}}}
     status: dict[str, Any] = (await cluster.client.create(EXPLANATIONS, "", body))["status"]
     return [cause["reason"] for cause in status["causes"]]

@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import pytest
 
-from kube32_sim.client import NAMESPACES, SERVICES, ApiError
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.client import NAMESPACES, SERVICES
+from kube32_sim.cluster.engine import Engine
 from tests.integration.apiserver.registry.helpers import write_request
 
 
-async def test_duplicate_node_port_error_takes_precedence_on_create(cluster: Cluster) -> None:
+async def test_duplicate_node_port_error_takes_precedence_on_create(cluster: Engine) -> None:
     ports = [{"name": name, "port": port, "nodePort": 30001} for name, port in (("a", 80), ("b", 81))]
     service = {"metadata": {"name": "web"}, "spec": {"type": "NodePort", "ports": ports, "sessionAffinity": "x"}}
     with pytest.raises(ApiError, match="provided port is already allocated") as raised:
@@ -17,7 +18,7 @@ async def test_duplicate_node_port_error_takes_precedence_on_create(cluster: Clu
     assert "sessionAffinity" not in raised.value.message
 
 
-async def test_terminating_namespace_has_no_deletion_grace_period(cluster: Cluster) -> None:
+async def test_terminating_namespace_has_no_deletion_grace_period(cluster: Engine) -> None:
     await cluster.client.create(NAMESPACES, "", {"metadata": {"name": "old"}})
     await cluster.client.delete(NAMESPACES, "", "old")
     metadata = (await cluster.client.get(NAMESPACES, "", "old"))["metadata"]
@@ -25,7 +26,7 @@ async def test_terminating_namespace_has_no_deletion_grace_period(cluster: Clust
     assert "deletionGracePeriodSeconds" not in metadata
 
 
-async def test_warnings_about_a_service_accompany_only_errors_that_follow_validation(cluster: Cluster) -> None:
+async def test_warnings_about_a_service_accompany_only_errors_that_follow_validation(cluster: Engine) -> None:
     warnings: list[str] = []
     request = write_request(cluster, SERVICES)
 

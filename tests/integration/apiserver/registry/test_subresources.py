@@ -11,7 +11,7 @@ import pytest
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import NODES, PODS, REPLICA_SETS, Resource
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from tests.integration.apiserver.registry.helpers import write_request
 from tests.support.apiserver import patch_pod_status
 from tests.support.crds import definition
@@ -23,13 +23,13 @@ def binding(name: str, node_name: str, **metadata: Any) -> JsonObject:
     return {"metadata": {"name": name, **metadata}, "target": {"kind": "Node", "name": node_name}}
 
 
-async def bind(cluster: Cluster, name: str, node_name: str, **metadata: Any) -> JsonObject:
+async def bind(cluster: Engine, name: str, node_name: str, **metadata: Any) -> JsonObject:
     return await cluster.client.create(
         PODS, "default", binding(name, node_name, **metadata), subresource="binding", name=name
     )
 
 
-async def test_only_one_concurrent_binding_succeeds(cluster: Cluster) -> None:
+async def test_only_one_concurrent_binding_succeeds(cluster: Engine) -> None:
     await cluster.client.create(PODS, "default", pod("p"))
     await patch_pod_status(cluster, "p", nominatedNodeName="elsewhere")
 
@@ -54,7 +54,7 @@ async def test_only_one_concurrent_binding_succeeds(cluster: Cluster) -> None:
 ZONE, REGION = "topology.kubernetes.io/zone", "topology.kubernetes.io/region"
 
 
-async def test_pod_inherits_topology_labels_from_node(cluster: Cluster) -> None:
+async def test_pod_inherits_topology_labels_from_node(cluster: Engine) -> None:
     client = cluster.client
     labels = {ZONE: "a", REGION: "r", "other": "x"}
     await client.create(NODES, "", {"metadata": {"name": "n1", "labels": labels}})
@@ -70,7 +70,7 @@ async def test_pod_inherits_topology_labels_from_node(cluster: Cluster) -> None:
     assert "labels" not in (await client.create(PODS, "default", pod("lost", spec={"nodeName": "n2"})))["metadata"]
 
 
-async def test_invalid_bindings_are_rejected(cluster: Cluster) -> None:
+async def test_invalid_bindings_are_rejected(cluster: Engine) -> None:
     client = cluster.client
     await client.create(PODS, "default", pod("gated", spec={"schedulingGates": [{"name": "g"}]}))
     terminating = pod("going", finalizers=["x.example/one"])
@@ -93,7 +93,7 @@ async def test_invalid_bindings_are_rejected(cluster: Cluster) -> None:
 
 
 @pytest.mark.parametrize(("key", "label"), [("uid", "UID"), ("resourceVersion", "ResourceVersion")])
-async def test_binding_checks_preconditions(cluster: Cluster, key: str, label: str) -> None:
+async def test_binding_checks_preconditions(cluster: Engine, key: str, label: str) -> None:
     created = (await cluster.client.create(PODS, "default", pod("p")))["metadata"]
     assert (await expect_api_error(bind(cluster, "p", "n1", **{key: "7777"}))).message == (
         'Operation cannot be fulfilled on pods "p": StorageError: invalid object, Code: 4, Key: /registry/pods/default/'
@@ -103,14 +103,14 @@ async def test_binding_checks_preconditions(cluster: Cluster, key: str, label: s
     await bind(cluster, "p", "n1", **{key: created[key]})
 
 
-async def test_binding_copies_labels_and_annotations_to_pod(cluster: Cluster) -> None:
+async def test_binding_copies_labels_and_annotations_to_pod(cluster: Engine) -> None:
     await cluster.client.create(PODS, "default", pod("p", labels={"a": "1"}))
     await bind(cluster, "p", "n1", labels={"zone": "z"}, annotations={"why": "so"})
     metadata = (await cluster.client.get(PODS, "default", "p"))["metadata"]
     assert (metadata["labels"], metadata["annotations"]) == ({"a": "1", "zone": "z"}, {"why": "so"})
 
 
-async def test_binding_does_not_modify_the_previous_revision(cluster: Cluster) -> None:
+async def test_binding_does_not_modify_the_previous_revision(cluster: Engine) -> None:
     await cluster.client.create(PODS, "default", pod("p", labels={"a": "1"}, annotations={"b": "2"}))
     previous = cluster.registry.get(write_request(cluster, PODS, "p"))
     shared = previous.get_object()
@@ -118,7 +118,7 @@ async def test_binding_does_not_modify_the_previous_revision(cluster: Cluster) -
     assert shared == previous.copy()
 
 
-async def test_scale_update_checks_uid(cluster: Cluster) -> None:
+async def test_scale_update_checks_uid(cluster: Engine) -> None:
     created = await cluster.client.create(REPLICA_SETS, "default", replica_set("web"))
     scale = {"metadata": {"name": "web", "uid": created["metadata"]["uid"]}, "spec": {"replicas": 5}}
     assert (await cluster.client.update(REPLICA_SETS, "default", scale, subresource="scale"))["spec"] == {"replicas": 5}
@@ -126,7 +126,7 @@ async def test_scale_update_checks_uid(cluster: Cluster) -> None:
         await cluster.client.update(REPLICA_SETS, "default", with_metadata(scale, uid="other"), subresource="scale")
 
 
-async def test_recreate_replaces_only_the_live_pod_with_the_given_uid(cluster: Cluster) -> None:
+async def test_recreate_replaces_only_the_live_pod_with_the_given_uid(cluster: Engine) -> None:
     old = await cluster.client.create(PODS, "default", pod("p", spec={"nodeName": "n"}))
     new = await cluster.client.update(PODS, "default", old, subresource="recreate")
     assert new["metadata"]["uid"] != old["metadata"]["uid"]
@@ -224,7 +224,7 @@ KINDS: list[tuple[str, str, JsonObject, JsonObject]] = [
 ]
 
 
-def test_status_cases_cover_kinds_with_status_subresource(cluster: Cluster) -> None:
+def test_status_cases_cover_kinds_with_status_subresource(cluster: Engine) -> None:
     with_status = {
         (resource_type.api_version, resource_type.plural)
         for resource_type in cluster.registry.table
@@ -238,7 +238,7 @@ def test_status_cases_cover_kinds_with_status_subresource(cluster: Cluster) -> N
 @pytest.mark.sample(8)
 @pytest.mark.parametrize(("version", "plural", "obj", "status"), KINDS, ids=[f"{kind[0]}-{kind[1]}" for kind in KINDS])
 async def test_status_and_spec_are_updated_independently(
-    cluster: Cluster, version: str, plural: str, obj: JsonObject, status: JsonObject
+    cluster: Engine, version: str, plural: str, obj: JsonObject, status: JsonObject
 ) -> None:
     client = cluster.client
     resource = Resource(*version.rpartition("/")[::2], plural)

@@ -11,7 +11,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.service_account_tokens import verify_token
 from kube32_sim.apiserver.registry import connections, subresources
 from kube32_sim.client import ENDPOINTS, NODES, PODS, SECRETS, SERVICE_ACCOUNTS, SERVICES
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from tests.integration.apiserver.registry.helpers import write_request
 from tests.support.apiserver import patch_pod_status
 from tests.support.objects import node, pod
@@ -19,13 +19,13 @@ from tests.support.webhook import expect_api_error
 from tests.support.wire import RawConnection
 
 
-async def request_token(cluster: Cluster, reference: JsonObject | None = None, **metadata: Any) -> JsonObject:
+async def request_token(cluster: Engine, reference: JsonObject | None = None, **metadata: Any) -> JsonObject:
     spec = {} if reference is None else {"boundObjectRef": {"apiVersion": "v1", **reference}}
     body: JsonObject = {"metadata": metadata, "spec": spec}
     return await subresources.create(cluster.registry, write_request(cluster, SERVICE_ACCOUNTS, "sa", "token"), body)
 
 
-async def create_objects(cluster: Cluster) -> None:
+async def create_objects(cluster: Engine) -> None:
     client = cluster.client
     await client.create(SERVICE_ACCOUNTS, "default", {"metadata": {"name": "sa"}})
     await client.create(SECRETS, "default", {"metadata": {"name": "s"}})
@@ -34,7 +34,7 @@ async def create_objects(cluster: Cluster) -> None:
 
 
 @pytest.mark.parametrize(("kind", "name"), [("Pod", "mine"), ("Secret", "s"), ("Node", "n")])
-async def test_token_claims_include_bound_object(cluster: Cluster, kind: str, name: str) -> None:
+async def test_token_claims_include_bound_object(cluster: Engine, kind: str, name: str) -> None:
     await create_objects(cluster)
     resource, namespace = {"Pod": (PODS, "default"), "Secret": (SECRETS, "default"), "Node": (NODES, "")}[kind]
     uid = (await cluster.client.get(resource, namespace, name))["metadata"]["uid"]
@@ -45,20 +45,20 @@ async def test_token_claims_include_bound_object(cluster: Cluster, kind: str, na
 
 
 @pytest.mark.parametrize(("kind", "plural"), [("Secret", "secrets"), ("Node", "nodes")])
-async def test_token_cannot_be_bound_to_missing_object(cluster: Cluster, kind: str, plural: str) -> None:
+async def test_token_cannot_be_bound_to_missing_object(cluster: Engine, kind: str, plural: str) -> None:
     await create_objects(cluster)
     error = await expect_api_error(request_token(cluster, {"kind": kind, "name": "none"}))
     assert (error.code, error.message) == (404, f'{plural} "none" not found')
 
 
-async def test_token_cannot_be_bound_to_secret_with_other_uid(cluster: Cluster) -> None:
+async def test_token_cannot_be_bound_to_secret_with_other_uid(cluster: Engine) -> None:
     await create_objects(cluster)
     error = await expect_api_error(request_token(cluster, {"kind": "Secret", "name": "s", "uid": "x"}))
     assert error.code == 409
     assert 'on Secret "s": the UID in the bound object reference (x) does not match' in error.message
 
 
-async def test_token_request_must_be_in_namespace_of_account(cluster: Cluster) -> None:
+async def test_token_request_must_be_in_namespace_of_account(cluster: Engine) -> None:
     await create_objects(cluster)
     error = await expect_api_error(request_token(cluster, namespace="other"))
     assert error.code == 400
@@ -83,7 +83,7 @@ NO_HOST = "pod one does not have a host assigned"
         ("a:b:c:d", "proxy", 'invalid pod request "a:b:c:d"'),
     ],
 )
-async def test_invalid_pod_connection_returns_400(cluster: Cluster, name: str, subresource: str, message: str) -> None:
+async def test_invalid_pod_connection_returns_400(cluster: Engine, name: str, subresource: str, message: str) -> None:
     for object_name, spec in SPECS.items():
         await cluster.client.create(PODS, "default", pod(object_name, spec=spec))
     with pytest.raises(ApiError) as caught:
@@ -105,7 +105,7 @@ async def test_invalid_pod_connection_returns_400(cluster: Cluster, name: str, s
     ],
 )
 async def test_service_proxy_resolves_target_before_returning_501(
-    cluster: Cluster, name: str, code: int, message: str
+    cluster: Engine, name: str, code: int, message: str
 ) -> None:
     client = cluster.client
     for object_name in ("s", "alone"):
@@ -118,7 +118,7 @@ async def test_service_proxy_resolves_target_before_returning_501(
     assert (error.code, error.message) == (code, message)
 
 
-async def test_valid_pod_connection_returns_501(cluster: Cluster) -> None:
+async def test_valid_pod_connection_returns_501(cluster: Engine) -> None:
     await cluster.client.create(PODS, "default", pod("p", spec={"nodeName": "n"}))
     with pytest.raises(ApiError, match=r'^pods "n" not found$'):
         await connections.build_connect_error(cluster.registry, write_request(cluster, PODS, "p", "portforward"))
@@ -129,7 +129,7 @@ async def test_valid_pod_connection_returns_501(cluster: Cluster) -> None:
         assert (error.code, error.reason) == (501, "NotImplemented"), subresource
 
 
-async def test_proxy_rejects_pod_with_special_address(cluster: Cluster) -> None:
+async def test_proxy_rejects_pod_with_special_address(cluster: Engine) -> None:
     await cluster.client.create(PODS, "default", pod("p"))
     for address in ("127.0.0.1", "169.254.0.1", "224.0.0.1", "0.0.0.0"):
         await patch_pod_status(cluster, "p", podIP=address, podIPs=[{"ip": address}])
@@ -137,7 +137,7 @@ async def test_proxy_rejects_pod_with_special_address(cluster: Cluster) -> None:
             await connections.build_connect_error(cluster.registry, write_request(cluster, PODS, "p", "proxy"))
 
 
-async def test_legacy_bindings_resource_binds_pod(bare: Cluster, wire: RawConnection) -> None:
+async def test_legacy_bindings_resource_binds_pod(bare: Engine, wire: RawConnection) -> None:
     await bare.client.create(PODS, "default", pod("p"))
     path = "/api/v1/namespaces/default/bindings"
     body = {"metadata": {"name": "p"}, "target": {"kind": "Node", "name": "n1"}}

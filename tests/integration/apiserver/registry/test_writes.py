@@ -17,7 +17,7 @@ from kube32_sim.apiserver.registry import prepare, subresources
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.apiserver.registry.write import KindHook
 from kube32_sim.client import BUDGETS, CONFIG_MAPS, NAMESPACES, NODES, PODS, RESOURCE_CLAIMS, SERVICES, Resource
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from tests.integration.apiserver.registry.helpers import write_request
 from tests.support.apiserver import create_widget_crd, patch_pod_status
 from tests.support.crds import ANY_OBJECT_SCHEMA, CRDS, object_schema, version
@@ -26,7 +26,7 @@ from tests.support.restart import contents
 from tests.support.webhook import expect_api_error
 
 
-async def test_write_steps_run_in_order(cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_write_steps_run_in_order(cluster: Engine, monkeypatch: pytest.MonkeyPatch) -> None:
     steps: list[str] = []
 
     def spy(step: str, real: Callable[..., Any]) -> Callable[..., Any]:
@@ -79,7 +79,7 @@ async def test_write_steps_run_in_order(cluster: Cluster, monkeypatch: pytest.Mo
     ]
 
 
-def capture_state(cluster: Cluster) -> tuple[Any, ...]:
+def capture_state(cluster: Engine) -> tuple[Any, ...]:
     """Capture all state that a write could change."""
     registry: Any = cluster.registry
     allocators = registry.service_allocation._allocators
@@ -94,7 +94,7 @@ def capture_state(cluster: Cluster) -> tuple[Any, ...]:
     )
 
 
-async def test_dry_run_has_no_side_effects(scheduling: Cluster) -> None:
+async def test_dry_run_has_no_side_effects(scheduling: Engine) -> None:
     cluster, client, registry = scheduling, scheduling.client, scheduling.registry
     await client.create(NODES, "", node("n1"))
     await client.create(PODS, "default", pod("there", labels={"app": "x"}))
@@ -148,7 +148,7 @@ async def test_dry_run_has_no_side_effects(scheduling: Cluster) -> None:
     assert capture_state(cluster) == before
 
 
-async def test_dry_run_returns_same_errors_as_real_write(cluster: Cluster) -> None:
+async def test_dry_run_returns_same_errors_as_real_write(cluster: Engine) -> None:
     await cluster.client.create(CONFIG_MAPS, "default", config_map("a"))
     registry = cluster.registry
     dry = write_request(cluster, CONFIG_MAPS, dry_run=True)
@@ -162,7 +162,7 @@ async def test_dry_run_returns_same_errors_as_real_write(cluster: Cluster) -> No
     assert (await expect_api_error(registry.delete(missing, DeleteOptions(dry_run=True)))).reason == "NotFound"
 
 
-async def test_only_one_concurrent_update_succeeds(cluster: Cluster) -> None:
+async def test_only_one_concurrent_update_succeeds(cluster: Engine) -> None:
     created = await cluster.client.create(CONFIG_MAPS, "default", config_map("a"))
 
     async def update(value: str) -> str:
@@ -178,20 +178,20 @@ async def test_only_one_concurrent_update_succeeds(cluster: Cluster) -> None:
     assert stored["data"]["k"] == sorted(outcomes)[0]
 
 
-async def test_update_without_resource_version_overwrites(cluster: Cluster) -> None:
+async def test_update_without_resource_version_overwrites(cluster: Engine) -> None:
     await cluster.client.create(CONFIG_MAPS, "default", config_map("a", k="1"))
     await cluster.client.update(CONFIG_MAPS, "default", config_map("a", l="2"))
     assert (await cluster.client.get(CONFIG_MAPS, "default", "a"))["data"] == {"l": "2"}
 
 
-async def test_in_process_patch_checks_resource_version(cluster: Cluster) -> None:
+async def test_in_process_patch_checks_resource_version(cluster: Engine) -> None:
     created = await cluster.client.create(CONFIG_MAPS, "default", config_map("a"))
     patch = {"metadata": {"resourceVersion": created["metadata"]["resourceVersion"]}, "data": {"k": "1"}}
     await cluster.client.patch(CONFIG_MAPS, "default", "a", patch)
     assert (await expect_api_error(cluster.client.patch(CONFIG_MAPS, "default", "a", patch))).reason == "Conflict"
 
 
-async def test_noop_write_creates_no_revision(cluster: Cluster) -> None:
+async def test_noop_write_creates_no_revision(cluster: Engine) -> None:
     created = await cluster.client.create(CONFIG_MAPS, "default", config_map("a", k="1"))
     before = cluster.store.revision
     again = await cluster.client.update(CONFIG_MAPS, "default", created)
@@ -201,7 +201,7 @@ async def test_noop_write_creates_no_revision(cluster: Cluster) -> None:
 
 
 @pytest.mark.parametrize(("old", "new"), [(True, 1), (False, 0), (1, 1.5), ([True], [1]), ({"a": 0}, {"a": False})])
-async def test_change_detection_distinguishes_json_types(cluster: Cluster, old: Any, new: Any) -> None:
+async def test_change_detection_distinguishes_json_types(cluster: Engine, old: Any, new: Any) -> None:
     """Python treats some distinct JSON values as equal, such as true and 1."""
     field = {"default": old, "x-kubernetes-preserve-unknown-fields": True}
     await create_widget_crd(cluster, version(schema=ANY_OBJECT_SCHEMA | object_schema(f=field)))
@@ -216,12 +216,12 @@ async def test_change_detection_distinguishes_json_types(cluster: Cluster, old: 
     assert stored == new
 
 
-def script_suffixes(cluster: Cluster, monkeypatch: pytest.MonkeyPatch, *suffixes: str) -> None:
+def script_suffixes(cluster: Engine, monkeypatch: pytest.MonkeyPatch, *suffixes: str) -> None:
     remaining = iter(suffixes)
     monkeypatch.setattr(type(cluster.ids), "generate_suffix", lambda *arguments: next(remaining))
 
 
-async def test_generate_name_retries_on_collision(cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_generate_name_retries_on_collision(cluster: Engine, monkeypatch: pytest.MonkeyPatch) -> None:
     script_suffixes(cluster, monkeypatch, "aaaaa", "aaaaa", "aaaaa", "bbbbb")
     given = {"metadata": {"generateName": "n-"}}
     first = await cluster.client.create(NAMESPACES, "", given)
@@ -231,7 +231,7 @@ async def test_generate_name_retries_on_collision(cluster: Cluster, monkeypatch:
     assert second["metadata"]["generateName"] == "n-"
 
 
-async def test_generate_name_fails_after_eight_collisions(cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_generate_name_fails_after_eight_collisions(cluster: Engine, monkeypatch: pytest.MonkeyPatch) -> None:
     script_suffixes(cluster, monkeypatch, *["aaaaa"] * 9)
     await cluster.client.create(PODS, "default", pod(generateName="p-"))
     before = cluster.store.revision
@@ -240,13 +240,13 @@ async def test_generate_name_fails_after_eight_collisions(cluster: Cluster, monk
     assert cluster.store.revision == before
 
 
-async def test_generated_name_is_truncated_to_63_characters(cluster: Cluster) -> None:
+async def test_generated_name_is_truncated_to_63_characters(cluster: Engine) -> None:
     created = await cluster.client.create(PODS, "default", pod(generateName="x" * 80))
     assert len(created["metadata"]["name"]) == 63
 
 
 @pytest.mark.parametrize("key", ["uid", "resourceVersion"])
-async def test_delete_checks_a_single_precondition(cluster: Cluster, key: str) -> None:
+async def test_delete_checks_a_single_precondition(cluster: Engine, key: str) -> None:
     created = await cluster.client.create(CONFIG_MAPS, "default", config_map("a"))
     with pytest.raises(ApiError, match=r"in the precondition \(12345\)"):
         await cluster.client.delete(CONFIG_MAPS, "default", "a", options={"preconditions": {key: "12345"}})
@@ -254,7 +254,7 @@ async def test_delete_checks_a_single_precondition(cluster: Cluster, key: str) -
     assert (await expect_api_error(cluster.client.get(CONFIG_MAPS, "default", "a"))).reason == "NotFound"
 
 
-async def test_validation_error_message_is_size_limited(cluster: Cluster) -> None:
+async def test_validation_error_message_is_size_limited(cluster: Engine) -> None:
     owners = [{"apiVersion": "v1", "kind": "Pod", "name": "p", "uid": str(n), "controller": True} for n in range(3000)]
     obj = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "many", "ownerReferences": owners}}
     error = await expect_api_error(cluster.client.create(CONFIG_MAPS, "default", obj))
@@ -267,7 +267,7 @@ async def test_validation_error_message_is_size_limited(cluster: Cluster) -> Non
     [(SERVICES, "services/specs/default/x"), (Resource("", "v1", "limitranges"), "limitranges/default/x")],
 )
 async def test_update_of_missing_object_with_uid_conflicts_only_if_it_could_create(
-    cluster: Cluster, resource: Resource, key: str
+    cluster: Engine, resource: Resource, key: str
 ) -> None:
     body = {"metadata": {"name": "x", "uid": "old"}}
     error = await expect_api_error(cluster.registry.update(write_request(cluster, resource, "x"), body))
@@ -278,14 +278,14 @@ async def test_update_of_missing_object_with_uid_conflicts_only_if_it_could_crea
 
 
 @pytest.mark.parametrize("name", ["", None])
-async def test_patch_cannot_remove_name(cluster: Cluster, name: str | None) -> None:
+async def test_patch_cannot_remove_name(cluster: Engine, name: str | None) -> None:
     await cluster.client.create(CONFIG_MAPS, "default", config_map("a"))
     error = await expect_api_error(cluster.client.patch(CONFIG_MAPS, "default", "a", {"metadata": {"name": name}}))
     message = "the name of the object (a based on URL) was undeterminable: name must be provided"
     assert (error.code, error.message) == (400, message)
 
 
-async def test_namespace_mismatch_is_reported_before_name_mismatch(cluster: Cluster) -> None:
+async def test_namespace_mismatch_is_reported_before_name_mismatch(cluster: Engine) -> None:
     await cluster.client.create(CONFIG_MAPS, "default", config_map("a"))
     wrong = {"metadata": {"name": "b", "namespace": "other"}}
     for call in (
@@ -295,7 +295,7 @@ async def test_namespace_mismatch_is_reported_before_name_mismatch(cluster: Clus
         assert "the namespace of the provided object does not match" in (await expect_api_error(call)).message
 
 
-async def test_status_patch_defaults_the_tolerations_of_an_allocation(cluster: Cluster) -> None:
+async def test_status_patch_defaults_the_tolerations_of_an_allocation(cluster: Engine) -> None:
     spec = {"devices": {"requests": [{"name": "r", "exactly": {"deviceClassName": "c"}}]}}
     await cluster.client.create(RESOURCE_CLAIMS, "default", {"metadata": {"name": "c"}, "spec": spec})
     result = {"request": "r", "driver": "d.io", "pool": "p", "device": "d", "tolerations": [{"key": "k"}]}
@@ -305,7 +305,7 @@ async def test_status_patch_defaults_the_tolerations_of_an_allocation(cluster: C
     assert claim["status"]["allocation"]["devices"]["results"][0]["tolerations"] == [{"key": "k", "operator": "Equal"}]
 
 
-async def test_uid_conflict_names_the_upstream_storage_key_of_a_node(cluster: Cluster) -> None:
+async def test_uid_conflict_names_the_upstream_storage_key_of_a_node(cluster: Engine) -> None:
     created = await cluster.client.create(NODES, "", node("x"))
     error = await expect_api_error(cluster.client.update(NODES, "", with_metadata(created, uid="other")))
     assert "Key: /registry/minions/x," in error.message

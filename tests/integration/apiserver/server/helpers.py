@@ -10,7 +10,7 @@ from typing import Any
 from kube32_sim.apiserver.server.app import ApiServer
 from kube32_sim.apiserver.server.handler import ApiHandler
 from kube32_sim.client import CONFIG_MAPS
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.options import Limits
 from tests.support.loop_time import pace_event_loop
 from tests.support.objects import config_map
@@ -20,15 +20,15 @@ from tests.support.wire import RawConnection, RawResponse, connected
 MAPS = "/api/v1/namespaces/default/configmaps"
 
 
-def handler_of(cluster: Cluster) -> ApiHandler:
+def handler_of(cluster: Engine) -> ApiHandler:
     return next(part._handler for part in cluster._stop_stack if isinstance(part, ApiServer))
 
 
 @asynccontextmanager
-async def limited_server(profile: str = "kubernetes", **limits: Any) -> AsyncIterator[tuple[Cluster, RawConnection]]:
+async def limited_server(profile: str = "kubernetes", **limits: Any) -> AsyncIterator[tuple[Engine, RawConnection]]:
     pace_event_loop()
     limits = {"request_timeout": NEVER, "read_header_timeout": NEVER, **limits}
-    cluster = Cluster(profile=profile, controllers="none", nodes=0, limits=Limits(**limits))
+    cluster = Engine(profile=profile, controllers="none", nodes=0, limits=Limits(**limits))
     async with cluster, connected(cluster.port) as wire:
         yield cluster, wire
 
@@ -43,7 +43,7 @@ def assert_too_large(response: RawResponse, code: int, message: str) -> None:
     assert_error_status(response, code, "RequestEntityTooLarge", message)
 
 
-async def create_config_maps(cluster: Cluster, count: int, size: int) -> None:
+async def create_config_maps(cluster: Engine, count: int, size: int) -> None:
     """Create the ConfigMaps `m0`, `m1` and so on, each with `size` bytes of data."""
     for number in range(count):
         await cluster.client.create(CONFIG_MAPS, "default", config_map(f"m{number}", text="x" * size))
@@ -56,7 +56,7 @@ def sized_config_map(name: str, size: int, **fields: Any) -> bytes:
     return json.dumps(obj).encode()
 
 
-def connections_of(cluster: Cluster) -> list[Any]:
+def connections_of(cluster: Engine) -> list[Any]:
     server = next(part for part in cluster._stop_stack if isinstance(part, ApiServer))
     assert server._runner is not None
     assert server._runner.server is not None

@@ -12,7 +12,7 @@ import pytest
 import pytest_asyncio
 
 from kube32_sim.client import Resource
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from tests.support.certificates import WHOAMI
 from tests.support.wire import RawResponse, connected, request_once
 
@@ -23,11 +23,11 @@ ENCODED_TOKEN = base64.b64encode(ADMIN_TOKEN.encode()).decode()
 
 
 @pytest_asyncio.fixture
-async def rbac_cluster(tmp_path: Path) -> AsyncIterator[Cluster]:
+async def rbac_cluster(tmp_path: Path) -> AsyncIterator[Engine]:
     """Start an RBAC cluster with an admin, an unprivileged user and a Secret."""
     tokens = tmp_path / "tokens.csv"
     tokens.write_text(f'{ADMIN_TOKEN},admin,1,"system:masters"\n{USER_TOKEN},ann,2\n')
-    async with Cluster(nodes=0, controllers="none", token_file=tokens, authorization_mode="RBAC") as cluster:
+    async with Engine(nodes=0, controllers="none", token_file=tokens, authorization_mode="RBAC") as cluster:
         await cluster.client.create(
             Resource("", "v1", "secrets"), "default", {"metadata": {"name": "s"}, "stringData": {"k": "treasure"}}
         )
@@ -35,13 +35,13 @@ async def rbac_cluster(tmp_path: Path) -> AsyncIterator[Cluster]:
 
 
 async def send(
-    cluster: Cluster, path: str, headers: dict[str, str], method: str = "GET", body: Any = None
+    cluster: Engine, path: str, headers: dict[str, str], method: str = "GET", body: Any = None
 ) -> RawResponse:
     """Send a request without validating or normalizing its headers."""
     return await request_once(cluster.port, method, path, body, **headers)
 
 
-async def whoami(cluster: Cluster, headers: dict[str, str]) -> str:
+async def whoami(cluster: Engine, headers: dict[str, str]) -> str:
     response = await send(cluster, WHOAMI, headers, "POST", {})
     return response.json()["status"]["userInfo"]["username"] if response.status == 201 else f"{response.status}"
 
@@ -58,7 +58,7 @@ MALFORMED_AUTHORIZATIONS = [
 ]  # fmt: skip
 
 
-async def test_malformed_authorization_headers_are_rejected(rbac_cluster: Cluster) -> None:
+async def test_malformed_authorization_headers_are_rejected(rbac_cluster: Engine) -> None:
     for authorization in MALFORMED_AUTHORIZATIONS:
         headers = {"Authorization": authorization}
         response = await send(rbac_cluster, SECRETS, headers)
@@ -69,7 +69,7 @@ async def test_malformed_authorization_headers_are_rejected(rbac_cluster: Cluste
         )
 
 
-async def test_first_of_two_authorization_headers_is_used(rbac_cluster: Cluster) -> None:
+async def test_first_of_two_authorization_headers_is_used(rbac_cluster: Engine) -> None:
     """This matches Go, so a proxy that checks only the first header cannot be bypassed."""
     async with connected(rbac_cluster.port) as wire:
         for first, second, code in ((USER_TOKEN, ADMIN_TOKEN, 403), (ADMIN_TOKEN, USER_TOKEN, 200)):
@@ -83,7 +83,7 @@ def build_jwt(header: Any, claims: Any, signature: bytes = b"") -> str:
     return ".".join(base64.urlsafe_b64encode(part).rstrip(b"=").decode() for part in parts)
 
 
-async def test_forged_service_account_tokens_are_rejected(rbac_cluster: Cluster) -> None:
+async def test_forged_service_account_tokens_are_rejected(rbac_cluster: Engine) -> None:
     path = "/api/v1/namespaces/kube-system/serviceaccounts"
     admin = {"Authorization": f"Bearer {ADMIN_TOKEN}"}
     assert (await send(rbac_cluster, path, admin, "POST", {"metadata": {"name": "robot"}})).status == 201
@@ -137,7 +137,7 @@ SPOOFED_HEADERS: list[dict[str, str]] = [
 
 
 @pytest.mark.parametrize("token", ["", USER_TOKEN])
-async def test_proxy_and_impersonation_headers_grant_no_privileges(rbac_cluster: Cluster, token: str) -> None:
+async def test_proxy_and_impersonation_headers_grant_no_privileges(rbac_cluster: Engine, token: str) -> None:
     credentials = {"Authorization": f"Bearer {token}"} if token else {}
     for headers in SPOOFED_HEADERS:
         assert (await send(rbac_cluster, SECRETS, credentials | headers)).status in (400, 403), headers
@@ -160,7 +160,7 @@ OBFUSCATED_PATHS = [
 
 @pytest.mark.slow
 @pytest.mark.parametrize("token", ["", USER_TOKEN])
-async def test_obfuscated_paths_do_not_bypass_authorization(rbac_cluster: Cluster, token: str) -> None:
+async def test_obfuscated_paths_do_not_bypass_authorization(rbac_cluster: Engine, token: str) -> None:
     headers = {"Authorization": f"Bearer {token}"} if token else {}
     for path in OBFUSCATED_PATHS:
         for method in ("GET", "HEAD", "POST", "DELETE", "OPTIONS", "PROPFIND", "get"):
@@ -170,7 +170,7 @@ async def test_obfuscated_paths_do_not_bypass_authorization(rbac_cluster: Cluste
             assert b"treasure" not in response.body
 
 
-async def test_anonymous_access_is_limited_to_public_paths(rbac_cluster: Cluster) -> None:
+async def test_anonymous_access_is_limited_to_public_paths(rbac_cluster: Engine) -> None:
     for path in ("/healthz", "/livez", "/readyz", "/version", "/ui/"):  # the UI page contains no cluster data
         assert (await send(rbac_cluster, path, {})).status == 200, path
     for path in ("/metrics", "/", "/api", "/apis", "/openapi/v2", "/openapi/v3", "/openid/v1/jwks", "/healthz/ping"):
@@ -179,7 +179,7 @@ async def test_anonymous_access_is_limited_to_public_paths(rbac_cluster: Cluster
     assert (await send(rbac_cluster, "/metrics", {"Authorization": f"Bearer {ADMIN_TOKEN}"})).status == 200
 
 
-async def test_token_review_requires_authorization(rbac_cluster: Cluster) -> None:
+async def test_token_review_requires_authorization(rbac_cluster: Engine) -> None:
     review = {"spec": {"token": ADMIN_TOKEN}}
     for headers in ({}, {"Authorization": f"Bearer {USER_TOKEN}"}):
         assert (await send(rbac_cluster, REVIEWS, headers, "POST", review)).status == 403
@@ -205,7 +205,7 @@ async def test_token_review_requires_authorization(rbac_cluster: Cluster) -> Non
         "X: y\nTransfer-Encoding: chunked\r\n",
     ],
 )
-async def test_request_smuggling_is_rejected(rbac_cluster: Cluster, lines: str) -> None:
+async def test_request_smuggling_is_rejected(rbac_cluster: Engine, lines: str) -> None:
     smuggled = f"0\r\n\r\nGET {SECRETS} HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer {ADMIN_TOKEN}\r\n\r\n"
     first = f"POST {WHOAMI} HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer {USER_TOKEN}\r\n{lines}\r\n"
     async with connected(rbac_cluster.port) as wire:

@@ -19,7 +19,7 @@ from cryptography.x509.oid import ExtendedKeyUsageOID
 from kube32_sim.apimachinery.clock.real import RealClock
 from kube32_sim.apiserver.authentication.client_certificates import CREDENTIAL_ID_KEY, configure_tls
 from kube32_sim.client.kubeconfig import Access, write_kubeconfig
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.options import OptionError, ServeOptions
 from tests.support.certificates import WHOAMI, CertificateAuthority
 from tests.support.kubectl import Kubectl
@@ -32,7 +32,7 @@ def authority(tmp_path: Path) -> CertificateAuthority:
 
 
 @pytest_asyncio.fixture
-async def rbac_cluster(authority: CertificateAuthority, tmp_path: Path) -> AsyncIterator[Cluster]:
+async def rbac_cluster(authority: CertificateAuthority, tmp_path: Path) -> AsyncIterator[Engine]:
     """Start an RBAC cluster that accepts tokens and client certificates."""
     tokens = tmp_path / "tokens.csv"
     tokens.write_text('root,admin,1,"system:masters"\n')
@@ -40,12 +40,12 @@ async def rbac_cluster(authority: CertificateAuthority, tmp_path: Path) -> Async
         port=0, nodes=0, controllers="none", tls_self_signed=True, client_ca_file=authority.file, token_file=tokens,
         authorization_mode="RBAC",
     )  # fmt: skip
-    async with Cluster(options) as cluster:
+    async with Engine(options) as cluster:
         yield cluster
 
 
 def send_request(
-    cluster: Cluster, client: Path | None, path: str = WHOAMI, token: str = "", **tls_settings: Any
+    cluster: Engine, client: Path | None, path: str = WHOAMI, token: str = "", **tls_settings: Any
 ) -> tuple[int, Any]:
     """Send a request on a new TLS connection, and return the status code and body."""
     assert cluster.access.ca is not None
@@ -65,19 +65,19 @@ def send_request(
         connection.close()
 
 
-async def whoami(cluster: Cluster, client: Path | None, token: str = "") -> Any:
+async def whoami(cluster: Engine, client: Path | None, token: str = "") -> Any:
     code, response = await asyncio.to_thread(send_request, cluster, client, token=token)
     return response["status"]["userInfo"] if code == 201 else code
 
 
-async def test_certificate_subject_becomes_user(rbac_cluster: Cluster, authority: CertificateAuthority) -> None:
+async def test_certificate_subject_becomes_user(rbac_cluster: Engine, authority: CertificateAuthority) -> None:
     info = await whoami(rbac_cluster, authority.client("ann", ["devs", "testers"], uid="u-1"))
     assert (info["username"], info["uid"]) == ("ann", "u-1")
     assert info["groups"] == ["devs", "testers", "system:authenticated"]
     assert info["extra"][CREDENTIAL_ID_KEY][0].startswith("X509SHA256=")
 
 
-async def test_certificate_user_is_authorized_by_rbac(rbac_cluster: Cluster, authority: CertificateAuthority) -> None:
+async def test_certificate_user_is_authorized_by_rbac(rbac_cluster: Engine, authority: CertificateAuthority) -> None:
     plain, admin = authority.client("ann", ["devs"]), authority.client("eve", ["system:masters"])
     codes = [
         (await asyncio.to_thread(send_request, rbac_cluster, certificate, "/api/v1/namespaces"))[0]
@@ -86,7 +86,7 @@ async def test_certificate_user_is_authorized_by_rbac(rbac_cluster: Cluster, aut
     assert codes == [403, 200, 403]
 
 
-async def test_certificate_takes_precedence_over_token(rbac_cluster: Cluster, authority: CertificateAuthority) -> None:
+async def test_certificate_takes_precedence_over_token(rbac_cluster: Engine, authority: CertificateAuthority) -> None:
     ann = authority.client("ann")
     assert (await whoami(rbac_cluster, ann, "root"))["username"] == "ann"
     assert (await whoami(rbac_cluster, ann, "unknown"))["username"] == "ann"
@@ -95,7 +95,7 @@ async def test_certificate_takes_precedence_over_token(rbac_cluster: Cluster, au
 
 
 async def test_certificate_does_not_exempt_websocket_from_origin_check(
-    rbac_cluster: Cluster, authority: CertificateAuthority
+    rbac_cluster: Engine, authority: CertificateAuthority
 ) -> None:
     """A browser presents its client certificate for the requests of any page."""
     context = ssl.create_default_context(cadata=(rbac_cluster.access.ca or b"").decode())
@@ -110,7 +110,7 @@ async def test_certificate_does_not_exempt_websocket_from_origin_check(
 
 
 async def test_certificate_without_common_name_is_ignored(
-    rbac_cluster: Cluster, authority: CertificateAuthority
+    rbac_cluster: Engine, authority: CertificateAuthority
 ) -> None:
     nameless = authority.client("", ["system:masters"])
     assert await whoami(rbac_cluster, nameless) == 403
@@ -120,7 +120,7 @@ async def test_certificate_without_common_name_is_ignored(
 @pytest.mark.sample(2)
 @pytest.mark.parametrize("case", ["foreign", "expired", "not-yet-valid", "server", "same-ca-name"])
 async def test_invalid_certificate_fails_handshake(
-    rbac_cluster: Cluster, authority: CertificateAuthority, tmp_path: Path, case: str, caplog: pytest.LogCaptureFixture
+    rbac_cluster: Engine, authority: CertificateAuthority, tmp_path: Path, case: str, caplog: pytest.LogCaptureFixture
 ) -> None:
     other = tmp_path / "other"
     other.mkdir()
@@ -141,7 +141,7 @@ async def test_invalid_certificate_fails_handshake(
 
 
 async def test_certificate_expiry_is_checked_after_handshake(
-    rbac_cluster: Cluster, authority: CertificateAuthority, monkeypatch: pytest.MonkeyPatch
+    rbac_cluster: Engine, authority: CertificateAuthority, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     ann = authority.client("ann")
     later = RealClock().now() + 3 * 86400
@@ -154,7 +154,7 @@ async def test_certificate_expiry_is_checked_after_handshake(
 async def test_certificate_grants_full_access_without_rbac(
     authority: CertificateAuthority,
 ) -> None:
-    async with Cluster(nodes=0, controllers="none", tls_self_signed=True, client_ca_file=authority.file) as cluster:
+    async with Engine(nodes=0, controllers="none", tls_self_signed=True, client_ca_file=authority.file) as cluster:
         ann = authority.client("ann")
         assert (await asyncio.to_thread(send_request, cluster, ann, "/api/v1/namespaces"))[0] == 200
         assert (await asyncio.to_thread(send_request, cluster, None, "/api/v1/namespaces"))[0] == 403
@@ -162,12 +162,12 @@ async def test_certificate_grants_full_access_without_rbac(
 
 
 async def test_certificate_is_ignored_without_client_ca(authority: CertificateAuthority) -> None:
-    async with Cluster(nodes=0, controllers="none", tls_self_signed=True) as cluster:
+    async with Engine(nodes=0, controllers="none", tls_self_signed=True) as cluster:
         assert await whoami(cluster, authority.client("eve", ["system:masters"])) == 403
 
 
 async def test_kubectl_authenticates_with_certificate(
-    rbac_cluster: Cluster, authority: CertificateAuthority, tmp_path: Path
+    rbac_cluster: Engine, authority: CertificateAuthority, tmp_path: Path
 ) -> None:
 
     ann = authority.client("ann", ["devs"])
@@ -191,7 +191,7 @@ async def test_self_signed_server_applies_tls_settings(monkeypatch: pytest.Monke
     monkeypatch.setattr(
         "kube32_sim.cluster.dependencies.configure_tls", lambda context, authorities: seen.append(authorities)
     )
-    async with Cluster(nodes=0, controllers="none", tls_self_signed=True):
+    async with Engine(nodes=0, controllers="none", tls_self_signed=True):
         assert seen == [None]
 
 
@@ -209,5 +209,5 @@ async def test_unusable_client_ca_file_is_reported(tmp_path: Path, text: str | N
         path.write_text(text)
     options = ServeOptions(port=0, nodes=0, controllers="none", tls_self_signed=True, client_ca_file=path)
     with pytest.raises(OptionError) as caught:
-        await Cluster(options).start()
+        await Engine(options).start()
     assert str(caught.value) == f"--client-ca-file {path}: {message}"

@@ -13,7 +13,7 @@ from kube32_sim.apiserver.authentication.authenticator import read_tokens, selec
 from kube32_sim.apiserver.filters.security_headers import DENY_ALL_CSP
 from kube32_sim.apiserver.registry.tokens import BearerTokenAuthenticator
 from kube32_sim.apiserver.server.exposure import check_exposure
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.options import OptionError, ServeOptions
 from tests.support.wire import RawConnection
 
@@ -95,7 +95,7 @@ def test_public_address_without_tls_logs_warning(tmp_path: Path, caplog: pytest.
 async def test_loopback_server_logs_no_warning(caplog: pytest.LogCaptureFixture) -> None:
     options = ServeOptions(host="127.0.0.1", port=0, nodes=0, controllers="none")
     caplog.set_level(logging.WARNING)
-    async with Cluster(options):
+    async with Engine(options):
         await asyncio.to_thread(lambda: None)
     assert caplog.messages == []
 

@@ -11,7 +11,7 @@ import pytest
 import pytest_asyncio
 
 from kube32_sim.apiserver.filters.origins import OriginFilter, build_origin_filter
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.options import ServeOptions
 from tests.support.wire import RawConnection, connected, encode_head, request_once
 
@@ -19,9 +19,9 @@ NAMESPACES = "/api/v1/namespaces"
 
 
 @pytest_asyncio.fixture
-async def aliased_cluster() -> AsyncIterator[Cluster]:
+async def aliased_cluster() -> AsyncIterator[Engine]:
     """Start a cluster with two additional allowed hosts."""
-    async with Cluster(nodes=0, controllers="none", allowed_hosts=("Sim.Example.com", "fd00::1")) as cluster:
+    async with Engine(nodes=0, controllers="none", allowed_hosts=("Sim.Example.com", "fd00::1")) as cluster:
         yield cluster
 
 
@@ -33,7 +33,7 @@ async def aliased_cluster() -> AsyncIterator[Cluster]:
         "[::ffff:127.0.0.1]:80", "sim.example.com", "sim.example.com:8080", "[fd00::1]:6443",
     ],
 )  # fmt: skip
-async def test_local_and_allowed_hosts_are_accepted(aliased_cluster: Cluster, host: str) -> None:
+async def test_local_and_allowed_hosts_are_accepted(aliased_cluster: Engine, host: str) -> None:
     assert (await request_once(aliased_cluster.port, "GET", "/api", Host=host)).status == 200
 
 
@@ -47,7 +47,7 @@ async def test_local_and_allowed_hosts_are_accepted(aliased_cluster: Cluster, ho
         "::1", "localhost/", "localhost#", "h\xe9", "127.0.0.1:80:80", "a" * 5000, "localhost..", "*",
     ],
 )  # fmt: skip
-async def test_unknown_hosts_are_rejected(aliased_cluster: Cluster, host: str) -> None:
+async def test_unknown_hosts_are_rejected(aliased_cluster: Engine, host: str) -> None:
     for path in ("/api", "/healthz", "/nowhere", f"{NAMESPACES}?watch=1"):
         response = await request_once(aliased_cluster.port, "GET", path, Host=host)
         assert (response.status, response.json()["reason"]) == (403, "Forbidden")
@@ -55,14 +55,14 @@ async def test_unknown_hosts_are_rejected(aliased_cluster: Cluster, host: str) -
         assert '" is not allowed: ' in response.json()["message"]
 
 
-async def test_host_error_suggests_allowed_host_option(aliased_cluster: Cluster) -> None:
+async def test_host_error_suggests_allowed_host_option(aliased_cluster: Engine) -> None:
     response = await request_once(aliased_cluster.port, "GET", "/api", Host="host.docker.internal:6443")
     assert response.json()["message"] == (
         'host "host.docker.internal:6443" is not allowed: start the server with --allowed-host host.docker.internal'
     )
 
 
-async def test_absolute_request_target_overrides_host_header(aliased_cluster: Cluster) -> None:
+async def test_absolute_request_target_overrides_host_header(aliased_cluster: Engine) -> None:
     for target, host, code in (
         ("http://localhost/api", "evil.example", 200),
         (f"http://127.0.0.1:{aliased_cluster.port}/api", "localhost", 200),
@@ -80,14 +80,14 @@ async def test_connect_method_is_rejected(wire: RawConnection) -> None:
 
 
 @pytest.mark.parametrize("hosts", [[], ["localhost", "localhost"], ["localhost", "evil.example"]])
-async def test_exactly_one_host_header_is_required(aliased_cluster: Cluster, hosts: list[str]) -> None:
+async def test_exactly_one_host_header_is_required(aliased_cluster: Engine, hosts: list[str]) -> None:
     async with connected(aliased_cluster.port) as wire:
         lines = "".join(f"Host: {host}\r\n" for host in hosts)
         await wire.send(f"GET /api HTTP/1.1\r\n{lines}\r\n".encode())
         assert (await wire.read_response()).status == 400
 
 
-async def test_http_1_0_needs_no_host(aliased_cluster: Cluster) -> None:
+async def test_http_1_0_needs_no_host(aliased_cluster: Engine) -> None:
     """This is safe because browsers do not use HTTP/1.0."""
     async with connected(aliased_cluster.port) as wire:
         await wire.send(b"GET /api HTTP/1.0\r\n\r\n")
@@ -101,7 +101,7 @@ FOREIGN_ORIGINS = ("http://evil.example", "https://evil.example:6443", "null", "
 
 @pytest.mark.sample(3)
 @pytest.mark.parametrize("origin", FOREIGN_ORIGINS)
-async def test_cross_origin_requests_are_rejected(aliased_cluster: Cluster, origin: str) -> None:
+async def test_cross_origin_requests_are_rejected(aliased_cluster: Engine, origin: str) -> None:
     for method, path in (
         ("POST", NAMESPACES),
         ("GET", NAMESPACES),
@@ -114,7 +114,7 @@ async def test_cross_origin_requests_are_rejected(aliased_cluster: Cluster, orig
 
 
 @pytest.mark.parametrize("site", ["", "Sec-Fetch-Site: cross-site\r\n"])
-async def test_all_origin_headers_are_checked(aliased_cluster: Cluster, site: str) -> None:
+async def test_all_origin_headers_are_checked(aliased_cluster: Engine, site: str) -> None:
     own = "Origin: http://localhost:6443\r\n"
     for extra, code in (("", 200), (own, 200), ("Origin: http://evil.example\r\n", 403), ("Origin: \r\n", 403)):
         for lines in (own + extra, extra + own):
@@ -123,7 +123,7 @@ async def test_all_origin_headers_are_checked(aliased_cluster: Cluster, site: st
                 assert (await wire.read_response()).status == code, lines
 
 
-async def test_origin_error_suggests_allowed_host_only_for_possible_proxy(aliased_cluster: Cluster) -> None:
+async def test_origin_error_suggests_allowed_host_only_for_possible_proxy(aliased_cluster: Engine) -> None:
     message = 'cross-origin requests are not allowed (origin "http://dash.example:3000")'
     hint = "; if that is a reverse proxy, start the server with --allowed-host dash.example"
     for headers, extra in (
@@ -142,7 +142,7 @@ async def test_origin_error_suggests_allowed_host_only_for_possible_proxy(aliase
 
 
 @pytest.mark.parametrize("kind", ["text/plain", "application/x-www-form-urlencoded", "multipart/form-data; boundary=x"])
-async def test_cross_origin_form_post_creates_nothing(aliased_cluster: Cluster, kind: str) -> None:
+async def test_cross_origin_form_post_creates_nothing(aliased_cluster: Engine, kind: str) -> None:
     body = b'{"apiVersion":"v1","kind":"Namespace","metadata":{"name":"forged"}}'
     for headers in ({"Origin": "http://evil.example"}, {"Origin": "null"}, {"Sec-Fetch-Site": "cross-site"}):
         response = await request_once(aliased_cluster.port, "POST", NAMESPACES, body, Content_Type=kind, **headers)
@@ -161,7 +161,7 @@ HANDSHAKE = {
 BEARER = {"Authorization": "Bearer root"}
 
 
-async def send_handshake(cluster: Cluster, headers: dict[str, str]) -> int:
+async def send_handshake(cluster: Engine, headers: dict[str, str]) -> int:
     async with connected(cluster.port) as wire:
         await wire.send(encode_head(f"GET {WATCH} HTTP/1.1", {"Host": "localhost:6443", **HANDSHAKE, **headers}))
         return (await wire.read_head()).status
@@ -187,7 +187,7 @@ async def test_websocket_from_other_origin_needs_bearer_token_that_no_page_can_s
         BEARER | {"Connection": "keep-alive", "Upgrade": ""},
     ]
     for token_file, wrong_token_status in ((tokens, 401), (None, 101)):
-        async with Cluster(nodes=0, controllers="none", token_file=token_file) as cluster:
+        async with Engine(nodes=0, controllers="none", token_file=token_file) as cluster:
             assert await send_handshake(cluster, BEARER) == 101
             assert await send_handshake(cluster, {"Authorization": "bearer wrong"}) == wrong_token_status
             for headers in from_pages:
@@ -209,7 +209,7 @@ async def test_websocket_from_other_origin_needs_bearer_token_that_no_page_can_s
     ],
 )
 async def test_same_origin_requests_and_navigation_are_allowed(
-    aliased_cluster: Cluster, headers: dict[str, str]
+    aliased_cluster: Engine, headers: dict[str, str]
 ) -> None:
     response = await request_once(aliased_cluster.port, "GET", "/api", Host="localhost:6443", **headers)
     assert response.status == 200
@@ -217,7 +217,7 @@ async def test_same_origin_requests_and_navigation_are_allowed(
 
 
 @pytest.mark.parametrize("site", ["cross-site", "same-site", "", "what"])
-async def test_cross_site_images_frames_and_posts_are_rejected(aliased_cluster: Cluster, site: str) -> None:
+async def test_cross_site_images_frames_and_posts_are_rejected(aliased_cluster: Engine, site: str) -> None:
     headers = {"Sec-Fetch-Site": site, "Sec-Fetch-Mode": "no-cors", "Sec-Fetch-Dest": "image"}
     assert (await request_once(aliased_cluster.port, "GET", "/api", **headers)).status == 403
     frame = {"Sec-Fetch-Site": site, "Sec-Fetch-Mode": "navigate", "Sec-Fetch-Dest": "iframe"}
@@ -260,7 +260,7 @@ def test_public_server_with_tokens_accepts_any_host() -> None:
 
 
 async def test_allowed_host_localhost_permits_origins_on_other_ports() -> None:
-    async with Cluster(nodes=0, controllers="none", allowed_hosts=["localhost"]) as cluster:
+    async with Engine(nodes=0, controllers="none", allowed_hosts=["localhost"]) as cluster:
         for origin, code in (("http://localhost:3000", 200), ("http://127.0.0.1:3000", 403), ("null", 403)):
             response = await request_once(cluster.port, "GET", "/api", Host="localhost:6443", Origin=origin)
             assert response.status == code
@@ -274,7 +274,7 @@ def test_accepted_host_cache_is_bounded() -> None:
 
 
 async def test_self_signed_certificate_covers_allowed_hosts() -> None:
-    async with Cluster(
+    async with Engine(
         nodes=0, controllers="none", tls_self_signed=True, allowed_hosts=["Sim.Example.com", "fd00::1"]
     ) as cluster:
         context = ssl.create_default_context(cadata=(cluster.access.ca or b"").decode())

@@ -15,7 +15,7 @@ from aiohttp import web
 
 from kube32_sim.apiserver.registry.registry import Registry
 from kube32_sim.client import EVENTS
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from tests.support import objects
 from tests.support.webhook import MUTATING, VALIDATING, WebhookServer, rule
 from tests.support.wire import RawResponse, connected, request_once
@@ -133,13 +133,13 @@ INVALID_REQUESTS: list[tuple[str, str, Any, dict[str, str]]] = [
 
 
 @pytest_asyncio.fixture
-async def rbac_cluster(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> AsyncIterator[Cluster]:
+async def rbac_cluster(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> AsyncIterator[Engine]:
     """Start an RBAC cluster with two Secrets, an unprivileged user and debug logging."""
     caplog.set_level(logging.DEBUG)
     tokens = tmp_path / "tokens.csv"
     tokens.write_text(f'{MARKER}-root,admin,1,"system:masters"\n{MARKER}-ann,ann,2\n')
     tokens.chmod(0o600)
-    async with Cluster(
+    async with Engine(
         nodes=0, token_file=tokens, authorization_mode="RBAC", clock="virtual", controllers="*,-scheduler"
     ) as cluster:
         for obj in (
@@ -151,7 +151,7 @@ async def rbac_cluster(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> Asyn
 
 
 async def send_request(
-    cluster: Cluster, method: str, path: str, body: Any = None, user: str = "root", **headers: str
+    cluster: Engine, method: str, path: str, body: Any = None, user: str = "root", **headers: str
 ) -> RawResponse:
     headers = {"Authorization": f"Bearer {MARKER}-{user}", **headers}
     return await request_once(cluster.port, method, path, body, **headers)
@@ -172,7 +172,7 @@ def dump_logs(caplog: pytest.LogCaptureFixture) -> str:
     return "\n".join([formatter.format(record) for record in records])
 
 
-async def test_rejected_requests_leak_no_secret_data(rbac_cluster: Cluster, caplog: pytest.LogCaptureFixture) -> None:
+async def test_rejected_requests_leak_no_secret_data(rbac_cluster: Engine, caplog: pytest.LogCaptureFixture) -> None:
     for method, path, body, headers in INVALID_REQUESTS:
         response = await send_request(rbac_cluster, method, path, body, **headers)
         assert 400 <= response.status < 500, (method, path, body, response)
@@ -190,7 +190,7 @@ async def test_rejected_requests_leak_no_secret_data(rbac_cluster: Cluster, capl
         assert (response.status, find_leaks(dump_response(response))) == (200, [])
 
 
-async def test_patch_that_copies_secret_data_reports_invalid_field(rbac_cluster: Cluster) -> None:
+async def test_patch_that_copies_secret_data_reports_invalid_field(rbac_cluster: Engine) -> None:
     for path, field in (("/metadata/uid", "metadata.uid"), ("/type", "type")):
         response = await send_request(
             rbac_cluster, "PATCH", KEPT, [{"op": "copy", "from": "/data/k", "path": path}], **JSON_PATCH
@@ -218,7 +218,7 @@ async def test_patch_that_copies_secret_data_reports_invalid_field(rbac_cluster:
 async def test_malformed_headers_are_not_echoed(caplog: pytest.LogCaptureFixture, lines: str) -> None:
     # Only the default profile says what is malformed.
     caplog.set_level("DEBUG")
-    async with Cluster(nodes=0, controllers="none") as cluster, connected(cluster.port) as wire:
+    async with Engine(nodes=0, controllers="none") as cluster, connected(cluster.port) as wire:
         await wire.send(
             f"GET {SECRETS} HTTP/1.1\r\nHost: localhost\r\n{lines.replace('MARK', MARKER)}\r\n\r\n".encode()
         )
@@ -228,7 +228,7 @@ async def test_malformed_headers_are_not_echoed(caplog: pytest.LogCaptureFixture
     assert find_leaks(dump_logs(caplog)) == []
 
 
-async def test_forbidden_responses_leak_no_secret_data(rbac_cluster: Cluster) -> None:
+async def test_forbidden_responses_leak_no_secret_data(rbac_cluster: Engine) -> None:
     for method, path in (
         ("GET", SECRETS),
         ("GET", KEPT),
@@ -243,7 +243,7 @@ async def test_forbidden_responses_leak_no_secret_data(rbac_cluster: Cluster) ->
         assert (response.status, find_leaks(dump_response(response))) == (403, []), path
 
 
-async def test_tables_and_metadata_do_not_show_values(rbac_cluster: Cluster) -> None:
+async def test_tables_and_metadata_do_not_show_values(rbac_cluster: Engine) -> None:
     for kind in ("Table", "PartialObjectMetadataList"):
         response = await send_request(
             rbac_cluster, "GET", SECRETS, Accept=f"application/json;as={kind};g=meta.k8s.io;v=v1"
@@ -253,7 +253,7 @@ async def test_tables_and_metadata_do_not_show_values(rbac_cluster: Cluster) -> 
 
 @pytest.mark.parametrize("policy", ["Ignore", "Fail"])
 async def test_webhook_echoing_secret_does_not_leak_it(
-    hook: WebhookServer, rbac_cluster: Cluster, caplog: pytest.LogCaptureFixture, policy: str
+    hook: WebhookServer, rbac_cluster: Engine, caplog: pytest.LogCaptureFixture, policy: str
 ) -> None:
     echoes = {
         "whole": web.json_response,
@@ -274,7 +274,7 @@ async def test_webhook_echoing_secret_does_not_leak_it(
 
 @pytest.mark.logs_exception
 async def test_internal_error_for_secret_is_redacted(
-    rbac_cluster: Cluster, caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
+    rbac_cluster: Engine, caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async def fails(*_: Any) -> Any:
         try:
@@ -293,7 +293,7 @@ async def test_internal_error_for_secret_is_redacted(
 
 
 async def test_service_account_tokens_are_not_in_logs_events_or_metrics(
-    rbac_cluster: Cluster, caplog: pytest.LogCaptureFixture
+    rbac_cluster: Engine, caplog: pytest.LogCaptureFixture
 ) -> None:
     path = "/api/v1/namespaces/default/serviceaccounts/default/token"
     token = (await send_request(rbac_cluster, "POST", path, {"spec": {}})).json()["status"]["token"]
@@ -307,6 +307,6 @@ async def test_service_account_tokens_are_not_in_logs_events_or_metrics(
         assert part not in dump_logs(caplog) + json.dumps(events) + metrics
 
 
-async def test_newline_in_path_cannot_forge_log_lines(rbac_cluster: Cluster, caplog: pytest.LogCaptureFixture) -> None:
+async def test_newline_in_path_cannot_forge_log_lines(rbac_cluster: Engine, caplog: pytest.LogCaptureFixture) -> None:
     await send_request(rbac_cluster, "GET", "/api/v1/namespaces/default%0aERROR forged/pods".replace(" ", "%20"))
     assert not any("\nERROR forged" in record.getMessage() for record in caplog.records)

@@ -7,7 +7,7 @@ import json
 from datetime import UTC, datetime, timedelta
 from email.utils import parsedate_to_datetime
 
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from tests.support.apiserver import create_widget_crd
 from tests.support.crds import CRDS, version
 from tests.support.wire import RawConnection, connected
@@ -62,7 +62,7 @@ async def test_head_returns_same_etag_as_get(wire: RawConnection) -> None:
         assert head.header("etag") == get.header("etag")
 
 
-async def test_openapi_schemas_track_served_crd_versions(bare: Cluster, wire: RawConnection) -> None:
+async def test_openapi_schemas_track_served_crd_versions(bare: Engine, wire: RawConnection) -> None:
     before = await get_openapi_index(wire)
     await create_widget_crd(bare, version(schema=SCHEMA))
     after = await get_openapi_index(wire)
@@ -78,7 +78,7 @@ async def test_openapi_schemas_track_served_crd_versions(bare: Cluster, wire: Ra
 
 
 async def test_discovery_lists_computed_resources_as_read_only() -> None:
-    async with Cluster(nodes=0, clock="virtual") as cluster, connected(cluster.port) as wire:
+    async with Engine(nodes=0, clock="virtual") as cluster, connected(cluster.port) as wire:
         resources = (await wire("GET", "/apis/discovery.k8s.io/v1")).json()["resources"]
         assert [entry["verbs"] for entry in resources] == [["get", "list", "watch"]]
 

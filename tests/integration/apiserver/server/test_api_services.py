@@ -7,7 +7,7 @@ import json
 import pytest
 
 from kube32_sim.client import API_SERVICES
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from tests.support.wire import RawConnection
 
 METRICS = {
@@ -26,7 +26,7 @@ METRICS = {
 @pytest.mark.parametrize(
     "path", ["/apis/metrics.k8s.io", "/apis/metrics.k8s.io/v1beta1", "/apis/metrics.k8s.io/v1beta1/nodes"]
 )
-async def test_request_to_aggregated_api_returns_501(bare: Cluster, wire: RawConnection, path: str) -> None:
+async def test_request_to_aggregated_api_returns_501(bare: Engine, wire: RawConnection, path: str) -> None:
     assert (await wire("GET", path)).status == 404
     created = await bare.client.create(API_SERVICES, "", json.loads(json.dumps(METRICS)))
     (condition,) = created["status"]["conditions"]

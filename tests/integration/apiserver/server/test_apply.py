@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from kube32_sim.client import NODES, PODS, Resource
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from tests.support.objects import config_map_manifest, deployment_manifest, with_metadata
 from tests.support.wire import RawConnection, RawResponse
 
@@ -153,7 +153,7 @@ async def test_metadata_and_table_responses_include_managed_fields(wire: RawConn
 
 
 async def test_builtin_components_use_upstream_manager_names() -> None:
-    async with Cluster(nodes=1, clock="virtual", seed=1) as cluster:
+    async with Engine(nodes=1, clock="virtual", seed=1) as cluster:
         deployments = Resource("apps", "v1", "deployments")
         await cluster.client.with_identity("me").create(deployments, "default", deployment_manifest("d"))
         await cluster.advance("30s")

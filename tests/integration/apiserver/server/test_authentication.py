@@ -15,7 +15,7 @@ from kube32_sim.apiserver.authentication.authenticator import (
     read_tokens,
 )
 from kube32_sim.client import SECRETS, SERVICE_ACCOUNTS
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from tests.support.apiserver import bare_cluster
 from tests.support.certificates import WHOAMI
 from tests.support.wire import RawResponse, request_once
@@ -35,7 +35,7 @@ def write_token_file(directory: Path, text: str | bytes) -> Path:
 
 
 @pytest_asyncio.fixture
-async def secured(tmp_path: Path) -> AsyncIterator[Cluster]:
+async def secured(tmp_path: Path) -> AsyncIterator[Engine]:
     """Start a cluster that requires tokens and has a virtual clock."""
     tokens = write_token_file(tmp_path, TOKENS)
     async with bare_cluster(authorization_mode="AlwaysAllow", token_file=tokens, clock="virtual") as cluster:
@@ -43,7 +43,7 @@ async def secured(tmp_path: Path) -> AsyncIterator[Cluster]:
 
 
 async def send(
-    cluster: Cluster, path: str, authorization: str = "", method: str = "GET", body: object = None
+    cluster: Engine, path: str, authorization: str = "", method: str = "GET", body: object = None
 ) -> RawResponse:
     headers = {"Authorization": authorization} if authorization else {}
     return await request_once(cluster.port, method, path, body, **headers)
@@ -136,20 +136,20 @@ def test_unreadable_token_file_is_an_error(tmp_path: Path) -> None:
             read_tokens(path)
 
 
-async def test_known_bearer_token_is_accepted(secured: Cluster) -> None:
+async def test_known_bearer_token_is_accepted(secured: Engine) -> None:
     for header in ("Bearer root", "bearer root", "Bearer  nobody-token "):
         assert (await send(secured, "/api/v1/nodes", header)).status == 200
 
 
 @pytest.mark.parametrize("token", ["wrong", "root2", "roo", "é", "a.b.c", "....", "e30.e30.e30"])
-async def test_unknown_token_returns_401(secured: Cluster, token: str) -> None:
+async def test_unknown_token_returns_401(secured: Engine, token: str) -> None:
     for path in ("/api/v1/nodes", "/healthz", "/nowhere"):
         response = await send(secured, path, f"Bearer {token}")
         assert (response.status, response.json()["reason"]) == (401, "Unauthorized")
 
 
 @pytest.mark.parametrize("authorization", ["", "Basic cm9vdDpyb290", "Bearer", "root"])
-async def test_anonymous_user_can_read_only_health_and_version(secured: Cluster, authorization: str) -> None:
+async def test_anonymous_user_can_read_only_health_and_version(secured: Engine, authorization: str) -> None:
     for path in ("/healthz", "/readyz", "/livez", "/version"):
         assert (await send(secured, path, authorization)).status == 200
     for path in (
@@ -170,7 +170,7 @@ async def test_anonymous_user_can_read_only_health_and_version(secured: Cluster,
     assert (await send(secured, "/api/v1/namespaces", authorization, "POST", {})).status == 403
 
 
-async def test_service_account_token_is_valid_until_it_expires(secured: Cluster) -> None:
+async def test_service_account_token_is_valid_until_it_expires(secured: Engine) -> None:
     await secured.client.create(SERVICE_ACCOUNTS, "default", {"metadata": {"name": "robot"}})
     path = "/api/v1/namespaces/default/serviceaccounts/robot/token"
     created = await send(secured, path, "Bearer root", "POST", {"spec": {"expirationSeconds": 600}})
@@ -186,7 +186,7 @@ async def test_service_account_token_is_valid_until_it_expires(secured: Cluster)
     assert (await send(secured, "/api/v1/nodes", f"Bearer {token}")).status == 401
 
 
-async def test_deleting_service_account_invalidates_its_token(secured: Cluster) -> None:
+async def test_deleting_service_account_invalidates_its_token(secured: Engine) -> None:
     path = "/api/v1/namespaces/default/serviceaccounts/robot/token"
     await secured.client.create(SERVICE_ACCOUNTS, "default", {"metadata": {"name": "robot"}})
     token = (await send(secured, path, "Bearer root", "POST", {})).json()["status"]["token"]
@@ -198,7 +198,7 @@ async def test_deleting_service_account_invalidates_its_token(secured: Cluster) 
 
 
 @pytest.mark.parametrize("kind", ["ServiceAccount", "Namespace", ""])
-async def test_token_cannot_be_bound_to_unsupported_kind(secured: Cluster, kind: str) -> None:
+async def test_token_cannot_be_bound_to_unsupported_kind(secured: Engine, kind: str) -> None:
     path = "/api/v1/namespaces/default/serviceaccounts/robot/token"
     await secured.client.create(SERVICE_ACCOUNTS, "default", {"metadata": {"name": "robot"}})
     reference = {"apiVersion": "v1", "kind": kind, "name": "x", "uid": "y"}
@@ -227,7 +227,7 @@ async def test_token_cannot_be_bound_to_unsupported_kind(secured: Cluster, kind:
     ],
 )
 async def test_anonymous_403_names_verb_resource_and_scope(
-    secured: Cluster, method: str, path: str, action: str, scope: str
+    secured: Engine, method: str, path: str, action: str, scope: str
 ) -> None:
     target, _, attempt = action.partition(": ")
     verb, _, resource = attempt.partition(" ")
@@ -236,19 +236,19 @@ async def test_anonymous_403_names_verb_resource_and_scope(
     assert (denied.status, denied.json()["message"]) == (403, message)
 
 
-async def test_any_request_is_allowed_without_token_file(bare: Cluster) -> None:
+async def test_any_request_is_allowed_without_token_file(bare: Engine) -> None:
     for header in ("", "Bearer whatever", "Basic x"):
         assert (await send(bare, "/api/v1/nodes", header)).status == 200
 
 
-async def whoami(cluster: Cluster, **headers: str) -> dict[str, object]:
+async def whoami(cluster: Engine, **headers: str) -> dict[str, object]:
     review = {"apiVersion": "authentication.k8s.io/v1", "kind": "SelfSubjectReview"}
     response = await request_once(cluster.port, "POST", WHOAMI, review, **headers)
     info = response.json()["status"]["userInfo"] if response.status == 201 else {}
     return {"code": response.status, **info}
 
 
-async def test_admin_can_impersonate_users_and_service_accounts(secured: Cluster) -> None:
+async def test_admin_can_impersonate_users_and_service_accounts(secured: Engine) -> None:
     as_ann = {
         "Authorization": "Bearer root",
         "Impersonate-User": "ann",
@@ -267,14 +267,14 @@ async def test_admin_can_impersonate_users_and_service_accounts(secured: Cluster
     assert account["groups"] == ["system:serviceaccounts", "system:serviceaccounts:kube-system", "system:authenticated"]
 
 
-async def test_impersonated_anonymous_user_is_forbidden(secured: Cluster) -> None:
+async def test_impersonated_anonymous_user_is_forbidden(secured: Engine) -> None:
     assert await whoami(secured, Authorization="Bearer root", Impersonate_User="system:anonymous") == {"code": 403}
 
 
-async def test_impersonation_needs_an_authenticated_caller(secured: Cluster) -> None:
+async def test_impersonation_needs_an_authenticated_caller(secured: Engine) -> None:
     assert await whoami(secured, Impersonate_User="admin") == {"code": 403}
 
 
 @pytest.mark.parametrize("header", ["Impersonate-Group", "Impersonate-Uid", "Impersonate-Extra-team"])
-async def test_impersonating_group_uid_or_extra_without_user_returns_400(secured: Cluster, header: str) -> None:
+async def test_impersonating_group_uid_or_extra_without_user_returns_400(secured: Engine, header: str) -> None:
     assert await whoami(secured, Authorization="Bearer root", **{header: "x"}) == {"code": 400}

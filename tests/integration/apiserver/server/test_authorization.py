@@ -24,7 +24,7 @@ from kube32_sim.client import (
     SERVICE_ACCOUNTS,
     Resource,
 )
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from tests.support.apiserver import bare_cluster
 from tests.support.certificates import WHOAMI
 from tests.support.objects import pod
@@ -39,11 +39,11 @@ ROLES_PATH = f"/apis/{GROUP}/v1/namespaces/default/roles"
 CLUSTER_ROLES_PATH = f"/apis/{GROUP}/v1/clusterroles"
 
 
-def new_rbac_cluster(folder: Path, controllers: str = "none") -> Cluster:
+def new_rbac_cluster(folder: Path, controllers: str = "none") -> Engine:
     """Create a cluster with RBAC and the users admin, ann and bob."""
     path = folder / "tokens.csv"
     path.write_text(TOKENS)
-    return Cluster(
+    return Engine(
         nodes=0,
         controllers=controllers,
         profile="kubernetes",
@@ -54,28 +54,26 @@ def new_rbac_cluster(folder: Path, controllers: str = "none") -> Cluster:
 
 
 @pytest_asyncio.fixture
-async def rbac(tmp_path: Path) -> AsyncIterator[Cluster]:
+async def rbac(tmp_path: Path) -> AsyncIterator[Engine]:
     """Start an RBAC cluster without controllers."""
     async with new_rbac_cluster(tmp_path) as cluster:
         yield cluster
 
 
 @pytest_asyncio.fixture
-async def reconciling(tmp_path: Path) -> AsyncIterator[Cluster]:
+async def reconciling(tmp_path: Path) -> AsyncIterator[Engine]:
     """Start an RBAC cluster with a running controller manager."""
     async with new_rbac_cluster(tmp_path, "job") as cluster:
         yield cluster
 
 
-async def send(
-    cluster: Cluster, token: str, method: str, path: str, body: object = None, **headers: str
-) -> RawResponse:
+async def send(cluster: Engine, token: str, method: str, path: str, body: object = None, **headers: str) -> RawResponse:
     if token:
         headers["Authorization"] = f"Bearer {token}"
     return await request_once(cluster.port, method, path, body, **headers)
 
 
-async def allow(cluster: Cluster, name: str, subject: str, *rules: JsonObject, namespace: str = "") -> None:
+async def allow(cluster: Engine, name: str, subject: str, *rules: JsonObject, namespace: str = "") -> None:
     """Create a role with the rules and bind it to the subject."""
     roles, bindings = (ROLES, ROLE_BINDINGS) if namespace else (CLUSTER_ROLES, CLUSTER_ROLE_BINDINGS)
     kind = "Role" if namespace else "ClusterRole"
@@ -130,7 +128,7 @@ def test_request_is_converted_to_authorization_attributes(
     ],
 )  # fmt: skip
 async def test_denied_request_returns_403_with_upstream_message(
-    rbac: Cluster, method: str, path: str, message: str
+    rbac: Engine, method: str, path: str, message: str
 ) -> None:
     response = await send(rbac, "ann-token", method, path)
     assert response.status == 403
@@ -138,7 +136,7 @@ async def test_denied_request_returns_403_with_upstream_message(
         assert (response.json()["message"], response.json()["reason"]) == (message, "Forbidden")
 
 
-async def test_default_roles_grant_health_and_discovery_access(rbac: Cluster) -> None:
+async def test_default_roles_grant_health_and_discovery_access(rbac: Engine) -> None:
     for token, path, status in (
         ("", "/readyz", 200),
         ("", "/version", 200),
@@ -152,7 +150,7 @@ async def test_default_roles_grant_health_and_discovery_access(rbac: Cluster) ->
         assert (await send(rbac, token, "GET", path)).status == status, (token, path)
 
 
-async def test_role_and_binding_changes_apply_immediately(rbac: Cluster) -> None:
+async def test_role_and_binding_changes_apply_immediately(rbac: Engine) -> None:
     path = "/api/v1/namespaces/default/pods"
     await allow(rbac, "reader", "Group:devs", rule("get,list", "pods"), namespace="default")
     assert (await send(rbac, "ann-token", "GET", path)).status == 200
@@ -165,7 +163,7 @@ async def test_role_and_binding_changes_apply_immediately(rbac: Cluster) -> None
     assert (await send(rbac, "ann-token", "GET", path)).json()["message"].endswith('in the namespace "default"')
 
 
-async def test_forecasts_can_be_listed_by_whoever_can_list_all_their_sources(rbac: Cluster) -> None:
+async def test_forecasts_can_be_listed_by_whoever_can_list_all_their_sources(rbac: Engine) -> None:
     path = "/apis/sim.kube32.io/v1alpha1/nodeforecasts"
     await allow(rbac, "core", "User:ann", rule("list", "nodes,pods"))
     assert (await send(rbac, "ann-token", "GET", path)).status == 403
@@ -174,7 +172,7 @@ async def test_forecasts_can_be_listed_by_whoever_can_list_all_their_sources(rba
     assert (await send(rbac, "ann-token", "GET", CONFIG_MAPS)).status == 403
 
 
-async def test_create_via_put_or_apply_requires_create_permission(rbac: Cluster) -> None:
+async def test_create_via_put_or_apply_requires_create_permission(rbac: Engine) -> None:
     await allow(rbac, "writer", "User:ann", rule("update,patch", "configmaps,roles", f",{GROUP}"), namespace="default")
     body = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "c"}}
     path = f"{CONFIG_MAPS}/c?fieldManager=m"
@@ -190,7 +188,7 @@ async def test_create_via_put_or_apply_requires_create_permission(rbac: Cluster)
     assert (await send(rbac, "ann-token", "PUT", f"{ROLES_PATH}/r", role)).status == 200
 
 
-async def test_user_cannot_grant_permissions_they_do_not_hold(rbac: Cluster) -> None:
+async def test_user_cannot_grant_permissions_they_do_not_hold(rbac: Engine) -> None:
     await allow(
         rbac, "roles", "User:ann", rule("create,update,patch", "roles,rolebindings", GROUP), rule("get", "pods")
     )
@@ -218,7 +216,7 @@ async def test_user_cannot_grant_permissions_they_do_not_hold(rbac: Cluster) -> 
     assert changed.status == 403
 
 
-async def test_aggregated_cluster_roles_track_matching_roles(reconciling: Cluster) -> None:
+async def test_aggregated_cluster_roles_track_matching_roles(reconciling: Engine) -> None:
     labels = {f"{GROUP}/aggregate-to-view": "true"}
     part = {"metadata": {"name": "things", "labels": labels}, "rules": [rule("get", "things", "made.up")]}
     assert (await send(reconciling, "root", "POST", CLUSTER_ROLES_PATH, part)).status == 201
@@ -260,14 +258,14 @@ async def test_aggregated_cluster_roles_track_matching_roles(reconciling: Cluste
     ],
 )  # fmt: skip
 async def test_impersonation_without_permission_is_forbidden(
-    rbac: Cluster, headers: dict[str, str], message: str
+    rbac: Engine, headers: dict[str, str], message: str
 ) -> None:
     await allow(rbac, "impersonator", "User:ann", rule("impersonate", "users", names="eve"))
     denied = await send(rbac, "ann-token", "GET", "/api", **headers)
     assert (denied.status, denied.json()["message"]) == (403, message)
 
 
-async def test_impersonator_gets_permissions_of_impersonated_user(rbac: Cluster) -> None:
+async def test_impersonator_gets_permissions_of_impersonated_user(rbac: Engine) -> None:
     await allow(
         rbac, "impersonator", "User:ann", rule("impersonate", "users", names="eve"),
         rule("impersonate", "userextras/team,uids", "authentication.k8s.io"),
@@ -291,7 +289,7 @@ async def test_impersonator_gets_permissions_of_impersonated_user(rbac: Cluster)
     ],
 )
 async def test_impersonated_user_gets_implicit_authentication_group(
-    rbac: Cluster, name: str, group: str, groups: list[str]
+    rbac: Engine, name: str, group: str, groups: list[str]
 ) -> None:
     await allow(rbac, "all", f"User:{name}", rule("*", "*", "*"))
     headers = {"Impersonate_User": name, "Impersonate_Group": group}
@@ -312,7 +310,7 @@ CONSTRAINED: list[tuple[dict[str, str], JsonObject, list[str]]] = [
 
 @pytest.mark.parametrize(("headers", "identity_rule", "groups"), CONSTRAINED)
 async def test_constrained_impersonation_allows_only_granted_requests(
-    rbac: Cluster, headers: dict[str, str], identity_rule: JsonObject, groups: list[str]
+    rbac: Engine, headers: dict[str, str], identity_rule: JsonObject, groups: list[str]
 ) -> None:
     mode = identity_rule["verbs"][0].partition(":")[2]
     reviews = rule(f"impersonate-on:{mode}:create", "selfsubjectreviews", "authentication.k8s.io")
@@ -326,7 +324,7 @@ async def test_constrained_impersonation_allows_only_granted_requests(
     assert (await send(rbac, "ann-token", "POST", WHOAMI, {}, **masters)).status == 403
 
 
-async def test_access_reviews_reflect_rbac_rules(rbac: Cluster) -> None:
+async def test_access_reviews_reflect_rbac_rules(rbac: Engine) -> None:
     await allow(rbac, "reader", "User:ann", rule("get", "pods"))
     path = "/apis/authorization.k8s.io/v1"
     for verb, allowed in (("get", True), ("delete", False)):
@@ -349,13 +347,13 @@ async def test_access_reviews_reflect_rbac_rules(rbac: Cluster) -> None:
     assert "evaluationError" not in status
 
 
-async def account_token(cluster: Cluster, **spec: Any) -> str:
+async def account_token(cluster: Engine, **spec: Any) -> str:
     path = "/api/v1/namespaces/default/serviceaccounts/robot/token"
     token: str = (await send(cluster, "root", "POST", path, {"spec": spec})).json()["status"]["token"]
     return token
 
 
-async def test_service_account_token_is_valid_only_for_its_audience(rbac: Cluster) -> None:
+async def test_service_account_token_is_valid_only_for_its_audience(rbac: Engine) -> None:
     await rbac.client.create(SERVICE_ACCOUNTS, "default", {"metadata": {"name": "robot"}})
     await allow(rbac, "robot", "ServiceAccount:robot", rule("list", "pods"), namespace="default")
     token, other = await account_token(rbac), await account_token(rbac, audiences=["vault"])
@@ -381,7 +379,7 @@ async def test_service_account_token_is_valid_only_for_its_audience(rbac: Cluste
         assert status.items() <= response["status"].items()
 
 
-async def test_openid_discovery_publishes_signing_key(rbac: Cluster) -> None:
+async def test_openid_discovery_publishes_signing_key(rbac: Engine) -> None:
     discovery = await send(rbac, "root", "GET", "/.well-known/openid-configuration")
     assert (discovery.status, discovery.header("content-type")) == (200, "application/json")
     assert discovery.header("cache-control") == "public, max-age=3600"
@@ -400,7 +398,7 @@ async def test_openid_discovery_publishes_signing_key(rbac: Cluster) -> None:
     assert "/openid/v1/jwks" in (await send(rbac, "root", "GET", "/")).json()["paths"]
 
 
-async def test_deleting_bound_object_invalidates_token(rbac: Cluster) -> None:
+async def test_deleting_bound_object_invalidates_token(rbac: Engine) -> None:
     client = rbac.client
     await client.create(SERVICE_ACCOUNTS, "default", {"metadata": {"name": "robot"}})
     await client.create(PODS, "default", pod("p", spec={"serviceAccountName": "robot"}))

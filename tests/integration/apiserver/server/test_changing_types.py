@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from tests.support.apiserver import create_widget_crd
 from tests.support.crds import CRDS, crd_resource, custom_object, definition, object_schema, version
 from tests.support.webhook import MUTATING, VALIDATING, WebhookServer, expect_api_error, patch_response, rule
@@ -21,7 +21,7 @@ UPDATED_VERSION = version(
 
 @pytest.mark.parametrize("recreated_scope", [None, "Namespaced", "Cluster"])
 async def test_create_fails_if_crd_is_deleted_during_admission(
-    bare: Cluster, hook: WebhookServer, recreated_scope: str | None
+    bare: Engine, hook: WebhookServer, recreated_scope: str | None
 ) -> None:
     """Otherwise the orphaned object would reappear under the next CRD with the same name."""
     await create_widget_crd(bare)
@@ -38,9 +38,7 @@ async def test_create_fails_if_crd_is_deleted_during_admission(
 
 
 @pytest.mark.parametrize("verb", ["create", "patch"])
-async def test_stored_object_uses_schema_updated_during_admission(
-    bare: Cluster, hook: WebhookServer, verb: str
-) -> None:
+async def test_stored_object_uses_schema_updated_during_admission(bare: Engine, hook: WebhookServer, verb: str) -> None:
     await create_widget_crd(bare, ORIGINAL_VERSION)
     await bare.client.create(WIDGETS, "default", custom_object("old", spec={"a": 1, "b": 1}))
 
@@ -57,9 +55,7 @@ async def test_stored_object_uses_schema_updated_during_admission(
     assert (await bare.client.get(WIDGETS, "default", name))["spec"] == {"a": 2, "c": 3}
 
 
-async def test_webhook_that_resets_crd_status_does_not_cause_endless_retries(
-    bare: Cluster, hook: WebhookServer
-) -> None:
+async def test_webhook_that_resets_crd_status_does_not_cause_endless_retries(bare: Engine, hook: WebhookServer) -> None:
     status = {"conditions": [], "acceptedNames": {"plural": "", "kind": ""}, "storedVersions": ["v1"]}
     reset_status = patch_response({"op": "add", "path": "/status", "value": status})
     definitions = rule(["customresourcedefinitions/status"], ["*"], "apiextensions.k8s.io")

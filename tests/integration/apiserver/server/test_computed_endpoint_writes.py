@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 import pytest_asyncio
 
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from tests.support.wire import RawConnection, connected
 
 COLLECTIONS = (
@@ -20,7 +20,7 @@ APPLY = "application/apply-patch+yaml"
 
 @pytest_asyncio.fixture
 async def wire() -> AsyncIterator[RawConnection]:
-    async with Cluster(nodes=0, clock="virtual") as cluster, connected(cluster.port) as opened:
+    async with Engine(nodes=0, clock="virtual") as cluster, connected(cluster.port) as opened:
         yield opened
 
 

@@ -14,7 +14,7 @@ from kube32_sim.apiserver.endpoints import watch
 from kube32_sim.apiserver.filters.inflight import ConcurrencyLimiter, parse_timeout
 from kube32_sim.client import CONFIG_MAPS as MAPS_TYPE
 from kube32_sim.client import PODS
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.options import Limits
 from tests.integration.apiserver.server.helpers import (
     MAPS,
@@ -160,7 +160,7 @@ async def test_watches_are_exempt_from_request_timeout() -> None:
 
 async def test_clock_advance_is_exempt_from_request_timeout() -> None:
     pace_event_loop()
-    async with Cluster(nodes=1, clock="virtual", limits=Limits(request_timeout=0.1)) as cluster:
+    async with Engine(nodes=1, clock="virtual", limits=Limits(request_timeout=0.1)) as cluster:
         await cluster.client.create(PODS, "default", restarting_pod())
         start = cluster.clock.now()
         async with connected(cluster.port) as wire:
@@ -222,7 +222,7 @@ async def test_connection_over_max_connections_returns_429() -> None:
             assert (await fresh("GET", "/healthz")).status == 200
 
 
-async def test_connections_enable_tcp_keepalive(wire: RawConnection, bare: Cluster) -> None:
+async def test_connections_enable_tcp_keepalive(wire: RawConnection, bare: Engine) -> None:
     assert (await wire("GET", "/healthz")).status == 200
     (connection,) = connections_of(bare)
     peer = connection.transport.get_extra_info("socket")

@@ -11,7 +11,7 @@ from aiohttp import web
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import Resource
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.options import ServeOptions
 from tests.support.apiserver import bare_cluster, enforce_policy
 from tests.support.crds import CRDS
@@ -78,14 +78,14 @@ def store(request: pytest.FixtureRequest, tmp_path) -> str:
 
 
 @pytest_asyncio.fixture
-async def bare(store: str) -> AsyncIterator[Cluster]:
+async def bare(store: str) -> AsyncIterator[Engine]:
     """A cluster without controllers or nodes, on each kind of store."""
     async with bare_cluster(store=store) as cluster:
         yield cluster
 
 
 @pytest_asyncio.fixture
-async def hook(bare: Cluster) -> AsyncIterator[WebhookServer]:
+async def hook(bare: Engine) -> AsyncIterator[WebhookServer]:
     """The webhook server, for a cluster that has the CRD and a Gadget `a` of size 1."""
     async with WebhookServer().serving() as server:
         server.handlers["convert"] = convert
@@ -218,12 +218,12 @@ async def test_admission_receives_object_in_matched_version(bare, hook) -> None:
 
 async def test_mixed_stored_versions_survive_restart_and_copy(hook, tmp_path) -> None:
     options = ServeOptions(port=0, nodes=0, controllers="none", store=f"sqlite:{tmp_path}/db")
-    async with Cluster(options) as cluster:
+    async with Engine(options) as cluster:
         await cluster.client.create(CRDS, "", crd(None))
         await cluster.client.create(V1, "", gadget("a", 1, "v1"))
         await cluster.client.patch(CRDS, "", NAME, crd(hook.client("convert"), storage="v2"))
         await cluster.client.create(V1, "", gadget("b", 2, "v1"))
-    async with Cluster(options) as cluster, cluster.copy() as copy, connected(cluster.port) as wire:
+    async with Engine(options) as cluster, cluster.copy() as copy, connected(cluster.port) as wire:
         for client in (cluster.client, copy.client):
             assert [item["spec"] for item in (await client.list(V2)).items] == [{"count": 1}, {"count": 2}]
         await cluster.client.patch(CRDS, "", NAME, crd(None))

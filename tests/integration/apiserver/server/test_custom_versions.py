@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from tests.support.apiserver import create_widget_crd
 from tests.support.crds import custom_object, object_schema, version
 from tests.support.wire import RawConnection
@@ -21,7 +21,7 @@ SPEC = {"type": "object", "properties": {"size": {"type": "integer"}}}
     ],
 )
 async def test_unknown_field_warnings_use_schema_of_body_version(
-    bare: Cluster, wire: RawConnection, api_version: str, warnings: list[str]
+    bare: Engine, wire: RawConnection, api_version: str, warnings: list[str]
 ) -> None:
     versions = [
         version(schema=object_schema(spec=SPEC)),
@@ -39,7 +39,7 @@ V1, V2 = (f"/apis/example.com/{name}/namespaces/default/widgets" for name in ("v
 
 
 @pytest.fixture
-async def two_versions(bare: Cluster) -> None:
+async def two_versions(bare: Engine) -> None:
     """Define a storage version v1 whose default is invalid in v2, and that lacks a field that v2 requires."""
     old = object_schema(size={"type": "integer", "default": 9}, note={"type": "string"})
     new = object_schema(size={"type": "integer", "maximum": 5}, note={"type": "string"}, color={"type": "string"})
@@ -78,7 +78,7 @@ async def test_field_is_selectable_only_in_version_that_declares_it(wire: RawCon
     assert schemas["com.example.v2.Widget"]["x-kubernetes-selectable-fields"] == [{"fieldPath": "spec.size"}]
 
 
-async def test_applied_list_in_int_or_string_field_fails_schema_validation(bare: Cluster, wire: RawConnection) -> None:
+async def test_applied_list_in_int_or_string_field_fails_schema_validation(bare: Engine, wire: RawConnection) -> None:
     schema = object_schema(spec=object_schema(port={"x-kubernetes-int-or-string": True}))
     await create_widget_crd(bare, version(schema=schema))
     body = custom_object("a", spec={"port": []})

@@ -5,7 +5,7 @@ from __future__ import annotations
 import orjson
 import pytest
 
-from kube32_sim.client import ApiError
+from kube32_sim.apimachinery.errors import ApiError
 from tests.support.apiserver import create_widget_crd
 from tests.support.crds import ANY_OBJECT_SCHEMA, crd_resource, custom_object, object_schema, version
 from tests.support.webhook import ALLOWED, MUTATING, VALIDATING, label_response, patch_response, rule

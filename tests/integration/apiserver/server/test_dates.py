@@ -10,7 +10,7 @@ import pytest_asyncio
 
 from kube32_sim.apimachinery.clock.real import RealClock
 from kube32_sim.apimachinery.clock.virtual import EPOCH
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from tests.support.objects import pod
 from tests.support.wire import RawConnection, connected, request_once
 
@@ -18,9 +18,9 @@ PODS = "/api/v1/namespaces/default/pods"
 
 
 @pytest_asyncio.fixture
-async def advanced_cluster() -> AsyncIterator[Cluster]:
+async def advanced_cluster() -> AsyncIterator[Engine]:
     """Start a cluster and advance its virtual clock by 100,000 seconds."""
-    async with Cluster(nodes=0, clock="virtual") as cluster:
+    async with Engine(nodes=0, clock="virtual") as cluster:
         await cluster.advance(100_000)
         yield cluster
 
@@ -48,7 +48,7 @@ async def advanced_cluster() -> AsyncIterator[Cluster]:
     ],
 )
 async def test_date_header_has_cluster_time(
-    advanced_cluster: Cluster, method: str, path: str, body: object, status: int
+    advanced_cluster: Engine, method: str, path: str, body: object, status: int
 ) -> None:
     response = await request_once(advanced_cluster.port, method, path, body)
     assert response.status == status
@@ -56,21 +56,21 @@ async def test_date_header_has_cluster_time(
 
 
 @pytest.mark.parametrize("query", ["watch=true", "watch=true&resourceVersion=0", "watch=true&sendInitialEvents=oops"])
-async def test_watch_date_header_has_cluster_time(advanced_cluster: Cluster, query: str) -> None:
+async def test_watch_date_header_has_cluster_time(advanced_cluster: Engine, query: str) -> None:
     async with connected(advanced_cluster.port) as wire:
         await wire.send_request("GET", f"{PODS}?{query}&timeoutSeconds=1")
         head = await wire.read_head()
     assert head.headers["date"] == [formatdate(EPOCH + 100_000, usegmt=True)]
 
 
-async def test_response_to_malformed_http_has_cluster_time(advanced_cluster: Cluster) -> None:
+async def test_response_to_malformed_http_has_cluster_time(advanced_cluster: Engine) -> None:
     async with connected(advanced_cluster.port) as wire:
         await wire.send(b"HELLO\r\n\r\n")
         response = await wire.read_response()
     assert (response.status, response.header("date")) == (400, formatdate(EPOCH + 100_000, usegmt=True))
 
 
-async def test_date_header_follows_clock_advance(advanced_cluster: Cluster) -> None:
+async def test_date_header_follows_clock_advance(advanced_cluster: Engine) -> None:
     async with connected(advanced_cluster.port) as wire:
         first = await wire("GET", "/livez")
         await advanced_cluster.advance("90s")

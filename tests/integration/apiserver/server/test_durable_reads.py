@@ -10,8 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from kube32_sim import Cluster
 from kube32_sim.apiserver.endpoints.watch import BOOKMARK_SECONDS
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.storage.sqlite import journal
 from kube32_sim.storage.sqlite.store import SqliteStore
 from tests.support.apiserver import bare_cluster
@@ -43,7 +43,7 @@ class BlockedDisk:
 
 
 @pytest.fixture
-async def pending_write(tmp_path: Path) -> AsyncIterator[tuple[Cluster, SqliteStore, BlockedDisk]]:
+async def pending_write(tmp_path: Path) -> AsyncIterator[tuple[Engine, SqliteStore, BlockedDisk]]:
     """Start a cluster in which the creation of ConfigMap `a` is not yet durable."""
     async with bare_cluster(store=f"sqlite:{tmp_path / 'store'}") as cluster:
         store = cluster.store
@@ -57,7 +57,7 @@ async def pending_write(tmp_path: Path) -> AsyncIterator[tuple[Cluster, SqliteSt
 
 
 async def test_bookmark_excludes_write_that_is_not_durable(
-    pending_write: tuple[Cluster, SqliteStore, BlockedDisk],
+    pending_write: tuple[Engine, SqliteStore, BlockedDisk],
 ) -> None:
     cluster, store, disk = pending_write
     since = store.durable_revision
@@ -73,7 +73,7 @@ async def test_bookmark_excludes_write_that_is_not_durable(
 
 
 async def test_list_is_retried_when_its_write_is_rolled_back(
-    pending_write: tuple[Cluster, SqliteStore, BlockedDisk], monkeypatch: pytest.MonkeyPatch
+    pending_write: tuple[Engine, SqliteStore, BlockedDisk], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(journal, "RETRY_INTERVAL", 0.02)
     cluster, store, disk = pending_write

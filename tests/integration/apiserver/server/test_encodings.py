@@ -16,7 +16,7 @@ from kube32_sim.apimachinery.serializer.protobuf.messages import META, get_messa
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.endpoints.formats import JsonFormat, TableFormat, VersioningCodec
 from kube32_sim.client import CONFIG_MAPS, DEPLOYMENTS
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from tests.support.objects import config_map_manifest, deployment, manifest
 from tests.support.wire import RawConnection, connected
 
@@ -45,7 +45,7 @@ UNKNOWN_FORMAT = "the body of the request was in an unknown format - accepted me
         "/apis/apps/v1",
     ],
 )
-async def test_protobuf_response_matches_json(bare: Cluster, wire: RawConnection, path: str) -> None:
+async def test_protobuf_response_matches_json(bare: Engine, wire: RawConnection, path: str) -> None:
     await bare.client.create(CONFIG_MAPS, "default", config_map_manifest("a", k="v"))
     plain = await wire("GET", path)
     response = await wire("GET", path, Accept=PROTOBUF)
@@ -121,7 +121,7 @@ async def read_frames(wire: RawConnection) -> AsyncIterator[tuple[str, JsonObjec
     assert rest == b""
 
 
-async def test_watch_streams_protobuf_events(bare: Cluster, wire: RawConnection) -> None:
+async def test_watch_streams_protobuf_events(bare: Engine, wire: RawConnection) -> None:
     await bare.client.create(CONFIG_MAPS, "default", config_map_manifest("a", k="v"))
     query = "watch=1&allowWatchBookmarks=true&sendInitialEvents=true&resourceVersionMatch=NotOlderThan"
     await wire.send_request("GET", f"{PATH}?{query}", Accept=f"{PROTOBUF};stream=watch")
@@ -139,7 +139,7 @@ async def test_watch_streams_protobuf_events(bare: Cluster, wire: RawConnection)
 
 
 @pytest.mark.parametrize("media", ["application/json", PROTOBUF])
-async def test_bookmarks_use_the_format_of_their_watch(bare: Cluster, media: str) -> None:
+async def test_bookmarks_use_the_format_of_their_watch(bare: Engine, media: str) -> None:
     query = "watch=1&allowWatchBookmarks=true&sendInitialEvents=true&resourceVersionMatch=NotOlderThan"
     for variant, kind in ((PARTIAL, "PartialObjectMetadata"), (";as=Table;v=v1;g=meta.k8s.io", "Table"), ("", "Pod")):
         if media == PROTOBUF and kind == "Table":
@@ -155,7 +155,7 @@ async def test_bookmarks_use_the_format_of_their_watch(bare: Cluster, media: str
             assert obj["metadata"]["resourceVersion"]
 
 
-def test_bookmark_object_is_the_go_zero_value(bare: Cluster) -> None:
+def test_bookmark_object_is_the_go_zero_value(bare: Engine) -> None:
     variant, table = JsonFormat(VersioningCodec(bare.registry.table)), bare.registry.table
     template = {"metadata": {}, "spec": {"containers": None}}
     for path, parts in {
@@ -179,7 +179,7 @@ def test_bookmark_object_is_the_go_zero_value(bare: Cluster) -> None:
         assert bookmark == identity | parts
 
 
-async def test_every_table_can_show_a_bookmark(bare: Cluster) -> None:
+async def test_every_table_can_show_a_bookmark(bare: Engine) -> None:
     variant = TableFormat(VersioningCodec(bare.registry.table), bare.clock, "Object", "v1")
     for resource_type in bare.registry.table:
         if resource_type.columns is not None:
@@ -206,7 +206,7 @@ async def test_every_table_can_show_a_bookmark(bare: Cluster) -> None:
     ],
 )
 async def test_json_is_indented_for_browsers_curl_and_pretty_requests(
-    bare: Cluster, wire: RawConnection, query: str, headers: dict[str, str], indented: bool
+    bare: Engine, wire: RawConnection, query: str, headers: dict[str, str], indented: bool
 ) -> None:
     await bare.client.create(CONFIG_MAPS, "default", config_map_manifest("a", k="v"))
     for path in (f"{PATH}/a", PATH, f"{PATH}/none", "/api/v1"):
@@ -245,7 +245,7 @@ async def test_request_content_encoding_is_ignored(wire: RawConnection) -> None:
     ],
 )
 async def test_cbor_is_rejected(
-    bare: Cluster, wire: RawConnection, method: str, content_type: str, message: str
+    bare: Engine, wire: RawConnection, method: str, content_type: str, message: str
 ) -> None:
     await bare.client.create(CONFIG_MAPS, "default", config_map_manifest("a"))
     path = PATH if method == "POST" else f"{PATH}/a"
@@ -291,7 +291,7 @@ REVIEW = {
 }
 
 
-async def test_scale_supports_table_and_partial_metadata(bare: Cluster, wire: RawConnection) -> None:
+async def test_scale_supports_table_and_partial_metadata(bare: Engine, wire: RawConnection) -> None:
     created = await bare.client.create(DEPLOYMENTS, "default", deployment("d", 2))
     path = "/apis/apps/v1/namespaces/default/deployments/d/scale"
     table = (await wire("GET", path, Accept=f"application/json{TABLE}")).json()
@@ -305,7 +305,7 @@ async def test_scale_supports_table_and_partial_metadata(bare: Cluster, wire: Ra
     assert (metadata["kind"], metadata["metadata"]["name"]) == ("PartialObjectMetadata", "d")
 
 
-async def test_create_only_resources_do_not_support_tables(bare: Cluster, wire: RawConnection) -> None:
+async def test_create_only_resources_do_not_support_tables(bare: Engine, wire: RawConnection) -> None:
     review = "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews"
     assert (await wire("POST", review, REVIEW, Accept=f"application/json{TABLE}")).status == 406
     either = await wire("POST", review, REVIEW, Accept=f"application/json{TABLE},application/json")
@@ -317,7 +317,7 @@ async def test_create_only_resources_do_not_support_tables(bare: Cluster, wire: 
     assert (await wire("POST", path, binding, Accept=f"application/json{TABLE}")).status == 406
 
 
-async def test_status_is_not_converted_to_table_or_partial_metadata(bare: Cluster, wire: RawConnection) -> None:
+async def test_status_is_not_converted_to_table_or_partial_metadata(bare: Engine, wire: RawConnection) -> None:
     for variant in (TABLE, PARTIAL):
         await bare.client.create(CONFIG_MAPS, "default", config_map_manifest("a"))
         deleted = await wire("DELETE", f"{PATH}/a", Accept=f"application/json{variant}")

@@ -15,7 +15,7 @@ from kube32_sim.apimachinery.util.tasks import yield_to_loop
 from kube32_sim.apiserver.endpoints import channels
 from kube32_sim.apiserver.endpoints.watch import SLOW_READER_BYTES
 from kube32_sim.client import PODS
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.cluster.python_api.operations import ClusterOperations
 from kube32_sim.testing import ExecResult
 from tests.support.apiserver import bare_cluster, enforce_policy
@@ -28,15 +28,15 @@ from tests.support.webhook import rule
 
 
 @pytest_asyncio.fixture
-async def cluster() -> AsyncIterator[Cluster]:
+async def cluster() -> AsyncIterator[Engine]:
     """A cluster in which the pod `p` is running."""
-    async with Cluster(profile="kubernetes", clock="virtual", nodes=1) as started:
+    async with Engine(profile="kubernetes", clock="virtual", nodes=1) as started:
         await start_pod(started, "p")
         yield started
 
 
 @pytest_asyncio.fixture
-async def http(cluster: Cluster) -> AsyncIterator[aiohttp.ClientSession]:
+async def http(cluster: Engine) -> AsyncIterator[aiohttp.ClientSession]:
     async with aiohttp.ClientSession(cluster.url) as session:
         yield session
 
@@ -383,7 +383,7 @@ async def test_unreachable_node_fails_the_request(cluster) -> None:
 
 
 async def test_strict_mode_rejects_exec() -> None:
-    async with Cluster(clock="virtual", strict=True) as cluster:
+    async with Engine(clock="virtual", strict=True) as cluster:
         await start_pod(cluster, "p", image="wasm://blinky")
         code, message = await get_error(cluster, build_path("sh"))
     assert code == 404

@@ -14,7 +14,7 @@ import pytest
 from kube32_sim.apimachinery.clock.virtual import VirtualClock
 from kube32_sim.client import CONFIG_MAPS
 from kube32_sim.client import NAMESPACES as NAMESPACE_TYPE
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from tests.integration.apiserver.server.helpers import handler_of
 from tests.support.fuzzing import NAMESPACES, Fuzzer, FuzzRequest
 from tests.support.objects import config_map
@@ -88,7 +88,7 @@ class ReconnectingClient:
 
 
 @asynccontextmanager
-async def watch_all_resources(cluster: Cluster) -> AsyncIterator[list[RawConnection]]:
+async def watch_all_resources(cluster: Engine) -> AsyncIterator[list[RawConnection]]:
     """Watch every watchable resource in a mix of response formats."""
     async with AsyncExitStack() as stack:
         wires: list[RawConnection] = []
@@ -119,7 +119,7 @@ async def fuzz(seed: int, count: int, controllers: str, caplog: Any, profile: st
     caplog.set_level(logging.ERROR)
     nodes = 0 if controllers == "none" else 1
     async with (
-        Cluster(nodes=nodes, controllers=controllers, clock="virtual", seed=seed, profile=profile) as cluster,
+        Engine(nodes=nodes, controllers=controllers, clock="virtual", seed=seed, profile=profile) as cluster,
         watch_all_resources(cluster) as wires,
     ):
         assert isinstance(cluster.clock, VirtualClock)

@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.options import Limits
 from tests.integration.apiserver.server.helpers import connections_of, handler_of
 from tests.support.loop_time import fast_forward, pace_event_loop
@@ -133,7 +133,7 @@ async def fuzz(seeds: range, caplog: Any) -> None:
     caplog.set_level(logging.ERROR)
     limits = Limits(request_timeout=0.5, read_header_timeout=0.5)
     options = {"port": 0, "nodes": 0, "controllers": "none", "limits": limits}
-    async with Cluster(**options) as cluster:
+    async with Engine(**options) as cluster:
         await asyncio.sleep(0)
         tasks, seen = len(asyncio.all_tasks()), set()
         for start in range(seeds.start, seeds.stop, 200):

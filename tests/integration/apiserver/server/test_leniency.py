@@ -6,7 +6,7 @@ import json
 
 import pytest
 
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from tests.support.objects import container, deployment_manifest, pod
 from tests.support.wire import connected
 
@@ -21,7 +21,7 @@ CARD = {"name": "card", "kube32.io/sd": {"claim": "diary"}}
 
 @pytest.fixture
 async def lenient():
-    async with Cluster(nodes=0, clock="virtual") as cluster, connected(cluster.port) as connection:
+    async with Engine(nodes=0, clock="virtual") as cluster, connected(cluster.port) as connection:
         yield connection
 
 
@@ -61,7 +61,7 @@ async def test_only_kube32_publishes_the_sd_volume_source(lenient, wire):
 
 @pytest.mark.parametrize("strict", [False, True])
 async def test_wasm_pod_with_probe_without_handler_runs_with_a_warning(strict):
-    async with Cluster(nodes=1, clock="virtual", strict=strict) as cluster, connected(cluster.port) as send:
+    async with Engine(nodes=1, clock="virtual", strict=strict) as cluster, connected(cluster.port) as send:
         response = await send("POST", PODS, pod("p", spec={"containers": [PROBED]}))
         assert "has no handler in livenessProbe" in response.header("warning")
         await cluster.advance(2)

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from kube32_sim.client import NODES, PODS
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from tests.support.apiserver import set_container_state
 from tests.support.objects import node, pod
 from tests.support.waiting import eventually
@@ -19,17 +19,17 @@ PATH = "/api/v1/namespaces/default/pods/p"
 RUNNING = {"running": {"startedAt": "2026-01-01T00:00:30Z"}}
 TERMINATED = {"terminated": {"exitCode": 0, "startedAt": "2026-01-01T00:00:10Z", "finishedAt": "2026-01-01T00:00:20Z"}}
 
-End = Callable[[Cluster], Coroutine[Any, Any, Any]]
+End = Callable[[Engine], Coroutine[Any, Any, Any]]
 
 
-async def run_pod(cluster: Cluster, text: str = "on\n") -> None:
+async def run_pod(cluster: Engine, text: str = "on\n") -> None:
     manifest = pod("p", spec={"nodeName": "n"}, annotations={"sim.kube32.io/log": text})
     await cluster.client.create(NODES, "", node("n"))
     await cluster.client.create(PODS, "default", manifest)
     await set_container_state(cluster, RUNNING)
 
 
-async def delete(cluster: Cluster) -> None:
+async def delete(cluster: Engine) -> None:
     await cluster.client.delete(PODS, "default", "p", options={"gracePeriodSeconds": 0})
 
 
@@ -39,11 +39,11 @@ async def delete(cluster: Cluster) -> None:
         lambda cluster: set_container_state(cluster, TERMINATED),
         lambda cluster: set_container_state(cluster, RUNNING, restarts=1),
         delete,
-        Cluster.stop,
+        Engine.stop,
     ],
     ids=["ended", "restarted", "deleted", "server stopped"],
 )
-async def test_followed_log_ends_with_the_container_run(bare: Cluster, wire: RawConnection, end: End) -> None:
+async def test_followed_log_ends_with_the_container_run(bare: Engine, wire: RawConnection, end: End) -> None:
     await run_pod(bare)
     await wire.send_request("GET", f"{PATH}/log?follow=true")
     assert (await wire.read_head()).status == 200
@@ -59,7 +59,7 @@ async def test_followed_log_ends_with_the_container_run(bare: Cluster, wire: Raw
     assert await rest is None
 
 
-async def test_empty_log_can_be_followed(bare: Cluster, wire: RawConnection) -> None:
+async def test_empty_log_can_be_followed(bare: Engine, wire: RawConnection) -> None:
     await run_pod(bare, text="")
     await wire.send_request("GET", f"{PATH}/log?follow=true")
     assert (await wire.read_head()).status == 200
@@ -67,7 +67,7 @@ async def test_empty_log_can_be_followed(bare: Cluster, wire: RawConnection) -> 
     assert [chunk async for chunk in wire.chunks()] == []
 
 
-async def test_client_disconnect_removes_watcher(bare: Cluster) -> None:
+async def test_client_disconnect_removes_watcher(bare: Engine) -> None:
     await run_pod(bare)
     before = bare.broadcaster.count_watchers()
     async with connected(bare.port) as wire:
@@ -77,7 +77,7 @@ async def test_client_disconnect_removes_watcher(bare: Cluster) -> None:
     await eventually(lambda: bare.broadcaster.count_watchers() == before, "the watcher is removed")
 
 
-async def test_terminated_container_log_returns_immediately(bare: Cluster, wire: RawConnection) -> None:
+async def test_terminated_container_log_returns_immediately(bare: Engine, wire: RawConnection) -> None:
     await run_pod(bare)
     await set_container_state(bare, TERMINATED)
     for query in ("follow=true", ""):

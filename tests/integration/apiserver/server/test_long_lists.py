@@ -20,7 +20,7 @@ from kube32_sim.apiserver.endpoints.list_stream import (
     join_in_chunks,
 )
 from kube32_sim.client import CONFIG_MAPS, PODS
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from tests.support.objects import pod
 from tests.support.wire import RawConnection
 
@@ -46,13 +46,13 @@ def test_chunks_concatenate_to_the_joined_parts(parts: list[bytes]) -> None:
     assert all(len(piece) >= CHUNK_BYTES for piece, _ in pairwise(sent))
 
 
-async def create_config_maps(cluster: Cluster, count: int) -> None:
+async def create_config_maps(cluster: Engine, count: int) -> None:
     for number in range(count):
         obj = {"metadata": {"name": f"map-{number:03}"}, "data": {"text": "a long list, " * 400}}
         await cluster.client.create(CONFIG_MAPS, "default", obj)
 
 
-async def test_streamed_list_is_complete_and_connection_is_reusable(bare: Cluster, wire: RawConnection) -> None:
+async def test_streamed_list_is_complete_and_connection_is_reusable(bare: Engine, wire: RawConnection) -> None:
     await create_config_maps(bare, 300)
     long = await wire("GET", LIST)
     assert long.status == 200
@@ -66,7 +66,7 @@ async def test_streamed_list_is_complete_and_connection_is_reusable(bare: Cluste
 
 
 async def test_list_with_many_small_items_is_encoded_while_it_is_sent(
-    bare: Cluster, wire: RawConnection, monkeypatch: pytest.MonkeyPatch
+    bare: Engine, wire: RawConnection, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     await create_config_maps(bare, 3)
     eager = await wire("GET", LIST)
@@ -75,7 +75,7 @@ async def test_list_with_many_small_items_is_encoded_while_it_is_sent(
     assert (lazy.header("Transfer-Encoding"), lazy.body) == ("chunked", eager.body)
 
 
-async def test_streamed_lists_end_with_one_newline_unless_indented(bare: Cluster, wire: RawConnection) -> None:
+async def test_streamed_lists_end_with_one_newline_unless_indented(bare: Engine, wire: RawConnection) -> None:
     await create_config_maps(bare, 300)
     assert (await wire("GET", LIST)).body.endswith(b"]}\n")
     assert gzip.decompress((await wire("GET", LIST, Accept_Encoding="gzip")).body).endswith(b"]}\n")
@@ -83,7 +83,7 @@ async def test_streamed_lists_end_with_one_newline_unless_indented(bare: Cluster
     assert (await wire("GET", f"{LIST}?pretty=true")).body.endswith(b"]\n}")
 
 
-async def test_streamed_list_is_a_consistent_snapshot(bare: Cluster, wire: RawConnection) -> None:
+async def test_streamed_list_is_a_consistent_snapshot(bare: Engine, wire: RawConnection) -> None:
     await create_config_maps(bare, 300)
     await wire.send_request("GET", LIST, Connection="close")
     head = await wire.read_head()
@@ -121,7 +121,7 @@ def decode_body(format_name: str, body: bytes) -> Any:
 @pytest.mark.parametrize("compressed", [False, True], ids=["plain", "gzip"])
 @pytest.mark.parametrize("format_name", FORMATS)
 async def test_streamed_list_matches_paginated_list(
-    bare: Cluster, wire: RawConnection, format_name: str, compressed: bool
+    bare: Engine, wire: RawConnection, format_name: str, compressed: bool
 ) -> None:
     await create_config_maps(bare, 230)
     headers = FORMATS[format_name] | ({"Accept_Encoding": "gzip"} if compressed else {})
@@ -152,7 +152,7 @@ def without_ages(items: Any) -> Any:
     return items
 
 
-async def test_streamed_list_is_not_chunked_over_http_1_0(bare: Cluster, wire: RawConnection) -> None:
+async def test_streamed_list_is_not_chunked_over_http_1_0(bare: Engine, wire: RawConnection) -> None:
     await create_config_maps(bare, 230)
     await wire.send(f"GET {LIST} HTTP/1.0\r\nAccept: application/yaml\r\n\r\n".encode())
     head = await wire.read_head()
@@ -164,7 +164,7 @@ async def test_streamed_list_is_not_chunked_over_http_1_0(bare: Cluster, wire: R
 @pytest.mark.parametrize("sent", [0, 1])
 @pytest.mark.logs_exception
 async def test_failure_in_a_streamed_list_closes_the_connection(
-    bare: Cluster,
+    bare: Engine,
     wire: RawConnection,
     monkeypatch: pytest.MonkeyPatch,
     caplog: pytest.LogCaptureFixture,
@@ -186,7 +186,7 @@ async def test_failure_in_a_streamed_list_closes_the_connection(
     caplog.clear()
 
 
-async def test_pods_of_a_node_are_paginated_unless_read_from_the_cache(bare: Cluster, wire: RawConnection) -> None:
+async def test_pods_of_a_node_are_paginated_unless_read_from_the_cache(bare: Engine, wire: RawConnection) -> None:
     for name, node in (("a", "n"), ("b", "other"), ("c", "n")):
         await bare.client.create(PODS, "default", pod(name, spec={"nodeName": node}))
     path = "/api/v1/pods?fieldSelector=spec.nodeName=n&limit=1"

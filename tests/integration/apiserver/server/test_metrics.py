@@ -17,7 +17,7 @@ from kube32_sim.apiserver.metrics.requests import RequestMetrics
 from kube32_sim.apiserver.registry import binding
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.client import NODES
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from tests.support import documents
 from tests.support.crds import custom_object, definition
 from tests.support.objects import pod, pod_spec
@@ -89,7 +89,7 @@ async def test_unknown_paths_share_one_series(wire: RawConnection) -> None:
     assert [(item.value, item.labels["resource"], item.labels["verb"]) for item in unknown] == [(40, "", "GET")]
 
 
-async def test_watches_and_watch_events_are_counted(bare: Cluster, wire: RawConnection) -> None:
+async def test_watches_and_watch_events_are_counted(bare: Engine, wire: RawConnection) -> None:
     async with connected(bare.port) as watcher:
         await watcher.send_request("GET", f"{PODS}?watch=true")
         await watcher.read_head()
@@ -104,7 +104,7 @@ async def test_watches_and_watch_events_are_counted(bare: Cluster, wire: RawConn
     assert (await scrape(wire)).sum("apiserver_request_duration_seconds_count", verb="WATCH") == 0
 
 
-async def test_store_and_clock_metrics_are_reported(bare: Cluster, wire: RawConnection) -> None:
+async def test_store_and_clock_metrics_are_reported(bare: Engine, wire: RawConnection) -> None:
     await wire("POST", PODS, pod("one"))
     page = await scrape(wire)
     assert page.sum("apiserver_storage_objects", resource="pods") == 1
@@ -121,7 +121,7 @@ async def test_standard_process_metrics_are_reported(wire: RawConnection) -> Non
     assert page.sum("kubernetes_build_info") == 1
 
 
-async def test_inflight_requests_are_reported_by_kind(wire: RawConnection, bare: Cluster) -> None:
+async def test_inflight_requests_are_reported_by_kind(wire: RawConnection, bare: Engine) -> None:
     inflight = bare._components.handler.inflight
     inflight.writes.free_seats -= 2
     page = await scrape(wire)
@@ -129,7 +129,7 @@ async def test_inflight_requests_are_reported_by_kind(wire: RawConnection, bare:
     assert page.sum("apiserver_current_inflight_requests", request_kind="readOnly") == 0
 
 
-async def test_scheduling_attempts_are_counted_on_create_and_retry(virtual_cluster: Cluster) -> None:
+async def test_scheduling_attempts_are_counted_on_create_and_retry(virtual_cluster: Engine) -> None:
     large = pod_spec(nodeSelector={"none": "such"})
     async with connected(virtual_cluster.port) as wire:
         await wire("POST", PODS, pod("fits"))
@@ -146,7 +146,7 @@ async def test_scheduling_attempts_are_counted_on_create_and_retry(virtual_clust
 
 
 async def test_rejected_binding_counts_as_scheduling_error(
-    virtual_cluster: Cluster, monkeypatch: pytest.MonkeyPatch
+    virtual_cluster: Engine, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def reject(request: WriteRequest, pod: dict[str, object]) -> None:
         raise errors.conflict("", "pods/binding", request.name, "somebody else was quicker")
@@ -163,7 +163,7 @@ async def test_rejected_binding_counts_as_scheduling_error(
         assert page.sum(attempts, result="error") >= 1
 
 
-async def test_controllers_report_passes_and_work_duration(virtual_cluster: Cluster) -> None:
+async def test_controllers_report_passes_and_work_duration(virtual_cluster: Engine) -> None:
     async with connected(virtual_cluster.port) as wire:
         before = await scrape(wire)
         await virtual_cluster.advance("5s")
@@ -176,7 +176,7 @@ async def test_controllers_report_passes_and_work_duration(virtual_cluster: Clus
     assert page.sum(duration, name="node-lifecycle") == page.sum(keys, name="node-lifecycle")
 
 
-async def test_label_values_are_escaped(bare: Cluster, wire: RawConnection) -> None:
+async def test_label_values_are_escaped(bare: Engine, wire: RawConnection) -> None:
     hostile = 'a"b\\c\nd'
     bare._components.backend.metrics.scheduling.attempts[hostile] = 1
     assert (await scrape(wire)).sum("scheduler_schedule_attempts_total", result=hostile) == 1
@@ -189,7 +189,7 @@ async def test_families_without_samples_are_omitted(wire: RawConnection) -> None
     assert "scheduler_scheduling_attempt_duration_seconds" not in page.kinds
 
 
-async def test_clusters_in_one_process_have_separate_metrics(wire: RawConnection, virtual_cluster: Cluster) -> None:
+async def test_clusters_in_one_process_have_separate_metrics(wire: RawConnection, virtual_cluster: Engine) -> None:
     await wire("POST", PODS, pod("one"))
     assert (await scrape(wire)).sum("apiserver_request_total", verb="POST") == 1
     async with connected(virtual_cluster.port) as other:
@@ -239,7 +239,7 @@ def _extract_identifiers(expression: str) -> list[str]:
     return [word for word in re.findall(r"[a-z_0-9]{4,}", bare) if word not in functions]
 
 
-async def test_metrics_reference_lists_all_metrics(virtual_cluster: Cluster) -> None:
+async def test_metrics_reference_lists_all_metrics(virtual_cluster: Engine) -> None:
     virtual_cluster._components.handler.rejections.counts[429] += 1
     async with connected(virtual_cluster.port) as wire:
         await wire("POST", PODS, pod("one"))
@@ -261,7 +261,7 @@ def test_discovery_of_unknown_groups_does_not_add_series() -> None:
     assert len(metrics._series) == 1
 
 
-async def test_deleted_crds_leave_no_series(virtual_cluster: Cluster) -> None:
+async def test_deleted_crds_leave_no_series(virtual_cluster: Engine) -> None:
     crds = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"
     metrics = virtual_cluster._components.handler._request_metrics
     async with connected(virtual_cluster.port) as wire:

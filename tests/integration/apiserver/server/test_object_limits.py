@@ -10,7 +10,7 @@ import pytest
 from kube32_sim.apimachinery.serializer import jsontext
 from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.apiserver.registry import registry
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from tests.integration.apiserver.server.helpers import MAPS, assert_error_status, create_config_maps
 from tests.support.objects import config_map, with_metadata
 from tests.support.wire import RawConnection, connected
@@ -151,7 +151,7 @@ async def test_oversized_numbers_cause_no_server_error(wire: RawConnection, numb
 
 
 async def test_generate_name_exhaustion_returns_retryable_conflict(
-    bare: Cluster, wire: RawConnection, monkeypatch: pytest.MonkeyPatch
+    bare: Engine, wire: RawConnection, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     tries: list[int] = []
     monkeypatch.setattr(IdGenerator, "generate_suffix", lambda self, length, *_: tries.append(length) or "xxxxx")
@@ -170,7 +170,7 @@ async def test_generate_name_exhaustion_returns_retryable_conflict(
 
 
 async def test_delete_collection_does_not_block_other_requests(
-    bare: Cluster, wire: RawConnection, monkeypatch: pytest.MonkeyPatch
+    bare: Engine, wire: RawConnection, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(registry, "YIELD_EVERY", 10)
     await create_config_maps(bare, 500, 0)

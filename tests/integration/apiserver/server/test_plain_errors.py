@@ -6,7 +6,7 @@ from urllib.parse import urlsplit
 import aiohttp
 import pytest
 
-from kube32_sim import Cluster
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.options import Limits
 from tests.support.faults import rule, scenario
 
@@ -18,8 +18,8 @@ TIMEOUT = (
 )
 
 
-def build_server(**limits: int) -> Cluster:
-    return Cluster(profile="kubernetes", nodes=0, controllers="none", limits=Limits(**limits))
+def build_server(**limits: int) -> Engine:
+    return Engine(profile="kubernetes", nodes=0, controllers="none", limits=Limits(**limits))
 
 
 @pytest.mark.parametrize(("code", "text"), [(429, BUSY), (504, TIMEOUT)], ids=["429", "504"])

@@ -6,7 +6,7 @@ import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import CONFIG_MAPS, DEPLOYMENTS, NAMESPACES, PODS, Resource
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from tests.support.apiserver import POLICIES, POLICY_BINDINGS, create_widget_crd, enforce_policy, list_names
 from tests.support.crds import CRDS, crd_resource, custom_object, definition, object_schema, version
 from tests.support.objects import config_map, with_kind
@@ -22,13 +22,13 @@ def rules(plural: str, group: str = "apps", *operations: str) -> list[JsonObject
     return [{"operations": selected, "apiGroups": [group], "apiVersions": ["*"], "resources": [plural]}]
 
 
-async def install_mutating_policy(cluster: Cluster, manifest: JsonObject) -> None:
+async def install_mutating_policy(cluster: Engine, manifest: JsonObject) -> None:
     name = manifest["metadata"]["name"]
     await cluster.client.create(Resource(GROUP, "v1", "mutatingadmissionpolicybindings"), "", binding(name))
     await cluster.client.create(Resource(GROUP, "v1", "mutatingadmissionpolicies"), "", manifest)
 
 
-async def test_policy_enforces_limit_from_config_map_param(bare: Cluster, wire: RawConnection) -> None:
+async def test_policy_enforces_limit_from_config_map_param(bare: Engine, wire: RawConnection) -> None:
     limit = policy(
         {
             "expression": "object.spec.replicas <= int(params.data.most)",
@@ -54,7 +54,7 @@ async def test_policy_enforces_limit_from_config_map_param(bare: Cluster, wire: 
     assert (await bare.client.get(DEPLOYMENTS, "default", "web"))["spec"]["replicas"] == 2
 
 
-async def test_policy_validates_custom_resource_with_custom_resource_param(bare: Cluster, wire: RawConnection) -> None:
+async def test_policy_validates_custom_resource_with_custom_resource_param(bare: Engine, wire: RawConnection) -> None:
     sized = version(schema=object_schema(spec=object_schema(size={"type": "integer"})))
     limits = definition("limits", "Limit", sized, scope="Cluster")
     for crd in (limits, definition("widgets", "Widget", sized)):
@@ -71,7 +71,7 @@ async def test_policy_validates_custom_resource_with_custom_resource_param(bare:
     assert (await wire("POST", path, custom_object("b", spec={"size": 4}))).status == 422
 
 
-async def test_warn_action_admits_object_with_warning(bare: Cluster, wire: RawConnection) -> None:
+async def test_warn_action_admits_object_with_warning(bare: Engine, wire: RawConnection) -> None:
     manifest = policy(
         {"expression": "has(object.metadata.labels)", "message": "unlabelled"}, rules=rules("deployments")
     )
@@ -82,7 +82,7 @@ async def test_warn_action_admits_object_with_warning(bare: Cluster, wire: RawCo
     assert response.headers["warning"] == [f'299 - "{text}"']
 
 
-async def test_policy_sees_only_old_object_on_delete(bare: Cluster, wire: RawConnection) -> None:
+async def test_policy_sees_only_old_object_on_delete(bare: Engine, wire: RawConnection) -> None:
     guarded = policy(
         "!('keep' in oldObject.metadata.?labels.orValue({}))", "object == null", rules=rules("*", "*", "DELETE")
     )
@@ -94,7 +94,7 @@ async def test_policy_sees_only_old_object_on_delete(bare: Cluster, wire: RawCon
     assert await list_names(bare, DEPLOYMENTS, "default") == ["web"]
 
 
-async def test_binding_honors_namespace_selector(bare: Cluster, wire: RawConnection) -> None:
+async def test_binding_honors_namespace_selector(bare: Engine, wire: RawConnection) -> None:
     match = {"matchPolicy": "Equivalent", "namespaceSelector": {"matchLabels": {"frozen": "yes"}}, "objectSelector": {}}
     await enforce_policy(bare, policy("false", rules=rules("deployments")), matchResources=match)
     for name, labels in (("ice", {"frozen": "yes"}), ("water", {})):
@@ -104,7 +104,7 @@ async def test_binding_honors_namespace_selector(bare: Cluster, wire: RawConnect
         assert status == (422 if labels else 201)
 
 
-async def test_mutating_policy_changes_created_and_dry_run_objects(bare: Cluster, wire: RawConnection) -> None:
+async def test_mutating_policy_changes_created_and_dry_run_objects(bare: Engine, wire: RawConnection) -> None:
     labelling = mutating_policy(
         "Object{metadata: Object.metadata{labels: {'by': request.userInfo.username.replace(':', '.')}}}",
         "[JSONPatch{op: 'add', path: '/spec/template/spec/containers/-', value: "
@@ -122,7 +122,7 @@ async def test_mutating_policy_changes_created_and_dry_run_objects(bare: Cluster
     assert dry.json()["metadata"]["labels"] == {"by": "system.admin"}
 
 
-async def test_mutation_merges_custom_resource_lists_by_schema(bare: Cluster, wire: RawConnection) -> None:
+async def test_mutation_merges_custom_resource_lists_by_schema(bare: Engine, wire: RawConnection) -> None:
     part = object_schema(name={"type": "string"}, n={"type": "integer"}) | {"required": ["name"]}
     parts = {"type": "array", "items": part, "x-kubernetes-list-type": "map", "x-kubernetes-list-map-keys": ["name"]}
     schema = object_schema(spec=object_schema(parts=parts))
@@ -136,7 +136,7 @@ async def test_mutation_merges_custom_resource_lists_by_schema(bare: Cluster, wi
     assert response.json()["spec"]["parts"] == [{"name": "a", "n": 1}, {"name": "b", "n": 2}]
 
 
-async def test_validating_policy_sees_mutated_object(bare: Cluster, wire: RawConnection) -> None:
+async def test_validating_policy_sees_mutated_object(bare: Engine, wire: RawConnection) -> None:
     growing = mutating_policy(
         "Object{spec: Object.spec{replicas: 9}}",
         rules=rules("deployments"),
@@ -150,7 +150,7 @@ async def test_validating_policy_sees_mutated_object(bare: Cluster, wire: RawCon
     assert not (await bare.client.list(DEPLOYMENTS, "default")).items
 
 
-async def test_policies_match_scale_and_status_subresources(bare: Cluster, wire: RawConnection) -> None:
+async def test_policies_match_scale_and_status_subresources(bare: Engine, wire: RawConnection) -> None:
     await bare.client.create(DEPLOYMENTS, "default", stored_deployment())
     manifest = policy("object.spec.replicas < 3 && object.kind == 'Scale'", rules=rules("deployments/scale"))
     await enforce_policy(bare, manifest)
@@ -167,7 +167,7 @@ async def test_policies_match_scale_and_status_subresources(bare: Cluster, wire:
 
 @pytest.mark.parametrize(("resource", "name"), [(POLICIES, "p"), (POLICY_BINDINGS, "b")], ids=["policy", "binding"])
 async def test_deleting_policy_or_binding_stops_enforcement(
-    bare: Cluster, wire: RawConnection, resource: Resource, name: str
+    bare: Engine, wire: RawConnection, resource: Resource, name: str
 ) -> None:
     await enforce_policy(bare, policy("false", rules=rules("deployments")))
     assert (await wire("POST", PATH, stored_deployment())).status == 422
@@ -175,7 +175,7 @@ async def test_deleting_policy_or_binding_stops_enforcement(
     assert (await wire("POST", PATH, stored_deployment())).status == 201
 
 
-async def test_deny_all_policy_can_still_be_updated(bare: Cluster, wire: RawConnection) -> None:
+async def test_deny_all_policy_can_still_be_updated(bare: Engine, wire: RawConnection) -> None:
     deny_all = policy("false")
     await enforce_policy(bare, deny_all)
     assert (await wire("POST", PATH, stored_deployment())).status == 422
@@ -186,7 +186,7 @@ async def test_deny_all_policy_can_still_be_updated(bare: Cluster, wire: RawConn
 
 
 async def test_policy_blocks_controller_writes_until_unbound() -> None:
-    async with Cluster(nodes=1, clock="virtual") as cluster:
+    async with Engine(nodes=1, clock="virtual") as cluster:
         manifest = policy("request.userInfo.username == 'nobody'", rules=rules("pods", "", "CREATE"))
         await enforce_policy(cluster, manifest)
         status = (await cluster.client.get(POLICIES, "", "p"))["status"]
@@ -200,7 +200,7 @@ async def test_policy_blocks_controller_writes_until_unbound() -> None:
 
 
 async def test_policy_status_reports_type_errors() -> None:
-    async with Cluster(nodes=0, clock="virtual") as cluster:
+    async with Engine(nodes=0, clock="virtual") as cluster:
         sized = version(schema=object_schema(spec=object_schema(size={"type": "integer"})))
         await create_widget_crd(cluster, sized)
         manifest = policy("object.spec.size > 1", "object.spec.sise > 1", rules=rules("widgets", "example.com"))
@@ -234,7 +234,7 @@ async def test_policy_status_reports_type_errors() -> None:
         "{op: 'replace', path: '/apiVersion', value: 'v2'}",
     ],
 )
-async def test_malformed_mutation_causes_no_server_error(bare: Cluster, wire: RawConnection, operation: str) -> None:
+async def test_malformed_mutation_causes_no_server_error(bare: Engine, wire: RawConnection, operation: str) -> None:
     await bare.client.create(DEPLOYMENTS, "default", stored_deployment("before"))
     await install_mutating_policy(bare, mutating_policy(f"[JSONPatch{operation}]", rules=rules("deployments")))
     created = await wire("POST", PATH, stored_deployment())

@@ -15,7 +15,7 @@ from kube32_sim.apimachinery import paths
 from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.apiserver.endpoints.non_resource import NonResourceHandler
 from kube32_sim.client import REPLICA_SETS
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from tests.integration.apiserver.server.helpers import create_config_maps
 from tests.support import faults
 from tests.support.objects import config_map_manifest, replica_set
@@ -37,7 +37,7 @@ TABLE = "application/json;as=Table;v=v1;g=meta.k8s.io"
     ],
 )
 async def test_large_response_is_gzipped_if_accepted(
-    bare: Cluster, wire: RawConnection, accepted: str, compressed: bool
+    bare: Engine, wire: RawConnection, accepted: str, compressed: bool
 ) -> None:
     await create_config_maps(bare, 3, 60_000)
     response = await wire("GET", PATH, Accept_Encoding=accepted)
@@ -47,7 +47,7 @@ async def test_large_response_is_gzipped_if_accepted(
     assert ("Accept-Encoding" in response.header("vary")) == compressed
 
 
-async def test_small_response_is_not_compressed(bare: Cluster, wire: RawConnection) -> None:
+async def test_small_response_is_not_compressed(bare: Engine, wire: RawConnection) -> None:
     await create_config_maps(bare, 1, 100_000)
     response = await wire("GET", PATH, Accept_Encoding="gzip")
     assert response.header("content-encoding") == ""
@@ -154,7 +154,7 @@ async def test_oversized_chunked_body_returns_413(wire: RawConnection) -> None:
     assert (await wire.read_response()).status == 413
 
 
-async def test_deprecation_warning_is_sent_on_success_error_and_watch(bare: Cluster) -> None:
+async def test_deprecation_warning_is_sent_on_success_error_and_watch(bare: Engine) -> None:
     path = "/api/v1/namespaces/default/endpoints"
     for suffix, status in (("", 200), ("/none", 404), ("?watch=true&timeoutSeconds=1", 200), ("?limit=x", 400)):
         async with connected(bare.port) as wire:
@@ -173,7 +173,7 @@ async def test_error_response_includes_warnings(wire: RawConnection) -> None:
     assert (rejected.status, rejected.header("warning")) == (422, '299 - "unknown field \\"dta\\""')
 
 
-async def test_scale_checks_unknown_fields_and_resource_version(bare: Cluster, wire: RawConnection) -> None:
+async def test_scale_checks_unknown_fields_and_resource_version(bare: Engine, wire: RawConnection) -> None:
     await bare.client.create(REPLICA_SETS, "default", replica_set("r"))
     path = "/apis/apps/v1/namespaces/default/replicasets/r/scale"
     body = {"metadata": {"name": "r"}, "spec": {"replicas": 2}, "odd": 1}
@@ -206,7 +206,7 @@ async def test_warning_header_tolerates_special_characters(wire: RawConnection) 
     assert response.header("warning").startswith('299 - "unknown field')
 
 
-async def test_hpa_v1_and_v2_print_same_table_cells(bare: Cluster, wire: RawConnection) -> None:
+async def test_hpa_v1_and_v2_print_same_table_cells(bare: Engine, wire: RawConnection) -> None:
     metric = {
         "type": "Resource",
         "resource": {"name": "memory", "target": {"type": "AverageValue", "averageValue": "1Gi"}},
@@ -222,7 +222,7 @@ async def test_hpa_v1_and_v2_print_same_table_cells(bare: Cluster, wire: RawConn
     assert tables[0]["rows"][0]["cells"][2] == "memory: <unknown>/1Gi"
 
 
-async def test_header_names_are_case_insensitive(bare: Cluster, wire: RawConnection) -> None:
+async def test_header_names_are_case_insensitive(bare: Engine, wire: RawConnection) -> None:
     body = json.dumps(config_map_manifest("a", text="")).encode()
     lines = f"POST {PATH} HTTP/1.1\r\nhost: [::1]\r\ncontent-type: application/json\r\ncontent-length: {len(body)}\r\n"
     await wire.send(lines.encode() + b"aCcEpT: " + TABLE.encode() + b"\r\n\r\n" + body)
@@ -249,7 +249,7 @@ async def test_expect_100_continue_is_supported(wire: RawConnection) -> None:
     assert (await wire.read_response()).status == 201
 
 
-async def test_pipelined_requests_get_responses_in_order(bare: Cluster, wire: RawConnection) -> None:
+async def test_pipelined_requests_get_responses_in_order(bare: Engine, wire: RawConnection) -> None:
     await create_config_maps(bare, 3, 10)
     requests = [encode_head(f"GET {PATH}/m{number} HTTP/1.1", {"Host": "localhost"}) for number in (2, 0, 9, 1)]
     await wire.send(b"".join(requests))
@@ -258,7 +258,7 @@ async def test_pipelined_requests_get_responses_in_order(bare: Cluster, wire: Ra
     assert [response.json()["metadata"].get("name") for response in responses] == ["m2", "m0", None, "m1"]
 
 
-async def test_http_1_0_request_is_served_and_connection_closed(bare: Cluster, wire: RawConnection) -> None:
+async def test_http_1_0_request_is_served_and_connection_closed(bare: Engine, wire: RawConnection) -> None:
     await create_config_maps(bare, 1, 10)
     await wire.send(f"GET {PATH}/m0 HTTP/1.0\r\n\r\n".encode())
     response = await wire.read_response()
@@ -266,7 +266,7 @@ async def test_http_1_0_request_is_served_and_connection_closed(bare: Cluster, w
     assert await wire.rest() == b""
 
 
-async def test_absolute_form_request_target_is_accepted(bare: Cluster, wire: RawConnection) -> None:
+async def test_absolute_form_request_target_is_accepted(bare: Engine, wire: RawConnection) -> None:
     await create_config_maps(bare, 1, 10)
     response = await wire("GET", f"http://127.0.0.1:{bare.port}{PATH}/m0?pretty=true")
     assert response.json()["metadata"]["name"] == "m0"
@@ -293,7 +293,7 @@ async def test_absolute_form_request_target_is_accepted(bare: Cluster, wire: Raw
     ids=range(13),
 )
 async def test_malformed_input_causes_no_server_error(
-    bare: Cluster, wire: RawConnection, caplog: Any, junk: bytes
+    bare: Engine, wire: RawConnection, caplog: Any, junk: bytes
 ) -> None:
     async with connected(bare.port) as other:
         await other.send(junk)

@@ -2,7 +2,7 @@
 
 import pytest
 
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from tests.support import objects
 from tests.support.wire import request_once
 
@@ -11,7 +11,7 @@ ADMISSION = "/apis/admissionregistration.k8s.io/v1"
 
 
 async def test_warning_is_logged_once_unless_kubectl_shows_it(caplog) -> None:
-    async with Cluster(clock="virtual") as cluster:
+    async with Engine(clock="virtual") as cluster:
         await request_once(cluster.port, "POST", PODS, objects.sized_pod("a", "128Mi"), User_Agent="kubectl/v1.34.0")
         assert caplog.messages == []
         for name in ("b", "c"):
@@ -21,7 +21,7 @@ async def test_warning_is_logged_once_unless_kubectl_shows_it(caplog) -> None:
 
 
 async def test_warning_that_a_middleware_adds_is_logged(caplog) -> None:
-    async with Cluster(clock="virtual") as cluster:
+    async with Engine(clock="virtual") as cluster:
         await request_once(cluster.port, "POST", "/apis/apps/v1/namespaces/default/statefulsets", objects.workload("a"))
     (line,) = caplog.messages
     assert "--profile kubernetes" in line
@@ -38,7 +38,7 @@ async def test_warning_that_a_middleware_adds_is_logged(caplog) -> None:
 )
 async def test_own_warning_about_a_secret_is_logged(caplog, strict, fields, text) -> None:
     secret = objects.manifest("Secret", "s", stringData={"tls.crt": "hunter", "tls.key": "hunter"}) | fields
-    async with Cluster(clock="virtual", nodes=0, strict=strict) as cluster:
+    async with Engine(clock="virtual", nodes=0, strict=strict) as cluster:
         await request_once(cluster.port, "POST", "/api/v1/namespaces/default/secrets", secret)
     assert text in caplog.text
     assert "hunter" not in caplog.text
@@ -53,7 +53,7 @@ async def test_warning_of_a_policy_about_a_secret_is_withheld(caplog) -> None:
         },
         "validatingadmissionpolicybindings": {"policyName": "p", "validationActions": ["Warn"]},
     }
-    async with Cluster(clock="virtual", profile="kubernetes", nodes=0) as cluster:
+    async with Engine(clock="virtual", profile="kubernetes", nodes=0) as cluster:
         for plural, spec in specs.items():
             await request_once(cluster.port, "POST", f"{ADMISSION}/{plural}", {"metadata": {"name": "p"}, "spec": spec})
         secret = objects.manifest("Secret", "s", data={"key": "aHVudGVy"})

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from kube32_sim.apiserver.server import app
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from tests.integration.apiserver.server.helpers import create_config_maps, handler_of
 from tests.support.servers import start_command
 from tests.support.waiting import NEVER, WAIT_TIMEOUT, eventually
@@ -43,7 +43,7 @@ async def test_signal_stops_a_process_with_open_connections(tmp_path: Path, numb
     assert "Traceback" not in (tmp_path / "log").read_text()
 
 
-async def test_incomplete_request_delays_shutdown_by_less_than_two_seconds(bare: Cluster) -> None:
+async def test_incomplete_request_delays_shutdown_by_less_than_two_seconds(bare: Engine) -> None:
     async with connected(bare.port) as wire:
         await wire.send_request("POST", PATH, b"{", Content_Length="100")
         await eventually(lambda: len(handler_of(bare).inflight.deadlines) == 1, "the request is in flight")
@@ -57,7 +57,7 @@ def no_shutdown_timeout(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 @pytest.mark.usefixtures("no_shutdown_timeout")
-async def test_shutdown_completes_response_in_progress(bare: Cluster) -> None:
+async def test_shutdown_completes_response_in_progress(bare: Engine) -> None:
     await create_config_maps(bare, 8, 900_000)
     async with connected(bare.port, receive_buffer=4096) as wire:
         await wire.send_request("GET", PATH)
@@ -68,7 +68,7 @@ async def test_shutdown_completes_response_in_progress(bare: Cluster) -> None:
     assert len(body) == int(response.header("content-length"))
 
 
-async def test_stopped_cluster_refuses_connections(bare: Cluster) -> None:
+async def test_stopped_cluster_refuses_connections(bare: Engine) -> None:
     async with connected(bare.port) as wire:
         assert (await wire("GET", "/readyz")).body == b"ok"
         await bare.stop()

@@ -13,7 +13,7 @@ from kube32_sim.apimachinery.util.tasks import yield_to_loop
 from kube32_sim.apiserver.endpoints import watch
 from kube32_sim.apiserver.server import app
 from kube32_sim.client import CONFIG_MAPS, NAMESPACES, PODS
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.options import Limits
 from tests.integration.apiserver.server.helpers import create_config_maps
 from tests.support.apiserver import bare_cluster
@@ -28,7 +28,7 @@ Event = dict[str, Any]
 Events = AsyncIterator[Event]
 
 
-async def put(cluster: Cluster, name: str, size: int = 0, **labels: str) -> int:
+async def put(cluster: Engine, name: str, size: int = 0, **labels: str) -> int:
     """Create or update a ConfigMap and return its new revision."""
     obj = with_metadata(config_map(name, text="x" * size), labels=labels)
     if cluster.store.get(("", "configmaps"), f"default/{name}") is None:
@@ -38,11 +38,11 @@ async def put(cluster: Cluster, name: str, size: int = 0, **labels: str) -> int:
     return int(stored["metadata"]["resourceVersion"])
 
 
-async def wait_for_watchers(cluster: Cluster, count: int) -> None:
+async def wait_for_watchers(cluster: Engine, count: int) -> None:
     await eventually(lambda: cluster.broadcaster.count_watchers() == count, f"{count} watches are open")
 
 
-async def drop(cluster: Cluster, name: str) -> None:
+async def drop(cluster: Engine, name: str) -> None:
     await cluster.client.delete(CONFIG_MAPS, "default", name)
 
 
@@ -68,7 +68,7 @@ async def drain(events: Events) -> list[Event]:
     return [event async for event in events]
 
 
-async def mutate(cluster: Cluster, rng: random.Random, steps: int, size: int) -> None:
+async def mutate(cluster: Engine, rng: random.Random, steps: int, size: int) -> None:
     for _ in range(steps):
         name = f"m{rng.randrange(40)}"
         if rng.random() < 0.3 and cluster.store.get(("", "configmaps"), f"default/{name}") is not None:
@@ -110,7 +110,7 @@ async def read_slowly(wire: RawConnection, query: str, rng: random.Random) -> li
 @pytest.mark.sample(1)
 @pytest.mark.parametrize("size", [10, 20_000])
 @pytest.mark.parametrize("selector", ["", "&labelSelector=app=x"])
-async def test_concurrent_writes_cause_no_lost_or_duplicate_events(bare: Cluster, size: int, selector: str) -> None:
+async def test_concurrent_writes_cause_no_lost_or_duplicate_events(bare: Engine, size: int, selector: str) -> None:
     rng = random.Random(size)
     await mutate(bare, rng, 60, size)
     writing = asyncio.create_task(mutate(bare, rng, 150, size))
@@ -141,7 +141,7 @@ async def test_concurrent_writes_cause_no_lost_or_duplicate_events(bare: Cluster
         assert apply_events(task.result(), initial_state) == expected, query
 
 
-async def test_initial_events_end_bookmark_precedes_later_writes(bare: Cluster) -> None:
+async def test_initial_events_end_bookmark_precedes_later_writes(bare: Engine) -> None:
     await create_config_maps(bare, 200, 60_000)  # enough to fill the socket buffers
     query = "watch=true&sendInitialEvents=true&resourceVersionMatch=NotOlderThan&allowWatchBookmarks=true"
     async with connected(bare.port, receive_buffer=4096) as wire:
@@ -156,7 +156,7 @@ async def test_initial_events_end_bookmark_precedes_later_writes(bare: Cluster) 
 
 
 async def test_bookmarks_never_run_ahead_of_the_events(
-    bare: Cluster, wire: RawConnection, monkeypatch: pytest.MonkeyPatch
+    bare: Engine, wire: RawConnection, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(watch, "BOOKMARK_SECONDS", 0.0)
     events = await wire.watch(f"{PATH}?watch=true&allowWatchBookmarks=true")
@@ -177,7 +177,7 @@ async def test_bookmarks_never_run_ahead_of_the_events(
 
 
 async def test_bookmark_carries_latest_global_revision(
-    bare: Cluster, wire: RawConnection, monkeypatch: pytest.MonkeyPatch
+    bare: Engine, wire: RawConnection, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(watch, "BOOKMARK_SECONDS", 0.01)
     events = await wire.watch(f"{PATH}?watch=true&allowWatchBookmarks=true")
@@ -193,7 +193,7 @@ async def test_bookmark_carries_latest_global_revision(
 
 
 async def test_bookmarks_are_not_sent_unless_requested(
-    bare: Cluster, wire: RawConnection, monkeypatch: pytest.MonkeyPatch
+    bare: Engine, wire: RawConnection, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(watch, "BOOKMARK_SECONDS", 0.0)
     query = "watch=true&sendInitialEvents=true&resourceVersionMatch=NotOlderThan&timeoutSeconds=1"
@@ -201,7 +201,7 @@ async def test_bookmarks_are_not_sent_unless_requested(
     assert [type_and_name(event) for event in await drain(await wire.watch(f"{PATH}?{query}"))] == [("ADDED", "a")]
 
 
-async def test_send_initial_events_false_skips_existing_objects(bare: Cluster, wire: RawConnection) -> None:
+async def test_send_initial_events_false_skips_existing_objects(bare: Engine, wire: RawConnection) -> None:
     await put(bare, "a")
     query = "watch=true&sendInitialEvents=false&resourceVersionMatch=NotOlderThan"
     events = await wire.watch(f"{PATH}?{query}")
@@ -210,7 +210,7 @@ async def test_send_initial_events_false_skips_existing_objects(bare: Cluster, w
 
 
 async def test_timeout_seconds_ends_the_stream_and_leaves_the_connection_usable(
-    bare: Cluster, wire: RawConnection
+    bare: Engine, wire: RawConnection
 ) -> None:
     await put(bare, "a")
     stream = await wire.watch(f"{PATH}?watch=true&timeoutSeconds=30&allowWatchBookmarks=true")
@@ -226,7 +226,7 @@ async def test_timeout_seconds_ends_the_stream_and_leaves_the_connection_usable(
     assert bare.broadcaster.count_watchers() == 0
 
 
-async def test_nothing_is_written_after_the_end_of_a_stream(bare: Cluster) -> None:
+async def test_nothing_is_written_after_the_end_of_a_stream(bare: Engine) -> None:
     """A slow reader delays the final chunk. Events during that delay must not be written."""
     async with connected(bare.port, receive_buffer=4096) as wire:
         events = await wire.watch(f"{PATH}?watch=true&timeoutSeconds={NEVER}")
@@ -239,7 +239,7 @@ async def test_nothing_is_written_after_the_end_of_a_stream(bare: Cluster) -> No
         assert (await wire("GET", "/healthz")).body == b"ok"
 
 
-async def test_disconnect_removes_watcher(bare: Cluster) -> None:
+async def test_disconnect_removes_watcher(bare: Engine) -> None:
     async with connected(bare.port) as one, connected(bare.port) as two:
         await one.watch(f"{PATH}?watch=true")
         await two.watch(f"{PATH}?watch=true", Accept=TABLE)
@@ -261,7 +261,7 @@ async def test_stalled_watcher_is_disconnected_without_affecting_others(
         await assert_only_stalled_watcher_is_dropped(cluster, wire, reading)
 
 
-async def assert_only_stalled_watcher_is_dropped(bare: Cluster, wire: RawConnection, reading: bool) -> None:
+async def assert_only_stalled_watcher_is_dropped(bare: Engine, wire: RawConnection, reading: bool) -> None:
     if not reading:
         for number in range(100):
             await put(bare, f"before{number}", 60_000)
@@ -283,7 +283,7 @@ async def assert_only_stalled_watcher_is_dropped(bare: Cluster, wire: RawConnect
                 pass
 
 
-async def test_shutdown_ends_streams_without_waiting_for_stalled_readers(bare: Cluster, wire: RawConnection) -> None:
+async def test_shutdown_ends_streams_without_waiting_for_stalled_readers(bare: Engine, wire: RawConnection) -> None:
     await create_config_maps(bare, 100, 60_000)
     async with connected(bare.port, receive_buffer=4096) as stalled:
         await stalled.send_request("GET", f"{PATH}?watch=true")
@@ -295,7 +295,7 @@ async def test_shutdown_ends_streams_without_waiting_for_stalled_readers(bare: C
     assert bare.broadcaster.count_watchers() == 0
 
 
-async def test_watch_from_compacted_revision_returns_expired_event(bare: Cluster, wire: RawConnection) -> None:
+async def test_watch_from_compacted_revision_returns_expired_event(bare: Engine, wire: RawConnection) -> None:
     await put(bare, "a")
     middle = await put(bare, "b")
     last = await put(bare, "c")
@@ -312,7 +312,7 @@ async def test_watch_from_compacted_revision_returns_expired_event(bare: Cluster
     assert last == bare.store.revision
 
 
-async def test_exact_list_at_compacted_revision_returns_410(bare: Cluster, wire: RawConnection) -> None:
+async def test_exact_list_at_compacted_revision_returns_410(bare: Engine, wire: RawConnection) -> None:
     first = await put(bare, "a")
     second = await put(bare, "a", 5)
     exact = await wire("GET", f"{PATH}?resourceVersion={first}&resourceVersionMatch=Exact")
@@ -327,7 +327,7 @@ async def test_exact_list_at_compacted_revision_returns_410(bare: Cluster, wire:
     assert newer.json()["items"][0]["metadata"]["resourceVersion"] == str(second)
 
 
-async def test_selector_transitions_produce_added_and_deleted_events(bare: Cluster, wire: RawConnection) -> None:
+async def test_selector_transitions_produce_added_and_deleted_events(bare: Engine, wire: RawConnection) -> None:
     events = await wire.watch(f"{PATH}?watch=true&labelSelector=app%20in%20(x,z),!gone")
     await put(bare, "a", app="y")
     await put(bare, "a", app="x")
@@ -342,7 +342,7 @@ async def test_selector_transitions_produce_added_and_deleted_events(bare: Clust
     assert revision(seen[4]) == bare.store.revision
 
 
-async def test_replayed_events_include_selector_transitions(bare: Cluster, wire: RawConnection) -> None:
+async def test_replayed_events_include_selector_transitions(bare: Engine, wire: RawConnection) -> None:
     start = bare.store.revision
     await put(bare, "a", app="x")
     await put(bare, "a", app="y")
@@ -352,7 +352,7 @@ async def test_replayed_events_include_selector_transitions(bare: Cluster, wire:
     assert [event["type"] for event in await take(events, 3)] == ["ADDED", "DELETED", "ADDED"]
 
 
-async def test_node_name_watch_sees_pod_once_bound(bare: Cluster, wire: RawConnection) -> None:
+async def test_node_name_watch_sees_pod_once_bound(bare: Engine, wire: RawConnection) -> None:
     events = await wire.watch("/api/v1/pods?watch=true&fieldSelector=spec.nodeName=n1")
     target = {"metadata": {"name": "p"}, "target": {"kind": "Node", "name": "n1"}}
     await bare.client.create(PODS, "default", pod("p"))
@@ -363,7 +363,7 @@ async def test_node_name_watch_sees_pod_once_bound(bare: Cluster, wire: RawConne
 @pytest.mark.parametrize(
     "path", ["/api/v1/watch/namespaces/default/configmaps/a", f"{PATH}?watch=1&fieldSelector=metadata.name%3Da"]
 )
-async def test_one_object_is_watched_by_name(bare: Cluster, wire: RawConnection, path: str) -> None:
+async def test_one_object_is_watched_by_name(bare: Engine, wire: RawConnection, path: str) -> None:
     await put(bare, "a")
     await put(bare, "b")
     events = await wire.watch(path)
@@ -375,12 +375,12 @@ async def test_one_object_is_watched_by_name(bare: Cluster, wire: RawConnection,
 @pytest.mark.parametrize(
     "path", ["/api/v1/watch/configmaps", "/api/v1/watch/namespaces/default/configmaps", "/api/v1/configmaps?watch"]
 )
-async def test_legacy_watch_paths_are_supported(bare: Cluster, wire: RawConnection, path: str) -> None:
+async def test_legacy_watch_paths_are_supported(bare: Engine, wire: RawConnection, path: str) -> None:
     await put(bare, "a")
     assert type_and_name(await anext(await wire.watch(path))) == ("ADDED", "a")
 
 
-async def test_a_table_has_columns_in_the_first_event_only(bare: Cluster) -> None:
+async def test_a_table_has_columns_in_the_first_event_only(bare: Engine) -> None:
     async with connected(bare.port) as early, connected(bare.port) as late, connected(bare.port) as plain:
         before = await early.watch(f"{PATH}?watch=true", Accept=TABLE)
         await put(bare, "a", 5)
@@ -397,7 +397,7 @@ async def test_a_table_has_columns_in_the_first_event_only(bare: Cluster) -> Non
         assert (await anext(objects))["object"]["data"] == {"text": ""}
 
 
-async def test_event_history_does_not_retain_encoded_frames(bare: Cluster) -> None:
+async def test_event_history_does_not_retain_encoded_frames(bare: Engine) -> None:
     """The history has a byte limit that cached frames would bypass."""
     async with connected(bare.port) as one, connected(bare.port) as two:
         first = await one.watch(f"{PATH}?watch=true", Accept=TABLE)
@@ -412,7 +412,7 @@ async def test_event_history_does_not_retain_encoded_frames(bare: Cluster) -> No
     assert not any(retained)
 
 
-async def test_http_1_0_watch_is_not_chunked(bare: Cluster, wire: RawConnection) -> None:
+async def test_http_1_0_watch_is_not_chunked(bare: Engine, wire: RawConnection) -> None:
     await put(bare, "a")
     await wire.send(f"GET {PATH}?watch=true&timeoutSeconds=1 HTTP/1.0\r\n\r\n".encode())
     response = await wire.read_head()

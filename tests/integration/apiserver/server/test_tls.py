@@ -29,7 +29,7 @@ from kube32_sim.apiserver.server.tls_acceptor import PLAIN_HTTP_RESPONSE
 from kube32_sim.client import NODES, UnreachableError
 from kube32_sim.client.http import HttpClient
 from kube32_sim.client.kubeconfig import Access, KubeconfigError, read_access
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.options import Limits, OptionError, ServeOptions
 from tests.support.certificates import certificates_for
 from tests.support.kubectl import Kubectl
@@ -37,8 +37,8 @@ from tests.support.servers import Server
 from tests.support.waiting import NEVER, WAIT_TIMEOUT
 
 
-def self_signed_cluster(**options: Any) -> Cluster:
-    return Cluster(nodes=0, controllers="none", tls_self_signed=True, **options)
+def self_signed_cluster(**options: Any) -> Engine:
+    return Engine(nodes=0, controllers="none", tls_self_signed=True, **options)
 
 
 async def assert_can_connect(access: Access) -> None:
@@ -112,13 +112,13 @@ async def test_client_accepts_a_ca_without_key_usage(tmp_path: Path, monkeypatch
 
     monkeypatch.setattr(x509.CertificateBuilder, "add_extension", add_unless_key_usage)
     cert, key, authority = certificate_files(tmp_path)
-    async with Cluster(nodes=0, controllers="none", tls_cert=cert, tls_key=key) as cluster:
+    async with Engine(nodes=0, controllers="none", tls_cert=cert, tls_key=key) as cluster:
         await assert_can_connect(Access(cluster.url, cluster.access.token, authority))
 
 
 async def test_server_uses_provided_certificate_and_key(tmp_path: Path) -> None:
     cert, key, authority = certificate_files(tmp_path)
-    async with Cluster(nodes=0, controllers="none", tls_cert=cert, tls_key=key) as cluster:
+    async with Engine(nodes=0, controllers="none", tls_cert=cert, tls_key=key) as cluster:
         assert (await asyncio.to_thread(fetch, f"{cluster.url}/version", authority))["major"] == "1"
         await assert_can_connect(Access(cluster.url, cluster.access.token, authority))
         with pytest.raises(urllib.error.HTTPError, match="401") as rejected:
@@ -152,7 +152,7 @@ async def test_invalid_certificate_or_key_error_names_the_file(
     (tmp_path / "encrypted.pem").write_bytes(loaded.private_bytes(*form, encryption))
     options = ServeOptions(port=0, nodes=0, tls_cert=tmp_path / cert, tls_key=tmp_path / key)
     with pytest.raises(OptionError) as caught:
-        await Cluster(options).start()
+        await Engine(options).start()
     assert str(caught.value) == message.format(cert=tmp_path / cert, key=tmp_path / key)
 
 
@@ -212,7 +212,7 @@ def test_port_with_only_a_token_file_serves_both_protocols_despite_a_silent_clie
     limits = Limits(read_header_timeout=NEVER)
 
     async def run() -> None:
-        async with Cluster(nodes=0, controllers="none", token_file=tokens, limits=limits) as cluster:
+        async with Engine(nodes=0, controllers="none", token_file=tokens, limits=limits) as cluster:
             reader, writer = await asyncio.open_connection("127.0.0.1", cluster.port)
             assert cluster.access.server == f"https://127.0.0.1:{cluster.port}"
             await assert_can_connect(cluster.access)
@@ -230,7 +230,7 @@ def test_port_with_only_a_token_file_serves_both_protocols_despite_a_silent_clie
 
 async def test_silent_client_is_disconnected_after_the_header_timeout(tokens: Path) -> None:
     limits = Limits(read_header_timeout=0.1)
-    async with Cluster(nodes=0, controllers="none", token_file=tokens, limits=limits) as cluster:
+    async with Engine(nodes=0, controllers="none", token_file=tokens, limits=limits) as cluster:
         reader, writer = await asyncio.open_connection("127.0.0.1", cluster.port)
         async with asyncio.timeout(WAIT_TIMEOUT):
             assert await reader.read() == b""
@@ -238,7 +238,7 @@ async def test_silent_client_is_disconnected_after_the_header_timeout(tokens: Pa
 
 
 async def test_kubectl_authenticates_to_a_server_with_only_a_token_file(tokens: Path, tmp_path: Path) -> None:
-    async with Cluster(nodes=0, controllers="none", token_file=tokens, kubeconfig=tmp_path / "config"):
+    async with Engine(nodes=0, controllers="none", token_file=tokens, kubeconfig=tmp_path / "config"):
         kubectl = Kubectl(tmp_path / "config", tmp_path)
         assert await asyncio.to_thread(kubectl, "auth", "whoami", "-o=jsonpath={.status.userInfo.username}") == "ann"
 

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from kube32_sim.apiserver import ui
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from tests.support.servers import admin_token_file
 from tests.support.wire import RawConnection, connected
 
@@ -66,7 +66,7 @@ async def test_unknown_and_traversal_paths_return_404(wire: RawConnection, path:
 
 async def test_assets_require_no_authentication(tmp_path: Path) -> None:
     async with (
-        Cluster(nodes=0, controllers="none", token_file=admin_token_file(tmp_path)) as cluster,
+        Engine(nodes=0, controllers="none", token_file=admin_token_file(tmp_path)) as cluster,
         connected(cluster.port) as wire,
     ):
         assert (await wire("GET", "/ui/")).status == 200
@@ -82,7 +82,7 @@ async def test_cross_site_requests_are_rejected_except_navigation(wire: RawConne
     assert (await wire("GET", "/ui/", **link)).status == 200
 
 
-async def test_api_responses_use_deny_all_content_security_policy(bare: Cluster, wire: RawConnection) -> None:
+async def test_api_responses_use_deny_all_content_security_policy(bare: Engine, wire: RawConnection) -> None:
     response = await wire("GET", "/api/v1/nodes")
     assert response.header("Content-Security-Policy") == "default-src 'none'; frame-ancestors 'none'"
 

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from tests.support.apiserver import create_widget_crd
 from tests.support.crds import custom_object, version
 from tests.support.wire import RawConnection
@@ -21,7 +21,7 @@ PAST = "2020-01-01T00:00:00Z"
 
 
 @pytest.fixture(autouse=True)
-async def _widgets(bare: Cluster) -> None:
+async def _widgets(bare: Engine) -> None:
     await create_widget_crd(bare, version(subresources={"status": {}}))
 
 

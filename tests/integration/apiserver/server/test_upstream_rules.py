@@ -7,7 +7,7 @@ import asyncio
 import pytest
 
 from kube32_sim.client import CONFIG_MAPS, DEPLOYMENTS, NAMESPACES, NODES, PODS, QUOTAS, Resource
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from tests.support import crds
 from tests.support.apiserver import bare_cluster, create_widget_crd
 from tests.support.loop_time import skip_time
@@ -29,7 +29,7 @@ def requesting(cpu: str):
 
 @pytest.mark.parametrize("controllers", ["*", "*,-node-lifecycle,-serviceaccount", "scheduler"])
 async def test_api_rules_do_not_depend_on_controllers(controllers) -> None:
-    async with Cluster(profile="kubernetes", nodes=0, clock="virtual", controllers=controllers) as cluster:
+    async with Engine(profile="kubernetes", nodes=0, clock="virtual", controllers=controllers) as cluster:
         client = cluster.client
         assert (await client.create(NODES, "", node("n")))["spec"]["taints"][0]["key"].endswith("/not-ready")
         assert (await client.create(PODS, "default", pod_manifest()))["spec"]["serviceAccountName"] == "default"
@@ -43,7 +43,7 @@ async def test_api_rules_do_not_depend_on_controllers(controllers) -> None:
 
 
 async def test_quota_counts_huge_pages_but_not_the_overhead_of_unlimited_pods() -> None:
-    async with Cluster(profile="kubernetes", nodes=0, clock="virtual") as cluster:
+    async with Engine(profile="kubernetes", nodes=0, clock="virtual") as cluster:
         runtime = {"metadata": {"name": "r"}, "handler": "r", "overhead": {"podFixed": {"cpu": "1"}}}
         await cluster.client.create(Resource("node.k8s.io", "v1", "runtimeclasses"), "", runtime)
         limits = {"resources": {"limits": {"memory": "1Gi", "hugepages-2Mi": "4Mi"}}}
@@ -57,11 +57,11 @@ async def test_quota_counts_huge_pages_but_not_the_overhead_of_unlimited_pods() 
 @pytest.mark.slow
 async def test_replicas_cannot_exceed_a_quota_together(etcd) -> None:
     options = {"profile": "kubernetes", "nodes": 0, "controllers": "none", "store": f"{etcd.url}/shared-quota"}
-    async with Cluster(**options) as first:
+    async with Engine(**options) as first:
         await first.client.create(QUOTAS, "default", named("q"))
         status = {"status": {"hard": {"configmaps": "3"}, "used": {"configmaps": "0"}}}
         await first.client.patch(QUOTAS, "default", "q", status, subresource="status")
-        async with Cluster(**options) as second:
+        async with Engine(**options) as second:
             writes = [
                 c.client.create(CONFIG_MAPS, "default", {"metadata": {"generateName": "m"}})
                 for c in (first, second) * 5

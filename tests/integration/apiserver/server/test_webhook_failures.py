@@ -17,7 +17,7 @@ from kube32_sim.apiserver.admission.webhook.review import MAX_RESPONSE_BYTES
 from kube32_sim.apiserver.registry.registry import MAX_ATTEMPTS
 from kube32_sim.client import CONFIG_MAPS, DEPLOYMENTS, NAMESPACES, SERVICES, Resource
 from kube32_sim.client.http import HttpClient
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from tests.support.loop_time import pace_event_loop
 from tests.support.objects import config_map, deployment
 from tests.support.ports import reserve_port
@@ -39,7 +39,7 @@ ALL_MAPS = rule(["configmaps"], ["*"])
 EVERYTHING = rule(["*/*"], ["*"], "*", "*")
 
 
-async def create_error(cluster: Cluster, name: str = "a") -> str:
+async def create_error(cluster: Engine, name: str = "a") -> str:
     """Assert that a create fails with an internal error, and return the message without its prefix."""
     error = await expect_api_error(cluster.client.create(CONFIG_MAPS, "default", config_map(name)))
     assert (error.code, error.reason) == (500, "InternalError")
@@ -48,12 +48,12 @@ async def create_error(cluster: Cluster, name: str = "a") -> str:
     return error.message.removeprefix("Internal error occurred: ")
 
 
-async def configure(cluster: Cluster, client: JsonObject, kind: Resource = VALIDATING, **overrides: Any) -> None:
+async def configure(cluster: Engine, client: JsonObject, kind: Resource = VALIDATING, **overrides: Any) -> None:
     """Configure the webhook `v` with this `clientConfig`."""
     await WebhookServer().configure(cluster, kind, "v", CREATE_MAPS, clientConfig=client, **overrides)
 
 
-async def test_connection_errors_match_upstream(bare: Cluster, hook: WebhookServer) -> None:
+async def test_connection_errors_match_upstream(bare: Engine, hook: WebhookServer) -> None:
     async def connection_error(client: JsonObject) -> str:
         await configure(bare, client)
         message = await create_error(bare)
@@ -120,7 +120,7 @@ def respond_with(content: Any) -> Any:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("kind", [MUTATING, VALIDATING], ids=["mutating", "validating"])
-async def test_invalid_responses_follow_failure_policy(bare: Cluster, hook: WebhookServer, kind: Resource) -> None:
+async def test_invalid_responses_follow_failure_policy(bare: Engine, hook: WebhookServer, kind: Resource) -> None:
     await hook.configure(bare, kind, "v", CREATE_MAPS)
     for name, (response, message) in INVALID_RESPONSES.items():
         hook.handlers["v"] = respond_with(response)
@@ -134,7 +134,7 @@ async def test_invalid_responses_follow_failure_policy(bare: Cluster, hook: Webh
     assert (await expect_api_error(bare.client.create(CONFIG_MAPS, "default", config_map("b")))).code == 400
 
 
-async def test_invalid_patch_fails_regardless_of_failure_policy(bare: Cluster, hook: WebhookServer) -> None:
+async def test_invalid_patch_fails_regardless_of_failure_policy(bare: Engine, hook: WebhookServer) -> None:
     await hook.configure(bare, MUTATING, "m", ALL_MAPS, failurePolicy="Ignore")
     hook.handlers["m"] = lambda _: patch_response({"op": "remove", "path": "/nothing"})
     key = "error in remove for path: '/nothing': Unable to remove nonexistent key: nothing: missing value"
@@ -152,7 +152,7 @@ async def test_invalid_patch_fails_regardless_of_failure_policy(bare: Cluster, h
 
 
 async def test_webhook_cannot_corrupt_identity_or_managed_fields(
-    bare: Cluster, wire: RawConnection, hook: WebhookServer
+    bare: Engine, wire: RawConnection, hook: WebhookServer
 ) -> None:
     await hook.configure(bare, MUTATING, "m", ALL_MAPS)
     path = "/api/v1/namespaces/default/configmaps"
@@ -175,7 +175,7 @@ async def test_webhook_cannot_corrupt_identity_or_managed_fields(
     assert (await wire("POST", path, config_map("b"))).json()["metadata"]["name"] == "other"
 
 
-async def test_webhook_times_out_without_blocking_other_writes(bare: Cluster, hook: WebhookServer) -> None:
+async def test_webhook_times_out_without_blocking_other_writes(bare: Engine, hook: WebhookServer) -> None:
     await hook.configure(bare, VALIDATING, "v", CREATE_MAPS, timeoutSeconds=1)
     hook.handlers["v"] = lambda _: asyncio.Event().wait()
     waiting = asyncio.create_task(create_error(bare))
@@ -187,7 +187,7 @@ async def test_webhook_times_out_without_blocking_other_writes(bare: Cluster, ho
     )
 
 
-async def test_v1beta1_review_skips_uid_and_patch_type_checks(bare: Cluster, hook: WebhookServer) -> None:
+async def test_v1beta1_review_skips_uid_and_patch_type_checks(bare: Engine, hook: WebhookServer) -> None:
     await hook.configure(bare, MUTATING, "m", CREATE_MAPS, admissionReviewVersions=["v2", "v1beta1"])
     hook.handlers["m"] = lambda _: {**label_response("m"), "patchType": None, "uid": "x"}
     created = await bare.client.create(CONFIG_MAPS, "default", config_map("a"))
@@ -195,7 +195,7 @@ async def test_v1beta1_review_skips_uid_and_patch_type_checks(bare: Cluster, hoo
     assert hook.bodies[0]["apiVersion"] == "admission.k8s.io/v1beta1"
 
 
-async def test_validating_webhooks_are_called_concurrently(bare: Cluster, hook: WebhookServer) -> None:
+async def test_validating_webhooks_are_called_concurrently(bare: Engine, hook: WebhookServer) -> None:
     both = asyncio.Barrier(2)
 
     async def handle(request: JsonObject) -> JsonObject:
@@ -212,7 +212,7 @@ async def test_webhook_can_call_api_server_on_virtual_clock(hook: WebhookServer)
     """This must not deadlock, even if a controller made the original request."""
     pace_event_loop()
     async with (
-        Cluster(nodes=0, controllers="deployment", clock="virtual") as cluster,
+        Engine(nodes=0, controllers="deployment", clock="virtual") as cluster,
         HttpClient(cluster.access) as client,
     ):
 
@@ -230,7 +230,7 @@ async def test_webhook_can_call_api_server_on_virtual_clock(hook: WebhookServer)
         assert hook.called == ["m", "m"]
 
 
-async def test_concurrent_change_during_admission_restarts_write(bare: Cluster, hook: WebhookServer) -> None:
+async def test_concurrent_change_during_admission_restarts_write(bare: Engine, hook: WebhookServer) -> None:
     """A write that specifies a resourceVersion gets a conflict instead."""
     await bare.client.create(CONFIG_MAPS, "default", config_map("a", k="v"))
     others = [{"data": {"other": "1"}}]
@@ -260,7 +260,7 @@ async def test_concurrent_change_during_admission_restarts_write(bare: Cluster, 
     assert hook.reviews[-1]["oldObject"]["data"]["other"] == "4"
 
 
-async def test_repeated_concurrent_changes_end_in_conflict(bare: Cluster, hook: WebhookServer) -> None:
+async def test_repeated_concurrent_changes_end_in_conflict(bare: Engine, hook: WebhookServer) -> None:
     await bare.client.create(CONFIG_MAPS, "default", config_map("a"))
     count = iter(range(1000))
 
@@ -276,7 +276,7 @@ async def test_repeated_concurrent_changes_end_in_conflict(bare: Cluster, hook: 
     assert (error.code, len(hook.reviews)) == (409, MAX_ATTEMPTS)
 
 
-async def test_concurrent_delete_or_create_during_admission_fails_write(bare: Cluster, hook: WebhookServer) -> None:
+async def test_concurrent_delete_or_create_during_admission_fails_write(bare: Engine, hook: WebhookServer) -> None:
     await bare.client.create(NAMESPACES, "", {"metadata": {"name": "n"}})
     await bare.client.create(CONFIG_MAPS, "n", config_map("a"))
 
@@ -298,7 +298,7 @@ async def test_concurrent_delete_or_create_during_admission_fails_write(bare: Cl
     assert bare.store.get(("", "configmaps"), "n/c") is None
 
 
-async def test_unreachable_catch_all_webhook_can_be_deleted(bare: Cluster) -> None:
+async def test_unreachable_catch_all_webhook_can_be_deleted(bare: Engine) -> None:
     for kind in (MUTATING, VALIDATING):
         await configure(bare, {"url": f"https://127.0.0.1:{reserve_port()}"}, kind, rules=[EVERYTHING])
     assert "connection refused" in await create_error(bare)
@@ -309,7 +309,7 @@ async def test_unreachable_catch_all_webhook_can_be_deleted(bare: Cluster) -> No
 
 
 async def test_delete_collection_calls_webhook_per_object(
-    bare: Cluster, wire: RawConnection, hook: WebhookServer
+    bare: Engine, wire: RawConnection, hook: WebhookServer
 ) -> None:
     for name in ("a", "b"):
         await bare.client.create(CONFIG_MAPS, "default", config_map(name))
@@ -322,7 +322,7 @@ async def test_delete_collection_calls_webhook_per_object(
     assert [item.name for item in bare.store.list(("", "configmaps"), "default")] == ["b"]
 
 
-async def test_webhook_is_reachable_through_external_name_service(bare: Cluster) -> None:
+async def test_webhook_is_reachable_through_external_name_service(bare: Engine) -> None:
     """The certificate is verified against the Service's name."""
     async with WebhookServer("hook.default.svc").serving() as hook:
         bundle = base64.b64encode(hook.bundle).decode()
@@ -368,10 +368,10 @@ async def test_service_resolver_uses_manual_endpoints(monkeypatch: pytest.Monkey
         def list(self, group_resource: tuple[str, str], namespace: str = "") -> list[JsonObject]:
             return []
 
-    [address] = await ServiceResolver(Cluster()).resolve("hook.default.svc", 443)
+    [address] = await ServiceResolver(Engine()).resolve("hook.default.svc", 443)
     assert (address["hostname"], address["host"], address["port"]) == ("hook.default.svc", "127.0.0.3", 8)
     with pytest.raises(WebhookUnreachableError, match='no service port 8443 found for service "hook"'):
-        await ServiceResolver(Cluster()).resolve("hook.default.svc", 8443)
+        await ServiceResolver(Engine()).resolve("hook.default.svc", 8443)
     stored["endpoints"] = {}
     with pytest.raises(WebhookUnreachableError, match='no endpoints available for service "hook"'):
-        await ServiceResolver(Cluster()).resolve("hook.default.svc", 443)
+        await ServiceResolver(Engine()).resolve("hook.default.svc", 443)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from kube32_sim.client import CONFIG_MAPS, PODS, SERVICES
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from tests.support.apiserver import bare_cluster, patch_pod_status
 from tests.support.objects import config_map, pod, service
 from tests.support.webhook import MUTATING, VALIDATING, WebhookServer, expect_api_error, rule
@@ -14,7 +14,7 @@ from tests.support.wire import RawConnection
 PATH = "/api/v1/namespaces/default/configmaps"
 
 
-async def install(cluster: Cluster, hook: WebhookServer) -> None:
+async def install(cluster: Engine, hook: WebhookServer) -> None:
     await cluster.client.create(SERVICES, "default", service("hook", {"app": "hook"}, ports=[{"port": 443}]))
     await cluster.client.create(PODS, "default", pod("hook", labels={"app": "hook"}))
     await patch_pod_status(cluster, "hook", phase="Running", conditions=[{"type": "Ready", "status": "True"}])
@@ -28,7 +28,7 @@ async def install(cluster: Cluster, hook: WebhookServer) -> None:
     ("subresource", "patch"), [("status", {"status": {"conditions": None}}), ("", {"metadata": {"labels": None}})]
 )
 async def test_webhook_is_skipped_only_while_a_ready_pod_backs_it(
-    bare: Cluster, wire: RawConnection, subresource, patch
+    bare: Engine, wire: RawConnection, subresource, patch
 ) -> None:
     await install(bare, WebhookServer())
     response = await wire("POST", PATH, config_map("a"))
@@ -38,7 +38,7 @@ async def test_webhook_is_skipped_only_while_a_ready_pod_backs_it(
 
 
 async def test_kube32_profile_does_not_skip_webhooks() -> None:
-    async with Cluster(nodes=0, controllers="none") as cluster:
+    async with Engine(nodes=0, controllers="none") as cluster:
         await install(cluster, WebhookServer())
         assert (await expect_api_error(cluster.client.create(CONFIG_MAPS, "default", config_map("a")))).code == 500
 

@@ -16,7 +16,7 @@ from kube32_sim.client import (
     PODS,
     Resource,
 )
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from tests.support.apiserver import create_widget_crd
 from tests.support.crds import custom_object, object_schema, version
 from tests.support.objects import config_map, deployment, node, pod, with_metadata
@@ -36,12 +36,12 @@ CREATE_MAPS = rule(["configmaps"], ["CREATE"])
 ALL_MAPS = rule(["configmaps"], ["*"])
 
 
-async def create_config_map(cluster: Cluster, name: str = "a", **labels: str) -> JsonObject:
+async def create_config_map(cluster: Engine, name: str = "a", **labels: str) -> JsonObject:
     return await cluster.client.create(CONFIG_MAPS, "default", with_metadata(config_map(name), labels=labels))
 
 
 async def test_admission_review_describes_create_request(
-    bare: Cluster, wire: RawConnection, hook: WebhookServer
+    bare: Engine, wire: RawConnection, hook: WebhookServer
 ) -> None:
     await hook.configure(bare, VALIDATING, "v", ALL_MAPS)
     response = await wire("POST", f"{PATH}?fieldManager=me&fieldValidation=Strict", config_map("a", k="v"))
@@ -66,7 +66,7 @@ async def test_admission_review_describes_create_request(
     assert created["metadata"]["uid"] == response.json()["metadata"]["uid"]
 
 
-async def test_update_and_delete_reviews_include_old_object(bare: Cluster, hook: WebhookServer) -> None:
+async def test_update_and_delete_reviews_include_old_object(bare: Engine, hook: WebhookServer) -> None:
     await create_config_map(bare)
     await hook.configure(bare, VALIDATING, "v", ALL_MAPS)
     await bare.client.update(CONFIG_MAPS, "default", config_map("a", k="v"))
@@ -84,7 +84,7 @@ async def test_update_and_delete_reviews_include_old_object(bare: Cluster, hook:
     assert hook.reviews[2]["options"]["propagationPolicy"] == "Background"
 
 
-async def test_review_of_dry_run_delete_has_dry_run_option(bare: Cluster, hook: WebhookServer) -> None:
+async def test_review_of_dry_run_delete_has_dry_run_option(bare: Engine, hook: WebhookServer) -> None:
     await create_config_map(bare)
     await hook.configure(bare, VALIDATING, "v", ALL_MAPS)
     await bare.client.delete(CONFIG_MAPS, "default", "a", options={"dryRun": ["All"]})
@@ -106,7 +106,7 @@ DENIALS = {
 
 
 @pytest.mark.parametrize("kind", [MUTATING, VALIDATING], ids=["mutating", "validating"])
-async def test_denial_status_is_returned_to_client(bare: Cluster, hook: WebhookServer, kind: Resource) -> None:
+async def test_denial_status_is_returned_to_client(bare: Engine, hook: WebhookServer, kind: Resource) -> None:
     await hook.configure(bare, kind, "v", CREATE_MAPS)
     for response, code, reason, text in DENIALS.values():
         hook.handlers["v"] = lambda _, denial=response: {"allowed": False, **denial}
@@ -116,7 +116,7 @@ async def test_denial_status_is_returned_to_client(bare: Cluster, hook: WebhookS
 
 
 async def test_warnings_are_returned_on_success_and_denial(
-    bare: Cluster, wire: RawConnection, hook: WebhookServer
+    bare: Engine, wire: RawConnection, hook: WebhookServer
 ) -> None:
     await hook.configure(bare, MUTATING, "m", CREATE_MAPS, handler=lambda _: {"allowed": True, "warnings": ["careful"]})
     await hook.configure(
@@ -128,7 +128,7 @@ async def test_warnings_are_returned_on_success_and_denial(
     assert (response.status, response.headers["warning"]) == (400, ['299 - "careful"', '299 - "mind"'])
 
 
-async def test_delete_collection_returns_warnings(bare: Cluster, wire: RawConnection, hook: WebhookServer) -> None:
+async def test_delete_collection_returns_warnings(bare: Engine, wire: RawConnection, hook: WebhookServer) -> None:
     await create_config_map(bare, "a")
     await create_config_map(bare, "b")
     rules = rule(["configmaps"], ["DELETE"])
@@ -137,7 +137,7 @@ async def test_delete_collection_returns_warnings(bare: Cluster, wire: RawConnec
     assert (response.status, response.headers["warning"]) == (200, ['299 - "mind"'])
 
 
-async def test_patch_is_applied_before_defaulting_and_validation(bare: Cluster, hook: WebhookServer) -> None:
+async def test_patch_is_applied_before_defaulting_and_validation(bare: Engine, hook: WebhookServer) -> None:
     container = {"name": "sidecar", "image": "i", "unknown": 1}
     add_container = {"op": "add", "path": "/spec/containers/-", "value": container}
     await hook.configure(
@@ -157,7 +157,7 @@ async def test_patch_is_applied_before_defaulting_and_validation(bare: Cluster, 
     assert "spec.containers[1].name" in error.message
 
 
-async def test_webhook_can_replace_a_number_with_a_boolean(bare: Cluster, hook: WebhookServer) -> None:
+async def test_webhook_can_replace_a_number_with_a_boolean(bare: Engine, hook: WebhookServer) -> None:
     response = patch_response({"op": "replace", "path": "/data/enabled", "value": True})
     await hook.configure(
         bare, MUTATING, "m", rule(["controllerrevisions"], ["CREATE"], "apps"), handler=lambda _: response
@@ -167,7 +167,7 @@ async def test_webhook_can_replace_a_number_with_a_boolean(bare: Cluster, hook: 
     assert created["data"]["enabled"] is True
 
 
-async def test_mutating_webhooks_run_in_order_before_validating(bare: Cluster, hook: WebhookServer) -> None:
+async def test_mutating_webhooks_run_in_order_before_validating(bare: Engine, hook: WebhookServer) -> None:
     """Configurations are ordered by name, and their webhooks by position."""
     hooks: dict[str, JsonObject] = {path: {"rules": [CREATE_MAPS]} for path in ("z", "c", "d")}
     await hook.configure(bare, VALIDATING, "v", CREATE_MAPS)
@@ -178,7 +178,7 @@ async def test_mutating_webhooks_run_in_order_before_validating(bare: Cluster, h
     assert hook.called == ["z", "c", "d", "y", "v"]
 
 
-async def test_earlier_if_needed_webhooks_are_reinvoked_once_after_mutation(bare: Cluster, hook: WebhookServer) -> None:
+async def test_earlier_if_needed_webhooks_are_reinvoked_once_after_mutation(bare: Engine, hook: WebhookServer) -> None:
     reinvoked = {"rules": [CREATE_MAPS], "reinvocationPolicy": "IfNeeded"}
     hooks: dict[str, JsonObject] = {"a": reinvoked, "b": {"rules": [CREATE_MAPS]}, "c": reinvoked, "d": reinvoked}
     await hook.configure_all(bare, MUTATING, "m", hooks)
@@ -193,7 +193,7 @@ async def test_earlier_if_needed_webhooks_are_reinvoked_once_after_mutation(bare
     assert hook.called == ["a", "b", "c", "d"]
 
 
-async def test_webhooks_match_by_rules_selectors_and_conditions(bare: Cluster, hook: WebhookServer) -> None:
+async def test_webhooks_match_by_rules_selectors_and_conditions(bare: Engine, hook: WebhookServer) -> None:
     await hook.configure(bare, VALIDATING, "namespaces", CREATE_MAPS, namespaceSelector={"matchLabels": {"x": "y"}})
     await hook.configure(bare, VALIDATING, "objects", ALL_MAPS, objectSelector={"matchLabels": {"app": "a"}})
     await hook.configure(bare, VALIDATING, "others", rule(["secrets", "pods"], ["*"]))
@@ -213,7 +213,7 @@ async def test_webhooks_match_by_rules_selectors_and_conditions(bare: Cluster, h
     assert sorted(hook.called) == ["namespaces", "objects", "objects"]
 
 
-async def test_match_condition_error_follows_failure_policy(bare: Cluster, hook: WebhookServer) -> None:
+async def test_match_condition_error_follows_failure_policy(bare: Engine, hook: WebhookServer) -> None:
     failing = [{"name": "c", "expression": "object.data.missing == 'x'"}]
     await hook.configure(bare, VALIDATING, "v", CREATE_MAPS, matchConditions=failing, failurePolicy="Ignore")
     await create_config_map(bare)
@@ -224,7 +224,7 @@ async def test_match_condition_error_follows_failure_policy(bare: Cluster, hook:
     assert hook.called == []
 
 
-async def test_equivalent_match_policy_converts_versions(bare: Cluster, hook: WebhookServer) -> None:
+async def test_equivalent_match_policy_converts_versions(bare: Engine, hook: WebhookServer) -> None:
     scalers = rule(["horizontalpodautoscalers"], ["CREATE"], "autoscaling")
     cpu = patch_response({"op": "replace", "path": "/spec/targetCPUUtilizationPercentage", "value": 70})
     await hook.configure(bare, MUTATING, "m", scalers, handler=lambda _: cpu)
@@ -242,7 +242,7 @@ async def test_equivalent_match_policy_converts_versions(bare: Cluster, hook: We
     assert review["object"]["spec"]["targetCPUUtilizationPercentage"] == 50
 
 
-async def test_subresources_match_their_own_rules(bare: Cluster, hook: WebhookServer) -> None:
+async def test_subresources_match_their_own_rules(bare: Engine, hook: WebhookServer) -> None:
     await bare.client.create(NODES, "", node("n"))
     await hook.configure(bare, VALIDATING, "status", rule(["nodes/status", "pods/*"], ["*"]))
     await hook.configure(bare, VALIDATING, "whole", rule(["nodes", "pods"], ["*"]))
@@ -259,7 +259,7 @@ async def test_subresources_match_their_own_rules(bare: Cluster, hook: WebhookSe
     assert review["object"]["target"]["name"] == "n"
 
 
-async def test_scale_webhook_receives_and_mutates_scale_object(bare: Cluster, hook: WebhookServer) -> None:
+async def test_scale_webhook_receives_and_mutates_scale_object(bare: Engine, hook: WebhookServer) -> None:
     await bare.client.create(DEPLOYMENTS, "default", deployment("d"))
     scale_down = patch_response({"op": "replace", "path": "/spec/replicas", "value": 2})
     await hook.configure(
@@ -273,7 +273,7 @@ async def test_scale_webhook_receives_and_mutates_scale_object(bare: Cluster, ho
     assert (review["object"]["spec"]["replicas"], review["oldObject"]["spec"]["replicas"]) == (9, 1)
 
 
-async def test_webhook_is_called_for_exec_and_eviction(bare: Cluster, wire: RawConnection, hook: WebhookServer) -> None:
+async def test_webhook_is_called_for_exec_and_eviction(bare: Engine, wire: RawConnection, hook: WebhookServer) -> None:
     await bare.client.create(PODS, "default", pod("p"))
     await hook.configure(
         bare, VALIDATING, "v", rule(["pods/eviction", "pods/exec", "pods"], ["CREATE", "CONNECT", "DELETE"])
@@ -297,7 +297,7 @@ async def test_webhook_is_called_for_exec_and_eviction(bare: Cluster, wire: RawC
 
 
 async def test_dry_run_requires_webhook_without_side_effects(
-    bare: Cluster, wire: RawConnection, hook: WebhookServer
+    bare: Engine, wire: RawConnection, hook: WebhookServer
 ) -> None:
     path = f"{PATH}?dryRun=All"
     await hook.configure(
@@ -319,7 +319,7 @@ async def test_dry_run_requires_webhook_without_side_effects(
 
 
 async def test_lease_renewals_pass_through_webhooks(hook: WebhookServer) -> None:
-    async with Cluster(nodes=1, clock="virtual") as cluster:
+    async with Engine(nodes=1, clock="virtual") as cluster:
         await cluster.advance("60s")
         await hook.configure(cluster, VALIDATING, "v", rule(["leases"], ["UPDATE"], "coordination.k8s.io"))
         [before] = (await cluster.client.list(LEASES, "kube-node-lease")).items
@@ -330,7 +330,7 @@ async def test_lease_renewals_pass_through_webhooks(hook: WebhookServer) -> None
 
 
 async def test_custom_resource_is_converted_to_webhook_version(
-    bare: Cluster, wire: RawConnection, hook: WebhookServer
+    bare: Engine, wire: RawConnection, hook: WebhookServer
 ) -> None:
     """The mutated object is pruned, defaulted and validated against the schema."""
     fields = {"size": {"type": "integer", "maximum": 5}, "color": {"type": "string", "default": "red"}}
@@ -353,7 +353,7 @@ async def test_custom_resource_is_converted_to_webhook_version(
     assert bare.store.list(("example.com", "widgets")) == []
 
 
-async def test_name_is_generated_between_mutating_and_validating_webhooks(bare: Cluster, hook: WebhookServer) -> None:
+async def test_name_is_generated_between_mutating_and_validating_webhooks(bare: Engine, hook: WebhookServer) -> None:
     await hook.configure(bare, MUTATING, "m", CREATE_MAPS)
     await hook.configure(bare, VALIDATING, "v", CREATE_MAPS)
     created = await bare.client.create(CONFIG_MAPS, "default", {"metadata": {"generateName": "a-"}})
@@ -363,7 +363,7 @@ async def test_name_is_generated_between_mutating_and_validating_webhooks(bare: 
     assert created["metadata"]["name"] == "mine"
 
 
-async def test_configuration_change_applies_to_next_write(bare: Cluster, hook: WebhookServer) -> None:
+async def test_configuration_change_applies_to_next_write(bare: Engine, hook: WebhookServer) -> None:
     await hook.configure(bare, VALIDATING, "v", CREATE_MAPS)
     await create_config_map(bare)
     await bare.client.patch(VALIDATING, "", "v", {"webhooks": None})
@@ -371,13 +371,13 @@ async def test_configuration_change_applies_to_next_write(bare: Cluster, hook: W
     assert len(hook.reviews) == 1
 
 
-async def test_review_includes_impersonated_user(bare: Cluster, wire: RawConnection, hook: WebhookServer) -> None:
+async def test_review_includes_impersonated_user(bare: Engine, wire: RawConnection, hook: WebhookServer) -> None:
     await hook.configure(bare, VALIDATING, "v", CREATE_MAPS)
     await wire("POST", PATH, config_map("a"), Impersonate_User="jane", Impersonate_Group="system:masters")
     assert hook.reviews[0]["userInfo"] == {"username": "jane", "groups": ["system:masters", "system:authenticated"]}
 
 
-async def test_webhooks_with_same_ca_share_one_connection(bare: Cluster) -> None:
+async def test_webhooks_with_same_ca_share_one_connection(bare: Engine) -> None:
     async with WebhookServer().serving() as hook:
         for name in ("v", "w"):
             await hook.configure(bare, MUTATING, name, CREATE_MAPS)
@@ -386,7 +386,7 @@ async def test_webhooks_with_same_ca_share_one_connection(bare: Cluster) -> None
     assert (len(hook.reviews), hook.connections) == (6, 1)
 
 
-async def test_namespace_review_uses_its_name_as_namespace(bare: Cluster, hook: WebhookServer) -> None:
+async def test_namespace_review_uses_its_name_as_namespace(bare: Engine, hook: WebhookServer) -> None:
     await hook.configure(bare, VALIDATING, "v", rule(["namespaces"], ["*"]))
     await bare.client.create(NAMESPACES, "", {"metadata": {"name": "n"}})
     await bare.client.patch(NAMESPACES, "", "n", {"metadata": {"labels": {"a": "b"}}})
@@ -394,7 +394,7 @@ async def test_namespace_review_uses_its_name_as_namespace(bare: Cluster, hook: 
 
 
 async def test_controllers_and_kubelets_use_upstream_identities(hook: WebhookServer) -> None:
-    async with Cluster(nodes=1, clock="virtual") as cluster:
+    async with Engine(nodes=1, clock="virtual") as cluster:
         named = [("pods", ["CREATE", "DELETE"]), ("pods/status", ["*"]), ("serviceaccounts", ["CREATE"])]
         rules = [rule([resource], verbs) for resource, verbs in named]
         roles = Resource("rbac.authorization.k8s.io", "v1", "clusterroles")

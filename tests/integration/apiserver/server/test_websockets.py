@@ -11,7 +11,7 @@ import pytest
 import pytest_asyncio
 
 from kube32_sim.client import CONFIG_MAPS, NODES, PODS
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from tests.support.apiserver import set_container_state
 from tests.support.objects import config_map, node, pod
 from tests.support.waiting import eventually
@@ -23,18 +23,18 @@ NOON = 1_767_268_800.0  # 2026-01-01T12:00:00Z
 
 
 @pytest_asyncio.fixture
-async def http(bare: Cluster) -> AsyncIterator[aiohttp.ClientSession]:
+async def http(bare: Engine) -> AsyncIterator[aiohttp.ClientSession]:
     async with aiohttp.ClientSession(bare.url) as session:
         yield session
 
 
-async def set_state(cluster: Cluster, state: str, restarts: int = 0) -> dict:
+async def set_state(cluster: Engine, state: str, restarts: int = 0) -> dict:
     details = {"exitCode": 0} if state == "terminated" else {}
     return await set_container_state(cluster, {state: details}, {"terminated": {"exitCode": 1}}, restarts)
 
 
 @pytest_asyncio.fixture
-async def running(bare: Cluster) -> dict:
+async def running(bare: Engine) -> dict:
     """The pod `p`, whose container `c` is running and has logged one line."""
     await bare.client.create(NODES, "", node("n"))
     await bare.client.create(PODS, "default", pod("p", spec={"nodeName": "n"}))
@@ -90,7 +90,7 @@ async def test_token_can_be_sent_as_a_subprotocol(tmp_path: Path) -> None:
     def offer(token: bytes) -> list[str]:
         return [f"base64url.bearer.authorization.k8s.io.{urlsafe_b64encode(token).decode().rstrip('=')}", "other"]
 
-    async with Cluster(nodes=0, token_file=tokens) as cluster, aiohttp.ClientSession(cluster.url) as session:
+    async with Engine(nodes=0, token_file=tokens) as cluster, aiohttp.ClientSession(cluster.url) as session:
         async with session.ws_connect(CONFIG_MAP_WATCH, protocols=offer(b"secret")) as socket:
             assert socket.protocol == "other"
         with pytest.raises(aiohttp.WSServerHandshakeError, match="401"):

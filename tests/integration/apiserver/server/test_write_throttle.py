@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from contextlib import AsyncExitStack
 
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from tests.support.objects import config_map
 from tests.support.waiting import eventually
 from tests.support.wire import connected
@@ -14,7 +14,7 @@ WRITERS = 150
 
 
 async def test_read_overtakes_queued_writes() -> None:
-    async with Cluster(nodes=0, clock="virtual") as cluster, AsyncExitStack() as stack:
+    async with Engine(nodes=0, clock="virtual") as cluster, AsyncExitStack() as stack:
         writers = [await stack.enter_async_context(connected(cluster.port)) for _ in range(WRITERS)]
         reader = await stack.enter_async_context(connected(cluster.port))
         await reader("GET", "/api/v1/namespaces/default")

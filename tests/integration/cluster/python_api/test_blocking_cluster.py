@@ -21,11 +21,13 @@ from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.client import PODS
 from kube32_sim.client.http import HttpClient
 from kube32_sim.client.kubeconfig import read_access
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.cluster.event_loop import THREAD_NAME
-from kube32_sim.cluster.python_api import BlockingCluster
 from kube32_sim.options import OptionError, ServeOptions
+from kube32_sim.testing import Kube32
 from tests.support import objects
 from tests.support.crds import definition
+from tests.support.handles import BlockingClient, get_engine
 from tests.support.servers import command_environment
 from tests.support.waiting import WAIT_TIMEOUT, until
 
@@ -38,12 +40,12 @@ def loop_threads() -> list[str]:
 
 
 @pytest.fixture
-def cluster() -> Iterator[BlockingCluster]:
+def cluster() -> Iterator[Kube32]:
     with Cluster(clock="virtual") as cluster:
         yield cluster
 
 
-def test_wait_for_covers_all_matching_objects(cluster: BlockingCluster) -> None:
+def test_wait_for_covers_all_matching_objects(cluster: Kube32) -> None:
     cluster.apply(WEB)
     results = cluster.wait_for("pods", "condition=Ready", labels="app=web")
     assert len(results) == 2
@@ -52,7 +54,7 @@ def test_wait_for_covers_all_matching_objects(cluster: BlockingCluster) -> None:
     assert cluster.list("pods") == []
 
 
-def test_wait_for_times_out_with_diagnostics(cluster: BlockingCluster) -> None:
+def test_wait_for_times_out_with_diagnostics(cluster: Kube32) -> None:
     cluster.apply(POD)
     with pytest.raises(TimeoutError, match=r"pod/led in default: condition=Blue was not met within 1m30s"):
         cluster.wait_for("pod/led", "condition=Blue", timeout="90s")
@@ -69,7 +71,7 @@ def test_wait_for_works_with_real_clock() -> None:
             cluster.wait_for("pod/led", "delete", timeout=0.05)
 
 
-def test_fault_moves_pods_and_heal_restores_node(cluster: BlockingCluster) -> None:
+def test_fault_moves_pods_and_heal_restores_node(cluster: Kube32) -> None:
     (pod,) = cluster.apply(POD)
     lost = pod["spec"]["nodeName"]
     cluster.wait_for("pod/led", "condition=Ready")
@@ -80,7 +82,7 @@ def test_fault_moves_pods_and_heal_restores_node(cluster: BlockingCluster) -> No
     cluster.wait_for(f"node/{lost}", "condition=Ready")
 
 
-def test_apply_accepts_text_paths_and_dicts(cluster: BlockingCluster, tmp_path: Path) -> None:
+def test_apply_accepts_text_paths_and_dicts(cluster: Kube32, tmp_path: Path) -> None:
     text = "apiVersion: v1\nkind: ConfigMap\nmetadata: {{name: {0}}}\ndata: {{key: value}}\n"
     file = tmp_path / "one.yaml"
     file.write_text(text.format("c"))
@@ -91,7 +93,7 @@ def test_apply_accepts_text_paths_and_dicts(cluster: BlockingCluster, tmp_path: 
     assert cluster.get("pod/led")["spec"]["nodeName"]
 
 
-def test_unknown_fields_are_rejected(cluster: BlockingCluster) -> None:
+def test_unknown_fields_are_rejected(cluster: Kube32) -> None:
     with pytest.raises(ApiError, match="field not declared in schema"):
         cluster.apply({**POD, "spec": {**POD["spec"], "colour": "red"}})
     with pytest.raises(ApiError, match=r'unknown field "spec.colour"'):
@@ -102,7 +104,7 @@ def test_unknown_fields_are_rejected(cluster: BlockingCluster) -> None:
     assert cluster.list("nodes", labels="a=b") == []
 
 
-def test_custom_resource_can_be_applied_with_its_crd(cluster: BlockingCluster) -> None:
+def test_custom_resource_can_be_applied_with_its_crd(cluster: Kube32) -> None:
     crd = {"apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition", **definition("widgets")}
     version, group = crd["spec"]["versions"][0]["name"], crd["spec"]["group"]
     custom = {"apiVersion": f"{group}/{version}", "kind": crd["spec"]["names"]["kind"], "metadata": {"name": "one"}}
@@ -114,7 +116,7 @@ def test_custom_resource_can_be_applied_with_its_crd(cluster: BlockingCluster) -
     assert name.startswith("some-")
 
 
-def test_events_can_be_filtered_by_object(cluster: BlockingCluster) -> None:
+def test_events_can_be_filtered_by_object(cluster: Kube32) -> None:
     cluster.apply([POD, WEB])
     cluster.advance(5)
     assert [event["reason"] for event in cluster.events("pod/led")] == ["Scheduled", "Pulled", "Created", "Started"]
@@ -123,10 +125,10 @@ def test_events_can_be_filtered_by_object(cluster: BlockingCluster) -> None:
     assert [event["reason"] for event in cluster.events("node/esp32-node-01", None)] == ["Starting"]
 
 
-def test_client_is_synchronous(cluster: BlockingCluster) -> None:
-    created = cluster.client.create(PODS, "default", POD)
-    assert cluster.client.get(PODS, "default", "led")["metadata"]["uid"] == created["metadata"]["uid"]
-    assert len(cluster.client.list(PODS).items) == 1
+def test_client_is_synchronous(cluster: Kube32) -> None:
+    created = BlockingClient(cluster).create(PODS, "default", POD)
+    assert BlockingClient(cluster).get(PODS, "default", "led")["metadata"]["uid"] == created["metadata"]["uid"]
+    assert len(BlockingClient(cluster).list(PODS).items) == 1
 
 
 async def test_sync_api_works_inside_running_event_loop() -> None:
@@ -174,7 +176,7 @@ async def test_wait_for_paces_virtual_time_for_external_client() -> None:
         cluster.list("pods")
 
 
-def test_wait_for_predicate_may_access_missing_keys(cluster: BlockingCluster) -> None:
+def test_wait_for_predicate_may_access_missing_keys(cluster: Kube32) -> None:
     """A KeyError counts as "not yet" and is reported on timeout."""
     cluster.apply(WEB)
     cluster.wait_for("deployment/web", lambda web: web["status"]["readyReplicas"] == 2)
@@ -182,13 +184,13 @@ def test_wait_for_predicate_may_access_missing_keys(cluster: BlockingCluster) ->
         cluster.wait_for("deployment/web", lambda web: web["status"]["colour"] == "red", timeout=1)
 
 
-def describe_timeout(cluster: BlockingCluster, reference: str, condition: str, timeout: str) -> pytest.LineMatcher:
+def describe_timeout(cluster: Kube32, reference: str, condition: str, timeout: str) -> pytest.LineMatcher:
     with pytest.raises(TimeoutError) as caught:
         cluster.wait_for(reference, condition, timeout=timeout)
     return pytest.LineMatcher(str(caught.value).splitlines())
 
 
-def test_timeout_describes_the_first_objects_that_miss_the_condition(cluster: BlockingCluster) -> None:
+def test_timeout_describes_the_first_objects_that_miss_the_condition(cluster: Kube32) -> None:
     cluster.apply([POD, *(objects.sized_pod(name, "1Gi") for name in "abcd")])
     message = describe_timeout(cluster, "pods", "condition=Ready", "15s")
     expected = [
@@ -264,7 +266,7 @@ def test_unclosed_cluster_is_cleaned_up_at_interpreter_exit(tmp_path: Path) -> N
 def test_exit_releases_port_and_thread() -> None:
     before, ports = loop_threads(), []
 
-    def fail(cluster: BlockingCluster) -> None:
+    def fail(cluster: Kube32) -> None:
         ports.append(cluster.port)
         raise KeyError("mine")
 
@@ -282,7 +284,7 @@ def test_failed_start_leaves_no_thread() -> None:
         Cluster(port=taken.getsockname()[1]).__enter__()
     assert loop_threads() == before
     with pytest.raises(OptionError, match='invalid value "-1" for --nodes'):
-        Cluster(ServeOptions(nodes=-1))
+        Engine(ServeOptions(nodes=-1))
 
 
 def test_clusters_share_one_thread() -> None:
@@ -291,14 +293,14 @@ def test_clusters_share_one_thread() -> None:
         assert len(loop_threads()) == 1
 
 
-def test_blocking_call_from_cluster_loop_raises(cluster: BlockingCluster) -> None:
+def test_blocking_call_from_cluster_loop_raises(cluster: Kube32) -> None:
     with pytest.raises(RuntimeError, match="own event loop"):
         cluster.wait_for("node/esp32-node-01", lambda node: cluster.list("pods"))
 
 
 @pytest.mark.skipif(not hasattr(os, "fork"), reason="os.fork is not available")
 @pytest.mark.filterwarnings("ignore:This process:DeprecationWarning")
-def test_forked_process_starts_its_own_loop_thread(cluster: BlockingCluster) -> None:
+def test_forked_process_starts_its_own_loop_thread(cluster: Kube32) -> None:
     child = os.fork()
     if child == 0:
         code = 1
@@ -316,7 +318,7 @@ def list_frames(error: BaseException) -> list[str]:
 
 
 @pytest.mark.parametrize("kind", [ValueError, AssertionError, RuntimeError])
-def test_error_in_a_predicate_keeps_its_traceback(cluster: BlockingCluster, kind: type[Exception]) -> None:
+def test_error_in_a_predicate_keeps_its_traceback(cluster: Kube32, kind: type[Exception]) -> None:
     def is_broken(_: object) -> bool:
         raise kind("oops")
 
@@ -327,20 +329,20 @@ def test_error_in_a_predicate_keeps_its_traceback(cluster: BlockingCluster, kind
     assert cluster.now == datetime(2026, 1, 1, 0, 0, 5, tzinfo=UTC)
 
 
-def test_predicate_that_expects_a_model_keeps_its_traceback(cluster: BlockingCluster) -> None:
+def test_predicate_that_expects_a_model_keeps_its_traceback(cluster: Kube32) -> None:
     with pytest.raises(AttributeError, match="the function gets a dict") as caught:
         cluster.wait_for("namespace/default", lambda namespace: namespace.status)
     assert list_frames(caught.value)[-1] == "<lambda>"
 
 
-def test_timeout_says_where_a_predicate_failed_or_that_it_returned_nothing(cluster: BlockingCluster) -> None:
+def test_timeout_says_where_a_predicate_failed_or_that_it_returned_nothing(cluster: Kube32) -> None:
     with pytest.raises(TimeoutError, match=r"KeyError: 'phaze';.*\n  raised at: .*test_blocking_cluster\.py:\d+"):
         cluster.wait_for("namespace/default", lambda namespace: namespace["status"]["phaze"], timeout=0)
     with pytest.raises(TimeoutError, match="the function returned None"):
         cluster.wait_for("namespace/default", lambda namespace: None, timeout=0)
 
 
-def test_predicate_whose_result_is_always_true_is_rejected(cluster: BlockingCluster) -> None:
+def test_predicate_whose_result_is_always_true_is_rejected(cluster: Kube32) -> None:
     async def is_gone(namespace: object) -> bool:
         return False
 
@@ -350,24 +352,24 @@ def test_predicate_whose_result_is_always_true_is_rejected(cluster: BlockingClus
         cluster.wait_for("namespace/default", lambda namespace: (key == "gone" for key in namespace))
 
 
-def test_bug_in_the_store_keeps_its_traceback(cluster: BlockingCluster, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_bug_in_the_store_keeps_its_traceback(cluster: Kube32, monkeypatch: pytest.MonkeyPatch) -> None:
     def get_with_bug(*_: object) -> None:
         raise TypeError("oops")
 
     with monkeypatch.context() as patch:
-        patch.setattr(type(cluster.cluster.registry.store), "get", get_with_bug)
+        patch.setattr(type(get_engine(cluster).registry.store), "get", get_with_bug)
         with pytest.raises(TypeError, match=r"^oops$") as caught:
             asyncio.run(cluster.aio.get("namespace/default"))
     assert list_frames(caught.value)[-1] == "get_with_bug"
 
 
-def test_timeout_for_an_unreachable_node_says_what_is_due_and_suggests_unknown(cluster: BlockingCluster) -> None:
+def test_timeout_for_an_unreachable_node_says_what_is_due_and_suggests_unknown(cluster: Kube32) -> None:
     cluster.fault("node/esp32-node-02", "partitioned", "5m")
     message = describe_timeout(cluster, "node/esp32-node-02", "condition=Ready=False", "1m")
     message.fnmatch_lines(["*for an unreachable node, use condition=Ready=Unknown", "  due next:", "* NodeNotReady *"])
 
 
-def test_deletion_skips_the_grace_period_only_on_request(cluster: BlockingCluster) -> None:
+def test_deletion_skips_the_grace_period_only_on_request(cluster: Kube32) -> None:
     cluster.wait_for(cluster.apply(objects.with_metadata(POD, finalizers=["example.com/hold"])), "condition=Ready")
     cluster.fault(cluster.get("pod/led")["spec"]["nodeName"])  # Its kubelet would finish the deletion.
     cluster.delete("pod/led")
@@ -377,13 +379,13 @@ def test_deletion_skips_the_grace_period_only_on_request(cluster: BlockingCluste
     describe_timeout(cluster, "pod/led", "delete", "0s").fnmatch_lines(["*terminating*; finalizers: example.com/hold"])
 
 
-def test_warning_of_the_server_is_logged_and_kept(cluster: BlockingCluster, caplog: pytest.LogCaptureFixture) -> None:
+def test_warning_of_the_server_is_logged_and_kept(cluster: Kube32, caplog: pytest.LogCaptureFixture) -> None:
     cluster.apply(objects.sized_pod("big", "1Gi"))
     assert caplog.messages[0].startswith("pod/big: the nodes are ESP32 microcontrollers")
-    assert cluster.cluster.log_requests().pop_warnings() == caplog.messages
+    assert get_engine(cluster).log_requests().pop_warnings() == caplog.messages
 
 
-def test_wait_with_a_function_does_not_advise_a_longer_timeout_for_a_failed_job(cluster: BlockingCluster) -> None:
+def test_wait_with_a_function_does_not_advise_a_longer_timeout_for_a_failed_job(cluster: Kube32) -> None:
     template = objects.pod_template("task", restartPolicy="Never", containers=[objects.container(command=["false"])])
     cluster.apply(objects.with_kind("Job", objects.job("task", template, backoffLimit=0)))
     with pytest.raises(TimeoutError, match="hint: job/task has finished as Failed") as caught:

@@ -6,7 +6,7 @@ from functools import partial
 
 import pytest
 
-from kube32_sim.client import ApiError
+from kube32_sim import ApiError
 from kube32_sim.testing import Kube32, matching
 from tests.support.objects import sized_pod
 from tests.support.servers import CLONE

@@ -10,8 +10,7 @@ import pytest
 from kubernetes import client as official
 from kubernetes_asyncio import client as asynchronous
 
-from kube32_sim.client import CONFIG_MAPS
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim import Cluster
 from kube32_sim.testing import Kube32, matching
 
 
@@ -59,8 +58,6 @@ async def test_every_method_that_takes_an_object_accepts_models(cluster: Kube32,
     cluster.assert_object("pod/b", {"spec": {"containers": spec.containers}})
     with pytest.raises(AssertionError, match=r"\.metadata\.labels"):
         cluster.assert_object("pod/b", labeled)
-    created = cluster.client.create(CONFIG_MAPS, "default", models.V1ConfigMap(metadata=models.V1ObjectMeta(name="c")))
-    assert created["metadata"]["name"] == "c"
 
 
 def test_model_that_is_not_a_manifest_is_explained(cluster: Kube32) -> None:

@@ -7,8 +7,9 @@ from datetime import timedelta
 
 import pytest
 
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim import Cluster
 from kube32_sim.testing import Kube32
+from tests.support.handles import get_engine
 from tests.support.objects import container, manifest, named_pod, pod, with_kind
 
 SPEC = {"restartPolicy": "Never", "containers": [{"name": "main", "image": "etl:1"}]}
@@ -80,4 +81,4 @@ def test_pull_error_and_reason_with_an_exit_code_cause_no_warning(cluster: Kube3
     cluster.set_behavior(pull_error="manifest unknown")
     cluster.apply(named_pod("task", **SPEC))
     cluster.wait_for("pod/task", "jsonpath={.status.containerStatuses[0].state.waiting.reason}=ImagePullBackOff")
-    assert cluster.cluster.log_requests().pop_warnings() == []
+    assert get_engine(cluster).log_requests().pop_warnings() == []

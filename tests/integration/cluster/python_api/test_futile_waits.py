@@ -9,9 +9,10 @@ from typing import Any
 import httpx
 import pytest
 
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim import Cluster
 from kube32_sim.cluster.python_api import operations
 from kube32_sim.testing import Kube32
+from tests.support.handles import get_engine
 from tests.support.objects import workload
 
 SPEC = {"restartPolicy": "Never", "containers": [{"name": "main", "image": "etl:1"}]}
@@ -60,8 +61,8 @@ def test_wait_continues_while_an_init_container_of_a_finished_pod_stops(cluster:
 def test_finished_job_can_still_be_deleted_or_satisfy_a_function(cluster: Kube32) -> None:
     cluster.apply(JOB | {"spec": {"template": {"spec": SPEC}, "ttlSecondsAfterFinished": 60}})
     cluster.wait_for("job/etl", "condition=Complete")
-    later = cluster.cluster.clock.now() + 5
-    cluster.wait_for("job/etl", lambda job: cluster.cluster.clock.now() >= later, timeout=10)
+    later = get_engine(cluster).clock.now() + 5
+    cluster.wait_for("job/etl", lambda job: get_engine(cluster).clock.now() >= later, timeout=10)
     cluster.wait_for("job/etl", "delete")
 
 

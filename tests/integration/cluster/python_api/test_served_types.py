@@ -7,10 +7,11 @@ from functools import partial
 
 import pytest
 
+from kube32_sim import ApiError
 from kube32_sim.apimachinery.resources import ResourceType
-from kube32_sim.client import ApiError
 from kube32_sim.testing import Kube32
 from tests.support.faults import rule, scenario
+from tests.support.handles import get_engine
 
 
 def iter_calls(kube32: Kube32, resource_type: ResourceType) -> Iterator[Callable[[], object]]:
@@ -37,7 +38,7 @@ def iter_calls(kube32: Kube32, resource_type: ResourceType) -> Iterator[Callable
 def test_methods_raise_only_documented_errors(kube32_factory: Callable[..., Kube32], profile: str) -> None:
     kube32 = kube32_factory(profile=profile, clock="virtual")
     unexpected = []
-    for resource_type in list(kube32.cluster.registry.table):
+    for resource_type in list(get_engine(kube32).registry.table):
         for call in iter_calls(kube32, resource_type):
             try:
                 call()

@@ -9,13 +9,15 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.client import PODS, ApiError
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim import ApiError, Cluster
+from kube32_sim.client import PODS
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.cluster.python_api.examples import EXAMPLES
 from kube32_sim.cluster.python_api.operations import ClusterOperations
 from kube32_sim.features.faults.inject import FaultError
 from kube32_sim.options import OptionError
 from kube32_sim.testing import Kube32
+from tests.support.handles import get_engine, run_in_cluster
 from tests.support.objects import container, deployment_manifest, named_pod, with_metadata
 
 POD = named_pod("task", restartPolicy="Never", containers=[container(name="main", image="app:1")])
@@ -115,7 +117,7 @@ def test_mistaken_call_is_explained_without_an_internal_traceback(cluster: Kube3
         (lambda cluster: cluster.fail_requests, "'fail_requests'; it has advance, aio, "),
         (lambda cluster: cluster.evict, 'kube32.fault("pod/web", "evict")'),
         (lambda cluster: cluster.advance_time, 'did you mean "advance"?'),
-        (lambda cluster: cluster.run(print), "call your own code directly"),
+        (lambda cluster: run_in_cluster(cluster, print), "call your own code directly"),
     ],
 )
 def test_wrong_guess_is_answered_with_the_remedy(cluster: Kube32, guess, remedy) -> None:
@@ -162,7 +164,7 @@ def test_example_runs(example: str) -> None:
     with Cluster(profile="kubernetes", clock="virtual", nodes=1, tls_self_signed=needs_authentication) as cluster:
         cluster.wait_for(cluster.apply(with_metadata(POD, name="web", labels={"app": "web"})), "condition=Ready")
         if example.startswith("wait_for_watch"):
-            cluster.cluster.watchers = lambda group_resource=None: 1  # type: ignore[method-assign]
+            get_engine(cluster).watchers = lambda group_resource=None: 1  # type: ignore[method-assign]
         exec(f"kube32.{example.replace('NODE', 'linux-0')}", {"kube32": cluster})
 
 
@@ -182,11 +184,11 @@ def test_invalid_nodes_option_shows_a_form_that_works() -> None:
     with pytest.raises(
         OptionError, match=r'"linux=2,esp32-s3=1" or "fleet.yaml", a file of Nodes with names and labels'
     ):
-        Cluster(**options)
+        Engine(**options)
     with Cluster(profile="kubernetes", clock="virtual", nodes="linux=2,esp32-s3=1") as cluster:
         assert cluster.get("node/linux-0")
 
 
 def test_positional_argument_of_cluster_must_be_options() -> None:
     with pytest.raises(TypeError, match=r"use keywords, as in Cluster\(nodes=3\)"):
-        Cluster(0)
+        Engine(0)

@@ -4,9 +4,11 @@ from collections.abc import Iterator
 
 import pytest
 
+from kube32_sim import Cluster
 from kube32_sim.client import DAEMONSETS, DEPLOYMENTS, JOBS, PODS, STATEFUL_SETS
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.testing import Kube32
 from tests.support import objects
+from tests.support.handles import BlockingClient
 
 WIDGETS = """
 apiVersion: apiextensions.k8s.io/v1
@@ -21,28 +23,28 @@ spec:
 
 
 @pytest.fixture(scope="module")
-def fleet() -> Iterator[Cluster]:
+def fleet() -> Iterator[Kube32]:
     with Cluster(clock="virtual", nodes=12, board="generic") as cluster:
-        cluster.client.create(DEPLOYMENTS, "kube-public", objects.workload("chiller"))
-        cluster.client.create(DAEMONSETS, "default", objects.workload("agent"))
-        cluster.client.create(STATEFUL_SETS, "default", objects.workload("db"))
-        cluster.client.create(PODS, "default", objects.pod("thermometer"))
+        BlockingClient(cluster).create(DEPLOYMENTS, "kube-public", objects.workload("chiller"))
+        BlockingClient(cluster).create(DAEMONSETS, "default", objects.workload("agent"))
+        BlockingClient(cluster).create(STATEFUL_SETS, "default", objects.workload("db"))
+        BlockingClient(cluster).create(PODS, "default", objects.pod("thermometer"))
         sleeper = objects.container(command=["sleep", "86400"])
         template = objects.pod_template("slow", restartPolicy="Never", containers=[sleeper])
-        cluster.client.create(JOBS, "default", objects.job("slow", template))
+        BlockingClient(cluster).create(JOBS, "default", objects.job("slow", template))
         cluster.apply(WIDGETS)
         cluster.apply({"apiVersion": "example.com/v1", "kind": "Widget", "metadata": {"name": "w"}})
         yield cluster
 
 
-def describe_timeout(cluster: Cluster, reference: str, condition: str, labels: str = "") -> list[str]:
+def describe_timeout(cluster: Kube32, reference: str, condition: str, labels: str = "") -> list[str]:
     """Return the lines of a timeout's message, without the first."""
     with pytest.raises(TimeoutError) as caught:
         cluster.wait_for(reference, condition, labels=labels)
     return [line.strip() for line in str(caught.value).splitlines()[1:]]
 
 
-def test_wrong_namespace_names_the_right_one(fleet: Cluster) -> None:
+def test_wrong_namespace_names_the_right_one(fleet: Kube32) -> None:
     assert describe_timeout(fleet, "deployment/chiller", "rollout") == [
         "last seen: no matching object; existing objects: none",
         'hint: there is one in namespace kube-public; pass namespace="kube-public"',
@@ -51,24 +53,24 @@ def test_wrong_namespace_names_the_right_one(fleet: Cluster) -> None:
 
 def test_events_of_the_same_second_are_shown_in_order() -> None:
     with Cluster(clock="virtual") as cluster:
-        cluster.client.create(PODS, "default", objects.pod("led"))
+        BlockingClient(cluster).create(PODS, "default", objects.pod("led"))
         lines = describe_timeout(cluster, "pod/led", "delete")
     reasons = [line.split()[2] for line in lines if " Normal " in line]
     assert reasons == ["Scheduled", "Pulled", "Created", "Started"]
 
 
-def test_unmatched_labels_are_shown_beside_the_existing_values(fleet: Cluster) -> None:
+def test_unmatched_labels_are_shown_beside_the_existing_values(fleet: Kube32) -> None:
     assert describe_timeout(fleet, "pods", "condition=Ready", labels="app=agnet") == [
         "last seen: no matching object with labels app=agnet; the objects have app=agent, app=slow"
     ]
 
 
-def test_shortened_list_of_names_keeps_the_most_similar_one(fleet: Cluster) -> None:
+def test_shortened_list_of_names_keeps_the_most_similar_one(fleet: Kube32) -> None:
     (line,) = describe_timeout(fleet, "pod/termometer", "create")
     assert line.endswith("thermometer and 4 more")
 
 
-def test_ready_condition_of_a_daemonset_names_rollout(fleet: Cluster) -> None:
+def test_ready_condition_of_a_daemonset_names_rollout(fleet: Kube32) -> None:
     last_seen, *details = describe_timeout(fleet, "daemonset/agent", "condition=Ready")
     assert [line for line in details if "hint:" in line or "pod/" in line] == []
     assert last_seen.endswith('a DaemonSet never has this condition, so use "rollout"')
@@ -83,18 +85,18 @@ def test_ready_condition_of_a_daemonset_names_rollout(fleet: Cluster) -> None:
     ],
 )
 def test_object_gets_the_one_hint_that_it_supports(
-    fleet: Cluster, reference: str, condition: str, expected: str
+    fleet: Kube32, reference: str, condition: str, expected: str
 ) -> None:
     (hint,) = (line for line in describe_timeout(fleet, reference, condition) if line.startswith("hint:"))
     assert expected in hint
 
 
-def test_pod_without_an_owner_is_not_taken_for_a_replacement(fleet: Cluster) -> None:
+def test_pod_without_an_owner_is_not_taken_for_a_replacement(fleet: Kube32) -> None:
     last_seen = describe_timeout(fleet, "pod/thermometer", "delete")[0]
     assert last_seen == "last seen: the object exists and has no deletionTimestamp"
 
 
-def test_type_that_is_not_stored_gets_no_hint(fleet: Cluster) -> None:
+def test_type_that_is_not_stored_gets_no_hint(fleet: Kube32) -> None:
     (line,) = describe_timeout(fleet, "faultscenario/missing", "create")
     assert line.startswith("last seen: no matching object")
 
@@ -103,12 +105,12 @@ def test_type_that_is_not_stored_gets_no_hint(fleet: Cluster) -> None:
 def test_pod_that_never_exits_gets_no_hint_to_wait_longer(command: list[str]) -> None:
     spec = {"restartPolicy": "Never", "containers": [objects.container(command=command)]}
     with Cluster(clock="virtual") as cluster:
-        cluster.client.create(PODS, "default", objects.pod("p", spec=spec))
+        BlockingClient(cluster).create(PODS, "default", objects.pod("p", spec=spec))
         assert "larger timeout" not in describe_timeout(cluster, "pod/p", "condition=Redy")[-1]
 
 
 def test_pod_with_a_known_end_gets_the_hint_to_wait_longer() -> None:
     pod = objects.pod("p", annotations={"sim.kube32.io/run-seconds": "86400"}, spec={"restartPolicy": "Never"})
     with Cluster(clock="virtual") as cluster:
-        cluster.client.create(PODS, "default", pod)
+        BlockingClient(cluster).create(PODS, "default", pod)
         assert "larger timeout" in describe_timeout(cluster, "pod/p", "jsonpath={.status.phase}=Succeeded")[-1]

@@ -5,7 +5,6 @@ from contextlib import asynccontextmanager
 import pytest
 from kube32_controllers.common import namespace as namespace_controller
 
-from kube32_sim import Cluster
 from kube32_sim.apiserver.admission.plugins import pod_security
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.client import (
@@ -24,6 +23,7 @@ from kube32_sim.client import (
     Resource,
 )
 from kube32_sim.client.http import HttpClient
+from kube32_sim.cluster.engine import Engine
 from tests.support import objects
 from tests.support.batches import run_in_small_steps
 from tests.support.objects import namespaced_config_map
@@ -46,7 +46,7 @@ async def large_namespace(profile="kubernetes", others=(), **metadata):
     """Yield a cluster whose namespace `large` contains `others` and COUNT ready pods on a node that does not exist."""
     pods = [ready_pod(number, **metadata) for number in range(COUNT)]
     controllers = "*,-scheduler,-pod-garbage-collector"
-    async with Cluster(profile=profile, nodes=0, clock="virtual", controllers=controllers) as cluster:
+    async with Engine(profile=profile, nodes=0, clock="virtual", controllers=controllers) as cluster:
         await load_objects(cluster, [*others, *pods], {"complete": True, "foreign": False, "profile": profile})
         await cluster.settle()
         yield cluster

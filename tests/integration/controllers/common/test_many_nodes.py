@@ -4,8 +4,8 @@ from collections import Counter
 
 import pytest
 
-from kube32_sim import Cluster
 from kube32_sim.client import DEVICES, ENDPOINT_SLICES, EVENTS, FIRMWARE_ROLLOUTS, NODES, PODS, SERVICES
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.scheduler.cache import ZONE_LABEL
 from tests.support.batches import run_in_small_steps
 from tests.support.firmware import stage_firmware
@@ -24,7 +24,7 @@ async def create(cluster, resource, namespace, spec, **metadata):
 
 @pytest.mark.slow
 async def test_topology_hints_read_nodes_in_batches():
-    async with Cluster(profile="kubernetes", nodes=COUNT, clock="virtual") as cluster:
+    async with Engine(profile="kubernetes", nodes=COUNT, clock="virtual") as cluster:
         # Zone b has a third of the CPU and none of the pods.
         for number in range(COUNT):
             zone = "b" if number >= 2 * COUNT // 3 else "a"
@@ -46,7 +46,7 @@ async def test_topology_hints_read_nodes_in_batches():
 
 @pytest.mark.slow
 async def test_devices_and_firmware_rollouts_decode_few_nodes_at_a_time():
-    async with Cluster(nodes=COUNT, clock="virtual") as cluster:
+    async with Engine(nodes=COUNT, clock="virtual") as cluster:
         spec = {"driver": "chip-temp", "nodeSelector": {"kube32.io/simulator": "true"}}
         assert (await create(cluster, DEVICES, "default", spec))["status"]["nodeName"]
         spec = {"sha256": await stage_firmware(cluster.url, "v2")}

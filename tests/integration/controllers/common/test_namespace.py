@@ -2,8 +2,8 @@
 
 from copy import deepcopy
 
-from kube32_sim import Cluster
 from kube32_sim.client import CONFIG_MAPS, NAMESPACES
+from kube32_sim.cluster.engine import Engine
 from tests.support.apiserver import list_names
 
 
@@ -29,10 +29,10 @@ async def test_finalizing_a_namespace_does_not_modify_the_callers_object(plane):
 
 async def test_namespace_that_was_deleted_after_a_skip_is_removed_on_the_real_clock(tmp_path):
     store = f"sqlite:{tmp_path / 'state'}"
-    async with Cluster(nodes=0, store=store) as cluster:
+    async with Engine(nodes=0, store=store) as cluster:
         await cluster.client.create(NAMESPACES, "", {"metadata": {"name": "play"}})
         await cluster.advance("1h")
         await cluster.client.delete(NAMESPACES, "", "play")
-    async with Cluster(nodes=0, store=store, clock="real") as cluster:
+    async with Engine(nodes=0, store=store, clock="real") as cluster:
         await cluster.settle()
         assert "play" not in await list_names(cluster, NAMESPACES)

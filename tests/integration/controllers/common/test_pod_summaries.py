@@ -6,7 +6,7 @@ import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import DAEMONSETS, DEPLOYMENTS, PODS, STATEFUL_SETS, Resource
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.storage.objects import StoredObject
 from tests.support.objects import deployment
 
@@ -17,7 +17,7 @@ CASES = [(profile, resource) for profile in ("kube32", "kubernetes") for resourc
 async def test_replacing_a_pod_decodes_no_other_pod(
     profile: str, resource: Resource, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    async with Cluster(profile=profile, clock="virtual") as cluster:
+    async with Engine(profile=profile, clock="virtual") as cluster:
         await cluster.client.create(resource, "default", deployment("web", 2))
         await cluster.advance(30)
         kept, deleted = cluster.store.list(PODS.group_resource)

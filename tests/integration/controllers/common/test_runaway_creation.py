@@ -12,7 +12,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apiserver.filters.idle import BUSY_WARNING
 from kube32_sim.client import DEPLOYMENTS, EVENTS, JOBS, PODS, REPLICATION_CONTROLLERS, STATEFUL_SETS, Resource
 from kube32_sim.client.runtime import runner
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.options import Limits
 
 MAX_INT32 = 2**31 - 1
@@ -28,12 +28,12 @@ def build_workload(spec: JsonObject, **pod_spec: str) -> JsonObject:
     return {"metadata": {"name": "huge"}, "spec": {**spec, "template": template}}
 
 
-async def list_failures(cluster: Cluster) -> list[str]:
+async def list_failures(cluster: Engine) -> list[str]:
     events = await cluster.client.list(EVENTS, "default", field_selector="reason=FailedCreate,type=Warning")
     return [event["message"] for event in events.items]
 
 
-async def count_pods(cluster: Cluster) -> int:
+async def count_pods(cluster: Engine) -> int:
     return len((await cluster.client.list(PODS, "default")).items)
 
 
@@ -64,7 +64,7 @@ async def test_workload_stops_at_unscheduled_pod_limit(
 ) -> None:
     monkeypatch.setattr(pod_control, "BURST", LIMIT)
     monkeypatch.setattr(pod_control, "MAX_UNSCHEDULED_PODS", LIMIT)
-    async with Cluster(profile=profile, clock="virtual", nodes=0) as cluster:
+    async with Engine(profile=profile, clock="virtual", nodes=0) as cluster:
         await cluster.client.create(resource, "default", workload)
         await cluster.advance("10s")
         assert await count_pods(cluster) == LIMIT
@@ -77,7 +77,7 @@ async def test_workload_stops_at_unscheduled_pod_limit(
 
 async def test_controllers_stop_at_cluster_limit_and_resume(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(runner, "MAX_OBJECTS", LIMIT)
-    async with Cluster(profile="kubernetes", clock="virtual") as cluster:
+    async with Engine(profile="kubernetes", clock="virtual") as cluster:
         await cluster.client.create(DEPLOYMENTS, "default", build_workload({**REPLICAS, "replicas": LIMIT + 2}))
         await cluster.advance("10s")
         pods = (await cluster.client.list(PODS, "default")).items
@@ -92,7 +92,7 @@ async def test_controllers_stop_at_cluster_limit_and_resume(monkeypatch: pytest.
 async def test_busy_server_answers_with_warning_until_it_is_idle_again() -> None:
     path = "/apis/apps/v1/namespaces/default/deployments"
     async with (
-        Cluster(profile="kubernetes", clock="virtual", nodes=0, limits=Limits(request_timeout=3.0)) as cluster,
+        Engine(profile="kubernetes", clock="virtual", nodes=0, limits=Limits(request_timeout=3.0)) as cluster,
         aiohttp.ClientSession(cluster.url, raise_for_status=True) as session,
     ):
 

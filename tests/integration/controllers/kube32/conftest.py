@@ -2,11 +2,11 @@
 
 import pytest
 
-from kube32_sim import Cluster
+from kube32_sim.cluster.engine import Engine
 
 
 @pytest.fixture
 async def cluster(request):
     """The two reference boards on a virtual clock. An indirect parameter sets `strict`."""
-    async with Cluster(clock="virtual", strict=getattr(request, "param", False)) as cluster:
+    async with Engine(clock="virtual", strict=getattr(request, "param", False)) as cluster:
         yield cluster

@@ -2,9 +2,9 @@
 
 import pytest
 
-from kube32_sim import Cluster
 from kube32_sim.apis.kube32.migration import EVICTION, TRIGGER_LABEL
 from kube32_sim.client import BUDGETS, CHECKPOINTS, DEPLOYMENTS, EXPLANATIONS, NODES, PODS
+from kube32_sim.cluster.engine import Engine
 from tests.support import objects
 from tests.support.apiserver import list_names
 from tests.support.kube32_api import (
@@ -72,7 +72,7 @@ async def test_move_recreates_pod_on_target_with_new_uid(cluster):
 
 
 async def test_move_prefers_the_emptier_node():
-    async with Cluster(clock="virtual", nodes=3) as cluster:
+    async with Engine(clock="virtual", nodes=3) as cluster:
         await run_pod(cluster, wasm_pod(spec={"nodeName": CONTROL_PLANE}))
         await run_pod(cluster, wasm_pod("neighbor", spec={"nodeName": WORKER}))
         assert (await checkpoint(cluster, action="Move"))["targetNode"] == "esp32-node-03"
@@ -177,7 +177,7 @@ async def test_move_fails_if_target_contradicts_the_pods_selector(cluster):
 
 
 async def test_move_fails_without_a_scheduler():
-    async with Cluster(clock="virtual", controllers="*,-scheduler") as cluster:
+    async with Engine(clock="virtual", controllers="*,-scheduler") as cluster:
         await run_pod(cluster, wasm_pod(spec={"nodeName": WORKER}))
         assert (await checkpoint(cluster, action="Move"))["message"] == "no node fits: the scheduler is disabled"
 

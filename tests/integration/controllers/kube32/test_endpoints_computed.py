@@ -17,7 +17,7 @@ from kube32_sim.apimachinery.clock.virtual import VirtualClock
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import ENDPOINT_SLICES, ENDPOINTS, NAMESPACES, PODS, SERVICES, WatchEvent
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from tests.support.apiserver import list_names, patch_pod_status
 from tests.support.endpoints import compute_endpoints, compute_slices
 from tests.support.objects import container, pod, service
@@ -26,26 +26,26 @@ from tests.support.stores import check_consistency
 
 
 @pytest_asyncio.fixture
-async def cluster() -> AsyncIterator[Cluster]:
-    async with Cluster(nodes=0, controllers="endpoints", clock="virtual") as started:
+async def cluster() -> AsyncIterator[Engine]:
+    async with Engine(nodes=0, controllers="endpoints", clock="virtual") as started:
         for resource in (ENDPOINTS, ENDPOINT_SLICES):  # Remove the API server's static endpoints.
             await started.store.delete((resource.group, resource.plural), "default/kubernetes", lambda _: None)
         yield started
         check_consistency(started.store)
 
 
-async def run_pod(cluster: Cluster, name: str, address: str, *, ready: bool = True, **labels: str) -> None:
+async def run_pod(cluster: Engine, name: str, address: str, *, ready: bool = True, **labels: str) -> None:
     await cluster.client.create(PODS, "default", pod(name, labels=labels or {"app": "x"}, spec={"nodeName": "n1"}))
     await patch_pod_status(cluster, name, podIP=address, podIPs=[{"ip": address}], phase="Running")
     if ready:
         await make_ready(cluster, name)
 
 
-async def make_ready(cluster: Cluster, name: str, status: str = "True") -> None:
+async def make_ready(cluster: Engine, name: str, status: str = "True") -> None:
     await patch_pod_status(cluster, name, conditions=[{"type": "Ready", "status": status}])
 
 
-async def endpoints(cluster: Cluster, name: str) -> tuple[list[str], list[str]]:
+async def endpoints(cluster: Engine, name: str) -> tuple[list[str], list[str]]:
     """Return the ready and the unready addresses."""
     subsets = (await cluster.client.get(ENDPOINTS, "default", name)).get("subsets", [])
     kinds = ("addresses", "notReadyAddresses")
@@ -53,12 +53,12 @@ async def endpoints(cluster: Cluster, name: str) -> tuple[list[str], list[str]]:
     return ready, waiting
 
 
-async def slices(cluster: Cluster, name: str) -> list[JsonObject]:
+async def slices(cluster: Engine, name: str) -> list[JsonObject]:
     result = await cluster.client.list(ENDPOINT_SLICES, "default", label_selector=f"kubernetes.io/service-name={name}")
     return result.items
 
 
-async def slice_readiness(cluster: Cluster, name: str) -> dict[str, bool]:
+async def slice_readiness(cluster: Engine, name: str) -> dict[str, bool]:
     result = await slices(cluster, name)
     return {a: e["conditions"]["ready"] for s in result for e in s.get("endpoints") or () for a in e["addresses"]}
 
@@ -66,7 +66,7 @@ async def slice_readiness(cluster: Cluster, name: str) -> dict[str, bool]:
 class EventCollector:
     """Background collector of watch events."""
 
-    def __init__(self, cluster: Cluster, events: AsyncIterator[WatchEvent]) -> None:
+    def __init__(self, cluster: Engine, events: AsyncIterator[WatchEvent]) -> None:
         self._cluster = cluster
         self._events = events
         self._received: list[WatchEvent] = []
@@ -86,7 +86,7 @@ class EventCollector:
 
 
 @pytest_asyncio.fixture
-async def start_watch(cluster: Cluster) -> AsyncIterator[Any]:
+async def start_watch(cluster: Engine) -> AsyncIterator[Any]:
     """A function that starts an EventCollector for a resource."""
     async with AsyncExitStack() as stack:
 
@@ -96,7 +96,7 @@ async def start_watch(cluster: Cluster) -> AsyncIterator[Any]:
         yield start
 
 
-async def test_endpoints_track_pod_readiness_and_deletion(cluster: Cluster) -> None:
+async def test_endpoints_track_pod_readiness_and_deletion(cluster: Engine) -> None:
     await cluster.client.create(SERVICES, "default", service("s", {"app": "x"}))
     assert await endpoints(cluster, "s") == ([], [])
     assert [s["endpoints"] for s in await slices(cluster, "s")] == [[]]
@@ -115,14 +115,14 @@ async def test_endpoints_track_pod_readiness_and_deletion(cluster: Cluster) -> N
     assert await slice_readiness(cluster, "s") == {}
 
 
-async def test_finished_pod_is_an_unready_address(cluster: Cluster) -> None:
+async def test_finished_pod_is_an_unready_address(cluster: Engine) -> None:
     await cluster.client.create(SERVICES, "default", service("s", {"app": "x"}))
     await run_pod(cluster, "p", "10.0.0.1")
     await patch_pod_status(cluster, "p", phase="Succeeded")
     assert await endpoints(cluster, "s") == ([], ["10.0.0.1"])
 
 
-async def test_endpoints_track_label_selector_and_port_changes(cluster: Cluster) -> None:
+async def test_endpoints_track_label_selector_and_port_changes(cluster: Engine) -> None:
     await cluster.client.create(SERVICES, "default", service("s", {"app": "x", "tier": "front"}))
     await run_pod(cluster, "a", "10.0.0.1", app="x", tier="front")
     await run_pod(cluster, "b", "10.0.0.2", app="x", tier="back")
@@ -137,7 +137,7 @@ async def test_endpoints_track_label_selector_and_port_changes(cluster: Cluster)
     assert (await slices(cluster, "s"))[0]["ports"][0]["port"] == 9090
 
 
-async def test_endpoints_are_deleted_with_service(cluster: Cluster) -> None:
+async def test_endpoints_are_deleted_with_service(cluster: Engine) -> None:
     await cluster.client.create(SERVICES, "default", service("s", {"app": "x"}))
     await run_pod(cluster, "p", "10.0.0.1")
     old = await cluster.client.get(ENDPOINTS, "default", "s")
@@ -151,7 +151,7 @@ async def test_endpoints_are_deleted_with_service(cluster: Cluster) -> None:
     assert new["metadata"]["uid"] != old["metadata"]["uid"]
 
 
-async def test_selectorless_and_external_name_services_have_no_endpoints(cluster: Cluster) -> None:
+async def test_selectorless_and_external_name_services_have_no_endpoints(cluster: Engine) -> None:
     await cluster.client.create(SERVICES, "default", service("s", None))
     await cluster.client.create(SERVICES, "default", service("t", {"app": "x"}))
     await run_pod(cluster, "p", "10.0.0.1")
@@ -161,7 +161,7 @@ async def test_selectorless_and_external_name_services_have_no_endpoints(cluster
     assert (await cluster.client.list(ENDPOINT_SLICES, "default")).items == []
 
 
-async def test_pods_in_other_namespaces_are_ignored(cluster: Cluster) -> None:
+async def test_pods_in_other_namespaces_are_ignored(cluster: Engine) -> None:
     await cluster.client.create(NAMESPACES, "", {"metadata": {"name": "other"}})
     await cluster.client.create(SERVICES, "default", service("s", {"app": "x"}))
     await cluster.client.create(SERVICES, "other", service("s", {"app": "x"}))
@@ -172,7 +172,7 @@ async def test_pods_in_other_namespaces_are_ignored(cluster: Cluster) -> None:
 
 @pytest.mark.parametrize("seed", seeds(range(8)))
 async def test_reads_and_watches_match_full_recomputation_after_random_changes(
-    cluster: Cluster, start_watch: Any, seed: int
+    cluster: Engine, start_watch: Any, seed: int
 ) -> None:
     rng = random.Random(seed)
     watchers = {resource: await start_watch(resource) for resource in (ENDPOINTS, ENDPOINT_SLICES)} if seed % 2 else {}
@@ -222,7 +222,7 @@ def apply_events(cache: dict[str, JsonObject], events: list[WatchEvent]) -> None
         cache[name] = event.object
 
 
-async def apply_random_change(cluster: Cluster, rng: random.Random) -> None:
+async def apply_random_change(cluster: Engine, rng: random.Random) -> None:
     client, name = cluster.client, f"p{rng.randrange(6)}"
     number = rng.randrange(200)
     labels = {"app": rng.choice("xy"), "tier": rng.choice("ab")}
@@ -258,7 +258,7 @@ async def apply_random_change(cluster: Cluster, rng: random.Random) -> None:
             raise
 
 
-async def test_recreated_service_gets_new_endpoints(cluster: Cluster, start_watch: Any) -> None:
+async def test_recreated_service_gets_new_endpoints(cluster: Engine, start_watch: Any) -> None:
     watchers = [await start_watch(ENDPOINTS), await start_watch(ENDPOINT_SLICES)]
     await cluster.client.create(SERVICES, "default", service("s", {"app": "x"}))
     await run_pod(cluster, "p", "10.0.0.1")
@@ -273,7 +273,7 @@ async def test_recreated_service_gets_new_endpoints(cluster: Cluster, start_watc
         assert new.object["metadata"]["uid"] not in old
 
 
-async def test_watch_emits_only_relevant_changes(cluster: Cluster, start_watch: Any) -> None:
+async def test_watch_emits_only_relevant_changes(cluster: Engine, start_watch: Any) -> None:
     await cluster.client.create(SERVICES, "default", service("s", {"app": "x"}))
     await cluster.client.create(SERVICES, "default", service("other", {"app": "y"}))
     for resource in (ENDPOINTS, ENDPOINT_SLICES):
@@ -296,7 +296,7 @@ async def test_watch_emits_only_relevant_changes(cluster: Cluster, start_watch: 
         assert [event.type for event in await watcher.drain()] == ["MODIFIED"]
 
 
-async def test_changes_in_one_iteration_are_coalesced(cluster: Cluster, start_watch: Any) -> None:
+async def test_changes_in_one_iteration_are_coalesced(cluster: Engine, start_watch: Any) -> None:
     await cluster.client.create(SERVICES, "default", service("s", {"app": "x"}))
     watcher = await start_watch(ENDPOINTS)
     await watcher.drain()
@@ -306,7 +306,7 @@ async def test_changes_in_one_iteration_are_coalesced(cluster: Cluster, start_wa
     assert [a["ip"] for a in event.object["subsets"][0]["addresses"]] == [f"10.0.0.{number}" for number in range(5)]
 
 
-async def test_slice_generation_ignores_label_changes(cluster: Cluster) -> None:
+async def test_slice_generation_ignores_label_changes(cluster: Engine) -> None:
     await cluster.client.create(SERVICES, "default", service("s", {"app": "x"}))
     assert (await slices(cluster, "s"))[0]["metadata"]["generation"] == 1
     await run_pod(cluster, "p", "10.0.0.1")
@@ -318,7 +318,7 @@ async def test_slice_generation_ignores_label_changes(cluster: Cluster) -> None:
 
 
 @pytest.mark.parametrize("resource", [ENDPOINTS, ENDPOINT_SLICES], ids=["endpoints", "slices"])
-async def test_writes_to_computed_endpoints_return_405(cluster: Cluster, resource: Any) -> None:
+async def test_writes_to_computed_endpoints_return_405(cluster: Engine, resource: Any) -> None:
     client, obj = cluster.client, {"metadata": {"name": "s"}, "addressType": "IPv4", "endpoints": []}
     obj = obj if resource is ENDPOINT_SLICES else {"metadata": {"name": "s"}}
     for call in (
@@ -334,7 +334,7 @@ async def test_writes_to_computed_endpoints_return_405(cluster: Cluster, resourc
 
 
 class CallCounter:
-    def __init__(self, cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
+    def __init__(self, cluster: Engine, monkeypatch: pytest.MonkeyPatch) -> None:
         self.calls: Counter[str] = Counter()
         for name in ("resolve_active_pod_endpoints", "build_endpoints", "build_numbered_slices"):
             monkeypatch.setattr(computed_endpoints, name, self._counted(name, getattr(computed_endpoints, name)))
@@ -360,7 +360,7 @@ class CallCounter:
         return counts
 
 
-async def test_endpoints_are_computed_lazily(cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_endpoints_are_computed_lazily(cluster: Engine, monkeypatch: pytest.MonkeyPatch) -> None:
     counter = CallCounter(cluster, monkeypatch)
     await cluster.client.create(SERVICES, "default", service("s", {"app": "x"}))
     for number in range(20):
@@ -376,7 +376,7 @@ async def test_endpoints_are_computed_lazily(cluster: Cluster, monkeypatch: pyte
     assert counter.pop_counts() == {}
 
 
-async def test_pod_change_recomputes_only_selecting_services(cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_pod_change_recomputes_only_selecting_services(cluster: Engine, monkeypatch: pytest.MonkeyPatch) -> None:
     counter = CallCounter(cluster, monkeypatch)
     for number in range(300):
         await cluster.client.create(SERVICES, "default", service(f"s{number}", {"app": "x", "n": str(number)}))
@@ -392,7 +392,7 @@ async def test_pod_change_recomputes_only_selecting_services(cluster: Cluster, m
 
 @pytest.mark.slow
 async def test_pod_change_in_large_service_recomputes_one_endpoint(
-    cluster: Cluster, start_watch: Any, monkeypatch: pytest.MonkeyPatch
+    cluster: Engine, start_watch: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     await cluster.client.create(SERVICES, "default", service("s", {"app": "x"}))
     for number in range(1000):
@@ -416,7 +416,7 @@ async def test_pod_change_in_large_service_recomputes_one_endpoint(
     assert counts["bytes"] == 0
 
 
-async def test_creation_timestamp_matches_service(cluster: Cluster) -> None:
+async def test_creation_timestamp_matches_service(cluster: Engine) -> None:
     assert isinstance(cluster.clock, VirtualClock)
     created = await cluster.client.create(SERVICES, "default", service("web", {"app": "x"}))
     await run_pod(cluster, "a", "10.0.0.1")
@@ -426,7 +426,7 @@ async def test_creation_timestamp_matches_service(cluster: Cluster) -> None:
     assert [result["metadata"]["creationTimestamp"] for result in await slices(cluster, "web")] == [since]
 
 
-async def test_name_of_a_numbered_slice_passes_to_a_new_service_and_back(cluster: Cluster) -> None:
+async def test_name_of_a_numbered_slice_passes_to_a_new_service_and_back(cluster: Engine) -> None:
     ports = [{"port": 80, "targetPort": "http"}]
     await cluster.client.create(SERVICES, "default", service("s", {"app": "x"}, ports=ports))
     for number in (1, 2):  # Each port number needs its own slice.
@@ -446,7 +446,7 @@ async def test_name_of_a_numbered_slice_passes_to_a_new_service_and_back(cluster
 
 
 @pytest.mark.parametrize("resource", [ENDPOINTS, ENDPOINT_SLICES], ids=["endpoints", "slices"])
-async def test_reader_waits_for_a_refresh_in_progress(cluster: Cluster, monkeypatch, resource) -> None:
+async def test_reader_waits_for_a_refresh_in_progress(cluster: Engine, monkeypatch, resource) -> None:
     await cluster.client.create(SERVICES, "default", service("s", {"app": "x"}))
     await run_pod(cluster, "p", "10.0.0.1")
     is_writing = asyncio.Event()

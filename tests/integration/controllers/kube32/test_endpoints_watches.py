@@ -9,6 +9,7 @@ import pytest
 from kube32_sim import Cluster
 from kube32_sim.apimachinery.group_resources import ENDPOINT_SLICES, ENDPOINTS
 from tests.conformance.field_cases.helpers import apply_case
+from tests.support.handles import get_engine
 from tests.support.waiting import until
 
 pytestmark = pytest.mark.parametrize(
@@ -84,7 +85,7 @@ def test_watch_expires_if_an_outage_has_left_the_history(cluster, path):
 def count_writes_during_outage(cluster, path):
     """Cause an outage, and return how often Endpoints or EndpointSlices were stored meanwhile."""
     events = []
-    cluster.cluster.store.subscribe(events.append, [ENDPOINT_SLICES if "slices" in path else ENDPOINTS])
+    get_engine(cluster).store.subscribe(events.append, [ENDPOINT_SLICES if "slices" in path else ENDPOINTS])
     cause_outage(cluster)
     return len(events)
 
@@ -132,7 +133,7 @@ def test_long_watch_replays_the_outage_that_it_missed_while_reconnecting(cluster
         outlast_history(cluster)
         watch.readline()
         version = json.loads(watch.readline())["object"]["metadata"]["resourceVersion"]
-    until(lambda: cluster.cluster.watchers() == 0, "the server has noticed the end of the watch")
+    until(lambda: get_engine(cluster).watchers() == 0, "the server has noticed the end of the watch")
     cause_outage(cluster)
     with open_watch(cluster, path, version) as watch:
         assert list_readiness(cluster, watch) == [False, True]
@@ -148,7 +149,7 @@ def test_long_watch_without_events_replays_the_outage_that_it_missed_while_recon
     version = read_version(cluster, path)
     with open_watch(cluster, path, version):
         cluster.advance("1h")
-    until(lambda: cluster.cluster.watchers() == 0, "the server has noticed the end of the watch")
+    until(lambda: get_engine(cluster).watchers() == 0, "the server has noticed the end of the watch")
     cause_outage(cluster)
     with open_watch(cluster, path, version) as watch:
         assert list_readiness(cluster, watch) == [False, True]

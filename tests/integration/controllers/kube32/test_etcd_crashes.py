@@ -4,9 +4,9 @@ import asyncio
 
 import pytest
 
-from kube32_sim import Cluster
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.client import BLOBS, CHECKPOINTS, PODS
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.storage.interface import StoreUnavailableError
 from tests.support.apiserver import list_names
 from tests.support.etcd import fresh_prefix
@@ -38,7 +38,7 @@ def phase(cluster, group, plural):
 @pytest.mark.parametrize("writes", [2, 3, 4])
 async def test_interrupted_move_completes_after_restart(etcd, monkeypatch, writes):
     store, events = f"{etcd.url}{fresh_prefix()}", []
-    async with Cluster(store=store, reconcile_interval=0.05) as cluster:
+    async with Engine(store=store, reconcile_interval=0.05) as cluster:
         await cluster.client.create(PODS, "default", wasm_pod())
         await eventually(lambda: phase(cluster, "", "pods") == "Running", "the pod runs")
         cluster.store.subscribe(lambda event: events.append(event.type), [("", "pods")])
@@ -47,13 +47,13 @@ async def test_interrupted_move_completes_after_restart(etcd, monkeypatch, write
         await cluster.client.create(CHECKPOINTS, "default", move)
         await eventually(failed.is_set, "a write fails")
         await eventually(lambda: writes < 3 or events[:2] == ["DELETED", "ADDED"], "listeners see a new pod")
-    async with Cluster(store=store, reconcile_interval=0.05) as cluster:
+    async with Engine(store=store, reconcile_interval=0.05) as cluster:
         await eventually(lambda: phase(cluster, "kube32.io", "checkpoints") == "Completed", "the move completes")
         assert (await cluster.client.get(PODS, "default", "p"))["spec"]["nodeName"] == WORKER
 
 
 async def test_module_is_stored_after_validation_and_before_its_object(etcd):
-    async with Cluster(store=f"{etcd.url}{fresh_prefix()}", nodes=0, controllers="none") as cluster:
+    async with Engine(store=f"{etcd.url}{fresh_prefix()}", nodes=0, controllers="none") as cluster:
         await cluster.client.create(PODS, "default", wasm_pod())
         patch = {"metadata": {"annotations": {"kube32.io/wasm-base64": "AGFzbQ=="}}}
         with pytest.raises(ApiError, match="restartPolicy"):

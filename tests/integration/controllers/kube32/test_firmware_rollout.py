@@ -2,8 +2,8 @@
 
 import pytest
 
-from kube32_sim import Cluster
 from kube32_sim.client import EVENTS, FIRMWARE_ROLLOUTS, NODES, PODS
+from kube32_sim.cluster.engine import Engine
 from tests.support.firmware_images import DIGEST, IMAGE, upload
 from tests.support.kube32_api import (
     CONTROL_PLANE,
@@ -102,11 +102,11 @@ async def test_active_rollout_blocks_uploads_and_rollouts_until_deleted(cluster,
 
 async def test_rollout_continues_after_restart_and_in_a_copy(tmp_path):
     options = {"clock": "virtual", "store": f"sqlite:{tmp_path}/state.db"}
-    async with Cluster(**options) as first, connected(first.port) as api:
+    async with Engine(**options) as first, connected(first.port) as api:
         await upload(api)
         await roll_out(first)
         await first.advance(20)
-    async with Cluster(**options) as second, second.copy() as copy:
+    async with Engine(**options) as second, second.copy() as copy:
         for cluster in (copy, second):
             assert (await status_after(cluster, 80))["phase"] == "Complete"
 

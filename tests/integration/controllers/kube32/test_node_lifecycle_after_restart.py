@@ -13,7 +13,7 @@ import pytest
 from kube32_sim.apimachinery.clock.timestamps import format_rfc3339_micro, parse_time
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import EVENTS, LEASES, NODES, PODS
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from tests.support.apiserver import list_names
 from tests.support.node_health import get_ready_condition, get_ready_status
 from tests.support.objects import node, pod
@@ -30,7 +30,7 @@ async def server(tmp_path: Path) -> AsyncIterator[RestartableCluster]:
         yield server
 
 
-async def create_nodes(server: RestartableCluster) -> Cluster:
+async def create_nodes(server: RestartableCluster) -> Engine:
     """Create the nodes `lost` and `other`, and a lease for `lost`."""
     cluster = server.cluster
     for name in ("lost", "other"):
@@ -39,7 +39,7 @@ async def create_nodes(server: RestartableCluster) -> Cluster:
     return cluster
 
 
-async def renew(cluster: Cluster, name: str) -> None:
+async def renew(cluster: Engine, name: str) -> None:
     spec = {"holderIdentity": name, "leaseDurationSeconds": 15, "renewTime": format_rfc3339_micro(cluster.clock.now())}
     lease = {"metadata": {"name": name, "namespace": "kube-node-lease"}, "spec": spec}
     if name in await list_names(cluster, LEASES, "kube-node-lease"):
@@ -48,7 +48,7 @@ async def renew(cluster: Cluster, name: str) -> None:
         await cluster.client.create(LEASES, "kube-node-lease", lease)
 
 
-async def taints(cluster: Cluster) -> dict[str, JsonObject]:
+async def taints(cluster: Engine) -> dict[str, JsonObject]:
     current = await cluster.client.get(NODES, "", "lost")
     return {item["effect"]: item for item in current["spec"].get("taints") or () if item["key"] == UNREACHABLE}
 

@@ -24,7 +24,7 @@ from kube32_sim.client import (
     SERVICES,
     Client,
 )
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from tests.support.apiserver import list_names
 from tests.support.objects import config_map, job, pod, service
 from tests.support.ports import reserve_port
@@ -217,7 +217,7 @@ async def test_pending_pod_is_scheduled_on_node_added_at_restart(tmp_path: Path)
     async with RestartableCluster(tmp_path, nodes=0) as server:
         await server.cluster.client.create(PODS, "default", pod("waits"))
         await server.cluster.advance("30s")
-        cluster: Cluster = await server.restart(nodes=1)
+        cluster: Engine = await server.restart(nodes=1)
         await cluster.advance("5s")
         scheduled = await cluster.client.get(PODS, "default", "waits")
         assert (scheduled["spec"]["nodeName"], scheduled["status"]["phase"]) == ("esp32-node-01", "Running")

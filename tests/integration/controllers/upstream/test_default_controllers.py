@@ -7,7 +7,6 @@ from collections.abc import AsyncIterator
 
 import pytest
 
-from kube32_sim import Cluster
 from kube32_sim.apimachinery.meta import get_annotations, get_conditions, get_labels, get_name
 from kube32_sim.apis.core.node_ttl import TTL_ANNOTATION
 from kube32_sim.apis.core.service_account_tokens import (
@@ -18,6 +17,7 @@ from kube32_sim.apis.core.service_account_tokens import (
 )
 from kube32_sim.client import NODES, PODS, SECRETS, SERVICE_ACCOUNTS, SERVICE_CIDRS, SERVICES, Resource
 from kube32_sim.client.http import HttpClient
+from kube32_sim.cluster.engine import Engine
 from tests.support.objects import node, pod
 
 TOKEN_REVIEWS = Resource("authentication.k8s.io", "v1", "tokenreviews")
@@ -25,22 +25,22 @@ DAY = 86400
 
 
 @pytest.fixture
-async def cluster() -> AsyncIterator[Cluster]:
+async def cluster() -> AsyncIterator[Engine]:
     controllers = "ttl,service-cidr,serviceaccount,serviceaccount-token,legacy-service-account-token-cleaner"
-    async with Cluster(profile="kubernetes", clock="virtual", nodes=0, controllers=controllers) as started:
+    async with Engine(profile="kubernetes", clock="virtual", nodes=0, controllers=controllers) as started:
         yield started
 
 
-async def list_objects(cluster: Cluster, resource: Resource):
+async def list_objects(cluster: Engine, resource: Resource):
     await cluster.settle()
     return {get_name(obj): obj for obj in (await cluster.client.list(resource)).items}
 
 
-async def list_ttls(cluster: Cluster) -> set[str]:
+async def list_ttls(cluster: Engine) -> set[str]:
     return {get_annotations(obj)[TTL_ANNOTATION] for obj in (await list_objects(cluster, NODES)).values()}
 
 
-async def test_node_ttl_follows_the_cluster_size_with_hysteresis(cluster: Cluster) -> None:
+async def test_node_ttl_follows_the_cluster_size_with_hysteresis(cluster: Engine) -> None:
     size = 0
     for wanted, ttl in ((100, "0"), (101, "15"), (90, "15"), (89, "0")):
         for number in range(size, wanted):
@@ -52,7 +52,7 @@ async def test_node_ttl_follows_the_cluster_size_with_hysteresis(cluster: Cluste
 
 
 async def test_default_cluster_has_ttls_and_finalizer_without_starting_their_controllers() -> None:
-    async with Cluster(profile="kubernetes", clock="virtual") as cluster:
+    async with Engine(profile="kubernetes", clock="virtual") as cluster:
         assert await list_ttls(cluster) == {"0"}
         assert (await list_objects(cluster, SERVICE_CIDRS))["kubernetes"]["metadata"]["finalizers"]
         assert cluster._components.backend.metrics.controllers.keys().isdisjoint(("ttl", "service-cidr"))
@@ -60,7 +60,7 @@ async def test_default_cluster_has_ttls_and_finalizer_without_starting_their_con
         assert get_conditions((await list_objects(cluster, SERVICE_CIDRS))["kubernetes"])[0]["reason"] == "Terminating"
 
 
-async def test_service_cidr_is_kept_while_a_service_uses_it(cluster: Cluster) -> None:
+async def test_service_cidr_is_kept_while_a_service_uses_it(cluster: Engine) -> None:
     await cluster.client.create(SERVICE_CIDRS, "", {"metadata": {"name": "extra"}, "spec": {"cidrs": ["10.5.0.0/24"]}})
     assert get_conditions((await list_objects(cluster, SERVICE_CIDRS))["extra"])[0]["status"] == "True"
     service = {"metadata": {"name": "web"}, "spec": {"clusterIP": "10.5.0.9", "ports": [{"port": 80}]}}
@@ -72,7 +72,7 @@ async def test_service_cidr_is_kept_while_a_service_uses_it(cluster: Cluster) ->
     assert list(await list_objects(cluster, SERVICE_CIDRS)) == ["kubernetes"]
 
 
-async def test_unused_generated_token_is_invalidated_and_then_deleted(cluster: Cluster) -> None:
+async def test_unused_generated_token_is_invalidated_and_then_deleted(cluster: Engine) -> None:
     listed = [{"name": name} for name in ("unused", "used", "mounted")]
     await cluster.client.create(SERVICE_ACCOUNTS, "default", {"metadata": {"name": "robot"}, "secrets": listed})
     for name in ("unused", "used", "mounted", "manual"):

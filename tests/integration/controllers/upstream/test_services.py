@@ -19,24 +19,24 @@ from kube32_sim.client import (
     SERVICES,
     Resource,
 )
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from tests.support.objects import pod, service
 
 
 @pytest_asyncio.fixture
-async def cluster() -> AsyncIterator[Cluster]:
-    async with Cluster(profile="kubernetes", clock="virtual") as started:
+async def cluster() -> AsyncIterator[Engine]:
+    async with Engine(profile="kubernetes", clock="virtual") as started:
         await started.client.create(NAMESPACES, "", {"metadata": {"name": "n"}})
         await started.settle()
         yield started
 
 
-async def settled(cluster: Cluster, resource: Resource) -> list[JsonObject]:
+async def settled(cluster: Engine, resource: Resource) -> list[JsonObject]:
     await cluster.advance(0.6)  # Pods take 0.5 s to start and to be removed.
     return (await cluster.client.list(resource, "n")).items
 
 
-async def test_slice_follows_the_selector_and_drops_finished_pods_and_missing_nodes(cluster: Cluster) -> None:
+async def test_slice_follows_the_selector_and_drops_finished_pods_and_missing_nodes(cluster: Engine) -> None:
     await cluster.client.create(SERVICES, "n", service("s", {"app": "old"}))
     for name, node in {"kept": "linux-0", "failed": "linux-0", "lost": "linux-1"}.items():
         await cluster.client.create(PODS, "n", pod(name, labels={"app": "x", "other": "y"}, spec={"nodeName": node}))
@@ -54,7 +54,7 @@ async def test_slice_follows_the_selector_and_drops_finished_pods_and_missing_no
     assert not (await settled(cluster, ENDPOINT_SLICES))[0].get("endpoints")
 
 
-async def test_load_balancers_get_addresses_unless_they_have_a_class(cluster: Cluster) -> None:
+async def test_load_balancers_get_addresses_unless_they_have_a_class(cluster: Engine) -> None:
     for name, spec in {
         "a": {},
         "b": {},
@@ -72,7 +72,7 @@ async def test_load_balancers_get_addresses_unless_they_have_a_class(cluster: Cl
     assert (await settled(cluster, SERVICES))[0]["status"]["loadBalancer"] == {}
 
 
-async def test_root_ca_is_repaired_until_namespace_is_deleted(cluster: Cluster) -> None:
+async def test_root_ca_is_repaired_until_namespace_is_deleted(cluster: Engine) -> None:
     await cluster.client.patch(CONFIG_MAPS, "n", "kube-root-ca.crt", {"data": {"ca.crt": "wrong"}})
     assert (await settled(cluster, CONFIG_MAPS))[0]["data"] == {"ca.crt": ""}
     await cluster.client.delete(CONFIG_MAPS, "n", "kube-root-ca.crt")
@@ -94,7 +94,7 @@ async def test_root_ca_is_repaired_until_namespace_is_deleted(cluster: Cluster) 
     ],
 )
 async def test_slices_have_topology_hints(
-    cluster: Cluster, mode: str, distribution: str, count: int, expected: list[str]
+    cluster: Engine, mode: str, distribution: str, count: int, expected: list[str]
 ) -> None:
     for name, zone in (("linux-0", "east"), ("linux-1", "west")):
         labels = {"topology.kubernetes.io/zone": zone, "node-role.kubernetes.io/control-plane": None}
@@ -108,7 +108,7 @@ async def test_slices_have_topology_hints(
     assert sorted(hint["name"] for item in endpoints for (hint,) in item.get("hints", {}).values()) == expected
 
 
-async def test_mirroring_warns_about_skipped_addresses(cluster: Cluster) -> None:
+async def test_mirroring_warns_about_skipped_addresses(cluster: Engine) -> None:
     addresses = [{"ip": f"10.1.{number // 250}.{number % 250 + 1}"} for number in range(1002)]
     await cluster.client.create(SERVICES, "n", service("s", None))
     await cluster.client.create(ENDPOINTS, "n", {"metadata": {"name": "s"}, "subsets": [{"addresses": addresses}]})

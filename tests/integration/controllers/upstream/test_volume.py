@@ -2,8 +2,8 @@
 
 import pytest
 
-from kube32_sim import Cluster
 from kube32_sim.client import CLAIMS, PODS, STORAGE_CLASSES, VOLUMES
+from kube32_sim.cluster.engine import Engine
 from tests.integration.controllers.upstream_cluster import upstream_cluster
 from tests.support import objects
 from tests.support.objects import claim_manifest
@@ -99,7 +99,7 @@ async def test_new_default_class_provisions_the_classless_claims_that_it_support
 
 @pytest.mark.parametrize("options", [{}, {"profile": "kubernetes", "controllers": "none"}])
 async def test_no_storage_class_exists_without_the_binder(options):
-    async with Cluster(nodes=0, clock="virtual", **options) as cluster:
+    async with Engine(nodes=0, clock="virtual", **options) as cluster:
         assert not (await cluster.client.list(STORAGE_CLASSES)).items
 
 

@@ -5,8 +5,8 @@ from collections import Counter
 
 import pytest
 
-from kube32_sim import Cluster
 from kube32_sim.client import DEPLOYMENTS, EVENTS, NODES, PODS, Resource
+from kube32_sim.cluster.engine import Engine
 from tests.support import objects
 from tests.support.kube32_api import CONTROL_PLANE, WORKER, also_strict, wasm_pod
 from tests.support.wire import connected
@@ -21,7 +21,7 @@ MANDELBROT = {"kube32.io/wasm-base64": b64encode(bytes(10_000)).decode(), "kube3
 
 @pytest.fixture
 async def cluster(request):
-    async with Cluster(clock="virtual", firmware="0.1", strict=getattr(request, "param", False)) as cluster:
+    async with Engine(clock="virtual", firmware="0.1", strict=getattr(request, "param", False)) as cluster:
         yield cluster
 
 
@@ -54,7 +54,7 @@ async def count_bound_pods(cluster):
 
 
 async def test_a_coreboard_runs_64_small_pods():
-    async with Cluster(clock="virtual", firmware="0.1", nodes="s31-coreboard=1") as cluster:
+    async with Engine(clock="virtual", firmware="0.1", nodes="s31-coreboard=1") as cluster:
         await create_pods(cluster, 65, "8Ki")
         await cluster.advance(3)
         assert await count_states(cluster) == {"Running": 64, "0/1 nodes are available: 1 Too many pods.": 1}
@@ -72,14 +72,14 @@ async def test_the_kubelet_fails_a_65th_pod_and_counts_those_that_wait(cluster):
 
 @pytest.mark.parametrize(("firmware", "expected"), [("baseline", 5), ("0.1", 1)])
 async def test_pods_without_a_request_on_a_joined_node_with_80ki(firmware, expected):
-    async with Cluster(clock="virtual", firmware=firmware, nodes=0) as cluster:
+    async with Engine(clock="virtual", firmware=firmware, nodes=0) as cluster:
         await cluster.client.create(NODES, "", joined_node(memory="80Ki"))
         await create_pods(cluster, 6)
         assert await count_bound_pods(cluster) == expected
 
 
 async def test_running_pods_are_subtracted_from_a_joined_node_without_the_annotation():
-    async with Cluster(clock="virtual", firmware="0.1", nodes=0) as cluster:
+    async with Engine(clock="virtual", firmware="0.1", nodes=0) as cluster:
         node = joined_node(memory="80Ki")
         await cluster.client.create(NODES, "", node)
         await create_pods(cluster, 1)
@@ -93,14 +93,14 @@ async def test_running_pods_are_subtracted_from_a_joined_node_without_the_annota
     ("firmware", "limit", "expected"), [("0.1", {"pods": "2"}, 2), ("0.1", {}, 66), ("baseline", {"pods": "2"}, 66)]
 )
 async def test_the_scheduler_takes_the_pod_limit_from_the_node(firmware, limit, expected):
-    async with Cluster(clock="virtual", firmware=firmware, nodes=0) as cluster:
+    async with Engine(clock="virtual", firmware=firmware, nodes=0) as cluster:
         await cluster.client.create(NODES, "", joined_node(memory="1Mi", **limit))
         await create_pods(cluster, 66, "1Ki")
         assert await count_bound_pods(cluster) == expected
 
 
 async def test_the_pod_limit_is_checked_after_the_selector_and_before_memory():
-    async with Cluster(clock="virtual", firmware="0.1", nodes=0) as cluster:
+    async with Engine(clock="virtual", firmware="0.1", nodes=0) as cluster:
         await cluster.client.create(NODES, "", joined_node(memory="80Ki", pods="1"))
         await create_pods(cluster, 2)
         await cluster.client.create(PODS, "default", objects.pod("picky", spec={"nodeSelector": {"a": "b"}}))
@@ -120,7 +120,7 @@ async def test_the_pod_limit_is_checked_after_the_selector_and_before_memory():
 )
 async def test_only_kube32s_boards_without_psram_change_their_size(firmware, expected):
     nodes = "generic=1,cardputer=1,atoms3-lite=1,esp32-c3=1"
-    async with Cluster(clock="virtual", firmware=firmware, nodes=nodes) as cluster:
+    async with Engine(clock="virtual", firmware=firmware, nodes=nodes) as cluster:
         boards = (await cluster.client.list(NODES)).items
     sizes = {node["metadata"]["labels"]["kube32.io/board"]: node["status"]["allocatable"]["memory"] for node in boards}
     assert sizes == expected
@@ -128,7 +128,7 @@ async def test_only_kube32s_boards_without_psram_change_their_size(firmware, exp
 
 @pytest.mark.parametrize(("firmware", "version", "pods"), [(None, "0.0.0", None), ("0.1", "0.1.0", "64")])
 async def test_boards_report_their_version_and_pod_limit(firmware, version, pods):
-    async with Cluster(clock="virtual", firmware=firmware) as cluster:
+    async with Engine(clock="virtual", firmware=firmware) as cluster:
         node = await cluster.client.get(NODES, "", WORKER)
     assert node["metadata"]["annotations"]["kube32.io/firmware-version"] == version
     assert node["status"]["capacity"].get("pods") == pods
@@ -226,7 +226,7 @@ async def test_why_shows_the_request_and_overhead_of_a_pod_that_does_not_fit(clu
 
 @pytest.mark.parametrize(("firmware", "expected"), [("baseline", 1), ("0.1", 0)])
 async def test_a_released_board_that_joins_a_baseline_server_gets_one_event(firmware, expected):
-    async with Cluster(clock="virtual", firmware=firmware) as cluster, connected(cluster.port) as api:
+    async with Engine(clock="virtual", firmware=firmware) as cluster, connected(cluster.port) as api:
         await api("POST", NODE_PATH, objects.node("joined", metadata={"annotations": {MEMORY_FREE: "80Ki"}}))
         await api("PATCH", f"{NODE_PATH}/joined", {"metadata": {"annotations": {MEMORY_FREE: "16Ki"}}})
         await cluster.advance(1)

@@ -6,6 +6,7 @@ from kube32_sim import Cluster
 from kube32_sim.client import EXPLANATIONS, NODES
 from kube32_sim.testing.report import describe_cluster
 from tests.support import objects
+from tests.support.handles import get_engine
 from tests.support.kube32_api import wasm_pod
 
 POD_PATH = "/api/v1/namespaces/default/pods"
@@ -83,4 +84,6 @@ async def test_unknown_node_name_gets_a_warning(api):
 def test_pressure_warns_that_kube32_taints_no_node(profile, count):
     with Cluster(profile=profile, nodes="linux=1", clock="virtual") as cluster:
         cluster.fault("linux-0", "memory-pressure")
-        assert ["does not taint" in text for text in cluster.cluster.log_requests().pop_warnings()] == [True] * count
+        assert ["does not taint" in text for text in get_engine(cluster).log_requests().pop_warnings()] == [
+            True
+        ] * count

@@ -2,7 +2,7 @@
 
 import pytest
 
-from kube32_sim import Cluster
+from kube32_sim.cluster.engine import Engine
 from tests.support.objects import container, deployment_manifest, pod
 from tests.support.wire import connected
 
@@ -38,7 +38,7 @@ async def test_known_resources_and_an_amount_of_zero_get_no_warning(api):
 
 
 async def test_resource_gets_no_warning_if_the_scheduler_counts_it():
-    async with Cluster(clock="virtual", scheduler_profile="kubernetes") as cluster, connected(cluster.port) as api:
+    async with Engine(clock="virtual", scheduler_profile="kubernetes") as cluster, connected(cluster.port) as api:
         assert not (await api("POST", PODS, pod_with_limits({"example.com/camera": "1"}))).header("Warning")
 
 

@@ -14,7 +14,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.ids import IdGenerator
 from kube32_sim.client import CONFIG_MAPS, PODS
 from kube32_sim.client.http import HttpClient
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.features.faults.named import build_effect, build_rule
 from kube32_sim.kubelet.kubelet import Kubelet
 from kube32_sim.kubelet.node_types import get_builtin_node_types
@@ -33,7 +33,7 @@ INITIAL_EVENTS = "&sendInitialEvents=true&allowWatchBookmarks=true&resourceVersi
 
 
 @pytest_asyncio.fixture
-async def other(bare: Cluster) -> AsyncIterator[RawConnection]:
+async def other(bare: Engine) -> AsyncIterator[RawConnection]:
     """A second connection."""
     async with connected(bare.port) as opened:
         yield opened
@@ -48,7 +48,7 @@ async def create(wire: RawConnection, name: str) -> RawResponse:
     return await wire("POST", MAPS_PATH, {"metadata": {"name": name}})
 
 
-async def exists(cluster: Cluster, name: str) -> bool:
+async def exists(cluster: Engine, name: str) -> bool:
     return any(item["metadata"]["name"] == name for item in (await cluster.client.list(CONFIG_MAPS, "default")).items)
 
 
@@ -143,7 +143,7 @@ CONFLICT = (
 async def test_injected_error_is_a_status_with_the_message_of_kubernetes(
     effect: JsonObject, reason: str, message: str, retry_after: str
 ) -> None:
-    async with Cluster(nodes=0, controllers="none") as bare, connected(bare.port) as wire:
+    async with Engine(nodes=0, controllers="none") as bare, connected(bare.port) as wire:
         before = (await create(wire, "a")).json()
         await set_faults(wire, rule("on-purpose", effect))
         response = await wire("PUT", f"{MAPS_PATH}/a", {**before, "data": {"led": "on"}})
@@ -157,7 +157,7 @@ async def test_injected_error_is_a_status_with_the_message_of_kubernetes(
 
 @pytest.mark.parametrize("effect", [{"status": 500}, {"status": 502}, {"status": 504}, {"reset": True}])
 async def test_fault_after_write_persists_the_object(
-    bare: Cluster, wire: RawConnection, other: RawConnection, effect: JsonObject
+    bare: Engine, wire: RawConnection, other: RawConnection, effect: JsonObject
 ) -> None:
     await set_faults(wire, rule(effect={**effect, "when": "After"}, match={"verbs": ["create"]}))
     if "reset" in effect:
@@ -202,16 +202,14 @@ async def test_rules_that_can_match_now_or_later_are_accepted(wire: RawConnectio
     )
 
 
-async def test_reset_closes_connection_without_writing(
-    bare: Cluster, wire: RawConnection, other: RawConnection
-) -> None:
+async def test_reset_closes_connection_without_writing(bare: Engine, wire: RawConnection, other: RawConnection) -> None:
     await set_faults(wire, rule(effect={"reset": True}))
     with pytest.raises(ConnectionResetError):
         await create(other, "a")
     assert not await exists(bare, "a")
 
 
-async def test_latency_uses_real_time_with_virtual_clock(virtual_cluster: Cluster) -> None:
+async def test_latency_uses_real_time_with_virtual_clock(virtual_cluster: Engine) -> None:
     async with connected(virtual_cluster.port) as wire:
         await set_faults(wire, rule("late", {"latency": "60ms"}))
         for send in (lambda: create(wire, "a"), lambda: wire("GET", f"{MAPS_PATH}/a"), lambda: wire("GET", MAPS_PATH)):
@@ -223,7 +221,7 @@ async def test_latency_uses_real_time_with_virtual_clock(virtual_cluster: Cluste
         assert virtual_cluster.clock.now() == pytest.approx(1767225600.0)
 
 
-async def test_latency_does_not_block_other_clients(bare: Cluster, wire: RawConnection, other: RawConnection) -> None:
+async def test_latency_does_not_block_other_clients(bare: Engine, wire: RawConnection, other: RawConnection) -> None:
     await set_faults(wire, rule(effect={"latency": "10m"}, match={"userAgents": ["patient"]}))
     await other.send_request("GET", MAPS_PATH, User_Agent="patient")
     assert (await wire("GET", MAPS_PATH)).status == 200
@@ -284,7 +282,7 @@ async def test_watch_event_limit_counts_initial_events(wire: RawConnection, othe
 
 @pytest.mark.parametrize(("ending", "last"), [("Close", []), ("Expired", ["ERROR"])])
 async def test_watch_event_limit_counts_live_events(
-    bare: Cluster, wire: RawConnection, other: RawConnection, ending: str, last: list[str]
+    bare: Engine, wire: RawConnection, other: RawConnection, ending: str, last: list[str]
 ) -> None:
     await set_faults(wire, rule("cut", {"watch": {"afterEvents": 3, "ending": ending}}))
     seen = []
@@ -304,7 +302,7 @@ async def test_watch_and_after_write_faults_work_with_sqlite(tmp_path: Path, end
     """SQLite delivers events in a later event loop iteration, once they are durable."""
     store = f"sqlite:{tmp_path / 'store'}"
     async with (
-        Cluster(**BARE, store=store) as cluster,
+        Engine(**BARE, store=store) as cluster,
         connected(cluster.port) as wire,
         connected(cluster.port) as other,
     ):
@@ -333,9 +331,7 @@ async def test_watch_fault_ends_stream_after_duration(wire: RawConnection, other
     assert response.json()["type"] == "ERROR"
 
 
-async def test_late_watch_delivers_old_states_in_order(
-    bare: Cluster, wire: RawConnection, other: RawConnection
-) -> None:
+async def test_late_watch_delivers_old_states_in_order(bare: Engine, wire: RawConnection, other: RawConnection) -> None:
     await set_faults(wire, rule("late", {"watch": {"delay": f"{NEVER}s", "afterEvents": 2}}))
     watch = await other.watch(f"{MAPS_PATH}?watch=1&timeoutSeconds={10 * NEVER}")
     await create(wire, "a")
@@ -396,7 +392,7 @@ async def test_incomplete_initial_events_get_no_end_bookmark(wire: RawConnection
 
 
 async def test_outage_ends_streams_and_fails_requests_until_it_is_over(
-    bare: Cluster, wire: RawConnection, other: RawConnection
+    bare: Engine, wire: RawConnection, other: RawConnection
 ) -> None:
     seen_revision = (await wire("GET", MAPS_PATH)).json()["metadata"]["resourceVersion"]
     watch = await other.watch(f"{MAPS_PATH}?watch=1")
@@ -424,7 +420,7 @@ async def test_outage_ends_streams_and_fails_requests_until_it_is_over(
 
 
 async def test_outage_spares_clients_that_its_rule_does_not_select(
-    bare: Cluster, wire: RawConnection, other: RawConnection
+    bare: Engine, wire: RawConnection, other: RawConnection
 ) -> None:
     await set_faults(wire, rule("restart", build_effect(f"outage:{NEVER}s"), {"userAgents": ["unlucky"]}, times=1))
     revision = bare.store.revision
@@ -451,7 +447,7 @@ async def test_drop_bookmarks_keeps_initial_events_end_bookmark(wire: RawConnect
 
 
 async def test_watch_fault_does_not_affect_other_watchers(
-    bare: Cluster, wire: RawConnection, other: RawConnection
+    bare: Engine, wire: RawConnection, other: RawConnection
 ) -> None:
     await set_faults(wire, rule("cut", {"watch": {"afterEvents": 1}}, {"userAgents": ["unlucky"]}))
     watch = f"{MAPS_PATH}?watch=1&timeoutSeconds={NEVER}"
@@ -485,7 +481,7 @@ async def test_transcript_records_requests_with_malformed_user_agents(
 
 
 async def test_http_kubelet_recovers_from_faults() -> None:
-    async with Cluster(nodes=0, reconcile_interval=0.1) as cluster:
+    async with Engine(nodes=0, reconcile_interval=0.1) as cluster:
         kubelets = {"userAgents": ["kubelet/*"]}
         cluster.faults.set(
             scenario(
@@ -514,7 +510,7 @@ async def test_http_kubelet_recovers_from_faults() -> None:
 
 
 async def test_in_process_controllers_and_kubelets_are_exempt() -> None:
-    async with Cluster(nodes=1, clock="virtual") as cluster:
+    async with Engine(nodes=1, clock="virtual") as cluster:
         cluster.faults.set(scenario(rule(effect={"status": 500})))
         await cluster.client.create(PODS, "default", pod("p"))
         await cluster.advance(60)
@@ -523,7 +519,7 @@ async def test_in_process_controllers_and_kubelets_are_exempt() -> None:
         assert status["requests"] == 0
 
 
-async def test_python_api_sets_and_clears_faults(bare: Cluster, wire: RawConnection) -> None:
+async def test_python_api_sets_and_clears_faults(bare: Engine, wire: RawConnection) -> None:
     assert (await wire("GET", MAPS_PATH)).status == 200
     bare.faults.set(scenario(rule()))
     assert (await wire("GET", MAPS_PATH)).status == 503
@@ -531,7 +527,7 @@ async def test_python_api_sets_and_clears_faults(bare: Cluster, wire: RawConnect
     assert (await wire("GET", MAPS_PATH)).status == 200
 
 
-async def test_unused_rules_are_reported_even_after_their_removal(bare: Cluster, wire: RawConnection) -> None:
+async def test_unused_rules_are_reported_even_after_their_removal(bare: Engine, wire: RawConnection) -> None:
     assert (await wire("GET", SCENARIO)).status == 404
     bare.faults.add_rule(build_rule("create", "configmaps", "conflict"))
     assert 'on resourcequotas "injected-quota"' in (await create(wire, "a")).json()["message"]
@@ -545,13 +541,13 @@ async def test_unused_rules_are_reported_even_after_their_removal(bare: Cluster,
 async def test_faults_option_loads_file_at_startup(tmp_path: Any) -> None:
     file = tmp_path / "faults.yaml"
     file.write_text(json.dumps(scenario(rule("a"))))
-    async with Cluster(**BARE, faults=file) as cluster, connected(cluster.port) as wire:
+    async with Engine(**BARE, faults=file) as cluster, connected(cluster.port) as wire:
         assert (await wire("GET", MAPS_PATH)).header(FAULT_HEADER) == "a"
     file.write_text(file.read_text().replace("503", "302"))
     with pytest.raises(OptionError, match=r"--faults .*: spec.rules\[0\].effect.status: Unsupported value: 302"):
-        await Cluster(**BARE, faults=file).start()
+        await Engine(**BARE, faults=file).start()
     with pytest.raises(OptionError, match=r"--faults .*missing: No such file"):
-        await Cluster(**BARE, faults=tmp_path / "missing").start()
+        await Engine(**BARE, faults=tmp_path / "missing").start()
 
 
 async def run_requests(seed: int) -> tuple[list[int], JsonObject]:
@@ -561,7 +557,7 @@ async def run_requests(seed: int) -> tuple[list[int], JsonObject]:
         rule("lost", {"status": 500, "when": "After"}, {"resources": ["configmaps"]}, probability=0.3),
         rule("busy", {"status": 429}, {"userAgents": ["teller/*"]}, every=5),
     )
-    async with Cluster(**BARE, clock="virtual", seed=1) as cluster:
+    async with Engine(**BARE, clock="virtual", seed=1) as cluster:
         async with connected(cluster.port) as wire:
             await set_faults(wire, *rules, seed=seed)
             statuses = []

@@ -5,6 +5,7 @@ import pytest
 from kube32_sim import Cluster
 from kube32_sim.apimachinery.meta import get_annotations
 from kube32_sim.client import NODES
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.features.faults.inject import FaultError, inject_node_fault
 from tests.support.objects import container, named_pod, node, with_kind
 
@@ -41,7 +42,7 @@ def test_pod_fault_needs_a_running_container_and_a_reachable_simulated_kubelet()
         assert_refused("its phase is Failed", "pod/p")
 
 
-async def test_node_fault_changes_nothing_unless_all_nodes_support_it(virtual_cluster: Cluster) -> None:
+async def test_node_fault_changes_nothing_unless_all_nodes_support_it(virtual_cluster: Engine) -> None:
     client = virtual_cluster.client
     await client.create(NODES, "", node("desk"))
     with pytest.raises(FaultError, match="cannot inject slow into node desk"):

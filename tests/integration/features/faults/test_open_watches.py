@@ -5,8 +5,8 @@ import json
 import aiohttp
 import pytest
 
-from kube32_sim import Cluster
 from kube32_sim.client import CONFIG_MAPS
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.cluster.python_api.operations import ClusterOperations
 from tests.support.faults import SCENARIO, rule, scenario
 from tests.support.loop_time import skip_time
@@ -17,7 +17,7 @@ WATCH = f"/api/v1/configmaps?watch=true&timeoutSeconds={int(NEVER)}"
 
 @pytest.fixture
 async def operations():
-    async with Cluster(clock="virtual", nodes=0, controllers="none") as cluster:
+    async with Engine(clock="virtual", nodes=0, controllers="none") as cluster:
         yield ClusterOperations(cluster)
 
 

@@ -5,9 +5,9 @@ from __future__ import annotations
 import aiohttp
 import pytest
 
-from kube32_sim import Cluster
 from kube32_sim.apis.core.node_state import is_node_ready
 from kube32_sim.client import NODES
+from kube32_sim.cluster.engine import Engine
 from tests.support import objects
 
 
@@ -32,7 +32,7 @@ async def is_ready(cluster):
 @pytest.mark.parametrize("end", [end_outage, lambda cluster: cluster.faults.clear()], ids=["ends", "cleared"])
 @pytest.mark.parametrize("profile", ["kube32", "kubernetes"])
 async def test_node_has_a_full_timeout_after_an_outage_for_all_clients(profile, end):
-    async with Cluster(clock="virtual", profile=profile, nodes=0) as cluster:
+    async with Engine(clock="virtual", profile=profile, nodes=0) as cluster:
         timeout, _ = cluster.options.node_timeouts
         await begin_outage(cluster)
         await cluster.advance("7m")
@@ -44,14 +44,14 @@ async def test_node_has_a_full_timeout_after_an_outage_for_all_clients(profile, 
 
 
 async def test_outage_for_some_clients_fails_their_node():
-    async with Cluster(clock="virtual", nodes=0) as cluster:
+    async with Engine(clock="virtual", nodes=0) as cluster:
         await begin_outage(cluster, userAgents=["script"])
         await cluster.advance("20s")
         assert not await is_ready(cluster)
 
 
 async def test_kubelet_has_a_full_timeout_of_real_time_after_an_outage():
-    async with Cluster(clock="ticking", nodes=0) as cluster:
+    async with Engine(clock="ticking", nodes=0) as cluster:
         kubelets = cluster.external_kubelets
         kubelets.read_uptime = lambda: 0.0
         await begin_outage(cluster)

@@ -2,9 +2,9 @@
 
 import pytest
 
+from kube32_sim import Cluster
 from kube32_sim.apis.core.node_state import is_node_ready
 from kube32_sim.apis.sim.annotations import FAULT, FAULT_PERIOD
-from kube32_sim.cluster.cluster import Cluster
 from tests.support.faults import list_faults
 from tests.support.objects import named_pod
 

@@ -21,12 +21,14 @@ from urllib.request import urlopen
 import aiohttp
 import pytest
 
+from kube32_sim import Cluster
 from kube32_sim.apimachinery.clock.virtual import EPOCH
 from kube32_sim.client import NODES
-from kube32_sim.cluster.cluster import Cluster
-from kube32_sim.cluster.python_api import BlockingCluster
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.features.pacing import advance, processes, programs, waits
 from kube32_sim.options import OptionError
+from kube32_sim.testing import Kube32
+from tests.support.handles import get_engine
 from tests.support.kubelet_script import Script
 from tests.support.objects import named_pod, with_kind
 from tests.support.pacing import (
@@ -44,13 +46,13 @@ ADVANCE = "/apis/sim.kube32.io/v1alpha1/clocks/cluster/advance"
 WATCH_NODES = "/api/v1/nodes?watch=1"
 
 
-async def start_outage(cluster: Cluster, name: str = BOARD) -> None:
+async def start_outage(cluster: Engine, name: str = BOARD) -> None:
     await cluster.client.patch(
         NODES, "", name, {"metadata": {"annotations": {"sim.kube32.io/fault": "partitioned:80s"}}}
     )
 
 
-def start_watcher(kube32: BlockingCluster, on_failure: Callable[[], object]) -> None:
+def start_watcher(kube32: Kube32, on_failure: Callable[[], object]) -> None:
     """Start a thread that watches until a node fails."""
 
     def run() -> None:
@@ -97,7 +99,7 @@ async def test_task_follows_an_awaited_advance_on_sqlite(tmp_path: Path) -> None
             await kube32.aio.fault(BOARD, "partitioned:25s")
             await kube32.aio.advance("3m")
             assert confirmed == ["Unknown"]
-        assert kube32.cluster.log_requests().pop_warnings() == []
+        assert get_engine(kube32).log_requests().pop_warnings() == []
 
 
 async def test_watcher_follows_an_advance_over_http() -> None:
@@ -146,7 +148,7 @@ def test_poller_sees_an_outage_and_its_end(interval: float) -> None:
             kube32.advance("3m")
             assert "Unknown" in seen
             assert seen[-1] == "True"
-        assert kube32.cluster.log_requests().pop_warnings() == []
+        assert get_engine(kube32).log_requests().pop_warnings() == []
 
 
 def wait_on_queue(seconds: float) -> None:
@@ -262,7 +264,7 @@ def test_watch_that_is_not_read_does_not_hold_the_clock() -> None:
         for number in range(12):
             kube32.create(with_kind("ConfigMap", {"metadata": {"name": f"c{number}"}, "data": {"a": "x" * 1_000_000}}))
         kube32.advance("1m")
-        assert kube32.cluster.log_requests().pop_warnings() == []
+        assert get_engine(kube32).log_requests().pop_warnings() == []
 
 
 def test_unrelated_watch_does_not_hide_a_poller_that_has_read_only_once() -> None:
@@ -300,7 +302,7 @@ def test_poller_whose_writes_change_little_becomes_idle(get_note: Callable[[], o
 
     with build_cluster() as kube32, repeat_in_thread(reconcile, 0.1):
         kube32.advance("1m")
-        assert kube32.cluster.log_requests().pop_warnings() == []
+        assert get_engine(kube32).log_requests().pop_warnings() == []
 
 
 @pytest.mark.slow
@@ -440,7 +442,7 @@ def test_script_that_polls_its_pods_is_no_poller(pauses: list[float]) -> None:
 
 @pytest.mark.parametrize("options", [{"clock": "virtual"}, {"clock": "ticking", "reaction_time": 0}])
 async def test_virtual_clock_and_zero_reaction_time_never_pause(options: dict[str, Any], pauses: list[float]) -> None:
-    async with Cluster(**options) as cluster, aiohttp.ClientSession(cluster.url) as http, http.get(WATCH_NODES):
+    async with Engine(**options) as cluster, aiohttp.ClientSession(cluster.url) as http, http.get(WATCH_NODES):
         await start_outage(cluster)
         await cluster.advance("6m")
     assert pauses == []
@@ -449,7 +451,7 @@ async def test_virtual_clock_and_zero_reaction_time_never_pause(options: dict[st
 @pytest.mark.parametrize("value", [-1, "-1s", "soon", float("nan")])
 def test_invalid_reaction_time_is_a_usage_error(value: Any) -> None:
     with pytest.raises(OptionError, match=r"reaction.time"):
-        Cluster(clock="ticking", reaction_time=value)
+        Engine(clock="ticking", reaction_time=value)
 
 
 @pytest.mark.usefixtures("short_interval")
@@ -460,7 +462,7 @@ def test_constantly_busy_thread_is_named_once_and_then_ignored(
     with build_cluster() as kube32, urlopen(kube32.url + WATCH_NODES), repeat_in_thread(lambda: compute(0.05), 0):
         kube32.fault(BOARD, "stopped")
         kube32.advance("20s")
-        assert kube32.cluster.log_requests().pop_warnings() == []
+        assert get_engine(kube32).log_requests().pop_warnings() == []
     name = "thread 'program'" if sys.platform == "linux" else ""  # Other systems do not tell threads apart.
     assert caplog.text.count(f"{name} uses the CPU without a break") == 1
 
@@ -485,7 +487,7 @@ def test_advance_warns_once_when_its_real_time_is_used_up(monkeypatch: pytest.Mo
     with build_cluster(reaction_time=NEVER) as kube32, urlopen(kube32.url + WATCH_NODES):
         kube32.fault(BOARD, "stopped")
         kube32.advance("6m")
-        (warning,) = kube32.cluster.log_requests().pop_warnings()
+        (warning,) = get_engine(kube32).log_requests().pop_warnings()
         assert kube32.now.timestamp() == pytest.approx(EPOCH + 360, abs=0.01)
     assert "did not wait for them from 2026-01-01T00:00:00Z on" in warning
     assert "advance in shorter steps" in warning
@@ -506,7 +508,7 @@ async def test_blocking_advance_beside_a_task_names_aio() -> None:
     with build_cluster() as kube32:
         async with run_task(confirm_failures(kube32.url, [])):
             kube32.advance("1m")
-        (warning,) = kube32.cluster.log_requests().pop_warnings()
+        (warning,) = get_engine(kube32).log_requests().pop_warnings()
     assert "use `await kube32.aio.advance(...)`" in warning
 
 
@@ -515,14 +517,14 @@ async def test_blocking_wait_beside_a_watching_task_names_aio() -> None:
         async with run_task(confirm_failures(kube32.url, [])):
             await kube32.aio.wait_for_watch("nodes")
             kube32.wait_for(f"node/{BOARD}", lambda _: kube32.now.timestamp() > EPOCH + 1)
-        (warning,) = kube32.cluster.log_requests().pop_warnings()
+        (warning,) = get_engine(kube32).log_requests().pop_warnings()
     assert "use `await kube32.aio.wait_for(...)`" in warning
 
 
 async def test_blocking_advance_without_other_tasks_does_not_warn() -> None:
     with build_cluster() as kube32:
         kube32.advance("1m")
-        assert kube32.cluster.log_requests().pop_warnings() == []
+        assert get_engine(kube32).log_requests().pop_warnings() == []
 
 
 async def test_board_in_a_blocked_task_is_not_told_to_renew_in_the_background(caplog: pytest.LogCaptureFixture) -> None:

@@ -11,17 +11,18 @@ from urllib.request import urlopen
 
 import pytest
 
+from kube32_sim import Cluster
 from kube32_sim.apimachinery.clock.timestamps import parse_time
-from kube32_sim.cluster.cluster import Cluster
-from kube32_sim.cluster.python_api import BlockingCluster
 from kube32_sim.features.pacing import lease_watches
+from kube32_sim.testing import Kube32
+from tests.support.handles import get_engine
 
 API = "/apis/coordination.k8s.io/v1"
 NODE_LEASES = f"{API}/namespaces/kube-node-lease/leases?watch=1"
 BOARD = "esp32-node-02"
 
 
-def read_gaps(kube32: BlockingCluster, watch: HTTPResponse, node: str) -> list[int]:
+def read_gaps(kube32: Kube32, watch: HTTPResponse, node: str) -> list[int]:
     """Return the seconds between the renewals of a node that a watch has received so far."""
     last = kube32.get(f"lease/{node}", "kube-node-lease")["spec"]["renewTime"]
     times: list[str] = []
@@ -66,7 +67,7 @@ def test_wait_that_skips_to_its_timeout_hides_no_renewal(monkeypatch: pytest.Mon
 )
 def test_other_watches_let_renewals_be_skipped(path: str) -> None:
     with Cluster(clock="virtual") as kube32, urlopen(kube32.url + path):
-        store = kube32.cluster.registry.store
+        store = get_engine(kube32).registry.store
         before = store.revision
         kube32.advance("24h")
         assert store.revision - before < 200
@@ -77,9 +78,9 @@ def test_renewals_beyond_the_limit_are_skipped_with_a_warning(monkeypatch: pytes
     with Cluster(clock="virtual") as kube32, urlopen(kube32.url + NODE_LEASES) as watch:
         kube32.advance("1h")
         assert max(read_gaps(kube32, watch, BOARD)) > 3000
-        (warning,) = kube32.cluster.log_requests().pop_warnings()
+        (warning,) = get_engine(kube32).log_requests().pop_warnings()
         assert "has been sent 24 renewals; those after 2026-01-01T00:00:59Z were skipped" in warning
 
         kube32.advance("50s")
         assert max(read_gaps(kube32, watch, BOARD)) == 5
-        assert kube32.cluster.log_requests().pop_warnings() == []
+        assert get_engine(kube32).log_requests().pop_warnings() == []

@@ -16,6 +16,7 @@ from typing import Any
 import aiohttp
 import pytest
 
+from kube32_sim import Cluster
 from kube32_sim.apimachinery.clock.real import RealClock
 from kube32_sim.apimachinery.clock.timestamps import format_rfc3339, format_rfc3339_micro, parse_time
 from kube32_sim.apimachinery.clock.uptime import PULSE_SECONDS
@@ -26,11 +27,12 @@ from kube32_sim.apimachinery.util.tasks import cancel_and_wait
 from kube32_sim.apis.sim.annotations import get_node_fault
 from kube32_sim.cli.commands import clock as clock_command
 from kube32_sim.client import EVENTS, JOBS, LEASES, NODES, PODS
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.cluster.python_api.operations import ClusterOperations
 from kube32_sim.features import external_kubelets
 from kube32_sim.features.pacing import programs, waits
 from tests.support import kubelet_script
+from tests.support.handles import get_engine
 from tests.support.node_health import set_node_fault
 from tests.support.objects import job, node, pod, pod_template
 from tests.support.waiting import NEVER, eventually
@@ -45,20 +47,20 @@ REAL_CLOCK = RealClock()
 LONG = 100  # seconds; the timeout of a kubelet that must not fail on a slow machine
 
 
-def build_cluster(timeout: int, **options: Any) -> Cluster:
+def build_cluster(timeout: int, **options: Any) -> Engine:
     """Build a cluster whose clock stands still unless it is advanced, although it is ticking."""
     defaults = {"clock": "ticking", "nodes": 0, "start_time": "2026-01-01T00:00:00Z"}
     speed = {"clock_speed": CRAWL} if options.get("clock", "ticking") == "ticking" else {}
-    return Cluster(not_ready_timeout=timeout, eviction_timeout=timeout + 15, **(defaults | speed | options))
+    return Engine(not_ready_timeout=timeout, eviction_timeout=timeout + 15, **(defaults | speed | options))
 
 
-async def register(cluster: Cluster, name: str = "desk", **lease: Any) -> None:
+async def register(cluster: Engine, name: str = "desk", **lease: Any) -> None:
     await cluster.client.create(NODES, "", node(name))
     spec = {"renewTime": format_rfc3339_micro(cluster.clock.now()), **lease}
     await cluster.client.create(LEASES, LEASE_NAMESPACE, {"metadata": {"name": name}, "spec": spec})
 
 
-async def renew(cluster: Cluster, name: str = "desk", now: Callable[[], float] = REAL_CLOCK.now) -> None:
+async def renew(cluster: Engine, name: str = "desk", now: Callable[[], float] = REAL_CLOCK.now) -> None:
     await cluster.client.patch(LEASES, LEASE_NAMESPACE, name, {"spec": {"renewTime": format_rfc3339_micro(now())}})
 
 
@@ -90,7 +92,7 @@ def record_failures(cluster: Any) -> dict[str, float]:
 
 
 @asynccontextmanager
-async def cluster_with_script(timeout: int, **options: Any) -> AsyncIterator[tuple[Cluster, dict[str, float]]]:
+async def cluster_with_script(timeout: int, **options: Any) -> AsyncIterator[tuple[Engine, dict[str, float]]]:
     """Start a cluster in which a script has registered the node `desk`, and record the failures of its nodes."""
     async with build_cluster(timeout, **options) as cluster:
         failures = record_failures(cluster)
@@ -118,7 +120,7 @@ def test_background_script_keeps_its_node_only_if_it_renews(
     monkeypatch.setattr(programs, "RECENT_SECONDS", NEVER)  # A slow machine may take long to start the script.
     monkeypatch.setattr(waits, "RECENT_SECONDS", NEVER)
     with Cluster(clock="ticking", nodes=0) as kube32, run(kube32.port, LONG if renews else 1, renews):
-        failures = record_failures(kube32.cluster)
+        failures = record_failures(get_engine(kube32))
         kube32.wait_for("lease/desk", "create", LEASE_NAMESPACE)
         for duration in ("1h", "720h", "90s", "90s"):
             kube32.advance(duration)
@@ -132,7 +134,7 @@ def test_script_that_the_test_drives_keeps_its_node_only_if_it_renews(
 ) -> None:
     lease_seconds = LONG if renews else 1
     with build_cluster(15, clock=clock) as kube32:
-        failures = record_failures(kube32.cluster)
+        failures = record_failures(get_engine(kube32))
         script = kubelet_script.Script(kube32.port, lease_seconds)
         script.register()
         for _ in range(6):
@@ -359,7 +361,7 @@ async def test_jump_after_healing_keeps_the_pods_only_of_a_script_that_reports_b
         assert any("deletionTimestamp" not in item["metadata"] for item in pods) == renews
 
 
-async def report_unless_cut_off(cluster: Cluster) -> None:
+async def report_unless_cut_off(cluster: Engine) -> None:
     if not get_node_fault(await cluster.client.get(NODES, "", "desk")).silences_node:
         await renew(cluster)
         await cluster.client.patch(NODES, "", "desk", {"status": node("desk")["status"]}, subresource="status")
@@ -455,7 +457,7 @@ async def test_dead_node_fails_at_a_high_speed() -> None:
 @pytest.mark.parametrize("profile", PROFILES)
 async def test_wait_sees_a_dead_node_fail_when_its_timeout_passes(profile: str) -> None:
     async with cluster_with_script(1, profile=profile) as (cluster, failures):
-        await cluster.wait_for("node/desk", "condition=Ready=Unknown", timeout="1m")
+        await ClusterOperations(cluster).wait_for("node/desk", "condition=Ready=Unknown", timeout="1m")
         assert failures == {"desk": EPOCH + 1}
 
 
@@ -467,7 +469,7 @@ async def test_skip_does_not_overtake_the_real_timeout_of_a_node(skip: str, monk
         if skip == "advance":
             await cluster.advance("1h")
         else:
-            await cluster.wait_for("node/desk", "condition=Ready=Unknown")
+            await ClusterOperations(cluster).wait_for("node/desk", "condition=Ready=Unknown")
         assert failures["desk"] <= EPOCH + 11
 
 
@@ -475,7 +477,9 @@ async def test_fast_clock_does_not_use_up_a_wait_before_a_dead_node_fails() -> N
     async with cluster_with_script(1, clock_speed=10_000) as (cluster, _):
         await cluster.client.create(PODS, "default", pod("p", spec={"nodeName": "desk"}))
         await cluster.clock.advance(10)  # The timeout passes on the cluster's clock first.
-        await cluster.wait_for("pod/p", lambda obj: obj["spec"].get("nodeName") != "desk", timeout="10m")
+        await ClusterOperations(cluster).wait_for(
+            "pod/p", lambda obj: obj["spec"].get("nodeName") != "desk", timeout="10m"
+        )
 
 
 async def test_live_node_stays_ready_during_a_wait(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -485,5 +489,5 @@ async def test_live_node_stays_ready_during_a_wait(monkeypatch: pytest.MonkeyPat
         template["metadata"]["annotations"] = {"sim.kube32.io/run-seconds": "500"}
         await cluster.client.create(JOBS, "default", job("j", template))
         async with repeat(lambda: renew(cluster)):
-            await cluster.wait_for("job/j", "condition=Complete")
+            await ClusterOperations(cluster).wait_for("job/j", "condition=Complete")
         assert not failures

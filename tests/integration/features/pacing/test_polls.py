@@ -18,8 +18,9 @@ import pytest
 
 from kube32_sim.cli.commands import clock as clock_command
 from kube32_sim.client import CLOCKS
-from kube32_sim.cluster.python_api import BlockingCluster
 from kube32_sim.features.pacing import advance
+from kube32_sim.testing import Kube32
+from tests.support.handles import BlockingClient, get_engine, run_in_cluster
 from tests.support.kubelet_script import run_in_process
 from tests.support.pacing import BOARD, annotate, build_cluster, read_readiness, repeat_in_thread, run_task
 from tests.support.waiting import NEVER, WAIT_TIMEOUT, eventually, until
@@ -33,8 +34,8 @@ while time.sleep(0.6) or b"taints" not in urllib.request.urlopen(sys.argv[1]).re
 """
 
 
-def pop_warnings(kube32: BlockingCluster) -> list[str]:
-    return kube32.cluster.log_requests().pop_warnings()
+def pop_warnings(kube32: Kube32) -> list[str]:
+    return get_engine(kube32).log_requests().pop_warnings()
 
 
 @contextmanager
@@ -145,7 +146,7 @@ async def test_task_that_a_program_starts_during_the_advance_follows_it(activity
                 await asyncio.sleep(0.6)
 
     async def launch() -> None:
-        await eventually(lambda: kube32.cluster.programs.clients.blocked_calls, "the advance begins")
+        await eventually(lambda: get_engine(kube32).programs.clients.blocked_calls, "the advance begins")
         if activity == "watch":
             await read_with_aiohttp(kube32.url + PATHS[1])
         await tasks.enter_async_context(run_task(follow()))
@@ -187,7 +188,7 @@ def test_own_read_between_advances_does_not_stand_in_for_a_poll() -> None:
     seen = []
 
     def poll() -> None:
-        if kube32.cluster.programs.clients.blocked_calls:
+        if get_engine(kube32).programs.clients.blocked_calls:
             with urlopen(f"{kube32.url}/api/v1/namespaces/default") as response:
                 seen.append(b"changed" in response.read())
 
@@ -202,7 +203,7 @@ def test_own_read_between_advances_does_not_stand_in_for_a_poll() -> None:
 @pytest.mark.usefixtures("short_interval")
 def test_poll_that_is_not_repeated_is_forgotten(pauses: list[float]) -> None:
     with build_cluster() as kube32, repeat_in_thread(lambda: None, NEVER):
-        with kube32.cluster.programs.clients.record_polls():
+        with get_engine(kube32).programs.clients.record_polls():
             read_readiness(kube32)
         kube32.fault(BOARD, "partitioned:25s")
         kube32.advance("3m")
@@ -223,13 +224,13 @@ def test_long_pause_names_the_busy_writer_in_the_clock_and_in_the_command(
         watcher.request("GET", "/api/v1/namespaces?watch=1", headers={"User-Agent": "watcher"})
         watcher.getresponse()
         command = threading.Thread(
-            target=kube32.run, args=[clock_command._build_advance_call(60)(kube32.cluster.client)]
+            target=run_in_cluster, args=[kube32, clock_command._build_advance_call(60)(get_engine(kube32).client)]
         )
         with repeat_in_thread(lambda: annotate(kube32, next(numbers)), 0.02):
             command.start()
             until(lambda: printed, "the command explains the wait")
         command.join()
-        assert "message" not in kube32.client.get(CLOCKS, "", "cluster")["status"]
+        assert "message" not in BlockingClient(kube32).get(CLOCKS, "", "cluster")["status"]
     (message,) = caplog.messages
     assert printed == [f"kube32-sim: {message}"]
     assert message.startswith("the clock is waiting for client 'Python-urllib/")

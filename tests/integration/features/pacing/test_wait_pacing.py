@@ -12,7 +12,8 @@ import pytest
 
 from kube32_sim.apimachinery.clock.virtual import EPOCH
 from kube32_sim.client import DEPLOYMENTS, PODS
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
+from kube32_sim.cluster.python_api.operations import ClusterOperations
 from kube32_sim.features.pacing import programs, waits
 from tests.support import kubelet_script
 from tests.support.objects import deployment, pod, with_kind
@@ -21,8 +22,8 @@ from tests.support.waiting import NEVER, Stopwatch, eventually
 CRAWL = 1e-9  # a speed at which the clock does not noticeably move by itself
 
 
-def build_cluster(*, nodes: int = 0, clock_speed: float = CRAWL, **options: Any) -> Cluster:
-    return Cluster(clock="ticking", clock_speed=clock_speed, start_time="2026-01-01T00:00:00Z", nodes=nodes, **options)
+def build_cluster(*, nodes: int = 0, clock_speed: float = CRAWL, **options: Any) -> Engine:
+    return Engine(clock="ticking", clock_speed=clock_speed, start_time="2026-01-01T00:00:00Z", nodes=nodes, **options)
 
 
 @pytest.mark.parametrize("speed", [CRAWL, 1, 1000])
@@ -42,7 +43,9 @@ async def test_wait_gives_other_programs_real_time_but_no_more_cluster_time(
         async with http.get(path):
             stopwatch = Stopwatch()
             with pytest.raises(TimeoutError, match=rf"(?s)s of real time passed\).*real time for {program}"):
-                await cluster.wait_for("pod/p", lambda _: times.append(cluster.clock.now()), timeout="4s")
+                await ClusterOperations(cluster).wait_for(
+                    "pod/p", lambda _: times.append(cluster.clock.now()), timeout="4s"
+                )
             assert stopwatch.reached(0.3)
         assert times[-1] - times[0] == pytest.approx(4, abs=1e-3)
 

@@ -3,10 +3,10 @@
 from collections.abc import Callable, Sequence
 from typing import Any
 
-from kube32_sim import Cluster
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import Resource
 from kube32_sim.client.manifests import Manifest, parse_manifests
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.cluster.preview import PreviewControlPlane
 from kube32_sim.features.preview.cluster_copy.opening import open_copy
 from kube32_sim.features.preview.questions.apply.prediction import predict
@@ -108,7 +108,7 @@ def nodes_of(status):
     return [placement["node"] for placement in status["placements"]]
 
 
-async def preview(cluster: Cluster, **spec: Any) -> JsonObject:
+async def preview(cluster: Engine, **spec: Any) -> JsonObject:
     return (await cluster.client.create(PREVIEWS, "", {"spec": spec}))["status"]
 
 

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import random
 
-from kube32_sim import Cluster, ServeOptions
+from kube32_sim import ServeOptions
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import NODES, PODS, Resource
+from kube32_sim.cluster.engine import Engine
 from tests.support.objects import named_pod
 
 LIMIT_RANGES = Resource("", "v1", "limitranges")
@@ -16,7 +17,7 @@ ONLY_SCHEDULER = ServeOptions(port=0, nodes=0, controllers="scheduler", clock="v
 class RandomCluster:
     """A cluster with random nodes and pods in various states, interleaved with node status reports."""
 
-    def __init__(self, cluster: Cluster, seed: int) -> None:
+    def __init__(self, cluster: Engine, seed: int) -> None:
         self.cluster, self.client = cluster, cluster.client
         self.rng = random.Random(seed)
 

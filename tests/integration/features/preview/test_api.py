@@ -13,11 +13,12 @@ import orjson
 import pytest
 import pytest_asyncio
 
-from kube32_sim import Cluster, ServeOptions
+from kube32_sim import ServeOptions
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.meta import find_condition
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import DEPLOYMENTS, NODES, PODS
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.features.preview import resource
 from kube32_sim.features.preview.output.placements import build_document
 from kube32_sim.features.preview.source import live
@@ -39,7 +40,7 @@ def nodes_by_pod(status: JsonObject) -> dict[str, str | None]:
     return {placement["pod"]: placement["node"] for placement in status["placements"]}
 
 
-async def add_node(cluster: Cluster, name: str, memory: str = "100Ki") -> None:
+async def add_node(cluster: Engine, name: str, memory: str = "100Ki") -> None:
     resources = {"memory": memory, "esp32.io/gpio": "8", "cpu": "2"}
     body = node(name, capacity=resources, allocatable=resources)
     await cluster.client.create(NODES, "", body)
@@ -47,15 +48,15 @@ async def add_node(cluster: Cluster, name: str, memory: str = "100Ki") -> None:
 
 
 @pytest_asyncio.fixture
-async def cluster() -> AsyncIterator[Cluster]:
+async def cluster() -> AsyncIterator[Engine]:
     """Start a cluster with two nodes and no controller except the scheduler."""
-    async with Cluster(ONLY_SCHEDULER) as running:
+    async with Engine(ONLY_SCHEDULER) as running:
         for name in ("a", "b"):
             await add_node(running, name)
         yield running
 
 
-def fingerprint(cluster: Cluster) -> bytes:
+def fingerprint(cluster: Engine) -> bytes:
     """Serialize the store revision and the scheduler cache, which a preview must not change."""
     check_consistency(cluster.store)
     scheduler: Any = cluster.registry.pod_binding.binder
@@ -66,7 +67,7 @@ def fingerprint(cluster: Cluster) -> bytes:
     return orjson.dumps([cluster.store.revision, nodes])
 
 
-async def cli_preview(cluster: Cluster, pods: list[JsonObject], profile: str) -> JsonObject:
+async def cli_preview(cluster: Engine, pods: list[JsonObject], profile: str) -> JsonObject:
     """Compute the status by simulation, which the API's shortcut for standalone pods must match."""
     manifests = to_manifests(*({"apiVersion": "v1", "kind": "Pod", **item} for item in pods))
     state = await read_cluster(cluster.access, manifests)
@@ -75,7 +76,7 @@ async def cli_preview(cluster: Cluster, pods: list[JsonObject], profile: str) ->
 
 @pytest.mark.parametrize("seed", seeds(range(30)))
 async def test_api_preview_matches_cli_and_actual_placement(seed: int) -> None:
-    async with Cluster(ONLY_SCHEDULER) as cluster:
+    async with Engine(ONLY_SCHEDULER) as cluster:
         generator = RandomCluster(cluster, seed)
         await generator.populate()
         await cluster.advance(2)  # A preview lets pending pods go first.
@@ -94,7 +95,7 @@ async def test_api_preview_matches_cli_and_actual_placement(seed: int) -> None:
 
 @pytest.mark.parametrize("seed", seeds(range(10)))
 async def test_kestrel_profile_matches_cli(seed: int) -> None:
-    async with Cluster(ONLY_SCHEDULER) as cluster:
+    async with Engine(ONLY_SCHEDULER) as cluster:
         generator = RandomCluster(cluster, seed)
         await generator.populate()
         await cluster.advance(2)  # A preview lets pending pods go first.
@@ -107,7 +108,7 @@ async def test_kestrel_profile_matches_cli(seed: int) -> None:
 
 
 async def test_kestrel_server_previews_with_both_profiles() -> None:
-    async with Cluster(replace(ONLY_SCHEDULER, scheduler_profile="kestrel")) as cluster:
+    async with Engine(replace(ONLY_SCHEDULER, scheduler_profile="kestrel")) as cluster:
         await add_node(cluster, "a")
         for profile in ("kube32", "kestrel"):
             pods = [sized_pod("one", "60Ki"), sized_pod("two", "60Ki")]
@@ -119,7 +120,7 @@ async def test_kestrel_server_previews_with_both_profiles() -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", seeds(range(10, 16)))
 async def test_translation_cache_tracks_cluster_changes(seed: int) -> None:
-    async with Cluster(ONLY_SCHEDULER) as cluster:
+    async with Engine(ONLY_SCHEDULER) as cluster:
         generator = RandomCluster(cluster, seed)
         await generator.populate()
         for number in range(12):
@@ -138,7 +139,7 @@ async def test_translation_cache_tracks_cluster_changes(seed: int) -> None:
                 assert result == await preview(copy, profile="kestrel", pods=pods)
 
 
-async def test_translation_cache_is_dropped_above_size_limit(cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_translation_cache_is_dropped_above_size_limit(cluster: Engine, monkeypatch: pytest.MonkeyPatch) -> None:
     created = []
     monkeypatch.setattr(resource, "TranslationCache", lambda: created.append(1) or live.TranslationCache())
     for limit, expected in ((1, 2), (100, 1)):
@@ -151,19 +152,19 @@ async def test_translation_cache_is_dropped_above_size_limit(cluster: Cluster, m
 
 
 async def test_preview_works_without_scheduler() -> None:
-    async with Cluster(ServeOptions(port=0, nodes=0, controllers="none", clock="virtual")) as cluster:
+    async with Engine(ServeOptions(port=0, nodes=0, controllers="none", clock="virtual")) as cluster:
         await add_node(cluster, "a")
         result = await preview(cluster, pods=[sized_pod("x", "60Ki"), sized_pod("y", "60Ki")])
         assert nodes_by_pod(result) == {"x": "a", "y": None}
 
 
-async def test_workload_pods_are_placed_after_standalone_pods(cluster: Cluster) -> None:
+async def test_workload_pods_are_placed_after_standalone_pods(cluster: Engine) -> None:
     result = await preview(cluster, objects=[sized_deployment("web", 3)], pods=[sized_pod("first", "90Ki")])
     assert nodes_by_pod(result) == {"first": "a", "web-0": "b", "web-1": "b", "web-2": "b"}
     assert {item.get("owner") for item in result["placements"]} == {None, "Deployment/web"}
 
 
-async def test_pods_of_existing_workload_are_replaced(virtual_cluster: Cluster) -> None:
+async def test_pods_of_existing_workload_are_replaced(virtual_cluster: Engine) -> None:
     client = virtual_cluster.client
     await client.create(DEPLOYMENTS, "default", sized_deployment("web", 4, "70Ki"))
     await virtual_cluster.advance("30s")
@@ -174,7 +175,7 @@ async def test_pods_of_existing_workload_are_replaced(virtual_cluster: Cluster) 
     assert await preview(virtual_cluster, objects=[sized_deployment("web", 4, "71Ki")]) == result
 
 
-async def test_hypothetical_node_applies_to_one_request_only(cluster: Cluster) -> None:
+async def test_hypothetical_node_applies_to_one_request_only(cluster: Engine) -> None:
     resources = {"memory": "500Ki", "esp32.io/gpio": "8"}
     extra_node = with_kind("Node", node("paper", capacity=resources, allocatable=resources))
     before = fingerprint(cluster)
@@ -183,7 +184,7 @@ async def test_hypothetical_node_applies_to_one_request_only(cluster: Cluster) -
     assert fingerprint(cluster) == before
 
 
-async def test_limit_returns_only_best_nodes(cluster: Cluster) -> None:
+async def test_limit_returns_only_best_nodes(cluster: Engine) -> None:
     await add_node(cluster, "c", "10Ki")
     result = await preview(cluster, pods=[WEB_POD, sized_pod("large", "200Ki")], limit=1)
     assert [[item["name"] for item in placement["nodes"]] for placement in result["placements"]] == [["a"], ["a"]]
@@ -193,7 +194,7 @@ async def test_limit_returns_only_best_nodes(cluster: Cluster) -> None:
     assert "nodesOmitted" not in unlimited["placements"][0]
 
 
-async def test_response_contains_metadata_spec_and_status(cluster: Cluster) -> None:
+async def test_response_contains_metadata_spec_and_status(cluster: Engine) -> None:
     unnamed = {**WEB_POD, "metadata": {"generateName": "w-"}}
     request = {"metadata": {"name": "mine"}, "spec": {"pods": [unnamed]}}
     result = await cluster.client.create(PREVIEWS, "", request)
@@ -214,7 +215,7 @@ async def test_response_contains_metadata_spec_and_status(cluster: Cluster) -> N
     assert nodes[0] == {"name": "a", "feasible": True, "reason": "", "score": 90, "percentages": percentages}
 
 
-async def test_preview_with_pending_pod_causes_no_writes(cluster: Cluster) -> None:
+async def test_preview_with_pending_pod_causes_no_writes(cluster: Engine) -> None:
     await cluster.client.create(PODS, "default", sized_pod("hopeless", "900Ki"))
     await cluster.advance("5s")
     revision = cluster.store.revision
@@ -224,7 +225,7 @@ async def test_preview_with_pending_pod_causes_no_writes(cluster: Cluster) -> No
     assert cluster.store.revision == revision
 
 
-async def preview_errors(cluster: Cluster, **spec: Any) -> dict[str, str]:
+async def preview_errors(cluster: Engine, **spec: Any) -> dict[str, str]:
     """Expect a 422 response and return its messages by field."""
     with pytest.raises(ApiError) as caught:
         await preview(cluster, **spec)
@@ -269,7 +270,7 @@ INVALID_SPECS: list[tuple[JsonObject, str, str]] = [
 
 @pytest.mark.parametrize(("spec", "field", "message"), INVALID_SPECS)
 async def test_invalid_spec_is_rejected_with_field_path(
-    cluster: Cluster, spec: JsonObject, field: str, message: str
+    cluster: Engine, spec: JsonObject, field: str, message: str
 ) -> None:
     before = fingerprint(cluster)
     messages = await preview_errors(cluster, **spec)
@@ -277,12 +278,12 @@ async def test_invalid_spec_is_rejected_with_field_path(
     assert fingerprint(cluster) == before
 
 
-async def test_names_that_mimic_error_syntax_are_rejected(cluster: Cluster) -> None:
+async def test_names_that_mimic_error_syntax_are_rejected(cluster: Engine) -> None:
     for name in ("a (Pod b): spec.x: y", "a\nspec.pods[7]: b", "\x1b[2J"):
         assert await preview_errors(cluster, pods=[pod(name, requests=SMALL)])
 
 
-async def test_node_result_limit_caps_pod_count(cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_node_result_limit_caps_pod_count(cluster: Engine, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(resource, "MAX_NODE_RESULTS", 6)
     assert len((await preview(cluster, objects=[sized_deployment("web", 3)]))["placements"]) == 3
     messages = await preview_errors(cluster, objects=[sized_deployment("web", 4)])
@@ -290,7 +291,7 @@ async def test_node_result_limit_caps_pod_count(cluster: Cluster, monkeypatch: p
 
 
 @pytest.mark.slow
-async def test_fuzzed_request_causes_no_server_error(cluster: Cluster) -> None:
+async def test_fuzzed_request_causes_no_server_error(cluster: Engine) -> None:
     rng = random.Random(8)
     odd_values = [None, 0, -1, 2**40, 1.5, True, "", "x", [], {}, [None], {"a": None}, [[]], "\ud800"]
     good = {"spec": {"profile": "kube32", "limit": 1, "pods": [WEB_POD], "objects": [sized_deployment("web", 2)]}}
@@ -317,7 +318,7 @@ def mutate_randomly(obj: Any, rng: random.Random, odd_values: list[Any]) -> None
 async def test_preview_requires_create_and_list_permissions(tmp_path: Path) -> None:
     (tmp_path / "tokens.csv").write_text('admin,admin,1,"system:masters"\nann,ann,2\n')
     options = ServeOptions(port=0, nodes=0, controllers="none", clock="virtual", authorization_mode="RBAC")
-    async with Cluster(options, token_file=tmp_path / "tokens.csv") as cluster:
+    async with Engine(options, token_file=tmp_path / "tokens.csv") as cluster:
         assert (await post_preview(cluster, "admin")).status == 201
         for granted, missing in (
             (rule("create", "schedulingpreviews", "sim.kube32.io"), 'cannot create resource "schedulingpreviews"'),
@@ -331,6 +332,6 @@ async def test_preview_requires_create_and_list_permissions(tmp_path: Path) -> N
         assert (await post_preview(cluster, "ann")).status == 201
 
 
-async def post_preview(cluster: Cluster, token: str) -> RawResponse:
+async def post_preview(cluster: Engine, token: str) -> RawResponse:
     async with connected(cluster.port) as wire:
         return await wire("POST", PATH, {"spec": {"pods": [WEB_POD]}}, Authorization=f"Bearer {token}")

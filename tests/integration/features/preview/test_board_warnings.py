@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from kube32_sim import Cluster
+from kube32_sim.cluster.engine import Engine
 from tests.support import objects
 from tests.support.kube32_api import WORKER, wasm_pod
 
@@ -14,7 +14,7 @@ ON_WORKER = {"nodeSelector": {"kubernetes.io/hostname": WORKER}}
 
 @pytest.fixture
 async def cluster(request):
-    async with Cluster(clock="virtual", strict=getattr(request, "param", False)) as cluster:
+    async with Engine(clock="virtual", strict=getattr(request, "param", False)) as cluster:
         yield cluster
 
 

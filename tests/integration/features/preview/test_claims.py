@@ -2,7 +2,7 @@
 
 import pytest
 
-from kube32_sim import Cluster
+from kube32_sim.cluster.engine import Engine
 from tests.integration.features.preview.helpers import machine, nodes_of, preview, requesting, status_of, web
 from tests.support import objects
 
@@ -55,7 +55,7 @@ def test_replacement_of_a_running_pod_gets_a_new_claim(preview_simulator):
 
 async def test_first_pod_with_an_ephemeral_volume_gets_its_claim():
     volume = {"name": "data", "ephemeral": {"volumeClaimTemplate": {"spec": objects.claim_manifest("data")["spec"]}}}
-    async with Cluster(profile="kubernetes", nodes=1, clock="virtual") as cluster:
+    async with Engine(profile="kubernetes", nodes=1, clock="virtual") as cluster:
         await cluster.advance(5)
         assert nodes_of(await preview(cluster, objects=[web(1, volumes=[volume])])) == ["linux-0"]
 

@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
-from kube32_sim import Cluster
 from kube32_sim.client import PODS, Resource
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.features.preview.source.reading import read_cluster
 from kube32_sim.features.preview.source.state import ClusterState
 from tests.integration.features.preview.exports import write_export
@@ -43,7 +43,7 @@ def get_selectors(pod: Any) -> list[Any]:
 async def test_preview_produces_the_selectors_that_the_server_stores(
     resource: Resource, manifest: Any, exported: bool
 ) -> None:
-    async with Cluster(clock="virtual") as cluster:
+    async with Engine(clock="virtual") as cluster:
         state = await read_cluster(cluster.access)
         stored = await cluster.client.create(resource, "default", manifest)
         await cluster.advance(2)
@@ -61,7 +61,7 @@ async def test_preview_rejects_a_new_pod_whose_selector_repeats_a_label_key() ->
 
 
 async def test_snapshot_load_preserves_merged_selectors(tmp_path: Path) -> None:
-    async with Cluster(clock="virtual") as source, Cluster(clock="virtual") as target:
+    async with Engine(clock="virtual") as source, Engine(clock="virtual") as target:
         stored = await source.client.create(PODS, "default", POD)
         await load_files(target, write_export(tmp_path / "pod.json", [stored]))
         assert get_selectors(await target.client.get(PODS, "default", "web")) == get_selectors(stored)

@@ -5,6 +5,7 @@ import random
 import pytest
 
 from kube32_sim import Cluster
+from kube32_sim.cluster.engine import Engine
 from tests.integration.features.preview.exports import write_export
 from tests.integration.features.preview.helpers import nodes_of, preview, status_of
 from tests.support import objects
@@ -90,7 +91,7 @@ def test_a_preview_follows_its_simulator_unless_it_is_given_a_firmware(preview_a
 
 
 async def test_a_preview_through_the_api_follows_the_server():
-    async with Cluster(clock="virtual", firmware="0.1", nodes="cardputer=1") as cluster:
+    async with Engine(clock="virtual", firmware="0.1", nodes="cardputer=1") as cluster:
         status = await preview(cluster, objects=[app(3, "10Ki")])
     assert list(filter(None, nodes_of(status))) == ["cardputer-0", "cardputer-0"]
 
@@ -133,7 +134,7 @@ def test_nodes_needed_adds_a_board_for_a_pod_that_would_wait_for_a_bus(preview_a
 
 def test_a_firmware_without_quotes_is_explained():
     with pytest.raises((TypeError, ValueError), match="must be a string, not float"):
-        Cluster(firmware=0.1)
+        Engine(firmware=0.1)
 
 
 @pytest.mark.parametrize(("replicas", "exit_code"), [(2, 0), (3, 1)])

@@ -17,6 +17,7 @@ from kube32_sim import Cluster
 from kube32_sim.apis.core.pod.state import is_active, is_ready
 from kube32_sim.apis.sim.annotations import RUNS_AS
 from kube32_sim.client import PODS, Resource
+from kube32_sim.cluster.engine import Engine
 from tests.integration.features.preview import exports
 from tests.integration.features.preview.helpers import (
     HOSTNAME,
@@ -132,7 +133,7 @@ def test_drain_agrees_with_kubectl(tmp_path, run_cli):
             previews = []
             for seed in range(first, first + BATCH_SIZE):
                 rng = random.Random(seed)
-                cluster = Cluster(profile="kubernetes", nodes=rng.randint(2, 4), clock="ticking", clock_speed=10)
+                cluster = Engine(profile="kubernetes", nodes=rng.randint(2, 4), clock="ticking", clock_speed=10)
                 clusters.append(stack.enter_context(cluster))
                 populate_for_drain(clusters[-1], rng)
                 previews.append(run_preview(run_cli, clusters[-1], "--drain", "linux-0"))
@@ -208,7 +209,7 @@ async def create(cluster, obj):
 @asynccontextmanager
 async def running_cluster(nodes, existing):
     """Yield a settled cluster with these nodes, by name."""
-    async with Cluster(profile="kubernetes", nodes=0, clock="virtual") as cluster:
+    async with Engine(profile="kubernetes", nodes=0, clock="virtual") as cluster:
         await cluster.advance(1)
         for obj in (*(obj for name, shape in nodes.items() for obj in build_node(name, *shape)), *existing):
             await create(cluster, obj)

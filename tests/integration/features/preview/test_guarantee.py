@@ -8,10 +8,11 @@ from collections.abc import Sequence
 
 import pytest
 
-from kube32_sim import Cluster, ServeOptions
+from kube32_sim import ServeOptions
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import DAEMONSETS, DEPLOYMENTS, JOBS, PODS
 from kube32_sim.client.manifests import Manifest
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.features.preview.results import Placement
 from kube32_sim.features.preview.source.reading import read_cluster
 from tests.integration.features.preview.exports import job, updated, workload
@@ -20,13 +21,13 @@ from tests.support.objects import container, named_pod
 from tests.support.seeds import seeds
 
 
-async def run_preview(cluster: Cluster, manifests: list[Manifest]) -> Sequence[Placement]:
+async def run_preview(cluster: Engine, manifests: list[Manifest]) -> Sequence[Placement]:
     return (await simulate(await read_cluster(cluster.access, manifests), manifests)).placements
 
 
 async def test_deployment_pods_are_scheduled_as_previewed() -> None:
     deployment = web(11, containers=[container(resources={"requests": {"memory": "33Ki", "esp32.io/gpio": "3"}})])
-    async with Cluster(ServeOptions(port=0, nodes=4, clock="virtual")) as cluster:
+    async with Engine(ServeOptions(port=0, nodes=4, clock="virtual")) as cluster:
         await cluster.clock.advance(60)
         placements = await run_preview(cluster, [Manifest(deployment, "test", "default")])
         await cluster.client.create(DEPLOYMENTS, "default", deployment)
@@ -57,7 +58,7 @@ RESOURCES = {"Pod": PODS, "Deployment": DEPLOYMENTS, "DaemonSet": DAEMONSETS, "J
 async def test_mixed_workloads_are_scheduled_as_previewed(seed: int) -> None:
     rng = random.Random(seed)
     manifests = to_manifests(*(random_workload(rng, f"w{number}") for number in range(rng.randrange(2, 6))))
-    async with Cluster(ServeOptions(port=0, nodes=4, clock="virtual")) as cluster:
+    async with Engine(ServeOptions(port=0, nodes=4, clock="virtual")) as cluster:
         await cluster.clock.advance(60)
         placements = await run_preview(cluster, manifests)
         for manifest in manifests:

@@ -7,10 +7,10 @@ from collections import Counter
 
 import pytest
 
-from kube32_sim import Cluster
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod import REQUIRED
 from kube32_sim.client import NODES, PODS, PRIORITY_CLASSES
+from kube32_sim.cluster.engine import Engine
 from tests.integration.features.preview.helpers import WEB, preview
 from tests.support.objects import pod
 from tests.support.seeds import choose_size, seeds
@@ -62,11 +62,11 @@ def assert_victims_are_needed(new: JsonObject, victims: list[JsonObject], node: 
         assert repels or holds_bus or not fits_beside
 
 
-async def list_by_name(cluster: Cluster, resource) -> dict[str, JsonObject]:
+async def list_by_name(cluster: Engine, resource) -> dict[str, JsonObject]:
     return {obj["metadata"]["name"]: obj for obj in (await cluster.client.list(resource)).items}
 
 
-async def check_new_pod(cluster: Cluster, manifest: JsonObject) -> None:
+async def check_new_pod(cluster: Engine, manifest: JsonObject) -> None:
     """Preview and create a pod, and check the outcome. The pod is deleted again unless it runs."""
     name = manifest["metadata"]["name"]
     nodes = await list_by_name(cluster, NODES)
@@ -101,7 +101,7 @@ async def test_random_fleet_fits_its_pods_and_agrees_with_previews(seed: int) ->
     rng = random.Random(seed)
     boards = Counter(rng.choices(("cardputer", "atoms3-lite", "generic"), (3, 2, 1), k=rng.randint(1, 3)))
     nodes = ",".join(f"{kind}={count}" for kind, count in boards.items())
-    async with Cluster(profile="kestrel", clock="virtual", nodes=nodes) as cluster:
+    async with Engine(profile="kestrel", clock="virtual", nodes=nodes) as cluster:
         for value in range(3):
             await cluster.client.create(PRIORITY_CLASSES, "", {"metadata": {"name": f"p{value}"}, "value": value})
         for name in await list_by_name(cluster, NODES):

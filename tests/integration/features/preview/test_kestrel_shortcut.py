@@ -6,10 +6,10 @@ import random
 
 import pytest
 
-from kube32_sim import Cluster
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod import PREFERRED, REQUIRED
 from kube32_sim.client import DEPLOYMENTS, NODES, PODS, PRIORITY_CLASSES, SERVICES
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.features.preview import resource
 from tests.integration.features.preview.helpers import HOSTNAME, WEB, board, machine, nodes_of, preview
 from tests.support import objects
@@ -23,12 +23,12 @@ def build_pod(name: str, memory: str, priority: int = 0, app: str = "other", **f
     return objects.pod(name, spec={"containers": [container], "priorityClassName": f"p{priority}"}, labels={"app": app})
 
 
-async def create_priority_classes(cluster: Cluster) -> None:
+async def create_priority_classes(cluster: Engine) -> None:
     for value in range(3):
         await cluster.client.create(PRIORITY_CLASSES, "", {"metadata": {"name": f"p{value}"}, "value": value})
 
 
-async def preview_both_ways(cluster: Cluster, *pods: JsonObject) -> list[str]:
+async def preview_both_ways(cluster: Engine, *pods: JsonObject) -> list[str]:
     """Assert that an unrelated object changes neither the placements nor the warnings, and return the warnings."""
     bare = await preview(cluster, pods=list(pods))
     full = await preview(cluster, pods=list(pods), objects=[objects.config_map_manifest("unrelated")])
@@ -39,12 +39,12 @@ async def preview_both_ways(cluster: Cluster, *pods: JsonObject) -> list[str]:
 
 @pytest.fixture
 async def cardputer():
-    async with Cluster(profile="kestrel", clock="virtual", nodes="cardputer=1") as cluster:
+    async with Engine(profile="kestrel", clock="virtual", nodes="cardputer=1") as cluster:
         await create_priority_classes(cluster)
         yield cluster
 
 
-async def test_preemption_warns_about_the_service_and_the_stranded_victim(cardputer: Cluster) -> None:
+async def test_preemption_warns_about_the_service_and_the_stranded_victim(cardputer: Engine) -> None:
     await cardputer.client.create(SERVICES, "default", objects.service("shop", {"app": "shop"}))
     await cardputer.client.create(PODS, "default", build_pod("till", "80Ki", app="shop"))
     await cardputer.advance("10s")
@@ -53,13 +53,13 @@ async def test_preemption_warns_about_the_service_and_the_stranded_victim(cardpu
     assert "preempted pods would get no new node: default/till" in warnings
 
 
-async def test_pod_that_a_real_board_would_reject_gets_a_warning(cardputer: Cluster) -> None:
+async def test_pod_that_a_real_board_would_reject_gets_a_warning(cardputer: Engine) -> None:
     (warning,) = await preview_both_ways(cardputer, build_pod("tight", "100Ki"))
     assert warning.startswith("on real boards, not all of these pods would start on cardputer-0")
 
 
 async def test_each_preemption_ends_before_the_next_pod_and_victims_do_not_preempt() -> None:
-    async with Cluster(profile="kestrel", clock="virtual", nodes="linux=2") as cluster:
+    async with Engine(profile="kestrel", clock="virtual", nodes="linux=2") as cluster:
         await create_priority_classes(cluster)
         await cluster.client.create(PODS, "default", build_pod("middle", "10Gi", priority=1))
         await cluster.client.create(PODS, "default", build_pod("low", "10Gi"))
@@ -70,7 +70,7 @@ async def test_each_preemption_ends_before_the_next_pod_and_victims_do_not_preem
     assert "preempted pods would get no new node: default/middle" in warnings
 
 
-async def test_plain_pod_needs_no_copy_of_the_cluster(cardputer: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_plain_pod_needs_no_copy_of_the_cluster(cardputer: Engine, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.delattr(resource, "open_copy")
     status = await preview(cardputer, pods=[build_pod("plain", "10Ki")])
     assert status["placements"][0]["node"] == "cardputer-0"
@@ -118,7 +118,7 @@ async def test_random_pods_get_the_same_answer_both_ways(seed: int) -> None:
     node_type, unit = rng.choice((("cardputer", "0Ki"), ("linux", "Gi")))
     system = rng.choice(("kube32", "kubernetes"))
     nodes = f"{node_type}={rng.randint(1, 3)}"
-    async with Cluster(profile=system, scheduler_profile="kestrel", clock="virtual", nodes=nodes) as cluster:
+    async with Engine(profile=system, scheduler_profile="kestrel", clock="virtual", nodes=nodes) as cluster:
         client = cluster.client
         await create_priority_classes(cluster)
         await cluster.advance("5s")

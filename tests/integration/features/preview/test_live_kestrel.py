@@ -7,10 +7,10 @@ from dataclasses import replace
 
 import pytest
 
-from kube32_sim import Cluster
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import is_terminating
 from kube32_sim.client import NODES, PODS, PRIORITY_CLASSES
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.features.preview.questions.kestrel.placer import PodPlacer
 from kube32_sim.features.preview.results import CandidatePod, Placement
 from kube32_sim.features.preview.source.state import ClusterState
@@ -55,7 +55,7 @@ def random_cluster(preset: str, seed: int, pod_count: int = 14) -> tuple[list[Js
     ]
 
 
-async def preview_pod(cluster: Cluster, pod: JsonObject) -> Placement:
+async def preview_pod(cluster: Engine, pod: JsonObject) -> Placement:
     """Preview a pod against the cluster's current state."""
     nodes = (await cluster.client.list(NODES)).items
     pods = (await cluster.client.list(PODS)).items
@@ -63,7 +63,7 @@ async def preview_pod(cluster: Cluster, pod: JsonObject) -> Placement:
     return PodPlacer(ClusterState(nodes, pods), candidates).place(candidates[0], details=False)
 
 
-async def force_delete(cluster: Cluster, names: set[str]) -> None:
+async def force_delete(cluster: Engine, names: set[str]) -> None:
     for name in names:
         await cluster.client.delete(PODS, "default", name, options={"gracePeriodSeconds": 0})
 
@@ -73,7 +73,7 @@ async def force_delete(cluster: Cluster, names: set[str]) -> None:
 async def test_each_new_pod_matches_preview_of_current_state(preset: str, seed: int) -> None:
     nodes, pods = random_cluster(preset, 100 + seed, pod_count=24)
     options = {"nodes": 0, "clock": "virtual", "controllers": "scheduler", "scheduler_profile": "kestrel"}
-    async with Cluster(**options) as cluster:
+    async with Engine(**options) as cluster:
         client = cluster.client
         for obj in build_priority_classes(pods):
             await client.create(PRIORITY_CLASSES, "", obj)
@@ -96,7 +96,7 @@ async def test_each_new_pod_matches_preview_of_current_state(preset: str, seed: 
                 assert (await client.get(PODS, "default", name))["spec"]["nodeName"] == predicted.node
 
 
-async def assert_within_capacity(cluster: Cluster) -> list[JsonObject]:
+async def assert_within_capacity(cluster: Engine) -> list[JsonObject]:
     """Assert that no node is overcommitted, counting terminating pods, and return all pods."""
     nodes = (await cluster.client.list(NODES)).items
     pods = (await cluster.client.list(PODS)).items
@@ -112,7 +112,7 @@ async def assert_within_capacity(cluster: Cluster) -> list[JsonObject]:
 async def test_random_churn_never_overcommits_and_converges(seed: int) -> None:
     rng = random.Random(seed)
     options = {"nodes": 3, "board": "linux", "clock": "virtual", "scheduler_profile": "kestrel", "seed": seed}
-    async with Cluster(**options) as cluster:
+    async with Engine(**options) as cluster:
         for value in (10, 100, 1000):
             await cluster.client.create(PRIORITY_CLASSES, "", {"metadata": {"name": f"p{value}"}, "value": value})
         for number in range(60):

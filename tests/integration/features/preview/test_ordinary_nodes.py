@@ -5,9 +5,9 @@ from typing import Any
 
 import pytest
 
-from kube32_sim import Cluster
 from kube32_sim.apis.core.node_state import reports_free_resources
 from kube32_sim.client import NODES, PODS
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.scheduler.algorithms import load_algorithm
 from kube32_sim.scheduler.cache import SchedulerCache
 from tests.integration.features.preview.exports import write_yaml
@@ -77,7 +77,7 @@ def test_preview_of_a_file_subtracts_running_pods(
 @pytest.mark.parametrize("source", ["simulated", "imported", "hand-written"])
 async def test_live_scheduler_and_previews_subtract_running_pods(tmp_path: Path, profile: str, source: str) -> None:
     count = int(source == "simulated")
-    async with Cluster(nodes=count, board="linux", clock="virtual", scheduler_profile=profile) as cluster:
+    async with Engine(nodes=count, board="linux", clock="virtual", scheduler_profile=profile) as cluster:
         client = cluster.client
         if source == "imported":
             await load_files(cluster, write_yaml(tmp_path / "state.yaml", node_with_15_gib(), RUNNING_POD))

@@ -4,8 +4,8 @@ from collections import Counter
 
 import pytest
 
-from kube32_sim import Cluster
 from kube32_sim.client import DEPLOYMENTS, PODS, Resource
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.features.preview.source.reading import read_cluster
 from tests.integration.features.preview import exports
 from tests.integration.features.preview.helpers import (
@@ -121,7 +121,7 @@ async def test_preview_of_stateful_set_agrees_with_controllers(policy, replicas,
 
 async def compare_with_controllers(profile, old, new, limit):
     upstream, resource = profile == "kubernetes", Resource("apps", "v1", f"{old['kind'].lower()}s")
-    async with Cluster(profile=profile, nodes=3, board="linux" if upstream else "esp32-s3", clock="virtual") as cluster:
+    async with Engine(profile=profile, nodes=3, board="linux" if upstream else "esp32-s3", clock="virtual") as cluster:
         await cluster.client.create(Resource("", "v1", "resourcequotas"), "default", quota(pods=str(limit)))
         await cluster.client.create(resource, "default", old)
         await cluster.advance(10)
@@ -180,7 +180,7 @@ def test_survive_and_explain_options_account_for_workload_update(preview_files):
 
 
 async def test_scaling_up_with_new_template_fills_free_capacity_with_old_pods():
-    async with Cluster(profile="kubernetes", nodes=3, clock="virtual") as cluster:
+    async with Engine(profile="kubernetes", nodes=3, clock="virtual") as cluster:
         await cluster.client.create(DEPLOYMENTS, "default", app(2))
         await cluster.advance(10)
         status = await preview(cluster, objects=[app(3, image="v2")])

@@ -7,6 +7,7 @@ import pytest
 
 from kube32_sim import Cluster
 from kube32_sim.client import DEVICES
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.features.preview.cluster_copy.pod_roles import is_driver_pod
 from tests.integration.features.preview.exports import updated, write_export
 from tests.integration.features.preview.helpers import HOSTNAME, named, names_of, preview, status_of
@@ -79,7 +80,7 @@ def test_sensors_of_a_fleet_file_are_discovered(preview_files):
 
 
 async def test_preview_through_the_api_starts_the_driver_of_a_written_device():
-    async with Cluster(clock="virtual", nodes="cardputer=1") as cluster:
+    async with Engine(clock="virtual", nodes="cardputer=1") as cluster:
         device = {"metadata": {"name": "heat"}, "spec": {"driver": "chip-temp", "nodeName": "cardputer-0"}}
         await cluster.client.create(DEVICES, "default", device)
         status = await preview(cluster, objects=[module("app", "4Ki", {TOPICS: "device.heat"})])

@@ -5,9 +5,9 @@ import json
 
 import pytest
 
-from kube32_sim import Cluster
 from kube32_sim.apimachinery.leniency import LAST_APPLIED
 from kube32_sim.client import DEPLOYMENTS, JOBS, Resource
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.cluster.preview import PreviewControlPlane
 from kube32_sim.features.preview.cluster_copy import running as simulator
 from kube32_sim.features.preview.cluster_copy.opening import open_copy
@@ -47,7 +47,7 @@ async def test_matching_webhook_is_named_and_never_called(manifest):
     url = f"https://127.0.0.1:{server.sockets[0].getsockname()[1]}/"
     injector = webhook("inject", kind="Mutating", clientConfig={"url": url})
     resource = Resource("admissionregistration.k8s.io", "v1", "mutatingwebhookconfigurations")
-    async with server, Cluster(profile="kubernetes", clock="virtual") as cluster:
+    async with server, Engine(profile="kubernetes", clock="virtual") as cluster:
         await cluster.client.create(resource, "", injector)
         await cluster.settle()
         status = await preview(cluster, objects=[manifest])
@@ -82,7 +82,7 @@ def test_pending_pod_of_another_workload_takes_its_room_first(preview_files):
 
 
 async def test_running_job_keeps_its_resources():
-    async with Cluster(profile="kubernetes", nodes=1, clock="virtual") as cluster:
+    async with Engine(profile="kubernetes", nodes=1, clock="virtual") as cluster:
         await cluster.client.create(JOBS, "default", job("train", containers=requesting("3")))
         await cluster.settle()
         status = await preview(cluster, objects=[web(2, containers=requesting("600m"))])
@@ -132,7 +132,7 @@ async def test_field_is_removed_only_if_it_was_applied_before(was_applied, nodes
     old = web(1, nodeSelector={"kubernetes.io/os": "linux"})
     if was_applied:
         old["metadata"]["annotations"] = {LAST_APPLIED: json.dumps(old)}
-    async with Cluster(profile="kubernetes", nodes=1, clock="virtual") as cluster:
+    async with Engine(profile="kubernetes", nodes=1, clock="virtual") as cluster:
         await cluster.client.create(DEPLOYMENTS, "default", old)
         await cluster.advance(5)
         assert nodes_of(await preview(cluster, objects=[web(1)])) == nodes

@@ -5,10 +5,11 @@ from typing import Any
 
 import pytest
 
-from kube32_sim import Cluster, ServeOptions
+from kube32_sim import ServeOptions
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import NODES, PODS
 from kube32_sim.client.http import HttpClient
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.features.preview.output.warnings import format_warnings
 from kube32_sim.features.preview.results import PreviewError
 from kube32_sim.features.preview.scheduling.profiles import create_dry_run
@@ -71,7 +72,7 @@ def test_unknown_fields_produce_warnings(tmp_path: Path) -> None:
 
 
 async def test_nodes_and_pods_are_read_at_same_revision(monkeypatch: pytest.MonkeyPatch) -> None:
-    async with Cluster(ServeOptions(port=0, nodes=0, controllers="none", clock="virtual")) as cluster:
+    async with Engine(ServeOptions(port=0, nodes=0, controllers="none", clock="virtual")) as cluster:
         await cluster.client.create(NODES, "", {"metadata": {"name": "n"}})
         await cluster.client.create(PODS, "default", objects.pod("before"))
         original_list = HttpClient.list

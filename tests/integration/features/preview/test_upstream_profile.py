@@ -4,8 +4,8 @@ from collections import Counter
 
 import pytest
 
-from kube32_sim import Cluster
 from kube32_sim.client import DAEMONSETS, DEPLOYMENTS, EXPLANATIONS, JOBS, NODES, PODS
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.features.preview.source.reading import read_cluster
 from tests.conformance.scheduler.results import RECORDED_CASES, cluster_objects, load_case
 from tests.integration.features.preview.exports import default_storage_class, job, updated, workload
@@ -57,7 +57,7 @@ def test_preview_matches_recorded_decision(preview_files, number):
     ids=["cpu", "preferred-anti-affinity", "small-replicas", "host-port", "extended-resource"],
 )
 async def test_preview_scheduler_and_explanation_match_kubernetes(spec, nodes, reason):
-    async with Cluster(profile="kubernetes", clock="virtual") as cluster:
+    async with Engine(profile="kubernetes", clock="virtual") as cluster:
         gpu = {field: {"example.com/gpu": "1"} for field in ("capacity", "allocatable")}
         await cluster.client.patch(NODES, "", "linux-1", {"status": gpu}, subresource="status")
         status = await preview(cluster, objects=[web(len(nodes), **spec)])
@@ -87,7 +87,7 @@ async def test_preview_uses_the_controllers_of_the_server_with_any_scheduler(pro
     ]
     options = {"profile": profile, "scheduler_profile": scheduler, "board": "linux", "clock": "virtual"}
     for resource, manifest in workloads:
-        async with Cluster(**options) as cluster:
+        async with Engine(**options) as cluster:
             anchor = with_kind("Pod", objects.pod("anchor", requests={"memory": "1Mi"}))
             status = await preview(cluster, objects=[anchor, manifest])
             await cluster.client.create(PODS, "default", anchor)
@@ -98,7 +98,7 @@ async def test_preview_uses_the_controllers_of_the_server_with_any_scheduler(pro
 
 
 async def test_read_cluster_reports_server_profile_and_scheduler():
-    async with Cluster(scheduler_profile="kestrel", nodes=0, clock="virtual") as cluster:
+    async with Engine(scheduler_profile="kestrel", nodes=0, clock="virtual") as cluster:
         state = await read_cluster(cluster.access)
     assert state.server_profile == ("kube32", "kestrel")
 

@@ -4,11 +4,11 @@ from collections.abc import AsyncIterator
 
 import pytest
 
-from kube32_sim import Cluster
+from kube32_sim.cluster.engine import Engine
 
 
 @pytest.fixture
-async def cluster() -> AsyncIterator[Cluster]:
+async def cluster() -> AsyncIterator[Engine]:
     """A cluster with all controllers, no nodes and a virtual clock."""
-    async with Cluster(nodes=0, clock="virtual") as cluster:
+    async with Engine(nodes=0, clock="virtual") as cluster:
         yield cluster

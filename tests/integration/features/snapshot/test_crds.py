@@ -8,10 +8,10 @@ from typing import Any
 
 import pytest
 
-from kube32_sim import Cluster
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import CONFIG_MAPS, Resource
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.options import CommandError
 from tests.support.crds import CRDS, definition_manifest, object_schema, version
 from tests.support.objects import namespaced_config_map
@@ -47,7 +47,7 @@ FULL_NAMES = DEFINITION["spec"]["names"]
         {"acceptedNames": FULL_NAMES, "storedVersions": ["v1"]},
     ],
 )
-async def test_crd_and_its_objects_load_with_any_status(cluster: Cluster, status: JsonObject | None) -> None:
+async def test_crd_and_its_objects_load_with_any_status(cluster: Engine, status: JsonObject | None) -> None:
     definition = deepcopy(DEFINITION) if status is None else {**deepcopy(DEFINITION), "status": status}
     objects = [definition, THING]
     dry_run = await load_objects(cluster, objects, dry_run=True)
@@ -57,7 +57,7 @@ async def test_crd_and_its_objects_load_with_any_status(cluster: Cluster, status
     assert [item["metadata"]["name"] for item in (await cluster.client.list(THINGS, "default")).items] == ["a"]
 
 
-async def test_existing_crd_conflicts_only_if_its_spec_differs(cluster: Cluster) -> None:
+async def test_existing_crd_conflicts_only_if_its_spec_differs(cluster: Engine) -> None:
     await load_objects(cluster, [DEFINITION])
     assert (await load_objects(cluster, [DEFINITION, THING])).loaded == 1
     with pytest.raises(CommandError, match="already exists"):
@@ -67,7 +67,7 @@ async def test_existing_crd_conflicts_only_if_its_spec_differs(cluster: Cluster)
     assert (await cluster.client.get(CRDS, "", "things.example.com"))["metadata"]["uid"] == uid
 
 
-async def test_existing_crd_conflicts_if_a_default_is_true_instead_of_1(cluster: Cluster) -> None:
+async def test_existing_crd_conflicts_if_a_default_is_true_instead_of_1(cluster: Engine) -> None:
     def define(default: object) -> JsonObject:
         spec = {"x-kubernetes-preserve-unknown-fields": True, "default": default}
         return definition_manifest("things", "Thing", version(schema=object_schema(spec=spec)))
@@ -77,7 +77,7 @@ async def test_existing_crd_conflicts_if_a_default_is_true_instead_of_1(cluster:
         await load_objects(cluster, [define(True)])
 
 
-async def create_thing_with_two_versions(cluster: Cluster, *, served: tuple[bool, bool]) -> None:
+async def create_thing_with_two_versions(cluster: Engine, *, served: tuple[bool, bool]) -> None:
     """Create a Thing that is stored as v1, with a field that the preferred version v2 lacks."""
     other = version("v2", schema=object_schema(spec=object_schema()), stored=False)
     await cluster.client.create(CRDS, "", definition_manifest("things", "Thing", version(schema=SCHEMA), other))
@@ -86,14 +86,14 @@ async def create_thing_with_two_versions(cluster: Cluster, *, served: tuple[bool
     await cluster.client.patch(CRDS, "", "things.example.com", {"spec": {"versions": versions}})
 
 
-async def test_custom_resource_is_saved_in_its_storage_version(cluster: Cluster) -> None:
+async def test_custom_resource_is_saved_in_its_storage_version(cluster: Engine) -> None:
     await create_thing_with_two_versions(cluster, served=(True, True))
     header, *objects = await save_all(cluster)
     assert by_identity(objects)["Thing", "default", "a"]["spec"] == {"size": 3}
     assert header["spec"]["complete"] is True
 
 
-async def test_save_names_a_storage_version_that_is_not_served(cluster: Cluster) -> None:
+async def test_save_names_a_storage_version_that_is_not_served(cluster: Engine) -> None:
     await create_thing_with_two_versions(cluster, served=(False, True))
     header, *objects = await save_all(cluster)
     assert by_identity(objects)["Thing", "default", "a"]["apiVersion"] == "example.com/v2"
@@ -103,14 +103,14 @@ async def test_save_names_a_storage_version_that_is_not_served(cluster: Cluster)
     ]
 
 
-async def test_save_names_a_crd_without_a_served_version(cluster: Cluster) -> None:
+async def test_save_names_a_crd_without_a_served_version(cluster: Engine) -> None:
     await create_thing_with_two_versions(cluster, served=(False, False))
     header, *_ = await save_all(cluster)
     assert header["spec"]["leftOut"] == ["things.example.com: any objects are left out, because no version is served"]
     assert header["spec"]["complete"] is False
 
 
-async def test_dependent_of_a_left_out_object_survives_when_its_version_is_served_again(cluster: Cluster) -> None:
+async def test_dependent_of_a_left_out_object_survives_when_its_version_is_served_again(cluster: Engine) -> None:
     owner = owner_reference("a", "left-out") | {"apiVersion": "example.com/v1", "kind": "Thing"}
     unserved = definition_manifest("things", "Thing", version(served=False))
     await load_objects(cluster, [unserved, namespaced_config_map("child", ownerReferences=[owner])])
@@ -137,7 +137,7 @@ def corruptions(value: Any, path: tuple[Any, ...] = ()) -> Iterator[tuple[tuple[
 
 
 @pytest.mark.slow
-async def test_malformed_crd_fails_with_clean_error(cluster: Cluster) -> None:
+async def test_malformed_crd_fails_with_clean_error(cluster: Engine) -> None:
     errors: dict[str, str] = {}
     for location, definition in corruptions(DEFINITION):
         try:

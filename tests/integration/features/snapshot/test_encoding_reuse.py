@@ -8,10 +8,10 @@ from typing import Any
 import orjson
 import pytest
 
-from kube32_sim import Cluster
 from kube32_sim.apimachinery.meta import build_field_reader
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.builtin import build_builtin_table
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.features.snapshot.importer.transaction import ImportTransaction
 from kube32_sim.storage.objects import DecodeCache, StoredObject
 from tests.support import objects
@@ -25,8 +25,8 @@ ENTRY = {"manager": "kubectl", "operation": "Update", "apiVersion": "v1", "time"
 
 
 @pytest.fixture
-async def cluster() -> AsyncIterator[Cluster]:
-    async with Cluster(nodes=0, clock="virtual", controllers="none") as cluster:
+async def cluster() -> AsyncIterator[Engine]:
+    async with Engine(nodes=0, clock="virtual", controllers="none") as cluster:
         yield cluster
 
 
@@ -60,7 +60,7 @@ def exported_pod(**metadata: Any) -> JsonObject:
         namespaced_config_map("a", uid=UID, ownerReferences=[owner_reference("b", OTHER)]),
     ],
 )
-async def test_reused_encoding_matches_normal_create(cluster: Cluster, prepared: list[str], obj: JsonObject) -> None:
+async def test_reused_encoding_matches_normal_create(cluster: Engine, prepared: list[str], obj: JsonObject) -> None:
     await load_objects(cluster, [obj], {"complete": True, "foreign": False})
     assert prepared == []
     group_resource = PODS if obj["kind"] == "Pod" else MAPS
@@ -80,7 +80,7 @@ async def test_reused_encoding_matches_normal_create(cluster: Cluster, prepared:
     check_consistency(cluster.store)  # type: ignore[attr-defined]
 
 
-async def test_identical_labels_are_shared(cluster: Cluster) -> None:
+async def test_identical_labels_are_shared(cluster: Engine) -> None:
     labeled = [namespaced_config_map(name, uid=uid, labels={"a": "b"}) for name, uid in (("a", UID), ("b", OTHER))]
     await load_objects(cluster, labeled)
     first, second = (cluster.store.get(MAPS, f"default/{name}") for name in "ab")
@@ -100,13 +100,13 @@ async def test_identical_labels_are_shared(cluster: Cluster) -> None:
     ],
 )
 async def test_objects_that_may_need_changes_are_decoded(
-    cluster: Cluster, prepared: list[str], obj: JsonObject, header: JsonObject
+    cluster: Engine, prepared: list[str], obj: JsonObject, header: JsonObject
 ) -> None:
     await load_objects(cluster, [obj], header)
     assert [key.rpartition("/")[2] for key in prepared] == ["a"]
 
 
-async def test_replace_decodes_only_when_uid_is_unchanged(cluster: Cluster, prepared: list[str]) -> None:
+async def test_replace_decodes_only_when_uid_is_unchanged(cluster: Engine, prepared: list[str]) -> None:
     await load_objects(cluster, [namespaced_config_map("a", uid=UID)])
     result = await load_objects(
         cluster, [namespaced_config_map("a", uid=UID) | {"data": {"a": "c"}}], on_conflict="Replace"

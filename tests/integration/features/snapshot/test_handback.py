@@ -12,6 +12,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.node_state import is_node_ready
 from kube32_sim.client import NODES, PODS
 from kube32_sim.testing import Kube32
+from tests.support.handles import BlockingClient, get_engine, run_in_cluster
 from tests.support.kubelet_script import Script
 from tests.support.objects import manifest, named_pod, with_metadata
 from tests.support.snapshots import load_objects
@@ -27,7 +28,7 @@ def desk(ready: str = "True") -> JsonObject:
 
 
 def load(cluster: Kube32, node: JsonObject) -> None:
-    cluster.run(load_objects(cluster.cluster, [node]))
+    run_in_cluster(cluster, load_objects(get_engine(cluster), [node]))
     cluster.advance(1)
 
 
@@ -37,7 +38,7 @@ def run_pod(cluster: Kube32) -> str:
     pod["spec"]["nodeName"] = "desk"
     cluster.create(pod)
     cluster.advance(5)
-    return str(cluster.client.get(PODS, "default", "p")["status"]["phase"])
+    return str(BlockingClient(cluster).get(PODS, "default", "p")["status"]["phase"])
 
 
 @pytest.fixture
@@ -50,15 +51,15 @@ def test_script_alone_runs_the_node_after_it_renews_the_lease(cluster: Kube32) -
     load(cluster, desk())
     Script(cluster.port, 15).renew()
     assert run_pod(cluster) == "Pending"
-    assert is_node_ready(cluster.client.get(NODES, "", "desk"))
+    assert is_node_ready(BlockingClient(cluster).get(NODES, "", "desk"))
     cluster.advance(15)
-    assert not is_node_ready(cluster.client.get(NODES, "", "desk"))
+    assert not is_node_ready(BlockingClient(cluster).get(NODES, "", "desk"))
 
 
 def test_fault_that_the_load_added_does_not_keep_the_script_out(cluster: Kube32) -> None:
     load(cluster, desk("Unknown"))
     Script(cluster.port, 15).renew()
-    assert not cluster.client.get(NODES, "", "desk")["metadata"].get("annotations")
+    assert not BlockingClient(cluster).get(NODES, "", "desk")["metadata"].get("annotations")
 
 
 def test_node_is_given_back_after_a_restart_and_stays_so_after_another(tmp_path: Path) -> None:
@@ -94,5 +95,5 @@ def test_only_a_patch_that_renews_the_lease_ends_the_takeover(
             await wire("PATCH", LEASE + query, patch, Content_Type="application/merge-patch+json")
 
     load(cluster, desk())
-    cluster.run(send())
+    run_in_cluster(cluster, send())
     assert run_pod(cluster) == phase

@@ -7,11 +7,11 @@ from pathlib import Path
 
 import pytest
 
-from kube32_sim import Cluster
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.meta import find_condition, get_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import CONFIG_MAPS, DEPLOYMENTS, EVENTS, IP_ADDRESSES, NODES, PODS, SERVICES, Resource
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.features.snapshot.reader import read_snapshot
 from kube32_sim.kubelet.takeover.nodes import resolve_node_type
 from tests.integration.features.preview.exports import write_export
@@ -23,23 +23,23 @@ OVENS = Resource("example.com", "v1", "ovens")
 
 
 @pytest.fixture
-async def imported(cluster: Cluster) -> Cluster:
+async def imported(cluster: Engine) -> Engine:
     await load_files(cluster, KIND)
     return cluster
 
 
-async def placements(cluster: Cluster) -> dict[str, tuple[str, str]]:
+async def placements(cluster: Engine) -> dict[str, tuple[str, str]]:
     """Map each pod's name to its UID and node."""
     pods = (await cluster.client.list(PODS)).items
     return {pod["metadata"]["name"]: (pod["metadata"]["uid"], pod["spec"]["nodeName"]) for pod in pods}
 
 
-async def readiness(cluster: Cluster) -> dict[str, str]:
+async def readiness(cluster: Engine) -> dict[str, str]:
     nodes = (await cluster.client.list(NODES)).items
     return {get_name(node): find_condition(node, "Ready")["status"] for node in nodes}
 
 
-async def test_import_reports_skipped_and_changed_objects(cluster: Cluster) -> None:
+async def test_import_reports_skipped_and_changed_objects(cluster: Engine) -> None:
     result = await load_files(cluster, KIND)
     assert result.notes == [
         "Endpoints (v1): skipped 1 object because this type is computed from Services and Pods",
@@ -53,14 +53,14 @@ async def test_import_reports_skipped_and_changed_objects(cluster: Cluster) -> N
     assert (result.loaded, result.replaced) == (48, 8)
 
 
-async def test_import_rounds_clock_up_to_whole_second(cluster: Cluster) -> None:
+async def test_import_rounds_clock_up_to_whole_second(cluster: Engine) -> None:
     """This aligns the controllers' half-second passes, so eviction after a node failure takes exactly 330 s."""
     await load_objects(cluster, [objects.manifest("Namespace", "n")], {"time": "2026-03-02T10:15:03.4Z"})
     assert cluster.clock.now_rfc3339() == "2026-03-02T10:15:04Z"
     assert cluster.clock.now() == int(cluster.clock.now())
 
 
-async def test_imported_pods_stay_on_their_nodes(imported: Cluster) -> None:
+async def test_imported_pods_stay_on_their_nodes(imported: Engine) -> None:
     before = await placements(imported)
     assert len(before) == 10
     await imported.advance("10m")
@@ -74,7 +74,7 @@ async def test_imported_pods_stay_on_their_nodes(imported: Cluster) -> None:
     assert container["restartCount"] == 1
 
 
-async def pod_status(cluster: Cluster, name: str) -> JsonObject:
+async def pod_status(cluster: Engine, name: str) -> JsonObject:
     status: JsonObject = (await cluster.client.get(PODS, "shop", name))["status"]
     return status
 
@@ -83,7 +83,7 @@ def read_kind_export() -> list[JsonObject]:
     return [json.loads(line) for line in read_snapshot([KIND]).lines]
 
 
-async def test_pods_are_rescheduled_when_imported_node_fails(imported: Cluster) -> None:
+async def test_pods_are_rescheduled_when_imported_node_fails(imported: Engine) -> None:
     before = await placements(imported)
     await set_node_fault(imported, "kind-worker", "stopped")
     await imported.advance("325s")
@@ -96,7 +96,7 @@ async def test_pods_are_rescheduled_when_imported_node_fails(imported: Cluster) 
     assert (await pod_status(imported, "web-6b7f8d9c5-aaaaa"))["phase"] == "Running"
 
 
-async def test_not_ready_node_recovers_when_fault_is_cleared(imported: Cluster) -> None:
+async def test_not_ready_node_recovers_when_fault_is_cleared(imported: Engine) -> None:
     await set_node_fault(imported, "kind-worker3", None)
     await imported.advance("30s")
     node = await imported.client.get(NODES, "", "kind-worker3")
@@ -104,7 +104,7 @@ async def test_not_ready_node_recovers_when_fault_is_cleared(imported: Cluster) 
     assert "taints" not in node["spec"]
 
 
-async def test_imported_nodes_keep_their_reported_status(imported: Cluster) -> None:
+async def test_imported_nodes_keep_their_reported_status(imported: Engine) -> None:
     await imported.advance("1m")
     node = await imported.client.get(NODES, "", "kind-worker")
     status = node["status"]
@@ -116,7 +116,7 @@ async def test_imported_nodes_keep_their_reported_status(imported: Cluster) -> N
     assert (await pod_status(imported, "web-6b7f8d9c5-aaaaa"))["hostIP"] == "172.18.0.3"
 
 
-async def test_imported_deployment_scales_and_rolls_out(imported: Cluster) -> None:
+async def test_imported_deployment_scales_and_rolls_out(imported: Engine) -> None:
     before = await placements(imported)
     await imported.client.patch(DEPLOYMENTS, "shop", "web", {"spec": {"replicas": 4}})
     await imported.advance("10s")
@@ -133,7 +133,7 @@ async def test_imported_deployment_scales_and_rolls_out(imported: Cluster) -> No
     assert web["status"]["updatedReplicas"] == web["status"]["availableReplicas"] == 4
 
 
-async def test_imported_service_ips_are_reserved(imported: Cluster) -> None:
+async def test_imported_service_ips_are_reserved(imported: Engine) -> None:
     held = [address["metadata"]["name"] for address in (await imported.client.list(IP_ADDRESSES)).items]
     assert {"10.96.0.1", "10.96.0.10", "10.96.123.45"} <= set(held)
     conflicting = {"metadata": {"name": "late"}, "spec": {"clusterIP": "10.96.123.45", "ports": [{"port": 80}]}}
@@ -141,12 +141,12 @@ async def test_imported_service_ips_are_reserved(imported: Cluster) -> None:
         await imported.client.create(SERVICES, "default", conflicting)
 
 
-async def test_custom_resources_keep_spec_and_status(imported: Cluster) -> None:
+async def test_custom_resources_keep_spec_and_status(imported: Engine) -> None:
     oven = await imported.client.get(OVENS, "shop", "first")
     assert (oven["spec"], oven["status"]) == ({"degrees": 220}, {"warm": True})
 
 
-async def test_terminating_object_waits_for_its_finalizer(imported: Cluster) -> None:
+async def test_terminating_object_waits_for_its_finalizer(imported: Engine) -> None:
     await imported.advance("5m")
     held = await imported.client.get(CONFIG_MAPS, "shop", "held")
     assert held["metadata"]["deletionTimestamp"] == "2026-03-02T10:00:00Z"
@@ -154,7 +154,7 @@ async def test_terminating_object_waits_for_its_finalizer(imported: Cluster) -> 
     assert "held" not in [item["metadata"]["name"] for item in (await imported.client.list(CONFIG_MAPS)).items]
 
 
-async def test_leave_nodes_option_starts_no_kubelets(cluster: Cluster) -> None:
+async def test_leave_nodes_option_starts_no_kubelets(cluster: Engine) -> None:
     await load_files(cluster, KIND, leave_nodes=True)
     node = await cluster.client.get(NODES, "", "kind-worker")
     assert "sim.kube32.io/runs-as" not in node["metadata"]["annotations"]
@@ -164,7 +164,7 @@ async def test_leave_nodes_option_starts_no_kubelets(cluster: Cluster) -> None:
     assert "kind-worker" in involved
 
 
-async def test_pods_with_missing_owners_survive_partial_import(cluster: Cluster, tmp_path: Path) -> None:
+async def test_pods_with_missing_owners_survive_partial_import(cluster: Engine, tmp_path: Path) -> None:
     items = [item for item in read_kind_export() if item["kind"] in ("Pod", "Node")]
     result = await load_files(cluster, write_export(tmp_path / "export.json", items))
     assert "Pod: dropped 9 dangling owner references" in result.notes
@@ -177,7 +177,7 @@ async def test_pods_with_missing_owners_survive_partial_import(cluster: Cluster,
 @pytest.mark.parametrize("omitted", ["", "ReplicaSet"])
 async def test_kubernetes_profile_keeps_imported_pods_in_replica_sets(omitted: str, tmp_path: Path) -> None:
     items = [item for item in read_kind_export() if item["kind"] != omitted]
-    async with Cluster(profile="kubernetes", nodes=0, clock="virtual") as cluster:
+    async with Engine(profile="kubernetes", nodes=0, clock="virtual") as cluster:
         await load_files(cluster, write_export(tmp_path / "export.json", items))
         await cluster.advance(10)
         pods = (await cluster.client.list(PODS, label_selector="pod-template-hash")).items
@@ -185,7 +185,7 @@ async def test_kubernetes_profile_keeps_imported_pods_in_replica_sets(omitted: s
     assert {pod["metadata"]["name"] for pod in pods} <= {item["metadata"]["name"] for item in items}
 
 
-async def test_external_board_does_not_subtract_pods_twice_after_import(cluster: Cluster) -> None:
+async def test_external_board_does_not_subtract_pods_twice_after_import(cluster: Engine) -> None:
     board = objects.with_kind("Node", objects.node("board", allocatable={"memory": "180Ki"}))
     resident = objects.sized_pod("resident", "100Ki", nodeName="board") | {"status": {"phase": "Running"}}
     await load_objects(cluster, [board, resident, objects.named_pod("unbound", nodeSelector={"room": "attic"})])

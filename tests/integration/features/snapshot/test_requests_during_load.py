@@ -12,13 +12,13 @@ from typing import Any
 
 import pytest
 
-from kube32_sim import Cluster
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.util.tasks import yield_to_loop
 from kube32_sim.apiserver.endpoints.verbs import ResourceHandler
 from kube32_sim.apiserver.registry import registry
 from kube32_sim.client import Resource
 from kube32_sim.client.http import HttpClient
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.features.snapshot.importer import transaction
 from kube32_sim.storage.sqlite import journal
 from tests.support.objects import namespaced_config_map
@@ -34,15 +34,15 @@ OBJECTS = [
 
 
 @pytest.fixture(params=["memory", "sqlite"])
-async def cluster(request: pytest.FixtureRequest, tmp_path: Path) -> AsyncIterator[Cluster]:
+async def cluster(request: pytest.FixtureRequest, tmp_path: Path) -> AsyncIterator[Engine]:
     store = "memory" if request.param == "memory" else f"sqlite:{tmp_path / 'store'}"
-    async with Cluster(nodes=0, store=store) as cluster:
+    async with Engine(nodes=0, store=store) as cluster:
         await cluster.settle()
         yield cluster
 
 
 @asynccontextmanager
-async def suspended_load(cluster: Cluster) -> AsyncIterator[asyncio.Task[object]]:
+async def suspended_load(cluster: Engine) -> AsyncIterator[asyncio.Task[object]]:
     """Suspend a load of OBJECTS at a yield between two batches, and return the server's task."""
     suspended, resume = asyncio.get_running_loop().create_future(), asyncio.Event()
 
@@ -65,11 +65,11 @@ async def suspended_load(cluster: Cluster) -> AsyncIterator[asyncio.Task[object]
                 await load
 
 
-def count_loaded(cluster: Cluster) -> int:
+def count_loaded(cluster: Engine) -> int:
     return sum(stored.name.startswith("m") for stored in cluster.store.list(GROUP_RESOURCE, "default"))
 
 
-async def test_reads_are_served_and_lists_omit_the_partial_load(cluster: Cluster) -> None:
+async def test_reads_are_served_and_lists_omit_the_partial_load(cluster: Engine) -> None:
     cluster.store._limits = (10, 1 << 20, 600.0)
     await cluster.client.create(CONFIG_MAPS, "default", namespaced_config_map("old"))
     async with HttpClient(cluster.access) as client:
@@ -81,14 +81,14 @@ async def test_reads_are_served_and_lists_omit_the_partial_load(cluster: Cluster
         assert len((await client.list(CONFIG_MAPS, "default")).items) == len(before) + len(OBJECTS)
 
 
-async def test_in_process_list_waits_for_the_whole_load(cluster: Cluster) -> None:
+async def test_in_process_list_waits_for_the_whole_load(cluster: Engine) -> None:
     async with suspended_load(cluster):
         listed = asyncio.ensure_future(cluster.client.list(CONFIG_MAPS, "default"))
         await yield_to_loop()
     assert {obj["metadata"]["name"] for obj in (await listed).items} >= {"m0", "owner"}
 
 
-async def test_writes_copies_and_controllers_wait_for_the_whole_load(cluster: Cluster) -> None:
+async def test_writes_copies_and_controllers_wait_for_the_whole_load(cluster: Engine) -> None:
     async def count_in_copy() -> int:
         async with cluster.copy() as copy:
             return count_loaded(copy)
@@ -116,7 +116,7 @@ async def test_writes_copies_and_controllers_wait_for_the_whole_load(cluster: Cl
 
 
 async def test_creates_that_began_before_the_load_respect_the_quota(
-    cluster: Cluster, monkeypatch: pytest.MonkeyPatch
+    cluster: Engine, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     quota = {"metadata": {"name": "one"}, "spec": {"hard": {"count/secrets": "1"}}}
     await cluster.client.create(Resource("", "v1", "resourcequotas"), "default", quota)
@@ -137,7 +137,7 @@ async def test_creates_that_began_before_the_load_respect_the_quota(
     assert [error.code for error in await results if isinstance(error, ApiError)] == [403]
 
 
-async def test_blob_writes_wait_for_the_whole_load(cluster: Cluster) -> None:
+async def test_blob_writes_wait_for_the_whole_load(cluster: Engine) -> None:
     blobs = cluster.registry.blobs
     await blobs.write("deleted", b"old")
     async with suspended_load(cluster):
@@ -150,7 +150,7 @@ async def test_blob_writes_wait_for_the_whole_load(cluster: Cluster) -> None:
 
 
 async def test_deletecollection_with_a_late_body_sees_the_whole_load(
-    cluster: Cluster, monkeypatch: pytest.MonkeyPatch
+    cluster: Engine, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     reading, resume, read_options = asyncio.Event(), asyncio.Event(), ResourceHandler._read_delete_options
 
@@ -171,7 +171,7 @@ async def test_deletecollection_with_a_late_body_sees_the_whole_load(
 
 
 @pytest.mark.parametrize("cluster", ["sqlite"], indirect=True)
-async def test_failed_commit_does_not_report_loaded_objects(cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_failed_commit_does_not_report_loaded_objects(cluster: Engine, monkeypatch: pytest.MonkeyPatch) -> None:
     def fail() -> None:
         raise sqlite3.OperationalError("disk full")
 
@@ -184,7 +184,7 @@ async def test_failed_commit_does_not_report_loaded_objects(cluster: Cluster, mo
 
 @pytest.mark.parametrize("cluster", ["sqlite"], indirect=True)
 async def test_load_fails_if_an_earlier_commit_rolls_it_back_after_its_last_write(
-    cluster: Cluster, monkeypatch: pytest.MonkeyPatch
+    cluster: Engine, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async def fail_earlier_commit() -> None:  # such as that of a heartbeat
         if cluster.store.get_by_uid(UID):
@@ -197,19 +197,19 @@ async def test_load_fails_if_an_earlier_commit_rolls_it_back_after_its_last_writ
 
 
 @pytest.mark.parametrize("cluster", ["sqlite"], indirect=True)
-async def test_interrupted_load_leaves_nothing_in_the_file(cluster: Cluster, tmp_path: Path) -> None:
+async def test_interrupted_load_leaves_nothing_in_the_file(cluster: Engine, tmp_path: Path) -> None:
     async with suspended_load(cluster) as task:
         task.cancel()
         await asyncio.wait([task])
     await cluster.stop()
     cluster.store.journal._file.close()  # as the exit of the process would
-    async with Cluster(nodes=0, store=f"sqlite:{tmp_path / 'store'}") as restarted:
+    async with Engine(nodes=0, store=f"sqlite:{tmp_path / 'store'}") as restarted:
         assert count_loaded(restarted) == 0
 
 
 @pytest.mark.parametrize("cluster", ["sqlite"], indirect=True)
 async def test_rows_are_staged_in_several_iterations_but_committed_together(
-    cluster: Cluster, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    cluster: Engine, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     file, sizes = cluster.store.journal._file, []
     stage_rows = file.stage_rows
@@ -227,5 +227,5 @@ async def test_rows_are_staged_in_several_iterations_but_committed_together(
     assert (max(sizes), sizes.count(50)) == (50, 4)
     await cluster.stop()
     for name, expected in (("crashed", 0), ("store", 200)):
-        async with Cluster(nodes=0, store=f"sqlite:{tmp_path / name}") as restarted:
+        async with Engine(nodes=0, store=f"sqlite:{tmp_path / name}") as restarted:
             assert count_loaded(restarted) == expected

@@ -9,12 +9,12 @@ from typing import Any
 
 import pytest
 
-from kube32_sim import Cluster
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.sim import GROUP
 from kube32_sim.client import CONFIG_MAPS, NAMESPACES, NODES, PODS, SERVICES
 from kube32_sim.client.http import HttpClient
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.features.snapshot.importer import resource
 from kube32_sim.options import CommandError
 from tests.support.crds import custom_object, definition_manifest
@@ -32,11 +32,11 @@ CRD = definition_manifest("things", "Thing")
 BEHAVIOR = {"apiVersion": "sim.kube32.io/v1alpha1", "kind": "ContainerBehavior", "metadata": {"name": "slow"}}
 
 
-async def get_config_map(cluster: Cluster, name: str) -> JsonObject:
+async def get_config_map(cluster: Engine, name: str) -> JsonObject:
     return await cluster.client.get(CONFIG_MAPS, "default", name)
 
 
-def has_config_map(cluster: Cluster, name: str) -> bool:
+def has_config_map(cluster: Engine, name: str) -> bool:
     return cluster.store.get(CONFIG_MAPS.group_resource, f"default/{name}") is not None
 
 
@@ -69,7 +69,7 @@ def in_default_namespace(obj: JsonObject) -> JsonObject:
         (namespaced_config_map("a", uid=UID), "metadata.uid: Duplicate value"),
     ],
 )
-async def test_one_invalid_object_aborts_the_load(cluster: Cluster, obj: JsonObject, message: str) -> None:
+async def test_one_invalid_object_aborts_the_load(cluster: Engine, obj: JsonObject, message: str) -> None:
     revision = cluster.store.revision
     with pytest.raises(CommandError) as caught:
         await load_objects(cluster, [namespaced_config_map("good", uid=UID), obj])
@@ -80,7 +80,7 @@ async def test_one_invalid_object_aborts_the_load(cluster: Cluster, obj: JsonObj
     assert cluster.store.revision == revision
 
 
-async def test_load_reports_every_invalid_object(cluster: Cluster) -> None:
+async def test_load_reports_every_invalid_object(cluster: Engine) -> None:
     with pytest.raises(CommandError) as caught:
         await load_objects(cluster, map(namespaced_config_map, ("A", "fine", "B")))
     assert [line.partition(":")[0] for line in str(caught.value).splitlines()] == [
@@ -90,7 +90,7 @@ async def test_load_reports_every_invalid_object(cluster: Cluster) -> None:
     ]
 
 
-async def test_existing_object_aborts_the_load(cluster: Cluster) -> None:
+async def test_existing_object_aborts_the_load(cluster: Engine) -> None:
     await cluster.client.create(CONFIG_MAPS, "default", namespaced_config_map("old"))
     with pytest.raises(CommandError, match=r"test.jsonl, line 2: ConfigMap default/old already exists"):
         await load_objects(cluster, [namespaced_config_map("new"), namespaced_config_map("old")])
@@ -98,7 +98,7 @@ async def test_existing_object_aborts_the_load(cluster: Cluster) -> None:
 
 
 @pytest.mark.parametrize("cause", ["conflict", "conflict after a CRD", "cluster IP"])
-async def test_refused_load_does_not_move_the_clock(cluster: Cluster, cause: str) -> None:
+async def test_refused_load_does_not_move_the_clock(cluster: Engine, cause: str) -> None:
     await cluster.client.create(CONFIG_MAPS, "default", namespaced_config_map("old"))
     objects = {
         "conflict": [namespaced_config_map("old")],
@@ -112,12 +112,12 @@ async def test_refused_load_does_not_move_the_clock(cluster: Cluster, cause: str
     assert cluster.store.revision == revision
 
 
-async def test_load_that_skips_every_object_does_not_move_the_clock(cluster: Cluster) -> None:
+async def test_load_that_skips_every_object_does_not_move_the_clock(cluster: Engine) -> None:
     await load_objects(cluster, [custom_object("a")], {"time": "2026-06-01T00:00:00Z"})
     assert cluster.clock.now_rfc3339() == "2026-01-01T00:00:00Z"
 
 
-async def test_snapshot_that_lost_an_owner_loads_with_a_warning_unless_strict(cluster: Cluster, tmp_path: Path) -> None:
+async def test_snapshot_that_lost_an_owner_loads_with_a_warning_unless_strict(cluster: Engine, tmp_path: Path) -> None:
     header = {"apiVersion": "sim.kube32.io/v1alpha1", "kind": "Snapshot", "spec": {"objects": 2, "complete": True}}
     child = namespaced_config_map("child", ownerReferences=[owner_reference("lost", UID)])
     file = tmp_path / "state.jsonl"
@@ -132,13 +132,13 @@ async def test_snapshot_that_lost_an_owner_loads_with_a_warning_unless_strict(cl
     assert has_config_map(cluster, "child")
 
 
-async def test_node_without_a_simulated_kubelet_is_not_replaced(cluster: Cluster) -> None:
+async def test_node_without_a_simulated_kubelet_is_not_replaced(cluster: Engine) -> None:
     await cluster.client.create(NODES, "", manifest("Node", "desk"))
     with pytest.raises(CommandError, match="Node desk already exists"):
         await load_objects(cluster, [manifest("Node", "desk")])
 
 
-async def test_skip_keeps_existing_object_and_remaps_owner_references(cluster: Cluster) -> None:
+async def test_skip_keeps_existing_object_and_remaps_owner_references(cluster: Engine) -> None:
     old = await cluster.client.create(CONFIG_MAPS, "default", namespaced_config_map("owner") | {"data": {"old": "1"}})
     child = namespaced_config_map("child", ownerReferences=[owner_reference("owner", UID)])
     result = await load_objects(cluster, [child, namespaced_config_map("owner", uid=UID)], on_conflict="Skip")
@@ -150,14 +150,14 @@ async def test_skip_keeps_existing_object_and_remaps_owner_references(cluster: C
     assert await get_config_map(cluster, "child") == loaded
 
 
-async def test_skip_assigns_distinct_uids_to_objects_without_one(cluster: Cluster) -> None:
+async def test_skip_assigns_distinct_uids_to_objects_without_one(cluster: Engine) -> None:
     old = await cluster.client.create(CONFIG_MAPS, "default", namespaced_config_map("old"))
     await load_objects(cluster, map(namespaced_config_map, ("old", "a", "b")), on_conflict="Skip")
     loaded = [await get_config_map(cluster, name) for name in ("a", "b")]
     assert len({old["metadata"]["uid"], *(obj["metadata"]["uid"] for obj in loaded)}) == 3
 
 
-async def test_replace_overwrites_existing_object(cluster: Cluster) -> None:
+async def test_replace_overwrites_existing_object(cluster: Engine) -> None:
     await cluster.client.create(CONFIG_MAPS, "default", namespaced_config_map("old") | {"data": {"old": "1"}})
     result = await load_objects(cluster, [namespaced_config_map("old", uid=UID)], on_conflict="Replace")
     assert (result.loaded, result.replaced) == (1, 1)
@@ -171,7 +171,7 @@ async def test_replace_overwrites_existing_object(cluster: Cluster) -> None:
     check_consistency(cluster.store)  # type: ignore[attr-defined]
 
 
-async def test_colliding_uid_is_remapped(cluster: Cluster) -> None:
+async def test_colliding_uid_is_remapped(cluster: Engine) -> None:
     taken = await cluster.client.create(CONFIG_MAPS, "default", namespaced_config_map("old"))
     uid = taken["metadata"]["uid"]
     child = namespaced_config_map("child", ownerReferences=[owner_reference("new", uid)])
@@ -181,7 +181,7 @@ async def test_colliding_uid_is_remapped(cluster: Cluster) -> None:
     check_consistency(cluster.store)  # type: ignore[attr-defined]
 
 
-async def test_missing_owner_references_are_dropped_only_for_partial_snapshots(cluster: Cluster) -> None:
+async def test_missing_owner_references_are_dropped_only_for_partial_snapshots(cluster: Engine) -> None:
     child = namespaced_config_map("child", ownerReferences=[owner_reference("gone", UID)])
     result = await load_objects(cluster, [child])
     assert result.notes == ["ConfigMap: dropped 1 dangling owner reference"]
@@ -192,28 +192,28 @@ async def test_missing_owner_references_are_dropped_only_for_partial_snapshots(c
     assert not has_config_map(cluster, "garbage")
 
 
-async def test_partial_snapshot_keeps_owners_that_exist_or_are_not_served(cluster: Cluster) -> None:
+async def test_partial_snapshot_keeps_owners_that_exist_or_are_not_served(cluster: Engine) -> None:
     old = await cluster.client.create(CONFIG_MAPS, "default", namespaced_config_map("old"))
     kept = [owner_reference("old", old["metadata"]["uid"]), owner_reference("tune", OTHER) | {"kind": "Tune"}]
     await load_objects(cluster, [namespaced_config_map("child", ownerReferences=[*kept, owner_reference("gone", UID)])])
     assert (await get_config_map(cluster, "child"))["metadata"]["ownerReferences"] == kept
 
 
-async def test_dependent_listed_before_owner_is_not_garbage_collected(cluster: Cluster) -> None:
+async def test_dependent_listed_before_owner_is_not_garbage_collected(cluster: Engine) -> None:
     child = namespaced_config_map("child", ownerReferences=[owner_reference("owner", UID)])
     await load_objects(cluster, [child, namespaced_config_map("owner", uid=UID)], {"complete": True})
     await cluster.advance("1m")
     assert has_config_map(cluster, "child")
 
 
-async def test_missing_namespaces_are_created(cluster: Cluster) -> None:
+async def test_missing_namespaces_are_created(cluster: Engine) -> None:
     result = await load_objects(cluster, [namespaced_config_map("a", "elsewhere")])
     assert result.notes == ["created namespaces that are missing from the snapshot: elsewhere"]
     namespace = await cluster.client.get(NAMESPACES, "", "elsewhere")
     assert namespace["status"]["phase"] == "Active"
 
 
-async def test_unknown_types_and_fields_are_skipped_unless_strict(cluster: Cluster) -> None:
+async def test_unknown_types_and_fields_are_skipped_unless_strict(cluster: Engine) -> None:
     unserved = {"apiVersion": "example.com/v1", "kind": "Tune", "metadata": {"name": "a"}}
     clock = {"apiVersion": "sim.kube32.io/v1alpha1", "kind": "Clock", "metadata": {"name": "a"}}
     old = {"apiVersion": "autoscaling/v2beta2", "kind": "HorizontalPodAutoscaler", "metadata": {"name": "a"}}
@@ -236,14 +236,14 @@ async def test_unknown_types_and_fields_are_skipped_unless_strict(cluster: Clust
     assert has_config_map(cluster, "a")
 
 
-async def test_strict_load_accepts_computed_endpoints(cluster: Cluster) -> None:
+async def test_strict_load_accepts_computed_endpoints(cluster: Engine) -> None:
     endpoints = {"apiVersion": "v1", "kind": "Endpoints", "metadata": {"name": "web"}}
     result = await load_objects(cluster, [endpoints, namespaced_config_map("a")], strict=True)
     assert result.notes == ["Endpoints (v1): skipped 1 object because this type is computed from Services and Pods"]
     assert has_config_map(cluster, "a")
 
 
-async def test_dry_run_loads_nothing(cluster: Cluster) -> None:
+async def test_dry_run_loads_nothing(cluster: Engine) -> None:
     revision = cluster.store.revision
     result = await load_objects(
         cluster, [namespaced_config_map("a", "elsewhere")], {"time": "2027-01-01T00:00:00Z"}, dry_run=True
@@ -253,7 +253,7 @@ async def test_dry_run_loads_nothing(cluster: Cluster) -> None:
     assert cluster.clock.now_rfc3339() == "2026-01-01T00:00:00Z"
 
 
-async def test_service_without_cluster_ip_is_allocated_one(cluster: Cluster) -> None:
+async def test_service_without_cluster_ip_is_allocated_one(cluster: Engine) -> None:
     await load_objects(cluster, [in_default_namespace(with_kind("Service", service("web", {"app": "web"})))])
     web = await cluster.client.get(SERVICES, "default", "web")
     assert web["spec"]["clusterIP"].startswith("10.96.")
@@ -264,7 +264,7 @@ def service_at(name: str, address: str) -> JsonObject:
 
 
 @pytest.mark.parametrize(("address", "holder"), [("10.96.0.1", "kubernetes"), ("10.96.0.77", "first")])
-async def test_cluster_ip_conflict_aborts_import(cluster: Cluster, address: str, holder: str) -> None:
+async def test_cluster_ip_conflict_aborts_import(cluster: Engine, address: str, holder: str) -> None:
     objects = [namespaced_config_map("a"), service_at("first", "10.96.0.77"), service_at("second", address)]
     message = f"Service default/second: Service default/{holder} already has cluster IP {address}"
     with pytest.raises(CommandError, match=message):
@@ -275,14 +275,14 @@ async def test_cluster_ip_conflict_aborts_import(cluster: Cluster, address: str,
 
 
 async def test_unbound_pod_is_scheduled_after_load() -> None:
-    async with Cluster(nodes=1, clock="virtual") as cluster:
+    async with Engine(nodes=1, clock="virtual") as cluster:
         await load_objects(cluster, [in_default_namespace(named_pod("late"))])
         await cluster.advance("10s")
         pod = await cluster.client.get(PODS, "default", "late")
         assert (pod["spec"]["nodeName"], pod["status"]["phase"]) == ("esp32-node-01", "Running")
 
 
-async def post(cluster: Cluster, name: str, **spec: Any) -> JsonObject:
+async def post(cluster: Engine, name: str, **spec: Any) -> JsonObject:
     body = {"apiVersion": "sim.kube32.io/v1alpha1", "kind": "Snapshot", "metadata": {"name": name}, "spec": spec}
     async with HttpClient(cluster.access) as client:
         return await client.request("POST", PATH, body=body)
@@ -291,7 +291,7 @@ async def post(cluster: Cluster, name: str, **spec: Any) -> JsonObject:
 LINE = '{"apiVersion":"v1","kind":"ConfigMap","metadata":{"name":"%s","namespace":"default"}}\n'
 
 
-async def test_snapshot_parts_are_staged_until_last_part_arrives(cluster: Cluster) -> None:
+async def test_snapshot_parts_are_staged_until_last_part_arrives(cluster: Engine) -> None:
     staged = await post(cluster, "one", part=0, more=True, lines=LINE % "a")
     assert staged["status"]["phase"] == "Staged"
     assert not has_config_map(cluster, "a")
@@ -302,7 +302,7 @@ async def test_snapshot_parts_are_staged_until_last_part_arrives(cluster: Cluste
     assert has_config_map(cluster, "a")
 
 
-async def test_out_of_order_part_and_invalid_options_are_rejected(cluster: Cluster) -> None:
+async def test_out_of_order_part_and_invalid_options_are_rejected(cluster: Engine) -> None:
     with pytest.raises(ApiError, match="received part 1 but expected part 0") as caught:
         await post(cluster, "one", part=1, lines=LINE % "b")
     assert caught.value.code == 409
@@ -316,7 +316,7 @@ async def test_out_of_order_part_and_invalid_options_are_rejected(cluster: Clust
         await post(cluster, "one", profile="kubernetes")
 
 
-async def test_invalid_part_fails_later_parts(cluster: Cluster) -> None:
+async def test_invalid_part_fails_later_parts(cluster: Engine) -> None:
     with pytest.raises(ApiError, match=r"spec\.lines\[0\]"):
         await post(cluster, "one", part=0, more=True, lines='{"kind":')
     with pytest.raises(ApiError, match="an earlier part was invalid; nothing was loaded"):
@@ -324,7 +324,7 @@ async def test_invalid_part_fails_later_parts(cluster: Cluster) -> None:
     assert not has_config_map(cluster, "b")
 
 
-async def test_oldest_staged_load_is_evicted(cluster: Cluster) -> None:
+async def test_oldest_staged_load_is_evicted(cluster: Engine) -> None:
     for number in range(6):
         await post(cluster, f"load-{number}", part=0, more=True, lines=LINE % "a")
     with pytest.raises(ApiError, match="expected part 0"):
@@ -332,7 +332,7 @@ async def test_oldest_staged_load_is_evicted(cluster: Cluster) -> None:
     assert (await post(cluster, "load-5", part=1, lines=LINE % "b"))["status"]["loaded"] == 2
 
 
-async def test_idle_staged_load_expires(cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_idle_staged_load_expires(cluster: Engine, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(resource, "SESSION_TIMEOUT", 0.05)
     await post(cluster, "one", part=0, more=True, lines=LINE % "a")
     handler = cluster.registry.virtual._post_handlers[GROUP, "snapshots"]
@@ -342,9 +342,7 @@ async def test_idle_staged_load_expires(cluster: Cluster, monkeypatch: pytest.Mo
         await post(cluster, "one", part=1, lines=LINE % "b")
 
 
-async def test_keys_of_failed_load_count_toward_staging_limit(
-    cluster: Cluster, monkeypatch: pytest.MonkeyPatch
-) -> None:
+async def test_keys_of_failed_load_count_toward_staging_limit(cluster: Engine, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(resource, "MAX_BYTES", 5 * resource.KEY_OVERHEAD_BYTES)
     with pytest.raises(ApiError, match=r"spec\.lines\[3\]"):
         await post(cluster, "one", part=0, more=True, lines=LINE % "a" + LINE % "b" + LINE % "c" + '{"kind":')
@@ -353,7 +351,7 @@ async def test_keys_of_failed_load_count_toward_staging_limit(
 
 
 @pytest.mark.parametrize("query", ["", "?dryRun=All"])
-async def test_response_includes_load_name_and_count(cluster: Cluster, query: str) -> None:
+async def test_response_includes_load_name_and_count(cluster: Engine, query: str) -> None:
     body = {"metadata": {"name": "one"}, "spec": {"lines": LINE % "a"}}
     async with connected(cluster.port) as wire:
         response = await wire("POST", PATH + query, body)
@@ -362,13 +360,13 @@ async def test_response_includes_load_name_and_count(cluster: Cluster, query: st
     assert response.json()["status"]["loaded"] == 1
 
 
-async def test_load_is_forbidden_for_non_admin(cluster: Cluster) -> None:
+async def test_load_is_forbidden_for_non_admin(cluster: Engine) -> None:
     async with connected(cluster.port) as wire:
         response = await wire("POST", PATH, {"metadata": {"name": "a"}, "spec": {}}, Impersonate_User="jane")
     assert (response.status, response.json()["reason"]) == (403, "Forbidden")
 
 
-async def test_example_for_previews_loads_with_its_pod_in_the_default_namespace(cluster: Cluster) -> None:
+async def test_example_for_previews_loads_with_its_pod_in_the_default_namespace(cluster: Engine) -> None:
     await load_files(cluster, str(CLONE / "examples/lab.yaml"))
     await cluster.advance("10m")
     logger = await cluster.client.get(PODS, "default", "logger")

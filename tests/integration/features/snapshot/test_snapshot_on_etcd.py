@@ -8,10 +8,10 @@ from typing import Any
 
 import pytest
 
-from kube32_sim import Cluster
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import PODS
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.features.snapshot.importer.transaction import BATCH_SIZE
 from kube32_sim.storage.etcd.store import EtcdStore
 from kube32_sim.storage.interface import StoreUnavailableError
@@ -25,7 +25,7 @@ LEASES = ("coordination.k8s.io", "leases")
 
 async def test_leader_runs_loaded_nodes_and_objects_persist(etcd: Etcd) -> None:
     store = f"etcd://127.0.0.1:{etcd.port}/snapshots"
-    async with Cluster(nodes=0, store=store) as cluster:
+    async with Engine(nodes=0, store=store) as cluster:
         assert (await load_files(cluster, KIND)).loaded == 48
 
         def renewed() -> bool:
@@ -36,7 +36,7 @@ async def test_leader_runs_loaded_nodes_and_objects_persist(etcd: Etcd) -> None:
         pods = {pod["metadata"]["name"] for pod in (await cluster.client.list(PODS, "kube-system")).items}
         assert {"kube-proxy-vvvvv", "kube-proxy-wwwww", "kube-proxy-xxxxx"} <= pods
         await load_objects(cluster, [namespaced_config_map("late")])
-    async with Cluster(nodes=0, store=store, controllers="none") as cluster:
+    async with Engine(nodes=0, store=store, controllers="none") as cluster:
         saved = {(obj["kind"], obj["metadata"]["name"]) for obj in await save_all(cluster) if obj["kind"] != "Snapshot"}
         assert {("Oven", "first"), ("ConfigMap", "late")} <= saved
 
@@ -60,7 +60,7 @@ def inject_concurrent_create(monkeypatch: pytest.MonkeyPatch, key: str, times: i
     monkeypatch.setattr(EtcdStore, "create", create_late)
 
 
-def uid(cluster: Cluster, group_resource: tuple[str, str], key: str) -> str:
+def uid(cluster: Engine, group_resource: tuple[str, str], key: str) -> str:
     stored = cluster.store.get(group_resource, key)
     return stored.uid if stored is not None else ""
 
@@ -70,7 +70,7 @@ def uid(cluster: Cluster, group_resource: tuple[str, str], key: str) -> str:
 async def test_concurrently_created_default_service_account_is_replaced(
     etcd: Etcd, monkeypatch: pytest.MonkeyPatch, times: int
 ) -> None:
-    async with Cluster(nodes=0, store=etcd.url + fresh_prefix(), controllers="none") as cluster:
+    async with Engine(nodes=0, store=etcd.url + fresh_prefix(), controllers="none") as cluster:
         inject_concurrent_create(monkeypatch, "default/default", times)
         assert (await load_objects(cluster, [ACCOUNT, namespaced_config_map("a")])).loaded == 2
         assert uid(cluster, ACCOUNTS, "default/default") == "of-the-snapshot"
@@ -83,7 +83,7 @@ async def test_concurrent_create_follows_conflict_policy(
     etcd: Etcd, monkeypatch: pytest.MonkeyPatch, policy: str, expected_uid: str
 ) -> None:
     child = namespaced_config_map("child", ownerReferences=[owner_reference("a", "mine")])
-    async with Cluster(nodes=0, store=etcd.url + fresh_prefix(), controllers="none") as cluster:
+    async with Engine(nodes=0, store=etcd.url + fresh_prefix(), controllers="none") as cluster:
         inject_concurrent_create(monkeypatch, "default/a")
         result = await load_objects(cluster, [namespaced_config_map("a", uid="mine"), child], on_conflict=policy)
         assert uid(cluster, MAPS, "default/a") == expected_uid
@@ -102,7 +102,7 @@ async def test_interrupted_load_explains_how_to_resume(
 ) -> None:
     objects = [namespaced_config_map("a", uid="a"), namespaced_config_map("b", uid="b"), ACCOUNT]
     objects += [namespaced_config_map(f"late-{n}", uid=n, ownerReferences=[owner_reference("b", "b")]) for n in "12"]
-    async with Cluster(nodes=0, store=etcd.url + fresh_prefix(), controllers="none") as cluster:
+    async with Engine(nodes=0, store=etcd.url + fresh_prefix(), controllers="none") as cluster:
         with monkeypatch.context() as patched:
             inject_concurrent_create(patched, "default/a")
             with pytest.raises(ApiError) as raised:
@@ -121,7 +121,7 @@ async def test_interrupted_load_explains_how_to_resume(
 @pytest.mark.slow
 async def test_load_that_loses_lease_explains_how_to_resume(etcd: Etcd, monkeypatch: pytest.MonkeyPatch) -> None:
     objects = [namespaced_config_map(f"map-{n}", uid=f"{n}") for n in range(100)]
-    async with Cluster(nodes=0, store=etcd.url + fresh_prefix(), controllers="none") as cluster:
+    async with Engine(nodes=0, store=etcd.url + fresh_prefix(), controllers="none") as cluster:
         await load_objects(cluster, [namespaced_config_map("first")])
         before = cluster.store.count(MAPS)
 
@@ -145,7 +145,7 @@ async def test_load_that_loses_lease_explains_how_to_resume(etcd: Etcd, monkeypa
 async def test_partial_cluster_load_can_be_resumed_with_controllers_running(
     etcd: Etcd, monkeypatch: pytest.MonkeyPatch, policy: str
 ) -> None:
-    async with Cluster(nodes=0, store=etcd.url + fresh_prefix()) as cluster:
+    async with Engine(nodes=0, store=etcd.url + fresh_prefix()) as cluster:
         with monkeypatch.context() as patched:
             inject_concurrent_create(patched, "shop/settings")
             with pytest.raises(ApiError, match="to load the rest"):

@@ -10,10 +10,10 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from kube32_sim import Cluster
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.node_state import is_node_ready
 from kube32_sim.client import CONFIG_MAPS, DEPLOYMENTS, JOBS, NAMESPACES, NODES, PODS, SERVICES, Resource
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.features.snapshot.files import open_writer
 from tests.support.crds import CRDS, definition_manifest, version
 from tests.support.node_health import set_node_fault
@@ -33,7 +33,7 @@ TUNES = Resource("example.com", "v1", "tunes")
 BARE: JsonObject = {"nodes": 0, "controllers": "none", "clock": "virtual"}
 
 
-async def populate(cluster: Cluster) -> None:
+async def populate(cluster: Engine) -> None:
     """Create objects of several kinds in various states."""
     client = cluster.client
     await client.create(CRDS, "", definition_manifest("tunes", "Tune", version(), version("v2", storage=False)))
@@ -48,11 +48,11 @@ async def populate(cluster: Cluster) -> None:
 
 
 async def test_round_trip_preserves_all_objects() -> None:
-    async with Cluster(nodes=2, clock="virtual") as first:
+    async with Engine(nodes=2, clock="virtual") as first:
         await populate(first)
         await first.advance("30s")
         saved = await save_all(first)
-    async with Cluster(**BARE) as second:
+    async with Engine(**BARE) as second:
         result = await load_objects(second, saved[1:], saved[0]["spec"], leave_nodes=True)
         resaved = await save_all(second)
         check_consistency(second.store)  # type: ignore[attr-defined]
@@ -65,7 +65,7 @@ async def test_round_trip_preserves_all_objects() -> None:
     assert {"Tune", "Job", "Event", "Lease", "APIService"} <= {kind for kind, _, _ in before}
 
 
-async def test_save_reads_all_pages(cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_save_reads_all_pages(cluster: Engine, monkeypatch: pytest.MonkeyPatch) -> None:
     header, *objects = await save_all(cluster)
     assert header["spec"]["complete"] is True
     assert header["spec"]["foreign"] is False
@@ -73,14 +73,14 @@ async def test_save_reads_all_pages(cluster: Cluster, monkeypatch: pytest.Monkey
     assert (await save_all(cluster))[1:] == objects
 
 
-async def test_snapshot_without_a_resource_is_incomplete(cluster: Cluster) -> None:
+async def test_snapshot_without_a_resource_is_incomplete(cluster: Engine) -> None:
     header, *objects = await save_all(cluster, NAMESPACES)
     assert header["spec"]["complete"] is False
     assert "Namespace" not in {obj["kind"] for obj in objects}
 
 
 async def test_restored_cluster_resumes_pods_jobs_and_node_failures() -> None:
-    async with Cluster(nodes=2, clock="virtual") as first:
+    async with Engine(nodes=2, clock="virtual") as first:
         await populate(first)
         await first.advance("30s")
         job_pod = (await first.client.list(PODS, label_selector="batch.kubernetes.io/job-name=once")).items[0]
@@ -90,7 +90,7 @@ async def test_restored_cluster_resumes_pods_jobs_and_node_failures() -> None:
         await first.advance("20s")
         saved = await save_all(first)
         placements = await pod_nodes(first)
-    async with Cluster(nodes=2, clock="virtual") as second:
+    async with Engine(nodes=2, clock="virtual") as second:
         await load_objects(second, saved[1:], saved[0]["spec"])
         assert await pod_nodes(second) == placements
         await second.advance("30s")
@@ -104,28 +104,28 @@ async def test_restored_cluster_resumes_pods_jobs_and_node_failures() -> None:
         check_consistency(second.store)  # type: ignore[attr-defined]
 
 
-async def pod_nodes(cluster: Cluster) -> dict[str, str]:
+async def pod_nodes(cluster: Engine) -> dict[str, str]:
     pods = (await cluster.client.list(PODS)).items
     return {pod["metadata"]["name"]: pod["spec"].get("nodeName", "") for pod in pods}
 
 
-async def job_done(cluster: Cluster) -> bool:
+async def job_done(cluster: Engine) -> bool:
     once = await cluster.client.get(JOBS, "default", "once")
     return bool(once["status"].get("succeeded"))
 
 
 async def test_loaded_nodes_get_simulated_kubelets_that_survive_a_restart(tmp_path: Path) -> None:
     options: JsonObject = {"nodes": 0, "clock": "virtual", "store": f"sqlite:{tmp_path / 'state.db'}"}
-    async with Cluster(nodes=1, board="esp32-c3", clock="virtual") as first:
+    async with Engine(nodes=1, board="esp32-c3", clock="virtual") as first:
         saved = await save_all(first)
-    async with Cluster(**options) as second:
+    async with Engine(**options) as second:
         await load_objects(second, saved[1:], saved[0]["spec"])
         await second.advance("1m")
         node = await second.client.get(NODES, "", "esp32-node-01")
         assert node["metadata"]["annotations"]["sim.kube32.io/runs-as"] == "esp32-c3"
         assert is_node_ready(node)
         now = second.clock.now()
-    async with Cluster(**options) as third:
+    async with Engine(**options) as third:
         assert third.clock.now() == now
         await third.advance("1m")
         node = await third.client.get(NODES, "", "esp32-node-01")
@@ -163,7 +163,7 @@ def _normalize(obj: JsonObject) -> JsonObject:
 )
 @pytest.mark.slow
 async def test_round_trip_preserves_generated_configmaps(objects: list[JsonObject]) -> None:
-    async with Cluster(**BARE) as first, Cluster(**BARE) as second:
+    async with Engine(**BARE) as first, Engine(**BARE) as second:
         await load_objects(first, objects)
         saved = await save_all(first)
         await load_objects(second, saved[1:], saved[0]["spec"])
@@ -177,7 +177,7 @@ async def test_round_trip_preserves_generated_configmaps(objects: list[JsonObjec
 
 @pytest.mark.slow
 async def test_round_trip_works_in_every_file_format(tmp_path: Path) -> None:
-    async with Cluster(nodes=1, clock="virtual") as first:
+    async with Engine(nodes=1, clock="virtual") as first:
         await populate(first)
         await first.advance("5s")
         saved = await save_all(first)
@@ -186,13 +186,13 @@ async def test_round_trip_works_in_every_file_format(tmp_path: Path) -> None:
         with open_writer(file) as writer:
             for obj in saved:
                 writer.write(obj)
-        async with Cluster(**BARE) as second:
+        async with Engine(**BARE) as second:
             await load_files(second, file, leave_nodes=True)
             resaved = by_identity(await save_all(second))
         assert resaved == by_identity(orjson.loads(orjson.dumps(saved))), name
 
 
-async def test_snapshot_replaces_an_empty_file_or_a_snapshot_in_any_format(cluster: Cluster, tmp_path: Path) -> None:
+async def test_snapshot_replaces_an_empty_file_or_a_snapshot_in_any_format(cluster: Engine, tmp_path: Path) -> None:
     header, *_ = await save_all(cluster)
     for name in ("state.yaml", "state.jsonl.gz", "state.yaml.gz", "state.json"):
         (file := tmp_path / name).touch()
@@ -203,7 +203,7 @@ async def test_snapshot_replaces_an_empty_file_or_a_snapshot_in_any_format(clust
             assert file.stat().st_ino != before
 
 
-async def test_yaml_file_keeps_strings_that_look_like_other_types(cluster: Cluster, tmp_path: Path) -> None:
+async def test_yaml_file_keeps_strings_that_look_like_other_types(cluster: Engine, tmp_path: Path) -> None:
     saved = config_map_manifest("a", x="089", y="n", commit="12e3456", script="a\n---\nb\n\n", text="a\nb\u2028")
     file = str(tmp_path / "state.yaml")
     with open_writer(file) as writer:
@@ -213,7 +213,7 @@ async def test_yaml_file_keeps_strings_that_look_like_other_types(cluster: Clust
     assert (await cluster.client.get(CONFIG_MAPS, "default", "a"))["data"] == saved["data"]
 
 
-async def test_crd_does_not_take_uid_of_object_that_is_replaced_later(cluster: Cluster) -> None:
+async def test_crd_does_not_take_uid_of_object_that_is_replaced_later(cluster: Engine) -> None:
     uid = (await cluster.client.get(NAMESPACES, "", "default"))["metadata"]["uid"]
     crd = definition_manifest("tunes", "Tune")
     crd["metadata"]["uid"] = uid
@@ -223,7 +223,7 @@ async def test_crd_does_not_take_uid_of_object_that_is_replaced_later(cluster: C
 
 
 async def test_skip_keeps_later_changes_to_the_servers_own_nodes() -> None:
-    async with Cluster(clock="virtual") as cluster:
+    async with Engine(clock="virtual") as cluster:
         header, *objects = await save_all(cluster)
         await cluster.client.patch(NODES, "", "esp32-node-02", {"metadata": {"labels": {"site": "barn"}}})
         await load_objects(cluster, objects, header["spec"], on_conflict="Skip")

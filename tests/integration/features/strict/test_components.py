@@ -2,8 +2,8 @@
 
 import pytest
 
-from kube32_sim import Cluster
 from kube32_sim.client import CONFIG_MAPS, DEPLOYMENTS, DEVICES, ENDPOINT_SLICES, ENDPOINTS, NODES, PODS, SERVICES
+from kube32_sim.cluster.engine import Engine
 from tests.support import objects
 from tests.support.kube32_api import WORKER, device, wasm_pod
 from tests.support.wasm import build_module
@@ -12,7 +12,7 @@ from tests.support.wasm import build_module
 @pytest.fixture
 async def cluster(request):
     options = {"strict": True, "firmware": "0.1", **getattr(request, "param", {})}
-    async with Cluster(clock="virtual", **options) as cluster:
+    async with Engine(clock="virtual", **options) as cluster:
         yield cluster
 
 

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from kube32_sim import Cluster
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.testing.hints import reword_hints
 from tests.support.objects import deployment, named_pod, node, pod, pod_template
 from tests.support.servers import CLONE
@@ -44,7 +44,7 @@ WRITES = {
 
 async def get_warning(write: str, **options: Any) -> str:
     """Return the text of the warning about real kube32 that a write gets, or ""."""
-    async with Cluster(clock="virtual", **options) as cluster:
+    async with Engine(clock="virtual", **options) as cluster:
         response = await request_once(cluster.port, "POST", *WRITES[write])
     assert response.status == 201, response
     return "".join(header.split('"')[1] for header in response.headers.get("warning", ()) if "real " in header)

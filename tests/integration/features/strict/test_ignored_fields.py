@@ -12,10 +12,10 @@ from typing import Any
 
 import pytest
 
-from kube32_sim import Cluster
 from kube32_sim.apimachinery.meta import get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import DAEMONSETS, DEPLOYMENTS, JOBS, NODES, PODS, Resource
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.features.strict.ignored_fields import IGNORED_FIELDS
 from kube32_sim.storage.objects import Event
 from tests.support import objects
@@ -125,7 +125,7 @@ async def record_history(resource: Resource, workloads: list[JsonObject]) -> lis
         state = (get_nested(obj, "spec.nodeName"), event.stored.deleting, summarize_status(obj))
         history.append((cluster.clock.now() - start, event.type, event.stored.group_resource, *state))
 
-    async with Cluster(clock="virtual", strict=True, nodes=2, board="generic", seed=1) as cluster:
+    async with Engine(clock="virtual", strict=True, nodes=2, board="generic", seed=1) as cluster:
         client = cluster.client
         start = cluster.clock.now()
         nodes = [node["metadata"]["name"] for node in (await client.list(NODES)).items]

@@ -14,7 +14,7 @@ import pytest
 from kube32_sim.apimachinery.clock.virtual import VirtualClock
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.client import CONFIG_MAPS, EVENTS, PODS
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.cluster.python_api.operations import ClusterOperations
 from kube32_sim.features.strict import surface
 from kube32_sim.features.strict.ignored_fields import WarningRules, describe_ignored_fields
@@ -57,15 +57,15 @@ REJECTED_WRITES: list[tuple[int, str, str, Any, dict[str, str]]] = [
 
 
 @pytest.fixture
-async def cluster() -> AsyncIterator[Cluster]:
-    async with Cluster(clock="virtual", nodes=0, strict=True) as cluster:
+async def cluster() -> AsyncIterator[Engine]:
+    async with Engine(clock="virtual", nodes=0, strict=True) as cluster:
         yield cluster
 
 
 @asynccontextmanager
-async def serving(**options: Any) -> AsyncIterator[tuple[Cluster, RawConnection]]:
+async def serving(**options: Any) -> AsyncIterator[tuple[Engine, RawConnection]]:
     async with (
-        Cluster(**{"clock": "virtual", "nodes": 0, "strict": True, **options}) as cluster,
+        Engine(**{"clock": "virtual", "nodes": 0, "strict": True, **options}) as cluster,
         connected(cluster.port) as api,
     ):
         yield cluster, api
@@ -97,7 +97,7 @@ def test_object_is_accepted_up_to_64_kib_without_its_bookkeeping() -> None:
     assert surface.estimate_stored_size(obj) == len('{"metadata":{}}')
 
 
-async def test_strict_mode_rejects_writes_and_stores_nothing(cluster: Cluster, api: RawConnection) -> None:
+async def test_strict_mode_rejects_writes_and_stores_nothing(cluster: Engine, api: RawConnection) -> None:
     await cluster.settle()
     revision = cluster.store.revision
     assert (await api("POST", f"{CORE}/pods", {"metadata": {"name": "p"}})).status == 400
@@ -269,7 +269,7 @@ async def test_strict_services_have_no_addresses(api: RawConnection) -> None:
         assert only["metadata"]["name"] == "web"
 
 
-async def test_full_store_rejects_growth_until_space_is_freed(cluster: Cluster, api: RawConnection) -> None:
+async def test_full_store_rejects_growth_until_space_is_freed(cluster: Engine, api: RawConnection) -> None:
     responses = [await api("POST", MAPS, config_map(f"c{number}", text="x" * 60_000)) for number in range(9)]
     assert [response.status for response in responses] == [201] * 8 + [500]
     assert responses[-1].json()["message"].startswith("object store is full: ")
@@ -296,7 +296,7 @@ async def test_inline_module_uses_space_once_until_its_last_pod_is_deleted(api: 
     assert await create_pod("other", b"b") == 201
 
 
-async def test_strict_mode_drops_least_recently_written_event(cluster: Cluster) -> None:
+async def test_strict_mode_drops_least_recently_written_event(cluster: Engine) -> None:
     for number in range(65):
         event = {"metadata": {"name": f"e{number}"}, "involvedObject": {"namespace": "default"}}
         await cluster.client.create(EVENTS, "default", event)
@@ -306,9 +306,7 @@ async def test_strict_mode_drops_least_recently_written_event(cluster: Cluster) 
     assert names == {f"e{number}" for number in range(65)} - {"e1"}
 
 
-async def test_ninth_stream_is_rejected_and_simulator_clients_do_not_count(
-    cluster: Cluster, api: RawConnection
-) -> None:
+async def test_ninth_stream_is_rejected_and_simulator_clients_do_not_count(cluster: Engine, api: RawConnection) -> None:
     async with AsyncExitStack() as stack:
         own = [{"User_Agent": "kube32-sim/1 (kube32-sim)"}, {"Sim_Kube32_Client": "ui"}]
         for headers in own + [{}] * 8 + own:
@@ -318,7 +316,7 @@ async def test_ninth_stream_is_rejected_and_simulator_clients_do_not_count(
         assert (await api("GET", f"{CORE}/pods/p/log")).status == 404
 
 
-async def test_watch_expires_after_32_changes_of_any_resource(cluster: Cluster, api: RawConnection) -> None:
+async def test_watch_expires_after_32_changes_of_any_resource(cluster: Engine, api: RawConnection) -> None:
     path = f"{MAPS}?watch=1&resourceVersion={cluster.store.revision}"
     for number in range(32):
         await cluster.client.create(CONFIG_MAPS, "default", config_map(f"c{number}"))
@@ -330,7 +328,7 @@ async def test_watch_expires_after_32_changes_of_any_resource(cluster: Cluster, 
         assert (event["type"], event["object"]["code"]) == ("ERROR", 410)
 
 
-async def test_watch_expires_if_client_does_not_read(cluster: Cluster) -> None:
+async def test_watch_expires_if_client_does_not_read(cluster: Engine) -> None:
     async with connected(cluster.port, receive_buffer=16384) as slow:
         events = await slow.watch(f"{MAPS}?watch=1")
         for number in range(40):
@@ -351,7 +349,7 @@ async def test_helpers_snapshots_and_clock_work_in_strict_mode() -> None:
         assert (await other_api("GET", "/api/v1/namespaces/missing/configmaps/c")).status == 200
 
 
-async def test_helpers_reject_objects_that_kube32_rejects(cluster: Cluster) -> None:
+async def test_helpers_reject_objects_that_kube32_rejects(cluster: Engine) -> None:
     helpers = ClusterOperations(cluster)
     await helpers.apply(config_map_manifest("c"))
     await cluster.settle()

@@ -5,8 +5,8 @@ import json
 import aiohttp
 import pytest
 
-from kube32_sim import Cluster
 from kube32_sim.client import PODS
+from kube32_sim.cluster.engine import Engine
 from tests.support.objects import deployment, pod, pod_spec
 from tests.support.wire import connected, request_once
 
@@ -17,7 +17,7 @@ METADATA = "application/json;as=PartialObjectMetadata;v=v1;g=meta.k8s.io"
 
 @pytest.fixture
 async def cluster():
-    async with Cluster(clock="virtual", nodes=0, strict=True) as cluster:
+    async with Engine(clock="virtual", nodes=0, strict=True) as cluster:
         for name in ("a", "b"):
             await cluster.client.create(PODS, "default", pod(name))
         yield cluster
@@ -46,7 +46,7 @@ async def test_http_1_0_client_gets_small_chunks_too(cluster):
 
 @pytest.mark.parametrize("options", [{"strict": True, "tls_self_signed": True}, {}])
 async def test_list_has_a_length_over_tls_or_without_strict(options):
-    async with Cluster(clock="virtual", nodes=0, **options) as cluster, aiohttp.ClientSession(cluster.url) as session:
+    async with Engine(clock="virtual", nodes=0, **options) as cluster, aiohttp.ClientSession(cluster.url) as session:
         headers = {"Authorization": f"Bearer {cluster.access.token}"}
         async with session.get(PATH, headers=headers, ssl=False) as response:
             assert response.status == 200

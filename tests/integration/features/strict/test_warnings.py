@@ -5,6 +5,7 @@ from base64 import b64encode
 import pytest
 
 from kube32_sim import Cluster
+from kube32_sim.cluster.engine import Engine
 from tests.support import objects
 from tests.support.kube32_api import WORKER, wasm_pod
 from tests.support.servers import CLONE
@@ -17,7 +18,7 @@ without_strict = pytest.mark.parametrize("cluster", [False], indirect=True)
 
 @pytest.fixture
 async def cluster(request):
-    async with Cluster(clock="virtual", firmware="0.1", strict=getattr(request, "param", True)) as cluster:
+    async with Engine(clock="virtual", firmware="0.1", strict=getattr(request, "param", True)) as cluster:
         yield cluster
 
 

@@ -4,11 +4,12 @@ import re
 
 import pytest
 
+from kube32_sim import Cluster
 from kube32_sim.client import DEVICES
-from kube32_sim.cluster.cluster import Cluster
 from tests.support import objects
 from tests.support.commands import RunCommand
 from tests.support.explanations import explain
+from tests.support.handles import BlockingClient
 
 
 def test_pods_that_overfill_a_board_by_their_default_size_run_once_they_request_memory() -> None:
@@ -38,7 +39,7 @@ def test_recommended_preview_command_explains_the_pending_pod(run_cli: RunComman
 def test_device_has_no_problem_once_it_is_activated_as_advised(run_cli: RunCommand) -> None:
     with Cluster(clock="virtual") as cluster:
         spec = {"driver": "chip-temp", "nodeName": "esp32-node-01"}
-        cluster.client.create(DEVICES, "default", {"metadata": {"name": "probe"}, "spec": spec})
+        BlockingClient(cluster).create(DEVICES, "default", {"metadata": {"name": "probe"}, "spec": spec})
         cluster.advance(2)
         output = run_cli("why", "device/probe", "--server", cluster.url).stdout
         assert output.startswith("device/probe in default: Idle")

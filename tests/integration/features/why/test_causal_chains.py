@@ -9,7 +9,7 @@ import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import DAEMONSETS, DEPLOYMENTS, JOBS, NAMESPACES, NODES, PODS
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.features.why.causal_chain import CausalLink, build_causal_chain
 from kube32_sim.features.why.journal_index import JournalIndex
 from tests.support.node_health import set_node_fault
@@ -18,23 +18,23 @@ from tests.support.scenario import FINISHES, template, workload
 
 
 @pytest.fixture
-async def cluster(request: pytest.FixtureRequest) -> AsyncIterator[Cluster]:
+async def cluster(request: pytest.FixtureRequest) -> AsyncIterator[Engine]:
     options = {"profile": request.param} if hasattr(request, "param") else {"board": "esp32-s3"}
-    async with Cluster(nodes=3, clock="virtual", **options) as cluster:
+    async with Engine(nodes=3, clock="virtual", **options) as cluster:
         yield cluster
 
 
-async def list_pods(cluster: Cluster, namespace: str = "default") -> list[JsonObject]:
+async def list_pods(cluster: Engine, namespace: str = "default") -> list[JsonObject]:
     return (await cluster.client.list(PODS, namespace)).items
 
 
-async def deploy(cluster: Cluster, replicas: int = 3, namespace: str = "default") -> list[JsonObject]:
+async def deploy(cluster: Engine, replicas: int = 3, namespace: str = "default") -> list[JsonObject]:
     await cluster.client.create(DEPLOYMENTS, namespace, workload("web", template("web"), replicas=replicas))
     await cluster.advance("20s")
     return await list_pods(cluster, namespace)
 
 
-def chain_of(cluster: Cluster, obj: JsonObject) -> list[CausalLink]:
+def chain_of(cluster: Engine, obj: JsonObject) -> list[CausalLink]:
     return build_causal_chain(JournalIndex(cluster.journal), obj["metadata"]["uid"])
 
 
@@ -51,11 +51,11 @@ def ancestor_reasons(links: Sequence[CausalLink], index: int = -1) -> list[str]:
     return reasons
 
 
-def last_link(cluster: Cluster, obj: JsonObject) -> CausalLink:
+def last_link(cluster: Engine, obj: JsonObject) -> CausalLink:
     return chain_of(cluster, obj)[-1]
 
 
-async def test_chain_covers_rollout_node_failure_and_rescheduling(cluster: Cluster) -> None:
+async def test_chain_covers_rollout_node_failure_and_rescheduling(cluster: Engine) -> None:
     client = cluster.client
     await deploy(cluster)
     change = {"spec": {"template": template("web", "j")}}
@@ -87,7 +87,7 @@ async def test_chain_covers_rollout_node_failure_and_rescheduling(cluster: Clust
     assert [index for index, link in enumerate(links) if link.node] == [3, 8]
 
 
-async def test_scheduled_link_reports_score_and_runner_up(cluster: Cluster) -> None:
+async def test_scheduled_link_reports_score_and_runner_up(cluster: Engine) -> None:
     for name in ("a", "b", "c"):
         await cluster.client.create(PODS, "default", pod(name))
     tied, second, third = (last_link(cluster, obj).message for obj in await list_pods(cluster))
@@ -98,7 +98,7 @@ async def test_scheduled_link_reports_score_and_runner_up(cluster: Cluster) -> N
 
 @pytest.mark.parametrize("scheduler", ["kestrel", "kubernetes"])
 async def test_preempting_scheduler_reports_runner_up_unless_node_was_nominated(scheduler: str) -> None:
-    async with Cluster(profile="kubernetes", scheduler_profile=scheduler, clock="virtual") as cluster:
+    async with Engine(profile="kubernetes", scheduler_profile=scheduler, clock="virtual") as cluster:
         containers = [{"name": "app", "image": "app", "resources": {"requests": {"cpu": "3"}}}]
         messages = {}
         for name, priority in (("a", ""), ("b", ""), ("c", "system-node-critical")):
@@ -111,14 +111,14 @@ async def test_preempting_scheduler_reports_runner_up_unless_node_was_nominated(
     assert messages["c"] in ("bound to linux-0", "bound to linux-1")
 
 
-async def test_scheduled_link_reports_only_feasible_node(cluster: Cluster) -> None:
+async def test_scheduled_link_reports_only_feasible_node(cluster: Engine) -> None:
     spec = {"nodeSelector": {"kubernetes.io/hostname": "esp32-node-03"}}
     obj = await cluster.client.create(PODS, "default", pod("a", spec=spec))
     assert last_link(cluster, obj).message.endswith(", the only feasible node")
 
 
 @pytest.mark.parametrize("cluster", ["kubernetes"], indirect=True)
-async def test_failed_scheduling_is_linked_to_pod_creation(cluster: Cluster) -> None:
+async def test_failed_scheduling_is_linked_to_pod_creation(cluster: Engine) -> None:
     obj = await cluster.client.create(PODS, "default", pod("a", spec={"nodeSelector": {"new": "yes"}}))
     await cluster.advance("1s")
     _, failure = chain_of(cluster, obj)
@@ -126,7 +126,7 @@ async def test_failed_scheduling_is_linked_to_pod_creation(cluster: Cluster) -> 
     assert failure.message.startswith("unschedulable: 0/3 nodes are available")
 
 
-async def test_chain_includes_failed_scheduling_before_success(cluster: Cluster) -> None:
+async def test_chain_includes_failed_scheduling_before_success(cluster: Engine) -> None:
     obj = await cluster.client.create(PODS, "default", pod("a", spec={"nodeSelector": {"new": "yes"}}))
     await cluster.advance("5s")
     await cluster.client.patch(NODES, "", "esp32-node-02", {"metadata": {"labels": {"new": "yes"}}})
@@ -137,7 +137,7 @@ async def test_chain_includes_failed_scheduling_before_success(cluster: Cluster)
     assert links[2].node == "esp32-node-02"
 
 
-async def test_external_binding_is_attributed_to_its_user(cluster: Cluster) -> None:
+async def test_external_binding_is_attributed_to_its_user(cluster: Engine) -> None:
     obj = await cluster.client.create(PODS, "default", pod("a", spec={"nodeSelector": {"no": "match"}}))
     target = {"metadata": {"name": "a"}, "target": {"kind": "Node", "name": "esp32-node-03"}}
     await cluster.client.create(PODS, "default", target, subresource="binding", name="a")
@@ -146,7 +146,7 @@ async def test_external_binding_is_attributed_to_its_user(cluster: Cluster) -> N
     assert ancestor_reasons(chain_of(cluster, obj)) == ["FailedScheduling", "Created"]
 
 
-async def test_spec_node_name_appears_as_a_link(cluster: Cluster) -> None:
+async def test_spec_node_name_appears_as_a_link(cluster: Engine) -> None:
     obj = await cluster.client.create(PODS, "default", pod("a", spec={"nodeName": "esp32-node-03"}))
     assert [(link.reason, link.node) for link in chain_of(cluster, obj)] == [
         ("Created", ""),
@@ -154,7 +154,7 @@ async def test_spec_node_name_appears_as_a_link(cluster: Cluster) -> None:
     ]
 
 
-async def test_replacement_pod_links_to_client_deletion(cluster: Cluster) -> None:
+async def test_replacement_pod_links_to_client_deletion(cluster: Engine) -> None:
     first = (await deploy(cluster))[0]
     await cluster.client.delete(PODS, "default", first["metadata"]["name"])
     await cluster.advance("20s")
@@ -169,7 +169,7 @@ async def test_replacement_pod_links_to_client_deletion(cluster: Cluster) -> Non
     assert links[1].message.endswith(f"replaces {first['metadata']['name']}")
 
 
-async def test_deletion_is_traced_to_scale_down(cluster: Cluster) -> None:
+async def test_deletion_is_traced_to_scale_down(cluster: Engine) -> None:
     original = await deploy(cluster)
     await cluster.client.patch(DEPLOYMENTS, "default", "web", {"spec": {"replicas": 2}}, subresource="scale")
     await cluster.advance("20s")
@@ -180,7 +180,7 @@ async def test_deletion_is_traced_to_scale_down(cluster: Cluster) -> None:
     assert "spec.replicas 3 -> 2" in next(link.message for link in links if link.reason == "Scaled")
 
 
-async def test_node_changes_are_described_with_old_and_new_values(cluster: Cluster) -> None:
+async def test_node_changes_are_described_with_old_and_new_values(cluster: Engine) -> None:
     node = await cluster.client.patch(NODES, "", "esp32-node-02", {"spec": {"unschedulable": True}})
     taint = {"key": "room", "value": "lab", "effect": "NoSchedule"}
     await cluster.client.patch(NODES, "", "esp32-node-02", {"spec": {"taints": [taint]}})
@@ -191,7 +191,7 @@ async def test_node_changes_are_described_with_old_and_new_values(cluster: Clust
     ]
 
 
-async def test_deletion_is_traced_to_deleted_owner(cluster: Cluster) -> None:
+async def test_deletion_is_traced_to_deleted_owner(cluster: Engine) -> None:
     original = await deploy(cluster)
     await cluster.client.delete(DEPLOYMENTS, "default", "web")
     await cluster.advance("20s")
@@ -200,7 +200,7 @@ async def test_deletion_is_traced_to_deleted_owner(cluster: Cluster) -> None:
     assert links[-3].about.kind == "Deployment"
 
 
-async def test_deletion_is_traced_to_deleted_namespace(cluster: Cluster) -> None:
+async def test_deletion_is_traced_to_deleted_namespace(cluster: Engine) -> None:
     await cluster.client.create(NAMESPACES, "", {"metadata": {"name": "shop"}})
     original = await deploy(cluster, namespace="shop")
     await cluster.client.delete(NAMESPACES, "", "shop")
@@ -212,7 +212,7 @@ async def test_deletion_is_traced_to_deleted_namespace(cluster: Cluster) -> None
     assert next(link for link in links if link.about.kind == "Namespace").about.name == "shop"
 
 
-async def test_deletion_is_traced_to_eviction_request(cluster: Cluster) -> None:
+async def test_deletion_is_traced_to_eviction_request(cluster: Engine) -> None:
     first = (await deploy(cluster))[0]
     eviction = {"metadata": {"name": first["metadata"]["name"], "namespace": "default"}}
     await cluster.client.create(PODS, "default", eviction, subresource="eviction", name=first["metadata"]["name"])
@@ -223,7 +223,7 @@ async def test_deletion_is_traced_to_eviction_request(cluster: Cluster) -> None:
 @pytest.mark.parametrize(
     ("cluster", "last"), [("kube32", "Scheduled"), ("kubernetes", "NodeGone")], indirect=["cluster"]
 )
-async def test_rescheduling_or_deletion_is_traced_to_deleted_node(cluster: Cluster, last: str) -> None:
+async def test_rescheduling_or_deletion_is_traced_to_deleted_node(cluster: Engine, last: str) -> None:
     node = {"metadata": {"name": "old"}, "status": {"capacity": {"memory": "1Gi"}, "allocatable": {"memory": "1Gi"}}}
     await cluster.client.create(NODES, "", node)
     obj = await cluster.client.create(PODS, "default", pod("a", spec={"nodeName": "old"}))
@@ -235,7 +235,7 @@ async def test_rescheduling_or_deletion_is_traced_to_deleted_node(cluster: Clust
 
 
 @pytest.mark.parametrize("cluster", ["kubernetes"], indirect=True)
-async def test_deletion_is_traced_to_job_ttl(cluster: Cluster) -> None:
+async def test_deletion_is_traced_to_job_ttl(cluster: Engine) -> None:
     spec = {"template": template("batch", annotations=FINISHES, restartPolicy="Never"), "ttlSecondsAfterFinished": 10}
     await cluster.client.create(JOBS, "default", {"metadata": {"name": "batch"}, "spec": spec})
     await cluster.advance("3s")
@@ -246,7 +246,7 @@ async def test_deletion_is_traced_to_job_ttl(cluster: Cluster) -> None:
     assert "TTLAfterFinished" in ancestor_reasons(links)
 
 
-async def test_daemonset_pod_replaces_predecessor_on_same_node(cluster: Cluster) -> None:
+async def test_daemonset_pod_replaces_predecessor_on_same_node(cluster: Engine) -> None:
     await cluster.client.create(DAEMONSETS, "default", workload("agent", template("agent")))
     await cluster.advance("10s")
     first = await list_pods(cluster)
@@ -258,7 +258,7 @@ async def test_daemonset_pod_replaces_predecessor_on_same_node(cluster: Cluster)
         assert creation.message.endswith(f"replaces {by_node[obj['spec']['nodeName']]}")
 
 
-async def test_recreate_rollout_pairs_old_and_new_pods(cluster: Cluster) -> None:
+async def test_recreate_rollout_pairs_old_and_new_pods(cluster: Engine) -> None:
     deployment = workload("web", template("web"), replicas=2, strategy={"type": "Recreate"})
     await cluster.client.create(DEPLOYMENTS, "default", deployment)
     await cluster.advance("10s")
@@ -274,7 +274,7 @@ async def test_recreate_rollout_pairs_old_and_new_pods(cluster: Cluster) -> None
 
 
 async def test_deletion_is_traced_to_node_power_loss() -> None:
-    async with Cluster(nodes="linux=3", clock="virtual") as cluster:
+    async with Engine(nodes="linux=3", clock="virtual") as cluster:
         original = await deploy(cluster)
         node_name = original[0]["spec"]["nodeName"]
         for fault in ("stopped", None):

@@ -6,11 +6,13 @@ from collections.abc import Iterator
 
 import pytest
 
+from kube32_sim import Cluster
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import DEPLOYMENTS, JOBS, PODS, Resource
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.testing import Kube32
 from tests.support.commands import RunCommand
 from tests.support.explanations import explain
+from tests.support.handles import BlockingClient
 from tests.support.objects import claim_manifest, container, deployment, job, pod, with_kind
 
 BEHAVIORS = Resource("sim.kube32.io", "v1alpha1", "containerbehaviors")
@@ -21,15 +23,15 @@ PASSING_EXEC = {"exec": {"command": ["true"]}}
 
 
 @pytest.fixture
-def cluster() -> Iterator[Cluster]:
+def cluster() -> Iterator[Kube32]:
     with Cluster(profile="kubernetes", clock="virtual") as cluster:
         yield cluster
 
 
-def run_pod(cluster: Cluster, spec: JsonObject, behavior: JsonObject | None = None, seconds: int = 100) -> JsonObject:
+def run_pod(cluster: Kube32, spec: JsonObject, behavior: JsonObject | None = None, seconds: int = 100) -> JsonObject:
     if behavior is not None:
-        cluster.client.create(BEHAVIORS, "", {"metadata": {"name": "b"}, "spec": behavior})
-    cluster.client.create(PODS, "default", pod("p", spec=spec))
+        BlockingClient(cluster).create(BEHAVIORS, "", {"metadata": {"name": "b"}, "spec": behavior})
+    BlockingClient(cluster).create(PODS, "default", pod("p", spec=spec))
     cluster.advance(seconds)
     return explain(cluster, "Pod", "p")
 
@@ -38,9 +40,9 @@ def with_container(**fields: object) -> JsonObject:
     return {"containers": [container(**fields)]}
 
 
-def test_crash_loop_shows_reason_exit_code_restart_count_and_last_log_lines(cluster: Cluster) -> None:
+def test_crash_loop_shows_reason_exit_code_restart_count_and_last_log_lines(cluster: Kube32) -> None:
     status = run_pod(cluster, with_container(command=CRASH))
-    restarts = cluster.client.get(PODS, "default", "p")["status"]["containerStatuses"][0]["restartCount"]
+    restarts = BlockingClient(cluster).get(PODS, "default", "p")["status"]["containerStatuses"][0]["restartCount"]
     assert status["summary"].endswith(" (CrashLoopBackOff)")
     assert status["problems"] == [
         f"container c is in CrashLoopBackOff; it last exited with code 3 (Error), restart count {restarts}"
@@ -90,13 +92,13 @@ CASES = {
 
 @pytest.mark.parametrize(("spec", "behavior", "expected"), CASES.values(), ids=CASES)
 def test_first_problem_names_the_failure(
-    cluster: Cluster, spec: JsonObject, behavior: JsonObject | None, expected: str
+    cluster: Kube32, spec: JsonObject, behavior: JsonObject | None, expected: str
 ) -> None:
     (problem,) = run_pod(cluster, spec, behavior)["problems"]
     assert expected in problem
 
 
-def test_running_container_shows_the_log_of_the_run_that_failed(cluster: Cluster) -> None:
+def test_running_container_shows_the_log_of_the_run_that_failed(cluster: Kube32) -> None:
     runs = [{"exitCode": 2, "log": "broken\n"}, {"duration": "forever", "log": "fine\n"}]
     status = run_pod(cluster, {}, {"runs": runs})
     assert status["problems"] == ["container c last exited with code 2 (Error), restart count 1"]
@@ -104,7 +106,7 @@ def test_running_container_shows_the_log_of_the_run_that_failed(cluster: Cluster
     assert status["summary"] == "Running on linux-0"
 
 
-def test_probe_that_stopped_an_earlier_run_is_not_blamed_for_a_later_exit(cluster: Cluster) -> None:
+def test_probe_that_stopped_an_earlier_run_is_not_blamed_for_a_later_exit(cluster: Kube32) -> None:
     runs = [{"duration": "forever"}, {"exitCode": 2}]
     spec = with_container(livenessProbe=FAILING_EXEC) | {"terminationGracePeriodSeconds": 1}
     (problem,) = run_pod(cluster, spec, {"runs": runs})["problems"]
@@ -112,13 +114,13 @@ def test_probe_that_stopped_an_earlier_run_is_not_blamed_for_a_later_exit(cluste
     assert "probe" not in problem
 
 
-def test_healthy_pod_has_no_problems(cluster: Cluster) -> None:
+def test_healthy_pod_has_no_problems(cluster: Kube32) -> None:
     status = run_pod(cluster, with_container(readinessProbe=PASSING_EXEC))
     assert status.keys().isdisjoint({"problems", "logs"})
     assert status["summary"] == "Running on linux-0"
 
 
-def test_each_container_shows_the_failure_of_its_own_probe(cluster: Cluster) -> None:
+def test_each_container_shows_the_failure_of_its_own_probe(cluster: Kube32) -> None:
     late = container(name="late", readinessProbe=FAILING_EXEC | {"initialDelaySeconds": 600})
     status = run_pod(cluster, {"containers": [late, container(readinessProbe=FAILING_EXEC)]})
     assert status["summary"] == "Running on linux-0 (Unhealthy)"
@@ -128,14 +130,14 @@ def test_each_container_shows_the_failure_of_its_own_probe(cluster: Cluster) -> 
     ]
 
 
-def test_pending_pod_names_only_its_own_unbound_claim(cluster: Cluster) -> None:
+def test_pending_pod_names_only_its_own_unbound_claim(cluster: Kube32) -> None:
     for name in ("data", "other"):
         cluster.create(claim_manifest(name, storageClassName="fast"))
     status = run_pod(cluster, {"volumes": [{"name": "v", "persistentVolumeClaim": {"claimName": "data"}}]})
     assert status["notes"] == ['PersistentVolumeClaim data is not bound: storageclass.storage.k8s.io "fast" not found']
 
 
-def test_termination_message_that_repeats_the_log_is_shown_once(cluster: Cluster) -> None:
+def test_termination_message_that_repeats_the_log_is_shown_once(cluster: Kube32) -> None:
     status = run_pod(cluster, with_container(command=CRASH, terminationMessagePolicy="FallbackToLogsOnError"))
     assert str(status).count("line 6") == 1
 
@@ -143,19 +145,19 @@ def test_termination_message_that_repeats_the_log_is_shown_once(cluster: Cluster
 @pytest.mark.parametrize(
     ("kind", "summary"), [("Deployment", "0 of 2 replicas ready, 2 up to date"), ("Job", "Failed")]
 )
-def test_workload_leads_with_one_example_of_its_failing_pods(cluster: Cluster, kind: str, summary: str) -> None:
+def test_workload_leads_with_one_example_of_its_failing_pods(cluster: Kube32, kind: str, summary: str) -> None:
     if kind == "Job":
         template = {"spec": with_container(command=CRASH) | {"restartPolicy": "Never"}}
-        cluster.client.create(JOBS, "default", job("web", template, backoffLimit=1))
+        BlockingClient(cluster).create(JOBS, "default", job("web", template, backoffLimit=1))
     else:
         web = deployment("web", 2)
         web["spec"]["template"]["spec"] = with_container(command=CRASH)
-        cluster.client.create(DEPLOYMENTS, "default", web)
+        BlockingClient(cluster).create(DEPLOYMENTS, "default", web)
     cluster.advance(100)
     status = explain(cluster, kind, "web")
     assert status["summary"].startswith(summary)
     assert "exited with code 3 (Error)" in status["problems"][0]
-    assert all(item["metadata"]["name"] in status["problems"][0] for item in cluster.client.list(PODS).items)
+    assert all(item["metadata"]["name"] in status["problems"][0] for item in BlockingClient(cluster).list(PODS).items)
     assert [log["lines"] for log in status["logs"]] == [LAST_LINES]
 
 
@@ -168,7 +170,7 @@ def test_board_shows_exit_code_and_log() -> None:
 
 
 def test_command_and_timeout_lead_with_the_failure_and_escape_control_characters(
-    cluster: Cluster, run_cli: RunCommand
+    cluster: Kube32, run_cli: RunCommand
 ) -> None:
     run_pod(cluster, {}, {"runs": [{"exitCode": 3, "log": "\x1b[2Jgone\n", "message": "\x1b]0;title\x07"}]})
     result = run_cli("why", "p", "--server", cluster.url)
@@ -183,7 +185,7 @@ def test_command_and_timeout_lead_with_the_failure_and_escape_control_characters
         assert "\\x1b]0;title\\x07" in text
 
 
-def test_evicted_pod_shows_the_eviction_instead_of_its_exit_code(cluster: Cluster) -> None:
+def test_evicted_pod_shows_the_eviction_instead_of_its_exit_code(cluster: Kube32) -> None:
     run_pod(cluster, {}, seconds=5)
     cluster.fault("pod/p", "evict")
     cluster.advance(60)
@@ -193,12 +195,12 @@ def test_evicted_pod_shows_the_eviction_instead_of_its_exit_code(cluster: Cluste
     assert problem.startswith("Failed: Evicted: The node was low on resource: memory")
 
 
-def list_faults(cluster: Cluster, name: str) -> list[str]:
+def list_faults(cluster: Kube32, name: str) -> list[str]:
     links = explain(cluster, "Pod", name)["causes"]
     return [link["message"] for link in links if link["reason"].startswith("Fault")]
 
 
-def test_history_lists_the_faults_of_a_pod(cluster: Cluster) -> None:
+def test_history_lists_the_faults_of_a_pod(cluster: Kube32) -> None:
     run_pod(cluster, with_container())
     cluster.fault("pod/p", "crash:3")
     cluster.fault("pod/p", "evict")
@@ -208,12 +210,12 @@ def test_history_lists_the_faults_of_a_pod(cluster: Cluster) -> None:
     ]
 
 
-def test_history_lists_the_node_fault_that_ended_or_rejected_a_pod(cluster: Cluster) -> None:
+def test_history_lists_the_node_fault_that_ended_or_rejected_a_pod(cluster: Kube32) -> None:
     cluster.fault("linux-0", "memory-pressure")
     cluster.heal("linux-0")
     run_pod(cluster, {"nodeName": "linux-0"})
     cluster.fault("linux-0", "disk-pressure")
-    cluster.client.create(PODS, "default", pod("rejected", spec={"nodeName": "linux-0"}))
+    BlockingClient(cluster).create(PODS, "default", pod("rejected", spec={"nodeName": "linux-0"}))
     cluster.advance(5)
     for name in ("p", "rejected"):
         assert [text.rpartition(" -> ")[2] for text in list_faults(cluster, name)] == ["disk-pressure"]

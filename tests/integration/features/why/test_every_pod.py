@@ -6,7 +6,7 @@ import pytest
 
 from kube32_sim.apimachinery.group_resources import PODS as POD_GROUP_RESOURCE
 from kube32_sim.client import PODS
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.features.why.causal_chain import build_causal_chain
 from kube32_sim.features.why.journal import CREATED
 from kube32_sim.features.why.journal_index import JournalIndex
@@ -15,7 +15,7 @@ from tests.support.churn import ChurnRound
 
 async def collect_chains(seed: int) -> list[str]:
     """Run a round of churn, assert that every pod's chain is complete, and return the chains as text."""
-    async with Cluster(nodes=4, board="esp32-s3", clock="virtual", seed=seed) as cluster:
+    async with Engine(nodes=4, board="esp32-s3", clock="virtual", seed=seed) as cluster:
         nodes: dict[str, str] = {}
 
         def record_node(event: object) -> None:

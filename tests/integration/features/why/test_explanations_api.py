@@ -10,7 +10,7 @@ import pytest
 import pytest_asyncio
 
 from kube32_sim.client import DAEMONSETS, DEPLOYMENTS, PODS
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from tests.support.etcd import Etcd
 from tests.support.objects import pod
 from tests.support.rbac import grant_to_user, rule
@@ -25,9 +25,9 @@ UNSCHEDULABLE = {"nodeSelector": {"no": "where"}}
 
 
 @pytest_asyncio.fixture
-async def cluster(request: pytest.FixtureRequest) -> AsyncIterator[Cluster]:
+async def cluster(request: pytest.FixtureRequest) -> AsyncIterator[Engine]:
     profile = getattr(request, "param", None)
-    async with Cluster(
+    async with Engine(
         nodes=2, board="esp32-s3", clock="virtual", profile=profile, authorization_mode="RBAC"
     ) as cluster:
         yield cluster
@@ -49,7 +49,7 @@ def reasons(status: dict[str, Any]) -> list[str]:
     return [cause["reason"] for cause in status["causes"]]
 
 
-async def test_running_pod_explanation_lists_creation_and_scheduling(cluster: Cluster, api: RawConnection) -> None:
+async def test_running_pod_explanation_lists_creation_and_scheduling(cluster: Engine, api: RawConnection) -> None:
     created = await cluster.client.create(PODS, "default", pod("p"))
     await cluster.advance("5s")
     status = await explain(api, "p")
@@ -64,7 +64,7 @@ async def test_running_pod_explanation_lists_creation_and_scheduling(cluster: Cl
     assert status.keys() == {"now", "recordedSince", "pod", "summary", "causes", "containers", "hints"}
 
 
-async def test_pending_pod_explanation_lists_reason_per_node(cluster: Cluster, api: RawConnection) -> None:
+async def test_pending_pod_explanation_lists_reason_per_node(cluster: Engine, api: RawConnection) -> None:
     await cluster.client.create(PODS, "default", pod("p", spec=UNSCHEDULABLE))
     status = await explain(api, "p")
     assert (status["summary"], reasons(status)) == ("Pending without a node", ["Created", "FailedScheduling"])
@@ -81,7 +81,7 @@ async def test_pending_pod_explanation_lists_reason_per_node(cluster: Cluster, a
 )
 @pytest.mark.parametrize("cluster", ["kubernetes"], indirect=True)
 async def test_explanation_notes_other_scheduler_or_scheduling_gates(
-    cluster: Cluster, api: RawConnection, spec: dict[str, Any], note: str
+    cluster: Engine, api: RawConnection, spec: dict[str, Any], note: str
 ) -> None:
     await cluster.client.create(PODS, "default", pod("p", spec=spec))
     status = await explain(api, "p")
@@ -89,7 +89,7 @@ async def test_explanation_notes_other_scheduler_or_scheduling_gates(
     assert "nodes" not in status
 
 
-async def test_explanation_covers_terminating_and_deleted_pod(cluster: Cluster, api: RawConnection) -> None:
+async def test_explanation_covers_terminating_and_deleted_pod(cluster: Engine, api: RawConnection) -> None:
     await cluster.client.create(PODS, "default", pod("p", finalizers=["example.com/held"]))
     await cluster.advance("5s")
     await cluster.client.delete(PODS, "default", "p")
@@ -104,7 +104,7 @@ async def test_explanation_covers_terminating_and_deleted_pod(cluster: Cluster, 
     assert reasons(status)[-2:] == ["Deleted", "Removed"]
 
 
-async def test_reused_name_selects_latest_pod_unless_uid_is_given(cluster: Cluster, api: RawConnection) -> None:
+async def test_reused_name_selects_latest_pod_unless_uid_is_given(cluster: Engine, api: RawConnection) -> None:
     uids = []
     for _ in range(2):
         uids.append((await cluster.client.create(PODS, "default", pod("p")))["metadata"]["uid"])
@@ -117,7 +117,7 @@ async def test_reused_name_selects_latest_pod_unless_uid_is_given(cluster: Clust
     assert (await explain(api, "p"))["pod"]["uid"] == third["metadata"]["uid"]
 
 
-async def test_unknown_object_returns_404_with_suggestions(cluster: Cluster, api: RawConnection) -> None:
+async def test_unknown_object_returns_404_with_suggestions(cluster: Engine, api: RawConnection) -> None:
     await cluster.client.create(PODS, "default", pod("sensor-one"))
     await cluster.client.create(PODS, "kube-system", pod("lone"))
     near, elsewhere, unrelated = [(await post(api, {"pod": {"name": name}})) for name in ("sensor", "lone", "zzz")]
@@ -203,7 +203,7 @@ async def test_binding_is_inferred_from_pod_after_events_expire(tmp_path: Any) -
 
 @pytest.mark.slow
 async def test_causes_are_recorded_on_etcd(etcd: Etcd) -> None:
-    async with Cluster(nodes=1, store=f"etcd://127.0.0.1:{etcd.port}/why") as cluster:
+    async with Engine(nodes=1, store=f"etcd://127.0.0.1:{etcd.port}/why") as cluster:
         await eventually(lambda: cluster.store.get(("", "nodes"), "esp32-node-01") is not None, "there is a node")
         await cluster.client.create(DEPLOYMENTS, "default", workload("web", template("web"), replicas=1))
 
@@ -237,7 +237,7 @@ async def explain_as_mary(api: RawConnection, name: str, namespace: str = "defau
 
 
 @pytest_asyncio.fixture
-async def grant(cluster: Cluster) -> Grant:
+async def grant(cluster: Engine) -> Grant:
     """Create the pods default/p and kube-system/other, and return a function that grants rules to mary."""
     await cluster.client.create(PODS, "default", pod("p", spec=UNSCHEDULABLE))
     await cluster.client.create(PODS, "kube-system", pod("other"))
@@ -269,7 +269,7 @@ async def test_node_reasons_require_list_nodes_permission(api: RawConnection, gr
     assert "notes" not in status
 
 
-async def test_log_lines_require_permission_to_read_the_log(cluster: Cluster, api: RawConnection, grant: Grant) -> None:
+async def test_log_lines_require_permission_to_read_the_log(cluster: Engine, api: RawConnection, grant: Grant) -> None:
     annotations = {"sim.kube32.io/run-seconds": "1", "sim.kube32.io/exit-code": "3", "sim.kube32.io/log": "password"}
     failing = pod("failing", spec={"restartPolicy": "Never"}, requests={"memory": "1Ki"}, annotations=annotations)
     await cluster.client.create(PODS, "default", failing)
@@ -296,7 +296,7 @@ async def test_name_suggestions_require_list_pods_permission(api: RawConnection,
 
 
 async def test_workload_is_suggested_only_to_a_user_who_may_list_it(
-    cluster: Cluster, api: RawConnection, grant: Grant
+    cluster: Engine, api: RawConnection, grant: Grant
 ) -> None:
     await cluster.client.create(DAEMONSETS, "default", workload("agent", template("agent", **UNSCHEDULABLE)))
     await grant(CREATE_EXPLANATIONS, rule("get", "pods"))
@@ -305,7 +305,7 @@ async def test_workload_is_suggested_only_to_a_user_who_may_list_it(
     assert (await explain_as_mary(api, "agent")).json()["message"].endswith("; did you mean daemonset/agent?")
 
 
-async def test_workload_reveals_only_what_the_user_may_read(cluster: Cluster, api: RawConnection, grant: Grant) -> None:
+async def test_workload_reveals_only_what_the_user_may_read(cluster: Engine, api: RawConnection, grant: Grant) -> None:
     await cluster.client.create(DAEMONSETS, "default", workload("agent", template("agent", **UNSCHEDULABLE)))
     body = {"spec": {"object": {"kind": "DaemonSet", "name": "agent"}}}
     await grant(CREATE_EXPLANATIONS)

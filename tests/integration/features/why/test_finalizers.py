@@ -4,17 +4,19 @@ from collections.abc import Iterator
 
 import pytest
 
+from kube32_sim import Cluster
 from kube32_sim.client import DAEMONSETS, DEVICES, NODES, PODS
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.testing import Kube32
 from tests.support import objects
 from tests.support.explanations import explain
+from tests.support.handles import BlockingClient
 
 HOLD = ["example.com/hold"]
 WAITING = "being deleted: waiting for finalizer example.com/hold"
 
 
 @pytest.fixture(params=["kube32", "kubernetes"])
-def cluster(request: pytest.FixtureRequest) -> Iterator[Cluster]:
+def cluster(request: pytest.FixtureRequest) -> Iterator[Kube32]:
     with Cluster(clock="virtual", nodes=1, profile=request.param) as started:
         yield started
 
@@ -28,7 +30,7 @@ def build_workload(kind: str, **template_metadata: object) -> dict:
 
 
 @pytest.mark.parametrize("kind", ["DaemonSet", "Deployment", "Job"])
-def test_ended_pod_of_a_workload_is_explained_by_its_finalizer(cluster: Cluster, kind: str) -> None:
+def test_ended_pod_of_a_workload_is_explained_by_its_finalizer(cluster: Kube32, kind: str) -> None:
     cluster.apply(build_workload(kind, finalizers=HOLD))
     cluster.advance(5)
     (pod,) = cluster.list("pods")
@@ -44,7 +46,7 @@ def test_ended_pod_of_a_workload_is_explained_by_its_finalizer(cluster: Cluster,
 
 
 @pytest.mark.parametrize("kind", ["DaemonSet", "Deployment", "Job", "Node", "ReplicaSet", "Service", "StatefulSet"])
-def test_deleted_object_is_explained_by_its_own_finalizer(cluster: Cluster, kind: str) -> None:
+def test_deleted_object_is_explained_by_its_own_finalizer(cluster: Kube32, kind: str) -> None:
     others = {"Node": objects.node("web"), "Service": objects.service("web", None)}
     body = others[kind] | {"apiVersion": "v1", "kind": kind} if kind in others else build_workload(kind)
     cluster.apply(objects.with_metadata(body, finalizers=HOLD))
@@ -59,31 +61,35 @@ def test_deleted_object_is_explained_by_its_own_finalizer(cluster: Cluster, kind
 def test_deleted_device_is_explained_by_its_finalizer() -> None:
     with Cluster(clock="virtual") as cluster:
         spec = {"driver": "chip-temp", "nodeName": "esp32-node-01"}
-        cluster.client.create(DEVICES, "default", {"metadata": {"name": "probe", "finalizers": HOLD}, "spec": spec})
+        BlockingClient(cluster).create(
+            DEVICES, "default", {"metadata": {"name": "probe", "finalizers": HOLD}, "spec": spec}
+        )
         cluster.delete("device/probe")
         assert explain(cluster, "Device", "probe")["problems"][0] == WAITING
 
 
-def test_pod_without_a_node_is_explained_by_its_finalizer(cluster: Cluster) -> None:
-    cluster.client.create(PODS, "default", objects.pod("p", spec={"nodeSelector": {"a": "b"}}, finalizers=HOLD))
+def test_pod_without_a_node_is_explained_by_its_finalizer(cluster: Kube32) -> None:
+    BlockingClient(cluster).create(
+        PODS, "default", objects.pod("p", spec={"nodeSelector": {"a": "b"}}, finalizers=HOLD)
+    )
     cluster.delete("pod/p")
     assert explain(cluster, "Pod", "p")["problems"] == [WAITING]
 
 
-def test_foreground_deletion_is_not_to_be_skipped(cluster: Cluster) -> None:
+def test_foreground_deletion_is_not_to_be_skipped(cluster: Kube32) -> None:
     cluster.apply(build_workload("DaemonSet", finalizers=HOLD))
     cluster.advance(5)
-    cluster.client.delete(DAEMONSETS, "default", "web", options={"propagationPolicy": "Foreground"})
+    BlockingClient(cluster).delete(DAEMONSETS, "default", "web", options={"propagationPolicy": "Foreground"})
     cluster.advance(40)
     (hint,) = explain(cluster, "DaemonSet", "web")["hints"]
     assert "kubectl patch pod" in hint
 
 
-def test_foreground_deletion_waits_for_the_pods_of_a_stopped_node(cluster: Cluster) -> None:
+def test_foreground_deletion_waits_for_the_pods_of_a_stopped_node(cluster: Kube32) -> None:
     cluster.apply(build_workload("DaemonSet"))
     cluster.advance(5)
     cluster.fault(cluster.list("pods")[0]["spec"]["nodeName"], "stopped")
-    cluster.client.delete(DAEMONSETS, "default", "web", options={"propagationPolicy": "Foreground"})
+    BlockingClient(cluster).delete(DAEMONSETS, "default", "web", options={"propagationPolicy": "Foreground"})
     cluster.advance(5)
     (hint,) = explain(cluster, "DaemonSet", "web")["hints"]
     assert hint == "the finalizer foregroundDeletion is removed when the object's dependents are gone"
@@ -94,8 +100,8 @@ def test_pod_that_its_kubelet_must_stop_names_its_finalizer_unless_that_is_ignor
     strict: bool, is_named: bool
 ) -> None:
     with Cluster(clock="virtual", nodes=0, strict=strict) as cluster:
-        cluster.client.create(NODES, "", objects.node("desk"))
-        cluster.client.create(PODS, "default", objects.pod("p", spec={"nodeName": "desk"}, finalizers=HOLD))
+        BlockingClient(cluster).create(NODES, "", objects.node("desk"))
+        BlockingClient(cluster).create(PODS, "default", objects.pod("p", spec={"nodeName": "desk"}, finalizers=HOLD))
         cluster.delete("pod/p")
         (problem,) = explain(cluster, "Pod", "p")["problems"]
         assert "waiting for the kubelet of node desk" in problem

@@ -6,11 +6,13 @@ from typing import Any
 
 import pytest
 
+from kube32_sim import Cluster
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import DAEMONSETS, DEPLOYMENTS, JOBS, LEASES, NODES, PODS, SERVICES, STATEFUL_SETS, Resource
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.testing import Kube32
 from tests.support.explanations import explain
+from tests.support.handles import BlockingClient
 from tests.support.objects import container, job, node, pod, pod_template, service, with_kind, workload
 
 HOSTNAME = "kubernetes.io/hostname"
@@ -25,17 +27,17 @@ def wasm_template(memory: str = "16Ki", **spec: Any) -> JsonObject:
     return pod_template("app", containers=[echo], **spec)
 
 
-def start(cluster: Cluster, resource: Resource, **spec: Any) -> None:
-    cluster.client.create(resource, "default", workload("app", **{"template": wasm_template(), **spec}))
+def start(cluster: Kube32, resource: Resource, **spec: Any) -> None:
+    BlockingClient(cluster).create(resource, "default", workload("app", **{"template": wasm_template(), **spec}))
     cluster.advance(10)
 
 
-def roll_out(cluster: Cluster, resource: Resource, memory: str = "32Ki", **spec: Any) -> None:
-    cluster.client.patch(resource, "default", "app", {"spec": {"template": wasm_template(memory), **spec}})
+def roll_out(cluster: Kube32, resource: Resource, memory: str = "32Ki", **spec: Any) -> None:
+    BlockingClient(cluster).patch(resource, "default", "app", {"spec": {"template": wasm_template(memory), **spec}})
     cluster.advance(120)
 
 
-def test_stalled_rollout_names_the_dead_board_until_it_is_deleted_as_advised(fleet: Cluster) -> None:
+def test_stalled_rollout_names_the_dead_board_until_it_is_deleted_as_advised(fleet: Kube32) -> None:
     start(fleet, DAEMONSETS)
     fleet.fault(WORKER, "stopped")
     roll_out(fleet, DAEMONSETS)
@@ -56,7 +58,7 @@ def test_stalled_rollout_names_the_dead_board_until_it_is_deleted_as_advised(fle
     assert "problems" not in status
 
 
-def test_rollout_of_a_pod_that_does_not_fit_blames_only_its_own_node(fleet: Cluster) -> None:
+def test_rollout_of_a_pod_that_does_not_fit_blames_only_its_own_node(fleet: Kube32) -> None:
     start(fleet, DAEMONSETS)
     roll_out(fleet, DAEMONSETS, TOO_LARGE)
     rollout, pending = explain(fleet, "DaemonSet", "app")["problems"]
@@ -64,7 +66,7 @@ def test_rollout_of_a_pod_that_does_not_fit_blames_only_its_own_node(fleet: Clus
     assert pending.endswith("Pending: it must run on node esp32-node-01: Insufficient memory")
 
 
-def test_daemon_pods_that_are_rejected_for_one_reason_are_one_problem(fleet: Cluster) -> None:
+def test_daemon_pods_that_are_rejected_for_one_reason_are_one_problem(fleet: Kube32) -> None:
     start(fleet, DAEMONSETS, template=wasm_template(TOO_LARGE))
     (problem,) = explain(fleet, "DaemonSet", "app")["problems"]
     assert "Insufficient memory; likewise pods app-" in problem
@@ -72,7 +74,7 @@ def test_daemon_pods_that_are_rejected_for_one_reason_are_one_problem(fleet: Clu
     assert "likewise" not in explain(fleet, "Node", WORKER)["problems"][0]
 
 
-def test_rollout_names_the_on_delete_strategy(fleet: Cluster) -> None:
+def test_rollout_names_the_on_delete_strategy(fleet: Kube32) -> None:
     start(fleet, DAEMONSETS, updateStrategy={"type": "OnDelete"})
     roll_out(fleet, DAEMONSETS)
     assert "0 of 3 pods; updateStrategy is OnDelete" in explain(fleet, "DaemonSet", "app")["problems"][0]
@@ -94,34 +96,34 @@ PARTITION = {"updateStrategy": {"rollingUpdate": {"partition": 1}}}
 )
 @only_kubernetes
 def test_kubernetes_rollout_says_what_holds_it_up(
-    fleet: Cluster, kind: str, resource: Resource, spec: JsonObject, expected: str
+    fleet: Kube32, kind: str, resource: Resource, spec: JsonObject, expected: str
 ) -> None:
     start(fleet, resource)
     roll_out(fleet, resource, TOO_LARGE, **spec)
     assert expected in explain(fleet, kind, "app")["problems"][0]
 
 
-def test_evicted_pod_that_fits_nowhere_shows_the_schedulers_reason(fleet: Cluster) -> None:
+def test_evicted_pod_that_fits_nowhere_shows_the_schedulers_reason(fleet: Kube32) -> None:
     start(fleet, DEPLOYMENTS, replicas=3, template=wasm_template("1Mi"))
     fleet.fault(WORKER, "stopped")
     fleet.advance("7m")
     assert "2 Insufficient memory" in "\n".join(explain(fleet, "Deployment", "app")["problems"])
 
 
-def test_daemonset_names_the_selector_that_matches_no_node(fleet: Cluster) -> None:
+def test_daemonset_names_the_selector_that_matches_no_node(fleet: Kube32) -> None:
     start(fleet, DAEMONSETS, template=wasm_template(nodeSelector={"room": "attic"}))
     assert explain(fleet, "DaemonSet", "app")["problems"] == [
         "the nodeSelector room=attic matches no node; no node has the label room"
     ]
 
 
-def test_taint_is_shown_with_its_value(fleet: Cluster) -> None:
+def test_taint_is_shown_with_its_value(fleet: Kube32) -> None:
     fleet.patch(f"node/{WORKER}", {"spec": {"taints": [{"key": "room", "value": "attic", "effect": "NoSchedule"}]}})
     assert explain(fleet, "Node", WORKER)["problems"] == ["tainted room=attic:NoSchedule"]
 
 
-def test_failed_node_and_its_pods_are_explained_until_it_recovers(fleet: Cluster) -> None:
-    fleet.client.create(PODS, "default", pod("p", spec=wasm_template(nodeName=WORKER)["spec"]))
+def test_failed_node_and_its_pods_are_explained_until_it_recovers(fleet: Kube32) -> None:
+    BlockingClient(fleet).create(PODS, "default", pod("p", spec=wasm_template(nodeName=WORKER)["spec"]))
     fleet.fault(WORKER, "partitioned")
     fleet.patch(f"node/{WORKER}", {"spec": {"unschedulable": True}})
     fleet.advance(70)
@@ -139,9 +141,9 @@ def test_failed_node_and_its_pods_are_explained_until_it_recovers(fleet: Cluster
     assert "hints" not in explain(fleet, "Node", WORKER)
 
 
-def test_completed_job_has_no_problems(fleet: Cluster) -> None:
+def test_completed_job_has_no_problems(fleet: Kube32) -> None:
     fleet.set_behavior(duration="1s", exit_code=0)
-    fleet.client.create(JOBS, "default", job("app", wasm_template(restartPolicy="Never"), completions=2))
+    BlockingClient(fleet).create(JOBS, "default", job("app", wasm_template(restartPolicy="Never"), completions=2))
     fleet.advance(30)
     status = explain(fleet, "Job", "app")
     assert status["summary"] == "Complete, 2 of 2 completions, 0 active, 0 failed"
@@ -159,7 +161,7 @@ UNMATCHED = {
 
 @pytest.mark.parametrize(("problem", "spec"), UNMATCHED.items(), ids=UNMATCHED)
 @only_kubernetes
-def test_daemonset_names_the_constraint_that_leaves_no_node(fleet: Cluster, problem: str, spec: JsonObject) -> None:
+def test_daemonset_names_the_constraint_that_leaves_no_node(fleet: Kube32, problem: str, spec: JsonObject) -> None:
     taints = {"lab": "NoSchedule", "tolerated": "NoSchedule", "soft": "PreferNoSchedule"}
     fleet.patch(f"node/{WORKER}", {"spec": {"taints": [{"key": key, "effect": taints[key]} for key in taints]}})
     start(fleet, DAEMONSETS, template=wasm_template(tolerations=[{"key": "tolerated"}], **spec))
@@ -174,7 +176,7 @@ def test_daemonset_names_the_constraint_that_leaves_no_node(fleet: Cluster, prob
 )
 def test_daemonset_pod_and_node_all_name_the_hostname_label(strict: bool, labels: JsonObject, expected: str) -> None:
     with Cluster(clock="virtual", nodes=0, strict=strict) as cluster:
-        cluster.client.create(NODES, "", node("desk", metadata={"labels": labels}))
+        BlockingClient(cluster).create(NODES, "", node("desk", metadata={"labels": labels}))
         start(cluster, DAEMONSETS)
         (pending,) = cluster.list("pods")
         for kind, name in [("DaemonSet", "app"), ("Pod", pending["metadata"]["name"]), ("Node", "desk")]:
@@ -183,9 +185,9 @@ def test_daemonset_pod_and_node_all_name_the_hostname_label(strict: bool, labels
             assert "nodes" not in status
 
 
-def test_pod_of_a_script_says_what_its_kubelet_has_to_do_next(fleet: Cluster) -> None:
-    fleet.client.create(NODES, "", node("desk"))
-    fleet.client.create(PODS, "default", pod("p", spec={"nodeName": "desk"}, finalizers=["example.com/keep"]))
+def test_pod_of_a_script_says_what_its_kubelet_has_to_do_next(fleet: Kube32) -> None:
+    BlockingClient(fleet).create(NODES, "", node("desk"))
+    BlockingClient(fleet).create(PODS, "default", pod("p", spec={"nodeName": "desk"}, finalizers=["example.com/keep"]))
     (problem,) = explain(fleet, "Pod", "p")["problems"]
     assert problem.startswith("Pending: the kubelet of node desk has not reported the pod's status; it must list ")
 
@@ -200,20 +202,20 @@ def test_pod_of_a_script_says_what_its_kubelet_has_to_do_next(fleet: Cluster) ->
     fleet.patch("pod/p", {"status": {"containerStatuses": [container]}}, subresource="status")
     assert "problems" not in explain(fleet, "Pod", "p")
 
-    fleet.client.delete(PODS, "default", "p")
+    BlockingClient(fleet).delete(PODS, "default", "p")
     assert "waiting for the kubelet of node desk to stop it" in explain(fleet, "Pod", "p")["problems"][0]
 
 
 @only_kubernetes
-def test_pod_on_a_missing_node_names_that_node_and_then_its_finalizer(fleet: Cluster) -> None:
-    fleet.client.create(PODS, "default", pod("p", spec={"nodeName": "desk"}, finalizers=["example.com/keep"]))
+def test_pod_on_a_missing_node_names_that_node_and_then_its_finalizer(fleet: Kube32) -> None:
+    BlockingClient(fleet).create(PODS, "default", pod("p", spec={"nodeName": "desk"}, finalizers=["example.com/keep"]))
     assert "node desk does not exist" in explain(fleet, "Pod", "p")["problems"][0]
-    fleet.client.delete(PODS, "default", "p", options={"gracePeriodSeconds": 0})
+    BlockingClient(fleet).delete(PODS, "default", "p", options={"gracePeriodSeconds": 0})
     assert explain(fleet, "Pod", "p")["problems"] == ["being deleted: waiting for finalizer example.com/keep"]
 
 
 @only_kube32
-def test_container_images_and_unreachable_nodes_are_revealed(fleet: Cluster) -> None:
+def test_container_images_and_unreachable_nodes_are_revealed(fleet: Kube32) -> None:
     start(fleet, DEPLOYMENTS, template=pod_template("app", nodeSelector={HOSTNAME: WORKER}))
     assert "fail the image i with ErrImagePull" in explain(fleet, "Deployment", "app")["hints"][0]
     fleet.fault(WORKER, "stopped")
@@ -248,12 +250,12 @@ def test_not_ready_timeout_applies_to_simulated_boards_and_why_names_the_fault()
 
 
 @only_kube32
-def test_board_that_only_renews_its_lease_is_told_to_report_ready(fleet: Cluster) -> None:
-    fleet.client.create(NODES, "", node("desk"))
+def test_board_that_only_renews_its_lease_is_told_to_report_ready(fleet: Kube32) -> None:
+    BlockingClient(fleet).create(NODES, "", node("desk"))
     fleet.advance(20)
     assert "hints" not in explain(fleet, "Node", "desk")
     lease = {"metadata": {"name": "desk"}, "spec": {"renewTime": "2026-01-01T00:00:20.000000Z"}}
-    fleet.client.create(LEASES, "kube-node-lease", lease)
+    BlockingClient(fleet).create(LEASES, "kube-node-lease", lease)
     fleet.advance(1)
     assert "report Ready=True" in explain(fleet, "Node", "desk")["hints"][0]
     fleet.advance(20)
@@ -262,9 +264,9 @@ def test_board_that_only_renews_its_lease_is_told_to_report_ready(fleet: Cluster
     assert "because" not in second_outage
 
 
-def test_failed_job_is_explained_even_after_its_deletion(fleet: Cluster) -> None:
+def test_failed_job_is_explained_even_after_its_deletion(fleet: Kube32) -> None:
     fleet.set_behavior(duration="1s", exit_code=3)
-    fleet.client.create(JOBS, "default", job("app", wasm_template(restartPolicy="Never"), backoffLimit=0))
+    BlockingClient(fleet).create(JOBS, "default", job("app", wasm_template(restartPolicy="Never"), backoffLimit=0))
     fleet.advance(60)
     status = explain(fleet, "Job", "app")
     assert status["summary"] == "Failed, 0 of 1 completion, 0 active, 1 failed"
@@ -277,7 +279,7 @@ def test_failed_job_is_explained_even_after_its_deletion(fleet: Cluster) -> None
 @only_kube32
 @pytest.mark.parametrize(("resource", "kind"), [(DEPLOYMENTS, "Deployment"), (DAEMONSETS, "DaemonSet")])
 def test_rejected_pod_is_replaced_only_when_it_is_deleted_as_advised(
-    fleet: Cluster, resource: Resource, kind: str
+    fleet: Kube32, resource: Resource, kind: str
 ) -> None:
     limited = container(
         image="wasm://embedded/echo", resources={"requests": {"memory": "16Ki"}, "limits": {"memory": TOO_LARGE}}
@@ -296,15 +298,15 @@ def test_rejected_pod_is_replaced_only_when_it_is_deleted_as_advised(
     assert len(fleet.list("pods")) == 1
 
 
-def test_rejected_pod_without_an_owner_must_be_created_again(fleet: Cluster) -> None:
-    fleet.client.create(PODS, "default", pod("app", spec=wasm_template(TOO_LARGE, nodeName=WORKER)["spec"]))
+def test_rejected_pod_without_an_owner_must_be_created_again(fleet: Kube32) -> None:
+    BlockingClient(fleet).create(PODS, "default", pod("app", spec=wasm_template(TOO_LARGE, nodeName=WORKER)["spec"]))
     fleet.advance(10)
     hint = explain(fleet, "Pod", "app")["hints"][0]
     assert hint.endswith("delete the pod, and create it again: `kubectl delete pod -n default app`")
 
 
 @only_kubernetes
-def test_rejected_pod_needs_no_remedy_if_kubernetes_replaces_it(fleet: Cluster) -> None:
+def test_rejected_pod_needs_no_remedy_if_kubernetes_replaces_it(fleet: Kube32) -> None:
     limited = container(
         image="wasm://embedded/echo", resources={"requests": {"memory": "16Ki"}, "limits": {"memory": TOO_LARGE}}
     )
@@ -316,16 +318,16 @@ def test_rejected_pod_needs_no_remedy_if_kubernetes_replaces_it(fleet: Cluster) 
 
 @only_kube32
 @pytest.mark.parametrize("kind", ["Pod", "DaemonSet"])
-def test_name_of_another_kind_suggests_that_object(fleet: Cluster, kind: str) -> None:
+def test_name_of_another_kind_suggests_that_object(fleet: Kube32, kind: str) -> None:
     start(fleet, DEPLOYMENTS)
-    fleet.client.create(SERVICES, "default", service("app", {"app": "app"}))
+    BlockingClient(fleet).create(SERVICES, "default", service("app", {"app": "app"}))
     with pytest.raises(ApiError) as raised:
         explain(fleet, kind, "app")
     assert raised.value.message.endswith("; did you mean deployment/app or service/app?")
 
 
 @only_kubernetes
-def test_history_of_a_node_collapses_only_outages_with_the_same_cause(fleet: Cluster) -> None:
+def test_history_of_a_node_collapses_only_outages_with_the_same_cause(fleet: Kube32) -> None:
     for fault in ("stopped:2m", "flapping:2m"):
         fleet.fault(WORKER, fault)
         fleet.advance("19m")
@@ -335,7 +337,7 @@ def test_history_of_a_node_collapses_only_outages_with_the_same_cause(fleet: Clu
     assert [cause.get("count") for cause in expiries if not cause.get("collapsed")] == [None, 5]
 
 
-def test_unmatched_selector_is_shown_beside_the_values_that_nodes_have(fleet: Cluster) -> None:
+def test_unmatched_selector_is_shown_beside_the_values_that_nodes_have(fleet: Kube32) -> None:
     fleet.patch(f"node/{WORKER}", {"metadata": {"labels": {"room": "cellar"}}})
     start(fleet, DEPLOYMENTS, template=wasm_template(nodeSelector={"room": "attic"}))
     (pending,) = fleet.list("pods")
@@ -345,22 +347,22 @@ def test_unmatched_selector_is_shown_beside_the_values_that_nodes_have(fleet: Cl
 
 
 @only_kube32
-def test_pod_that_selects_one_board_gets_the_reason_of_that_board(fleet: Cluster) -> None:
+def test_pod_that_selects_one_board_gets_the_reason_of_that_board(fleet: Kube32) -> None:
     start(fleet, DEPLOYMENTS, template=wasm_template(TOO_LARGE, nodeSelector={HOSTNAME: WORKER}))
     problem = explain(fleet, "Deployment", "app")["problems"][0]
     assert problem.endswith("it must run on node esp32-node-02: Insufficient memory")
 
 
 @only_kube32
-def test_object_in_another_namespace_is_named(fleet: Cluster) -> None:
-    fleet.client.create(DEPLOYMENTS, "kube-system", workload("app"))
+def test_object_in_another_namespace_is_named(fleet: Kube32) -> None:
+    BlockingClient(fleet).create(DEPLOYMENTS, "kube-system", workload("app"))
     with pytest.raises(ApiError) as raised:
         explain(fleet, "Deployment", "app")
     assert raised.value.message.endswith("; a deployment with this name exists in namespace kube-system")
 
 
 @only_kube32
-def test_workload_without_a_controller_says_so(fleet: Cluster) -> None:
+def test_workload_without_a_controller_says_so(fleet: Kube32) -> None:
     start(fleet, STATEFUL_SETS)
     assert "runs no controller" in explain(fleet, "StatefulSet", "app")["problems"][0]
 
@@ -370,7 +372,7 @@ TWO_CONTAINERS = {"containers": [container(), container(name="logger")]}
 
 @only_kube32
 def test_second_container_on_a_board_gets_a_warning_and_is_explained(
-    fleet: Cluster, caplog: pytest.LogCaptureFixture
+    fleet: Kube32, caplog: pytest.LogCaptureFixture
 ) -> None:
     fleet.apply(with_kind("Pod", pod("p", spec=TWO_CONTAINERS)))
     (warning,) = caplog.messages
@@ -389,8 +391,8 @@ def test_second_container_on_a_linux_node_is_no_problem(caplog: pytest.LogCaptur
 
 
 @only_kube32
-def test_module_without_a_command_is_not_said_to_lack_a_shell(fleet: Cluster) -> None:
-    fleet.client.create(PODS, "default", pod("echo", spec=wasm_template()["spec"]))
+def test_module_without_a_command_is_not_said_to_lack_a_shell(fleet: Kube32) -> None:
+    BlockingClient(fleet).create(PODS, "default", pod("echo", spec=wasm_template()["spec"]))
     fleet.advance(10)
     (entry,) = explain(fleet, "Pod", "echo")["containers"]
     assert "is not run: the simulator does not execute WebAssembly;" in entry["message"]

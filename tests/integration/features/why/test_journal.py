@@ -9,7 +9,7 @@ import pytest
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import CONFIG_MAPS, DEPLOYMENTS, LEASES, NODES, PODS
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.features.why.journal import CHANGED, CREATED, DELETED, REMOVED, Journal, JournalEntry
 from tests.integration.apiserver.registry.helpers import write_request
 from tests.support.apiserver import bare_cluster
@@ -19,7 +19,7 @@ from tests.support.stores import check_consistency
 
 
 @pytest.fixture
-async def cluster() -> AsyncIterator[Cluster]:
+async def cluster() -> AsyncIterator[Engine]:
     """A bare API server with an empty journal."""
     async with bare_cluster(clock="virtual") as started:
         started.journal.clear()
@@ -27,14 +27,14 @@ async def cluster() -> AsyncIterator[Cluster]:
         check_consistency(started.store)
 
 
-def pop_entries(cluster: Cluster) -> list[JournalEntry]:
+def pop_entries(cluster: Engine) -> list[JournalEntry]:
     """Return and clear the journal's entries."""
     entries = list(cluster.journal)
     cluster.journal.clear()
     return entries
 
 
-async def test_journal_records_pod_create_delete_and_removal(cluster: Cluster) -> None:
+async def test_journal_records_pod_create_delete_and_removal(cluster: Engine) -> None:
     client = cluster.client.with_identity("kubectl-create")
     created = await client.create(PODS, "default", pod("p", spec={"nodeName": "n"}))
     (entry,) = pop_entries(cluster)
@@ -53,7 +53,7 @@ async def test_journal_records_pod_create_delete_and_removal(cluster: Cluster) -
     ]
 
 
-async def test_immediate_deletion_is_one_entry(cluster: Cluster) -> None:
+async def test_immediate_deletion_is_one_entry(cluster: Engine) -> None:
     await cluster.client.create(PODS, "default", pod("p"))
     await cluster.client.delete(PODS, "default", "p", options={"gracePeriodSeconds": 0})
     assert [(entry.action, entry.starts_deletion) for entry in pop_entries(cluster)] == [
@@ -62,7 +62,7 @@ async def test_immediate_deletion_is_one_entry(cluster: Cluster) -> None:
     ]
 
 
-async def test_journal_ignores_status_labels_leases_and_other_kinds(cluster: Cluster) -> None:
+async def test_journal_ignores_status_labels_leases_and_other_kinds(cluster: Engine) -> None:
     client = cluster.client
     await client.create(PODS, "default", pod("p"))
     await client.create(NODES, "", node("n"))
@@ -80,7 +80,7 @@ async def test_journal_ignores_status_labels_leases_and_other_kinds(cluster: Clu
     assert pop_entries(cluster) == []
 
 
-async def test_journal_ignores_rejected_and_dry_run_requests(cluster: Cluster) -> None:
+async def test_journal_ignores_rejected_and_dry_run_requests(cluster: Engine) -> None:
     client = cluster.client
     await client.create(PODS, "default", pod("p"))
     pop_entries(cluster)
@@ -104,14 +104,14 @@ async def test_journal_ignores_rejected_and_dry_run_requests(cluster: Cluster) -
         ),
     ],
 )
-async def test_journal_records_node_changes(cluster: Cluster, change: JsonObject, expected: str) -> None:
+async def test_journal_records_node_changes(cluster: Engine, change: JsonObject, expected: str) -> None:
     await cluster.client.create(NODES, "", node("n"))
     await cluster.client.patch(NODES, "", "n", change)
     (detail,) = pop_entries(cluster)[-1].details
     assert f"{detail.field}: {detail.before!r} -> {detail.after!r}" == expected
 
 
-async def patch_deployment(cluster: Cluster, change: JsonObject) -> list[tuple[str, str, str]]:
+async def patch_deployment(cluster: Engine, change: JsonObject) -> list[tuple[str, str, str]]:
     await cluster.client.create(DEPLOYMENTS, "default", workload("web", template("web"), replicas=1))
     pop_entries(cluster)
     await cluster.client.patch(DEPLOYMENTS, "default", "web", change)
@@ -120,7 +120,7 @@ async def patch_deployment(cluster: Cluster, change: JsonObject) -> list[tuple[s
     return [tuple(detail) for detail in entry.details]
 
 
-async def test_journal_records_changed_workload_fields(cluster: Cluster) -> None:
+async def test_journal_records_changed_workload_fields(cluster: Engine) -> None:
     change = {"spec": {"replicas": 2, "paused": True, "template": template("web", "j" * 100, nodeSelector={"a": "b"})}}
     replicas, paused, image, selector = await patch_deployment(cluster, change)
     assert replicas == ("spec.replicas", "1", "2")
@@ -129,14 +129,14 @@ async def test_journal_records_changed_workload_fields(cluster: Cluster) -> None
     assert image == ("spec.template.spec.containers[c].image", "i", "j" * 59 + "…")
 
 
-async def test_journal_truncates_large_changes(cluster: Cluster) -> None:
+async def test_journal_truncates_large_changes(cluster: Engine) -> None:
     change = {"spec": {"template": {"metadata": {"labels": {f"l{number}": "x" for number in range(50)}}}}}
     details = await patch_deployment(cluster, change)
     assert details[0] == ("spec.template.metadata.labels.l0", "", "x")
     assert len(details) == 6
 
 
-async def test_journal_keeps_newest_entries_and_updates_since(cluster: Cluster) -> None:
+async def test_journal_keeps_newest_entries_and_updates_since(cluster: Engine) -> None:
     journal = Journal(cluster.clock, max_entries=3)
     assert journal.complete_since == cluster.clock.now()
     for number in range(5):

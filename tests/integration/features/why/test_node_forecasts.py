@@ -7,9 +7,9 @@ from contextlib import closing
 
 import pytest
 
+from kube32_sim import Cluster
 from kube32_sim.apimachinery.clock.timestamps import parse_time
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.testing import Kube32
 from tests.support.http import Http
 from tests.support.objects import named_pod, node, with_kind

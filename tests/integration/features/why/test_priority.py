@@ -6,6 +6,7 @@ from kube32_sim import Cluster
 from kube32_sim.apis.sim.annotations import FAULT
 from kube32_sim.client import DEPLOYMENTS, NODES, PODS, PRIORITY_CLASSES
 from tests.support.explanations import explain
+from tests.support.handles import BlockingClient
 from tests.support.objects import container, deployment, pod, pod_template
 
 URGENT = {"priorityClassName": "urgent"}
@@ -13,13 +14,13 @@ URGENT = {"priorityClassName": "urgent"}
 
 def create_pod(cluster, name, memory, **spec):
     containers = [container(resources={"limits": {"memory": memory}})]
-    cluster.client.create(PODS, "default", pod(name, spec={"containers": containers, **spec}))
+    BlockingClient(cluster).create(PODS, "default", pod(name, spec={"containers": containers, **spec}))
 
 
 def start_logger(cluster, memory, **spec):
-    cluster.client.create(PRIORITY_CLASSES, "", {"metadata": {"name": "urgent"}, "value": 1000})
+    BlockingClient(cluster).create(PRIORITY_CLASSES, "", {"metadata": {"name": "urgent"}, "value": 1000})
     polite = {"metadata": {"name": "polite"}, "value": 1000, "preemptionPolicy": "Never"}
-    cluster.client.create(PRIORITY_CLASSES, "", polite)
+    BlockingClient(cluster).create(PRIORITY_CLASSES, "", polite)
     create_pod(cluster, "logger", memory, **spec)
     cluster.advance("11s")
 
@@ -34,7 +35,7 @@ def test_preemptor_names_its_victim_and_node(profile, node_type, memory):
     )
     with Cluster(profile=profile, clock="virtual", nodes=f"{node_type}=1") as cluster:
         start_logger(cluster, memory)
-        cluster.client.patch(NODES, "", f"{node_type}-0", {"metadata": {"annotations": {FAULT: "slow:8s"}}})
+        BlockingClient(cluster).patch(NODES, "", f"{node_type}-0", {"metadata": {"annotations": {FAULT: "slow:8s"}}})
         cluster.advance("1s")
         create_pod(cluster, "alarm", memory, **URGENT)
         assert expected in explain(cluster, "Pod", "alarm")["problems"]
@@ -48,7 +49,7 @@ def test_preemptor_names_its_victim_and_node(profile, node_type, memory):
 def test_preview_suggests_no_change_while_the_victim_stops(run_cli, profile, node_type, memory):
     with Cluster(profile=profile, clock="virtual", nodes=f"{node_type}=1") as cluster:
         start_logger(cluster, memory)
-        cluster.client.patch(NODES, "", f"{node_type}-0", {"metadata": {"annotations": {FAULT: "slow:8s"}}})
+        BlockingClient(cluster).patch(NODES, "", f"{node_type}-0", {"metadata": {"annotations": {FAULT: "slow:8s"}}})
         cluster.advance("1s")
         create_pod(cluster, "alarm", memory, **URGENT)
         cluster.advance("3s")
@@ -81,7 +82,7 @@ def test_workload_names_the_victim_of_its_pod():
         start_logger(cluster, "80Ki")
         cluster.fault("node/cardputer-0", "slow:8s")
         cluster.advance("1s")
-        cluster.client.create(DEPLOYMENTS, "default", deployment("alarm", template=template))
+        BlockingClient(cluster).create(DEPLOYMENTS, "default", deployment("alarm", template=template))
         cluster.advance("3s")
         problems = explain(cluster, "Deployment", "alarm")["problems"]
     assert any(problem.endswith("waits for default/logger to stop on cardputer-0") for problem in problems)

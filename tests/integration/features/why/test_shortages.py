@@ -2,22 +2,24 @@
 
 import pytest
 
+from kube32_sim import Cluster
 from kube32_sim.client import NODES, PODS
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.testing import Kube32
 from tests.support.explanations import explain
+from tests.support.handles import BlockingClient
 from tests.support.objects import container, pod
 
 
-def start_pod(cluster: Cluster, name: str, amounts: dict[str, str], **spec: str) -> None:
+def start_pod(cluster: Kube32, name: str, amounts: dict[str, str], **spec: str) -> None:
     echo = container(image="wasm://embedded/echo", resources={"requests": amounts, "limits": amounts})
-    cluster.client.create(PODS, "default", pod(name, spec={"containers": [echo], **spec}))
+    BlockingClient(cluster).create(PODS, "default", pod(name, spec={"containers": [echo], **spec}))
     cluster.advance(10)
 
 
 @pytest.mark.parametrize("profile", ["kube32", "kestrel"])
 def test_pins_are_compared_with_the_best_board_that_is_not_cordoned(profile: str) -> None:
     with Cluster(clock="virtual", profile=profile, nodes=3, board="generic") as cluster:
-        cluster.client.patch(NODES, "", "esp32-node-03", {"spec": {"unschedulable": True}})
+        BlockingClient(cluster).patch(NODES, "", "esp32-node-03", {"spec": {"unschedulable": True}})
         start_pod(cluster, "a", {"esp32.io/gpio": "4"}, nodeName="esp32-node-01")
         start_pod(cluster, "b", {"esp32.io/gpio": "2"}, nodeName="esp32-node-02")
         start_pod(cluster, "late", {"esp32.io/gpio": "99"})

@@ -8,12 +8,13 @@ from typing import Any
 
 import pytest
 
+from kube32_sim import Cluster
 from kube32_sim.apimachinery.clock.timestamps import parse_time
 from kube32_sim.client import LEASES
-from kube32_sim.cluster.cluster import Cluster
 from kube32_sim.testing import Kube32
 from kube32_sim.testing.report import describe_cluster
 from tests.support.explanations import explain
+from tests.support.handles import BlockingClient, get_engine, run_in_cluster
 from tests.support.objects import job, named_pod, node, pod, pod_template, with_kind
 from tests.support.snapshots import load_objects, save_all
 
@@ -54,7 +55,7 @@ def test_eviction_from_an_offline_node_is_forecast(cluster: Kube32, fault: str, 
         rf"pod p will be evicted from node {name} at .*, {total}s after the node's last heartbeat", line
     )
     assert line in explain(cluster, "Node", name)["upcoming"]
-    assert f"    {line}" in cluster.run(describe_cluster(cluster.cluster, 0))
+    assert f"    {line}" in run_in_cluster(cluster, describe_cluster(get_engine(cluster), 0))
     with pytest.raises(TimeoutError, match=f"(?s)due next:.*{re.escape(line)}"):
         cluster.wait_for("pod/p", "delete", timeout=0)
     assert_happens_on_time(cluster, line, "pod/p", is_evicted)
@@ -63,7 +64,7 @@ def test_eviction_from_an_offline_node_is_forecast(cluster: Kube32, fault: str, 
 
 def test_lease_expiry_of_an_external_node_is_forecast_and_its_failure_is_explained(cluster: Kube32) -> None:
     cluster.create(with_kind("Node", node("desk")))
-    cluster.client.create(LEASES, "kube-node-lease", {"metadata": {"name": "desk"}})
+    BlockingClient(cluster).create(LEASES, "kube-node-lease", {"metadata": {"name": "desk"}})
     cluster.advance("1s")
     (line,) = explain(cluster, "Node", "desk")["upcoming"]
     assert re.fullmatch("the Lease of node desk expires at .* unless it is renewed", line)
@@ -71,7 +72,7 @@ def test_lease_expiry_of_an_external_node_is_forecast_and_its_failure_is_explain
 
     hint = "on a virtual clock, a script has to renew its Lease between advances"
     assert hint in explain(cluster, "Node", "desk")["notes"][-1]
-    assert hint in "\n".join(cluster.run(describe_cluster(cluster.cluster, 0)))
+    assert hint in "\n".join(run_in_cluster(cluster, describe_cluster(get_engine(cluster), 0)))
     with pytest.raises(TimeoutError, match=hint):
         cluster.wait_for("node/desk", "condition=Ready", timeout=0)
 
@@ -165,15 +166,15 @@ def test_end_of_a_short_fault_is_forecast_instead_of_an_eviction(cluster: Kube32
 
 
 @pytest.mark.parametrize("nodes", [0, 2])
-def test_snapshot_keeps_the_eviction_time_and_last_heartbeat_of_a_failed_node(cluster: Cluster, nodes: int) -> None:
+def test_snapshot_keeps_the_eviction_time_and_last_heartbeat_of_a_failed_node(cluster: Kube32, nodes: int) -> None:
     name = start_pod(cluster)
     cluster.advance("1h")
     cluster.fault(name, "stopped")
     cluster.advance("2m")
     (before,) = explain(cluster, "Pod", "p")["upcoming"]
-    header, *objects = cluster.run(save_all(cluster.cluster))
+    header, *objects = run_in_cluster(cluster, save_all(get_engine(cluster)))
     with Cluster(profile=cluster.options.profile, clock="virtual", nodes=nodes) as copy:
         copy.advance(1)
-        copy.run(load_objects(copy.cluster, objects, header["spec"]))
+        run_in_cluster(copy, load_objects(get_engine(copy), objects, header["spec"]))
         copy.settle()
         assert explain(copy, "Pod", "p")["upcoming"] == [before]

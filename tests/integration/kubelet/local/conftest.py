@@ -14,6 +14,7 @@ from kube32_sim import Cluster
 from kube32_sim.apis.core import service_account_tokens
 from kube32_sim.kubelet.runtime.local import manager, view
 from kube32_sim.testing import Kube32
+from tests.support.handles import get_engine
 from tests.support.local_programs import (
     IMAGE,
     OPTIONS,
@@ -41,7 +42,7 @@ def cluster(temporary: Path) -> Iterator[Kube32]:
     with Cluster(**OPTIONS) as cluster:
         cluster.run_locally(image=IMAGE)
         yield cluster
-    cluster.cluster.clock.crashes.raise_if_crashed()
+    get_engine(cluster).clock.crashes.raise_if_crashed()
     assert list(temporary.iterdir()) == []
 
 

@@ -20,6 +20,7 @@ import pytest
 from kube32_sim import Cluster
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.client import PODS
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.cluster.python_api import wait
 from kube32_sim.kubelet.runtime.local import manager, program, view
 from kube32_sim.kubelet.runtime.local import process as supervision
@@ -30,6 +31,7 @@ from kube32_sim.testing import Kube32
 from kube32_sim.testing.report import describe_cluster
 from tests.support import scripts
 from tests.support.etcd import Etcd
+from tests.support.handles import get_engine, run_in_cluster
 from tests.support.local_programs import (
     FAMILY,
     IMAGE,
@@ -96,7 +98,7 @@ def test_environment_has_nothing_else_from_the_host_or_services(cluster: Kube32,
 def send(cluster: Kube32, path: str, body: JsonObject | None = None, token: str = "") -> tuple[int, str]:
     headers = {"Content-Type": "application/json"} | ({"Authorization": f"Bearer {token}"} if token else {})
     request = urllib.request.Request(cluster.url + path, json.dumps(body).encode() if body else None, headers)
-    context = ssl.create_default_context(cadata=(cluster.cluster.access.ca or b"").decode())
+    context = ssl.create_default_context(cadata=(get_engine(cluster).access.ca or b"").decode())
     try:
         with urllib.request.urlopen(request, context=context) as response:
             return response.status, response.read().decode()
@@ -183,14 +185,14 @@ def test_user_is_warned_that_a_program_misses_the_writes_of_a_script(cluster: Ku
     pod = build_local_pod("true", container=SCRATCH, volumes=EMPTY_DIR)
     pod["spec"]["containers"].append({"name": "helper", "image": "busybox", "command": ["true"], **SCRATCH})
     run(cluster, pod)
-    [warning] = cluster.cluster.log_requests().pop_warnings()
+    [warning] = get_engine(cluster).log_requests().pop_warnings()
     assert 'does not see what the simulated container helper writes to the volume "work"' in warning
 
 
 @pytest.mark.usefixtures("without_namespaces")
 def test_program_without_namespaces_runs_and_its_lacks_are_reported(cluster: Kube32) -> None:
     assert run(cluster, build_local_pod("echo ${KUBERNETES_SERVICE_HOST-unset}")) == "unset\n"
-    for text in (explain(cluster), "".join(cluster.run(describe_cluster(cluster.cluster, 0)))):
+    for text in (explain(cluster), "".join(run_in_cluster(cluster, describe_cluster(get_engine(cluster), 0)))):
         assert "namespaces" in text.partition("the in-cluster configuration and Service names, because")[2]
     with pytest.raises(OptionError, match=r"cannot have `network: isolated`, because .*namespaces"):
         cluster.run_locally(image=IMAGE, network="isolated")
@@ -200,7 +202,7 @@ def test_program_without_namespaces_runs_and_its_lacks_are_reported(cluster: Kub
 def test_user_is_warned_that_a_read_only_mount_is_writable(cluster: Kube32) -> None:
     mounts = {"volumeMounts": [{"name": "work", "mountPath": "/scratch-volume", "readOnly": True}]}
     run(cluster, build_local_pod("true", container=mounts, volumes=EMPTY_DIR))
-    [warning] = cluster.cluster.log_requests().pop_warnings()
+    [warning] = get_engine(cluster).log_requests().pop_warnings()
     assert "it can write to /scratch-volume, because readOnly is not enforced" in warning
 
 
@@ -387,7 +389,7 @@ def test_restart_policy_starts_a_new_process(cluster: Kube32, tmp_path: Path) ->
     cluster.create(build_local_pod("", container={"command": None}, restartPolicy="OnFailure"))
     [pod] = cluster.wait_for("pod/p", "jsonpath={.status.phase}=Succeeded")
     assert get_status(pod)["restartCount"] == 2
-    assert cluster.cluster.log_requests().pop_warnings() == []
+    assert get_engine(cluster).log_requests().pop_warnings() == []
 
 
 def test_server_restart_starts_servers_again_but_repeats_no_task(tmp_path: Path) -> None:
@@ -403,7 +405,7 @@ def test_server_restart_starts_servers_again_but_repeats_no_task(tmp_path: Path)
         assert "NotSimulated" in [event["reason"] for event in second.events("pod/task")]
     with Cluster(**OPTIONS, store=options["store"]) as without_rules:
         without_rules.advance("1m")
-        assert without_rules.cluster.runtime.local_programs is None
+        assert get_engine(without_rules).runtime.local_programs is None
     assert (tmp_path / "runs").read_text().split() == ["server", "task", "server"]
 
 
@@ -411,7 +413,7 @@ def test_rules_require_authentication(tmp_path: Path) -> None:
     with Cluster(clock="virtual") as open_cluster, pytest.raises(OptionError, match="tls_self_signed=True"):
         open_cluster.run_locally(image=IMAGE)
     with pytest.raises(OptionError, match=r"--local-programs requires authentication.*--tls-self-signed"):
-        Cluster(local_programs=tmp_path / "rules.yaml")
+        Engine(local_programs=tmp_path / "rules.yaml")
 
 
 def test_rules_are_refused_in_strict_mode() -> None:
@@ -458,7 +460,10 @@ def test_change_to_a_bound_pod_starts_no_process_even_after_a_restart(
     options = OPTIONS | {"store": f"sqlite:{tmp_path}/db", "local_programs": rules}
     with Cluster(**options) as first:
         start(first, build_local_pod("echo; sleep 6000", container={"image": "busybox"}, restartPolicy="Always"))
-        first.run(first.cluster.client.patch(PODS, "default", "p", patch, kind="strategic", subresource=subresource))
+        run_in_cluster(
+            first,
+            get_engine(first).client.patch(PODS, "default", "p", patch, kind="strategic", subresource=subresource),
+        )
         first.fault("pod/p", "crash")
         first.advance("1m")
         assert get_status(first.get("pod/p"))["restartCount"] == 1
@@ -519,7 +524,7 @@ def test_timeout_shows_what_a_local_program_did_instead(cluster: Kube32, rest: s
 def test_failure_report_shows_logs_and_only_unused_rules(cluster: Kube32) -> None:
     cluster.run_locally(image="typo:*")
     start(cluster, build_local_pod("echo stuck; exec sleep 600"))
-    report = cluster.run(describe_cluster(cluster.cluster, 0))
+    report = run_in_cluster(cluster, describe_cluster(get_engine(cluster), 0))
     # Without namespaces, a last section says what the program lacks.
     assert (report[:-2] if view.find_namespace_obstacle() else report) == [
         "  hint: the local program rule image='typo:*' matched no container that started after it was added",
@@ -548,7 +553,7 @@ def test_failure_report_shows_logs_and_only_unused_rules(cluster: Kube32) -> Non
 async def test_invalid_rule_file_is_rejected(tmp_path: Path, text: str, error: str) -> None:
     (tmp_path / "rules.yaml").write_text(text)
     with pytest.raises(OptionError, match=f"^--local-programs .*rules.yaml: .*{error}"):
-        await Cluster(**OPTIONS, local_programs=tmp_path / "rules.yaml").start()
+        await Engine(**OPTIONS, local_programs=tmp_path / "rules.yaml").start()
 
 
 def test_start_error_hides_a_program_name_that_comes_from_a_secret(cluster: Kube32) -> None:

@@ -13,11 +13,13 @@ from kube32_sim import Cluster
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import is_ready
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.kubelet.runtime.local import manager, program
 from kube32_sim.kubelet.runtime.local.host_network import connect_socket
 from kube32_sim.kubelet.runtime.local.probes import Prober
 from kube32_sim.testing import Kube32
 from kube32_sim.version import KUBERNETES_RELEASE
+from tests.support.handles import get_engine
 from tests.support.local_programs import (
     IMAGE,
     OPTIONS,
@@ -154,7 +156,7 @@ def test_webhook_call_waits_for_a_program_that_starts_again(
     monkeypatch.setattr(manager, "RESTART_SECONDS", NEVER)
     rules = tmp_path / "rules.yaml"
     rules.write_text(f"- match: {{image: '{IMAGE}'}}")
-    options = Cluster(**OPTIONS, store=f"sqlite:{tmp_path / 'db'}", local_programs=rules).options
+    options = Engine(**OPTIONS, store=f"sqlite:{tmp_path / 'db'}", local_programs=rules).options
     with Cluster(options) as cluster:
         pod = install_webhook(cluster, port, tmp_path)
         pod["spec"]["restartPolicy"] = "Always"
@@ -253,7 +255,7 @@ def test_board_reports_the_probes_and_hooks_that_it_ignores(port: int) -> None:
         [message] = list_messages(boards, "pod/p", "NotSimulated")
         for text in ("readiness probe", "liveness probe", "preStop hook"):
             assert text in message
-        assert f"{message}; use --profile kubernetes" in str(boards.cluster.log_requests().pop_warnings())
+        assert f"{message}; use --profile kubernetes" in str(get_engine(boards).log_requests().pop_warnings())
         assert message.partition(": ")[2] in explain(boards)
         for name in ("simulated", "plain"):
             assert list_messages(boards, f"pod/{name}", "NotSimulated") == []

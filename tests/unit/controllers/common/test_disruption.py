@@ -15,7 +15,7 @@ from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.apis.kube32 import RESTORE_FROM
 from kube32_sim.client import BUDGETS, DEPLOYMENTS, EVENTS, JOBS, PODS
 from kube32_sim.client.runtime.controller import Emit, Update
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.options import ServeOptions
 from tests.support.objects import deployment, with_metadata
 from tests.support.workload_objects import NOW, FakeLister, make_deployment, owned_pod
@@ -282,7 +282,7 @@ async def test_eviction_consumes_budget_until_pod_is_replaced(virtual_cluster):
 
 @pytest.mark.parametrize(("controllers", "filled"), [("none", False), ("namespace", True)])
 async def test_controller_runs_unless_all_controllers_are_disabled(controllers, filled):
-    async with Cluster(ServeOptions(port=0, nodes=0, clock="virtual", controllers=controllers)) as cluster:
+    async with Engine(ServeOptions(port=0, nodes=0, clock="virtual", controllers=controllers)) as cluster:
         spec = {"minAvailable": 1, "selector": {"matchLabels": {"app": "web"}}}
         await cluster.client.create(BUDGETS, "default", {"metadata": {"name": "web"}, "spec": spec})
         await cluster.clock.advance(60)

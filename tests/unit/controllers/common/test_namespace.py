@@ -8,7 +8,7 @@ from kube32_sim.apimachinery.clock.timestamps import parse_time
 from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.client import CONFIG_MAPS, NAMESPACES, PODS
 from kube32_sim.client.runtime.controller import Create, Delete, Patch, Update
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from tests.support.objects import with_metadata
 from tests.support.workload_objects import NOW, FakeLister
 
@@ -139,7 +139,7 @@ async def test_large_namespace_is_emptied_in_batches(monkeypatch):
         return reconcile_namespace(namespace, content, now, **options)
 
     monkeypatch.setattr(namespace_controller, "reconcile_namespace", record_batch)
-    async with Cluster(nodes=0, clock="virtual") as cluster:
+    async with Engine(nodes=0, clock="virtual") as cluster:
         await cluster.client.create(NAMESPACES, "", {"metadata": {"name": "large"}})
         for number in range(110):
             metadata = {"name": f"m{number:03}", "finalizers": ["x.example/y"] if number < 30 else []}

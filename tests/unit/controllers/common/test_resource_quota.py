@@ -12,7 +12,7 @@ from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.apis.core.quota_usage import get_usage_summarizer
 from kube32_sim.client import DEPLOYMENTS, PODS, QUOTAS, SERVICES
 from kube32_sim.client.runtime.controller import ReconcileResult
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.options import ServeOptions
 from kube32_sim.storage.memory import MemoryStore
 from tests.support import objects
@@ -152,7 +152,7 @@ async def test_status_tracks_created_and_deleted_objects(virtual_cluster):
 async def test_terminating_pod_causes_a_recount_only_if_it_stops_counting_first(monkeypatch):
     recounts = Mock(wraps=reconcile_quota)
     monkeypatch.setattr(resource_quota, "reconcile_quota", recounts)
-    async with Cluster(nodes=0, clock="virtual", profile="kubernetes", controllers="resourcequota") as cluster:
+    async with Engine(nodes=0, clock="virtual", profile="kubernetes", controllers="resourcequota") as cluster:
         client = cluster.client
         await client.create(QUOTAS, "default", quota_manifest({"pods": "9"}))
         for name in ("slow", "slower", "fast"):
@@ -175,7 +175,7 @@ async def test_terminating_pod_causes_a_recount_only_if_it_stops_counting_first(
 
 @pytest.mark.parametrize(("controllers", "filled"), [("none", False), ("namespace", True)])
 async def test_controller_runs_unless_all_controllers_are_disabled(controllers, filled):
-    async with Cluster(ServeOptions(port=0, nodes=0, clock="virtual", controllers=controllers)) as cluster:
+    async with Engine(ServeOptions(port=0, nodes=0, clock="virtual", controllers=controllers)) as cluster:
         for name in ("q", "empty"):
             obj = quota_manifest({"pods": "1"} if name == "q" else {}) | {"metadata": {"name": name}}
             await cluster.client.create(QUOTAS, "default", obj)

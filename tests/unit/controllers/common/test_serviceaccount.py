@@ -17,7 +17,7 @@ from kube32_sim.apis.core.service_account_tokens import (
 from kube32_sim.apiserver.registry.tokens import BearerTokenAuthenticator
 from kube32_sim.client import SECRETS
 from kube32_sim.client.runtime.controller import Delete, Patch, ReconcileResult
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from tests.support.objects import with_metadata
 from tests.support.workload_objects import NOW, FakeLister
 
@@ -75,7 +75,7 @@ def test_account_event_enqueues_its_token_secrets() -> None:
     assert controller.reconcile("ns/s/sa", lister, NOW).actions == (Delete(SECRETS, "ns", "s", "s1"),)
 
 
-async def test_token_authenticates_only_while_stored_in_secret(virtual_cluster: Cluster) -> None:
+async def test_token_authenticates_only_while_stored_in_secret(virtual_cluster: Engine) -> None:
     client = virtual_cluster.client
     await client.create(SERVICE_ACCOUNTS, "default", {"metadata": {"name": "robot"}})
     metadata = {"name": "kept", "annotations": {NAME_ANNOTATION: "robot"}}

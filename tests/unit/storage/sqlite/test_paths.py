@@ -14,7 +14,7 @@ import pytest
 from kube32_sim.apimachinery.clock.real import RealClock
 from kube32_sim.apimachinery.clock.timestamps import format_rfc3339
 from kube32_sim.client import CONFIG_MAPS
-from kube32_sim.cluster.cluster import Cluster
+from kube32_sim.cluster.engine import Engine
 from kube32_sim.storage.sqlite.journal import RETRY_HINT
 from tests.support.objects import config_map
 from tests.support.servers import command_environment
@@ -56,7 +56,7 @@ def test_startup_fails_on_full_disk(tmp_path: Path, size: str) -> None:
 @pytest.mark.slow
 async def test_startup_fails_on_read_only_disk(tmp_path: Path, exists: bool) -> None:
     if exists:
-        async with Cluster(store=f"sqlite:{tmp_path / 'store'}", **BARE):
+        async with Engine(store=f"sqlite:{tmp_path / 'store'}", **BARE):
             pass
     copied = "cp store disk/store; " if exists else ""
     code, lines = run_in_mount_namespace(
@@ -71,7 +71,7 @@ async def test_startup_fails_on_read_only_disk(tmp_path: Path, exists: bool) -> 
 
 async def test_unwritable_store_fails_readiness_but_not_liveness(tmp_path: Path) -> None:
     path = tmp_path / "store"
-    async with Cluster(store=f"sqlite:{path}", **BARE) as cluster, connected(cluster.port) as wire:
+    async with Engine(store=f"sqlite:{path}", **BARE) as cluster, connected(cluster.port) as wire:
         assert (await wire("GET", "/readyz")).status == 200
         path.rename(tmp_path / "elsewhere")
         assert (await wire("POST", "/api/v1/namespaces/default/configmaps", config_map("a"))).status == 503
@@ -90,11 +90,11 @@ async def test_world_readable_store_logs_warning(
     tmp_path: Path, caplog: pytest.LogCaptureFixture, mode: int, warned: bool
 ) -> None:
     path = tmp_path / "store"
-    async with Cluster(store=f"sqlite:{path}", **BARE):
+    async with Engine(store=f"sqlite:{path}", **BARE):
         pass
     caplog.clear()
     path.chmod(mode)
-    async with Cluster(store=f"sqlite:{path}", **BARE):
+    async with Engine(store=f"sqlite:{path}", **BARE):
         pass
     line = f"--store {path}: the file is world-readable; protect it with `chmod 600`"
     assert [record.getMessage() for record in caplog.records] == ([line] if warned else [])
@@ -103,18 +103,18 @@ async def test_world_readable_store_logs_warning(
 async def test_stored_time_ahead_of_system_clock_logs_warning(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
     store = f"sqlite:{tmp_path / 'store'}"
     ahead = RealClock().now() + 3 * 3600
-    async with Cluster(store=store, clock="virtual", **BARE) as cluster:
+    async with Engine(store=store, clock="virtual", **BARE) as cluster:
         await cluster.advance(ahead - cluster.clock.now())
         reached = cluster.clock.now()
     assert caplog.records == []
     for _ in range(2):  # writes on the real clock must not reset the stored time
-        async with Cluster(store=store, clock="real", **BARE) as cluster:
+        async with Engine(store=store, clock="real", **BARE) as cluster:
             await cluster.client.create(CONFIG_MAPS, "default", {"metadata": {"generateName": "a-"}})
         (record,) = caplog.records
         text = record.getMessage()
         assert f"is {format_rfc3339(reached)}, but the system time is " in text
         assert "omit --clock real to resume" in text
         caplog.clear()
-    async with Cluster(store=store, clock="virtual", **BARE) as cluster:
+    async with Engine(store=store, clock="virtual", **BARE) as cluster:
         assert cluster.clock.now() == pytest.approx(reached)
     assert caplog.records == []

@@ -1,4 +1,4 @@
-"""Start and stop a cluster: its store, API server, controllers and kubelets."""
+"""Start and stop the engine of a cluster: its store, API server, controllers and kubelets."""
 
 from __future__ import annotations
 
@@ -31,7 +31,6 @@ from kube32_sim.apiserver.registry.policies import sync_policy_statuses
 from kube32_sim.apiserver.server.app import ApiServer
 from kube32_sim.apiserver.server.exposure import check_exposure
 from kube32_sim.client.kubeconfig import Access, check_kubeconfig_path, warn_about_missing_namespaces, write_kubeconfig
-from kube32_sim.client.references import DEFAULT_NAMESPACE
 from kube32_sim.client.runtime.recorder import EventRecorder
 from kube32_sim.cluster.behavior_file import apply_behaviors, read_behavior_file
 from kube32_sim.cluster.components import Components, build_components
@@ -59,7 +58,6 @@ from kube32_sim.options.platforms import require_posix
 from kube32_sim.storage.interface import StoreUnavailableError
 
 if TYPE_CHECKING:
-    from kube32_sim.cluster.python_api import BlockingCluster
     from kube32_sim.features.event_log import EventLog
     from kube32_sim.features.request_log import RequestLog
     from kube32_sim.features.why.upcoming import Forecast
@@ -71,22 +69,14 @@ T = TypeVar("T")
 log = logging.getLogger("kube32_sim")
 
 
-class Cluster:
-    """A simulated Kubernetes cluster.
+class Engine:
+    """The parts of one simulated cluster, all on one event loop. Users reach it only through `python_api/`.
 
-    Use this class to run a cluster without pytest. Pass options as keyword arguments, or as a `ServeOptions`. The
-    `clock`, `store`, `registry` and `client` attributes are available once the cluster has started::
-
-        async with Cluster(nodes=2, clock="virtual") as cluster:
-            await cluster.advance("330s")
-            pods = await cluster.client.list(PODS, "default")
-
-    In synchronous code, use a plain `with` statement. It runs the cluster in a background thread and returns a
-    `BlockingCluster`, which is the same class as `kube32_sim.testing.Kube32`.
+    Attributes such as `clock`, `store`, `registry` and `client` exist once the engine has started.
     """
 
     def __init__(self, options: ServeOptions | None = None, **fields: Unpack[OptionKeywords]) -> None:
-        """Create a cluster that is not yet running. `fields` override `options`.
+        """Create an engine that is not yet running. `fields` override `options`.
 
         Raises:
             OptionError: An option is unknown or invalid.
@@ -99,14 +89,13 @@ class Cluster:
             self.profile.load_node_types()  # Reject an invalid file before the store is opened.
         self.port = 0
         self.candidate: LeaderCandidate | None = None
-        self._template: Cluster | None = None
+        self.template: Engine | None = None
         self._ready = False
         self._fleet_names: list[str] = []
         self._request_log: RequestLog | None = None
         self._event_log: EventLog | None = None
         self._latest_controllers: tuple[ControllerManager, LocalKubelets] | None = None
         self._stop_stack: list[Stoppable] = []
-        self._blocking: BlockingCluster | None = None
 
     async def start(self) -> None:
         """Build and start all components. On failure, nothing is left running.
@@ -131,7 +120,7 @@ class Cluster:
         local_rules = _read_local_rules(self.options.local_programs)
         if self.options.kubeconfig is not None:
             check_kubeconfig_path(self.options.kubeconfig)
-        template = self._template
+        template = self.template
         fleet = self._read_fleet()
         if template is None:
             deps = await build_dependencies(self.options)
@@ -179,7 +168,7 @@ class Cluster:
     def _read_fleet(self) -> dict[str, JsonObject]:
         """Return the Nodes of `--nodes FILE`. A copy does not read its template's file, because it has the Nodes."""
         path = self.options.node_file
-        if path is None or (self._template is not None and path == self._template.options.node_file):
+        if path is None or (self.template is not None and path == self.template.options.node_file):
             return {}
         # Import this only for a file, so that other clusters start faster.
         from kube32_sim.cluster.fleet_file import read_fleet
@@ -385,21 +374,10 @@ class Cluster:
         if not self.profile.api.strict:
             await ensure_endpoints(self.store, self.ids, now, self.options.host, self.port)
 
-    def copy(self, **fields: Unpack[OptionKeywords]) -> Cluster:
-        """Return a new cluster that starts as a copy of this one. Keyword arguments override this cluster's options.
-
-        Use this to prepare a cluster once and reuse it. The objects, logs, time and `run_locally` settings are copied
-        when you start the new cluster, not when you call this method.
-
-        The copy has its own port and credentials, and keeps its objects in memory.
-
-        Start the original and the copy in the same way: both with `with`, or both with `async with` on one event loop.
-
-        Raises:
-            OptionError: An option is invalid, or is one that a copy cannot change, such as `profile`.
-        """
-        copy = Cluster(derive_copy_options(self.options, fields))
-        copy._template = self
+    def copy(self, **fields: Unpack[OptionKeywords]) -> Engine:
+        """Return an engine that starts as a copy of this one, on the same event loop. `Kube32.copy` has the rules."""
+        copy = Engine(derive_copy_options(self.options, fields))
+        copy.template = self
         return copy
 
     async def add_local_rules(self, rules: Sequence[LocalRule]) -> None:
@@ -543,42 +521,12 @@ class Cluster:
         now = await advance_clock(self.programs, to_seconds(duration), partial(self.warn, "advance"))
         await self.store.persist_time(now)
 
-    async def wait_for(
-        self,
-        reference: str,
-        condition: str | Callable[[JsonObject], object],
-        namespace: str = DEFAULT_NAMESPACE,
-        *,
-        timeout: str | float | timedelta | None = None,
-        labels: str = "",
-    ) -> list[JsonObject]:
-        """Wait for a condition and return the matching objects, like the fixtures' `wait_for`.
-
-        Raises:
-            TimeoutError: The condition was not met. The message shows the last observed state and related events.
-        """
-        # A late import saves about 10 ms for `serve`.
-        from kube32_sim.cluster.python_api.operations import ClusterOperations
-
-        return await ClusterOperations(self).wait_for(reference, condition, namespace, timeout=timeout, labels=labels)
-
-    async def __aenter__(self) -> Cluster:
+    async def __aenter__(self) -> Engine:
         await self.start()
         return self
 
     async def __aexit__(self, *_: object) -> None:
         await self.stop()
-
-    def __enter__(self) -> BlockingCluster:
-        # A late import saves about 10 ms for `serve`.
-        from kube32_sim.cluster.python_api import BlockingCluster
-
-        self._blocking = BlockingCluster(self)
-        return self._blocking
-
-    def __exit__(self, *_: object) -> None:
-        if self._blocking is not None:
-            self._blocking.close()
 
 
 def _read_local_rules(path: Path | None) -> list[LocalRule]:

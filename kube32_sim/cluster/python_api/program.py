@@ -1,0 +1,58 @@
+"""The handle of a program that runs on the shared clock."""
+
+from __future__ import annotations
+
+from datetime import timedelta
+
+from kube32_sim.apimachinery.clock.process import RunningProgram
+from kube32_sim.apimachinery.util.usage_errors import UsageError
+from kube32_sim.cluster.python_api.errors import to_public_error
+
+
+class Program:
+    """A script or function that `Kube32.start` has started."""
+
+    def __init__(self, program: RunningProgram) -> None:
+        self._program = program
+
+    def __repr__(self) -> str:
+        return f"<program {self._program.name}>"
+
+    def stop(self) -> None:
+        """Stop the program, and return once it has ended. Repeated calls have no effect.
+
+        A script gets SIGTERM, and is killed with a warning after 30 seconds of cluster time. A function gets an
+        exception at its next wait.
+        """
+        __tracebackhide__ = True
+        self._program.stop()
+
+    def kill(self) -> None:
+        """End a script at once, like a power cut.
+
+        Raises:
+            ValueError: The program is a function.
+        """
+        __tracebackhide__ = True
+        try:
+            self._program.kill()
+        except UsageError as error:
+            raise to_public_error(error) from None
+
+    def wait(self, timeout: str | float | timedelta | None = None) -> int:
+        """Wait until a script has ended, and return its exit status, or minus the signal that ended it.
+
+        A status other than 0 then does not fail the test, but an exception in the script still does.
+
+        Args:
+            timeout: How long to wait on the cluster's clock. The default is 10 minutes.
+
+        Raises:
+            TimeoutError: The script is still running.
+            ValueError: The program is a function.
+        """
+        __tracebackhide__ = True
+        try:
+            return self._program.wait(timeout)
+        except UsageError as error:
+            raise to_public_error(error) from None

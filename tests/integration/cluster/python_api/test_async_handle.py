@@ -1,0 +1,119 @@
+"""Use a cluster through `async with Cluster()`, and copy one through either handle."""
+
+from __future__ import annotations
+
+import asyncio
+import threading
+
+import aiohttp
+import pytest
+import yaml
+
+from kube32_sim import Cluster
+from kube32_sim.testing import AsyncKube32
+from tests.support import objects
+
+POD = {"apiVersion": "v1", "kind": "Pod", **objects.pod("led")}
+
+
+async def test_async_with_returns_a_handle_for_a_cluster_on_the_callers_loop() -> None:
+    threads = set()
+    async with Cluster(clock="virtual") as cluster:
+        assert isinstance(cluster, AsyncKube32)
+        await cluster.apply(POD)
+        await cluster.wait_for("pod/led", lambda _: threads.add(threading.current_thread()) is None)
+    assert threads == {threading.current_thread()}
+
+
+async def test_handle_records_requests_and_expired_events_from_the_start() -> None:
+    async with Cluster(clock="virtual") as cluster, aiohttp.ClientSession(cluster.url) as session:
+        await session.get("/api/v1/nodes")
+        await cluster.fault("esp32-node-02", "stopped")
+        await cluster.advance("2h")
+        assert "NodeNotReady" in [event["reason"] for event in await cluster.events("node/esp32-node-02")]
+        assert [str(request) for request in await cluster.requests()] == ["list nodes"]
+
+
+async def test_temporary_kubeconfig_names_the_cluster_and_ends_with_it() -> None:
+    async with Cluster(nodes=0) as cluster:
+        path = cluster.kubeconfig
+        assert yaml.safe_load(path.read_text())["clusters"][0]["cluster"]["server"] == cluster.url
+    assert not path.exists()
+
+
+async def test_closed_cluster_refuses_calls() -> None:
+    async with Cluster(nodes=0) as cluster:
+        await cluster.close()
+        assert cluster.is_closed
+        with pytest.raises(RuntimeError, match="this cluster is closed"):
+            await cluster.list("pods")
+        with pytest.raises(RuntimeError, match="this cluster is closed"):
+            cluster.kubeconfig  # noqa: B018
+
+
+async def test_call_from_another_loop_runs_on_the_clusters_loop() -> None:
+    threads = set()
+    async with Cluster(clock="virtual") as cluster:
+        wait = cluster.wait_for("namespace/default", lambda _: threads.add(threading.current_thread()) is None)
+        await asyncio.to_thread(asyncio.run, wait)
+    assert threads == {threading.current_thread()}
+
+
+async def test_wait_for_a_failed_job_continues_while_another_task_could_replace_it() -> None:
+    job = {
+        "apiVersion": "batch/v1",
+        "kind": "Job",
+        **objects.job("etl", objects.pod_template("etl", restartPolicy="Never"), backoffLimit=0),
+    }
+    async with Cluster(profile="kubernetes", clock="virtual") as cluster:
+        await cluster.set_behavior(duration="1s", exit_code=1)
+        await cluster.create(job)
+        await cluster.wait_for("job/etl", "condition=Failed")
+        other_task = asyncio.create_task(asyncio.Event().wait())
+        before = cluster.now
+        with pytest.raises(TimeoutError):
+            await cluster.wait_for("job/etl", "condition=Complete", timeout="1m")
+        other_task.cancel()
+        assert (cluster.now - before).total_seconds() == 60
+
+
+async def test_awaitable_copy_has_the_objects_and_leaves_the_original_alone() -> None:
+    async with Cluster(clock="virtual") as original:
+        await original.apply(POD)
+        async with original.copy() as copy:
+            await copy.delete("pod/led", grace_period=0)
+            assert await copy.list("pods") == []
+        assert len(await original.list("pods")) == 1
+
+
+async def test_cluster_in_the_background_can_be_copied_in_both_forms() -> None:
+    with Cluster(clock="virtual") as original:
+        uid = original.create(POD)["metadata"]["uid"]
+        with original.copy() as blocking:
+            async with original.aio.copy() as awaitable:
+                assert blocking.get("pod/led")["metadata"]["uid"] == uid
+                assert (await awaitable.get("pod/led"))["metadata"]["uid"] == uid
+                assert len({original.url, blocking.url, awaitable.url}) == 3
+        assert not original.is_closed
+
+
+async def test_blocking_copy_of_a_cluster_on_the_callers_loop_is_refused() -> None:
+    async with Cluster(nodes=0) as original:
+        with pytest.raises(RuntimeError, match="`async with` started the original"), original.copy():
+            pass
+
+
+def test_cluster_runs_once_at_a_time_and_starts_afresh() -> None:
+    cluster = Cluster(clock="virtual")
+    with cluster as first:
+        first.create(POD)
+        with pytest.raises(RuntimeError, match="already running"), cluster:
+            pass
+        assert not first.is_closed
+    with cluster as second:
+        assert second.list("pods") == []
+
+
+def test_cluster_that_has_not_started_says_how_to_get_a_handle() -> None:
+    with pytest.raises(AttributeError, match="no attribute 'start'; start it with `with Cluster"):
+        Cluster().start()
