@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import shutil
 import subprocess
-from typing import Any
+from typing import Any, cast
 
 import pytest
 
 from kube32_sim.testing import Kube32, matching
 
-POD: dict[str, Any] = {
+POD: Any = {
     "apiVersion": "v1",
     "kind": "Pod",
     "metadata": {"name": "led"},
@@ -26,7 +26,7 @@ def test_official_client_runs_pod(kube32: Kube32) -> None:
         core = client.CoreV1Api(api)
         core.create_namespaced_pod("default", POD)
         kube32.wait_for("pod/led", "condition=Ready")
-        assert core.read_namespaced_pod("led", "default").status.phase == "Running"
+        assert core.read_namespaced_pod("led", "default").to_dict()["status"]["phase"] == "Running"
 
 
 @pytest.mark.asyncio
@@ -48,9 +48,9 @@ def test_lightkube_runs_pod(kube32: Kube32) -> None:
     from lightkube.resources.core_v1 import Pod
 
     client = Client()
-    client.create(Pod.from_dict(POD))
+    client.create(cast("Pod", Pod.from_dict(POD)))
     kube32.wait_for("pod/led", "condition=Ready")
-    assert client.get(Pod, "led").status.phase == "Running"
+    assert client.get(Pod, "led").to_dict() == RUNNING_POD
 
 
 def test_kr8s_runs_pod(kube32: Kube32) -> None:

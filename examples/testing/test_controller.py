@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from threading import Event
+from typing import Any
 
 import pytest
 from kubernetes import client, config, watch
@@ -21,7 +22,7 @@ def add_quotas(api: client.CoreV1Api, stopped: Event) -> None:
             for event in watch.Watch().stream(api.list_namespace, label_selector="team", timeout_seconds=600):
                 namespace = event["object"].metadata.name
                 if event["type"] == "ADDED" and not api.list_namespaced_resource_quota(namespace).items:
-                    quota = {"metadata": {"name": "team"}, "spec": {"hard": {"pods": "10"}}}
+                    quota: Any = {"metadata": {"name": "team"}, "spec": {"hard": {"pods": "10"}}}
                     api.create_namespaced_resource_quota(namespace, quota)
 
 

@@ -20,7 +20,7 @@ BLINKY = Path(__file__).resolve().parents[1] / "operators" / "blinky"
 
 
 @pytest.fixture
-def operator(kube32: Kube32, monkeypatch: pytest.MonkeyPatch) -> Iterator[KopfRunner]:
+def operator(kube32: Kube32, monkeypatch: pytest.MonkeyPatch) -> Iterator[Any]:
     """Start the operator and wait until it is watching."""
     monkeypatch.setenv("POD_ID", "blinky")  # Otherwise, kopf needs a user name, which a container may lack.
     kube32.apply(BLINKY / "crd.yaml")

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import suppress
+from typing import Any
 from uuid import uuid4
 
 import pytest
@@ -23,8 +24,9 @@ def run_task(api: client.CoreV1Api, image: str, command: list[str] | None = None
     """The code under test: run a pod until it succeeds and return its log. It knows nothing about the simulator."""
     spec = {"restartPolicy": "OnFailure", "containers": [{"name": "task", "image": image, "command": command}]}
     name = f"task-{uuid4().hex[:8]}"
+    pod: Any = {"metadata": {"name": name}, "spec": spec}
     try:
-        api.create_namespaced_pod("default", {"metadata": {"name": name}, "spec": spec})
+        api.create_namespaced_pod("default", pod)
         return wait_for_output(api, name, image, attempts)
     except (client.ApiException, HTTPError):
         with suppress(client.ApiException):  # The pod may exist even if creating it seemed to fail.
@@ -85,8 +87,8 @@ def test_function_answers_exec(kube32: Kube32, api: client.CoreV1Api) -> None:
     def answer(request: ExecRequest) -> ExecResult | None:
         return ExecResult(stdout="3 rows\n") if request.command[0] == "psql" else None
 
-    spec = {"containers": [{"name": "db", "image": "postgres:17"}]}
-    api.create_namespaced_pod("default", {"metadata": {"name": "db"}, "spec": spec})
+    pod: Any = {"metadata": {"name": "db"}, "spec": {"containers": [{"name": "db", "image": "postgres:17"}]}}
+    api.create_namespaced_pod("default", pod)
     kube32.wait_for("pod/db", "condition=Ready")
     output = stream.stream(api.connect_get_namespaced_pod_exec, "db", "default", command=["psql"], stdout=True)
     assert output == "3 rows\n"

@@ -40,7 +40,7 @@ def deploy(body: kopf.Body, name: str, patch: kopf.Patch, reason: str, **_: Any)
 
 
 @kopf.on.delete(GROUP, VERSION, PLURAL, backoff=INTERVAL_SECONDS)
-def switch_off(body: kopf.Body, name: str, namespace: str, **_: Any) -> None:
+def switch_off(body: kopf.Body, name: str, namespace: Any, **_: Any) -> None:
     """Scale the Deployment to zero, and keep the finalizer until its last pod is deleted."""
     apply(build_deployment(body, replicas=0))
     if list_pods(namespace, name):
@@ -48,7 +48,7 @@ def switch_off(body: kopf.Body, name: str, namespace: str, **_: Any) -> None:
 
 
 @kopf.timer(GROUP, VERSION, PLURAL, interval=INTERVAL_SECONDS)
-def count(name: str, namespace: str, status: kopf.Status, patch: kopf.Patch, **_: Any) -> None:
+def count(name: str, namespace: Any, status: kopf.Status, patch: kopf.Patch, **_: Any) -> None:
     """Count the ready pods. A pod on an unreachable node keeps the phase Running."""
     conditions = [condition for pod in list_pods(namespace, name) for condition in pod.status.conditions or ()]
     lit = sum(condition.type == "Ready" and condition.status == "True" for condition in conditions)
@@ -57,7 +57,7 @@ def count(name: str, namespace: str, status: kopf.Status, patch: kopf.Patch, **_
 
 
 @kopf.daemon(GROUP, VERSION, PLURAL, backoff=INTERVAL_SECONDS, cancellation_timeout=1)
-async def blink(name: str, namespace: str, spec: kopf.Spec, stopped: kopf.DaemonStopped, **_: Any) -> None:
+async def blink(name: str, namespace: Any, spec: kopf.Spec, stopped: kopf.DaemonStopped, **_: Any) -> None:
     """Toggle the LED in the status. This patches directly, since kopf only patches when a daemon exits."""
     custom, led = client.CustomObjectsApi(), "off"
     while not stopped:
@@ -89,9 +89,9 @@ def build_deployment(blinky: kopf.Body, replicas: int | None = None) -> dict[str
 
 def apply(deployment: dict[str, Any]) -> None:
     name, namespace = deployment["metadata"]["name"], deployment["metadata"]["namespace"]
-    options = {"field_manager": MANAGER, "force": True, "_content_type": "application/apply-patch+yaml"}
+    options: dict[str, Any] = {"field_manager": MANAGER, "force": True, "_content_type": "application/apply-patch+yaml"}
     client.AppsV1Api().patch_namespaced_deployment(name, namespace, deployment, **options)
 
 
-def list_pods(namespace: str, name: str) -> list[client.V1Pod]:
+def list_pods(namespace: str, name: str) -> list[Any]:
     return client.CoreV1Api().list_namespaced_pod(namespace, label_selector=f"{LABEL}={name}").items

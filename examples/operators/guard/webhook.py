@@ -75,7 +75,7 @@ def register(base: str, certificate: Path) -> None:
         "MutatingWebhookConfiguration": admission.patch_mutating_webhook_configuration,
         "ValidatingWebhookConfiguration": admission.patch_validating_webhook_configuration,
     }
-    options = {"field_manager": "guard", "force": True, "_content_type": "application/apply-patch+yaml"}
+    options: dict[str, Any] = {"field_manager": "guard", "force": True, "_content_type": "application/apply-patch+yaml"}
     for body in yaml.safe_load_all(CONFIGURATIONS.read_text(encoding="utf-8")):
         for webhook in body["webhooks"]:
             webhook["clientConfig"] = {"url": base + webhook["clientConfig"]["url"], "caBundle": bundle}
