@@ -20,6 +20,25 @@ class PreviewError(CommandError):
     """A preview cannot be computed. The message has one line per problem."""
 
 
+class Workload(NamedTuple):
+    """Identifies a Deployment or other owner of pods. A standalone pod is its own workload.
+
+    Attributes:
+        display_name: The kind and name, such as `Deployment/web` or `Pod/web`.
+    """
+
+    namespace: str
+    display_name: str
+
+    @property
+    def kind(self) -> str:
+        return self.display_name.partition("/")[0]
+
+    @property
+    def name(self) -> str:
+        return self.display_name.partition("/")[2]
+
+
 @dataclass(frozen=True, slots=True)
 class CandidatePod:
     """A pod to be placed.
@@ -48,9 +67,8 @@ class CandidatePod:
         return f"{self.namespace}/{self.name}"
 
     @property
-    def workload(self) -> tuple[str, str]:
-        """The namespace, and the owner or else `Pod/NAME`."""
-        return self.namespace, self.owner or f"Pod/{self.name}"
+    def workload(self) -> Workload:
+        return Workload(self.namespace, self.owner or f"Pod/{self.name}")
 
 
 @dataclass(frozen=True, slots=True)
@@ -66,6 +84,10 @@ class WorkloadOutcome:
     deleted: Sequence[JsonObject]
     placed: int
     stuck: bool
+
+    @property
+    def workload(self) -> Workload:
+        return Workload(self.namespace, self.name)
 
 
 @dataclass(frozen=True, slots=True)

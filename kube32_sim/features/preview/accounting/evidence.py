@@ -23,7 +23,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import list_container_statuses
 from kube32_sim.features.preview.accounting.control_plane_hosts import ControlPlaneHosts
 from kube32_sim.features.preview.accounting.node_health import NodeProblem, find_node_problems
-from kube32_sim.features.preview.cluster_copy.change_log import Workload, find_workload
+from kube32_sim.features.preview.cluster_copy.change_log import find_workload
 from kube32_sim.features.preview.cluster_copy.gaps import STUCK_AFTER
 from kube32_sim.features.preview.cluster_copy.loading import find_start_time
 from kube32_sim.features.preview.cluster_copy.pod_roles import (
@@ -33,6 +33,7 @@ from kube32_sim.features.preview.cluster_copy.pod_roles import (
     list_images,
 )
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
+from kube32_sim.features.preview.results import Workload
 from kube32_sim.features.preview.source.references import iter_references
 from kube32_sim.features.preview.warnings import Kind, Warnings
 
@@ -68,7 +69,7 @@ class FailureEvidence:
 
     def check_workload(self, workload: Workload, pod: JsonObject, warnings: Warnings) -> None:
         """Warn about what would keep a new pod of a workload from being created, or from starting on any node."""
-        name = workload[1]
+        name = workload.display_name
         for component in self._stopped_components:
             warnings.add(Kind.CONTROL_PLANE_UNREADY, name, component=component)
         if message := self._creation_errors.get(workload):
@@ -143,7 +144,7 @@ class FailureEvidence:
                 for condition in get_conditions(workload):
                     if (condition.get("reason"), condition.get("status")) == ("FailedCreate", "True"):
                         namespace, name = get_namespace_and_name(workload)
-                        errors[namespace, f"{kind}/{name}"] = condition.get("message", "")
+                        errors[Workload(namespace, f"{kind}/{name}")] = condition.get("message", "")
         checks_quotas = self._cluster.state.has_listed("ResourceQuota")
         return {workload: text for workload, text in errors.items() if not (checks_quotas and " quota: " in text)}
 

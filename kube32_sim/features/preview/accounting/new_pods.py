@@ -38,13 +38,9 @@ from kube32_sim.features.preview.cluster_copy.admission import (
     list_restricting_annotations,
     read_component_flags,
 )
-from kube32_sim.features.preview.cluster_copy.change_log import (
-    Workload,
-    find_workload,
-    list_workload_pods,
-    without_node,
-)
+from kube32_sim.features.preview.cluster_copy.change_log import find_workload, list_workload_pods, without_node
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
+from kube32_sim.features.preview.results import Workload
 from kube32_sim.features.preview.source.kinds import VERTICAL_AUTOSCALER_KEY
 from kube32_sim.features.preview.warnings import Kind, Warnings
 from kube32_sim.kubelet.pods.missing_objects import SUPPLIED_SUFFIX
@@ -79,7 +75,7 @@ class NewPodChecks:
         needing_addresses: set[str] = set()
         for workload, pods_by_node in samples.items():
             pod = next(iter(pods_by_node.values()))
-            name = workload[1]
+            name = workload.display_name
             self._check_namespace_rules(pod, name, warnings)
             self._check_ignored_settings(workload, warnings)
             self._check_leader_election(workload, pod, predecessors[workload], warnings)
@@ -112,7 +108,7 @@ class NewPodChecks:
         return find_small_cidrs(self._cluster.state)
 
     def _check_ignored_settings(self, workload: Workload, warnings: Warnings) -> None:
-        warn = partial(warnings.add, Kind.SETTING_IGNORED, workload[1])
+        warn = partial(warnings.add, Kind.SETTING_IGNORED, workload.display_name)
         for plugin in sorted(self._cluster.admission.unsimulated):
             warn(setting=f"the admission plugin {plugin}", effect="reject the pods")
         if self._has_unknown_scheduler_config:
@@ -140,7 +136,7 @@ class NewPodChecks:
         pods = (stored for replica_set in replica_sets for stored in list_workload_pods(self._store, replica_set))
         for stored in pods:
             if is_finished(stored.get_object()):
-                warnings.add(Kind.FINISHED_PODS_REMAIN, workload[1], pod=stored.key)
+                warnings.add(Kind.FINISHED_PODS_REMAIN, workload.display_name, pod=stored.key)
 
     def _check_leader_election(
         self, workload: Workload, pod: JsonObject, predecessors: list[JsonObject], warnings: Warnings
@@ -159,14 +155,15 @@ class NewPodChecks:
         is_first_rollout = get_annotations(deployment).get("deployment.kubernetes.io/revision") == "2"
         if not is_first_rollout or not _starts_new_pod_first(deployment):
             return
-        for lease in self._store.list(LEASES, workload[0]):
+        for lease in self._store.list(LEASES, workload.namespace):
             # Leader election libraries use the pod's name as the identity, usually followed by `_` and a random ID.
             if (get_nested(lease.get_object(), "spec.holderIdentity") or "").partition("_")[0] == get_name(old):
-                warnings.add(Kind.LEADER_BLOCKS_ROLLOUT, workload[1], lease=lease.key)
+                warnings.add(Kind.LEADER_BLOCKS_ROLLOUT, workload.display_name, lease=lease.key)
 
     def _find_deployment(self, workload: Workload) -> JsonObject | None:
-        kind, _, name = workload[1].partition("/")
-        return self._cluster.registry.lookup.get(DEPLOYMENTS, workload[0], name) if kind == "Deployment" else None
+        if workload.kind != "Deployment":
+            return None
+        return self._cluster.registry.lookup.get(DEPLOYMENTS, workload.namespace, workload.name)
 
     def _check_namespace_rules(self, pod: JsonObject, workload: str, warnings: Warnings) -> None:
         cluster = self._cluster
@@ -216,12 +213,14 @@ class NewPodChecks:
         for source in (*spec["volumes"], *(volume["spec"] for volume in persistent)):
             path = get_nested(source, "hostPath.path")
             if path and has_moved and "nodeAffinity" not in source and not f"{path}/".startswith(_SYSTEM_PATHS):
-                warnings.add(Kind.HOST_PATH_LOST, workload[1], path=path)
+                warnings.add(Kind.HOST_PATH_LOST, workload.display_name, path=path)
             if (driver := get_nested(source, "csi.driver")) and self._lacks_driver(spec["nodeName"], driver):
-                warnings.add(Kind.MAY_NOT_START, workload[1], evidence=f"the CSI driver {driver} is not registered")
+                warnings.add(
+                    Kind.MAY_NOT_START, workload.display_name, evidence=f"the CSI driver {driver} is not registered"
+                )
         is_attached = any(is_attached_to_one_node(self._store, volume) for volume in persistent)
         if is_attached and self._needs_same_node(workload, bool(predecessors)) and self._has_other_node(pod):
-            warnings.add(Kind.VOLUME_NEEDS_SAME_NODE, workload[1])
+            warnings.add(Kind.VOLUME_NEEDS_SAME_NODE, workload.display_name)
 
     def _lacks_driver(self, node: str, driver: str) -> bool:
         csi_node = self._store.get(CSI_NODES, node)

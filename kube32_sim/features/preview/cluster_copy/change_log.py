@@ -14,7 +14,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import is_active, is_terminating
 from kube32_sim.client import PODS
 from kube32_sim.client.runtime.controller import Emit
-from kube32_sim.features.preview.results import NodeResult
+from kube32_sim.features.preview.results import NodeResult, Workload
 from kube32_sim.features.preview.scheduling.node_results import NodeEvaluator, PluginEvaluator
 from kube32_sim.kubelet.runtime.unsimulated import parse_start_notice
 from kube32_sim.scheduler.cache import PodInfo
@@ -22,8 +22,6 @@ from kube32_sim.scheduler.interface import SchedulingAlgorithm
 from kube32_sim.scheduler.kubernetes.algorithm import KubernetesAlgorithm
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import Event, StoredObject
-
-Workload = tuple[str, str]  # a namespace, and a kind and name such as `Deployment/web` or `Pod/web`
 
 
 def without_node(pod: JsonObject) -> JsonObject:
@@ -35,7 +33,7 @@ def find_workload(store: Store, pod: JsonObject) -> Workload:
     metadata = pod["metadata"]
     reference = get_controller_of(pod)
     if reference is None:
-        return metadata["namespace"], f"Pod/{metadata.get('name', '')}"
+        return Workload(metadata["namespace"], f"Pod/{metadata.get('name', '')}")
     return find_owner_workload(store, metadata["namespace"], reference)
 
 
@@ -43,7 +41,7 @@ def find_owner_workload(store: Store, namespace: str, reference: JsonObject) -> 
     """Return the workload that a reference names, or the controller of that workload if it is a ReplicaSet."""
     if reference["kind"] == "ReplicaSet" and (replica_set := store.get_by_uid(reference["uid"])):
         reference = get_controller_of(replica_set.get_object()) or reference
-    return namespace, f"{reference['kind']}/{reference['name']}"
+    return Workload(namespace, f"{reference['kind']}/{reference['name']}")
 
 
 def has_old_template(store: Store, pod: JsonObject) -> bool:

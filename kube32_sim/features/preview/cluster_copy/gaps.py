@@ -25,6 +25,7 @@ from kube32_sim.client.manifests import Manifest
 from kube32_sim.features.preview.cluster_copy.injection import Sample
 from kube32_sim.features.preview.cluster_copy.owners import Objects
 from kube32_sim.features.preview.cluster_copy.pod_roles import is_running_task
+from kube32_sim.features.preview.results import Workload
 from kube32_sim.features.preview.source.kinds import WORKLOAD_KINDS, is_custom_group
 from kube32_sim.features.preview.warnings import Kind, Warnings
 from kube32_sim.scheduler.cache import get_scheduled_condition
@@ -82,7 +83,7 @@ class LoadedState:
     unschedulable_pods: set[str] = field(default_factory=set)
     assumed_objects: set[tuple[str, str, str]] = field(default_factory=set)
     working_gates: set[str] = field(default_factory=set)
-    samples: dict[tuple[str, str], Sample] = field(default_factory=dict)
+    samples: dict[Workload, Sample] = field(default_factory=dict)
     warnings: Warnings = field(default_factory=Warnings)
 
 

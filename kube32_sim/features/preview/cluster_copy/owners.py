@@ -22,6 +22,7 @@ from kube32_sim.apimachinery.meta import get_controller_of, get_labels, get_name
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import is_active
 from kube32_sim.features.preview.cluster_copy.injection import Sample
+from kube32_sim.features.preview.results import Workload
 
 # This takes the place of the template hash for pods that come from an earlier, unknown version of their template.
 OUTDATED = "outdated"
@@ -61,8 +62,8 @@ def adopt_pods(objects: Objects, planned: Mapping[WorkloadId, JsonObject], *, re
             _set_controller(replica_set, deployment)
 
 
-def find_samples(objects: Objects) -> dict[tuple[str, str], Sample]:
-    """Return the newest running pod of each workload whose template is known, by namespace and `KIND/NAME`.
+def find_samples(objects: Objects) -> dict[Workload, Sample]:
+    """Return the newest running pod of each workload whose template is known.
 
     Call this before `adopt_pods`, which changes the labels that show a pod's revision.
     """
@@ -76,7 +77,7 @@ def find_samples(objects: Objects) -> dict[tuple[str, str], Sample]:
             if source is None and workload is not None and _is_current(objects, workload, pod):
                 source = workload
             if source is not None:
-                samples[namespace, f"{kind}/{name}"] = Sample(pod, source["spec"]["template"]["spec"])
+                samples[Workload(namespace, f"{kind}/{name}")] = Sample(pod, source["spec"]["template"]["spec"])
                 break
     return samples
 

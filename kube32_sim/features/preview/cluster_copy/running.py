@@ -386,10 +386,11 @@ class ClusterCopy:
         """Name a pod after its workload and a sequence number, so that the names are reproducible."""
         if group_resource != PODS:
             return ""
-        namespace, workload = find_workload(self.store, obj)
+        workload = find_workload(self.store, obj)
+        namespace = workload.namespace
         prefix = obj["metadata"]["generateName"]
         if get_controller_of(obj) is not None:
-            prefix = workload.partition("/")[2] + ("-old-" if has_old_template(self.store, obj) else "-")
+            prefix = workload.name + ("-old-" if has_old_template(self.store, obj) else "-")
         numbers = self.experiment.next_numbers
         while True:
             name = f"{prefix}{numbers[namespace, prefix]}"

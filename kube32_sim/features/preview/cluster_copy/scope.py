@@ -17,9 +17,10 @@ from kube32_sim.apimachinery.meta import get_annotations, get_namespaced_name, g
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apis.core.pod.state import is_terminating, list_container_statuses
 from kube32_sim.apis.sim.annotations import FOREVER, RUN_SECONDS
-from kube32_sim.features.preview.cluster_copy.change_log import Workload, find_workload
+from kube32_sim.features.preview.cluster_copy.change_log import find_workload
 from kube32_sim.features.preview.cluster_copy.gaps import MAX_RESTARTS, LoadedState
 from kube32_sim.features.preview.cluster_copy.pod_roles import is_running_task
+from kube32_sim.features.preview.results import Workload
 from kube32_sim.features.preview.source.kinds import SCHEDULING_KINDS
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import StoredObject

@@ -22,10 +22,11 @@ from kube32_sim.apiserver.admission.request import AdmissionRequest
 from kube32_sim.apiserver.admission.webhook.configuration import Webhook
 from kube32_sim.apiserver.admission.webhook.review import build_webhook_failure_error
 from kube32_sim.client import PODS as POD_RESOURCE
-from kube32_sim.features.preview.cluster_copy.change_log import Workload, find_workload, without_node
+from kube32_sim.features.preview.cluster_copy.change_log import find_workload, without_node
 from kube32_sim.features.preview.cluster_copy.injection import UNKNOWN_WEBHOOK, repeat_injection
 from kube32_sim.features.preview.cluster_copy.pod_roles import is_tied_to_node
 from kube32_sim.features.preview.cluster_copy.running import MAX_FAILED_PODS, ClusterCopy
+from kube32_sim.features.preview.results import Workload
 from kube32_sim.features.preview.warnings import Kind
 from kube32_sim.storage.interface import Store
 from kube32_sim.storage.objects import Event, StoredObject
@@ -59,8 +60,8 @@ class StandIns:
             return None
         obj = request.obj or request.old or {}
         is_replica = group_resource == PODS and not request.subresource and get_controller_of(obj) is not None
-        workload = find_workload(cluster.store, obj) if is_replica else ("", "")
-        subject = f"the pods of {workload[1]}" if is_replica else f"{request.resource_type.kind}/{request.name}"
+        workload = find_workload(cluster.store, obj) if is_replica else None
+        subject = f"the pods of {workload.display_name}" if workload else f"{request.resource_type.kind}/{request.name}"
         if request.subresource:
             subject = f"the {request.subresource} of {subject}"
         if not webhook.fail_open and "service" in webhook.client_config:
@@ -69,7 +70,7 @@ class StandIns:
             # Most webhooks admit most requests, but one that matches evictions exists in order to delay them.
             kind = Kind.EVICTION_WEBHOOK if request.subresource == "eviction" else Kind.WEBHOOK_NOT_CALLED
             cluster.warnings.add(kind, f'"{webhook.name}"', request=subject)
-        sample = cluster.loaded.samples.get(workload)
+        sample = cluster.loaded.samples.get(workload) if workload else None
         if sample is None or not is_mutating or request.old is not None:
             return None
         spec = repeat_injection(sample, obj["spec"], is_pinned=is_tied_to_node(obj))
@@ -145,7 +146,7 @@ class StandIns:
         """Have the idle autoscalers of a changed workload look at it. Real ones poll, but those at rest here do not."""
         cluster = self._cluster
         kind = cluster.registry.table.get_by_group_resource(stored.group_resource).kind
-        for autoscaler in list_autoscalers(cluster.store, (stored.namespace, f"{kind}/{stored.name}")):
+        for autoscaler in list_autoscalers(cluster.store, Workload(stored.namespace, f"{kind}/{stored.name}")):
             if autoscaler.key not in cluster.loaded.active[AUTOSCALERS]:
                 cluster.defer("autoscaler", autoscaler.key, partial(self._touch_autoscaler, autoscaler.key))
 
@@ -219,8 +220,8 @@ def build_twin(pod: JsonObject) -> JsonObject:
 
 
 def list_autoscalers(store: Store, workload: Workload) -> list[StoredObject]:
-    namespace, name = workload
-    return [item for item in store.list(AUTOSCALERS, namespace) if get_scale_target(item.get_object()) == name]
+    autoscalers = store.list(AUTOSCALERS, workload.namespace)
+    return [item for item in autoscalers if get_scale_target(item.get_object()) == workload.display_name]
 
 
 def get_scale_target(autoscaler: JsonObject) -> str:

@@ -13,11 +13,12 @@ from kube32_sim.apimachinery.meta import get_conditions, get_controller_of, get_
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.features.preview.accounting.audit import Audit
 from kube32_sim.features.preview.accounting.census import Census, Fate, take_census
-from kube32_sim.features.preview.cluster_copy.change_log import Workload, find_workload, without_node
+from kube32_sim.features.preview.cluster_copy.change_log import find_workload, without_node
 from kube32_sim.features.preview.cluster_copy.pod_roles import is_tied_to_node
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
 from kube32_sim.features.preview.questions.apply.containers import check_replacements
 from kube32_sim.features.preview.questions.apply.placements import PlacementReporter, report_reasons
+from kube32_sim.features.preview.results import Workload
 from kube32_sim.features.preview.warnings import Kind
 from kube32_sim.kestrel.models import PodSpec
 
@@ -56,7 +57,9 @@ class DisplacementCheck:
                 reported.add(get_namespaced_name(pod))
         self._audit.report(census, reported)
         _note_caveats(cluster, displaced, nodes)
-        cluster.warnings.add(Kind.REPLACEMENT_ORDER, (name for _, name in _list_order_dependent_workloads(cluster)))
+        cluster.warnings.add(
+            Kind.REPLACEMENT_ORDER, (workload.display_name for workload in _list_order_dependent_workloads(cluster))
+        )
         await self._watch_replacements(census)
         if stranded:
             report_reasons(cluster, PlacementReporter(cluster, {}).list_placements())
@@ -75,7 +78,7 @@ def _note_caveats(cluster: ClusterCopy, displaced: Sequence[JsonObject], nodes: 
     for record in cluster.experiment.log.created.values():
         is_back = not record.is_deleted and record.latest.get_field_value("spec.nodeName") in nodes
         if is_back and not is_tied_to_node(record.admitted):
-            cluster.warnings.add(Kind.REPLACEMENT_RETURNS, record.workload[1])
+            cluster.warnings.add(Kind.REPLACEMENT_RETURNS, record.workload.display_name)
     for pod in displaced:
         key = get_namespaced_name(pod)
         successor = cluster.store.get(PODS, key)

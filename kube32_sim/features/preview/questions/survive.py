@@ -182,7 +182,7 @@ async def _wait_for_recovery(cluster: ClusterCopy, nodes: Collection[str], pods:
         # A quota stops charging for a terminating pod when its grace period ends.
         grace_periods = (pod["spec"].get("terminationGracePeriodSeconds", 30) for pod in pods)
         await cluster.settle(min(max(grace_periods), MAX_TOLERATION) + RETRY_PERIOD)
-        cluster.warnings.add(Kind.QUOTA_DELAY, sorted(name for _, name in denied))
+        cluster.warnings.add(Kind.QUOTA_DELAY, sorted(workload.display_name for workload in denied))
     await cluster.settle()
 
 

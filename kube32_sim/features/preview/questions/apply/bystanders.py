@@ -15,12 +15,13 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import is_ready
 from kube32_sim.client.manifests import Manifest
 from kube32_sim.features.preview.cluster_copy.admission import list_restricting_annotations
-from kube32_sim.features.preview.cluster_copy.change_log import Workload, find_workload
+from kube32_sim.features.preview.cluster_copy.change_log import find_workload
 from kube32_sim.features.preview.cluster_copy.pod_roles import is_mirror_pod, is_running_task
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
 from kube32_sim.features.preview.questions.apply.containers import check_replacements
 from kube32_sim.features.preview.questions.apply.manifests import Applier
 from kube32_sim.features.preview.questions.apply.placements import PlacementReporter
+from kube32_sim.features.preview.results import Workload
 from kube32_sim.features.preview.source.kinds import DYNAMIC_ADMISSION_KINDS, get_kind_key
 from kube32_sim.features.preview.source.references import iter_references
 from kube32_sim.features.preview.warnings import Kind, PreviewWarning
@@ -57,10 +58,10 @@ class BystanderCheck:
                 old_reasons, old_warnings = await self._replace(pods)
             cluster.warnings.extend(warning for warning in warnings if warning not in old_warnings)
             for workload in sorted(reasons.keys() - old_reasons.keys()):
-                cluster.warnings.add(Kind.PODS_NOT_REPLACEABLE, workload[1], reason=reasons[workload])
+                cluster.warnings.add(Kind.PODS_NOT_REPLACEABLE, workload.display_name, reason=reasons[workload])
         cluster.warnings.add(
             Kind.NOT_CHECKED,
-            [name for _, name in samples][MAX_REPLACED_PODS:],
+            [workload.display_name for workload in samples][MAX_REPLACED_PODS:],
             reason=f"replacements are tried for only {MAX_REPLACED_PODS} workloads",
         )
 

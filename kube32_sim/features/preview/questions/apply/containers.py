@@ -20,10 +20,11 @@ from kube32_sim.apimachinery.util.terminal import format_names
 from kube32_sim.apis.core.pod.state import is_ready, list_container_statuses
 from kube32_sim.apis.sim.annotations import is_job_or_hook_pod
 from kube32_sim.client import CONTAINER_BEHAVIORS
-from kube32_sim.features.preview.cluster_copy.change_log import Workload, find_workload
+from kube32_sim.features.preview.cluster_copy.change_log import find_workload
 from kube32_sim.features.preview.cluster_copy.gaps import MAX_RESTARTS
 from kube32_sim.features.preview.cluster_copy.pod_roles import describe_startup_problem
 from kube32_sim.features.preview.cluster_copy.running import STARTUP_PERIOD, ClusterCopy
+from kube32_sim.features.preview.results import Workload
 from kube32_sim.features.preview.source.references import iter_references
 from kube32_sim.features.preview.warnings import Kind
 from kube32_sim.storage.objects import StoredObject
@@ -80,8 +81,8 @@ async def check_containers(cluster: ClusterCopy, pods: Iterable[JsonObject]) -> 
     problems = await find_container_problems(cluster, pods)
     for problem in problems:
         if not problem.is_fatal:
-            cluster.warnings.add(Kind.POD_FAILED, problem.workload[1], problem=problem.text)
-    return [f"{problem.workload[1]}: {problem.text}" for problem in problems if problem.is_fatal]
+            cluster.warnings.add(Kind.POD_FAILED, problem.workload.display_name, problem=problem.text)
+    return [f"{problem.workload.display_name}: {problem.text}" for problem in problems if problem.is_fatal]
 
 
 async def check_replacements(cluster: ClusterCopy, pods: Iterable[JsonObject]) -> None:
@@ -104,7 +105,7 @@ async def check_replacements(cluster: ClusterCopy, pods: Iterable[JsonObject]) -
     # charts do. They are not simulated, and would be assumed to work.
     selected = [pod for pod in pods if _runs_shell(cluster, pod["spec"]) and has_known_input(pod)]
     for problem in await find_container_problems(cluster, selected):
-        cluster.warnings.add(Kind.REPLACEMENT_MAY_FAIL, problem.workload[1], problem=problem.text)
+        cluster.warnings.add(Kind.REPLACEMENT_MAY_FAIL, problem.workload.display_name, problem=problem.text)
 
 
 def runs_script(cluster: ClusterCopy, spec: JsonObject) -> bool:

@@ -26,10 +26,9 @@ from kube32_sim.apiserver.registry.field_manager import format_last_applied
 from kube32_sim.client.manifests import Manifest
 from kube32_sim.features.boards.hints import uses_hardware
 from kube32_sim.features.preview.cluster_copy.admission import translate_project_selector
-from kube32_sim.features.preview.cluster_copy.change_log import Workload
 from kube32_sim.features.preview.cluster_copy.loading import assume_ready, without_conversion_webhook
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
-from kube32_sim.features.preview.results import PreviewError
+from kube32_sim.features.preview.results import PreviewError, Workload
 from kube32_sim.features.preview.source.decoding import decode_strictly, describe_unknown_kind, strip_server_fields
 from kube32_sim.features.preview.source.described_nodes import complete_node, index_node_types
 from kube32_sim.features.preview.source.kinds import WORKLOAD_KINDS, get_kind_key, is_custom_group
@@ -75,7 +74,7 @@ def is_workload(manifest: Manifest) -> bool:
 
 
 def identify(obj: JsonObject) -> Workload:
-    return obj["metadata"]["namespace"], f"{obj['kind']}/{obj['metadata']['name']}"
+    return Workload(obj["metadata"]["namespace"], f"{obj['kind']}/{obj['metadata']['name']}")
 
 
 def _get_annotation(manifest: Manifest, name: str) -> str:

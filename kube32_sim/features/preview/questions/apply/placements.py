@@ -15,7 +15,6 @@ from kube32_sim.apis.core.pod.state import is_active
 from kube32_sim.client.manifests import Manifest
 from kube32_sim.features.preview.cluster_copy.change_log import (
     SchedulingRecord,
-    Workload,
     find_workload,
     has_old_template,
     list_workload_pods,
@@ -23,7 +22,7 @@ from kube32_sim.features.preview.cluster_copy.change_log import (
 )
 from kube32_sim.features.preview.cluster_copy.pod_roles import describe_startup_problem
 from kube32_sim.features.preview.cluster_copy.running import MAX_FAILED_PODS, ClusterCopy
-from kube32_sim.features.preview.results import CandidatePod, Placement, Victim
+from kube32_sim.features.preview.results import CandidatePod, Placement, Victim, Workload
 from kube32_sim.features.preview.scheduling.node_results import get_skip_reason
 from kube32_sim.features.preview.source.decoding import RESOURCE_TYPES
 from kube32_sim.features.preview.warnings import Kind
@@ -79,9 +78,9 @@ class PlacementReporter:
 
     def _iter_previously_pending(self) -> Iterator[StoredObject]:
         """Yield the existing pods of the applied workloads that had no node."""
-        for namespace, workload in self._workloads:
-            kind, _, name = workload.partition("/")
-            owner = self._store.get(RESOURCE_TYPES[kind].group_resource, f"{namespace}/{name}")
+        for workload in self._workloads:
+            group_resource = RESOURCE_TYPES[workload.kind].group_resource
+            owner = self._store.get(group_resource, f"{workload.namespace}/{workload.name}")
             for pod in list_workload_pods(self._store, owner) if owner is not None else ():
                 was_pending = not pod.get_field_value("spec.nodeName") or pod.uid in self._log.decisions
                 if was_pending and pod.uid not in self._log.created and is_active(pod.get_object()):
@@ -91,7 +90,7 @@ class PlacementReporter:
         manifest = self._workloads.get(workload)
         return CandidatePod(
             pod,
-            owner="" if workload[1].startswith("Pod/") else workload[1],
+            owner="" if workload.kind == "Pod" else workload.display_name,
             source=manifest.display_name if manifest else f"pod {get_namespaced_name(pod)}",
             volume_paths=_list_volume_paths(manifest) if manifest else (),
         )
@@ -166,7 +165,7 @@ class PlacementReporter:
         node = "" if is_deleted else log.created[uid].latest.get_field_value("spec.nodeName")
         if node and (pod := log.created[uid].latest.get_object())["status"].get("reason"):
             reason = f"{node} rejects the pod: {describe_startup_problem(pod, '')}"
-            self._cluster.warnings.add(Kind.POD_NOT_RUNNING, log.created[uid].workload[1], reason=reason)
+            self._cluster.warnings.add(Kind.POD_NOT_RUNNING, log.created[uid].workload.display_name, reason=reason)
             node = ""
         return Victim(get_namespaced_name(victim), victim["spec"].get("priority", 0), node, is_deleted)
 
@@ -227,10 +226,8 @@ class PlacementReporter:
         # The workload has all its replicas, so the denied pod was an extra one for a rolling update. It has no row of
         # its own, and gets a warning instead.
         if missing <= 0 and kind in ("DaemonSet", "Deployment"):
-            self._cluster.warnings.add(Kind.POD_NOT_CREATED, workload[1], error=message)
-        prefix = workload[1].partition("/")[2] + (
-            "-old" if has_old_template(self._store, {"metadata": metadata}) else ""
-        )
+            self._cluster.warnings.add(Kind.POD_NOT_CREATED, workload.display_name, error=message)
+        prefix = workload.name + ("-old" if has_old_template(self._store, {"metadata": metadata}) else "")
         first = get_nested(obj, "spec.ordinals.start") or 0
         taken = {pod.name for pod in pods}
         if kind != "StatefulSet":
@@ -246,7 +243,7 @@ class PlacementReporter:
 def report_reasons(cluster: ClusterCopy, placements: Iterable[Placement]) -> None:
     """Record why the pods of each workload would not run, for answers that do not show the placements."""
     for item in {item.pod.workload: item for item in placements if not item.would_run}.values():
-        cluster.warnings.add(Kind.POD_NOT_RUNNING, item.pod.workload[1], reason=item.note or item.message)
+        cluster.warnings.add(Kind.POD_NOT_RUNNING, item.pod.workload.display_name, reason=item.note or item.message)
 
 
 def _count_desired_pods(kind: str, workload: JsonObject) -> int:

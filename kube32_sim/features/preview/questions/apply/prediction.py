@@ -13,7 +13,7 @@ from kube32_sim.client.manifests import Manifest
 from kube32_sim.features.preview.accounting.audit import Audit
 from kube32_sim.features.preview.accounting.census import take_census
 from kube32_sim.features.preview.accounting.services import iter_service_failures
-from kube32_sim.features.preview.cluster_copy.change_log import Workload, find_workload, list_workload_pods
+from kube32_sim.features.preview.cluster_copy.change_log import find_workload, list_workload_pods
 from kube32_sim.features.preview.cluster_copy.loading import remove_deadline
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
 from kube32_sim.features.preview.questions.apply.bystanders import BystanderCheck
@@ -34,7 +34,7 @@ from kube32_sim.features.preview.questions.apply.warnings import (
     check_unready_pods,
     find_rollout_hold,
 )
-from kube32_sim.features.preview.results import Placement, Prediction, PreviewError, WorkloadOutcome
+from kube32_sim.features.preview.results import Placement, Prediction, PreviewError, Workload, WorkloadOutcome
 from kube32_sim.features.preview.source.kinds import SCHEDULING_KINDS
 from kube32_sim.features.preview.warnings import Kind
 from kube32_sim.scheduler.kestrel.algorithm import KestrelAlgorithm
@@ -219,25 +219,27 @@ def _check_quota_delays(cluster: ClusterCopy, outcomes: Sequence[WorkloadOutcome
     A simulated controller retries within a minute, whereas a real one doubles its delay up to 1,000 seconds.
     """
     log = cluster.experiment.log
-    rollouts = log.denied_by_quota & {(item.namespace, item.name) for item in outcomes if item.deleted}
-    stuck = {(item.namespace, item.name) for item in outcomes if item.stuck}
+    rollouts = log.denied_by_quota & {item.workload for item in outcomes if item.deleted}
+    stuck = {item.workload for item in outcomes if item.stuck}
     stalls: list[str] = []
     for workload in log.delayed_by_quota if cluster.is_upstream else ():
         if workload in stuck:
             continue
-        namespace, name = workload
+        name = workload.display_name
         message = f"{name} {_QUOTA_DELAY_MESSAGE}"
         if workload not in rollouts:
             cluster.warnings.add(Kind.QUOTA_DELAY, name)
             continue
-        kind, _, short_name = name.partition("/")
-        obj = cluster.registry.lookup.get(SCHEDULING_KINDS[kind], namespace, short_name)
+        obj = cluster.registry.lookup.get(SCHEDULING_KINDS[workload.kind], workload.namespace, workload.name)
         strategy = get_nested(obj, "spec.strategy") or get_nested(obj, "spec.updateStrategy")
         if get_nested(strategy, "rollingUpdate.maxSurge") not in (None, 0, "0%"):
             stalls.append(f"{message} or lower maxSurge")
-        elif kind not in ("StatefulSet", "DaemonSet") and get_nested(strategy, "type") != "Recreate":
+        elif workload.kind not in ("StatefulSet", "DaemonSet") and get_nested(strategy, "type") != "Recreate":
             stalls.append(message)
-        elif any(other[0] == namespace and other != workload for other in _iter_workloads_of_deleted_pods(cluster)):
+        elif any(
+            other.namespace == workload.namespace and other != workload
+            for other in _iter_workloads_of_deleted_pods(cluster)
+        ):
             # This controller creates a pod only after the old one is gone. The quota's status then lags for just a
             # moment, so a longer wait is possible only if the pods of another workload have to stop too.
             cluster.warnings.add(Kind.QUOTA_DELAY, name)
@@ -324,19 +326,17 @@ def _has_run(hook: JsonObject) -> bool:
 
 def _summarize_update(cluster: ClusterCopy, old: _ExistingWorkload, placements: Sequence[Placement]) -> WorkloadOutcome:
     manifest = old.manifest
-    name = f"{manifest.kind}/{manifest.name}"
+    workload = Workload(manifest.namespace, f"{manifest.kind}/{manifest.name}")
     log = cluster.experiment.log
     # A Deployment that is scaled and updated at once first adds pods with its old template. Count them among the old
     # pods that the rollout must replace.
-    added = [uid for uid, pod in log.created.items() if pod.is_outdated and pod.workload == (manifest.namespace, name)]
+    added = [uid for uid, pod in log.created.items() if pod.is_outdated and pod.workload == workload]
     uids = {*(pod.uid for pod in old.pods), *added}
     current = cluster.store.get_by_uid(old.owner.uid) or old.owner
-    placed = {item.pod.name for item in placements if item.node and item.pod.workload == (manifest.namespace, name)}
+    placed = {item.pod.name for item in placements if item.node and item.pod.workload == workload}
     remaining = [pod for pod in list_workload_pods(cluster.store, current) if pod.uid in uids and not pod.deleting]
     deleted = [pod for uid, pod in log.deleted.items() if uid in uids]
-    if failing := [
-        item for item in placements if not item.would_run and item.pod.workload == (manifest.namespace, name)
-    ]:
+    if failing := [item for item in placements if not item.would_run and item.pod.workload == workload]:
         # The failing pods explain why a scale-up lacks replicas. But a rollout that has deleted an old pod and may not
         # create its replacement is stuck, even if no old pod remains.
         before, after = (get_nested(owner.get_object(), "spec.template") for owner in (old.owner, current))
@@ -346,8 +346,8 @@ def _summarize_update(cluster: ClusterCopy, old: _ExistingWorkload, placements: 
         is_short = _lacks_replicas(manifest.kind, current.get_object())
     is_short = is_short and cluster.is_upstream
     return WorkloadOutcome(
-        name,
-        manifest.namespace,
+        workload.display_name,
+        workload.namespace,
         kept=[pod.get_object() for pod in remaining if pod.get_field_value("spec.nodeName") and pod.name not in placed],
         deleted=deleted,
         placed=len(placed),
@@ -392,10 +392,10 @@ def _iter_rollout_races(cluster: ClusterCopy) -> Iterator[str]:
             contested[record.workload] = "quota"
         elif record.workload in with_new_pods and uid not in log.decisions:
             contested[record.workload] = "room on the nodes"
-    for (_, name), subject in contested.items():
+    for workload, subject in contested.items():
         yield (
-            f"the rollout of {name} can be stuck, because it also scales up its old pods, which may use up the "
-            f"{subject}; change the template and the replicas separately"
+            f"the rollout of {workload.display_name} can be stuck, because it also scales up its old pods, which may "
+            f"use up the {subject}; change the template and the replicas separately"
         )
 
 

@@ -11,7 +11,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.offload import offload
 from kube32_sim.client.manifests import Manifest
 from kube32_sim.features.boards.hints import collect_hints
-from kube32_sim.features.preview.cluster_copy.change_log import Workload, find_workload
+from kube32_sim.features.preview.cluster_copy.change_log import find_workload
 from kube32_sim.features.preview.cluster_copy.pod_roles import describe_startup_problem
 from kube32_sim.features.preview.cluster_copy.running import ClusterCopy
 from kube32_sim.features.preview.questions.apply.containers import runs_script
@@ -19,7 +19,7 @@ from kube32_sim.features.preview.questions.apply.manifests import (
     is_workload,
 )
 from kube32_sim.features.preview.questions.board_overhead import check_board_overhead
-from kube32_sim.features.preview.results import Placement, WorkloadOutcome
+from kube32_sim.features.preview.results import Placement, Workload, WorkloadOutcome
 from kube32_sim.features.preview.scheduling.kestrel_input import (
     check_pod_limits,
     check_victim_order,
@@ -105,7 +105,9 @@ def _iter_missing_webhook_services(cluster: ClusterCopy, obj: JsonObject) -> Ite
 def check_placements(cluster: ClusterCopy, placements: Sequence[Placement]) -> None:
     """Warn about the templates and the nodes of the new pods."""
     records = cluster.experiment.log.created.values()
-    cluster.warnings.add(Kind.OLD_TEMPLATE_SCALED, (record.workload[1] for record in records if record.is_outdated))
+    cluster.warnings.add(
+        Kind.OLD_TEMPLATE_SCALED, (record.workload.display_name for record in records if record.is_outdated)
+    )
     _check_boards(cluster, placements)
 
 
@@ -133,7 +135,7 @@ def _explain_no_pods(workload: JsonObject) -> str:
 def check_unready_pods(cluster: ClusterCopy, outcomes: Iterable[WorkloadOutcome]) -> None:
     for outcome in outcomes:
         if outcome.stuck:
-            nodes = _list_blocking_nodes(cluster, (outcome.namespace, outcome.name))
+            nodes = _list_blocking_nodes(cluster, outcome.workload)
             cluster.warnings.add(Kind.ROLLOUT_WAITS_FOR_NODE, nodes, workload=outcome.name)
         unready = [pod["metadata"]["name"] for pod in outcome.kept if describe_startup_problem(pod)]
         cluster.warnings.add(Kind.UNREADY_PODS_KEPT, unready, workload=outcome.name)

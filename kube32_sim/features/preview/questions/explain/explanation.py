@@ -117,9 +117,9 @@ async def explain_placement(cluster: ClusterCopy, placement: Placement) -> Expla
 
 def _check_other_replicas(cluster: ClusterCopy, pod: JsonObject) -> None:
     """Warn if other pods of the workload are pending, missing or still to be updated."""
-    namespace, workload = find_workload(cluster.store, pod)
-    kind, _, name = workload.partition("/")
-    owner = cluster.store.get(SCHEDULING_KINDS[kind], f"{namespace}/{name}") if kind in WORKLOAD_KINDS else None
+    workload = find_workload(cluster.store, pod)
+    key = f"{workload.namespace}/{workload.name}"
+    owner = cluster.store.get(SCHEDULING_KINDS[workload.kind], key) if workload.kind in WORKLOAD_KINDS else None
     if owner is None:
         return
     pods = list_workload_pods(cluster.store, owner)
@@ -127,7 +127,7 @@ def _check_other_replicas(cluster: ClusterCopy, pod: JsonObject) -> None:
     updated = (other for other in pods if all(other.labels.get(label) == value for label, value in revision.items()))
     placed = sum(bool(other.get_field_value("spec.nodeName")) for other in updated)
     if (get_nested(owner.get_object(), "spec.replicas") or len(pods)) - placed > 1:
-        cluster.warnings.add(Kind.OTHER_REPLICAS, workload)
+        cluster.warnings.add(Kind.OTHER_REPLICAS, workload.display_name)
 
 
 def audit_pending_pod(cluster: ClusterCopy, placement: Placement) -> None:

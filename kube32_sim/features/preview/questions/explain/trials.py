@@ -126,11 +126,13 @@ class SuggestionTrials:
 
     async def _delete_for_good(self, victim: JsonObject) -> None:
         cluster = self._cluster
-        namespace, workload = find_workload(cluster.store, victim)
-        kind, _, name = workload.partition("/")
+        workload = find_workload(cluster.store, victim)
+        namespace = workload.namespace
         reference = get_controller_of(victim)
-        resource_type = RESOURCE_TYPES.get(kind) if reference and cluster.store.get_by_uid(reference["uid"]) else None
-        owner = cluster.registry.lookup.get(resource_type.group_resource, namespace, name) if resource_type else None
+        has_controller = reference is not None and cluster.store.get_by_uid(reference["uid"]) is not None
+        resource_type = RESOURCE_TYPES.get(workload.kind) if has_controller else None
+        lookup = cluster.registry.lookup
+        owner = lookup.get(resource_type.group_resource, namespace, workload.name) if resource_type else None
         replicas = get_nested(owner, "spec.replicas")
         if resource_type is None or not replicas:
             await cluster.client.delete(POD_RESOURCE, namespace, get_name(victim))
@@ -140,4 +142,4 @@ class SuggestionTrials:
             patch = {"metadata": {"annotations": {DELETION_COST: str(-(2**31))}}}
             await cluster.client.patch(POD_RESOURCE, namespace, get_name(victim), patch)
         resource = Resource(resource_type.group, "v1", resource_type.plural)
-        await cluster.client.patch(resource, namespace, name, {"spec": {"replicas": replicas - 1}})
+        await cluster.client.patch(resource, namespace, workload.name, {"spec": {"replicas": replicas - 1}})

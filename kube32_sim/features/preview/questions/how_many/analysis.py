@@ -33,7 +33,7 @@ from kube32_sim.features.preview.questions.how_many.capacity import (
 )
 from kube32_sim.features.preview.questions.how_many.failure_search import estimate_resilient_capacity
 from kube32_sim.features.preview.questions.survive import FailureAnalysis, analyze_failures
-from kube32_sim.features.preview.results import CandidatePod, Placement, Prediction, PreviewError
+from kube32_sim.features.preview.results import CandidatePod, Placement, Prediction, PreviewError, Workload
 from kube32_sim.features.preview.source.decoding import POD, decode_existing
 from kube32_sim.features.preview.source.kinds import DYNAMIC_ADMISSION_KINDS
 from kube32_sim.features.preview.warnings import Kind, Warnings
@@ -95,7 +95,8 @@ class CapacityAnalysis:
             name = f"{workload.kind}/{workload.name}"
             new = [item.obj for item in manifests if item.kind == "HorizontalPodAutoscaler"]
             autoscalers = [item for item in new if get_scale_target(item) == name] or [
-                stored.get_object() for stored in list_autoscalers(self._cluster.store, (workload.namespace, name))
+                stored.get_object()
+                for stored in list_autoscalers(self._cluster.store, Workload(workload.namespace, name))
             ]
             for autoscaler in autoscalers:
                 maximum = get_nested(autoscaler, "spec.maxReplicas")
@@ -123,7 +124,7 @@ class CapacityAnalysis:
             raise PreviewError("\n".join(prediction.rejections or format_warnings(prediction.warnings)))
         # Warn if existing pods of this workload are failing. `predict` could not find them, because `_scale` gives the
         # sample's workload a different name.
-        workload = (manifest.namespace, f"{manifest.kind}/{manifest.name}")
+        workload = Workload(manifest.namespace, f"{manifest.kind}/{manifest.name}")
         self._warnings.add(Kind.PEER_FAILING, self._audit.new_pod_checks.evidence.iter_failing_peers(workload, pod.obj))
         spec = pod.obj["spec"]
         volumes = spec.get("volumes") or []
@@ -149,8 +150,8 @@ class CapacityAnalysis:
             # `loaded.samples` holds an existing pod of each workload, which shows what webhooks inject, such as
             # sidecars. Register that pod under the new name too, so that the additional pods get the same injections.
             samples = self._cluster.loaded.samples
-            if sample := samples.get((manifest.namespace, f"{manifest.kind}/{manifest.name}")):
-                samples[manifest.namespace, f"{manifest.kind}/{name}"] = sample
+            if sample := samples.get(Workload(manifest.namespace, f"{manifest.kind}/{manifest.name}")):
+                samples[Workload(manifest.namespace, f"{manifest.kind}/{name}")] = sample
         obj = deepcopy(manifest.obj)
         if manifest.kind == "Pod":
             names = (name if not index else f"{name}-{index}" for index in range(count))
@@ -179,7 +180,7 @@ class CapacityAnalysis:
             self._has_run_scripts = True
             pods = [item.pod.obj for item in prediction.placements if item.would_run]
             for problem in await find_container_problems(self._cluster, pods):
-                self._warnings.add(Kind.POD_FAILED, problem.workload[1], problem=problem.text)
+                self._warnings.add(Kind.POD_FAILED, problem.workload.display_name, problem=problem.text)
             self._warnings.extend(item for item in self._cluster.warnings if item.kind is Kind.NOT_CHECKED)
         # Check the new pods on all of their nodes. `_create_sample` placed only one pod, and the other nodes may lack
         # something that the pods need, such as a CSI driver.
