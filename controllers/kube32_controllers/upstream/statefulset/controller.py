@@ -295,8 +295,11 @@ class _StatefulSetSync:
         pods = self._pods.values()
         ready = [pod for pod in pods if pod.is_ready and not pod.is_finished]
         revisions = Counter(get_revision(pod) for pod in pods if not pod.is_terminating)
-        complete = self._rolling and revisions[self._update] == len(ready) == len(pods) == len(self._ordinals)
-        current = self._update if complete else self._current
+        has_desired_count = len(pods) == len(self._ordinals)
+        all_ready = len(ready) == len(pods)
+        all_updated = revisions[self._update] == len(pods)
+        is_complete = self._rolling and has_desired_count and all_ready and all_updated
+        current = self._update if is_complete else self._current
         return build_status_patch(
             STATEFUL_SETS,
             self._owner,
