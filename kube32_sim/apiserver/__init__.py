@@ -1,5 +1,7 @@
 """The API server: HTTP handling, authentication, authorization, admission and the registry.
 
+Follows `staging/src/k8s.io/apiserver/pkg` and `pkg/controlplane` of Kubernetes 1.36.
+
 Routes are resolved on first use. `apimachinery/paths.py` parses each request's URL path directly, so a CRD does not
 have to register routes. `server/routes.py` builds the handler chain of each resource and verb once, with only the
 filters that apply, and drops it when the resource table changes.

@@ -1,5 +1,8 @@
 """API clients, kubeconfig files, manifest loading and the controller runtime.
 
+Follows `staging/src/k8s.io/client-go/tools/clientcmd` and `staging/src/k8s.io/client-go/plugin/pkg/client/auth/exec`
+of Kubernetes 1.36.
+
 `Client` is implemented both in process and over HTTP. Failed requests raise `ApiError`.
 
 May import `apis`, `storage`, `options` and the layer below them.

@@ -1,5 +1,7 @@
 """Simulated nodes. Each `kubelet.Kubelet` runs one node, on the data in `state/`, and `sync.py` syncs one of its pods.
 
+Follows `pkg/kubelet` of Kubernetes 1.36.
+
 `linux/` and `board/` implement `interface.Platform`, and `platforms.py` selects one for each node. The other packages
 serve both: `node/` writes the Node, `pods/` tracks pods, `restore/` rebuilds state and `runtime/` runs containers.
 `node_types.py` defines the hardware, and `takeover/` finds the type of a Node that already exists.

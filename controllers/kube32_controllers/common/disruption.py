@@ -1,5 +1,7 @@
 """Compute PodDisruptionBudget status with the rules and messages of kube-controller-manager.
 
+Follows `pkg/controller/disruption` of Kubernetes 1.36.
+
 For each eviction, the API server decrements `disruptionsAllowed` and records the pod in `disruptedPods` until this
 controller recounts.
 """

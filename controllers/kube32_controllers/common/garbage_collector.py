@@ -1,5 +1,7 @@
 """Delete objects whose owners no longer exist, following kube-controller-manager's garbage collector.
 
+Follows `pkg/controller/garbagecollector` of Kubernetes 1.36.
+
 The collector handles every resource type, so it reads the store directly. Its keys are object UIDs.
 
     background   dependents are deleted after their owner

@@ -1,5 +1,7 @@
 """Delete the contents of terminating namespaces, including custom resources, and then finalize them.
 
+Follows `pkg/controller/namespace/deletion` of Kubernetes 1.36.
+
 Condition types, reasons and messages match the Kubernetes namespace controller.
 """
 

@@ -1,5 +1,7 @@
 """Delete abandoned pods, with the rules and limits of the Kubernetes podgc controller.
 
+Follows `pkg/controller/podgc` of Kubernetes 1.36.
+
 These are pods whose node has been missing for 40 s, terminating pods without a node, and finished pods in excess of
 12,500. The keys are `node/NAME`, `pod/NAMESPACE/NAME` and `finished`.
 """

@@ -1,4 +1,7 @@
-"""Nominate a node for a pod and evict its victims, for the `kubernetes` and `kestrel` schedulers."""
+"""Nominate a node for a pod and evict its victims, for the `kubernetes` and `kestrel` schedulers.
+
+Follows `pkg/scheduler/framework/preemption` of Kubernetes 1.36.
+"""
 
 from __future__ import annotations
 

@@ -1,5 +1,7 @@
 """Keep the status of ResourceQuotas up to date.
 
+Follows `pkg/controller/resourcequota` of Kubernetes 1.36.
+
 Quota admission may increase the usage in the status, but only this controller lowers it.
 """
 

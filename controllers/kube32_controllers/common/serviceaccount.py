@@ -1,4 +1,7 @@
-"""Create each namespace's default ServiceAccount, and populate ServiceAccount token Secrets."""
+"""Create each namespace's default ServiceAccount, and populate ServiceAccount token Secrets.
+
+Follows `pkg/controller/serviceaccount` of Kubernetes 1.36.
+"""
 
 from __future__ import annotations
 

@@ -1,5 +1,8 @@
 """Keep a protection finalizer on each storage object until it is terminating and unused.
 
+Follows `pkg/controller/volume/pvcprotection`, `pkg/controller/volume/pvprotection` and
+`pkg/controller/volume/vacprotection` of Kubernetes 1.36.
+
     PersistentVolumeClaim     in use while a scheduled pod refers to it
     PersistentVolume          in use while it is Bound
     VolumeAttributesClass     in use while a claim or volume refers to it

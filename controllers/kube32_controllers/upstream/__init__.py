@@ -1,1 +1,4 @@
-"""The controllers of the `kubernetes` profile, which follow kube-controller-manager."""
+"""The controllers of the `kubernetes` profile.
+
+Follows `pkg/controller` of Kubernetes 1.36. The scheduler follows `pkg/scheduler`.
+"""

@@ -1,5 +1,7 @@
 """Record which installations may create their own Secrets, so that kubelets do not wait for those Secrets.
 
+Kubernetes has no such controller.
+
 An installation is a group of related pods, such as those of a Helm release (see `get_installation_name`).
 
 Simulated containers never run, so they cannot create the Secrets. The record is an annotation on the namespace,

@@ -1,4 +1,7 @@
-"""Build the writes that allocate and deallocate ResourceClaims."""
+"""Build the writes that allocate and deallocate ResourceClaims.
+
+Follows `pkg/scheduler/framework/plugins/dynamicresources` of Kubernetes 1.36.
+"""
 
 from __future__ import annotations
 

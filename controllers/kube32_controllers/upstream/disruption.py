@@ -1,4 +1,7 @@
-"""Add the disruption controller's checks of individual pods, which kube32 does not have."""
+"""Add the disruption controller's checks of individual pods, which kube32 does not have.
+
+Follows `pkg/controller/disruption` of Kubernetes 1.36.
+"""
 
 from __future__ import annotations
 

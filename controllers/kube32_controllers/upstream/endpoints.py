@@ -1,4 +1,8 @@
-"""Maintain the Endpoints and EndpointSlices of Services, as kube-controller-manager does."""
+"""Maintain the Endpoints and EndpointSlices of Services, as kube-controller-manager does.
+
+Follows `pkg/controller/endpoint`, `pkg/controller/endpointslice`, `pkg/controller/endpointslicemirroring` and
+`staging/src/k8s.io/endpointslice` of Kubernetes 1.36.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""Invalidate and then delete unused legacy ServiceAccount tokens, following kube-controller-manager.
+"""Invalidate and then delete unused legacy ServiceAccount tokens.
+
+Follows `pkg/controller/serviceaccount/legacy_serviceaccount_token_cleaner.go` of Kubernetes 1.36.
 
 This applies only to token Secrets that their ServiceAccount lists in `secrets`, as Kubernetes did before 1.24 for the
 Secrets that it generated.

@@ -1,4 +1,8 @@
-"""Give LoadBalancer Services a simulated address, in place of a cloud provider."""
+"""Give LoadBalancer Services a simulated address, in place of a cloud provider.
+
+Follows `staging/src/k8s.io/cloud-provider/controllers/service` of Kubernetes 1.36. Only its choice of Services and its
+Events are simulated.
+"""
 
 from __future__ import annotations
 

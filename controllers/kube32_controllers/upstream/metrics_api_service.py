@@ -1,4 +1,8 @@
-"""Mark the `v1beta1.metrics.k8s.io` APIService as available when a client such as metrics-server registers it."""
+"""Mark the `v1beta1.metrics.k8s.io` APIService as available when a client such as metrics-server registers it.
+
+Kubernetes has no such controller. There, `staging/src/k8s.io/kube-aggregator/pkg/controllers/status/remote` sets the
+condition after it has reached the Service.
+"""
 
 from __future__ import annotations
 

@@ -1,5 +1,7 @@
 """Monitor, taint and drain nodes as kube-controller-manager does.
 
+Follows `pkg/controller/nodelifecycle` and `pkg/controller/tainteviction` of Kubernetes 1.36.
+
 Missed heartbeats change a node's conditions, conditions cause taints, and NoExecute taints cause evictions. Each step
 is a separate controller, so it also reacts to conditions and taints that clients write.
 """

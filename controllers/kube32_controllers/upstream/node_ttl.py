@@ -1,4 +1,7 @@
-"""Annotate nodes with how long their kubelets may cache ConfigMaps and Secrets, following upstream's TTL controller."""
+"""Annotate nodes with how long their kubelets may cache ConfigMaps and Secrets, following upstream's TTL controller.
+
+Follows `pkg/controller/ttl` of Kubernetes 1.36.
+"""
 
 from __future__ import annotations
 

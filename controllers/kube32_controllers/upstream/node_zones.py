@@ -1,4 +1,7 @@
-"""Limit how quickly the failed nodes of a zone are tainted NoExecute, as kube-controller-manager does."""
+"""Limit how quickly the failed nodes of a zone are tainted NoExecute, as kube-controller-manager does.
+
+Follows `pkg/controller/nodelifecycle` and `pkg/controller/nodelifecycle/scheduler` of Kubernetes 1.36.
+"""
 
 from __future__ import annotations
 

@@ -1,5 +1,7 @@
 """The steps between choosing a pod's node and binding the pod: kube-scheduler's Reserve and PreBind.
 
+Follows `pkg/scheduler/framework/plugins/volumebinding` of Kubernetes 1.36.
+
 A bound pod cannot move, so it is bound only after its volumes are. Until then, the scheduler cache assumes that the
 pod is on its node. The messages are those of the VolumeBinding plugin.
 """

@@ -1,4 +1,7 @@
-"""Maintain the pods of ReplicaSets and ReplicationControllers, following kube-controller-manager."""
+"""Maintain the pods of ReplicaSets and ReplicationControllers.
+
+Follows `pkg/controller/replicaset` and `pkg/controller/replication` of Kubernetes 1.36.
+"""
 
 from __future__ import annotations
 

@@ -1,5 +1,7 @@
 """Create ResourceClaims from the templates that pods name, and release claims that no pod uses any longer.
 
+Follows `pkg/controller/resourceclaim` of Kubernetes 1.36.
+
 Keys have the form `KIND/NAMESPACE/NAME`, where the kind is `pod` or `claim`.
 """
 

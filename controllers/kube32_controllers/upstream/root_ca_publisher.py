@@ -1,4 +1,7 @@
-"""Publish the API server's CA certificate in every namespace."""
+"""Publish the API server's CA certificate in every namespace.
+
+Follows `pkg/controller/certificates/rootcacertpublisher` of Kubernetes 1.36.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""Bind pods as kube-scheduler does: after their creation, once their volumes are bound, and with preemption."""
+"""Bind pods as kube-scheduler does: after their creation, once their volumes are bound, and with preemption.
+
+Follows `pkg/scheduler/schedule_one.go` of Kubernetes 1.36.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""Mark ServiceCIDRs as ready, and keep them until no Service needs them, following kube-controller-manager."""
+"""Mark ServiceCIDRs as ready, and keep them until no Service needs them.
+
+Follows `pkg/controller/servicecidrs` of Kubernetes 1.36.
+"""
 
 from __future__ import annotations
 

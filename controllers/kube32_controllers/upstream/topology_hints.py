@@ -1,4 +1,8 @@
-"""Compute the hints in EndpointSlices that keep a Service's traffic within a zone or node."""
+"""Compute the hints in EndpointSlices that keep a Service's traffic within a zone or node.
+
+Follows `staging/src/k8s.io/endpointslice/topologycache` and `staging/src/k8s.io/endpointslice/trafficdist`
+of Kubernetes 1.36.
+"""
 
 from __future__ import annotations
 

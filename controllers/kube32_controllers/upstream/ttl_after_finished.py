@@ -1,4 +1,7 @@
-"""Delete finished Jobs when their `ttlSecondsAfterFinished` expires, following kube-controller-manager."""
+"""Delete finished Jobs when their `ttlSecondsAfterFinished` expires.
+
+Follows `pkg/controller/ttlafterfinished` of Kubernetes 1.36.
+"""
 
 from __future__ import annotations
 

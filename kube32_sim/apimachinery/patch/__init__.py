@@ -1,5 +1,8 @@
 """JSON Patch, JSON Merge Patch and strategic merge patch as pure functions.
 
+Follows `staging/src/k8s.io/apimachinery/pkg/util/strategicpatch` and `vendor/gopkg.in/evanphx/json-patch.v4`
+of Kubernetes 1.36.
+
 The inputs are never modified, and the result shares unchanged subtrees with the original object.
 """
 

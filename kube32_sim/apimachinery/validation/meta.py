@@ -1,7 +1,7 @@
 """Validate object metadata: names, labels, annotations, owner references and finalizers.
 
-Follows apimachinery's `api/validation/objectmeta.go` and the core API's rules for finalizer names. managedFields are
-not validated here.
+Follows apimachinery's `pkg/api/validation/objectmeta.go` and the core API's rules for finalizer names. managedFields
+are not validated here.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
 """Compile and evaluate the CEL expressions of admission policies and webhooks.
 
-Variable types and messages follow upstream's `apiserver/pkg/admission/plugin/cel`.
+Variable types and messages follow apiserver's `pkg/admission/plugin/cel`.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
 """Validate webhook configurations, and the request matching rules that they share with admission policies.
 
-Rules and messages follow upstream's `pkg/apis/admissionregistration/validation` and apiserver's `util/webhook`.
+Rules and messages follow upstream's `pkg/apis/admissionregistration/validation` and apiserver's `pkg/util/webhook`.
 """
 
 from __future__ import annotations

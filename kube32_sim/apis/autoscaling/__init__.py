@@ -1,1 +1,4 @@
-"""autoscaling: HorizontalPodAutoscaler and Scale."""
+"""autoscaling: HorizontalPodAutoscaler and Scale.
+
+Follows `pkg/apis/autoscaling` and `pkg/registry/autoscaling` of Kubernetes 1.36.
+"""

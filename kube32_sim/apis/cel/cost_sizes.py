@@ -230,7 +230,7 @@ def _get_limit_or_estimate(declared: int | None, estimate: int) -> int:
     return estimate if declared is None else max(declared, 0)
 
 
-# The cost budget follows `validation/cel_validation.go` and `validation/validation.go` in apiextensions-apiserver.
+# The cost budget follows apiextensions-apiserver's `pkg/apis/apiextensions/validation`.
 
 
 STATIC_ESTIMATED_COST_LIMIT = 10_000_000  # per rule or messageExpression

@@ -1,6 +1,6 @@
 """Compile and evaluate a schema's `x-kubernetes-validations` rules.
 
-Follows `schema/cel/validation.go` in apiextensions-apiserver.
+Follows apiextensions-apiserver's `pkg/apiserver/schema/cel/validation.go`.
 """
 
 from __future__ import annotations

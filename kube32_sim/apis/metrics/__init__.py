@@ -1,4 +1,7 @@
-"""Define the resource types, schemas and table columns of the Metrics API (`metrics.k8s.io`)."""
+"""Define the resource types, schemas and table columns of the Metrics API (`metrics.k8s.io`).
+
+Follows `staging/src/k8s.io/metrics/pkg/apis/metrics/v1beta1` of Kubernetes 1.36.
+"""
 
 from __future__ import annotations
 

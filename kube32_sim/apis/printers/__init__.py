@@ -1,5 +1,7 @@
 """Table columns that `kubectl get` prints for built-in kinds.
 
+Follows `pkg/printers/internalversion` of Kubernetes 1.36.
+
 Each printer module defines `COLUMNS`, keyed by (group, kind). Other kinds show their name and creation time.
 """
 

@@ -33,7 +33,7 @@ _FIELDS = (
 def find_uncovered_rules(held: Sequence[JsonObject], requested: Sequence[JsonObject]) -> list[JsonObject]:
     """Return up to `MAX_SUBRULES` requested permissions that the held rules do not cover.
 
-    As in upstream's `component-helpers/auth/rbac/validation`, each requested rule is split into subrules with one verb,
+    As in component-helpers' `auth/rbac/validation`, each requested rule is split into subrules with one verb,
     resource and name. A subrule must be covered by a single held rule.
     """
     missing: list[JsonObject] = []

@@ -1,8 +1,8 @@
 """Match requests against the rules and selectors of admission webhooks and policies.
 
 A matcher is compiled once per revision of a webhook, policy or binding, and evaluated on every write. The logic follows
-upstream's `apiserver/pkg/admission/plugin/policy/matching` and `plugin/webhook/predicates`. CEL match conditions are
-evaluated separately.
+apiserver's `pkg/admission/plugin/policy/matching` and `pkg/admission/plugin/webhook/predicates`. CEL match conditions
+are evaluated separately.
 """
 
 from __future__ import annotations

@@ -1,5 +1,8 @@
 """Implement the API verbs on top of storage, independently of HTTP.
 
+Follows `staging/src/k8s.io/apiserver/pkg/registry/generic/registry`, `staging/src/k8s.io/apiserver/pkg/registry/rest`
+and `pkg/registry` of Kubernetes 1.36.
+
 A `Write` holds the state of one request. `registry.py` passes it through `prepare.py`, which stores nothing, and
 `commit.py`, and retries after a conflict. Subresources such as `binding` and `eviction` change a pod through
 `Registry.update_without_strategy`, which does not default, admit or validate the pod; admission sees only the Binding

@@ -1,5 +1,8 @@
 """The controller runtime: listers, work queues, actions, events and leader election.
 
+Follows `staging/src/k8s.io/client-go/tools/record` and `staging/src/k8s.io/client-go/tools/leaderelection`
+of Kubernetes 1.36.
+
 `reconcile` is synchronous, so it must not decode a large set of objects. Controllers that count pods or nodes read a
 small summary of each, which `StoredObject.summarize` computes once per revision. The runner computes summaries and
 decodes pods in batches beforehand, through `Controller.prepare` and `Controller.get_prefetch_target`. During a long

@@ -1,1 +1,4 @@
-"""Linux nodes, which follow the upstream kubelet."""
+"""Linux nodes, which follow the upstream kubelet.
+
+Follows `pkg/kubelet` of Kubernetes 1.36.
+"""

@@ -1,4 +1,7 @@
-"""Record a workload's pod templates as ControllerRevisions, for `kubectl rollout history` and `undo`."""
+"""Record a workload's pod templates as ControllerRevisions, for `kubectl rollout history` and `undo`.
+
+Follows `pkg/controller/history` of Kubernetes 1.36.
+"""
 
 from __future__ import annotations
 

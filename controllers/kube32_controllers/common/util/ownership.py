@@ -1,4 +1,7 @@
-"""Adopt and release dependents by label, as upstream's ControllerRefManager does."""
+"""Adopt and release dependents by label, as upstream's ControllerRefManager does.
+
+Follows `pkg/controller/controller_ref_manager.go` of Kubernetes 1.36.
+"""
 
 from __future__ import annotations
 

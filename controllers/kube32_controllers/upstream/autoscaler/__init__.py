@@ -1,1 +1,4 @@
-"""The HorizontalPodAutoscaler controller."""
+"""The HorizontalPodAutoscaler controller.
+
+Follows `pkg/controller/podautoscaler` of Kubernetes 1.36.
+"""

@@ -1,4 +1,7 @@
-"""Scale workloads by their pods' simulated resource usage, following kube-controller-manager."""
+"""Scale workloads by their pods' simulated resource usage.
+
+Follows `pkg/controller/podautoscaler/horizontal.go` of Kubernetes 1.36.
+"""
 
 from __future__ import annotations
 

@@ -1,1 +1,4 @@
-"""Approve, sign and clean up CertificateSigningRequests, following kube-controller-manager."""
+"""Approve, sign and clean up CertificateSigningRequests.
+
+Follows `pkg/controller/certificates` of Kubernetes 1.36.
+"""

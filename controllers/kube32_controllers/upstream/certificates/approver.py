@@ -1,4 +1,7 @@
-"""Approve requests for kubelets' client certificates if the requester is authorized to have one."""
+"""Approve requests for kubelets' client certificates if the requester is authorized to have one.
+
+Follows `pkg/controller/certificates/approver` of Kubernetes 1.36.
+"""
 
 from __future__ import annotations
 

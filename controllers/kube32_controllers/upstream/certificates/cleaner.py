@@ -1,4 +1,7 @@
-"""Delete old CertificateSigningRequests. Upstream checks once an hour, so it deletes them up to an hour later."""
+"""Delete old CertificateSigningRequests. Upstream checks once an hour, so it deletes them up to an hour later.
+
+Follows `pkg/controller/certificates/cleaner` of Kubernetes 1.36.
+"""
 
 from __future__ import annotations
 

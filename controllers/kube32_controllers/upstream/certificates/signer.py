@@ -1,4 +1,7 @@
-"""Issue certificates for approved requests to the built-in signers, with upstream's default policy."""
+"""Issue certificates for approved requests to the built-in signers, with upstream's default policy.
+
+Follows `pkg/controller/certificates/signer` and `pkg/controller/certificates/authority` of Kubernetes 1.36.
+"""
 
 from __future__ import annotations
 

@@ -1,1 +1,4 @@
-"""The CronJob controller."""
+"""The CronJob controller.
+
+Follows `pkg/controller/cronjob` of Kubernetes 1.36.
+"""

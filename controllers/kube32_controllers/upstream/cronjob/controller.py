@@ -1,4 +1,7 @@
-"""Create Jobs on a schedule and prune the finished ones, following kube-controller-manager."""
+"""Create Jobs on a schedule and prune the finished ones.
+
+Follows `pkg/controller/cronjob/cronjob_controllerv2.go` and `pkg/controller/cronjob/utils.go` of Kubernetes 1.36.
+"""
 
 from __future__ import annotations
 

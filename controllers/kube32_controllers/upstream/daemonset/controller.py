@@ -1,4 +1,7 @@
-"""Run one pod on every eligible node and roll out template changes, following kube-controller-manager."""
+"""Run one pod on every eligible node and roll out template changes.
+
+Follows `pkg/controller/daemon/daemon_controller.go` and `pkg/controller/daemon/update.go` of Kubernetes 1.36.
+"""
 
 from __future__ import annotations
 

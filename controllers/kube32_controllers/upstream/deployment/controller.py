@@ -1,4 +1,6 @@
-"""Roll out and scale Deployments through ReplicaSets, following kube-controller-manager.
+"""Roll out and scale Deployments through ReplicaSets.
+
+Follows `pkg/controller/deployment` of Kubernetes 1.36.
 
 Each reconciliation takes one step. The resulting change to a ReplicaSet triggers the next.
 """

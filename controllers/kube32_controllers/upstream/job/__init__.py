@@ -1,1 +1,4 @@
-"""The Job controller of kube-controller-manager."""
+"""The Job controller of kube-controller-manager.
+
+Follows `pkg/controller/job` of Kubernetes 1.36.
+"""

@@ -1,5 +1,7 @@
 """Run Jobs as kube-controller-manager does.
 
+Follows `pkg/controller/job/job_controller.go` of Kubernetes 1.36.
+
 The controller is event-driven, adopts matching pods, and remembers failed pods so that the backoff still applies after
 they are deleted.
 """

@@ -1,4 +1,8 @@
-"""Maintain the pods, claims and revisions of StatefulSets, following kube-controller-manager."""
+"""Maintain the pods, claims and revisions of StatefulSets.
+
+Follows `pkg/controller/statefulset/stateful_set_control.go` and `pkg/controller/statefulset/stateful_pod_control.go`
+of Kubernetes 1.36.
+"""
 
 from __future__ import annotations
 

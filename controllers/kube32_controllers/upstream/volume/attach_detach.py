@@ -1,5 +1,7 @@
 """Attach CSI volumes to the nodes of the pods that use them, and detach them afterwards.
 
+Follows `pkg/controller/volume/attachdetach` and `pkg/volume/csi/csi_attacher.go` of Kubernetes 1.36.
+
 `AttachDetachController` follows kube-controller-manager: it creates and deletes VolumeAttachments, and lists the
 attached volumes in each Node's status. `CSIAttacher` stands in for the drivers that act on the VolumeAttachments.
 """

@@ -1,4 +1,6 @@
-"""Bind claims to volumes and reclaim released volumes, following kube-controller-manager.
+"""Bind claims to volumes and reclaim released volumes.
+
+Follows `pkg/controller/volume/persistentvolume` of Kubernetes 1.36.
 
 The keys are `NAMESPACE/NAME` for a claim and `/NAME` for a volume.
 """

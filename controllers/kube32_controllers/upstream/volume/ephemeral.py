@@ -1,4 +1,7 @@
-"""Create the PersistentVolumeClaims of generic ephemeral volumes. Each claim is garbage collected with its pod."""
+"""Create the PersistentVolumeClaims of generic ephemeral volumes. Each claim is garbage collected with its pod.
+
+Follows `pkg/controller/volume/ephemeral` of Kubernetes 1.36.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,8 @@
-"""Expand the volume of a claim whose storage request has grown. The keys are the claims' `NAMESPACE/NAME`."""
+"""Expand the volume of a claim whose storage request has grown. The keys are the claims' `NAMESPACE/NAME`.
+
+Follows `pkg/controller/volume/expand` of Kubernetes 1.36. `CSIResizer` stands in for CSI's external-resizer, which is a
+separate project.
+"""
 
 from __future__ import annotations
 

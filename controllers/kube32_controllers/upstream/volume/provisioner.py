@@ -1,4 +1,7 @@
-"""Create and delete volumes as kind's local-path provisioner or a CSI driver does. The volumes hold no data."""
+"""Create and delete volumes as kind's local-path provisioner or a CSI driver does. The volumes hold no data.
+
+Both are separate projects: rancher/local-path-provisioner and kubernetes-csi/external-provisioner.
+"""
 
 from __future__ import annotations
 

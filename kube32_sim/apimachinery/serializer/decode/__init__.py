@@ -1,5 +1,7 @@
 """Normalize a JSON value as a round trip through its Go type would.
 
+Follows `staging/src/k8s.io/apimachinery/pkg/runtime/serializer/json` and `vendor/sigs.k8s.io/json` of Kubernetes 1.36.
+
 Nulls, unknown fields and omitempty zero values are dropped, and wrong types are rejected with Go's messages.
 Quantities, timestamps and base64 are canonicalized. Field order is preserved. `fast` handles well-formed input and
 `diagnose` handles the rest; `types` and `gotypes` describe the Go types.

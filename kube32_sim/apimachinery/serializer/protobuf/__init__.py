@@ -1,5 +1,7 @@
 """Decode and encode the Kubernetes protobuf format that kubectl and Go clients use.
 
+Follows `staging/src/k8s.io/apimachinery/pkg/runtime/serializer/protobuf` of Kubernetes 1.36.
+
 The protobuf runtime is imported on first use to keep startup fast.
 """
 

@@ -1,5 +1,9 @@
 """Prune, default and validate custom resources according to a version's openAPIV3Schema.
 
+Follows `staging/src/k8s.io/apiextensions-apiserver/pkg/apiserver/schema`,
+`staging/src/k8s.io/apiextensions-apiserver/pkg/apiserver/validation` and `vendor/k8s.io/kube-openapi/pkg/validation`
+of Kubernetes 1.36.
+
 Each step is compiled on first use. `validation` reports the errors in a value that `fast_validation` rejected,
 `embedded` handles embedded resources, and `default_validation` validates a schema's default values.
 CEL rules are in `apis.cel`. The schema itself is validated by `apis.apiextensions.validation`.

@@ -1,6 +1,8 @@
 """Validate CustomResourceDefinitions on create, update and status update.
 
-Rules and messages follow apiextensions-apiserver's `pkg/apis/apiextensions/validation` and `pkg/apiserver/schema`.
+Follows `staging/src/k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/validation` and
+`staging/src/k8s.io/apiextensions-apiserver/pkg/apiserver/schema` of Kubernetes 1.36.
+
 Unlike upstream, schemas nested more than 100 levels deep are rejected.
 
     definition   the spec and status, except for schemas     schemas      all checks of one openAPIV3Schema, in order

@@ -1,6 +1,7 @@
 """Check that the CEL rules of a CRD schema compile and stay within the cost limits.
 
-Follows apiextensions-apiserver's `validation.go`. This runs after `openapi` has validated the rules' other fields.
+Follows apiextensions-apiserver's `pkg/apis/apiextensions/validation/validation.go`. This runs after `openapi` has
+validated the rules' other fields.
 """
 
 from __future__ import annotations

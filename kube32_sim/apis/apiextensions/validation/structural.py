@@ -1,6 +1,6 @@
 """Check that a schema is structural: every field's type is declared outside of allOf, anyOf, oneOf and not.
 
-Follows `validation.go` and `complete.go` in upstream's `pkg/apiserver/schema`.
+Follows `validation.go` and `complete.go` in apiextensions-apiserver's `pkg/apiserver/schema`.
 """
 
 from __future__ import annotations

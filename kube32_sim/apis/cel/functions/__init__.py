@@ -1,4 +1,7 @@
-"""Implement CEL functions, and declare those that Kubernetes adds."""
+"""Implement CEL functions, and declare those that Kubernetes adds.
+
+Follows `staging/src/k8s.io/apiserver/pkg/cel/library` and `vendor/github.com/google/cel-go` of Kubernetes 1.36.
+"""
 
 from __future__ import annotations
 

@@ -1,5 +1,8 @@
 """Select the built-in admission plugins that apply to a resource type and verb, in upstream's order.
 
+Follows `plugin/pkg/admission`, `staging/src/k8s.io/apiserver/pkg/admission/plugin`,
+`staging/src/k8s.io/pod-security-admission` and `pkg/kubeapiserver/options/plugins.go` of Kubernetes 1.36.
+
 The registry calls `PluginChain.mutate` before the strategy prepares and validates an object, and `validate` afterwards.
 Plugins are plain functions that reject a request by raising ApiError.
 """

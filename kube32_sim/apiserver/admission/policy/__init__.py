@@ -1,1 +1,4 @@
-"""Compile and evaluate ValidatingAdmissionPolicies and MutatingAdmissionPolicies."""
+"""Compile and evaluate ValidatingAdmissionPolicies and MutatingAdmissionPolicies.
+
+Follows `staging/src/k8s.io/apiserver/pkg/admission/plugin/policy` of Kubernetes 1.36.
+"""

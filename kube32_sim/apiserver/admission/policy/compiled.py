@@ -1,6 +1,6 @@
 """Compile admission policies and bindings, match them to requests and resolve their parameters.
 
-Shared by validating and mutating policies. Follows upstream's `apiserver/pkg/admission/plugin/policy/generic`.
+Shared by validating and mutating policies. Follows apiserver's `pkg/admission/plugin/policy/generic`.
 """
 
 from __future__ import annotations

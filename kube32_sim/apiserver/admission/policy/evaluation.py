@@ -129,7 +129,7 @@ class EvaluationContext:
 
 
 class MatchConditions:
-    """The matchConditions of a webhook or policy (upstream's `plugin/webhook/matchconditions`).
+    """The matchConditions of a webhook or policy (apiserver's `pkg/admission/plugin/webhook/matchconditions`).
 
     Args:
         params: Whether expressions can refer to `params`.

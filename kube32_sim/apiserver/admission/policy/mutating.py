@@ -1,6 +1,6 @@
 """Evaluate MutatingAdmissionPolicies and apply their patches.
 
-Order and messages follow upstream's `apiserver/pkg/admission/plugin/policy/mutating`. Patches operate on versioned
+Order and messages follow apiserver's `pkg/admission/plugin/policy/mutating`. Patches operate on versioned
 objects, which include apiVersion and kind, and never modify their input.
 """
 

@@ -1,8 +1,8 @@
 """Type-check a ValidatingAdmissionPolicy to produce its `status.typeChecking`.
 
 Expressions are normally compiled with dynamic types. This module recompiles them against the schemas of the matched
-resources to find mistakes such as unknown fields. The result does not affect admission. Follows upstream's
-`validating/typechecking.go`.
+resources to find mistakes such as unknown fields. The result does not affect admission. Follows apiserver's
+`pkg/admission/plugin/policy/validating/typechecking.go`.
 """
 
 from __future__ import annotations

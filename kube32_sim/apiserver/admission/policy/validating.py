@@ -1,6 +1,6 @@
 """Evaluate ValidatingAdmissionPolicies.
 
-Order and messages follow upstream's `apiserver/pkg/admission/plugin/policy/validating`. Audit annotations are evaluated
+Order and messages follow apiserver's `pkg/admission/plugin/policy/validating`. Audit annotations are evaluated
 because an error in one denies the request, but their values are discarded.
 """
 

@@ -1,6 +1,6 @@
 """Call the webhooks that match a request: mutating ones in sequence, validating ones concurrently.
 
-Reinvocation and failure handling follow upstream's `plugin/webhook/mutating` and `validating`.
+Reinvocation and failure handling follow apiserver's `pkg/admission/plugin/webhook/{mutating,validating}`.
 """
 
 from __future__ import annotations

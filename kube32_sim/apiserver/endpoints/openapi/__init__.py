@@ -1,4 +1,8 @@
-"""Generate and serve `/openapi/v2` and `/openapi/v3` from the resource table, built-in schemas and stored CRDs."""
+"""Generate and serve `/openapi/v2` and `/openapi/v3` from the resource table, built-in schemas and stored CRDs.
+
+Follows `vendor/k8s.io/kube-openapi/pkg` and `staging/src/k8s.io/apiextensions-apiserver/pkg/controller/openapi/builder`
+of Kubernetes 1.36.
+"""
 
 from kube32_sim.apiserver.endpoints.openapi.documents import CRDSource
 from kube32_sim.apiserver.endpoints.openapi.handler import OpenAPIHandler, OpenAPIResponse

@@ -1,5 +1,7 @@
 """The checks that can keep an admitted pod from starting, grouped by the step of a real start that would fail.
 
+Follows `pkg/kubelet/kubelet_pods.go`, `pkg/kubelet/kuberuntime` and `pkg/volume` of Kubernetes 1.36.
+
 `pod.check_start` reads the objects that a pod refers to (`inputs`), and runs the checks in this order:
 
 1. `volumes` and `devices` wait for API objects. `volume_plugins` and `host_paths` set each volume up.
