@@ -46,13 +46,13 @@ async def sample_load(server: Process, seconds: float) -> tuple[float, list[floa
 
 
 async def measure_kubelet_scripts(bench: Bench) -> list[Measurement]:
-    """Estimate how many idle copies of the README's kubelet script would use up the server's core."""
+    """Estimate how many idle kubelet scripts, each sending three requests a second, would use up the server's core."""
     names = [f"desk-{number}" for number in range(bench.scale_count(150))]
     status = {"conditions": [{"type": "Ready", "status": "True"}], "allocatable": {"memory": "256Ki"}}
     async with bench.run_server("--nodes", "0") as server:
 
         def send(method: str, path: str, body: object = None) -> None:
-            connection = HTTPConnection("127.0.0.1", server.port)  # The script connects for each request.
+            connection = HTTPConnection("127.0.0.1", server.port)  # A simple script connects for each request.
             connection.request(method, path, json.dumps(body) if body else None, {"Content-Type": "application/json"})
             response = json.load(connection.getresponse())
             connection.close()

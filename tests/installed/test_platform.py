@@ -218,15 +218,14 @@ def test_snapshot_is_saved_and_previewed(kube32: Kube32, folder: Path) -> None:
 
 
 def test_check_kubelet_kills_and_restarts_a_script() -> None:
-    script = Path(__file__).with_name("kubelet.py")
-    result = run_command("check-kubelet", "--only=reboot", "--timeout=2m", "--", sys.executable, script, "{url}")
+    command = [sys.executable, Path(__file__).with_name("esp32_kubelet.py"), "--server={url}", "--name={name}"]
+    result = run_command("check-kubelet", "--only=reboot", "--timeout=2m", "--", *command)
     assert b"reboot   Passed" in result.stdout, result.stderr.decode()
 
 
 @pytest.mark.kube32(nodes=0)
 def test_kubelet_script_of_the_readme_joins_the_cluster(kube32: Kube32) -> None:
-    script = Path(__file__).with_name("kubelet.py").read_text(encoding="utf-8").replace("6443", str(kube32.port))
-    with start_command(program=[sys.executable, "-c", script]):
+    with start_command(Path(__file__).with_name("kubelet.py"), kube32.url, program=[sys.executable]):
         kube32.wait_for("node/desk", "condition=Ready", timeout="5m")
 
 

@@ -92,16 +92,11 @@ def test_shell_lines_parse_or_are_tested_elsewhere() -> None:
                 assert line.startswith(OTHER_SHELL_LINES), "use a console block, so that the command is run"
 
 
-def test_inline_commands_of_the_readme_parse() -> None:
-    for arguments in re.findall(r"`python3 run.py (.*?)`", read_prose(CLONE / "README.md")):
-        build_parser().parse_args(shlex.split(arguments))
-
-
 def test_python_blocks_are_run_or_quote_an_example() -> None:
     examples = strip_indentation("".join(path.read_text(encoding="utf-8") for path in CLONE.glob("examples/**/*.py")))
     others = [page for page, block in list_blocks("python") if strip_indentation(block) not in examples]
     assert [page for page in others if page not in PAGES_WHOSE_PYTHON_RUNS] == []
-    assert others.count("README") == 5, "only the three tests, the kubelet script and Kestrel's example are run"
+    assert others.count("README") == 5, "only the two programs, their tests and Kestrel's example are run"
     assert others.count("external-kubelet") == 2, "only the tests of the half hour and the power cut are run"
 
 
@@ -119,8 +114,6 @@ async def test_yaml_blocks_are_valid() -> None:
                     parse_scheduler_config(document)
                 case {"kind": "FaultScenario"}:
                     assert block in (CLONE / "examples/busy-api.yaml").read_text(encoding="utf-8")
-                case {"kind": "Pod"}:
-                    assert block == (CLONE / "examples/led.yaml").read_text(encoding="utf-8")
                 case _:
                     resource = {"Node": NODES, "ContainerBehavior": CONTAINER_BEHAVIORS}[document["kind"]]
                     assert await cluster.client.create(resource, "", document) == matching(document)
@@ -141,31 +134,12 @@ def test_page_names_the_served_kubernetes_release(path: str) -> None:
     assert set(re.findall(r"Kubernetes (1\.\d+)", Page(path).text)) == {KUBERNETES_RELEASE}
 
 
-def test_node_in_the_readme_is_a_fleet(tmp_path: Path) -> None:
-    _, node = blocks(Page("README.md").text, "yaml")
-    (tmp_path / "fleet.yaml").write_text(node, encoding="utf-8")
-    with Cluster(nodes=tmp_path / "fleet.yaml", clock="virtual") as cluster:
-        cluster.wait_for("node/pump-1", "condition=Ready")
-
-
 @pytest.mark.slow
 @pytest.mark.parametrize("path", ["docs/reference/kestrel.md", "docs/how-to/library.md"])
 def test_python_example_prints_documented_output(path: str, tmp_path: Path) -> None:
     page = Page(path)
     (tmp_path / "example.py").write_text("".join(blocks(page.text, "python")), encoding="utf-8")
     page.check_block("text", run("python -W error ~/example.py", user_environment(tmp_path, tmp_path / "none")))
-
-
-@pytest.mark.slow
-def test_readme_pytest_example_passes(tmp_path: Path) -> None:
-    source = "".join(blocks(Page("README.md").text, "python")[:2])
-    [settings] = blocks(Page("README.md").text, "ini")
-    (tmp_path / "pytest.ini").write_text(settings, encoding="utf-8")
-    (tmp_path / "test_example.py").write_text(source, encoding="utf-8")
-    environment = user_environment(tmp_path, tmp_path / "none")
-    output = run("cd && python -m pytest -q --basetemp=temp test_example.py", environment)
-    assert "2 passed" in output
-    assert "warning" not in output.lower()
 
 
 def test_readme_kestrel_example_prints_the_result_in_its_comment(capsys: pytest.CaptureFixture[str]) -> None:

@@ -86,13 +86,12 @@ async def test_correct_scripts_pass(tmp_path):
     boards = [sys.executable, str(CLONE / "examples/aiohttp_kubelet/three_boards.py"), "{url}", "{name}"]
     (readme,) = (block for block in blocks(Page("README.md").text, "python") if block.startswith("# kubelet.py"))
     (tmp_path / "kubelet.py").write_text(readme, encoding="utf-8")
-    readme_checks = ["lease", "pod", "pods", "daemonset", "endpoints", "reboot"]
     runs = {
         "python": CheckRunner(python, WAIT_TIMEOUT, strict=True).run(list(CHECKS)),
         "micropython": CheckRunner([*micropython, "{url}", "{name}"], WAIT_TIMEOUT, strict=True).run(list(CHECKS)),
         "aiohttp": CheckRunner(boards, WAIT_TIMEOUT, strict=True).run(list(CHECKS)),
         "another style": CheckRunner(FLAWED_KUBELET, WAIT_TIMEOUT).run(list(CHECKS)),
-        "readme": CheckRunner([*PYTHON, str(tmp_path / "kubelet.py"), "{url}"], WAIT_TIMEOUT).run(readme_checks),
+        "readme": CheckRunner([*PYTHON, str(tmp_path / "kubelet.py"), "{url}"], WAIT_TIMEOUT).run(["lease"]),
     }
     for script, results in zip(runs, await asyncio.gather(*runs.values()), strict=True):
         assert [each for each in results if each.result != "Passed"] == [], script

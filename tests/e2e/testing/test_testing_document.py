@@ -70,13 +70,43 @@ def test_guide_example_of_the_shared_clock_passes(suite: Suite) -> None:
     suite.run("-pno:asyncio").assert_outcomes(passed=1)
 
 
-def test_readme_tests_pass_on_the_shared_clock(suite: Suite) -> None:
+def write_readme_project(suite: Suite, old: str = "", new: str = "") -> None:
+    """Write the README's files under the names in their first lines, with one change in the code."""
     readme = Page("README.md").text
+    assert old in readme
     [settings] = blocks(readme, "ini")
-    first_test, second_test, script, script_test = blocks(readme, "python")[:4]
     suite.settings(settings)
-    suite.write(test_led=first_test + second_test, kubelet=script, test_kubelet=script_test)
-    suite.run().assert_outcomes(passed=3)
+    for block in blocks(readme, "python"):
+        if name := re.match(r"# (\w+)\.py\n", block):
+            suite.write(**{name[1]: block.replace(old, new)})
+
+
+def test_readme_tests_pass(suite: Suite) -> None:
+    write_readme_project(suite)
+    suite.run("-pno:asyncio").assert_outcomes(passed=2, warnings=0)
+
+
+@pytest.mark.parametrize("mistake", ['== "False"', '!= "False"'], ids=["finds-none", "finds-all"])
+def test_readme_fails_a_program_that_misreads_the_ready_condition(suite: Suite, mistake: str) -> None:
+    write_readme_project(suite, '!= "True"', mistake)
+    result = suite.run("-pno:asyncio", "test_monitor.py")
+    result.assert_outcomes(failed=1)
+    result.stdout.fnmatch_lines(["> *assert find_offline_boards() == *"])
+
+
+@pytest.mark.parametrize(
+    ("old", "new"),
+    [
+        pytest.param("while True:", "for _ in range(100):", id="exits-early"),
+        pytest.param("time.sleep(5)", "time.sleep(20)", id="renews-too-late"),
+        pytest.param('send("PUT"', 'print("PUT"', id="never-renews"),
+    ],
+)
+def test_readme_fails_a_script_that_lets_its_lease_expire(suite: Suite, old: str, new: str) -> None:
+    write_readme_project(suite, old, new)
+    result = suite.run("-pno:asyncio", "test_kubelet.py")
+    result.assert_outcomes(failed=1)
+    result.stdout.fnmatch_lines(["E *assert 'NodeNotReady' not in*"])
 
 
 def write_kubelet_guide_project(suite: Suite, old: str = "", new: str = "") -> None:
