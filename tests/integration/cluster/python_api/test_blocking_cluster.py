@@ -27,7 +27,7 @@ from kube32_sim.options import OptionError, ServeOptions
 from kube32_sim.testing import Kube32
 from tests.support import objects
 from tests.support.crds import definition
-from tests.support.handles import BlockingClient, get_engine
+from tests.support.handles import BlockingClient, get_engine, run_in_cluster
 from tests.support.servers import command_environment
 from tests.support.waiting import WAIT_TIMEOUT, until
 
@@ -150,7 +150,7 @@ async def test_cancelling_wait_stops_its_task() -> None:
         async def is_waiting() -> bool:
             return any("ClusterOperations.wait_for" in repr(task) for task in asyncio.all_tasks())
 
-        until(lambda: not cluster.run(is_waiting()), "the wait task has stopped")
+        until(lambda: not run_in_cluster(cluster, is_waiting()), "the wait task has stopped")
 
 
 async def test_wait_for_paces_virtual_time_for_external_client() -> None:
