@@ -195,6 +195,10 @@ class ApiError(Exception):
         self.headers = tuple(headers)
         self.metadata = metadata or {}
 
+    def __reduce__(self) -> tuple[object, ...]:
+        """Let a process pool pickle the error. By default, that would call the constructor with only the message."""
+        return ApiError, (self.code, self.reason, self.message), vars(self)
+
     def to_status(self) -> JsonObject:
         """Return the error as a Status object. Long texts are shortened, because they can quote the request."""
         body: JsonObject = {"kind": "Status", "apiVersion": "v1", "metadata": self.metadata, "status": "Failure"}

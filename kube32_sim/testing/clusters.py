@@ -50,12 +50,7 @@ class FixtureCluster:
     def close(self) -> None:
         """Stop the cluster, and raise its background errors."""
         self.running.close()
-        self.raise_background_errors()
-
-    def raise_background_errors(self) -> None:
-        """Raise the error of a crashed component or `on_exec` function, which makes the tests' results unreliable."""
-        self.engine.clock.crashes.raise_if_crashed()
-        self.engine.executor.raise_function_error()
+        self.running.raise_background_errors()
 
 
 CLUSTERS = pytest.StashKey[list[FixtureCluster]]()

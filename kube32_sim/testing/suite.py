@@ -59,7 +59,7 @@ class SuiteCluster:
     @pytest.hookimpl(trylast=True)
     def pytest_runtest_teardown(self, nextitem: pytest.Item | None) -> None:
         if nextitem is None:
-            self.cluster.raise_background_errors()
+            self.cluster.running.raise_background_errors()
 
     def pytest_terminal_summary(self, terminalreporter: Any) -> None:
         has_failed_to_collect = not self._has_run_tests and "error" in terminalreporter.stats

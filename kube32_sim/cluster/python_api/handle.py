@@ -360,9 +360,12 @@ class Cluster:
             _raise_start_error(error)
         return Kube32(running)
 
-    def __exit__(self, *_: object) -> None:
+    def __exit__(self, error_type: type[BaseException] | None, *_: object) -> None:
+        __tracebackhide__ = True
         if self._running is not None:
             self._running.close()
+            if error_type is None:
+                self._running.raise_background_errors()
 
     async def __aenter__(self) -> AsyncKube32:
         __tracebackhide__ = True
@@ -374,9 +377,12 @@ class Cluster:
             _raise_start_error(error)
         return AsyncKube32(running)
 
-    async def __aexit__(self, *_: object) -> None:
+    async def __aexit__(self, error_type: type[BaseException] | None, *_: object) -> None:
+        __tracebackhide__ = True
         if self._running is not None:
             await self._running.close_async()
+            if error_type is None:
+                self._running.raise_background_errors()
 
     def _prepare(self, *, in_background: bool) -> RunningCluster:
         """Return a new cluster to start. Raise RuntimeError if it cannot run where the caller has asked."""

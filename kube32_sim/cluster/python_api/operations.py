@@ -600,7 +600,8 @@ class ClusterOperations:
 
         The function runs in its own thread, so it may block or call this cluster's methods.
 
-        If the function raises an exception, the command exits with 1 and the test fails at teardown.
+        If the function raises an exception, the command exits with 1. The exception is raised again at the fixture's
+        teardown, or at the end of the cluster's `with` block.
         """
         if not callable(function):
             raise UsageTypeError(f"on_exec takes a function, not {type(function).__name__}")

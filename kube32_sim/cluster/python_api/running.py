@@ -105,7 +105,13 @@ class RunningCluster:
         """Stop the cluster, whichever loop runs it. Repeated calls have no effect."""
         if not self.is_closed:
             with self._closing():
-                await self._submit(self.engine.stop())
+                # A cancellation, which anyio repeats at every await, would otherwise leave the server running.
+                await asyncio.shield(self._submit(self.engine.stop()))
+
+    def raise_background_errors(self) -> None:
+        """Raise the error of a crashed component or `on_exec` function, which makes the tests' results unreliable."""
+        self.engine.clock.crashes.raise_if_crashed()
+        self.engine.executor.raise_function_error()
 
     @contextmanager
     def _closing(self) -> Iterator[None]:

@@ -103,7 +103,7 @@ class KindStandIn:
     def pytest_runtest_teardown(self, nextitem: pytest.Item | None) -> None:
         for cluster in [cluster for cluster in self._unchecked if cluster.running.is_closed or nextitem is None]:
             self._unchecked.remove(cluster)
-            cluster.raise_background_errors()
+            cluster.running.raise_background_errors()
 
     @pytest.hookimpl(hookwrapper=True)
     def pytest_unconfigure(self) -> Generator[None, Any, None]:

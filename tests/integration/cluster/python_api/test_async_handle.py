@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import asyncio
+import pickle
 import threading
 
 import aiohttp
 import pytest
 import yaml
 
-from kube32_sim import Cluster
+from kube32_sim import ApiError, Cluster
 from kube32_sim.testing import AsyncKube32
 from tests.support import objects
 
@@ -117,3 +118,58 @@ def test_cluster_runs_once_at_a_time_and_starts_afresh() -> None:
 def test_cluster_that_has_not_started_says_how_to_get_a_handle() -> None:
     with pytest.raises(AttributeError, match="no attribute 'start'; start it with `with Cluster"):
         Cluster().start()
+
+
+async def _run_command(cluster: AsyncKube32) -> None:
+    """Send an exec request whose `on_exec` function raises, and ignore the failure, as code under test may."""
+    await cluster.on_exec(lambda _: str(1 / 0))
+    await cluster.apply(POD)
+    await cluster.wait_for("pod/led", "condition=Ready")
+    path = "/api/v1/namespaces/default/pods/led/exec?command=date&stdout=true"
+    async with (
+        aiohttp.ClientSession(cluster.url) as session,
+        session.ws_connect(path, protocols=["v4.channel.k8s.io"]) as socket,
+    ):
+        async for _ in socket:
+            pass
+
+
+@pytest.mark.logs_exception
+async def test_end_of_either_block_raises_the_error_of_an_exec_function() -> None:
+    with pytest.raises(ZeroDivisionError, match="passed to on_exec"):
+        async with Cluster(clock="virtual") as cluster:
+            await _run_command(cluster)
+    with Cluster(clock="virtual") as original, pytest.raises(ZeroDivisionError), original.copy() as copy:
+        await _run_command(copy.aio)
+
+
+@pytest.mark.logs_exception
+async def test_error_of_an_exec_function_does_not_replace_that_of_the_block() -> None:
+    async def fail_twice() -> None:
+        async with Cluster(clock="virtual") as cluster:
+            await _run_command(cluster)
+            await cluster.get("pod/missing")
+
+    with pytest.raises(ApiError):
+        await fail_twice()
+
+
+async def test_cluster_stops_even_if_its_task_is_cancelled_meanwhile() -> None:
+    async with Cluster(nodes=0) as cluster:
+        closing = asyncio.create_task(cluster.close())
+        await asyncio.sleep(0)
+        closing.cancel()
+        with pytest.raises(asyncio.CancelledError):
+            await closing
+    await asyncio.wait(asyncio.all_tasks() - {asyncio.current_task()} or {closing}, timeout=10)
+    assert asyncio.all_tasks() == {asyncio.current_task()}
+    with pytest.raises(ConnectionError):
+        await asyncio.open_connection("127.0.0.1", cluster.port)
+
+
+async def test_api_error_can_be_sent_to_another_process() -> None:
+    async with Cluster(nodes=0) as cluster:
+        with pytest.raises(ApiError) as raised:
+            await cluster.get("pod/missing")
+    received = pickle.loads(pickle.dumps(raised.value))
+    assert (str(received), received.to_status()) == (str(raised.value), raised.value.to_status())
