@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from kube32_sim import Cluster, kestrel
+from kube32_sim import kestrel
 from kube32_sim.cli.arguments import build_parser
 from kube32_sim.client import CONTAINER_BEHAVIORS, NODES
 from kube32_sim.cluster.engine import Engine
