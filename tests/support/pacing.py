@@ -10,6 +10,7 @@ from contextlib import asynccontextmanager, contextmanager
 from typing import Any
 from urllib.request import Request, urlopen
 
+from kube32_sim import Cluster, ServeOptions
 from kube32_sim.apimachinery.meta import find_condition
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.tasks import cancel_and_wait
@@ -19,9 +20,17 @@ from kube32_sim.testing import Kube32
 BOARD = "esp32-node-02"
 
 
-def build_cluster(**options: Any) -> Engine:
+_STILL_CLOCK = ServeOptions(port=0, clock="ticking", clock_speed=1e-9, start_time="2026-01-01T00:00:00Z")
+
+
+def build_cluster(**options: Any) -> Cluster:
     """Build a cluster whose clock does not noticeably move by itself."""
-    return Engine(clock="ticking", clock_speed=1e-9, start_time="2026-01-01T00:00:00Z", **options)
+    return Cluster(_STILL_CLOCK, **options)
+
+
+def build_engine(**options: Any) -> Engine:
+    """Build the engine of such a cluster, for a test that runs it on its own event loop."""
+    return Engine(_STILL_CLOCK, **options)
 
 
 def get_readiness(node: JsonObject) -> str:

@@ -72,7 +72,7 @@ async def eventually(condition: Callable[[], T | Awaitable[T]], description: str
 async def step_until(clock: Clock, condition: Callable[[], Awaitable[T]], description: str, within: float) -> T:
     """Fire one timer at a time until `condition` returns a true result, or fail the test after `within` seconds.
 
-    Unlike `Cluster.wait_for`, this skips no heartbeats, so the condition can be about anything.
+    Unlike the handle's `wait_for`, this skips no heartbeats, so the condition can be about anything.
     """
     deadline = clock.now() + within
     await clock.settle()

@@ -37,13 +37,13 @@ class Matching:
     __hash__ = None  # type: ignore[assignment]
 
     def __init__(self, expected: Any) -> None:
-        self._expected = expected
+        self.expected = expected
 
     def __eq__(self, actual: object) -> bool:
-        return not any(find_differences(self._expected, actual))
+        return not any(find_differences(self.expected, actual))
 
     def __repr__(self) -> str:
-        return f"matching({self._expected!r})"
+        return f"matching({self.expected!r})"
 
 
 def matching(expected: Any) -> Matching:
@@ -69,7 +69,7 @@ def find_differences(expected: Any, actual: Any, path: str = "") -> Iterator[Dif
     elif _is_list(expected) and _is_list(actual):
         yield from _diff_lists(convert_models(expected), convert_models(actual), path)
     elif isinstance(expected, Matching):
-        yield from find_differences(expected._expected, actual, path)
+        yield from find_differences(expected.expected, actual, path)
     elif expected != actual or isinstance(expected, bool) != isinstance(actual, bool):  # In Python, True == 1.
         yield Difference(path or ".", _format_value(expected), _format_value(actual))
 

@@ -10,6 +10,7 @@ from pathlib import Path
 
 import orjson
 
+from kube32_sim import Cluster
 from kube32_sim.apimachinery.patch import apply_merge_patch
 from kube32_sim.apimachinery.types import JsonObject
 from tests.conformance.apiserver.comparison import Exchange, Request, Response
@@ -35,8 +36,9 @@ def name_cases(cases: Iterable[JsonObject]) -> dict[str, JsonObject]:
 @contextmanager
 def running_simulator(directory: Path) -> Iterator[Connection]:
     tokens = write_token_file(directory)
+    options = bare_cluster(clock="virtual", token_file=tokens, disable_admission_plugins=NEWER_ADMISSION).options
     with (
-        bare_cluster(clock="virtual", token_file=tokens, disable_admission_plugins=NEWER_ADMISSION) as cluster,
+        Cluster(options) as cluster,
         closing(Connection(cluster.url, ADMIN_TOKEN)) as connection,
     ):
         yield connection

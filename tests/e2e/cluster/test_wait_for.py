@@ -93,7 +93,7 @@ async def ask_wait_for(
     cluster: ClusterOperations, reference: Any, condition: str, timeout: float = 0, labels: str = ""
 ) -> str:
     try:
-        await ClusterOperations(cluster).wait_for(reference, condition, timeout=timeout, labels=labels)
+        await cluster.wait_for(reference, condition, timeout=timeout, labels=labels)
     except (TimeoutError, ValueError) as error:
         return WAITING if "was not met within" in str(error) else FAILED
     return MET
@@ -172,9 +172,9 @@ async def test_waits_follow_the_controllers(profile: Any, kubectl: Kubectl) -> N
     async with Engine(profile=profile, clock="virtual", kubeconfig=kubectl.kubeconfig) as running:
         cluster = ClusterOperations(running)
         await cluster.create(deployment_manifest("web", progressDeadlineSeconds=20))
-        await ClusterOperations(cluster).wait_for("deployments", "rollout")
+        await cluster.wait_for("deployments", "rollout")
         await cluster.patch("deploy/web", {"spec": {"replicas": 10}})
-        [web] = await ClusterOperations(cluster).wait_for("deploy/web", "condition=Available")
+        [web] = await cluster.wait_for("deploy/web", "condition=Available")
         assert web["status"]["readyReplicas"] >= 8
 
         await cluster.patch("deploy/web", {"spec": {"template": {"spec": {"nodeSelector": {"no": "node"}}}}})
@@ -184,6 +184,6 @@ async def test_waits_follow_the_controllers(profile: Any, kubectl: Kubectl) -> N
 
         if profile == "kubernetes":  # kube32 has no StatefulSet controller.
             await cluster.create({"apiVersion": "apps/v1", "kind": "StatefulSet", **workload("db")})
-            await ClusterOperations(cluster).wait_for("statefulset/db", "rollout")
+            await cluster.wait_for("statefulset/db", "rollout")
             await cluster.delete("pod/db-0")
-            assert await ClusterOperations(cluster).wait_for("pod/db-0", "delete") == []
+            assert await cluster.wait_for("pod/db-0", "delete") == []

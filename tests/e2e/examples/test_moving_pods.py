@@ -9,11 +9,11 @@ from http.client import HTTPConnection
 
 import pytest
 
+from kube32_sim import Cluster
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.meta import get_name, is_condition_true
 from kube32_sim.apis.sim.annotations import FAULT, RUNS_AS
 from kube32_sim.client import NODES, PODS
-from kube32_sim.cluster.engine import Engine
 from tests.e2e.examples.helpers import CALL_METHODS, build_proxy
 from tests.support.fleets import described_node
 from tests.support.handles import BlockingClient
@@ -49,7 +49,7 @@ class MixedCluster:
     def restart(self):
         """Restart the server on a free port, and the script with that port."""
         self._cleanup.close()
-        cluster = Engine(nodes=0, clock="virtual", store=self._store, strict=self._strict)
+        cluster = Cluster(nodes=0, clock="virtual", store=self._store, strict=self._strict)
         self.cluster = self._cleanup.enter_context(cluster)
         self.script = self._connect(f"127.0.0.1:{self.cluster.port}")
 

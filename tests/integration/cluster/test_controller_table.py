@@ -6,7 +6,7 @@ import re
 
 import pytest
 
-from kube32_sim import ServeOptions
+from kube32_sim import Cluster, ServeOptions
 from kube32_sim.client import ENDPOINT_SLICES, ENDPOINTS, JOBS, SERVICES, VOLUMES
 from kube32_sim.cluster.controller_table import CONTROLLERS, UNSIMULATED_CONTROLLERS
 from kube32_sim.cluster.engine import Engine
@@ -79,7 +79,7 @@ def test_enabling_takes_precedence_over_disabling() -> None:
 )
 def test_invalid_selection_is_rejected(options: dict[str, str], message: str) -> None:
     with pytest.raises(OptionError, match=re.escape(message)):
-        Engine(profile="kubernetes", **options)
+        Cluster(profile="kubernetes", **options)
 
 
 async def test_enabling_an_unsimulated_controller_logs_a_warning(caplog: pytest.LogCaptureFixture) -> None:

@@ -11,7 +11,6 @@ from kube32_sim.apimachinery.meta import get_annotations, get_labels, get_name, 
 from kube32_sim.apis.core.node_state import BOARD_LABEL, CONTROL_PLANE_LABEL, WORKER_LABEL, is_node_ready
 from kube32_sim.apis.sim.annotations import RUNS_AS, TAKEN_OVER
 from kube32_sim.client import NODES
-from kube32_sim.cluster.engine import Engine
 from kube32_sim.options import OptionError
 from tests.support.fleets import described_node, write_fleet
 from tests.support.handles import BlockingClient
@@ -33,7 +32,7 @@ def start(tmp_path, monkeypatch):
 
     def build(*entries, count=2):
         nodes = write_fleet(tmp_path / "fleet.yaml", *entries) if entries else count
-        return Engine(clock="virtual", store=f"sqlite:{tmp_path}/state.db", nodes=nodes)
+        return Cluster(clock="virtual", store=f"sqlite:{tmp_path}/state.db", nodes=nodes)
 
     return build
 

@@ -172,7 +172,7 @@ async def test_missing_or_empty_file_is_a_usage_error(tmp_path):
 
 def test_board_option_cannot_be_combined_with_a_file(path):
     with pytest.raises(OptionError, match="--board cannot be used"):
-        Engine(nodes=path, board="esp32")
+        Cluster(nodes=path, board="esp32")
 
 
 async def test_copy_has_the_templates_nodes_without_reading_the_file(path):

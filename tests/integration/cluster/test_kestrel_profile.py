@@ -53,7 +53,7 @@ def test_marker_selects_kestrel_for_boards(kube32) -> None:
 )
 def test_conflict_names_the_option_that_was_given(options: dict[str, Any], message: str) -> None:
     with pytest.raises(OptionError, match=message):
-        Engine(**KESTREL, **options)
+        Cluster(**KESTREL, **options)
 
 
 @pytest.mark.parametrize(

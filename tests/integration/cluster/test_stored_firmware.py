@@ -67,4 +67,4 @@ def test_a_snapshot_loads_only_under_its_own_firmware(tmp_path, run_cli, saved, 
 @pytest.mark.parametrize("firmware", ["baseline", "0.1"])
 def test_the_kubernetes_profile_takes_no_firmware(firmware):
     with pytest.raises(OptionError, match="cannot be used with --profile kubernetes"):
-        Engine(profile="kubernetes", firmware=firmware)
+        Cluster(profile="kubernetes", firmware=firmware)

@@ -5,6 +5,7 @@ from pathlib import Path
 import pytest
 import yaml
 
+from kube32_sim import Cluster
 from kube32_sim.apis.sim.annotations import BOARD_DEFINITION
 from kube32_sim.cli.main import run
 from kube32_sim.client import NODES, PODS
@@ -56,7 +57,7 @@ def test_invalid_file_is_rejected_before_startup(tmp_path: Path, text: str, mess
     path = tmp_path / "boards.toml"
     path.write_text(text)
     with pytest.raises(OptionError) as raised:
-        Engine(nodes=0, board_file=path)
+        Cluster(nodes=0, board_file=path)
     assert str(raised.value).startswith(f"--board-file {path}: {message}")
 
 

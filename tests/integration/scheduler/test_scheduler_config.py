@@ -9,8 +9,8 @@ from pathlib import Path
 import pytest
 import yaml
 
+from kube32_sim import Cluster
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.cluster.engine import Engine
 from kube32_sim.options import OptionError, ServeOptions
 from kube32_sim.options.values import ConfigDocument
 from kube32_sim.scheduler.algorithms import create_algorithm
@@ -117,7 +117,7 @@ def test_invalid_config_is_rejected_with_file_field_and_reason(tmp_path: Path, c
     path = tmp_path / "scheduler.yaml"
     path.write_text(yaml.safe_dump(config))
     with pytest.raises(OptionError, match=f"--scheduler-config {re.escape(str(path))}: .*{re.escape(error)}"):
-        Engine(scheduler_config=path)
+        Cluster(scheduler_config=path)
 
 
 @pytest.mark.parametrize(

@@ -368,10 +368,10 @@ async def test_service_resolver_uses_manual_endpoints(monkeypatch: pytest.Monkey
         def list(self, group_resource: tuple[str, str], namespace: str = "") -> list[JsonObject]:
             return []
 
-    [address] = await ServiceResolver(Engine()).resolve("hook.default.svc", 443)
+    [address] = await ServiceResolver(Cluster()).resolve("hook.default.svc", 443)
     assert (address["hostname"], address["host"], address["port"]) == ("hook.default.svc", "127.0.0.3", 8)
     with pytest.raises(WebhookUnreachableError, match='no service port 8443 found for service "hook"'):
-        await ServiceResolver(Engine()).resolve("hook.default.svc", 8443)
+        await ServiceResolver(Cluster()).resolve("hook.default.svc", 8443)
     stored["endpoints"] = {}
     with pytest.raises(WebhookUnreachableError, match='no endpoints available for service "hook"'):
-        await ServiceResolver(Engine()).resolve("hook.default.svc", 443)
+        await ServiceResolver(Cluster()).resolve("hook.default.svc", 443)

@@ -21,7 +21,6 @@ from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.client import PODS
 from kube32_sim.client.http import HttpClient
 from kube32_sim.client.kubeconfig import read_access
-from kube32_sim.cluster.engine import Engine
 from kube32_sim.cluster.event_loop import THREAD_NAME
 from kube32_sim.options import OptionError, ServeOptions
 from kube32_sim.testing import Kube32
@@ -284,7 +283,7 @@ def test_failed_start_leaves_no_thread() -> None:
         Cluster(port=taken.getsockname()[1]).__enter__()
     assert loop_threads() == before
     with pytest.raises(OptionError, match='invalid value "-1" for --nodes'):
-        Engine(ServeOptions(nodes=-1))
+        Cluster(ServeOptions(nodes=-1))
 
 
 def test_clusters_share_one_thread() -> None:

@@ -11,13 +11,11 @@ import pytest
 
 from kube32_sim import ApiError, Cluster
 from kube32_sim.client import PODS
-from kube32_sim.cluster.engine import Engine
 from kube32_sim.cluster.python_api.examples import EXAMPLES
 from kube32_sim.cluster.python_api.operations import ClusterOperations
-from kube32_sim.features.faults.inject import FaultError
 from kube32_sim.options import OptionError
 from kube32_sim.testing import Kube32
-from tests.support.handles import get_engine, run_in_cluster
+from tests.support.handles import get_engine
 from tests.support.objects import container, deployment_manifest, named_pod, with_metadata
 
 POD = named_pod("task", restartPolicy="Never", containers=[container(name="main", image="app:1")])
@@ -57,7 +55,7 @@ def cluster(request: pytest.FixtureRequest) -> Iterator[Kube32]:
         ('fault("linux0")', ApiError, 'nodes "linux0" not found; did you mean "linux-0"?'),
         ('fault("linux-9")', ApiError, 'nodes "linux-9" not found'),
         ('fault("linux-0", 5)', ValueError, "invalid fault 5: must be one of"),
-        ('fault("linux-0", "burnt")', FaultError, "invalid fault 'burnt': must be one of partitioned, partitioned:"),
+        ('fault("linux-0", "burnt")', ValueError, "invalid fault 'burnt': must be one of partitioned, partitioned:"),
         ('fault("linux-0", container="main")', ValueError, "cannot inject stopped into linux-0"),
         ('fault("evict", "pod/task")', ValueError, "the target comes first"),
         ('fault("pods", labels="app=web")', ValueError, 'the target must be "nodes"'),
@@ -117,7 +115,6 @@ def test_mistaken_call_is_explained_without_an_internal_traceback(cluster: Kube3
         (lambda cluster: cluster.fail_requests, "'fail_requests'; it has advance, aio, "),
         (lambda cluster: cluster.evict, 'kube32.fault("pod/web", "evict")'),
         (lambda cluster: cluster.advance_time, 'did you mean "advance"?'),
-        (lambda cluster: run_in_cluster(cluster, print), "call your own code directly"),
     ],
 )
 def test_wrong_guess_is_answered_with_the_remedy(cluster: Kube32, guess, remedy) -> None:
@@ -184,11 +181,11 @@ def test_invalid_nodes_option_shows_a_form_that_works() -> None:
     with pytest.raises(
         OptionError, match=r'"linux=2,esp32-s3=1" or "fleet.yaml", a file of Nodes with names and labels'
     ):
-        Engine(**options)
+        Cluster(**options)
     with Cluster(profile="kubernetes", clock="virtual", nodes="linux=2,esp32-s3=1") as cluster:
         assert cluster.get("node/linux-0")
 
 
 def test_positional_argument_of_cluster_must_be_options() -> None:
     with pytest.raises(TypeError, match=r"use keywords, as in Cluster\(nodes=3\)"):
-        Engine(0)
+        Cluster(0)

@@ -14,7 +14,7 @@ def test_pod_fault_needs_a_running_container_and_a_reachable_simulated_kubelet()
     with Cluster(clock="virtual") as cluster:
 
         def assert_refused(reason: str, target: str, fault: str = "crash", container: str = "") -> None:
-            with pytest.raises(FaultError, match=reason):
+            with pytest.raises(ValueError, match=reason):
                 cluster.fault(target, fault, container=container)
 
         cluster.create(with_kind("Node", node("desk")))

@@ -23,13 +23,13 @@ async def operations():
 
 @pytest.fixture
 async def http(operations):
-    async with aiohttp.ClientSession(operations.cluster.url, timeout=aiohttp.ClientTimeout()) as session:
+    async with aiohttp.ClientSession(operations.engine.url, timeout=aiohttp.ClientTimeout()) as session:
         yield session
 
 
 async def create(operations, *names):
     for name in names:
-        await operations.cluster.client.create(CONFIG_MAPS, "default", {"metadata": {"name": name}})
+        await operations.engine.client.create(CONFIG_MAPS, "default", {"metadata": {"name": name}})
 
 
 async def read_to_end(watch):

@@ -14,7 +14,6 @@ from kube32_sim.client import PODS
 from kube32_sim.cluster.engine import Engine
 from kube32_sim.cluster.python_api.operations import ClusterOperations
 from tests.support.faults import rule, scenario
-from tests.support.handles import get_engine
 from tests.support.loop_time import skip_time
 from tests.support.objects import container, pod
 from tests.support.waiting import NEVER
@@ -85,7 +84,7 @@ async def test_partition_holds_back_exec_output_and_status_until_it_heals(node: 
 async def test_silent_log_outlasts_its_container(start: dict[str, str], text: bytes) -> None:
     async with running_pod() as (kube32, http):
         effect = {"watch": {"silence": f"{NEVER}s", **start}}
-        get_engine(kube32).faults.set(scenario(rule("dead", effect, {"resources": ["pods/log"]})))
+        kube32.engine.faults.set(scenario(rule("dead", effect, {"resources": ["pods/log"]})))
         async with http.get(LOG) as log:
             body = asyncio.create_task(log.read())
             await skip_time(5)

@@ -35,6 +35,7 @@ from tests.support.pacing import (
     BOARD,
     annotate,
     build_cluster,
+    build_engine,
     get_readiness,
     read_readiness,
     repeat_in_thread,
@@ -85,7 +86,7 @@ async def confirm_failures(url: str, confirmed: list[str], delay: float = 0.03) 
 @pytest.mark.usefixtures("short_interval")
 async def test_new_task_in_the_clusters_loop_sees_an_outage_while_it_lasts(profile: str, node: str) -> None:
     confirmed: list[str] = []
-    async with build_cluster(profile=profile) as cluster, run_task(confirm_failures(cluster.url, confirmed)):
+    async with build_engine(profile=profile) as cluster, run_task(confirm_failures(cluster.url, confirmed)):
         await start_outage(cluster, node)
         await cluster.advance("3m")
         assert confirmed == ["Unknown"]
@@ -104,7 +105,7 @@ async def test_task_follows_an_awaited_advance_on_sqlite(tmp_path: Path) -> None
 
 async def test_watcher_follows_an_advance_over_http() -> None:
     confirmed: list[str] = []
-    async with build_cluster() as cluster, run_task(confirm_failures(cluster.url, confirmed)):
+    async with build_engine() as cluster, run_task(confirm_failures(cluster.url, confirmed)):
         await eventually(cluster.watchers, "the watch opens")
         await start_outage(cluster)
         async with aiohttp.ClientSession(cluster.url, raise_for_status=True) as http:
@@ -115,7 +116,7 @@ async def test_watcher_follows_an_advance_over_http() -> None:
 @pytest.mark.usefixtures("short_interval")
 async def test_longer_reaction_time_covers_a_program_that_sleeps_at_the_end_of_an_advance() -> None:
     confirmed: list[str] = []
-    async with build_cluster(reaction_time="1s") as cluster, run_task(confirm_failures(cluster.url, confirmed, 0.5)):
+    async with build_engine(reaction_time="1s") as cluster, run_task(confirm_failures(cluster.url, confirmed, 0.5)):
         await start_outage(cluster)
         await cluster.advance("16s")
         assert confirmed == ["Unknown"]
@@ -182,7 +183,7 @@ async def test_task_that_sleeps_before_it_connects_sees_an_outage() -> None:
         await asyncio.sleep(0.8)
         await confirm_failures(cluster.url, confirmed)
 
-    async with build_cluster() as cluster, run_task(start_late()):
+    async with build_engine() as cluster, run_task(start_late()):
         await start_outage(cluster)
         await cluster.advance("3m")
         assert confirmed == ["Unknown"]
@@ -198,7 +199,7 @@ async def test_task_that_computes_in_the_clusters_loop_is_not_idle() -> None:
             await asyncio.sleep(0)
         times.append(round(cluster.clock.now() - EPOCH))
 
-    async with build_cluster() as cluster, run_task(start_slowly()):
+    async with build_engine() as cluster, run_task(start_slowly()):
         await cluster.advance("3m")
         assert times == [0]
 
@@ -249,7 +250,7 @@ async def test_advance_over_http_waits_for_a_watcher_that_is_reconnecting() -> N
         await asyncio.sleep(0.2)
         await confirm_failures(cluster.url, confirmed)
 
-    async with build_cluster(reaction_time="1s") as cluster, aiohttp.ClientSession(cluster.url) as http:
+    async with build_engine(reaction_time="1s") as cluster, aiohttp.ClientSession(cluster.url) as http:
         async with http.get(WATCH_NODES, headers={"Connection": "close"}) as watch:
             cluster.handler.streams.close()
             await watch.read()
@@ -329,7 +330,7 @@ def test_wait_skips_no_time_while_a_program_starts() -> None:
 
 
 async def test_stopping_the_cluster_ends_a_pause(pauses: list[float]) -> None:
-    async with build_cluster(reaction_time=NEVER) as cluster, run_task(asyncio.sleep(NEVER)):
+    async with build_engine(reaction_time=NEVER) as cluster, run_task(asyncio.sleep(NEVER)):
         advancing = asyncio.create_task(cluster.advance("1m"))
         await eventually(lambda: pauses, "the advance pauses")
     with pytest.raises(RuntimeError, match="stopped while an advance waited"):
@@ -372,7 +373,7 @@ def test_advance_without_a_program_does_not_pause(pauses: list[float]) -> None:
 
 
 async def test_clusters_own_tasks_are_no_program(pauses: list[float]) -> None:
-    async with build_cluster() as cluster, aiohttp.ClientSession(cluster.url) as http:
+    async with build_engine() as cluster, aiohttp.ClientSession(cluster.url) as http:
         await http.get("/api/v1/nodes")
         await start_outage(cluster)
         await cluster.advance("6m")
@@ -380,7 +381,7 @@ async def test_clusters_own_tasks_are_no_program(pauses: list[float]) -> None:
 
 
 async def test_heartbeats_cause_no_pause(pauses: list[float]) -> None:
-    async with build_cluster() as cluster, aiohttp.ClientSession(cluster.url) as http, http.get(WATCH_NODES):
+    async with build_engine() as cluster, aiohttp.ClientSession(cluster.url) as http, http.get(WATCH_NODES):
         await cluster.advance("1h")
         await cluster.advance("1h")
     assert pauses == [0]  # This one is for the watch's initial events.
@@ -388,7 +389,7 @@ async def test_heartbeats_cause_no_pause(pauses: list[float]) -> None:
 
 async def test_change_outside_a_watchs_selector_causes_no_pause(pauses: list[float]) -> None:
     path = f"{WATCH_NODES}&fieldSelector=metadata.name=esp32-node-01"
-    async with build_cluster() as cluster, aiohttp.ClientSession(cluster.url) as http, http.get(path):
+    async with build_engine() as cluster, aiohttp.ClientSession(cluster.url) as http, http.get(path):
         await start_outage(cluster)
         await cluster.advance("6m")
     assert pauses == [0]
@@ -400,7 +401,7 @@ async def test_close_changes_share_a_pause(
     short_periods: int, count: int, pauses: list[float], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(advance, "SHORT_PERIODS", short_periods)
-    async with build_cluster() as cluster, aiohttp.ClientSession(cluster.url) as http, http.get(WATCH_NODES):
+    async with build_engine() as cluster, aiohttp.ClientSession(cluster.url) as http, http.get(WATCH_NODES):
 
         async def relabel() -> None:
             for number, delay in enumerate([10, 0.1, 0.1, 2, 10]):
@@ -415,7 +416,7 @@ async def test_close_changes_share_a_pause(
 @pytest.mark.parametrize("headers", [{"Sim-Kube32-Client": "ui"}, {"User-Agent": "kubelet/v1.33.0"}])
 async def test_dashboard_and_kubelets_cause_no_pause(headers: dict[str, str], pauses: list[float]) -> None:
     async with (
-        build_cluster() as cluster,
+        build_engine() as cluster,
         aiohttp.ClientSession(cluster.url, headers=headers) as http,
         http.get(WATCH_NODES),
     ):
@@ -451,7 +452,7 @@ async def test_virtual_clock_and_zero_reaction_time_never_pause(options: dict[st
 @pytest.mark.parametrize("value", [-1, "-1s", "soon", float("nan")])
 def test_invalid_reaction_time_is_a_usage_error(value: Any) -> None:
     with pytest.raises(OptionError, match=r"reaction.time"):
-        Engine(clock="ticking", reaction_time=value)
+        Cluster(clock="ticking", reaction_time=value)
 
 
 @pytest.mark.usefixtures("short_interval")
@@ -496,7 +497,7 @@ def test_advance_warns_once_when_its_real_time_is_used_up(monkeypatch: pytest.Mo
 async def test_advance_over_http_sends_its_warning_as_a_header(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(advance, "MAX_PAUSED_SECONDS", 0.1)
     async with (
-        build_cluster(reaction_time=NEVER) as cluster,
+        build_engine(reaction_time=NEVER) as cluster,
         aiohttp.ClientSession(cluster.url) as http,
         http.get(WATCH_NODES),
         http.post(ADVANCE, json={"spec": {"duration": "1m"}}) as response,

@@ -16,7 +16,7 @@ from typing import Any
 import aiohttp
 import pytest
 
-from kube32_sim import Cluster
+from kube32_sim import Cluster, ServeOptions
 from kube32_sim.apimachinery.clock.real import RealClock
 from kube32_sim.apimachinery.clock.timestamps import format_rfc3339, format_rfc3339_micro, parse_time
 from kube32_sim.apimachinery.clock.uptime import PULSE_SECONDS
@@ -47,11 +47,17 @@ REAL_CLOCK = RealClock()
 LONG = 100  # seconds; the timeout of a kubelet that must not fail on a slow machine
 
 
-def build_cluster(timeout: int, **options: Any) -> Engine:
-    """Build a cluster whose clock stands still unless it is advanced, although it is ticking."""
+def build_options(timeout: int, **options: Any) -> ServeOptions:
+    """Return the options of a cluster whose clock stands still unless it is advanced, although it is ticking."""
     defaults = {"clock": "ticking", "nodes": 0, "start_time": "2026-01-01T00:00:00Z"}
     speed = {"clock_speed": CRAWL} if options.get("clock", "ticking") == "ticking" else {}
-    return Engine(not_ready_timeout=timeout, eviction_timeout=timeout + 15, **(defaults | speed | options))
+    return ServeOptions(
+        port=0, not_ready_timeout=timeout, eviction_timeout=timeout + 15, **(defaults | speed | options)
+    )
+
+
+def build_engine(timeout: int, **options: Any) -> Engine:
+    return Engine(build_options(timeout, **options))
 
 
 async def register(cluster: Engine, name: str = "desk", **lease: Any) -> None:
@@ -94,7 +100,7 @@ def record_failures(cluster: Any) -> dict[str, float]:
 @asynccontextmanager
 async def cluster_with_script(timeout: int, **options: Any) -> AsyncIterator[tuple[Engine, dict[str, float]]]:
     """Start a cluster in which a script has registered the node `desk`, and record the failures of its nodes."""
-    async with build_cluster(timeout, **options) as cluster:
+    async with build_engine(timeout, **options) as cluster:
         failures = record_failures(cluster)
         await register(cluster)
         yield cluster, failures
@@ -133,7 +139,7 @@ def test_script_that_the_test_drives_keeps_its_node_only_if_it_renews(
     clock: str, renews: bool, caplog: pytest.LogCaptureFixture
 ) -> None:
     lease_seconds = LONG if renews else 1
-    with build_cluster(15, clock=clock) as kube32:
+    with Cluster(build_options(15, clock=clock)) as kube32:
         failures = record_failures(get_engine(kube32))
         script = kubelet_script.Script(kube32.port, lease_seconds)
         script.register()
@@ -146,7 +152,7 @@ def test_script_that_the_test_drives_keeps_its_node_only_if_it_renews(
 
 
 async def describe_after_failure(profile: str, clock: str) -> list[JsonObject]:
-    async with build_cluster(1, profile=profile, clock=clock, nodes=1, lease_interval="500ms") as cluster:
+    async with build_engine(1, profile=profile, clock=clock, nodes=1, lease_interval="500ms") as cluster:
         await cluster.settle()
         await register(cluster)
         await cluster.client.create(PODS, "default", pod("p", spec={"nodeName": "desk"}))
@@ -163,7 +169,7 @@ async def test_dead_script_leaves_the_same_objects_as_on_a_virtual_clock(profile
 
 
 async def test_jump_waits_once_and_fails_only_the_dead_nodes() -> None:
-    async with build_cluster(LONG) as cluster:
+    async with build_engine(LONG) as cluster:
         failures = record_failures(cluster)
         await register(cluster, "alive")
         for name in ("dead-1", "dead-2"):
@@ -205,7 +211,7 @@ async def test_long_wait_for_a_heartbeat_is_announced_once(
     monkeypatch.setattr(clock_command, "QUIET_WAIT", 0)
     monkeypatch.setattr(clock_command, "print_stderr", printed.append)
     monkeypatch.setattr(waits, "MAX_REAL_WAIT", 0)
-    async with build_cluster(LONG) as cluster:
+    async with build_engine(LONG) as cluster:
         await register(cluster, leaseDurationSeconds=3600)
         await register(cluster, "outlasts-the-jump", leaseDurationSeconds=36000)
         start: dict[str, Callable[[], Any]] = {
@@ -229,7 +235,7 @@ async def test_wait_for_a_heartbeat_is_announced_only_once_it_is_overdue(
     earlier: float, silence: float, is_announced: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     now = 0.0
-    async with build_cluster(LONG) as cluster:
+    async with build_engine(LONG) as cluster:
         monkeypatch.setattr(cluster.external_kubelets, "read_uptime", lambda: now)
         await register(cluster)
         now = earlier
@@ -260,7 +266,7 @@ async def test_renewal_that_repeats_the_time_of_the_paused_clock_counts() -> Non
 
 
 async def test_write_that_repeats_an_old_renew_time_is_no_heartbeat(caplog: pytest.LogCaptureFixture) -> None:
-    async with build_cluster(1) as cluster:
+    async with build_engine(1) as cluster:
         failures = record_failures(cluster)
         await register(cluster, renewTime="2020-01-01T00:00:00.000000Z")
         await renew(cluster, now=lambda: parse_time("2020-01-01T00:00:00Z"))
@@ -271,7 +277,7 @@ async def test_write_that_repeats_an_old_renew_time_is_no_heartbeat(caplog: pyte
 
 
 async def test_script_that_never_updates_a_recent_renew_time_loses_its_node() -> None:
-    async with build_cluster(1) as cluster:
+    async with build_engine(1) as cluster:
         failures = record_failures(cluster)
         await cluster.advance("500ms")
         await register(cluster)
@@ -287,7 +293,7 @@ async def test_reports_within_one_second_of_the_system_time_all_count(
 ) -> None:
     monkeypatch.setattr(external_kubelets, "MAX_REQUEST_DELAY", NEVER)
     ready = {"type": "Ready", "status": "True", "lastHeartbeatTime": format_rfc3339(REAL_CLOCK.now())}
-    async with build_cluster(1, profile="kubernetes", clock=clock) as cluster:
+    async with build_engine(1, profile="kubernetes", clock=clock) as cluster:
         failures = record_failures(cluster)
         await cluster.client.create(NODES, "", node("desk"))
         for _ in range(6):
@@ -298,7 +304,7 @@ async def test_reports_within_one_second_of_the_system_time_all_count(
 
 @pytest.mark.parametrize(("profile", "timeout", "fails"), [("kubernetes", LONG, False), ("kube32", 1, True)])
 async def test_status_reports_count_only_in_the_kubernetes_profile(profile: str, timeout: int, fails: bool) -> None:
-    async with build_cluster(timeout, profile=profile) as cluster:
+    async with build_engine(timeout, profile=profile) as cluster:
         failures = record_failures(cluster)
         await cluster.client.create(NODES, "", node("desk"))
 
@@ -312,7 +318,7 @@ async def test_status_reports_count_only_in_the_kubernetes_profile(profile: str,
 
 
 async def test_marking_a_node_that_never_reported_is_no_heartbeat() -> None:
-    async with build_cluster(1, profile="kubernetes") as cluster:
+    async with build_engine(1, profile="kubernetes") as cluster:
         await cluster.client.create(NODES, "", {"metadata": {"name": "desk"}})
         await cluster.advance("2s")
         failed = await cluster.client.get(NODES, "", "desk")
@@ -324,7 +330,7 @@ async def test_marking_a_node_that_never_reported_is_no_heartbeat() -> None:
 
 
 async def test_jump_does_not_wait_for_a_node_that_cannot_renew() -> None:
-    async with build_cluster(NEVER) as cluster:
+    async with build_engine(NEVER) as cluster:
         failures = record_failures(cluster)
         for name in ("stopped", "deleted"):
             await register(cluster, name)
@@ -399,7 +405,7 @@ async def test_flapping_does_not_excuse_a_script_that_has_stopped() -> None:
 
 
 async def test_jump_after_a_long_fault_waits_for_a_script_that_kept_trying(monkeypatch: pytest.MonkeyPatch) -> None:
-    async with build_cluster(LONG) as cluster:
+    async with build_engine(LONG) as cluster:
         script = kubelet_script.Script(cluster.port, LONG)
         await asyncio.to_thread(script.register)
         await cluster.client.create(PODS, "default", pod("p", spec={"nodeName": "desk"}))

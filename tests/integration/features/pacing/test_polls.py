@@ -22,7 +22,14 @@ from kube32_sim.features.pacing import advance
 from kube32_sim.testing import Kube32
 from tests.support.handles import BlockingClient, get_engine, run_in_cluster
 from tests.support.kubelet_script import run_in_process
-from tests.support.pacing import BOARD, annotate, build_cluster, read_readiness, repeat_in_thread, run_task
+from tests.support.pacing import (
+    BOARD,
+    annotate,
+    build_cluster,
+    read_readiness,
+    repeat_in_thread,
+    run_task,
+)
 from tests.support.waiting import NEVER, WAIT_TIMEOUT, eventually, until
 
 PATHS = ("/api/v1/nodes", f"/api/v1/nodes/{BOARD}", "/api/v1/nodes/esp32-node-01")

@@ -134,7 +134,7 @@ def test_nodes_needed_adds_a_board_for_a_pod_that_would_wait_for_a_bus(preview_a
 
 def test_a_firmware_without_quotes_is_explained():
     with pytest.raises((TypeError, ValueError), match="must be a string, not float"):
-        Engine(firmware=0.1)
+        Cluster(firmware=0.1)
 
 
 @pytest.mark.parametrize(("replicas", "exit_code"), [(2, 0), (3, 1)])

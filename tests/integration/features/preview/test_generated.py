@@ -133,7 +133,7 @@ def test_drain_agrees_with_kubectl(tmp_path, run_cli):
             previews = []
             for seed in range(first, first + BATCH_SIZE):
                 rng = random.Random(seed)
-                cluster = Engine(profile="kubernetes", nodes=rng.randint(2, 4), clock="ticking", clock_speed=10)
+                cluster = Cluster(profile="kubernetes", nodes=rng.randint(2, 4), clock="ticking", clock_speed=10)
                 clusters.append(stack.enter_context(cluster))
                 populate_for_drain(clusters[-1], rng)
                 previews.append(run_preview(run_cli, clusters[-1], "--drain", "linux-0"))

@@ -413,7 +413,7 @@ def test_rules_require_authentication(tmp_path: Path) -> None:
     with Cluster(clock="virtual") as open_cluster, pytest.raises(OptionError, match="tls_self_signed=True"):
         open_cluster.run_locally(image=IMAGE)
     with pytest.raises(OptionError, match=r"--local-programs requires authentication.*--tls-self-signed"):
-        Engine(local_programs=tmp_path / "rules.yaml")
+        Cluster(local_programs=tmp_path / "rules.yaml")
 
 
 def test_rules_are_refused_in_strict_mode() -> None:
