@@ -97,7 +97,7 @@ def test_duration_string_without_a_unit_is_read_like_the_flag() -> None:
 @pytest.mark.parametrize("error_type", [OptionError, TypeError])
 def test_unknown_keyword_gets_a_suggestion(name: str, hint: str, error_type: type[Exception]) -> None:
     with pytest.raises(error_type) as caught:
-        Cluster(**{name: 1})
+        Engine(**{name: 1})
     assert str(caught.value).startswith(f"unknown option {name}; {hint}")
 
 
