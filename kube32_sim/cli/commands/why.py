@@ -52,6 +52,11 @@ def _parse_target(argument: str) -> tuple[str, str]:
     prefix, slash, name = argument.rpartition("/")
     alias = prefix.lower().removesuffix(".apps").removesuffix(".batch").removesuffix(".kube32.io") if slash else "pod"
     kinds = [kind for kind, short in SHORT_NAMES.items() if alias in (short, kind.lower(), f"{kind.lower()}s")]
+    if alias in ("ns", "namespace", "namespaces"):
+        raise OptionError(
+            f"{argument}: why does not explain namespaces; a deleted one waits for its pods, so list them with "
+            f"`kubectl get pods -n {name}`, and ask about one"
+        )
     if not kinds:
         raise OptionError(f"{argument}: the kind must be one of {', '.join(SHORT_NAMES).lower()}")
     if not name:

@@ -75,6 +75,11 @@ def test_unknown_pod_gets_suggestion(server: Kube32, why: RunCommand) -> None:
             "cm/web: the kind must be one of pod, deployment, replicaset, statefulset, daemonset, job, service, node, "
             "device",
         ),
+        (
+            "ns/barn",
+            "ns/barn: why does not explain namespaces; a deleted one waits for its pods, so list them with "
+            "`kubectl get pods -n barn`, and ask about one",
+        ),
         ("pod/", "'pod/' is missing a pod name; use pod/NAME"),
     ],
 )
