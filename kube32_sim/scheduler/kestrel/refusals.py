@@ -11,7 +11,9 @@ from kube32_sim.scheduler.kestrel.model import KestrelRequirements
 from kube32_sim.scheduler.kestrel.translation.affinity import NAMESPACE
 from kube32_sim.scheduler.kestrel.translation.unsupported import FieldProblem
 
-ZONE_REMEDY = f"label every node with {ZONE_LABEL}, or use the topologyKey {HOSTNAME_LABEL}"
+ZONE_REMEDY = (
+    f"label every node with {ZONE_LABEL} (with kubectl, or in a fleet file), or use the topologyKey {HOSTNAME_LABEL}"
+)
 
 
 def list_refusals(cache: SchedulerCache, requirements: PodRequirements, key: str = "") -> list[FieldProblem]:

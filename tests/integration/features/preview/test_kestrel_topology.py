@@ -37,7 +37,8 @@ def test_zone_terms_require_zone_label_on_every_node():
     state = ClusterState([labeled_node("n1", hostname="n1", zone="a"), labeled_node("n2", hostname="n2")], [])
     assert preview_errors(state, CandidatePod(ONE_PER_ZONE, source="app.yaml")) == [
         "no label topology.kubernetes.io/zone on node n2, but app.yaml has zone affinity terms; "
-        "label every node with topology.kubernetes.io/zone, or use the topologyKey kubernetes.io/hostname"
+        "label every node with topology.kubernetes.io/zone (with kubectl, or in a fleet file), "
+        "or use the topologyKey kubernetes.io/hostname"
     ]
     placer = PodPlacer(state, [CandidatePod(ONE_PER_NODE)])
     assert format_warnings(placer.warnings) == []
