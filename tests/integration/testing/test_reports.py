@@ -71,13 +71,26 @@ def test_report_names_the_clock_speed_that_a_poll_needs(cluster: Kube32, api: cl
     [
         ("list(kube32.requests)\nTypeError: 'method' object is not iterable", "kube32.requests()"),
         ("AttributeError: 'ClientRequest' object has no attribute 'method'", "a request has verb, group"),
-        ("AttributeError: 'list' object has no attribute 'status'", '"condition=Failed")[0]["status"]'),
+        (
+            "kube32.apply(JOB).status\nAttributeError: 'list' object has no attribute 'status'",
+            '"condition=Failed")[0]["status"]',
+        ),
         ("await kube32.get('pod/p')\nTypeError: object dict can't be used in 'await' expression", "kube32.aio"),
-        ("AttributeError: 'dict' object has no attribute 'status'", "the fixture returns dicts"),
+        (
+            "kube32.get('pod/p').status\nAttributeError: 'dict' object has no attribute 'status'",
+            "the fixture returns dicts",
+        ),
     ],
 )
 def test_report_answers_an_error_that_python_raises(cluster: Kube32, failure: str, hint: str) -> None:
     assert hint in get_report(cluster, failure)
+
+
+def test_report_does_not_blame_the_fixture_for_a_dict_from_another_client(cluster: Kube32) -> None:
+    failure = (
+        "api.delete_namespaced_job('etl', 'default').status\nAttributeError: 'dict' object has no attribute 'status'"
+    )
+    assert "the fixture returns dicts" not in get_report(cluster, failure)
 
 
 @pytest.mark.parametrize(
