@@ -33,6 +33,9 @@ if TYPE_CHECKING:
 _ISOLATION = pytest.StashKey["Isolation"]()
 _IS_ISOLATED = "kube32_is_isolated"  # An xdist worker sets this in its reports and in its final output.
 _NO_CLUSTER_HINT = f"If this test needs a simulated cluster, add the {FIXTURE} fixture."
+_IMPORT_HINT = (
+    "hint: for a client that is created at import to reach the simulator, put `kube32_isolate = true` in pytest.ini"
+)
 _AUTO_ADVICE = (
     " The default, auto, does not protect code that runs at import, or a run that collects no test with a kube32 "
     "fixture, so set kube32_isolate = true."
@@ -180,6 +183,12 @@ class Isolation:
     def pytest_collectstart(self) -> None:
         """Note what the previous module has selected, because nothing watches the variables before isolation begins."""
         self.clusters.note_variables(os.environ)
+
+    def pytest_exception_interact(self, call: pytest.CallInfo[Any], report: pytest.CollectReport) -> None:
+        """Name the setting that a module needs if it has failed to load a kubeconfig at import."""
+        is_under_auto = self._is_enabled and not self._has_begun
+        if is_under_auto and call.when == "collect" and call.excinfo and call.excinfo.typename == "ConfigException":
+            report.sections.append(("kube32-sim", _IMPORT_HINT))
 
     def pytest_itemcollected(self, item: pytest.Item) -> None:
         self._items.append(item)

@@ -449,3 +449,10 @@ def test_fixture_that_reaches_the_session_before_or_after_kube32_gets_a_warning(
     result = suite.run()
     result.assert_outcomes(passed=4, warnings=2)
     result.stdout.fnmatch_lines(["*::test_set_up", "*::test_teardown", "*must depend on kube32*"])
+
+
+def test_failed_import_without_the_setting_names_it(suite: Suite) -> None:
+    suite.settings(SETTINGS)
+    suite.write(test_app="import app\n\ndef test_app(kube32): pass")
+    result = suite.run()
+    result.stdout.fnmatch_lines(["*ConfigException*", "hint: *put `kube32_isolate = true` in pytest.ini"])
