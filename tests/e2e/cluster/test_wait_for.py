@@ -156,7 +156,7 @@ async def test_replaced_object_counts_as_deleted_but_a_relabeled_one_does_not(
         asyncio.create_task(ask_wait_for(bare, reference, condition, NEVER, labels)),
         asyncio.create_task(ask_kubectl(kubectl, *command, reference, f"--selector={labels}")),
     ]
-    await eventually(bare.cluster.watchers, "kubectl is waiting")
+    await eventually(bare.engine.watchers, "kubectl is waiting")
     await bare.patch("deploy/web", {"metadata": {"labels": None}})
     done, _ = await asyncio.wait(waits, timeout=0.2)
     assert not done
