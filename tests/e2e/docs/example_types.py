@@ -19,7 +19,7 @@ _BLOCK = re.compile(r"^```python\n(.*?)^```$", re.M | re.S)
 
 
 def list_examples() -> Iterator[tuple[Path, str]]:
-    """Yield each example's path and source. A page's blocks form one module, and keep their line numbers."""
+    """Yield each example's path and source. A page's blocks are joined, and keep their line numbers."""
     files = {path: path.read_text(encoding="utf-8") for path in CLONE.glob("examples/**/*.py")}
     yield from files.items()
     for path in (CLONE / "README.md", *CLONE.glob("docs/**/*.md")):
@@ -28,6 +28,9 @@ def list_examples() -> Iterator[tuple[Path, str]]:
         text, source = path.read_text(encoding="utf-8"), ""
         for block in _BLOCK.finditer(text):
             is_excerpt = any(block[1] in file for file in files.values())  # It lacks the imports of its file.
+            if re.match(r"# \w+\.py\n", block[1]) and source:  # The reader saves this block as another file.
+                yield path.with_stem(f"{path.stem}_{block.start()}"), source
+                source = ""
             if not is_excerpt:
                 source += "\n" * (text.count("\n", 0, block.start(1)) - source.count("\n")) + block[1]
         if source:
