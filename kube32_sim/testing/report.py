@@ -68,8 +68,9 @@ PYTHON_ERROR_HINTS = {
         'requests is a method, as in [r.name for r in kube32.requests() if r.verb == "delete"]; '
         f"a request has {_REQUEST_FIELDS}"
     ),
-    # The official client returns a dict from some calls too, so the failing code must have asked the fixture.
-    r"(?s)kube32\w*\.(aio\.)?(get|list|create|apply|patch|wait_for|assert_object)\(.*"
+    # The official client returns a dict from some calls too, so the failing function itself must have asked the
+    # fixture. pytest separates the functions of a traceback with a line that begins with "_ _".
+    r"(?s)kube32\w*\.(aio\.)?(get|list|create|apply|patch|wait_for|assert_object)\((?:(?!\n_ _).)*"
     r"('(dict|list)' object has no attribute '(metadata|spec|status)'|list indices must be integers)": (
         'the fixture returns dicts, as in kube32.get("job/etl")["status"], and wait_for and apply return a list of '
         'them, as in kube32.wait_for("job/etl", "condition=Failed")[0]["status"]'

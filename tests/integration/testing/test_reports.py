@@ -86,11 +86,12 @@ def test_report_answers_an_error_that_python_raises(cluster: Kube32, failure: st
     assert hint in get_report(cluster, failure)
 
 
-def test_report_does_not_blame_the_fixture_for_a_dict_from_another_client(cluster: Kube32) -> None:
+@pytest.mark.parametrize("caller", ["", "kube32.list('jobs')\nmain()\n_ _ _ _\n"])
+def test_report_does_not_blame_the_fixture_for_a_dict_from_another_client(cluster: Kube32, caller: str) -> None:
     failure = (
         "api.delete_namespaced_job('etl', 'default').status\nAttributeError: 'dict' object has no attribute 'status'"
     )
-    assert "the fixture returns dicts" not in get_report(cluster, failure)
+    assert "the fixture returns dicts" not in get_report(cluster, caller + failure)
 
 
 @pytest.mark.parametrize(
