@@ -70,6 +70,7 @@ def test_hint_in_a_copy_names_the_setting(kube32):
 """
 LOCAL_OPERATOR = """
 import pytest
+from kube32_sim.cluster.python_api.handle import get_running_cluster
 
 POD = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "operator"}}
 WATCH = "kubectl get --raw /api/v1/%s?watch=1"
@@ -91,7 +92,7 @@ def test_local_program_is_served_by_the_template(kube32_template):
 
 def test_operator_watches_the_copy_but_the_task_does_not(monkeypatch, request):
     monkeypatch.setattr("kube32_sim.testing.templates.OTHER_WATCHES_TIMEOUT", 120)
-    assert request.getfixturevalue("kube32").cluster.watchers() == 2
+    assert get_running_cluster(request.getfixturevalue("kube32")).engine.watchers() == 2
 
 @pytest.fixture
 def idle(kube32_template, monkeypatch):
