@@ -35,6 +35,9 @@ from kube32_sim.options import CommandError, OptionError, OptionKeywords, ServeO
 P = ParamSpec("P")
 T = TypeVar("T")
 
+# The closest spellings of these former members, such as `close` for `cluster`, do something unrelated.
+_REMOVED_MEMBERS = ("client", "cluster", "run")
+
 
 def _call_operation(
     operations: ClusterOperations, name: str, args: Sequence[Any], kwargs: Mapping[str, Any]
@@ -118,6 +121,11 @@ class _Handle:
             __tracebackhide__ = True
             if name.startswith("_"):  # Tools probe for such names, and `copy` does so before `_running` is set.
                 raise AttributeError(name)
+            if name in _REMOVED_MEMBERS:
+                raise AttributeError(
+                    f"the cluster has no attribute {name!r}; version 0.8.0 removed it, so call methods such as get, "
+                    "create and copy on the cluster itself, or use the official client; CHANGELOG.md has the details"
+                )
             public = [known for known in dir(self) if not known.startswith("_")]
             # A name that only ends like a method, such as `fail_requests`, means something else.
             hint = suggest(name, [known for known in public if known[0] == name[:1]]) or f"; it has {', '.join(public)}"
