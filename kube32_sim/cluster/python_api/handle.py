@@ -102,6 +102,7 @@ def _build_async_method(
             raise _prepare_error(error, operations, name) from None
         return result
 
+    method.__qualname__ = f"AsyncKube32.{name}"  # Python's warning about a forgotten `await` shows this name.
     return method  # type: ignore[return-value]  # mypy treats a named `self` as a different signature
 
 
