@@ -104,18 +104,8 @@ async def describe_cluster(engine: Engine, first_request: int, failure: str = ""
     launched = _list_containers(_list_created_pods(requests))
     containers = [*_list_containers(pods), *launched]
 
-    lines = [f"  hint: {hint}" for pattern, hint in PYTHON_ERROR_HINTS.items() if re.search(pattern, failure)]
-    lines += [f"  hint: {hint}" for hint in _describe_unused_runs(engine, launched)]
-    if "was not met within" not in failure and (hint := _describe_slow_clock(engine, requests, containers)):
-        lines.append(f"  hint: {hint}")
-    if lease_hint := _describe_clock_difference(engine, requests):
-        lines.append(f"  hint: {lease_hint}")
-    if engine.programs.has_skipped_timers:
-        lines.append(f"  hint: {TIMERS_HINT}")
-    if activity := _find_wait_on_frozen_clock(engine, requests):
-        lines.append(f"  hint: {FROZEN_CLOCK_HINT.format(activity=activity)}")
-    lines += [f"  hint: {text}" for text in engine.faults.describe_unused_rules()]
-    lines += [f"  hint: {hint}" for hint in list_unused_rules(engine.runtime)]
+    usage_hints = _iter_usage_hints(engine, failure, requests, launched=launched, containers=containers)
+    lines = [f"  hint: {hint}" for hint in usage_hints]
     problems = format_pod_problems(engine.registry, pods)
     lines += [_shorten(line, mentioned) for line in problems]
     hints = collect_hints(
@@ -147,6 +137,29 @@ async def describe_cluster(engine: Engine, first_request: int, failure: str = ""
     unmatched = _list_unmatched(engine, containers)
     lines += format_section("ContainerBehaviors that match no existing container", unmatched)
     return lines
+
+
+def _iter_usage_hints(
+    engine: Engine,
+    failure: str,
+    requests: Sequence[ClientRequest],
+    *,
+    launched: Sequence[Container],
+    containers: Sequence[Container],
+) -> Iterator[str]:
+    """Yield the hints about mistakes in how the test uses the fixture, its clock and its rules."""
+    yield from (hint for pattern, hint in PYTHON_ERROR_HINTS.items() if re.search(pattern, failure))
+    yield from _describe_unused_runs(engine, launched)
+    if "was not met within" not in failure and (hint := _describe_slow_clock(engine, requests, containers)):
+        yield hint
+    if lease_hint := _describe_clock_difference(engine, requests):
+        yield lease_hint
+    if engine.programs.has_skipped_timers:
+        yield TIMERS_HINT
+    if activity := _find_wait_on_frozen_clock(engine, requests):
+        yield FROZEN_CLOCK_HINT.format(activity=activity)
+    yield from engine.faults.describe_unused_rules()
+    yield from list_unused_rules(engine.runtime)
 
 
 async def _describe_upcoming(engine: Engine, pods: Sequence[JsonObject]) -> list[str]:
