@@ -1,5 +1,7 @@
 """The store interface, watch fan-out, and the memory, SQLite and etcd backends.
 
+Follows `staging/src/k8s.io/apiserver/pkg/storage` of Kubernetes 1.36, for what clients see of revisions and watches.
+
 Stored objects are immutable. Each revision is encoded once and shared by all readers; only recently used objects stay
 decoded. `watch.py` groups watchers with the same selector and format, so an event is matched and encoded once per
 group.
