@@ -103,6 +103,10 @@ class Platform(ABC):
     # Reading a pod's inputs.
 
     @abstractmethod
+    def get_poll_delay(self, pod: JsonObject) -> float:
+        """Return the seconds that the node takes to notice a pod that has just arrived, or has just been deleted."""
+
+    @abstractmethod
     def get_effective_pod(self, pod: JsonObject) -> JsonObject:
         """Return a pod without the parts of its spec that the node ignores. Every `pod` below is in this form."""
 

@@ -4,7 +4,12 @@ from __future__ import annotations
 
 from kube32_sim.apimachinery.meta import get_annotations, get_namespace_and_name
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.core.pod.state import is_finished, list_all_container_statuses, list_running_containers
+from kube32_sim.apis.core.pod.state import (
+    is_finished,
+    is_terminating,
+    list_all_container_statuses,
+    list_running_containers,
+)
 from kube32_sim.apis.sim.annotations import validate_sim_annotations
 from kube32_sim.client import WatchEvent
 from kube32_sim.kubelet.interface import NodeContext, Platform
@@ -98,7 +103,7 @@ class PodManager:
             self._pods.remove(worker)
             worker = None
         if worker is None:
-            self._pods.add(cached)
+            self._schedule_poll(self._pods.add(cached))
             return
         entry = worker.entry
         old = worker.pod
@@ -112,6 +117,14 @@ class PodManager:
         self._platform.on_pod_update(worker, old)
         entry.outbox.unseen_writes = ()
         entry.due = 0.0
+        if is_terminating(pod) and not is_terminating(old):
+            self._schedule_poll(worker)
+
+    def _schedule_poll(self, worker: PodWorker) -> None:
+        """Postpone the syncs of a new or deleted pod until the node would notice the change."""
+        delay = self._platform.get_poll_delay(worker.pod)
+        worker.entry.poll_at = self._clock.now() + delay if delay else None
+        worker.entry.due = worker.entry.poll_at or 0.0
 
     def _on_finished_by_client(self, worker: PodWorker, pod: JsonObject) -> None:
         """Handle a final phase that another client has set, such as the pod garbage collector.

@@ -50,9 +50,10 @@ class PodSyncer:
         """Bring a pod up to date.
 
         1. Restore its state, if an earlier kubelet has started it.
-        2. Read the objects that its start depends on, and any injected fault.
-        3. Decide its next state. This step never suspends, so nothing changes while it runs.
-        4. Publish its statuses and Events, and delete it once it has stopped.
+        2. Stop here if the pod is new or deleted, and the board has not polled since.
+        3. Read the objects that its start depends on, and any injected fault.
+        4. Decide its next state. This step never suspends, so nothing changes while it runs.
+        5. Publish its statuses and Events, and delete it once it has stopped.
 
         A node that cannot reach the API server skips the writes, and makes them in a later sync. If a request fails,
         its exception propagates, and the caller retries the sync.
@@ -63,6 +64,13 @@ class PodSyncer:
             return
         can_write = not self._context.status.is_write_blocked
         await self._restore(worker)
+        if entry.poll_at is not None:
+            if not can_write:
+                return  # The board cannot poll either. The end of the fault makes every pod due.
+            if self._context.clock.now() < entry.poll_at:
+                entry.requeue(entry.poll_at)
+                return
+            entry.poll_at = None
         inputs = await self._read(worker, can_write=can_write)
         # During the requests above, a client may have removed the pod or set a final phase. The latter has already
         # queued another sync, which handles it.

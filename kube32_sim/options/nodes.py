@@ -115,8 +115,9 @@ class KubeletRules(NamedTuple):
         survives_power_loss: A Linux node restarts its containers after a power loss, instead of deleting its pods.
         checks_placement: A Linux node also checks CPU, ephemeral storage, the pod limit, node affinity and host ports.
         node_ttl: The TTL annotation with which a node registers, which saves the `ttl` controller a write per node.
-        pod_start_latency: Seconds from a pod's arrival on a Linux node until its first container can start.
+        pod_start_latency: Seconds from a pod's arrival on a node until its first container can start.
         pod_stop_latency: Seconds from the end of a deleted pod's last container until a Linux node removes the pod.
+            On a board, they count from the deletion.
         reports_progress: Intermediate pod statuses and Normal events are written. Only a preview omits them.
     """
 
@@ -126,19 +127,13 @@ class KubeletRules(NamedTuple):
     survives_power_loss: bool = False
     checks_placement: bool = False
     node_ttl: int | None = None
-    pod_start_latency: float = 0.0
-    pod_stop_latency: float = 0.0
+    pod_start_latency: float = 0.5
+    pod_stop_latency: float = 0.5
     reports_progress: bool = True
 
 
 DEFAULT_KUBELET_RULES = KubeletRules()
 KUBELET_RULES_BY_PROFILE = {
     DEFAULT_PROFILE: DEFAULT_KUBELET_RULES,
-    "kubernetes": KubeletRules(
-        waits_for_volumes=True,
-        survives_power_loss=True,
-        checks_placement=True,
-        pod_start_latency=0.5,
-        pod_stop_latency=0.5,
-    ),
+    "kubernetes": KubeletRules(waits_for_volumes=True, survives_power_loss=True, checks_placement=True),
 }

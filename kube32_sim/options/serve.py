@@ -182,15 +182,15 @@ class ServeOptions(OptionSet):
     ).field()
     pod_start_latency: float | None = Option(
         Duration(),
-        help="Time that a new pod on a Linux node spends in ContainerCreating or PodInitializing before its first "
-        "container starts.",
-        default_text="0s, or 500ms with --profile kubernetes",
+        help="Time that a new pod stays Pending on its node before its first container starts.",
+        default_text="500ms",
         section=Section.NODES,
     ).field()
     pod_stop_latency: float | None = Option(
         Duration(),
-        help="Time from the end of a deleted pod's last container until a Linux node removes the pod.",
-        default_text="0s, or 500ms with --profile kubernetes",
+        help="Time that a node takes to remove a deleted pod. On a Linux node, it counts from the end of the pod's "
+        "last container.",
+        default_text="500ms",
         section=Section.NODES,
     ).field()
     profile: str | None = Option(

@@ -1,7 +1,7 @@
 """Model the lifecycle of a pod on a board, as kube32's kubelet runs it. All functions are pure.
 
-Only the first container runs, probes are not executed, and a deleted pod stops at once. Every restart waits for a
-backoff, and then for the pod to be admitted again.
+Only the first container runs, probes are not executed, and a deleted pod gets no grace period. Every restart waits for
+a backoff, and then for the pod to be admitted again.
 """
 
 from __future__ import annotations

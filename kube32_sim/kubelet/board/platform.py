@@ -4,7 +4,9 @@ from __future__ import annotations
 
 from functools import partial
 
+from kube32_sim.apimachinery.meta import get_nested
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.core.pod.state import is_terminating
 from kube32_sim.apis.kube32.memory import RUNTIME_OVERHEAD
 from kube32_sim.apis.kube32.modules import find_module_source
 from kube32_sim.apis.sim.annotations import NodeFault
@@ -70,6 +72,12 @@ class BoardPlatform(Platform):
 
     async def after_pods(self, context: NodeContext) -> None:
         """Do nothing, because a board neither disrupts pods nor attaches volumes."""
+
+    def get_poll_delay(self, pod: JsonObject) -> float:
+        if is_terminating(pod):
+            return self._rules.pod_stop_latency
+        # A pod with a start time is not new to the board. It is being restored, as after a restart of the server.
+        return 0.0 if get_nested(pod, "status.startTime") else self._rules.pod_start_latency
 
     def on_pod_update(self, worker: PodWorker, old: JsonObject) -> None:
         """Do nothing, because a board reads a pod's spec only when it starts the container."""

@@ -70,6 +70,10 @@ class LinuxPlatform(Platform):
         if self._rules.waits_for_volumes:
             await volume_manager.report_volumes_in_use(context)
 
+    def get_poll_delay(self, pod: JsonObject) -> float:
+        # The upstream kubelet watches its pods. It spends the latencies on creating and removing their sandboxes.
+        return 0.0
+
     def get_effective_pod(self, pod: JsonObject) -> JsonObject:
         return pod
 

@@ -51,6 +51,7 @@ class PodEntry:
         state: None until the pod has been admitted, rejected or restored.
         grant: The node's resources that the pod holds.
         due: The time of the next sync, or None to wait for a change.
+        poll_at: When a board notices that the pod is new or deleted, or None if it has nothing left to notice.
         backoff: Seconds to wait before retrying a failed sync.
         needs_resume: The state was restored from the status, and the runtime has not been given the containers yet.
         needs_resize: The next sync must compare the resources in the spec with those that the containers have.
@@ -65,6 +66,7 @@ class PodEntry:
     grant: ResourceGrant | None = None
     outbox: Outbox = field(default_factory=Outbox)
     due: float | None = 0.0
+    poll_at: float | None = None
     backoff: float = INITIAL_RETRY_DELAY
     needs_resume: bool = False
     needs_resize: bool = False
