@@ -40,7 +40,11 @@ jobs:
             echo "::error::CHANGELOG.md has no dated section for $version."
             exit 1
           fi
-      - run: gh release create "$GITHUB_REF_NAME" dist/* --verify-tag --notes-file notes.md
+      - name: Create the release, or a prerelease for a tag such as v1.0.0rc1
+        run: |
+          prerelease=false
+          if [[ $GITHUB_REF_NAME =~ (a|b|rc|dev)[0-9] ]]; then prerelease=true; fi
+          gh release create "$GITHUB_REF_NAME" dist/* --verify-tag --notes-file notes.md --prerelease="$prerelease"
         env:
           GH_TOKEN: ${{ github.token }}
           GH_REPO: ${{ github.repository }}
