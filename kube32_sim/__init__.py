@@ -8,6 +8,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
+from kube32_sim import version as _version
+
 if TYPE_CHECKING:
     from kube32_sim.cluster.python_api import (
         ApiError,
@@ -21,6 +23,8 @@ if TYPE_CHECKING:
         StoreError,
         UnknownOptionError,
     )
+
+__version__ = _version.VERSION
 
 __all__ = [
     "ApiError",

@@ -75,8 +75,8 @@ def client_table() -> str:
 
 def _required_versions() -> Mapping[str, str]:
     """Return the required versions of the Python and npm dependencies."""
-    project = tomllib.loads((CLONE / "pyproject.toml").read_text(encoding="utf-8"))["project"]
-    requirements = project["dependencies"] + project["optional-dependencies"]["dev"]
+    pyproject = tomllib.loads((CLONE / "pyproject.toml").read_text(encoding="utf-8"))
+    requirements = pyproject["project"]["dependencies"] + pyproject["dependency-groups"]["dev"]
     matches = (re.fullmatch(r"([\w-]+)>=([\d.]+)(,<.*)?", requirement) for requirement in requirements)
     newer = {match[1]: match[2] if match[3] else f"{match[2]} and newer" for match in matches if match}
     packages = json.loads((programs.NODE_PROJECT / "package.json").read_text(encoding="utf-8"))

@@ -19,7 +19,7 @@ import yaml
 from kubernetes import client, config
 from kubernetes.stream import stream
 
-from kube32_sim import ApiError
+from kube32_sim import ApiError, __version__
 from kube32_sim.testing import Kube32
 
 pytestmark = pytest.mark.filterwarnings("ignore::kube32_sim.testing.ApiWarning")
@@ -55,6 +55,14 @@ def test_wheel_contains_every_file_of_both_packages() -> None:
     for package in (source / "kube32_sim", source / "controllers" / "kube32_controllers"):
         expected |= {path.relative_to(package.parent).as_posix() for path in package.rglob("*") if path.is_file()}
     assert expected - {path.as_posix() for path in distribution("kube32-sim").files or ()} == set()
+
+
+def test_version_attribute_is_the_installed_version() -> None:
+    assert __version__ == distribution("kube32-sim").version
+
+
+def test_only_the_extras_for_users_are_published() -> None:
+    assert distribution("kube32-sim").metadata.get_all("Provides-Extra") == ["cel", "etcd"]
 
 
 def test_plugin_imports_no_dependency_until_a_fixture_is_used() -> None:

@@ -162,8 +162,8 @@ def read_requirements() -> dict[str, list[str]]:
     common = groups["build"] + required
     return {
         "runtime": common + extras["cel"] + extras["etcd"],
-        "dev": common + [text for text in extras["dev"] if not text.startswith("kube32-sim[")],
-        "docs": common + extras["docs"],
+        "dev": common + groups["dev"],
+        "docs": common + groups["docs"],
         "fuzz": groups["fuzz"],
         "wine": [text for text in required + extras["cel"] if not text.startswith("uvloop")],
     }
