@@ -163,7 +163,7 @@ async def time_flapping(seconds: int, has_daemons: bool, nodes: int) -> float:
         await cluster.advance("2h")  # The Events of the start expire, which is not a cost of flapping.
         await operations.fault("esp32-node-02", "flapping")
         cpu_seconds = await time_cpu(cluster.advance(seconds))
-        if not await operations.list("events", None, fields="reason=NodeReady"):
+        if not await operations.list("events", namespace=None, fields="reason=NodeReady"):
             raise RuntimeError("the board did not fail and recover")
         return cpu_seconds
 

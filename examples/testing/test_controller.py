@@ -49,5 +49,5 @@ def test_only_team_namespaces_get_a_quota(kube32: Kube32) -> None:
 
     kube32.settle(quiet="500ms")
 
-    assert kube32.get("resourcequota/team", "shop")["status"]["used"] == {"pods": "0"}
+    assert kube32.get("resourcequota/team", namespace="shop")["status"]["used"] == {"pods": "0"}
     assert [request.namespace for request in kube32.requests("create", "resourcequotas")] == ["shop"]

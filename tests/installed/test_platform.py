@@ -261,6 +261,6 @@ def test_advance_lets_a_child_process_see_an_outage(kube32: Kube32) -> None:
     with subprocess.Popen([sys.executable, "-c", POLLER, f"{kube32.url}/api/v1/nodes/esp32-node-02"]) as poller:
         try:
             kube32.advance("1m")
-            assert poller.wait(60) == 0
+            assert poller.wait(timeout=60) == 0
         finally:
             poller.kill()

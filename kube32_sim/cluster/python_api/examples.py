@@ -43,7 +43,7 @@ EXAMPLES = {
     "advance": ('advance("10m")',),
     "settle": ('settle(quiet="100ms")',),
     "logs": ('logs("pod/web", container="main")',),
-    "events": ('events("pod/web")',),
+    "events": ('events("pod/web", namespace="default")  # each has ["reason"] and ["message"]',),
     "requests": ('requests("delete", "pods")  # what HTTP clients have sent; each has .verb, .name, .code',),
     "on_exec": (r'on_exec(lambda request: "ok\n" if request.command[0] == "psql" else None)',),
     "run_locally": ('run_locally(image="operator:*", command=["python", "operator.py"])',),

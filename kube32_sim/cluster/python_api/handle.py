@@ -21,6 +21,7 @@ from kube32_sim.cluster.copy_options import derive_copy_options
 from kube32_sim.cluster.engine import Engine
 from kube32_sim.cluster.python_api.errors import EXPECTED_ERRORS, to_public_error
 from kube32_sim.cluster.python_api.examples import EXAMPLES, OVERVIEW, format_examples
+from kube32_sim.cluster.python_api.keywords import describe_extra_arguments
 from kube32_sim.cluster.python_api.operations import ClusterOperations
 from kube32_sim.cluster.python_api.program import Program
 from kube32_sim.cluster.python_api.running import RunningCluster
@@ -46,6 +47,8 @@ def _call_operation(
     try:
         coroutine: Coroutine[Any, Any, Any] = getattr(operations, name)(*args, **kwargs)
     except TypeError as error:
+        if problem := describe_extra_arguments(getattr(ClusterOperations, name), args):
+            raise UsageTypeError(problem) from None
         _, *valid = inspect.signature(getattr(ClusterOperations, name)).parameters
         problem = str(error).removeprefix(f"{ClusterOperations.__name__}.")
         if len(unknown := [key for key in kwargs if key not in valid]) > 1 and "unexpected keyword" in problem:

@@ -146,14 +146,14 @@ class ClusterOperations:
         """
         await self.engine.advance(duration)
 
-    async def get(self, reference: str, namespace: str = DEFAULT_NAMESPACE) -> JsonObject:
+    async def get(self, reference: str, *, namespace: str = DEFAULT_NAMESPACE) -> JsonObject:
         """Return the object for a reference such as `pod/web`. Raise `ApiError` (404) if it does not exist."""
         target = self._parse_reference(reference, namespace)
         await self._wait_until_idle()
         return await self._client.get(target.resource, target.namespace, target.name)
 
     async def list(
-        self, kind: str, namespace: str | None = DEFAULT_NAMESPACE, *, labels: str = "", fields: str = ""
+        self, kind: str, *, namespace: str | None = DEFAULT_NAMESPACE, labels: str = "", fields: str = ""
     ) -> Objects:
         """List the objects of a resource type.
 
@@ -171,7 +171,7 @@ class ClusterOperations:
         result = await self._client.list(resource, target_namespace, label_selector=labels, field_selector=fields)
         return result.items
 
-    async def create(self, obj: Mapping[str, Any] | Model, namespace: str = DEFAULT_NAMESPACE) -> JsonObject:
+    async def create(self, obj: Mapping[str, Any] | Model, *, namespace: str = DEFAULT_NAMESPACE) -> JsonObject:
         """Create a dict or a model such as `V1Pod`, and return the stored object. Unknown fields are rejected."""
         manifests = tuple(load_objects(obj, self.engine.registry.table))
         if len(manifests) != 1:
@@ -186,7 +186,7 @@ class ClusterOperations:
         resource = Reference(resource_type, target_namespace, "").resource
         return await self._client.create(resource, target_namespace if resource_type.namespaced else "", manifest)
 
-    async def apply(self, manifests: Manifests, namespace: str = DEFAULT_NAMESPACE) -> Objects:
+    async def apply(self, manifests: Manifests, *, namespace: str = DEFAULT_NAMESPACE) -> Objects:
         """Apply manifests in order, like `kubectl apply --server-side --force-conflicts`.
 
         Args:
@@ -254,8 +254,8 @@ class ClusterOperations:
         self,
         reference: str,
         patch: Mapping[str, Any] | Model,
-        namespace: str = DEFAULT_NAMESPACE,
         *,
+        namespace: str = DEFAULT_NAMESPACE,
         subresource: str = "",
     ) -> JsonObject:
         """Apply a JSON merge patch to an object or to a subresource such as `status`, and return the result.
@@ -282,7 +282,7 @@ class ClusterOperations:
         )
 
     async def delete(
-        self, reference: str, namespace: str = DEFAULT_NAMESPACE, *, grace_period: int | None = None
+        self, reference: str, *, namespace: str = DEFAULT_NAMESPACE, grace_period: int | None = None
     ) -> None:
         """Request deletion of an object. Use `wait_for(reference, "delete")` to wait for its removal.
 
@@ -295,7 +295,7 @@ class ClusterOperations:
             options["gracePeriodSeconds"] = grace_period
         await self._client.delete(target.resource, target.namespace, target.name, options=options)
 
-    async def events(self, reference: str = "", namespace: str | None = DEFAULT_NAMESPACE) -> Objects:
+    async def events(self, reference: str = "", *, namespace: str | None = DEFAULT_NAMESPACE) -> Objects:
         """Return the events in a namespace, sorted by their last occurrence, oldest first.
 
         Unlike `list("events")`, this includes those that the server has expired after an hour, or dropped in strict
@@ -321,7 +321,7 @@ class ClusterOperations:
         return await list_events(self.engine, namespace or "", kind, name)
 
     async def requests(
-        self, verb: Verb | Literal[""] = "", reference: str = "", namespace: str | None = None
+        self, verb: Verb | Literal[""] = "", reference: str = "", *, namespace: str | None = None
     ) -> ClientRequests:
         """Return the requests that clients have sent over HTTP, oldest first, as in `requests("create", "pods")`.
 
@@ -609,7 +609,7 @@ class ClusterOperations:
         return function
 
     async def logs(
-        self, reference: str, namespace: str = DEFAULT_NAMESPACE, *, container: str = "", previous: bool = False
+        self, reference: str, *, namespace: str = DEFAULT_NAMESPACE, container: str = "", previous: bool = False
     ) -> str:
         """Return a container's log, like `kubectl logs`.
 
@@ -640,14 +640,14 @@ class ClusterOperations:
         return b"".join(chunk.text for chunk in contents.chunks).decode(errors="replace") if contents else ""
 
     async def _find_pod(self, reference: str, namespace: str) -> JsonObject:
-        obj = await self.get(reference, namespace)
+        obj = await self.get(reference, namespace=namespace)
         if obj["kind"] == "Pod":
             return obj
         selector = (obj.get("spec") or {}).get("selector")
         if not selector or "template" not in obj["spec"]:
             raise UsageValueError(f"{reference} has no logs; name a pod or a workload such as a Job or a Deployment")
         labels = compile_label_selector(selector).text
-        pods = await self.list("pods", namespace, labels=labels)
+        pods = await self.list("pods", namespace=namespace, labels=labels)
         if not pods:
             raise UsageValueError(f"{reference} has no pods")
         return max(pods, key=lambda pod: pod["metadata"]["creationTimestamp"])
@@ -656,8 +656,8 @@ class ClusterOperations:
         self,
         reference: WaitTarget,
         condition: str | Callable[[JsonObject], object],
-        namespace: str = DEFAULT_NAMESPACE,
         *,
+        namespace: str = DEFAULT_NAMESPACE,
         timeout: str | float | timedelta | None = None,
         labels: str = "",
     ) -> Objects:
@@ -730,7 +730,7 @@ class ClusterOperations:
         old_threads = set() if self.engine.log_requests().count else self.engine.programs.threads_at_start
         return bool(self.engine.watchers() or self.engine.runtime.local_programs) or has_concurrent_code(old_threads)
 
-    async def wait_for_watch(self, kind: str, timeout: str | float | timedelta = 10.0) -> None:
+    async def wait_for_watch(self, kind: str, *, timeout: str | float | timedelta = 10.0) -> None:
         """Wait until an external client, such as a newly started operator, watches a resource type.
 
         Raises:
@@ -745,7 +745,7 @@ class ClusterOperations:
             hints = [f"  hint: {hint}" for hint in list_local_program_hints(self.engine.runtime)]
             raise UsageTimeoutError("\n".join([message, *hints]))
 
-    async def assert_object(self, reference: str, expected: Any, namespace: str = DEFAULT_NAMESPACE) -> JsonObject:
+    async def assert_object(self, reference: str, expected: Any, *, namespace: str = DEFAULT_NAMESPACE) -> JsonObject:
         """Assert that an object has the fields in `expected`, and return the object. Other fields are ignored.
 
         Raises:
@@ -753,7 +753,7 @@ class ClusterOperations:
         """
         target = self._parse_reference(reference, namespace)
         try:
-            obj = await self.get(reference, namespace)
+            obj = await self.get(reference, namespace=namespace)
         except ApiError as error:
             if error.code != 404:
                 raise

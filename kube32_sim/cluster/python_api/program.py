@@ -7,6 +7,7 @@ from datetime import timedelta
 from kube32_sim.apimachinery.clock.process import RunningProgram
 from kube32_sim.apimachinery.util.usage_errors import UsageError
 from kube32_sim.cluster.python_api.errors import to_public_error
+from kube32_sim.cluster.python_api.keywords import explain_extra_arguments
 
 
 class Program:
@@ -39,7 +40,8 @@ class Program:
         except UsageError as error:
             raise to_public_error(error) from None
 
-    def wait(self, timeout: str | float | timedelta | None = None) -> int:
+    @explain_extra_arguments
+    def wait(self, *, timeout: str | float | timedelta | None = None) -> int:
         """Wait until a script has ended, and return its exit status, or minus the signal that ended it.
 
         A status other than 0 then does not fail the test, but an exception in the script still does.

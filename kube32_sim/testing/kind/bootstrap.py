@@ -21,9 +21,9 @@ def bootstrap(cluster: Kube32, nodes: list[NodePlan]) -> Access:
     for plan in nodes:
         metadata = {"name": plan.name, "labels": plan.labels, "annotations": annotations}
         cluster.create({"apiVersion": "v1", "kind": "Node", "metadata": metadata, "spec": {"taints": plan.taints}})
-    cluster.apply(Path(__file__).with_name("system.yaml"), "kube-system")
-    cluster.wait_for("deployment/coredns", "jsonpath={.status.readyReplicas}=2", "kube-system")
-    cluster.wait_for("daemonset/kube-proxy", f"jsonpath={{.status.numberReady}}={len(nodes)}", "kube-system")
+    cluster.apply(Path(__file__).with_name("system.yaml"), namespace="kube-system")
+    cluster.wait_for("deployment/coredns", "jsonpath={.status.readyReplicas}=2", namespace="kube-system")
+    cluster.wait_for("daemonset/kube-proxy", f"jsonpath={{.status.numberReady}}={len(nodes)}", namespace="kube-system")
 
     now = RealClock().now()
     running = get_running_cluster(cluster)

@@ -263,7 +263,7 @@ async def check_rejoin(bench: Bench) -> None:
     """Register again after the server has forgotten the Node and its Lease."""
     await bench.wait_for_main_loop()
     if bench.lease:
-        await bench.api.delete(f"lease/{bench.name}", LEASE_NAMESPACE)
+        await bench.api.delete(f"lease/{bench.name}", namespace=LEASE_NAMESPACE)
     # A finalizer would keep the Node, whereas a server that restarts forgets it regardless.
     await bench.api.patch(f"node/{bench.name}", {"metadata": {"finalizers": None}})
     await bench.api.delete(f"node/{bench.name}")

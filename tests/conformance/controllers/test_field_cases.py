@@ -78,9 +78,9 @@ def test_cron_job_starts_job_at_next_full_minute(cluster: Kube32) -> None:
 
 
 def test_namespace_keeps_its_objects_for_five_seconds_after_deletion(cluster: Kube32) -> None:
-    cluster.apply([manifest("Namespace", "shop"), manifest("Secret", "s")], "shop")
+    cluster.apply([manifest("Namespace", "shop"), manifest("Secret", "s")], namespace="shop")
     cluster.delete("namespace/shop")
     cluster.advance(4)
-    assert len(cluster.list("secrets", "shop")) == 1
+    assert len(cluster.list("secrets", namespace="shop")) == 1
     cluster.advance(1)
     assert cluster.list("namespaces", fields="metadata.name=shop") == []

@@ -73,7 +73,7 @@ def test_node_without_a_lease(kube32):
 @pytest.mark.kube32(nodes=0, clock="virtual")
 def test_advance_outlasts_a_lease(kube32):
     lease = {"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": {"name": "desk"}}
-    kube32.create(lease, "kube-node-lease")
+    kube32.create(lease, namespace="kube-node-lease")
     kube32.create({"apiVersion": "v1", "kind": "Node", "metadata": {"name": "desk"}})
     kube32.advance("1m")
     kube32.wait_for("node/desk", "condition=Ready")

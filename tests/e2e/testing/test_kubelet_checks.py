@@ -198,7 +198,7 @@ async def test_no_failure_is_hidden_if_any_check_has_seen_a_pod_start():
 async def create_bench_with_lease(cluster, seconds):
     bench = Bench(cluster, SimpleNamespace(exit_code=None), timeout=None)
     lease = {"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": {"name": "desk"}}
-    await bench.api.create(lease | {"spec": {"leaseDurationSeconds": seconds}}, "kube-node-lease")
+    await bench.api.create(lease | {"spec": {"leaseDurationSeconds": seconds}}, namespace="kube-node-lease")
     await bench.expect("a Lease exists", lambda: bench.lease)
     return bench
 
@@ -206,7 +206,7 @@ async def create_bench_with_lease(cluster, seconds):
 async def test_default_timeout_follows_a_long_lease_even_after_its_deletion():
     async with Engine(nodes=0) as cluster:
         bench = await create_bench_with_lease(cluster, 100)
-        await bench.api.delete("lease/desk", "kube-node-lease")
+        await bench.api.delete("lease/desk", namespace="kube-node-lease")
         assert bench.timeout == 100
 
 

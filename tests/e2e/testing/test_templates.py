@@ -81,14 +81,14 @@ def kube32_template(kube32_session):
     kube32_session.run_locally(image="operator", command=["sh", "-c", script])
     kube32_session.apply(POD | {"spec": {"containers": [{"name": "main", "image": "operator"}]}})
     for kind in ("nodes", "secrets"):
-        kube32_session.wait_for_watch(kind, 120)
+        kube32_session.wait_for_watch(kind, timeout=120)
     return kube32_session
 
 def test_local_program_is_served_by_the_template(kube32_template):
     kube32_template.run_locally(image="task", command=["sh", "-c", WATCH % "services"])
     spec = {"restartPolicy": "Never", "containers": [{"name": "main", "image": "task"}]}
     kube32_template.apply(POD | {"metadata": {"name": "task"}, "spec": spec})
-    kube32_template.wait_for_watch("services", 120)
+    kube32_template.wait_for_watch("services", timeout=120)
 
 def test_operator_watches_the_copy_but_the_task_does_not(monkeypatch, request):
     monkeypatch.setattr("kube32_sim.testing.templates.OTHER_WATCHES_TIMEOUT", 120)

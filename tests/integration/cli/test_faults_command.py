@@ -106,14 +106,14 @@ def test_invalid_command_changes_nothing(fleet, faults, arguments, exit_code, me
 
 
 def test_pod_command_kills_a_container_of_a_running_pod(faults: RunCommand, fleet: Kube32) -> None:
-    fleet.create(named_pod("web", restartPolicy="Never"), "kube-public")
+    fleet.create(named_pod("web", restartPolicy="Never"), namespace="kube-public")
     fleet.advance(1)
     result = faults("pod", "web", "evict", "-n", "kube-public")
     assert result.exit_code == 1
     assert "cannot inject evict into pod web: its node esp32-node-0" in result.stderr
     output = "pod/web crash:3 in container c\n"
     assert faults("pod", "web", "crash:3", "-c", "c", "-n", "kube-public") == CommandResult(0, stdout=output)
-    (failed,) = fleet.wait_for("pod/web", "jsonpath={.status.phase}=Failed", "kube-public")
+    (failed,) = fleet.wait_for("pod/web", "jsonpath={.status.phase}=Failed", namespace="kube-public")
     assert failed["status"]["containerStatuses"][0]["state"]["terminated"]["exitCode"] == 3
     error = "kube32-sim: cannot inject oom into pod web: it is not running: its phase is Failed\n"
     assert faults("pod", "web", "oom", "-n", "kube-public") == CommandResult(1, stderr=error)

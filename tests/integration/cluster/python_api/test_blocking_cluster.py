@@ -119,9 +119,9 @@ def test_events_can_be_filtered_by_object(cluster: Kube32) -> None:
     cluster.apply([POD, WEB])
     cluster.advance(5)
     assert [event["reason"] for event in cluster.events("pod/led")] == ["Scheduled", "Pulled", "Created", "Started"]
-    assert cluster.events("pod/led", "kube-system") == []
+    assert cluster.events("pod/led", namespace="kube-system") == []
     assert {event["involvedObject"]["kind"] for event in cluster.events()} == {"Pod", "Deployment", "Node"}
-    assert [event["reason"] for event in cluster.events("node/esp32-node-01", None)] == ["Starting"]
+    assert [event["reason"] for event in cluster.events("node/esp32-node-01", namespace=None)] == ["Starting"]
 
 
 def test_client_is_synchronous(cluster: Kube32) -> None:
@@ -167,7 +167,7 @@ async def test_wait_for_paces_virtual_time_for_external_client() -> None:
                         return
 
         operator = asyncio.create_task(operate())
-        await cluster.aio.wait_for_watch("pods", WAIT_TIMEOUT)
+        await cluster.aio.wait_for_watch("pods", timeout=WAIT_TIMEOUT)
         await cluster.aio.apply(POD)
         await cluster.aio.wait_for("pod/led", "jsonpath={.metadata.annotations.seen}=true")
         await operator

@@ -36,7 +36,7 @@ def test_pods_leave_a_lost_board_and_do_not_return(kube32: Kube32) -> None:
     kube32.fault("esp32-node-02", "stopped")
     kube32.advance("20s")
     kube32.assert_object("node/esp32-node-02", {"status": {"conditions": [{"type": "Ready", "status": "Unknown"}]}})
-    assert "NodeNotReady" in [event["reason"] for event in kube32.events("nodes", "kube-public")]
+    assert "NodeNotReady" in [event["reason"] for event in kube32.events("nodes", namespace="kube-public")]
     assert "esp32-node-02" in dict(list_placements())
 
     kube32.advance("320s")
@@ -53,7 +53,7 @@ def test_pods_leave_a_lost_board_and_do_not_return(kube32: Kube32) -> None:
 @pytest.mark.kube32(strict=True, clock="virtual")
 def test_strict_methods_accept_a_missing_namespace_but_not_a_kind_that_kube32_lacks(kube32: Kube32) -> None:
     kube32.create({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "a"}}, namespace="missing")
-    assert len(kube32.list("configmaps", "missing")) == 1
+    assert len(kube32.list("configmaps", namespace="missing")) == 1
     assert kube32.list("configmaps") == []
     for write in (kube32.apply, kube32.create, partial(kube32.patch, "sa/a")):
         with pytest.raises(ApiError, match="kube32 does not serve serviceaccounts"):

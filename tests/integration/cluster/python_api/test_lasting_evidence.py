@@ -66,11 +66,11 @@ def test_events_outlast_their_namespace(profile: str) -> None:
     with Cluster(clock="virtual", profile=profile, nodes=1) as cluster:
         cluster.create({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "lab"}})
         cluster.create(named_pod("a", nodeSelector={"absent": "label"}), namespace="lab")
-        assert [event["reason"] for event in cluster.events("pod/a", "lab")] == ["FailedScheduling"]
+        assert [event["reason"] for event in cluster.events("pod/a", namespace="lab")] == ["FailedScheduling"]
         cluster.delete("namespace/lab")
         cluster.wait_for("namespace/lab", "delete")
         assert cluster.list("events", namespace="lab") == []
-        assert "FailedScheduling" in [event["reason"] for event in cluster.events("pod/a", "lab")]
+        assert "FailedScheduling" in [event["reason"] for event in cluster.events("pod/a", namespace="lab")]
 
 
 def test_overflow_is_an_error_only_for_the_type_that_has_lost_events(

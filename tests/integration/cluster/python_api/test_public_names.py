@@ -131,19 +131,20 @@ MISTAKES: list[tuple[str, tuple[Any, ...], type[Exception]]] = [
     ("get", (), TypeError),
     ("logs", ("pod/waiting",), ApiError),
     ("start", ("kubelet.py",), ValueError),
-    ("wait_for_watch", ("pods", 0), TimeoutError),
+    ("wait_for_watch", ("pods",), TimeoutError),
 ]
 
 
 @pytest.mark.parametrize(("method", "arguments", "expected"), MISTAKES)
 async def test_handles_raise_a_public_error(method: str, arguments: tuple[Any, ...], expected: type[Exception]) -> None:
+    keywords = {"timeout": 0} if expected is TimeoutError else {}
     with Cluster(profile="kubernetes", clock="real", pod_start_latency="1h") as handle:
         for name in ("led", "waiting"):
             handle.create({"apiVersion": "v1", "kind": "Pod", **pod(name, spec={"nodeName": "linux-0"})})
         with pytest.raises(expected) as blocking:
-            getattr(handle, method)(*arguments)
+            getattr(handle, method)(*arguments, **keywords)
         with pytest.raises(expected) as awaited:
-            await getattr(handle.aio, method)(*arguments)
+            await getattr(handle.aio, method)(*arguments, **keywords)
     assert blocking.type is expected
     assert awaited.type is expected
 

@@ -47,7 +47,7 @@ def test_requests_are_filtered_and_cleared(kube32: Kube32, api: client.CoreV1Api
     api.list_node()
     assert [request.name for request in kube32.requests("create")] == ["a", "b"]
     assert [request.name for request in kube32.requests(reference="cm/b")] == ["b"]
-    assert [request.name for request in kube32.requests("create", "configmaps", "default")] == ["a"]
+    assert [request.name for request in kube32.requests("create", "configmaps", namespace="default")] == ["a"]
     assert kube32.requests("create", "nodes") == []
     kube32.clear_requests()
     assert kube32.requests() == []

@@ -62,7 +62,7 @@ def cluster(request: pytest.FixtureRequest) -> Iterator[Kube32]:
         ("get()", TypeError, "valid arguments: reference, namespace"),
         ("get(POD)", TypeError, 'a reference must be a string such as "pod/web", not dict'),
         ('get("podz/p")', ValueError, "unknown resource type 'podz'"),
-        ('get("pod/task", 3)', TypeError, "namespace must be a string"),
+        ('get("pod/task", namespace=3)', TypeError, "namespace must be a string"),
         ("heal(POD)", TypeError, "node must be the name of a node, not dict"),
         ('heal("pod/task")', ValueError, "cannot heal pod/task"),
         ("list(PODS)", TypeError, 'a resource type must be a string such as "pods"'),
@@ -96,9 +96,9 @@ def cluster(request: pytest.FixtureRequest) -> Iterator[Kube32]:
         ('wait_for("pod/missing", "create", timeout=1)', TimeoutError, "create was not met"),
         ('wait_for("pods", "create", labels={})', TypeError, "labels must be a selector"),
         ('wait_for("pods", "create", labels="a=b", timeout=1)', TimeoutError, "no matching object with labels a=b"),
-        ('wait_for_watch("pods", "0s")', TimeoutError, "timed out after 0s"),
-        ('wait_for_watch("pods", 0.01)', TimeoutError, "waiting for an external client to watch pods"),
-        ('wait_for_watch("pods", float("nan"))', ValueError, "must be finite and non-negative"),
+        ('wait_for_watch("pods", timeout="0s")', TimeoutError, "timed out after 0s"),
+        ('wait_for_watch("pods", timeout=0.01)', TimeoutError, "waiting for an external client to watch pods"),
+        ('wait_for_watch("pods", timeout=float("nan"))', ValueError, "must be finite and non-negative"),
     ],
 )
 def test_mistaken_call_is_explained_without_an_internal_traceback(cluster: Kube32, call, kind, message) -> None:

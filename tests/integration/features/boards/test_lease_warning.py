@@ -20,7 +20,7 @@ def test_renewal_after_an_expiry_gets_a_warning_only_if_no_report_follows(
         def renew() -> list[str]:
             spec = {"renewTime": f"{cluster.now:%Y-%m-%dT%H:%M:%S.%fZ}"}
             lease = {"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": {"name": "desk"}}
-            cluster.apply(lease | {"spec": spec}, "kube-node-lease")
+            cluster.apply(lease | {"spec": spec}, namespace="kube-node-lease")
             cluster.advance(5)
             return get_engine(cluster).log_requests().pop_warnings()
 

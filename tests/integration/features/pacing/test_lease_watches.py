@@ -24,7 +24,7 @@ BOARD = "esp32-node-02"
 
 def read_gaps(kube32: Kube32, watch: HTTPResponse, node: str) -> list[int]:
     """Return the seconds between the renewals of a node that a watch has received so far."""
-    last = kube32.get(f"lease/{node}", "kube-node-lease")["spec"]["renewTime"]
+    last = kube32.get(f"lease/{node}", namespace="kube-node-lease")["spec"]["renewTime"]
     times: list[str] = []
     while last not in times[-1:]:
         lease = json.loads(watch.readline())["object"]

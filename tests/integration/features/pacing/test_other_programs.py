@@ -127,7 +127,7 @@ def test_background_script_keeps_its_node_only_if_it_renews(
     monkeypatch.setattr(waits, "RECENT_SECONDS", NEVER)
     with Cluster(clock="ticking", nodes=0) as kube32, run(kube32.port, LONG if renews else 1, renews):
         failures = record_failures(get_engine(kube32))
-        kube32.wait_for("lease/desk", "create", LEASE_NAMESPACE)
+        kube32.wait_for("lease/desk", "create", namespace=LEASE_NAMESPACE)
         for duration in ("1h", "720h", "90s", "90s"):
             kube32.advance(duration)
         assert bool(failures) != renews

@@ -341,7 +341,7 @@ async def test_watch_expires_if_client_does_not_read(cluster: Engine) -> None:
 
 async def test_helpers_snapshots_and_clock_work_in_strict_mode() -> None:
     async with serving() as (cluster, api), serving() as (other, other_api):
-        await ClusterOperations(cluster).apply(config_map_manifest("c"), "missing")
+        await ClusterOperations(cluster).apply(config_map_manifest("c"), namespace="missing")
         advance = "/apis/sim.kube32.io/v1alpha1/clocks/cluster/advance"
         assert (await api("POST", advance, {"spec": {"duration": "1s"}})).status == 201
         header, *objects = await save_all(cluster)

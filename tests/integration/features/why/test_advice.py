@@ -30,7 +30,7 @@ def test_pods_that_overfill_a_board_by_their_default_size_run_once_they_request_
 
 def test_recommended_preview_command_explains_the_pending_pod(run_cli: RunCommand) -> None:
     with Cluster(clock="virtual") as cluster:
-        cluster.apply(objects.sized_pod("big", "2Mi"), "kube-system")
+        cluster.apply(objects.sized_pod("big", "2Mi"), namespace="kube-system")
         output = run_cli("why", "big", "-n", "kube-system", "--server", cluster.url).stdout
         (command,) = re.findall(r"`kube32-sim (preview .*?)`", output)
         assert "memory" in run_cli(*command.split(), "--server", cluster.url).stdout

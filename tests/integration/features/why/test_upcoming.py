@@ -142,7 +142,7 @@ def test_eviction_counts_from_the_last_renewal_of_a_node_that_stayed_unknown(clu
     cluster.create(named_pod("p", nodeName="desk"))
     cluster.advance("2m")
     lease = {"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": {"name": "desk"}}
-    cluster.create(lease | {"spec": {"renewTime": "2026-01-01T00:02:00.000000Z"}}, "kube-node-lease")
+    cluster.create(lease | {"spec": {"renewTime": "2026-01-01T00:02:00.000000Z"}}, namespace="kube-node-lease")
     cluster.advance("20s")
     (line,) = explain(cluster, "Pod", "p")["upcoming"]
     assert_happens_on_time(cluster, line, "pod/p", lambda obj: obj["spec"].get("nodeName") != "desk")
@@ -152,7 +152,7 @@ def test_failed_wait_for_the_lease_of_a_node_says_when_it_expires(cluster: Kube3
     name = start_pod(cluster)
     cluster.fault(name, "stopped")
     with pytest.raises(TimeoutError, match=rf"due next:\n.*Lease of node {name} "):
-        cluster.wait_for(f"lease/{name}", "delete", "kube-node-lease", timeout="1s")
+        cluster.wait_for(f"lease/{name}", "delete", namespace="kube-node-lease", timeout="1s")
 
 
 def test_end_of_a_short_fault_is_forecast_instead_of_an_eviction(cluster: Kube32) -> None:
