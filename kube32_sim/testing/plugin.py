@@ -161,6 +161,19 @@ def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, Any, None]:
         item.stash[_FAILURE] = "\n".join([item.stash.get(_FAILURE, report.longreprtext), *lines])
 
 
+@pytest.hookimpl(hookwrapper=True, specname="pytest_runtest_makereport")
+def pytest_runtest_makereport_unawaited(item: pytest.Item, call: pytest.CallInfo[None]) -> Generator[None, Any, None]:
+    """Fail a test that has forgotten an `await`. If it has failed already, show that as a likely cause."""
+    is_about_to_run = call.when == "setup" and call.excinfo is None  # The test may await what a fixture has returned.
+    clusters = [] if is_about_to_run else item.config.stash[CLUSTERS]
+    message = "\n".join(text for entry in clusters for text in entry.running.unawaited.pop_problems(is_final=False))
+    if message and call.excinfo is None:
+        call.excinfo = pytest.CallInfo.from_call(partial(pytest.fail, message, pytrace=False), call.when).excinfo
+    report: pytest.TestReport = (yield).get_result()
+    if message and message not in report.longreprtext:
+        report.sections.append(("kube32-sim", message))
+
+
 @pytest.hookimpl(trylast=True)
 def pytest_runtest_teardown(item: pytest.Item) -> None:
     """Show the API's warnings in pytest's summary, because most clients hide them."""

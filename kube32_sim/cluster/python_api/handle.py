@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import asyncio
 import inspect
+import sys
 from collections.abc import Callable, Coroutine, Mapping, Sequence
 from contextlib import AbstractContextManager
 from contextvars import copy_context
 from datetime import datetime
-from functools import wraps
+from functools import partial, wraps
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Concatenate, NoReturn, ParamSpec, TypeVar, Unpack
+from typing import TYPE_CHECKING, Any, Concatenate, NoReturn, ParamSpec, TypeVar, Unpack, cast
 
 from kube32_sim.apimachinery.clock import process
 from kube32_sim.apimachinery.clock.process import ProcessClock, ProgramSource
@@ -25,6 +26,7 @@ from kube32_sim.cluster.python_api.keywords import describe_extra_arguments
 from kube32_sim.cluster.python_api.operations import ClusterOperations
 from kube32_sim.cluster.python_api.program import Program
 from kube32_sim.cluster.python_api.running import RunningCluster
+from kube32_sim.cluster.python_api.unawaited import mark_as_coroutine_function
 from kube32_sim.features.pacing.concurrent_code import (
     BLOCKED_TASKS,
     BLOCKING_METHOD,
@@ -35,6 +37,7 @@ from kube32_sim.options import CommandError, OptionError, OptionKeywords, ServeO
 
 P = ParamSpec("P")
 T = TypeVar("T")
+AsyncMethod = TypeVar("AsyncMethod", bound=Callable[..., Coroutine[Any, Any, Any]])
 
 # The closest spellings of these former members, such as `close` for `cluster`, do something unrelated.
 _REMOVED_MEMBERS = ("client", "cluster", "run")
@@ -90,11 +93,25 @@ def _build_blocking_method(
     return method  # type: ignore[return-value]  # mypy treats a named `self` as a different signature
 
 
+def _require_await(method: AsyncMethod) -> AsyncMethod:
+    """Make a call of a method fail the test or the block, unless it is awaited."""
+
+    @wraps(method)
+    def call(self: AsyncKube32, *args: Any, **kwargs: Any) -> Coroutine[Any, Any, Any]:
+        caller = sys._getframe(1)
+        location = f"{caller.f_code.co_filename}:{caller.f_lineno}"
+        return self._running.unawaited.track(partial(method, self, *args, **kwargs), method.__name__, location)
+
+    mark_as_coroutine_function(call)
+    return cast("AsyncMethod", call)
+
+
 def _build_async_method(
     operation: Callable[Concatenate[ClusterOperations, P], Coroutine[Any, Any, T]],
 ) -> Callable[Concatenate[AsyncKube32, P], Coroutine[Any, Any, T]]:
     name = operation.__name__
 
+    @_require_await
     @wraps(operation)
     async def method(self: AsyncKube32, *args: P.args, **kwargs: P.kwargs) -> T:
         __tracebackhide__ = True
@@ -105,7 +122,6 @@ def _build_async_method(
             raise _prepare_error(error, operations, name) from None
         return result
 
-    method.__qualname__ = f"AsyncKube32.{name}"  # Python's warning about a forgotten `await` shows this name.
     return method  # type: ignore[return-value]  # mypy treats a named `self` as a different signature
 
 
@@ -224,13 +240,16 @@ class _Handle:
 class AsyncKube32(_Handle):
     """The awaitable handle of a cluster, which you get from `kube32.aio` or `async with Cluster()`.
 
-    It has the properties and methods of `Kube32`. Await each method, except for `copy` and `real_time`.
+    It has the properties and methods of `Kube32`. Await each method, except for `copy` and `real_time`. A call that is
+    never awaited fails the test, or raises `RuntimeError` at the end of the cluster's block.
     """
 
+    @_require_await
     async def close(self) -> None:
         """Stop the cluster and release its port. Repeated calls have no effect."""
         await self._running.close_async()
 
+    @_require_await
     async def start(self, program: ProgramSource, *args: object, env: Mapping[str, str] | None = None) -> Program:
         """Start a program, like `Kube32.start`. Your other tasks do not run until it first waits.
 
@@ -372,12 +391,11 @@ class Cluster:
             _raise_start_error(error)
         return Kube32(running)
 
-    def __exit__(self, error_type: type[BaseException] | None, *_: object) -> None:
+    def __exit__(self, _type: object, error: BaseException | None, _traceback: object) -> None:
         __tracebackhide__ = True
         if self._running is not None:
             self._running.close()
-            if error_type is None:
-                self._running.raise_background_errors()
+            _report_problems(self._running, error)
 
     async def __aenter__(self) -> AsyncKube32:
         __tracebackhide__ = True
@@ -389,12 +407,11 @@ class Cluster:
             _raise_start_error(error)
         return AsyncKube32(running)
 
-    async def __aexit__(self, error_type: type[BaseException] | None, *_: object) -> None:
+    async def __aexit__(self, _type: object, error: BaseException | None, _traceback: object) -> None:
         __tracebackhide__ = True
         if self._running is not None:
             await self._running.close_async()
-            if error_type is None:
-                self._running.raise_background_errors()
+            _report_problems(self._running, error)
 
     def _prepare(self, *, in_background: bool) -> RunningCluster:
         """Return a new cluster to start. Raise RuntimeError if it cannot run where the caller has asked."""
@@ -410,6 +427,16 @@ class Cluster:
         engine.template = None if template is None else template.engine
         self._running = RunningCluster(engine, in_background=in_background)
         return self._running
+
+
+def _report_problems(running: RunningCluster, block_error: BaseException | None) -> None:
+    """Raise what went wrong unnoticed in a block, unless that would replace the block's own error."""
+    __tracebackhide__ = True
+    if block_error is None:
+        running.raise_background_errors()
+    else:
+        for problem in running.unawaited.pop_problems(is_final=True):
+            block_error.add_note(problem)
 
 
 def _raise_start_error(error: BaseException) -> NoReturn:

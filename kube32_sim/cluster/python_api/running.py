@@ -17,6 +17,7 @@ from kube32_sim.client.kubeconfig import to_absolute_path, write_kubeconfig
 from kube32_sim.cluster.engine import Engine
 from kube32_sim.cluster.event_loop import acquire_loop, release_loop
 from kube32_sim.cluster.python_api.operations import ClusterOperations
+from kube32_sim.cluster.python_api.unawaited import UnawaitedCalls
 from kube32_sim.features.pacing.concurrent_code import CALLER_TASKS, awaits_current_task, list_other_tasks
 
 T = TypeVar("T")
@@ -37,6 +38,7 @@ class RunningCluster:
         self.background = acquire_loop() if in_background else None
         self.loop = self.background.loop if self.background else asyncio.get_running_loop()
         self.programs: list[RunningProgram] = []
+        self.unawaited = UnawaitedCalls()
         self.is_closed = False
         self._temp_dir: str | None = None
         if in_background:
@@ -109,9 +111,12 @@ class RunningCluster:
                 await asyncio.shield(self._submit(self.engine.stop()))
 
     def raise_background_errors(self) -> None:
-        """Raise the error of a crashed component or `on_exec` function, which makes the tests' results unreliable."""
+        """Raise an error if a component or an `on_exec` function has crashed, or a call was never awaited."""
+        __tracebackhide__ = True
         self.engine.clock.crashes.raise_if_crashed()
         self.engine.executor.raise_function_error()
+        if problems := self.unawaited.pop_problems(is_final=True):
+            raise RuntimeError("\n".join(problems))
 
     @contextmanager
     def _closing(self) -> Iterator[None]:

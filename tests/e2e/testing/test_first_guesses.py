@@ -82,3 +82,49 @@ def test_fixture_with_a_wider_scope_is_told_about_kube32_session(suite: Suite) -
     result = suite.run()
     result.assert_outcomes(errors=3)
     assert [line.split()[1] for line in result.outlines if "use kube32_session" in line] == ["kube32", "kube32_factory"]
+
+
+FORGOTTEN_AWAITS = """
+import pytest
+
+def test_own_cluster(kube32):
+    kube32.aio.wait_for("pod/none", "condition=Ready")
+
+@pytest.mark.asyncio
+async def test_shared_cluster(kube32_session):
+    assert kube32_session.aio.list("pods")
+
+def test_failure_that_follows(kube32_session):
+    assert kube32_session.aio.events() == []
+
+@pytest.fixture
+def cleanup(kube32_session):
+    yield
+    kube32_session.aio.clear_requests()
+
+def test_teardown(cleanup):
+    pass
+
+@pytest.fixture
+def listing(kube32_session):
+    return kube32_session.aio.list("pods")
+
+@pytest.mark.asyncio
+async def test_call_from_a_fixture(listing):
+    assert await listing == []
+"""
+
+
+def test_forgotten_await_fails_only_the_test_that_made_the_call(suite: Suite) -> None:
+    suite.write(test_slips=FORGOTTEN_AWAITS)
+    result = suite.run()
+    result.assert_outcomes(failed=3, errors=1, passed=2, warnings=0)
+    result.stdout.fnmatch_lines(
+        [
+            "*ERROR at teardown of test_teardown*",
+            "*test_slips.py:16: clear_requests() was never awaited*",
+            "*test_slips.py:4: wait_for() was never awaited*",
+            "*test_slips.py:8: list() was never awaited*",
+            "*test_slips.py:11: events() was never awaited*",
+        ]
+    )

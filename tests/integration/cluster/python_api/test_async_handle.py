@@ -120,11 +120,6 @@ def test_cluster_that_has_not_started_says_how_to_get_a_handle() -> None:
         Cluster().start()
 
 
-def test_warning_about_a_forgotten_await_names_the_public_method() -> None:
-    with Cluster(nodes=0) as cluster, pytest.warns(RuntimeWarning, match="'AsyncKube32.get' was never awaited"):
-        cluster.aio.get("pod/led")
-
-
 async def _run_command(cluster: AsyncKube32) -> None:
     """Send an exec request whose `on_exec` function raises, and ignore the failure, as code under test may."""
     await cluster.on_exec(lambda _: str(1 / 0))

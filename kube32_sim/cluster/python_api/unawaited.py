@@ -1,0 +1,63 @@
+"""Find the calls of the awaitable handle that were never awaited. Python only warns, so such a test would pass."""
+
+from __future__ import annotations
+
+import asyncio
+import inspect
+import sys
+import threading
+from collections.abc import Callable, Coroutine
+from typing import Any, NamedTuple, TypeVar
+
+T = TypeVar("T")
+
+
+class _Call(NamedTuple):
+    description: str
+    thread: threading.Thread
+    loop: asyncio.AbstractEventLoop | None
+
+
+class UnawaitedCalls:
+    """Remembers the coroutine of each call until it starts."""
+
+    def __init__(self) -> None:
+        self._calls: dict[Coroutine[Any, Any, Any], _Call] = {}
+
+    def track(self, function: Callable[[], Coroutine[Any, Any, T]], name: str, location: str) -> Coroutine[Any, Any, T]:
+        """Return a coroutine that awaits `function()`, for a call of the method `name`."""
+
+        async def run() -> T:
+            __tracebackhide__ = True
+            self._calls.pop(coroutine, None)
+            return await function()
+
+        coroutine = run()
+        coroutine.__name__ = name
+        coroutine.__qualname__ = f"AsyncKube32.{name}"
+        self._calls[coroutine] = _Call(f"{location}: {name}()", threading.current_thread(), asyncio._get_running_loop())
+        return coroutine
+
+    def pop_problems(self, *, is_final: bool) -> list[str]:
+        """Describe the calls that were not awaited, closed or given to a task, and forget them.
+
+        Unless this is the final check, keep those of other running threads, which may be just about to await them.
+        """
+        problems = []
+        for coroutine, call in self._calls.copy().items():
+            if not is_final and call.thread is not threading.current_thread() and call.thread.is_alive():
+                continue
+            self._calls.pop(coroutine, None)
+            has_task = call.loop and any(task.get_coro() is coroutine for task in asyncio.all_tasks(call.loop))
+            if not has_task and inspect.getcoroutinestate(coroutine) == inspect.CORO_CREATED:
+                coroutine.close()  # Python would otherwise repeat the problem as a warning.
+                problems.append(f"{call.description} was never awaited, so it did nothing; put `await` before the call")
+        return list(dict.fromkeys(problems))
+
+
+def mark_as_coroutine_function(function: Callable[..., object]) -> None:
+    """Make `inspect.iscoroutinefunction` accept a function. unittest's `addAsyncCleanup` awaits no other kind."""
+    if sys.version_info >= (3, 12):
+        inspect.markcoroutinefunction(function)
+    else:  # The flag does not change what a call does, which depends only on the bytecode.
+        function.__code__ = function.__code__.replace(co_flags=function.__code__.co_flags | inspect.CO_COROUTINE)
