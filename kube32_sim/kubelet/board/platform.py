@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from functools import partial
 
-from kube32_sim.apimachinery.meta import get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod.state import is_terminating
 from kube32_sim.apis.kube32.memory import RUNTIME_OVERHEAD
@@ -21,6 +20,7 @@ from kube32_sim.kubelet.node_types import Chip, NodeType
 from kube32_sim.kubelet.pods.environment import check_environment
 from kube32_sim.kubelet.pods.ledger import ResourceLedger
 from kube32_sim.kubelet.pods.worker import PodWorker
+from kube32_sim.kubelet.restore.pods import has_kubelet_status
 from kube32_sim.kubelet.retry import try_call
 from kube32_sim.kubelet.runtime.container_ids import WASM_ID_PREFIX
 from kube32_sim.kubelet.runtime.interface import RuntimeFeatures, RuntimeView
@@ -76,8 +76,8 @@ class BoardPlatform(Platform):
     def get_poll_delay(self, pod: JsonObject) -> float:
         if is_terminating(pod):
             return self._rules.pod_stop_latency
-        # A pod with a start time is not new to the board. It is being restored, as after a restart of the server.
-        return 0.0 if get_nested(pod, "status.startTime") else self._rules.pod_start_latency
+        # After a restart of the server, the board has long known the pods on which it has reported.
+        return 0.0 if has_kubelet_status(pod) else self._rules.pod_start_latency
 
     def on_pod_update(self, worker: PodWorker, old: JsonObject) -> None:
         """Do nothing, because a board reads a pod's spec only when it starts the container."""

@@ -44,13 +44,18 @@ class StatusDialect(NamedTuple):
     format_image: Callable[[str], str] = str
 
 
+def has_kubelet_status(pod: JsonObject) -> bool:
+    """Return whether a kubelet has reported on a pod. Its `startTime` does not tell, as it outlasts an eviction."""
+    status = pod.get("status") or {}
+    return status.get("phase") in ("Running", "Succeeded", "Failed") or bool(status.get("containerStatuses"))
+
+
 def restore_containers(pod: JsonObject, now: float, dialect: StatusDialect) -> PodState | None:
     """Return a state with a pod's start time and containers, or None if no kubelet has reported on the pod."""
-    status = pod.get("status") or {}
-    if status.get("phase") not in ("Running", "Succeeded", "Failed") and not status.get("containerStatuses"):
+    if not has_kubelet_status(pod):
         return None
     statuses = {entry.get("name"): entry for entry in list_all_container_statuses(pod)}
-    state = create_pod_state(pod, now)._replace(started=_parse_time_or(status.get("startTime"), now))
+    state = create_pod_state(pod, now)._replace(started=_parse_time_or(pod["status"].get("startTime"), now))
     init_specs = pod["spec"].get("initContainers") or ()
     containers = [
         _restore_container(pod, spec, statuses.get(spec["name"]), now, dialect)

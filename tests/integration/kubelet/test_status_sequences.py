@@ -38,20 +38,12 @@ async def test_new_pod_is_in_container_creating_and_has_no_log(pods: PodCluster)
     assert await pods.read_log() == "hello\n"
 
 
-@pytest.mark.parametrize(("profile", "latency"), [("kubernetes", 0), ("kube32", None)])
-async def test_without_latency_the_same_statuses_are_published_at_once(profile: str, latency: int | None) -> None:
-    options = {"nodes": "linux=1", "pod_start_latency": latency, "pod_stop_latency": latency}
-    async with running_pod_cluster(profile, **options) as pods:
+@pytest.mark.parametrize("profile", ["kubernetes", "kube32"])
+async def test_without_latency_the_same_statuses_are_published_at_once(profile: str) -> None:
+    async with running_pod_cluster(profile, nodes="linux=1", pod_start_latency=0, pod_stop_latency=0) as pods:
         await pods.create()
         await pods.delete()
         assert pods.list_statuses() == [CREATING, "Running Running Ready", "Failed Error:143", "deleted"]
-
-
-async def test_boards_ignore_the_latencies() -> None:
-    async with running_pod_cluster("kube32", pod_start_latency=5, pod_stop_latency=5) as pods:
-        await pods.create()
-        await pods.delete()
-        assert pods.list_statuses() == ["Running Running Ready", "deleted"]
 
 
 async def test_object_that_is_created_during_the_start_latency_is_found(pods: PodCluster) -> None:
