@@ -3,9 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-import json
 import time
-from http.client import HTTPConnection
 
 from benchmarks.bodies import NODES
 from benchmarks.load import encode_request, send_request
@@ -43,34 +41,3 @@ async def sample_load(server: Process, seconds: float) -> tuple[float, list[floa
         await asyncio.sleep(0.1)
     cpu_percent = 100 * (server.read_cpu_seconds() - before) / (time.perf_counter() - start)
     return cpu_percent, sorted(latencies)
-
-
-async def measure_kubelet_scripts(bench: Bench) -> list[Measurement]:
-    """Estimate how many idle kubelet scripts, each sending three requests a second, would use up the server's core."""
-    names = [f"desk-{number}" for number in range(bench.scale_count(150))]
-    status = {"conditions": [{"type": "Ready", "status": "True"}], "allocatable": {"memory": "256Ki"}}
-    async with bench.run_server("--nodes", "0") as server:
-
-        def send(method: str, path: str, body: object = None) -> None:
-            connection = HTTPConnection("127.0.0.1", server.port)  # A simple script connects for each request.
-            connection.request(method, path, json.dumps(body) if body else None, {"Content-Type": "application/json"})
-            response = json.load(connection.getresponse())
-            connection.close()
-            if response["kind"] == "Status":
-                raise RuntimeError(response["message"])
-
-        for name in names:
-            metadata = {"name": name, "labels": {"kube32.io/board": "diy"}}
-            send("POST", NODES, {"metadata": metadata, "status": {"capacity": {"memory": "256Ki"}}})
-        before = server.read_cpu_seconds()
-        for _ in range(bench.runs):
-            for name in names:
-                lease = {"metadata": {"name": name}, "spec": {"leaseDurationSeconds": 15}}
-                send("GET", f"/api/v1/pods?fieldSelector=spec.nodeName%3D{name}")
-                send("PUT", f"/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases/{name}", lease)
-                send("PATCH", f"{NODES}/{name}", {"status": status})
-            await bench.settle(1.0)
-        scripts = bench.runs * len(names) / (server.read_cpu_seconds() - before)
-    return [
-        Measurement("kubelet-scripts", "kubelet scripts for one core", scripts, "scripts", 150, higher_is_better=True)
-    ]
