@@ -85,6 +85,17 @@ async def test_pagination_is_consistent_during_writes(make_store) -> None:
     assert [s.raw for s in pages] == expected
 
 
+async def test_next_page_does_not_repeat_the_last_object_if_it_has_changed(make_store) -> None:
+    store = make_store()
+    for name in ("a", "b"):
+        await create_map(store, name)
+    revision = store.revision
+    last = next(store.iter_at_revision(MAPS, "", revision))
+    await store.delete(MAPS, last.key, lambda stored: None)
+    assert [stored.name for stored in store.iter_at_revision(MAPS, "", revision, last.key)] == ["b"]
+    assert store.count_after(MAPS, "", last.key, revision) == 1
+
+
 async def test_history_is_compacted_by_count_and_age(make_store) -> None:
     clock = VirtualClock()
     store = make_store(clock, history_events=5)

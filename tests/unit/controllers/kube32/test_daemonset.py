@@ -1,7 +1,7 @@
 """Test the boundaries in single passes of kube32's DaemonSet controller."""
 
 import pytest
-from kube32_controllers.kube32.daemonset import Kube32DaemonSetController, reconcile_daemonset
+from kube32_controllers.kube32.daemonset import Kube32DaemonSetController, match_nodes, reconcile_daemonset
 
 from kube32_sim.client.runtime.controller import Create, Delete
 from tests.support.workload_objects import actions_of, make_daemonset, owned_pod, status_patch
@@ -11,6 +11,15 @@ def test_daemon_pod_keeps_its_no_schedule_toleration_of_unreachable_nodes():
     toleration = {"key": "node.kubernetes.io/unreachable", "operator": "Exists", "effect": "NoSchedule"}
     (creation,) = actions_of(reconcile_daemonset(make_daemonset(tolerations=[toleration]), [], ["a"]), Create)
     assert toleration in creation.obj["spec"]["tolerations"]
+
+
+@pytest.mark.parametrize(
+    ("key", "expected"),
+    [("node.kubernetes.io/unreachable", {"a": True}), ("node.kubernetes.io/not-ready", {"a": True}), ("repair", {})],
+)
+def test_daemonset_that_honors_taints_tolerates_those_of_a_node_failure(key, expected):
+    node = {"metadata": {"name": "a"}, "spec": {"taints": [{"key": key, "effect": "NoExecute"}]}}
+    assert match_nodes(make_daemonset(), [node], honors_constraints=True) == expected
 
 
 def outdated_daemon_pod(node):

@@ -30,6 +30,12 @@ def test_ready_condition_alone_does_not_complete_a_rollout(pod):
     assert find_condition(status_patch(result), "Progressing")["reason"] == "PodsUpdating"
 
 
+def test_rollout_is_not_complete_while_an_outdated_pod_remains():
+    owner = make_deployment(1)
+    result = sync_deployment(owner, [deployment_pod(owner, ready=True), deployment_pod(owner, "app:0")])
+    assert find_condition(status_patch(result), "Progressing")["reason"] == "PodsUpdating"
+
+
 @pytest.mark.parametrize(
     ("generation", "replicas", "updated", "reason"),
     [(2, 1, 0, "ScaledUp"), (2, 2, 2, "Missing"), (2, 2, 1, "RolledOut"), (1, 2, 1, "Missing")],
