@@ -249,8 +249,18 @@ class Duration(ValueType):
 class Kube32Duration(Duration):
     """The duration of a flag that kube32 also has. As in kube32, an argument without a unit means milliseconds.
 
-    A Python string is read like the flag's argument. Numbers and pytest settings are in seconds.
+    A Python string is read like the flag's argument. A Python number is in seconds. A pytest setting could be taken for
+    either, so it needs a unit.
     """
+
+    def parse(self, text: str) -> float:
+        try:
+            value = to_seconds(text)
+        except ValueError:
+            raise ValueError("must be a non-negative duration such as 500ms, 15s or 1m30s") from None
+        if value and not text[-1].isalpha():
+            raise ValueError(f"a bare number could mean seconds or milliseconds; add a unit, as in {text}s or {text}ms")
+        return value
 
     def parse_flag(self, text: str) -> float:
         value = _convert_duration(text, "milliseconds")

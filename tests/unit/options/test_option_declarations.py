@@ -102,10 +102,21 @@ def test_unknown_keyword_gets_a_suggestion(name: str, hint: str, error_type: typ
 
 
 def test_pytest_settings_are_parsed_by_type(tmp_path: Path) -> None:
-    settings = {"strict": "false", "seed": "3", "lease_interval": "2", "allowed_hosts": "a b", "faults": "f.yaml"}
+    settings = {"strict": "false", "seed": "3", "lease_interval": "2s", "allowed_hosts": "a b", "faults": "f.yaml"}
     options = build_options(settings, [], tmp_path)
     assert (options.strict, options.seed, options.lease_interval) == (False, 3, 2)
     assert (options.allowed_hosts, options.faults) == (("a", "b"), Path("f.yaml"))
+
+
+@pytest.mark.parametrize("name", ["lease_interval", "not_ready_timeout", "eviction_timeout", "reconcile_interval"])
+@pytest.mark.parametrize("text", ["5000", "0.5"])
+def test_pytest_setting_needs_a_unit_if_its_flag_takes_milliseconds(name: str, text: str, tmp_path: Path) -> None:
+    with pytest.raises(OptionError, match=f"kube32_{name}: .*add a unit, as in {text}s or {text}ms"):
+        build_options({name: text}, [], tmp_path)
+
+
+def test_pytest_setting_of_zero_needs_no_unit(tmp_path: Path) -> None:
+    assert build_options({"eviction_timeout": "0"}, [], tmp_path).eviction_timeout == 0
 
 
 def test_option_keywords_list_every_option_with_its_type() -> None:
