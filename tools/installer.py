@@ -243,8 +243,8 @@ def parse_pip_settings(listing: str) -> dict[str, str]:
 
 def build_uv_variables(settings: Mapping[str, str]) -> dict[str, str]:
     """Return the environment variables that give pip's settings to uv. Raise ValueError for an invalid timeout."""
-    # Like pip, look for a version in every index. That is safe here, because each file must have its locked hash.
-    variables = {"UV_INDEX_STRATEGY": "unsafe-first-match"}
+    # Like pip, look for a wheel in every index. That is safe here, because each file must have its locked hash.
+    variables = {"UV_INDEX_STRATEGY": "unsafe-best-match"}
     for name, value in settings.items():
         variables |= dict.fromkeys(UV_VARIABLES.get(name, ()), _format_for_uv(name, value))
     if "proxy" in settings:

@@ -166,6 +166,17 @@ def test_uv_uses_the_proxy_of_pip(machine: Machine, index: Index) -> None:
     assert machine.find_installer() == "uv"
 
 
+def test_uv_looks_past_an_index_whose_wheel_is_for_another_python(
+    machine: Machine, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    (tmp_path / "extra/blinky").mkdir(parents=True)
+    (tmp_path / "extra/blinky/index.html").write_text('<a href="blinky-1-cp399-cp399-linux_x86_64.whl">wheel</a>')
+    monkeypatch.setenv("PIP_EXTRA_INDEX_URL", (tmp_path / "extra").as_uri())
+    machine.put_uv_on_path()
+    machine.install()
+    assert machine.find_installer() == "uv"
+
+
 def test_uv_uses_only_the_directory_of_an_offline_pip(machine: Machine, index: Index, tmp_path: Path) -> None:
     (tmp_path / "blinky-1-py3-none-any.whl").write_bytes(index.wheels["blinky"])
     machine.configure_pip(f"http://127.0.0.1:{reserve_port()}/simple", "no-index = yes", f"find-links = {tmp_path}")
