@@ -44,6 +44,9 @@ PARALLEL = ("-n", str(min(4, (os.cpu_count() or 1) + 1)), "--dist=worksteal")
 PROGRAM = "KUBE32_SIM_PROGRAM"
 """Environment variable that sets the program name in usage messages and hints."""
 KUBECONFIG = "~/.kube/kube32-sim"
+PYTHONS_WITH_WHEELS = ("python3.14", "python3.13", "python3.12", "python3.11")
+ORJSON_PROBLEM = "orjson has no wheel for this Python with glibc older than 2.39"
+ORJSON_REMEDY = "Use Python 3.11 to 3.14, or install a C compiler and the current Rust from https://rustup.rs."
 
 
 def main(arguments: list[str]) -> None:
@@ -135,12 +138,22 @@ def print_help() -> None:
 
 
 def run_with_newer_python() -> NoReturn:
-    for minor in (14, 13, 12, 11, 15):  # Python 3.15 comes last, because the CEL library has no build for it.
-        newer = shutil.which(f"python3.{minor}")
-        # Version managers put shims on PATH that fail unless their version is selected.
-        if newer and can_run(newer):
-            execute([newer, *sys.argv])
+    newer = find_program(*PYTHONS_WITH_WHEELS, "python3.15")
+    if newer:
+        execute([newer, *sys.argv])
     sys.exit(f"run.py: Python 3.11 or newer is required; this is {sys.version.split()[0]} ({sys.executable})")
+
+
+def require_orjson_compilers() -> None:
+    """Return if orjson can be compiled. Otherwise, start over with a Python that has its wheel, or exit."""
+    if find_program("cargo") and find_program("cc"):
+        log(f"{ORJSON_PROBLEM}; compiling it can take a few minutes")
+        return
+    other = find_program(*PYTHONS_WITH_WHEELS)
+    if other:
+        log(f"using {other}, because {ORJSON_PROBLEM}")
+        execute([other, *sys.argv])
+    sys.exit(f"run.py: {ORJSON_PROBLEM}. {ORJSON_REMEDY}")
 
 
 def execute(command: list[str]) -> NoReturn:
@@ -160,6 +173,8 @@ def ensure_dependencies(group: str) -> None:
     with hold_install_lock():
         if wanted in (read_stamp("dev"), read_stamp(group)):
             return  # Another process installed it while this one was waiting.
+        if must_compile_orjson() and read_stamp("runtime") != wanted:
+            require_orjson_compilers()
         if read_stamp("dev"):
             group = "dev"  # Keep the test tools when rebuilding the environment.
         log(f"installing {group} dependencies into {VENV} (first run only)")
@@ -171,12 +186,22 @@ def ensure_dependencies(group: str) -> None:
             installer.install_locked(entry for name, entry in select_entries(group) if name not in present)
         else:
             create_venv()
-            if not can_use_cel_wheels():
-                log("this Python cannot use the CEL library, so CEL rules are refused; see docs/reference/platforms.md")
-            installer.install_locked(entry for _, entry in select_entries(group))
-            installer.install_editable(CLONE)
+            fill_venv(installer, group)
             packages.write_text("\n".join(installer.list_installed()), encoding="utf-8")
         get_stamp_path(group).write_text(wanted, encoding="ascii")
+
+
+def fill_venv(installer: Installer, group: str) -> None:
+    """Install a lock file and the clone into the empty .venv, or exit with an explanation."""
+    if not can_use_cel_wheels():
+        log("this Python cannot use the CEL library, so CEL rules are refused; see docs/reference/platforms.md")
+    try:
+        installer.install_locked(entry for _, entry in select_entries(group))
+    except SystemExit as error:
+        if must_compile_orjson():  # A distribution's own Rust can be too old for it.
+            sys.exit(f"{error}\nrun.py: a possible cause is that {ORJSON_PROBLEM}. {ORJSON_REMEDY}")
+        raise
+    installer.install_editable(CLONE)
 
 
 def get_lock_file(group: str) -> str:
@@ -249,7 +274,7 @@ def acquire_lock(lock: int) -> None:
 
 
 def create_venv() -> None:
-    """Create an empty .venv. It has no pip, which would take longer to install than all other packages."""
+    """Create an empty .venv. Its pip comes from the lock file, because ensurepip is much slower than uv."""
     if Path(sys.prefix).resolve() == Path(VENV).resolve():
         # This interpreter is about to be deleted, as happens when .venv is activated. Start over with its base.
         if WINDOWS:  # This process would keep running, and Windows cannot delete a running program.
@@ -273,8 +298,13 @@ def create_installer() -> Installer:
     return Installer(Path(VENV), PYTHON, dict(read_lock_file("dev")))
 
 
-def can_run(python: str) -> bool:
-    return subprocess.call([python, "-c", ""], stderr=subprocess.DEVNULL) == 0
+def find_program(*names: str) -> str | None:
+    """Return the path of the first of these programs that is on PATH and works."""
+    for path in filter(None, map(shutil.which, names)):
+        # Version managers put shims on PATH that fail unless their version is selected.
+        if subprocess.call([path, "--version"], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) == 0:
+            return path
+    return None
 
 
 def read_lock_file(group: str) -> list[tuple[str, str]]:
@@ -295,6 +325,12 @@ def can_use_cel_wheels() -> bool:
     if is_musl or sys.maxsize < 2**32 or sysconfig.get_config_var("Py_GIL_DISABLED") or sys.version_info >= (3, 15):
         return False
     return sysconfig.get_platform().startswith(("linux-x86_64", "linux-aarch64", "macosx-", "win-amd64"))
+
+
+def must_compile_orjson() -> bool:
+    """Return whether this system's glibc is older than orjson's wheels for this Python require."""
+    libc, version = platform.libc_ver()
+    return sys.version_info >= (3, 15) and libc == "glibc" and tuple(map(int, re.findall(r"\d+", version))) < (2, 39)
 
 
 def log(text: str) -> None:

@@ -14,8 +14,8 @@ compile_project() {
     compile pyproject.toml --group build --constraint requirements/constraints.txt "$@"
 }
 
-compile_project --group dev --all-extras --output-file requirements/dev.txt "$@"
-compile_project --extra cel --extra etcd --constraint requirements/dev.txt --output-file requirements/runtime.txt
+compile_project --group venv --group dev --all-extras --output-file requirements/dev.txt "$@"
+compile_project --group venv --all-extras --constraint requirements/dev.txt --output-file requirements/runtime.txt
 compile_project --group docs --constraint requirements/dev.txt --output-file requirements/docs.txt "$@"
 .venv/bin/uv pip compile pyproject.toml requirements/wine.in --extra cel --python-version 3.12 --python-platform x86_64-pc-windows-msvc \
     --generate-hashes --exclude-newer "14 days" --no-annotate --custom-compile-command requirements/update.sh --quiet \
