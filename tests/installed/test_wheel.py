@@ -25,6 +25,8 @@ from kube32_sim.testing import Kube32
 pytestmark = pytest.mark.filterwarnings("ignore::kube32_sim.testing.ApiWarning")
 
 PROTOBUF = "application/vnd.kubernetes.protobuf"
+EXPECTS_CEL = bool(os.environ.get("KUBE32_SIM_REQUIRE_CEL") or find_spec("cel_expr_python"))
+"""A script that installs the extra sets this variable, so that a missing library fails its test."""
 
 
 def fetch(url: str, data: bytes | None = None, **headers: str) -> bytes:
@@ -85,11 +87,14 @@ def test_protobuf_round_trip_keeps_zero_values(kube32: Kube32) -> None:
     assert created["spec"]["terminationGracePeriodSeconds"] == 0
 
 
+@pytest.mark.skipif(EXPECTS_CEL, reason="the CEL library is installed")
+def test_cel_rule_without_its_extra_gives_the_install_command(kube32: Kube32) -> None:
+    with pytest.raises(ApiError, match=r"CEL is not available.*pip install '\.\[cel\]'"):
+        kube32.apply(Path(__file__).with_name("crd.yaml"))
+
+
+@pytest.mark.skipif(not EXPECTS_CEL, reason="the CEL library has no build for this Python, or its extra was left out")
 def test_cel_rules_and_patterns_validate_custom_resources(kube32: Kube32) -> None:
-    if find_spec("cel_expr_python") is None:
-        with pytest.raises(ApiError, match=r"CEL is not available.*pip install '\.\[cel\]'"):
-            kube32.apply(Path(__file__).with_name("crd.yaml"))
-        return
     kube32.apply(Path(__file__).with_name("crd.yaml"))
     widget = {"apiVersion": "example.com/v1", "kind": "Widget", "metadata": {"name": "w"}}
     with pytest.raises(ApiError, match="size is too large"):
