@@ -73,6 +73,8 @@ jobs:
         os: [macos-latest, windows-latest]
         python: ["3.11", "3.14"]
         include:
+          - {os: ubuntu-latest, python: "3.12"}
+          - {os: ubuntu-latest, python: "3.13"}
           - {os: ubuntu-latest, python: "3.15"}
     defaults:
       run:
@@ -86,8 +88,10 @@ jobs:
           python-version: ${{ matrix.python }}
       - uses: azure/setup-kubectl@v4
       - name: Test the installed package
+        env:
+          KUBE32_SIM_REQUIRE_CEL: ${{ matrix.python != '3.15' && '1' || '' }}
         run: |
-          python -m pip install --prefer-binary "${{ matrix.python == '3.15' && '.' || '.[cel]' }}" pytest
+          python -m pip install --prefer-binary ".${KUBE32_SIM_REQUIRE_CEL:+[cel]}" pytest
           bash .ci/copy-installed-tests "$RUNNER_TEMP/project"
           cd "$RUNNER_TEMP/project" && python -m pytest
       - name: Use kubectl with run.py serve
@@ -97,6 +101,9 @@ jobs:
           for _ in {1..60}; do [[ -e kubeconfig ]] && break; sleep 1; done
           kubectl --kubeconfig kubeconfig apply -f manifests/blinky.yaml
           python run.py kubectl --kubeconfig kubeconfig wait --for=condition=Available deployment/blinky
+      - name: Run the quick suite
+        if: runner.os == 'Linux'
+        run: python run.py test
       - name: Test local programs
         if: runner.os == 'macOS'
         # The test that is left out needs etcd, whose pinned version conda-forge may not have for macOS.
