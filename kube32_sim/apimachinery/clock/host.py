@@ -9,6 +9,7 @@ from kube32_sim.apimachinery.clock.ticking import TickingClock
 from kube32_sim.apimachinery.clock.timestamps import round_to_micros
 
 MAX_DRIFT = 0.1  # seconds by which the clock can be ahead of the host's date without having skipped time
+MAX_REPLAY = 10.0  # seconds by which a clock in lockstep can be behind the host's date before it jumps there
 
 
 class HostClock(TickingClock):
@@ -16,14 +17,17 @@ class HostClock(TickingClock):
 
     Until it first skips time, it behaves like the real clock and costs as little: it shows the host's date, nothing
     waits for running work, and an overdue timer fires late instead of holding the time back. It then runs in lockstep.
+    Even then, it jumps over a suspension, because firing a weekend's timers in order could take hours.
     """
 
     is_lockstep = False
 
     def now(self) -> float:
-        if self.is_lockstep or self._limit == -inf:
-            return super().now()
+        if self._limit == -inf:
+            return self._now
         date = self._real.now()
+        if self.is_lockstep and (now := super().now()) >= date - MAX_REPLAY:
+            return now
         # Each write reads the clock several times, so the usual case avoids the calls of `min` and `max`.
         return date if self._now <= date <= self._ceiling else max(self._now, min(date, self._ceiling))
 

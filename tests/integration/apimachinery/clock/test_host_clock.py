@@ -126,3 +126,26 @@ def test_first_advance_tracks_the_changes_for_a_watch_that_was_already_open() ->
         before = get_engine(cluster).store.revision
         cluster.advance("6m")
         assert get_engine(cluster).programs.clients.revisions[PODS.group_resource, ""] > before
+
+
+async def test_suspension_that_overtakes_a_skip_is_not_replayed(shift_date) -> None:
+    async with Engine(nodes=0) as cluster:
+        await cluster.advance("6m")
+        clock = cluster.clock
+        fired_at: list[float] = []
+        clock.call_periodically(clock.now() + HOUR, HOUR, lambda: fired_at.append(clock.now()))
+        shift_date(DAY)
+        resumed_at = time.time()
+        assert clock.now() >= resumed_at
+        await clock.settle()
+        assert len(fired_at) == 1
+        assert fired_at[0] >= resumed_at
+
+
+async def test_suspension_that_is_shorter_than_a_skip_does_not_move_the_clock(shift_date) -> None:
+    async with Engine(nodes=0) as cluster:
+        await cluster.advance(DAY)
+        skipped_to = cluster.clock.now()
+        shift_date(2 * HOUR)
+        await cluster.clock.settle()
+        assert skipped_to <= cluster.clock.now() < skipped_to + HOUR
