@@ -95,11 +95,17 @@ def _get_target_node(pod: JsonObject) -> str:
 
 
 def reconcile_daemonset(
-    daemonset: JsonObject, pods: Sequence[WorkloadPod], nodes: Iterable[str], closed_nodes: Collection[str] = ()
+    daemonset: JsonObject,
+    pods: Sequence[WorkloadPod],
+    nodes: Iterable[str],
+    *,
+    closed_nodes: Collection[str] = (),
+    cordoned_nodes: Collection[str] = (),
 ) -> ReconcileResult:
     """Compute the actions for a DaemonSet, given its pods in order of name and the names of its matching nodes.
 
     `closed_nodes` accept no new pod. As in Kubernetes, a pod that is already on one stays until it is outdated.
+    On those that are `cordoned_nodes`, it stays even then, because a cordon is not meant to stop a node's daemons.
     """
     if is_terminating(daemonset):
         return ReconcileResult()
@@ -122,7 +128,8 @@ def reconcile_daemonset(
     revision = compute_revision_hash(daemonset)
     ready = sum(map(is_running_and_ready, by_node.values()))
     stale = [pod for _, pod in sorted(by_node.items()) if not has_hash(pod.labels, HASH_LABEL, revision)]
-    outdated = stale + [pod for pod in misscheduled if not has_hash(pod.labels, HASH_LABEL, revision)]
+    removable = [pod for pod in misscheduled if pod.node not in cordoned_nodes]
+    outdated = stale + [pod for pod in removable if not has_hash(pod.labels, HASH_LABEL, revision)]
     for pod in _select_pods_to_replace(daemonset["spec"], outdated, desired=len(eligible), ready=ready):
         to_delete.append((pod, "OldTemplate"))
     reference = build_object_reference("apps/v1", "DaemonSet", daemonset)
@@ -193,4 +200,5 @@ class Kube32DaemonSetController(Kube32WorkloadController):
     def sync(self, workload: JsonObject, pods: Sequence[WorkloadPod], lister: Lister, now: float) -> ReconcileResult:
         nodes = self._nodes.match(workload, lister)
         closed = {name for name, is_open in nodes.items() if not is_open}
-        return reconcile_daemonset(workload, pods, nodes.keys() - closed, closed)
+        cordoned = set(filter(self._nodes.is_cordoned, closed))
+        return reconcile_daemonset(workload, pods, nodes.keys() - closed, closed_nodes=closed, cordoned_nodes=cordoned)

@@ -102,6 +102,10 @@ class NodeTracker(Generic[T]):
             self._last_match = template, self._match(daemonset, nodes)
         return self._last_match[1]
 
+    def is_cordoned(self, name: str) -> bool:
+        """Return whether a node that `match` has returned is cordoned. This requires `taints`."""
+        return bool(self._seen[name]["spec"]["unschedulable"])
+
     def observe_node(self, node: JsonObject, lister: Lister) -> list[str]:
         """Refresh the cached copy of a node, and return the keys of the DaemonSets to reconcile.
 

@@ -86,3 +86,14 @@ def test_default_profile_still_ignores_taints_and_affinity():
         BlockingClient(cluster).patch(NODES, "", "cardputer-1", {"spec": TAINT})
         create_agent(cluster, affinity=AFFINITY)
         assert get_images(cluster).keys() == {"cardputer-0", "cardputer-1"}
+
+
+@pytest.mark.parametrize("taints", [{}, TAINT], ids=["untainted", "tainted"])
+def test_cordoned_board_keeps_its_outdated_pod_until_it_is_uncordoned(cluster, taints):
+    create_agent(cluster)
+    cluster.patch("node/cardputer-0", {"spec": {"unschedulable": True, **taints}})
+    update_agent(cluster)
+    assert get_images(cluster) == {"cardputer-0": "agent:1", "cardputer-1": "agent:2", "cardputer-2": "agent:2"}
+    cluster.patch("node/cardputer-0", {"spec": {"unschedulable": None, "taints": None}})
+    cluster.advance("1m")
+    assert get_images(cluster)["cardputer-0"] == "agent:2"
