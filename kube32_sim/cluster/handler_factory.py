@@ -40,7 +40,7 @@ from kube32_sim.features.snapshot.handback import wrap_with_handback
 from kube32_sim.features.status_reports import StatusReports
 from kube32_sim.features.strict.filter import StrictFilter
 from kube32_sim.features.strict.ignored_fields import WarningRules
-from kube32_sim.features.strict.warnings import wrap_with_warnings
+from kube32_sim.features.strict.warnings import wrap_with_read_warning, wrap_with_warnings
 from kube32_sim.options import ServeOptions
 from kube32_sim.scheduler.algorithms import load_algorithm
 from kube32_sim.storage.watch import WatchBroadcaster
@@ -96,7 +96,7 @@ def build_handlers(
         commands=simulation.executor,
         middleware=[
             *_list_clock_middleware(options, simulation),
-            *_list_middleware(profile, backend, fault_middleware),
+            *_list_middleware(profile, backend, simulation, fault_middleware),
             simulation.missing_logs.wrap,
         ],
         inner_middleware=[
@@ -120,12 +120,15 @@ def _list_clock_middleware(options: ServeOptions, simulation: SimulationParts) -
     return [simulation.lease_watches.wrap] if options.clock_mode != "real" else []
 
 
-def _list_middleware(profile: Profile, backend: ApiBackend, faults: FaultMiddleware) -> list[Middleware]:
+def _list_middleware(
+    profile: Profile, backend: ApiBackend, simulation: SimulationParts, faults: FaultMiddleware
+) -> list[Middleware]:
     middleware: list[Middleware] = [faults.wrap]
     if profile.api.warn_about_boards:
         cache = None if backend.scheduler is None else backend.scheduler.cache
         rules = WarningRules(load_algorithm(profile.scheduler), strict=profile.api.strict, cache=cache)
         middleware.append(partial(wrap_with_warnings, backend.registry.blobs, rules))
+        middleware.append(partial(wrap_with_read_warning, simulation.runtime.warn))
     return middleware
 
 

@@ -40,7 +40,7 @@ class ApiRules:
         quota_in_admission: Admission reads and increases the usage in a ResourceQuota's status.
         cascade_by_default: A deletion without a propagation policy deletes the dependents of every kind, even a Job.
         extra_namespaces: Initial namespaces in addition to upstream's.
-        warn_about_boards: Warn about writes that real kube32 would reject or partly ignore.
+        warn_about_boards: Warn about requests that real kube32 would reject or partly ignore.
         strict: Serve only kube32's API, with a board's limits, no Service addresses and no namespace checks.
         skip_simulated_webhooks: Skip an admission webhook, with a warning, if its backends are ready simulated pods.
         system_config_maps: Publish kube-apiserver's ConfigMaps in kube-system.

@@ -107,14 +107,16 @@ def describe_ignored_fields(group_resource: GroupResource, body: Any, rules: War
 def _find_differences(group_resource: GroupResource, body: Any, rules: WarningRules) -> Differences:
     fields: list[tuple[str, bool]] = []  # each path, and whether the scheduler handles it
     numbers: list[str] = []
+    expects_eviction = False
     for obj in map(_expand_operation, body) if isinstance(body, list) else (body,):
         defaults = _DEFAULTS if get_nested(obj, "metadata.uid") else {}
         spec = get_nested(obj, "spec")
         for path in _find_ignored_fields(spec, IGNORED_FIELDS[group_resource], "spec", defaults):
             fields.append((path, path.rpartition(".")[2] in rules.scheduler.handled_fields))
         if group_resource == NODES:
-            for taint in filter(_is_scheduling_taint, list_or_empty(get_nested(spec, "taints"))):
+            for taint in filter(_is_user_taint, list_or_empty(get_nested(spec, "taints"))):
                 fields.append(("spec.taints", taint["effect"] in rules.scheduler.honored_taint_effects))
+                expects_eviction |= taint["effect"] == "NoExecute"
             numbers += _find_unquoted_quantities(get_nested(obj, "status"), "capacity", "allocatable")
         else:
             for container in list_or_empty(get_nested(get_nested(spec, "template.spec") or spec, "containers")):
@@ -127,12 +129,14 @@ def _find_differences(group_resource: GroupResource, body: Any, rules: WarningRu
         for path in _AVAILABILITY_FIELDS
         if path in named
     ]
+    if expects_eviction:
+        messages.append("in kube32, your own NoExecute taint evicts no pods, so run `kubectl drain` to empty the node")
     if numbers:
         messages.append(
             "the simulator counts an unquoted number, but real kube32 reads it as 0; for real boards, you must quote "
             + _format_names(numbers)
         )
-    return Differences(messages, is_ignored_here=not all(is_honored for _, is_honored in fields))
+    return Differences(messages, is_ignored_here=expects_eviction or not all(is_honored for _, is_honored in fields))
 
 
 def _format_names(names: list[str]) -> str:
@@ -158,9 +162,11 @@ def _find_unquoted_quantities(obj: Any, *sections: str) -> Iterator[str]:
                 yield name
 
 
-def _is_scheduling_taint(taint: Any) -> bool:
-    from_controller = str(get_nested(taint, "key")).startswith("node.kubernetes.io/")
-    return get_nested(taint, "effect") in ("NoSchedule", "PreferNoSchedule") and not from_controller
+def _is_user_taint(taint: Any) -> bool:
+    key = str(get_nested(taint, "key"))
+    # Despite its prefix, the out-of-service taint is one that an administrator adds.
+    from_controller = key.startswith("node.kubernetes.io/") and key != "node.kubernetes.io/out-of-service"
+    return get_nested(taint, "effect") in ("NoExecute", "NoSchedule", "PreferNoSchedule") and not from_controller
 
 
 def _expand_operation(operation: Any) -> Any:

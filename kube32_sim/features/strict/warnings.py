@@ -1,9 +1,9 @@
-"""Add one Warning header to a successful write that real kube32 would reject or partly ignore."""
+"""Add one Warning header to a successful request that real kube32 would reject or partly ignore."""
 
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from typing import Any
 
 import orjson
@@ -30,10 +30,41 @@ from kube32_sim.features.strict.ignored_fields import IGNORED_FIELDS, Difference
 _HARDWARE_RESOURCE = re.compile(rb'"(?:requests|limits)":\{[^{}]*"(?:esp32\.io|esp\.io|hardware\.kube32\.io)/')
 
 
+def wrap_with_read_warning(
+    warn: Callable[[str, str], None], handler: HandlerFunc, endpoint: Endpoint, target: RequestTarget
+) -> HandlerFunc:
+    """Wrap a request handler so that it warns about a read that real kube32 would reject.
+
+    Kinds that kube32 does not serve at all are left out, because `kubectl get all` and `describe` list them unasked.
+    `warn` gets the subject and the text of a watch's warning, because a test may end before that response does.
+    """
+    if endpoint.verb not in READ_VERBS or target.resource_type.group_resource not in surface.SERVED_RESOURCES:
+        return handler
+
+    async def handle_read(context: RequestContext, accept: str) -> web.StreamResponse:
+        info = context.info
+        error = surface.check_resource(info) or surface.check_request_size(context.request, info)
+        if error is None or surface.is_exempt(context.request, info):
+            return await handler(context, accept)
+        (text,) = _describe_rejection(error)
+        if info.subresource == "status" and error.code == 404:
+            text += "; read the object itself, which includes its status"
+        if info.verb == "watch":
+            warn(f"watch {info.plural}", text)
+        header = build_warning_header(text)
+        context.stream_headers.add(*header)
+        response = await handler(context, accept)
+        if header not in response.headers.items():  # Only lists and streams start from the stream headers.
+            response.headers.add(*header)
+        return response
+
+    return handle_read
+
+
 def wrap_with_warnings(
     blobs: BlobStore, rules: WarningRules, handler: HandlerFunc, endpoint: Endpoint, target: RequestTarget
 ) -> HandlerFunc:
-    """Wrap a request handler so that it warns about differences from real kube32."""
+    """Wrap a request handler so that it warns about a write that real kube32 would treat differently."""
     if endpoint.verb in READ_VERBS or not target.resource_type.is_stored:
         return handler
     has_pod_spec = not endpoint.subresource and target.resource_type.group_resource in IGNORED_FIELDS

@@ -178,7 +178,7 @@ ONLY_AVAILABLE = "decides only the Available condition, and not how pods are rep
         ("batch/jobs", {"spec": {"template": pod_template("j", nodeName="a")}}, "spec.template.spec.nodeName"),
         ("apps/daemonsets", {"spec": {"updateStrategy": {"type": "OnDelete"}}}, ""),
         ("batch/jobs", {"spec": {"ttlSecondsAfterFinished": 0}}, "spec.ttlSecondsAfterFinished"),
-        ("nodes", {"spec": {"taints": [{"key": "a", "effect": "NoExecute"}]}}, ""),
+        ("nodes", {"spec": {"taints": [{"key": "node.kubernetes.io/unreachable", "effect": "NoExecute"}]}}, ""),
         ("nodes", [{"op": "add", "path": "/spec/taints/-", "value": {"effect": "NoSchedule"}}], "spec.taints"),
     ],
 )
