@@ -191,6 +191,7 @@ class Engine:
         self.broadcaster = components.backend.broadcaster
         self.client = components.backend.client
         self.recorder = components.backend.recorder
+        self.scheduler = components.backend.scheduler
         self.logs = components.backend.registry.logs
         self.missing_logs = components.simulation.missing_logs
         self.runtime = components.simulation.runtime
@@ -296,7 +297,7 @@ class Engine:
         )
         manager = ControllerManager(
             options=self.options,
-            scheduler=self._components.backend.scheduler,
+            scheduler=self.scheduler,
             table=self.registry.table,
             store=self.store,
             client=self.client,

@@ -113,9 +113,7 @@ class SimResources:
             journal=self.deps.journal,
             scheduler=self.backend.scheduler,
             runtime=self.simulation.runtime,
-            upstream=self.options.profile_choice.is_upstream,
             forecast=self.callbacks.create_forecast(),
-            firmware=self.profile.firmware,
-            default_toleration_seconds=self.options.default_toleration_seconds,
+            options=self.options,
         )
         return await explanations.explain(request, obj)

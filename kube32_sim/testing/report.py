@@ -7,6 +7,7 @@ from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import fields
 from fnmatch import fnmatchcase
+from itertools import islice
 from math import ceil, inf
 
 from kube32_sim.apimachinery.clock.process import SETTING
@@ -15,7 +16,6 @@ from kube32_sim.apimachinery.clock.virtual import VirtualClock
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.durations import format_duration
 from kube32_sim.apimachinery.util.terminal import pluralize
-from kube32_sim.apis.core.pod.state import is_ready
 from kube32_sim.apiserver.endpoints.verbs import READ_VERBS
 from kube32_sim.client import JOBS, NODES, PODS
 from kube32_sim.cluster.engine import Engine
@@ -27,13 +27,13 @@ from kube32_sim.cluster.python_api.wait import (
     format_section,
     list_events,
 )
-from kube32_sim.features.boards.hints import collect_hints
 from kube32_sim.features.request_log import ClientRequest
+from kube32_sim.features.why.hints import PodAdvisor
 from kube32_sim.kubelet.runtime import unsimulated
 from kube32_sim.kubelet.runtime.explain import list_skipped_commands, list_unused_rules
 from kube32_sim.kubelet.runtime.interface import iter_containers
-from kube32_sim.options import get_firmware
 
+MAX_POD_HINTS = 3  # A report covers all pods, so its first hint need not be about the one that failed the test.
 MIN_POLLS = 3  # identical reads that show that a client is waiting for a change
 DUE_HORIZON = 1800.0  # seconds; later timers, such as the expiry of Events, are not what a client waits for
 FROZEN_CLOCK_HINT = (
@@ -91,7 +91,6 @@ async def describe_cluster(engine: Engine, first_request: int, failure: str = ""
     """
     requests = engine.log_requests().list_requests(after=first_request)
     pods = (await engine.client.list(PODS)).items
-    unready = [pod for pod in pods if not is_ready(pod) and pod.get("status", {}).get("phase") != "Succeeded"]
     events = await list_events(engine)
     events = [event for event in events if event.get("type") == "Warning" and not unsimulated.is_notice(event)]
     skipped = {message for pod in pods for message in list_skipped_commands(pod, engine.runtime, is_suspect=True)}
@@ -108,13 +107,8 @@ async def describe_cluster(engine: Engine, first_request: int, failure: str = ""
     lines = [f"  hint: {hint}" for hint in usage_hints]
     problems = format_pod_problems(engine.registry, pods)
     lines += [_shorten(line, mentioned) for line in problems]
-    hints = collect_hints(
-        engine.registry.store,
-        unready,
-        get_firmware(engine.options.firmware),
-        upstream=engine.options.profile_choice.is_upstream,
-    )
-    lines += [f"  hint: {hint}" for hint in hints[:1]]
+    advisor = PodAdvisor(engine.registry, engine.options, engine.scheduler, engine.create_forecast())
+    lines += [f"  hint: {hint}" for hint in islice(advisor.iter_hints(pods), MAX_POD_HINTS)]
     lines += await _describe_upcoming(engine, pods)
     lines += format_section("warning events", [format_event(event) for event in events], last=True)
     lines += format_section(

@@ -20,7 +20,7 @@ from kube32_sim.apimachinery.util.durations import format_duration, to_seconds
 from kube32_sim.apimachinery.util.terminal import escape_unprintable, format_closest_names, format_noun_and_names
 from kube32_sim.apimachinery.util.usage_errors import UsageTimeoutError, UsageValueError
 from kube32_sim.apis.core.node_state import LEASE_NAMESPACE
-from kube32_sim.apis.core.pod.state import is_ready
+from kube32_sim.apis.core.pod.state import is_ready, is_terminating
 from kube32_sim.apiserver.registry.registry import Registry
 from kube32_sim.client import CLOCKS, EVENTS, JOBS, LEASES, NODES, PODS
 from kube32_sim.client.references import Reference
@@ -32,9 +32,9 @@ from kube32_sim.cluster.python_api.conditions import (
     parse_condition,
 )
 from kube32_sim.cluster.python_api.outcomes import find_final_outcome
-from kube32_sim.features.boards.hints import collect_hints
 from kube32_sim.features.pacing.waits import WaitPacer
 from kube32_sim.features.why.diagnosis import PodDiagnoser, describe_label_values
+from kube32_sim.features.why.hints import PodAdvisor
 from kube32_sim.features.why.objects import describe_missing_controller, list_dependents, list_pods
 from kube32_sim.kubelet.runtime import unsimulated
 from kube32_sim.kubelet.runtime.explain import (
@@ -45,7 +45,6 @@ from kube32_sim.kubelet.runtime.explain import (
     list_unused_rules,
 )
 from kube32_sim.kubelet.runtime.manager import ContainerRuntime
-from kube32_sim.options import get_firmware
 from kube32_sim.storage.objects import StoredObject
 
 if TYPE_CHECKING:
@@ -301,11 +300,12 @@ class ConditionWaiter:
                 yield f"{outcome}, so more time is unlikely to help"
             for obj in waiting:
                 yield from describe_missing_controller(engine.registry, resource_type.group_resource, obj)
-            firmware = get_firmware(engine.options.firmware)
-            yield from collect_hints(engine.registry.store, pods, firmware, upstream=self._is_upstream)
         if forecast := engine.create_forecast():
             nodes = [node.get_object() for node in map(self._find_node, waiting) if node]
             yield from forecast.explain_failures(nodes or forecast.list_nodes_of(pods))
+        # What keeps a pod from running does not explain why nobody has deleted it.
+        suspects = list(filter(is_terminating, pods)) if self._keyword == "delete" else pods
+        yield from PodAdvisor(engine.registry, engine.options, engine.scheduler, forecast).iter_hints(suspects)
         yield from list_unused_rules(engine.runtime)
         if resource_type.custom and not engine.watchers(resource_type.group_resource):
             yield "; ".join(

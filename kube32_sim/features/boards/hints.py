@@ -21,8 +21,18 @@ from kube32_sim.scheduler.kube32.model import compute_pod_request, index_amounts
 from kube32_sim.storage.interface import Store
 
 
+def get_linux_option(scheduler: str | None) -> str:
+    """Return the option to recommend for Linux nodes. The `kubernetes` profile would also replace Kestrel."""
+    return "--nodes linux=3" if scheduler == "kestrel" else "--profile kubernetes"
+
+
 def explain_oversized_pod(
-    nodes: Store | Sequence[JsonObject], spec: JsonObject, firmware: Firmware = BASELINE, *, upstream: bool
+    nodes: Store | Sequence[JsonObject],
+    spec: JsonObject,
+    firmware: Firmware = BASELINE,
+    *,
+    upstream: bool,
+    scheduler: str | None,
 ) -> str:
     """Return a hint if a pod needs more of a resource than any board has when it is empty, and otherwise "".
 
@@ -52,7 +62,7 @@ def explain_oversized_pod(
     size = format_amount(name, amount)
     if name == "memory" and overhead:
         size = f"{format_amount(name, amount - overhead)} plus {format_amount(name, overhead)} of overhead"
-    remedy = "for Linux nodes, start the simulator with --profile kubernetes"
+    remedy = f"for Linux nodes, start the simulator with {get_linux_option(scheduler)}"
     if upstream or overhead or uses_hardware(spec):
         remedy = "ask for less, or add a larger board with --nodes or --board-file"
     return (
@@ -62,7 +72,12 @@ def explain_oversized_pod(
 
 
 def collect_hints(
-    nodes: Store | Sequence[JsonObject], pods: Iterable[JsonObject], firmware: Firmware = BASELINE, *, upstream: bool
+    nodes: Store | Sequence[JsonObject],
+    pods: Iterable[JsonObject],
+    firmware: Firmware = BASELINE,
+    *,
+    upstream: bool,
+    scheduler: str | None,
 ) -> list[str]:
     """Return the distinct hints of `explain_oversized_pod` for those pods that are neither ready nor complete."""
     stuck = (pod for pod in pods if not is_ready(pod) and pod.get("status", {}).get("phase") != "Succeeded")
@@ -73,7 +88,9 @@ def collect_hints(
         ): pod["spec"]
         for pod in stuck
     }
-    hints = (explain_oversized_pod(nodes, spec, firmware, upstream=upstream) for spec in specs.values())
+    hints = (
+        explain_oversized_pod(nodes, spec, firmware, upstream=upstream, scheduler=scheduler) for spec in specs.values()
+    )
     return list(dict.fromkeys(filter(None, hints)))
 
 

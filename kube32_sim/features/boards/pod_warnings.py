@@ -21,7 +21,7 @@ from kube32_sim.apiserver.admission.plugins.pod_security import POD_TEMPLATE_PAT
 from kube32_sim.apiserver.admission.plugins.wasm_overhead import set_overhead
 from kube32_sim.apiserver.registry.kinds.inline_images import BlobStore
 from kube32_sim.apiserver.registry.write import KindHook, Write
-from kube32_sim.features.boards.hints import explain_oversized_pod, uses_hardware
+from kube32_sim.features.boards.hints import explain_oversized_pod, get_linux_option, uses_hardware
 from kube32_sim.kubelet.board.firewall import describe_extra_volume_claims, is_misspelled_resource
 from kube32_sim.kubelet.state.rejection import CAPABILITY_FAILURE
 from kube32_sim.options import Firmware
@@ -29,6 +29,7 @@ from kube32_sim.scheduler.kube32.model import KUBE32
 from kube32_sim.storage.interface import Store
 
 WORKLOAD_APIS = ("apps/v1", "batch/v1")
+OS_LABELS = ("kubernetes.io/os", "beta.kubernetes.io/os")
 MAX_CHECKED_BOARDS = 16  # bounds the work of one write in a large cluster
 
 
@@ -71,13 +72,15 @@ class PodWarningHook(KindHook):
         write.warnings += [warning for warning in warnings if warning not in write.warnings]
 
     def _check_pod(self, pod: JsonObject, write: Write) -> Iterator[str]:
-        if hint := explain_oversized_pod(self._store, pod["spec"], self._firmware, upstream=False):
+        spec = pod["spec"]
+        if hint := explain_oversized_pod(self._store, spec, self._firmware, upstream=False, scheduler=self._scheduler):
             yield hint
         if problem := self._check_module(pod, write):
             yield problem
-        yield from self._check_containers(pod["spec"])
-        yield from self._check_volume_claims(pod["spec"])
-        yield from self._check_resources(pod["spec"])
+        yield from self._check_containers(spec)
+        yield from self._check_volume_claims(spec)
+        yield from self._check_resources(spec)
+        yield from self._check_os_selector(spec)
         if write.request.strict:
             yield from self._check_interface(pod, write)
 
@@ -90,8 +93,7 @@ class PodWarningHook(KindHook):
         if foreign and self._scheduler == KUBE32.name:
             yield (
                 f"kube32 does not count {format_noun_and_names('resource', sorted(foreign))}, so any number of these "
-                "pods can run on any node; choose the node with a nodeSelector"
-                + ("" if uses_hardware(spec) else ", or use --profile kubernetes")
+                "pods can run on any node; choose the node with a nodeSelector" + self._suggest_linux(spec)
             )
 
     def _check_volume_claims(self, spec: JsonObject) -> Iterator[str]:
@@ -99,7 +101,7 @@ class PodWarningHook(KindHook):
         if problem and not self._has_only_linux_nodes():
             yield (
                 f"a board fails this pod with {CAPABILITY_FAILURE}: {problem}; keep one claim in spec.volumes"
-                + ("" if uses_hardware(spec) else ", or use --profile kubernetes")
+                + self._suggest_linux(spec)
             )
 
     def _check_containers(self, spec: JsonObject) -> Iterator[str]:
@@ -107,9 +109,27 @@ class PodWarningHook(KindHook):
         if others and not self._has_only_linux_nodes():
             yield (
                 f"a board runs only a pod's first container, and ignores {format_noun_and_names('container', others)} "
-                "in spec.containers; put each container in its own pod"
-                + ("" if uses_hardware(spec) else ", or use --profile kubernetes")
+                "in spec.containers; put each container in its own pod" + self._suggest_linux(spec)
             )
+
+    def _check_os_selector(self, spec: JsonObject) -> Iterator[str]:
+        selector = spec.get("nodeSelector") or {}
+        for label in OS_LABELS:
+            if selector.get(label) == "linux" and self._has_only_boards_without(label, "linux"):
+                yield (
+                    f"the nodeSelector {label}: linux matches no node, because the nodes are ESP32 microcontrollers; "
+                    f"remove it{self._suggest_linux(spec)}"
+                )
+
+    def _suggest_linux(self, spec: JsonObject) -> str:
+        """Return a clause to append to a remedy. It is empty if the pod needs a board's hardware."""
+        return "" if uses_hardware(spec) else f", or use {get_linux_option(self._scheduler)}"
+
+    def _has_only_boards_without(self, label: str, value: str) -> bool:
+        nodes = self._store.list(NODES)
+        return bool(nodes) and all(
+            node.labels.get(label) != value and node.summarize(reports_free_resources) for node in nodes
+        )
 
     def _has_only_linux_nodes(self) -> bool:
         nodes = self._store.list(NODES)

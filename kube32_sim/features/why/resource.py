@@ -24,13 +24,12 @@ from kube32_sim.apimachinery.util.terminal import MAX_COMPARED_NAMES, pluralize
 from kube32_sim.apis import kube32
 from kube32_sim.apis.core.node_state import has_simulated_kubelet
 from kube32_sim.apis.core.pod.state import SCHEDULER_NAMES, is_ready, is_terminating
-from kube32_sim.apis.core.taints import compute_tolerated_seconds
 from kube32_sim.apis.kube32.devices import get_device_name
 from kube32_sim.apis.sim import API_VERSION, GROUP
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.apiserver.registry.registry import Registry
 from kube32_sim.apiserver.registry.virtual_resources import authorize_read
-from kube32_sim.features.boards.hints import collect_hints, describe_memory_needs, explain_default_memory
+from kube32_sim.features.boards.hints import describe_memory_needs
 from kube32_sim.features.why import claims, objects, services, workloads
 from kube32_sim.features.why.causal_chain import EVENT, OBJECT, CausalLink, build_causal_chain, collapse_history
 from kube32_sim.features.why.diagnosis import (
@@ -41,6 +40,7 @@ from kube32_sim.features.why.diagnosis import (
     get_pinned_node,
     reports_first_container_ready,
 )
+from kube32_sim.features.why.hints import PodAdvisor
 from kube32_sim.features.why.journal import CREATED, Journal
 from kube32_sim.features.why.journal_index import RESOURCE_BY_KIND, JournalIndex
 from kube32_sim.features.why.priority import describe_priority
@@ -49,7 +49,7 @@ from kube32_sim.features.why.shortages import describe_shortages
 from kube32_sim.features.why.upcoming import Forecast
 from kube32_sim.kubelet.runtime.explain import explain_containers
 from kube32_sim.kubelet.runtime.manager import ContainerRuntime
-from kube32_sim.options import BASELINE, Firmware
+from kube32_sim.options import ServeOptions, get_firmware
 from kube32_sim.storage.objects import StoredObject
 
 RELEVANT_REASONS = frozenset(
@@ -157,16 +157,14 @@ class ExplanationResource:
         journal: Journal,
         scheduler: Scheduler | None,
         runtime: ContainerRuntime,
-        forecast: Forecast | None = None,
-        firmware: Firmware = BASELINE,
         *,
-        upstream: bool,
-        default_toleration_seconds: int = 0,
+        forecast: Forecast | None,
+        options: ServeOptions,
     ) -> None:
-        self._default_toleration_seconds = default_toleration_seconds
-        self._firmware = firmware
+        self._advisor = PodAdvisor(registry, options, scheduler, forecast)
+        self._firmware = get_firmware(options.firmware)
         self._forecast = forecast
-        self._is_upstream = upstream
+        self._is_upstream = options.profile_choice.is_upstream
         self._runtime = runtime
         self._registry = registry
         self._journal = journal
@@ -299,16 +297,11 @@ class ExplanationResource:
         may_list_nodes = self._may_list(user, "nodes")
         if kind == "Node":
             yield from objects.describe_missing_heartbeat(obj)
-        yield from objects.describe_finalizer_remedies("Pod", pods)
-        yield from objects.describe_finalizer_remedies(kind, [obj])
-        yield from objects.describe_failed_pods(pods, upstream=self._is_upstream)
-        if may_list_nodes:
-            # A misreported amount also makes a pod look too large for the board.
-            yield from self._describe_misreported_nodes(pods if kind != "Node" else ())
-            yield from collect_hints(store, pods, self._firmware, upstream=self._is_upstream)
-            model = None if self._scheduler is None else self._scheduler.cache.model
-            yield from explain_default_memory(pods, model)
-        yield from self._explain_toleration(status, kind, pods, may_list_nodes=may_list_nodes)
+        # The finalizers of the pods are more pressing, because their owner may only be waiting for them.
+        if not any(map(describe_finalizer_wait, pods)):
+            yield from objects.describe_finalizer_remedies(kind, [obj])
+        was_evicted = kind == "Pod" and any(cause.get("reason") == "Tainted" for cause in status["causes"])
+        yield from self._advisor.iter_hints(pods, may_list_nodes=may_list_nodes, was_evicted=was_evicted)
         # A placeholder image causes no problem in the simulator, so it must not look like the explanation of one.
         if may_list_nodes and not status["problems"] and kind not in ("Node", "Service"):
             yield from objects.describe_container_images(store, pods)
@@ -342,22 +335,6 @@ class ExplanationResource:
         status["upcoming"] = lines[: objects.MAX_PROBLEMS]
         status["notes"] += self._forecast.explain_failures(nodes)
 
-    def _explain_toleration(
-        self, status: JsonObject, kind: str, pods: Sequence[JsonObject], *, may_list_nodes: bool
-    ) -> Iterator[str]:
-        """Yield a hint if the default toleration delays an eviction, or has delayed the one in a pod's history."""
-        if self._forecast is None:
-            return
-        nodes = self._forecast.list_nodes_of(pods if may_list_nodes or kind == "Node" else ())
-        seconds = self._default_toleration_seconds
-        tolerating = [pod for pod in pods if compute_tolerated_seconds(pod) == seconds > 0]
-        was_tainted = kind == "Pod" and any(cause.get("reason") == "Tainted" for cause in status["causes"])
-        if any(was_tainted or self._forecast.is_eviction_due(nodes, pod) for pod in tolerating):
-            yield (
-                f"by default, a pod stays on a failed node for {seconds}s after the node is tainted NoExecute; to move "
-                "new pods sooner, give them their own tolerations, or use --default-toleration-seconds 10"
-            )
-
     def _add_diagnosis(self, status: JsonObject, user: User, pods: Sequence[JsonObject]) -> list[Problem]:
         """Add the problems of some pods, with their logs, and return the problems."""
         diagnoser = PodDiagnoser(self._registry, user, self._explain_fit)
@@ -381,16 +358,6 @@ class ExplanationResource:
         """Add what the nodes reveal about some pods. The user must be allowed to list nodes."""
         status["problems"] += objects.describe_unreachable_pods(self._registry.store, pods)
         status["problems"] += describe_memory_needs(pods, self._firmware)
-
-    def _describe_misreported_nodes(self, pods: Sequence[JsonObject]) -> Iterator[str]:
-        """Return the mistakes in the statuses of scripts' nodes, if one of the pods is waiting for a node."""
-        nodes = self._registry.store.list(NODES) if any(map(self._is_pending, pods)) else ()
-        return (
-            f"node {node.name}: {mistake}"
-            for node in nodes
-            if not node.summarize(has_simulated_kubelet)
-            for mistake in describe_node_mistakes(self._registry, node.get_object())
-        )
 
     def _explain_pod(self, request: WriteRequest, target: ObjectRef) -> JsonObject:
         """Return the status fields for a pod."""

@@ -79,3 +79,38 @@ async def test_service_gets_a_warning_only_when_it_becomes_a_load_balancer(api):
 async def test_only_the_legacy_wait_of_helm_is_refused_replica_sets(api, user_agent, accept, code):
     path = "/apis/apps/v1/namespaces/default/replicasets?labelSelector=app%3Dweb"
     assert (await api("GET", path, User_Agent=user_agent, Accept=accept)).status == code
+
+
+@pytest.mark.parametrize(
+    ("profile", "key"), [("kube32", "repair"), ("kestrel", "repair"), ("kube32", "node.kubernetes.io/out-of-service")]
+)
+async def test_no_execute_taint_of_a_user_gets_a_warning(profile, key):
+    patch = {"spec": {"taints": [{"key": key, "effect": "NoExecute"}]}}
+    async with Engine(clock="virtual", profile=profile) as cluster, connected(cluster.port) as api:
+        response = await api.merge_patch("/api/v1/nodes/esp32-node-02", patch)
+    (warning,) = response.headers["warning"]
+    assert "evicts no pods" in warning
+    assert "--profile kubernetes" in warning
+    assert "kestrel" not in warning
+
+
+@pytest.mark.parametrize("label", ["kubernetes.io/os", "beta.kubernetes.io/os"])
+async def test_workload_that_selects_linux_gets_a_warning(api, label):
+    deployment = deployment_manifest("web")
+    deployment["spec"]["template"]["spec"]["nodeSelector"] = {label: "linux"}
+    warnings = (await api("POST", DEPLOYMENTS, deployment)).headers["warning"]
+    assert any(f"nodeSelector {label}: linux matches no node" in warning for warning in warnings)
+
+
+@pytest.mark.parametrize("nodes", [0, "generic=1,linux=1"])
+async def test_linux_selector_gets_no_warning_unless_the_nodes_are_boards(nodes):
+    async with Engine(clock="virtual", nodes=nodes) as cluster, connected(cluster.port) as api:
+        response = await api("POST", PODS, pod("p", spec={"nodeSelector": {"kubernetes.io/os": "linux"}}))
+    assert response.status == 201
+    assert not response.header("Warning")
+
+
+async def test_linux_selector_gets_no_warning_once_a_board_has_the_label(api):
+    labels = {"kubernetes.io/os": "linux"}
+    await api.merge_patch("/api/v1/nodes/esp32-node-02", {"metadata": {"labels": labels}})
+    assert not (await api("POST", PODS, pod("p", spec={"nodeSelector": labels}))).header("Warning")

@@ -164,10 +164,11 @@ def _check_boards(cluster: ClusterCopy, placements: Sequence[Placement]) -> None
     stuck = [item.pod.obj for item in placements if not item.would_run]
     started = [(item.node, item.pod.obj) for item in placements if item.would_run]
     from_server = {warning.get_field("text") for warning in cluster.warnings if warning.kind is Kind.SERVER}
+    state = cluster.state
     for hint in collect_hints(
-        cluster.state.nodes, stuck, cluster.state.firmware, upstream=cluster.state.simulates_upstream
+        state.nodes, stuck, state.firmware, upstream=state.simulates_upstream, scheduler=cluster.profile.scheduler
     ):
         if hint not in from_server:
             cluster.warnings.add(Kind.TOO_LARGE_FOR_BOARDS, map(get_namespaced_name, stuck), hint=hint)
-    if not cluster.is_strict and not cluster.state.firmware.sets_overhead:
+    if not cluster.is_strict and not state.firmware.sets_overhead:
         check_board_overhead(started, get_node, pods_on, cluster.warnings)

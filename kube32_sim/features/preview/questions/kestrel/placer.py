@@ -142,7 +142,8 @@ def place_pods(
     if any(item.node and item.node not in boards and has_fatal_limits(item.pod.obj) for item in placements):
         return None
     unplaced = [placement.pod.obj for placement in placements if not placement.would_run]
-    if placer.has_side_effects(state) or collect_hints(state.nodes, unplaced, upstream=state.simulates_upstream):
+    hints = collect_hints(state.nodes, unplaced, upstream=state.simulates_upstream, scheduler="kestrel")
+    if hints or placer.has_side_effects(state):
         return None
     warnings = placer.warnings
     victims = [victim for item in placements for victim in item.victims]

@@ -1,0 +1,98 @@
+"""Give the hints about pods that `why`, a failed wait and the report of a failed test have in common."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+from kube32_sim.apimachinery.group_resources import NODES
+from kube32_sim.apimachinery.meta import get_controller_of
+from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.core.node_state import has_simulated_kubelet
+from kube32_sim.apis.core.pod.state import is_finished, is_terminating, list_all_container_statuses
+from kube32_sim.apis.core.taints import compute_tolerated_seconds
+from kube32_sim.apiserver.registry.registry import Registry
+from kube32_sim.features.boards.hints import collect_hints, explain_default_memory
+from kube32_sim.features.why.objects import describe_failed_pods, describe_finalizer_remedies
+from kube32_sim.features.why.reported_status import describe_node_mistakes
+from kube32_sim.options import ServeOptions, get_firmware
+
+if TYPE_CHECKING:
+    from kube32_controllers.common.scheduler import Scheduler
+
+    from kube32_sim.features.why.upcoming import Forecast
+
+
+@dataclass(frozen=True)
+class PodAdvisor:
+    """Finds remedies for pods. `scheduler` and `forecast` are None if this server does not run those parts."""
+
+    registry: Registry
+    options: ServeOptions
+    scheduler: Scheduler | None
+    forecast: Forecast | None
+
+    def iter_hints(
+        self, pods: Sequence[JsonObject], *, may_list_nodes: bool = True, was_evicted: bool = False
+    ) -> Iterator[str]:
+        """Yield the hints that some pods support, the most pressing first.
+
+        Args:
+            may_list_nodes: The hints may reveal something about nodes.
+            was_evicted: The pods' history has an eviction from a failed node.
+        """
+        profile = self.options.profile_choice
+        yield from describe_finalizer_remedies("Pod", pods)
+        yield from describe_failed_pods(pods, upstream=profile.is_upstream)
+        if may_list_nodes:
+            # A misreported amount also makes a pod look too large for the board.
+            yield from self._describe_misreported_nodes(pods)
+            firmware = get_firmware(self.options.firmware)
+            yield from collect_hints(
+                self.registry.store, pods, firmware, upstream=profile.is_upstream, scheduler=profile.scheduler
+            )
+            yield from explain_default_memory(pods, None if self.scheduler is None else self.scheduler.cache.model)
+        yield from self._explain_toleration(pods, may_list_nodes=may_list_nodes, was_evicted=was_evicted)
+        if not profile.is_upstream and any(map(_is_restarting_job_pod, pods)):
+            yield (
+                "in kube32, restarts under restartPolicy: OnFailure do not count toward backoffLimit, so they never "
+                "fail a Job; to count each failure, create the Job with restartPolicy: Never"
+            )
+
+    def _describe_misreported_nodes(self, pods: Sequence[JsonObject]) -> Iterator[str]:
+        """Return the mistakes in the statuses of scripts' nodes, if one of the pods is waiting for a node."""
+        is_waiting = self.scheduler is not None and any(map(self.scheduler.handles, pods))
+        nodes = self.registry.store.list(NODES) if is_waiting else ()
+        return (
+            f"node {node.name}: {mistake}"
+            for node in nodes
+            if not node.summarize(has_simulated_kubelet)
+            for mistake in describe_node_mistakes(self.registry, node.get_object())
+        )
+
+    def _explain_toleration(
+        self, pods: Sequence[JsonObject], *, may_list_nodes: bool, was_evicted: bool
+    ) -> Iterator[str]:
+        """Yield a hint if the default toleration delays an eviction, or has delayed an earlier one."""
+        if self.forecast is None:
+            return
+        seconds = self.options.default_toleration_seconds
+        for pod in pods:
+            nodes = self.forecast.list_nodes_of([pod]) if may_list_nodes else []
+            has_default = compute_tolerated_seconds(pod) == seconds > 0
+            if has_default and (was_evicted or self.forecast.is_eviction_due(nodes, pod)):
+                yield (
+                    f"by default, a pod stays on a failed node for {seconds}s after the node is tainted NoExecute; to "
+                    "move new pods sooner, give them their own tolerations, or use --default-toleration-seconds 10"
+                )
+                return
+
+
+def _is_restarting_job_pod(pod: JsonObject) -> bool:
+    return (
+        (get_controller_of(pod) or {}).get("kind") == "Job"
+        and pod["spec"].get("restartPolicy") == "OnFailure"
+        and not (is_finished(pod) or is_terminating(pod))
+        and any(status.get("restartCount") for status in list_all_container_statuses(pod))
+    )
