@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import logging
+import re
 from collections import deque
 from math import inf
 
@@ -17,6 +18,19 @@ MAX_REMEMBERED = 1000
 log = logging.getLogger("kube32_sim.warnings")
 
 
+def build_warning_key(text: str, name: str) -> str:
+    """Return a key that is equal for warnings that differ only in the `name` of the object that each is about."""
+    return re.sub(r"[\w.-]+", lambda word: "" if word[0] == name else word[0], text) if name else text
+
+
+def get_sending_node(plural: str, name: str) -> str:
+    """Return the node whose kubelet would send a request for an object, or "" if the object's name does not tell.
+
+    All kubelets of a fleet run the same script, so one warning about a mistake in it is enough.
+    """
+    return name if plural in ("leases", "nodes") else ""
+
+
 class WarningLog:
     """Logs each distinct warning once. One that exceeds the rate limit is logged if it recurs in a later minute."""
 
@@ -26,16 +40,17 @@ class WarningLog:
         self._minute_end = -inf
         self._count_in_minute = 0
 
-    def warn(self, text: str, *, subject: str = "") -> None:
-        """Log a warning, unless the same text has been logged for any subject."""
-        if hash(text) in self._logged_hashes:
+    def warn(self, text: str, *, subject: str = "", name: str = "") -> None:
+        """Log a warning, unless the same text has been logged for any subject, or with another `name` in it."""
+        key = hash(build_warning_key(text, name))
+        if key in self._logged_hashes:
             return
         if (now := self._clock.monotonic()) >= self._minute_end:
             self._minute_end = now + 60
             self._count_in_minute = 0
         self._count_in_minute += 1
         if self._count_in_minute < MAX_LINES_PER_MINUTE:
-            self._logged_hashes.append(hash(text))
+            self._logged_hashes.append(key)
             line = escape_unprintable(f"{subject}: {text}" if subject else text)
             log.warning("%s", shorten_message(line, MAX_LINE_LENGTH))
         elif self._count_in_minute == MAX_LINES_PER_MINUTE:

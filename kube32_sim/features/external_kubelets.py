@@ -247,7 +247,7 @@ class ExternalKubelets(KindHook):
         monitor = self._monitor
         needs_lease = monitor and not monitor.counts_status_reports and not monitor.has_had_lease(get_name(node))
         if needs_lease and not get_simulated_node_type(node) and (hint := self.explain_failure(node)):
-            self._warning_log.warn(hint)
+            self._warning_log.warn(hint, name=get_name(node))
 
     def note_rejected_request(self, node: JsonObject) -> None:
         """Record that a node's fault has rejected a request of its kubelet, which is therefore still running."""

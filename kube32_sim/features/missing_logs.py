@@ -10,7 +10,7 @@ from collections.abc import Callable
 from aiohttp import web
 
 from kube32_sim.apimachinery.group_resources import LEASES, PODS
-from kube32_sim.apimachinery.meta import get_annotations, get_name, get_nested
+from kube32_sim.apimachinery.meta import get_annotations, get_nested
 from kube32_sim.apimachinery.options import LogOptions, parse_log_options
 from kube32_sim.apimachinery.paths import Endpoint, RequestTarget
 from kube32_sim.apimachinery.types import JsonObject
@@ -73,8 +73,9 @@ class MissingLogs:
         """Return a warning if a pod's kubelet has not uploaded the pod's log."""
         if self._registry.logs.get(pod, pod["spec"]["containers"][0]["name"]) is not None:
             return None
+        # The text names neither the pod nor its node, so that a fleet's script gets this warning only once.
         return (
-            f"the kubelet of node {pod['spec']['nodeName']} has uploaded no log for this pod since the server started; "
+            "the pod's kubelet has uploaded no log for it since the server started; "
             'it must POST lines such as {"epoch":1,"seq":1,"m":"hello"} to '
-            f"/api/v1/namespaces/{pod['metadata']['namespace']}/pods/{get_name(pod)}/log"
+            "/api/v1/namespaces/NAMESPACE/pods/NAME/log"
         )

@@ -19,6 +19,7 @@ from kube32_sim.apimachinery.paths import RequestInfo
 from kube32_sim.apimachinery.resources import ResourceTable, ResourceType
 from kube32_sim.apimachinery.serializer import field_validation, jsontext, negotiation, yamltext
 from kube32_sim.apimachinery.util.warning_headers import parse_warning_headers
+from kube32_sim.apimachinery.warning_log import build_warning_key, get_sending_node
 from kube32_sim.apiserver.endpoints import bodies
 from kube32_sim.apiserver.endpoints.request_context import sanitize_text
 
@@ -91,7 +92,7 @@ class RequestLog:
         self._clock = clock
         self._entries: deque[_Entry] = deque()
         self._body_bytes = 0
-        self._warnings: dict[str, str] = {}  # text -> the first request that received it
+        self._warnings: dict[str, str] = {}  # the first warning with each key
 
     def list_requests(self, after: int = 0) -> list[ClientRequest]:
         """Return the requests that arrived after `count` had the value `after`."""
@@ -102,13 +103,14 @@ class RequestLog:
         self._body_bytes = 0
         self.dropped.clear()
 
-    def add_warning(self, subject: str, text: str) -> None:
+    def add_warning(self, subject: str, text: str, *, node: str = "") -> None:
+        """Keep a warning, unless there is one with the same text, or with another `node` in it."""
         if len(self._warnings) < MAX_REQUESTS:
-            self._warnings.setdefault(text, subject)
+            self._warnings.setdefault(build_warning_key(text, node), f"{subject}: {text}")
 
     def pop_warnings(self) -> list[str]:
         """Return and forget the distinct warnings that clients have received, each with its first request."""
-        warnings = [f"{subject}: {text}" for text, subject in self._warnings.items()]
+        warnings = list(self._warnings.values())
         self._warnings.clear()
         return warnings
 
@@ -191,7 +193,7 @@ class RequestLog:
             request.message = _read_error_message(response)
         request.warnings = parse_warning_headers(response.headers.getall(hdrs.WARNING, ()))
         for text in request.warnings:
-            self.add_warning(str(request), text)
+            self.add_warning(str(request), text, node=get_sending_node(request.resource, request.name))
 
 
 def _decode_request_body(data: bytes, content_type: str, info: RequestInfo, resource_type: ResourceType) -> Any:

@@ -7,9 +7,10 @@ from collections.abc import Iterable
 from aiohttp import hdrs
 from aiohttp.http import RawRequestMessage
 
+from kube32_sim.apimachinery import paths
 from kube32_sim.apimachinery.redaction import is_sensitive_path
 from kube32_sim.apimachinery.util.warning_headers import parse_warning_headers
-from kube32_sim.apimachinery.warning_log import WarningLog
+from kube32_sim.apimachinery.warning_log import WarningLog, get_sending_node
 
 # The server composes these warnings without a Secret's data. Others may come from a webhook or policy that quotes it.
 _PREFIXES_WITHOUT_VALUES = (
@@ -26,6 +27,8 @@ def log_sent_warnings(log: WarningLog, request: RawRequestMessage, header_values
     """Log the warnings of a response, unless it goes to kubectl, which prints them."""
     if request.headers.get(hdrs.USER_AGENT, "").startswith("kubectl"):
         return
+    info = paths.parse(request.method, request.url.raw_path)
+    node = get_sending_node(info.plural, info.name)
     for text in parse_warning_headers(header_values):
         may_quote_secret = is_sensitive_path(request.url.path) and not text.startswith(_PREFIXES_WITHOUT_VALUES)
-        log.warn(_WITHHELD if may_quote_secret else text, subject=f"{request.method} {request.url.raw_path}")
+        log.warn(_WITHHELD if may_quote_secret else text, subject=f"{request.method} {request.url.raw_path}", name=node)

@@ -120,13 +120,14 @@ class OvercommitDetector:
         report.stale_heartbeats = report.stale_heartbeats + 1 if requested > report.requested else 0
         if report.stale_heartbeats < (STALE_RENEWALS if is_renewal else 1):
             return ""
+        # Only the Event has the amounts, because they would make each board's warning a different one.
         message = (
-            f"node {name} still reports {allocatable} of allocatable memory, although its running pods now request "
-            f"{requested // 1024}Ki, so the scheduler can overcommit it; a board must report what is currently free"
+            f"node {name} still reports the same allocatable memory, although its running pods now request more, so "
+            "the scheduler can overcommit it; a board must report what is currently free"
         )
         if not report.is_recorded:
             report.is_recorded = True
-            self._warn(node, REASON, message)
+            self._warn(node, REASON, f"{message} (allocatable: {allocatable}, requested: {requested // 1024}Ki)")
         return message
 
     def _warn(self, node: StoredObject, reason: str, message: str) -> None:

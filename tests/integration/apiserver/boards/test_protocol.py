@@ -192,7 +192,7 @@ async def test_empty_log_has_a_warning_until_the_board_uploads_a_line(cluster, s
     await send("PATCH", f"{POD}/status", pod_status())
     response = await request_once(cluster.port, "GET", f"{POD}/log")
     assert response.body == b""
-    assert "node n has uploaded no log" in response.header("Warning")
+    assert "kubelet has uploaded no log" in response.header("Warning")
 
     await send("POST", f"{POD}/log", log_line(1, "on"))
     assert (await request_once(cluster.port, "GET", f"{POD}/log")).header("Warning") == ""
