@@ -19,6 +19,7 @@ from tests.support.node_health import set_node_fault
 
 GENERIC, CARDPUTER = "esp32-node-01", "esp32-node-02"
 RUN_SECONDS, EXIT_CODE = "sim.kube32.io/run-seconds", "sim.kube32.io/exit-code"
+LATENCY = 0.5  # the default seconds until a pod starts or is removed
 PIN = {"memory": "8Ki", "esp32.io/gpio-1": "1"}
 both_profiles = pytest.mark.parametrize("cluster", ["kube32", "kubernetes"], indirect=True)
 upstream = pytest.mark.parametrize("cluster", ["kubernetes"], indirect=True)
@@ -27,7 +28,7 @@ upstream = pytest.mark.parametrize("cluster", ["kubernetes"], indirect=True)
 @pytest_asyncio.fixture
 async def cluster(request: pytest.FixtureRequest) -> AsyncIterator[Engine]:
     profile = getattr(request, "param", "kube32")
-    async with Engine(clock="virtual", profile=profile, pod_start_latency=0, pod_stop_latency=0) as cluster:
+    async with Engine(clock="virtual", profile=profile) as cluster:
         yield cluster
 
 
@@ -38,7 +39,7 @@ def load(number: int) -> Any:
 
 async def run(cluster: Engine, pod: JsonObject, node: str = "") -> JsonObject:
     await cluster.client.create(PODS, "default", {**pod, "spec": {**pod["spec"], "nodeName": node}})
-    return await status_after(cluster, 0, pod["metadata"]["name"])
+    return await status_after(cluster, LATENCY, pod["metadata"]["name"])
 
 
 async def status_after(cluster: Engine, seconds: float, name: str = "p") -> JsonObject:
@@ -104,7 +105,7 @@ async def test_pod_waiting_for_required_config_map_can_be_deleted(cluster: Engin
     status = await run(cluster, objects.pod_manifest({"envFrom": sources}))
     assert waiting(status)["message"] == 'configmap "b" not found'
     await cluster.client.delete(PODS, "default", "p")
-    await cluster.settle()
+    await cluster.advance(LATENCY)
     assert not (await cluster.client.list(PODS)).items
 
 
@@ -189,7 +190,7 @@ async def test_second_delete_removes_pod_without_its_kubelet(cluster: Engine) ->
 async def test_board_ignores_pre_stop_hook(cluster: Engine) -> None:
     await run(cluster, objects.pod_manifest({"lifecycle": {"preStop": {"sleep": {"seconds": 20}}}}))
     await cluster.client.delete(PODS, "default", "p")
-    await cluster.settle()
+    await cluster.advance(LATENCY)
     assert not (await cluster.client.list(PODS)).items
 
 
@@ -197,7 +198,7 @@ async def test_pod_states_and_claims_survive_server_restart(tmp_path: Path) -> N
     store = f"sqlite:{tmp_path}/state.db"
     async with Engine(clock="virtual", store=store) as cluster:
         crashing = objects.pod("p", annotations={RUN_SECONDS: "1"})
-        for pod in (load(5), load(7), crashing, objects.pod("holder", requests=PIN)):
+        for pod in (load(5), load(7), objects.pod("holder", requests=PIN), crashing):
             await run(cluster, pod, GENERIC)
         await cluster.advance(1)
         before = (await cluster.client.list(PODS)).items
@@ -213,7 +214,7 @@ async def test_job_and_hook_pods_exit_after_one_second(cluster: Engine) -> None:
     template = objects.pod_template("j", restartPolicy="OnFailure")
     await cluster.client.create(JOBS, "default", objects.job("j", template))
     hook = {"helm.sh/hook": "test"}
-    for name, values in (("p", hook), ("forever", hook | {RUN_SECONDS: "forever"}), ("plain", {})):
+    for name, values in (("forever", hook | {RUN_SECONDS: "forever"}), ("plain", {}), ("p", hook)):
         await run(cluster, objects.pod(name, annotations=values, spec={"restartPolicy": "Never"}))
     assert [(await status_after(cluster, 0.5))["phase"] for _ in range(2)] == ["Running", "Succeeded"]
     assert [(await status_after(cluster, 3, name))["phase"] for name in ("forever", "plain")] == ["Running"] * 2

@@ -20,9 +20,10 @@ from tests.support.servers import CLONE
 
 @pytest.fixture(scope="module")
 def server() -> Iterator[Kube32]:
-    """Start a server with two nodes, a virtual clock and a pod named `one`."""
+    """Start a server with two nodes, a virtual clock and a running pod named `one`."""
     with Cluster(clock="virtual", board="esp32-s3") as cluster:
         cluster.create(named_pod("one"))
+        cluster.advance("1s")
         yield cluster
 
 
@@ -43,9 +44,9 @@ def test_why_command_prints_causal_chain(server: Kube32, why: RunCommand) -> Non
     assert container.startswith("Container c: the program in its image is not run: the image's entrypoint is unknown")
     assert head.startswith("pod/one in default: ")
     assert title == "History, oldest step first:"
-    assert created == "  1  2026-01-01T00:00:00Z (0s ago)  Created"
+    assert created == "  1  2026-01-01T00:00:00Z (1s ago)  Created"
     assert creator.startswith("     created by ")
-    assert scheduled == "  2  2026-01-01T00:00:00Z (0s ago)  Scheduled, as a result of step 1"
+    assert scheduled == "  2  2026-01-01T00:00:00Z (1s ago)  Scheduled, as a result of step 1"
     assert binding.strip().startswith("default-scheduler: bound to esp32-node-01 with score ")
 
 

@@ -334,11 +334,15 @@ async def test_immediate_effects_of_write_are_visible_to_next_request(
     virtual: RawConnection, virtual_cluster: Engine
 ) -> None:
     """This must hold even for pipelined requests, or runs would not be deterministic."""
-    await virtual.send_request("POST", "/api/v1/namespaces/default/pods", pod("p"))
+    await virtual_cluster.client.create(PODS, "default", pod("p"))
+    await virtual_cluster.advance("1s")
+    running = await virtual_cluster.client.get(PODS, "default", "p")
+    crashing = running | {"metadata": running["metadata"] | {"annotations": {"sim.kube32.io/fault": "crash"}}}
+    await virtual.send_request("PUT", "/api/v1/namespaces/default/pods/p", crashing)
     await virtual.send_request("GET", "/api/v1/namespaces/default/events")
-    assert (await virtual.read_response()).status == 201
+    assert (await virtual.read_response()).status == 200
     listed = (await virtual.read_response()).json()
     events = [event for event in listed["items"] if event["involvedObject"]["name"] == "p"]
-    assert {event["reason"] for event in events} == {"Scheduled", "Pulled", "Created", "Started"}
+    assert {event["reason"] for event in events} == {"Scheduled", "Pulled", "Created", "Started", "BackOff"}
     await virtual_cluster.clock.task_counter.wait_until_settled()
     assert listed["metadata"]["resourceVersion"] == str(virtual_cluster.store.revision)

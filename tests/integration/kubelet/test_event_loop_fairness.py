@@ -36,7 +36,7 @@ async def test_kubelets_yield_between_batches_of_pods(nodes: int, limit: int, mo
             await cluster.client.create(PODS, "default", named_pod(f"p{number}", nodeName=f"linux-{number % nodes}"))
         monkeypatch.setattr(Kubelet, "_sync_pod", recording_sync)
         task = asyncio.create_task(count_iterations())
-        await cluster.settle()
+        await cluster.advance(1)
         task.cancel()
         assert len(synced_at) >= YIELD_EVERY * 5
         assert max(map(synced_at.count, synced_at)) <= YIELD_EVERY
@@ -48,6 +48,6 @@ async def test_events_of_a_pod_with_many_containers_are_limited() -> None:
     containers = [{"name": f"c{number}", "image": "i"} for number in range(MAX_EVENTS_PER_SYNC)]
     async with Engine(nodes=1, board="linux", clock="virtual") as cluster:
         await cluster.client.create(PODS, "default", named_pod("p", nodeName="linux-0", containers=containers))
-        await cluster.settle()
+        await cluster.advance(1)
         events = await cluster.client.list(EVENTS, field_selector="involvedObject.name=p")
         assert len(events.items) == MAX_EVENTS_PER_SYNC

@@ -15,6 +15,7 @@ from tests.support.node_health import get_ready_condition, get_renew_time, set_n
 from tests.support.objects import named_pod
 from tests.support.pod_cluster import PodCluster, container, sim_annotations
 
+LATENCY = 0.5  # the default seconds until a pod starts or is removed
 NODE = "bench-0"
 on_linux = pytest.mark.parametrize("harness", ["linux"], indirect=True)
 
@@ -34,11 +35,17 @@ class KubeletHarness(PodCluster):
         await self.clock.settle()
 
     async def run_pod(self, name: str, annotations: dict[str, str] | None = None, **spec: Any) -> None:
-        """Create a pod on the node and let the cluster settle. Annotation keys omit their prefix."""
+        """Create a pod on the node and wait for its start. Annotation keys omit their prefix."""
         requests = spec.pop("requests", {"memory": self.pod_memory})
         main = container(resources={"requests": requests, "limits": requests})
         metadata = sim_annotations(**annotations or {}) | spec.pop("metadata", {})
         await self.create(main, name=name, metadata=metadata, nodeName=NODE, **spec)
+        await self.advance(LATENCY)
+
+    async def delete(self, name: str = "p", **options: Any) -> None:
+        """Delete a pod, and give the node time to remove it."""
+        await super().delete(name, **options)
+        await self.advance(LATENCY)
 
     async def phase(self, name: str) -> str:
         listed = await self.client.list(PODS, "default", field_selector=f"metadata.name={name}")
@@ -227,6 +234,7 @@ async def test_pod_deleted_before_admission_is_never_started(harness: KubeletHar
     await harness.run_pod("a")
     await harness.delete("a")
     await harness.start_kubelet()
+    await harness.advance(LATENCY)
     assert await harness.phase("a") == "gone"
     assert await harness.events("a") == []
 
@@ -305,6 +313,7 @@ async def test_pod_deleted_during_partition_is_removed_after_healing(harness: Ku
     await harness.clock.advance(40.0)
     assert await harness.phase("a") == "Running"
     await harness.set_fault(None)
+    await harness.advance(LATENCY)
     assert await harness.phase("a") == "gone"
 
 
@@ -347,7 +356,7 @@ async def test_power_cycle_keeps_finished_pods_and_starts_new_ones(harness: Kube
 
 @on_linux
 async def test_power_cycle_fails_pod_held_by_finalizer(harness: KubeletHarness) -> None:
-    await harness.run_pod("a", metadata={"finalizers": ["example.com/hold"]}, wait=7.0)
+    await harness.run_pod("a", metadata={"finalizers": ["example.com/hold"]}, wait=7.0 - LATENCY)
     stopped_at = harness.clock.now()
     await harness.set_fault("stopped")
     await harness.clock.advance(100.0)
@@ -383,10 +392,10 @@ async def test_force_deleted_pod_frees_resources(harness: KubeletHarness) -> Non
 async def test_pods_are_removed_in_terminating_namespace(harness: KubeletHarness) -> None:
     await harness.client.create(NAMESPACES, "", {"metadata": {"name": "short"}})
     await harness.client.create(PODS, "short", named_pod("a", nodeName=NODE))
-    await harness.clock.settle()
+    await harness.advance(LATENCY)
     await harness.client.delete(NAMESPACES, "", "short")
     await harness.client.delete(PODS, "short", "a")
-    await harness.clock.settle()
+    await harness.advance(LATENCY)
     assert (await harness.client.list(PODS, "short")).items == []
 
 

@@ -68,7 +68,7 @@ def test_linux_node_has_no_board_resources_or_labels() -> None:
 async def test_kubelet_holds_a_running_pod_only_as_the_stored_bytes() -> None:
     async with Engine(nodes=1, board=LINUX, clock="virtual") as cluster:
         await cluster.client.create(PODS, "default", pod("web", spec=nginx_spec()))
-        await cluster.settle()
+        await cluster.advance(1)
         (stored,) = cluster.store.list(("", "pods"))
         (cached,) = (obj for obj in gc.get_objects() if type(obj) is CachedPod and obj._reload == stored.get_object)
         assert cached._decoded is None

@@ -260,6 +260,7 @@ async def test_board_reports_usage_after_delay_or_node_write(make_env: MakeEnv, 
 
     empty = await memory_after(0)
     await place(env, pod_requesting("p", {"memory": "60Ki"}))
+    await env.wait(0.5)  # the start latency
     assert await memory_after(1) == empty
     if relabeled:
         await env.client.patch(NODES, "", env.nodes[0], {"metadata": {"labels": {"a": "b"}}})

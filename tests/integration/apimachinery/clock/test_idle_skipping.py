@@ -287,7 +287,7 @@ def test_wait_for_skips_idle_time() -> None:
         long_pod = pod("p", spec={"restartPolicy": "Never"}, annotations={"sim.kube32.io/run-seconds": "86400"})
         BlockingClient(cluster).create(PODS, "default", long_pod)
         (finished,) = cluster.wait_for("pod/p", "jsonpath={.status.phase}=Succeeded", timeout="48h")
-        assert (cluster.now - start).total_seconds() == 86400
+        assert (cluster.now - start).total_seconds() == 86400.5  # including the start latency
         assert int(finished["metadata"]["resourceVersion"]) < 1000
 
 

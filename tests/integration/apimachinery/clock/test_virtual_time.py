@@ -65,19 +65,21 @@ async def test_advance_rejects_real_clock(real_cluster: Engine) -> None:
         await real_cluster.advance("1s")
 
 
-async def test_settle_runs_due_work_without_advancing_time(virtual_cluster: Engine) -> None:
-    created = await virtual_cluster.client.create(PODS, "default", pod("p", annotations=READY_LATER))
-    assert created["status"]["phase"] == "Pending"
-    await virtual_cluster.settle()
-    assert (await virtual_cluster.client.get(PODS, "default", "p"))["status"]["phase"] == "Running"
-    assert not is_ready(await virtual_cluster.client.get(PODS, "default", "p"))
-    assert elapsed(virtual_cluster) == 0
+async def test_settle_runs_due_work_without_advancing_time() -> None:
+    async with Engine(clock="virtual", pod_start_latency=0) as cluster:  # The pod's start is due at once.
+        created = await cluster.client.create(PODS, "default", pod("p", annotations=READY_LATER))
+        assert created["status"]["phase"] == "Pending"
+        await cluster.settle()
+        assert (await cluster.client.get(PODS, "default", "p"))["status"]["phase"] == "Running"
+        assert not is_ready(await cluster.client.get(PODS, "default", "p"))
+        assert elapsed(cluster) == 0
 
 
-async def test_settle_waits_until_idle_with_real_clock(real_cluster: Engine) -> None:
-    await real_cluster.client.create(PODS, "default", pod("p"))
-    await real_cluster.settle()
-    assert (await real_cluster.client.get(PODS, "default", "p"))["status"]["phase"] == "Running"
+async def test_settle_waits_until_idle_with_real_clock() -> None:
+    async with Engine(nodes=1, clock="real", pod_start_latency=0) as cluster:  # The pod's start is due at once.
+        await cluster.client.create(PODS, "default", pod("p"))
+        await cluster.settle()
+        assert (await cluster.client.get(PODS, "default", "p"))["status"]["phase"] == "Running"
 
 
 async def test_wait_for_stops_when_condition_becomes_true(virtual_cluster: Engine) -> None:
@@ -86,9 +88,9 @@ async def test_wait_for_stops_when_condition_becomes_true(virtual_cluster: Engin
         "pod/p", "condition=Ready", timeout=timedelta(minutes=1)
     )
     assert ready == await virtual_cluster.client.get(PODS, "default", "p")
-    assert elapsed(virtual_cluster) == 20
+    assert elapsed(virtual_cluster) == 20.5  # including the start latency
     await ClusterOperations(virtual_cluster).wait_for("pod/p", "condition=Ready", timeout=0)
-    assert elapsed(virtual_cluster) == 20
+    assert elapsed(virtual_cluster) == 20.5
 
 
 async def test_wait_for_skips_idle_time_until_its_timeout(virtual_cluster: Engine) -> None:

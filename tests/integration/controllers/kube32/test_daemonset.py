@@ -232,6 +232,7 @@ async def test_pod_deleted_on_unreachable_node_is_replaced_after_recovery(env: C
     assert still["metadata"]["uid"] == before["metadata"]["uid"]
     assert "deletionTimestamp" in still["metadata"]
     await env.plug_in(lost)
+    await env.wait(0.5)  # the stop latency
     after = await running_on(env, owner, *env.nodes)
     assert after[lost]["metadata"]["uid"] != before["metadata"]["uid"]
 

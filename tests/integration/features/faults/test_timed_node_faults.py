@@ -21,6 +21,7 @@ def fleet():
 
 @pytest.mark.parametrize(("fault", "restarts"), [("partitioned", 0), ("stopped", 1)])
 def test_timed_fault_removes_itself(fleet, fault, restarts):
+    fleet.wait_for("pod/p", "condition=Ready")
     fleet.fault(WORKER, fault, "2m")
     fleet.advance(119)
     assert not is_node_ready(fleet.get(WORKER))

@@ -93,6 +93,8 @@ async def test_explanation_covers_terminating_and_deleted_pod(cluster: Engine, a
     await cluster.client.create(PODS, "default", pod("p", finalizers=["example.com/held"]))
     await cluster.advance("5s")
     await cluster.client.delete(PODS, "default", "p")
+    assert (await explain(api, "p"))["summary"] == "being deleted, Running on esp32-node-01"
+    await cluster.advance("1s")
     status = await explain(api, "p")
     assert status["summary"] == "being deleted, Failed on esp32-node-01"
     assert "deletionTimestamp" in status["pod"]

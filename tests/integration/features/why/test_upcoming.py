@@ -168,7 +168,7 @@ def test_end_of_a_short_fault_is_forecast_instead_of_an_eviction(cluster: Kube32
 @pytest.mark.parametrize("nodes", [0, 2])
 def test_snapshot_keeps_the_eviction_time_and_last_heartbeat_of_a_failed_node(cluster: Kube32, nodes: int) -> None:
     name = start_pod(cluster)
-    cluster.advance("1h")
+    cluster.advance("1h500ms")  # Reach a whole second, because a load rounds the time up to one.
     cluster.fault(name, "stopped")
     cluster.advance("2m")
     (before,) = explain(cluster, "Pod", "p")["upcoming"]
