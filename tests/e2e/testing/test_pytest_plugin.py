@@ -262,6 +262,7 @@ def test_nothing_is_imported():
         "kube32_sim.testing.options",
         "kube32_sim.testing.plugin",
         "kube32_sim.testing.suite",
+        "kube32_sim.version",
     }
 """
 
