@@ -283,7 +283,7 @@ def kube32_template() -> Kube32 | None:
 @pytest.fixture
 def kube32(
     request: pytest.FixtureRequest,
-    tmp_path: Path,
+    tmp_path_factory: pytest.TempPathFactory,
     monkeypatch: pytest.MonkeyPatch,
     kube32_template: Kube32 | None,
     _kube32_loop: None,
@@ -293,7 +293,8 @@ def kube32(
     By default, the cluster's clock runs in real time, and the test can also skip ahead. To change this or another
     option, use `@pytest.mark.kube32(...)`.
     """
-    cluster = _start_cluster(request, _read_marker_options(request), tmp_path / "kubeconfig", kube32_template)
+    kubeconfig = tmp_path_factory.mktemp(NAME) / "kubeconfig"
+    cluster = _start_cluster(request, _read_marker_options(request), kubeconfig, kube32_template)
     # If the wait fails, the cluster must keep running until the report has described it.
     request.addfinalizer(cluster.close)  # noqa: PT021
     if kube32_template is not None:
@@ -331,16 +332,19 @@ def kube32_session(
 
 
 @pytest.fixture
-def kube32_factory(request: pytest.FixtureRequest, tmp_path: Path, _kube32_loop: None) -> Iterator[Kube32Factory]:
+def kube32_factory(
+    request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory, _kube32_loop: None
+) -> Iterator[Kube32Factory]:
     """Return a function that starts extra clusters, such as `kube32_factory(nodes=1)`.
 
     $KUBECONFIG does not point at these clusters. Connect to one with its `kubeconfig` attribute.
     """
     clusters: list[FixtureCluster] = []
     cleanup = ExitStack()
+    directory = tmp_path_factory.mktemp(NAME)
 
     def start(**options: Any) -> Kube32:
-        path = tmp_path / f"{NAME}-{len(clusters)}" / "kubeconfig"
+        path = directory / f"{NAME}-{len(clusters)}" / "kubeconfig"
         clusters.append(_start_cluster(request, [options, *_read_marker_options(request)], path))
         cleanup.callback(clusters[-1].close)
         return clusters[-1].handle

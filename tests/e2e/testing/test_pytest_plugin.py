@@ -34,11 +34,13 @@ def test_each_test_gets_a_new_cluster(kube32, number):
     assert urllib.request.urlopen(f"{kube32.url}/api/v1/namespaces/default/pods/led").status == 200
 
 
-def test_fixture_sets_kubeconfig_variable(kube32, tmp_path):
-    assert os.environ["KUBECONFIG"] == str(kube32.kubeconfig) == str(tmp_path / "kubeconfig")
+def test_fixture_sets_kubeconfig_variable_and_leaves_tmp_path_empty(kube32, kube32_factory, tmp_path):
+    assert os.environ["KUBECONFIG"] == str(kube32.kubeconfig)
     assert "KUBERNETES_SERVICE_HOST" not in os.environ
     listed = subprocess.run(["kubectl", "get", "nodes", "-o", "name"], check=True, capture_output=True, text=True)
     assert listed.stdout == "node/esp32-node-01\\nnode/esp32-node-02\\n"
+    kube32_factory()
+    assert os.listdir(tmp_path) == []
 
 
 def test_isolation_continues_without_fixture():
