@@ -23,6 +23,7 @@ from threading import current_thread
 from typing import Any
 
 from kube32_sim.apimachinery.util.threads import THREAD_NAME
+from kube32_sim.testing import patches
 from kube32_sim.testing.isolation.backups import KubeconfigBackups
 from kube32_sim.testing.isolation.user_clusters import UserClusters, parse_address
 
@@ -98,7 +99,7 @@ class Guard:
         for name in names:
             if hasattr(owner, name) and (owner, name) not in self._patched:
                 self._patched.add((owner, name))
-                setattr(owner, name, _wrap(getattr(owner, name), replacement))
+                patches.decorate(owner, name, partial(_wrap, replacement=replacement))
 
     def _guard(self, owner: Any, names: list[str], check: Callable[..., None]) -> None:
         self.patch(owner, names, partial(self._call_after_check, check))

@@ -26,6 +26,7 @@ from kube32_sim.testing.options import (
     add_warning,
     read_switch,
 )
+from kube32_sim.testing.patch_repair import ensure_patch_repair
 
 if TYPE_CHECKING:
     from kube32_sim.cluster.python_api.running import RunningCluster
@@ -91,6 +92,7 @@ class Isolation:
             self._defaults.configure_later_imports()
             self.guard.install()
             self.guard.patch(Thread, ["start"], self._threads.start_thread)
+            ensure_patch_repair(self._config)
             self._allow_port(self.address.port)
 
     def _allow_port(self, port: int) -> None:

@@ -7,6 +7,7 @@ import threading
 from functools import wraps
 from typing import Any
 
+from kube32_sim.testing import patches
 from kube32_sim.testing.shared_clock.threads import ThreadTable
 
 __tracebackhide__ = True
@@ -35,7 +36,7 @@ def pause_at_prompts(table: ThreadTable) -> None:
             finally:
                 set_at_prompt(was_at_prompt)
 
-        setattr(pdb.Pdb, name, patched)
+        patches.replace(pdb.Pdb, name, patched)
 
     patch("interaction", is_at_prompt=True)
     patch("onecmd", is_at_prompt=False)

@@ -12,7 +12,7 @@ import socket
 import sys
 from _socket import socket as RawSocket  # noqa: N812
 from collections.abc import Callable
-from functools import lru_cache, partial
+from functools import lru_cache, partial, wraps
 from importlib.machinery import SourceFileLoader
 from json import dumps
 from pathlib import Path
@@ -132,6 +132,7 @@ def _report_destinations(report: Report) -> None:
     connect, resolve = socket.socket.connect, socket.getaddrinfo
     report_once = lru_cache(report)
 
+    @wraps(connect)
     def report_and_connect(connection: socket.socket, address: Any) -> None:
         is_tcp = isinstance(address, tuple) and connection.type == socket.SOCK_STREAM
         if is_tcp and name_listener(address[1]) not in list_own_ends():

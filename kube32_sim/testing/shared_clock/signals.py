@@ -9,6 +9,7 @@ from functools import wraps
 from types import FrameType
 from typing import Any
 
+from kube32_sim.testing import patches
 from kube32_sim.testing.shared_clock.threads import ThreadTable, Wait
 
 __tracebackhide__ = True
@@ -72,7 +73,8 @@ def patch_signals(table: ThreadTable) -> None:
     def get_original_handler(signalnum: int) -> Any:
         return _unwrap(get_handler(signalnum))
 
-    vars(signal).update(signal=set_wrapped_handler, getsignal=get_original_handler)
+    patches.replace(signal, "signal", set_wrapped_handler)
+    patches.replace(signal, "getsignal", get_original_handler)
     if sys.platform != "win32":
         pause = signal.pause
 
@@ -83,4 +85,4 @@ def patch_signals(table: ThreadTable) -> None:
             else:
                 pause()
 
-        signal.pause = pause_on_clock
+        patches.replace(signal, "pause", pause_on_clock)

@@ -726,3 +726,82 @@ def test_setting_disables_isolation(suite: Suite) -> None:
     suite.run("-o", "kube32_isolate=false", "-o", "kube32_private_home=true").assert_outcomes(passed=2)
     suite.run("-o", "kube32_isolate=false", "--kube32-cluster").assert_outcomes(passed=2)
     suite.run("-o", "kube32_isolate=maybe").stderr.fnmatch_lines(["ERROR: kube32_isolate must be true, false or auto"])
+
+
+BESIDE_PYTEST_SOCKET = """
+from helpers import *
+import http.client, pytest_socket
+
+def assert_patched(cluster, config):
+    with socket.socket() as connection, pytest.raises(RuntimeError, match="tried to reach"):
+        connection.connect(("127.0.0.1", int(REAL_URL.rpartition(":")[2])))
+    config.pluginmanager.get_plugin("kube32-isolation").guard.pop_refusals()
+    with contextlib.closing(http.client.HTTPConnection(cluster.url.removeprefix("http://"))) as pooled:
+        pooled.request("GET", "/version")
+        pooled.getresponse().read()
+        cluster.advance("1h")
+
+@pytest.fixture
+def checked(kube32, pytestconfig):
+    assert_patched(kube32, pytestconfig)
+    yield
+    assert_patched(kube32, pytestconfig)
+
+@pytest.mark.parametrize("attempt", [1, 2])
+def test_patches(kube32, checked, pytestconfig, request, attempt):
+    assert_patched(kube32, pytestconfig)
+    request.addfinalizer(lambda: assert_patched(kube32, pytestconfig))
+
+@pytest.mark.allow_hosts(["127.0.0.1"])
+def test_filter_still_applies():
+    with socket.socket() as connection, pytest.raises(pytest_socket.SocketConnectBlockedError):
+        connection.connect(("127.0.0.2", 1))
+
+@pytest.mark.disable_socket
+def test_lookups_can_be_disabled():
+    with pytest.raises(pytest_socket.SocketBlockedError):
+        socket.create_connection(("127.0.0.1", 1))
+
+def test_lookups_are_enabled_again(checked): ...
+"""
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("production")
+@pytest.mark.parametrize("clock", ["ticking", "shared"])
+@pytest.mark.parametrize("options", [(), ("--allow-hosts=127.0.0.1",)], ids=["installed", "allow-hosts"])
+def test_pytest_socket_removes_no_patch(suite: Suite, clock: str, options: tuple[str, ...]) -> None:
+    suite.write(test_it=BESIDE_PYTEST_SOCKET)
+    suite.run("-psocket", f"-okube32_clock={clock}", *options).assert_outcomes(passed=5)
+
+
+RESTORED = """
+import inspect, os, signal, socket, subprocess, threading, time, pytest
+from unittest import mock
+
+NAMES = [
+    (time, "sleep"), (threading.Thread, "start"), (threading.Condition, "wait"), (signal, "signal"), (os, "putenv"),
+    (socket, "getaddrinfo"), (socket.socket, "sendall"), (socket.socket, "close"), (subprocess.Popen, "__init__"),
+]
+PATCHED = [getattr(owner, name) for owner, name in NAMES]
+
+def test_restores_the_originals():
+    for owner, name in NAMES:
+        setattr(owner, name, inspect.unwrap(getattr(owner, name)))
+
+def test_patches_are_back():
+    assert [getattr(owner, name) for owner, name in NAMES] == PATCHED
+
+@pytest.fixture
+def mocks():
+    with mock.patch("time.sleep", lambda _: None) as sleep, mock.patch("socket.socket.connect") as connect:
+        yield sleep, connect
+
+def test_mocks_stay(mocks):
+    assert (time.sleep, socket.socket.connect) == mocks
+"""
+
+
+def test_patches_return_after_a_test_has_restored_the_originals(suite: Suite) -> None:
+    suite.write(test_it=RESTORED)
+    suite.run("-okube32_clock=shared", "-okube32_isolate=true").assert_outcomes(passed=3)

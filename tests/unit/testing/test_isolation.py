@@ -45,7 +45,9 @@ def guard(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, warnings: list[str]) 
     monkeypatch.setenv("KUBERNETES_SERVICE_HOST", "::1")
     monkeypatch.setenv("KUBERNETES_SERVICE_PORT", "6")
     # The guard never removes its patches, so let `monkeypatch` make them.
-    monkeypatch.setattr("kube32_sim.testing.isolation.guard.setattr", monkeypatch.setattr, raising=False)
+    monkeypatch.setattr("kube32_sim.testing.patches.replace", monkeypatch.setattr)
+    monkeypatch.setattr("kube32_sim.testing.patches._connect_decorators", [])
+    monkeypatch.setattr(socket.socket, "connect", socket.socket.connect)
     return Guard(UserClusters(), lambda: Path("simulator"), warnings.append)
 
 
