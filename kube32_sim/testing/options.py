@@ -19,6 +19,7 @@ SESSION_FIXTURE = "kube32_session"
 TEMPLATE_FIXTURE = "kube32_template"
 ISOLATE_SETTING = "kube32_isolate"
 PRIVATE_HOME_SETTING = "kube32_private_home"
+IN_CLUSTER_SETTING = "kube32_in_cluster"
 SUITE_PLUGIN = "kube32-suite"  # registered only with --kube32-cluster
 SHARED_CLOCK_PLUGIN = "kube32-shared-clock"  # registered only with kube32_clock = shared
 KIND_PLUGIN = "kube32-kind"  # registered only with --kube32-kind
@@ -131,6 +132,13 @@ def add_options(parser: pytest.Parser) -> None:
         "The default, auto, does so with --kube32-cluster and --kube32-kind.",
         type="bool",
         default="auto",
+    )
+    parser.addini(
+        IN_CLUSTER_SETTING,
+        "kube32-sim: Make load_incluster_config() load the simulator's kubeconfig, and the ServiceAccount's namespace "
+        "file read as default. This turns kube32_isolate = auto into true.",
+        type="bool",
+        default=False,
     )
     group = parser.getgroup("kube32-sim", "simulated Kubernetes clusters (kube32-sim)")
     group.addoption(

@@ -17,6 +17,7 @@ from collections.abc import Generator, Iterator, Mapping
 from contextlib import ExitStack, nullcontext
 from functools import partial
 from pathlib import Path
+from traceback import format_exception
 from typing import TYPE_CHECKING, Any
 
 import pytest
@@ -86,6 +87,29 @@ def pytest_load_initial_conftests(early_config: pytest.Config) -> None:
         early_config.pluginmanager.register(SuiteCluster(early_config), SUITE_PLUGIN)
 
 
+@pytest.hookimpl(hookwrapper=True, specname="pytest_load_initial_conftests")
+def pytest_explain_failed_conftest(early_config: pytest.Config) -> Generator[None, Any, None]:
+    """Add a hint to the error of a conftest.py, for which pytest makes no report."""
+    outcome = yield
+    if outcome.excinfo and (error := outcome.excinfo[1].__cause__):
+        failure = "".join(format_exception(error))
+        if hint := ensure_isolation(early_config).explain_failure(failure, is_at_import=True):
+            error.add_note(hint)
+
+
+@pytest.hookimpl(hookwrapper=True, tryfirst=True)  # An inner wrapper adds the captured output.
+def pytest_make_collect_report(collector: pytest.Collector) -> Generator[None, Any, None]:
+    outcome = yield
+    if outcome.excinfo is None and outcome.get_result().failed:
+        _add_configuration_hint(collector.config, outcome.get_result())
+
+
+def _add_configuration_hint(config: pytest.Config, report: pytest.CollectReport | pytest.TestReport) -> None:
+    failure = "\n".join([report.longreprtext, report.capstdout, report.capstderr, report.caplog])
+    if hint := ensure_isolation(config).explain_failure(failure, is_at_import=report.when == "collect"):
+        report.sections.append(("kube32-sim", hint))
+
+
 def _ensure_shared_clock(config: pytest.Config) -> None:
     if wants_shared_clock(config) and not config.pluginmanager.has_plugin(SHARED_CLOCK_PLUGIN):
         from kube32_sim.testing.shared_clock.plugin import SharedClockPlugin  # Only this setting may load the package.
@@ -134,6 +158,7 @@ def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, Any, None]:
         return
     from kube32_sim.testing.hints import explain_scope_mismatch  # Only a failure needs this module.
 
+    _add_configuration_hint(item.config, report)
     if hint := explain_scope_mismatch(report.longreprtext):
         report.sections.append(("kube32-sim", hint))
     for entry in item.config.stash[CLUSTERS]:

@@ -7,4 +7,6 @@ outlive a test.
 
 Clients outlive a test too, so the defaults name one `address`, which leads to each test's cluster in turn.
 `leftover_threads` keeps the threads of earlier tests away from it.
+
+`in_cluster` leads a pod's configuration there too, on request. `failure_hints` names the setting that a program lacks.
 """

@@ -13,13 +13,11 @@ import site
 import sys
 import tempfile
 from argparse import Namespace
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from copy import copy
-from functools import cache, partial
-from importlib.machinery import ModuleSpec, PathFinder
+from functools import cache
 from pathlib import Path
-from types import ModuleType
 from typing import TYPE_CHECKING, Any, NamedTuple
 from weakref import WeakKeyDictionary
 
@@ -27,6 +25,8 @@ import pytest
 
 from kube32_sim.testing.environment import CLUSTER_SELECTORS
 from kube32_sim.testing.isolation.address import ProcessAddress
+from kube32_sim.testing.isolation.in_cluster import imitate_pod
+from kube32_sim.testing.isolation.libraries import PACKAGES, ClientSettings, ImportHook
 from kube32_sim.testing.isolation.user_clusters import split_kubeconfigs
 
 if TYPE_CHECKING:
@@ -34,9 +34,7 @@ if TYPE_CHECKING:
 
 _VARIABLES = re.compile(f"{CLUSTER_SELECTORS.pattern}|KUBECONFIG|KUBECACHEDIR|KUBERC")
 _HOME_VARIABLES = ("HOME", "USERPROFILE") if sys.platform == "win32" else ("HOME",)
-_PACKAGES = ("kubernetes", "kubernetes.aio", "kubernetes_asyncio")
-_CONFIGURATION_MODULES = {f"{package}.client.configuration" for package in _PACKAGES}
-_LOCATION = "KUBE_CONFIG_DEFAULT_LOCATION"  # the copy of $KUBECONFIG that these packages make at import
+_LOCATION = "KUBE_CONFIG_DEFAULT_LOCATION"  # the copy of $KUBECONFIG that the client libraries make at import
 
 
 class Target(NamedTuple):
@@ -75,7 +73,7 @@ def set_kubeconfig_variable(paths: str, monkeypatch: pytest.MonkeyPatch) -> None
 def _build_library_state(location: str) -> dict[tuple[Any, str], Any]:
     """Return the attributes in which the imported libraries remember a cluster, with their values after import."""
     state: dict[tuple[Any, str], Any] = {(_find_class("kr8s._api", "Api"), "_instances"): {}}
-    for package in _PACKAGES:
+    for package in PACKAGES:
         state |= {
             (sys.modules.get(f"{package}.config"), _LOCATION): location,
             (sys.modules.get(f"{package}.config.kube_config"), _LOCATION): location,
@@ -87,23 +85,6 @@ def _build_library_state(location: str) -> dict[tuple[Any, str], Any]:
 
 def _find_class(module: str, name: str) -> Any:
     return getattr(sys.modules.get(module), name, None)
-
-
-class _ConfigurationFinder:
-    """An import hook that calls a function as soon as a client library has defined its `Configuration`."""
-
-    def __init__(self, on_import: Callable[[], None]) -> None:
-        self._on_import = on_import
-
-    def find_spec(self, name: str, path: Any = None, target: ModuleType | None = None) -> ModuleSpec | None:
-        spec = PathFinder.find_spec(name, path, target) if name in _CONFIGURATION_MODULES else None
-        if spec is not None and spec.loader is not None:
-            spec.loader.exec_module = partial(self._execute, spec.loader.exec_module)  # type: ignore[method-assign]
-        return spec
-
-    def _execute(self, exec_module: Callable[[ModuleType], None], module: ModuleType) -> None:
-        exec_module(module)
-        self._on_import()
 
 
 class Defaults:
@@ -145,7 +126,10 @@ class Defaults:
 
     def configure_later_imports(self) -> None:
         """Configure each library as it is imported, because a program may create its client in the next line."""
-        sys.meta_path.insert(0, _ConfigurationFinder(partial(self.configure_clients, keep_loaded=True)))
+        sys.meta_path.insert(0, ImportHook("client.configuration", lambda _: self.configure_clients(keep_loaded=True)))
+
+    def redirect_in_cluster_config(self) -> None:
+        imitate_pod(self.prepare_client_settings, self._directory)
 
     def end_collection(self) -> None:
         """Remove the selectors that importing the tests has set, and leave later choices of $KUBECONFIG alone."""
@@ -246,24 +230,28 @@ class Defaults:
         """
         access = self.target.access
         host = access.server if access else self._address.url
-        for package in _PACKAGES:
+        for package in PACKAGES:
             cls = _find_class(f"{package}.client.configuration", "Configuration")
             if cls is None or (keep_loaded and cls._default and self._hosts.get(cls._default, host) == host):
                 continue
             configuration = copy(_create_prototype(cls))
-            configuration.host = host
-            configuration.api_key, configuration.api_key_prefix = {}, {}  # The copy would share these with all others.
+            self.prepare_client_settings().apply_to(configuration)
             self._hosts[configuration] = host
-            if access and access.token:
-                # The name of the key depends on the library's version.
-                configuration.api_key = dict.fromkeys(("authorization", "BearerToken"), f"Bearer {access.token}")
-            if access and access.ca:
-                configuration.ssl_ca_cert = str(self._directory / f"ca-{hash(access.ca):x}.crt")
-                if not os.path.exists(configuration.ssl_ca_cert):
-                    Path(configuration.ssl_ca_cert).write_bytes(access.ca)
             cls._default = configuration
             if api_client := _find_class(f"{package}.client.api_client", "ApiClient"):
                 api_client._default = None  # A default client would take precedence over the default configuration.
+
+    def prepare_client_settings(self) -> ClientSettings:
+        """Return the target's settings, and write its CA to a file if it has one."""
+        access = self.target.access
+        if access is None:
+            return ClientSettings(self._address.url)
+        if not access.ca:
+            return ClientSettings(access.server, access.token)
+        ca_file = self._directory / f"ca-{hash(access.ca):x}.crt"
+        if not ca_file.exists():
+            ca_file.write_bytes(access.ca)
+        return ClientSettings(access.server, access.token, str(ca_file))
 
     def redirect_options(self) -> None:
         """Replace the user's kubeconfig in pytest's options, which a plugin may pass to a subprocess such as Helm."""

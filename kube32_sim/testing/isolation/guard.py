@@ -27,9 +27,13 @@ from kube32_sim.testing import patches
 from kube32_sim.testing.isolation.backups import KubeconfigBackups
 from kube32_sim.testing.isolation.user_clusters import UserClusters, parse_address
 
+HOME_REMEDY = (
+    "If a program opens ~/.kube/config by name, set kube32_private_home = true, which makes that path lead to the "
+    "simulator."
+)
 REMEDIES = (
     "This whole pytest run is isolated from your own clusters. With kube32_isolate = true, the default kubeconfig "
-    "leads to the simulator even at import. Tests of a real cluster need a run of their own, with "
+    f"leads to the simulator even at import. {HOME_REMEDY} Tests of a real cluster need a run of their own, with "
     "kube32_isolate = false."
 )
 _PROXY_REQUEST = re.compile(rb"(?:CONNECT |[A-Z]+ (?=http://))([!-~]+) HTTP/")

@@ -15,11 +15,14 @@ import pytest
 
 from kube32_sim.testing.isolation.address import HOST, ProcessAddress
 from kube32_sim.testing.isolation.defaults import Defaults, Target, set_kubeconfig_variable, use_kubeconfig
+from kube32_sim.testing.isolation.failure_hints import find_hint
 from kube32_sim.testing.isolation.guard import REMEDIES, Guard
 from kube32_sim.testing.isolation.leftover_threads import LeftoverThreads, Owner
+from kube32_sim.testing.isolation.libraries import ClientSettings
 from kube32_sim.testing.isolation.user_clusters import UserClusters, split_kubeconfigs
 from kube32_sim.testing.options import (
     FIXTURE,
+    IN_CLUSTER_SETTING,
     ISOLATE_SETTING,
     PRIVATE_HOME_SETTING,
     SESSION_FIXTURE,
@@ -34,9 +37,6 @@ if TYPE_CHECKING:
 _ISOLATION = pytest.StashKey["Isolation"]()
 _IS_ISOLATED = "kube32_is_isolated"  # An xdist worker sets this in its reports and in its final output.
 _NO_CLUSTER_HINT = f"If this test needs a simulated cluster, add the {FIXTURE} fixture."
-_IMPORT_HINT = (
-    "hint: for a client that is created at import to reach the simulator, put `kube32_isolate = true` in pytest.ini"
-)
 _AUTO_ADVICE = (
     " The default, auto, does not protect code that runs at import, or a run that collects no test with a kube32 "
     "fixture, so set kube32_isolate = true."
@@ -60,8 +60,14 @@ class Isolation:
     def __init__(self, config: pytest.Config) -> None:
         flags = vars(config.known_args_namespace)
         runs_whole_suite = bool(flags.get("kube32_cluster") or flags.get("kube32_kind"))
-        setting = read_switch(config, ISOLATE_SETTING, default=runs_whole_suite or None)
+        self._is_in_cluster = bool(read_switch(config, IN_CLUSTER_SETTING, default=False))
+        setting = read_switch(config, ISOLATE_SETTING, default=runs_whole_suite or self._is_in_cluster or None)
         self._is_enabled = setting is not False
+        if self._is_in_cluster and not self._is_enabled:
+            raise pytest.UsageError(
+                f"{IN_CLUSTER_SETTING} = true needs isolation, but {ISOLATE_SETTING} is false; remove one of the two, "
+                f"or add -o {IN_CLUSTER_SETTING}=false to a run that tests a real cluster"
+            )
         wants_private_home = read_switch(config, PRIVATE_HOME_SETTING, default=runs_whole_suite)
         self._has_private_home = self._is_enabled and bool(wants_private_home)
         self.clusters = UserClusters()
@@ -90,6 +96,8 @@ class Isolation:
             self.clusters.export_sources()
             self._defaults.enter(self.clusters.named_kubeconfigs)
             self._defaults.configure_later_imports()
+            if self._is_in_cluster:
+                self._defaults.redirect_in_cluster_config()
             self.guard.install()
             self.guard.patch(Thread, ["start"], self._threads.start_thread)
             ensure_patch_repair(self._config)
@@ -111,6 +119,19 @@ class Isolation:
     def get_script_settings(self) -> tuple[UserClusters, Path] | None:
         """Return the user's clusters and the simulator's kubeconfig for a script's guard, or None if it needs none."""
         return (self.clusters, self._defaults.target.kubeconfig) if self._has_begun else None
+
+    def prepare_in_cluster_settings(self) -> ClientSettings | None:
+        """Return what `load_incluster_config` is to load in a script, or None if it is to stay as it is."""
+        return self._defaults.prepare_client_settings() if self._is_in_cluster else None
+
+    def explain_failure(self, failure: str, *, is_at_import: bool) -> str | None:
+        """Return a hint if a failure's text or output shows that a program has not found its configuration."""
+        could_help = {
+            ISOLATE_SETTING: is_at_import and self._is_enabled and not self._has_begun,
+            PRIVATE_HOME_SETTING: self._has_begun and not self._has_private_home,
+            IN_CLUSTER_SETTING: not self._is_in_cluster,
+        }
+        return find_hint(failure, [setting for setting, is_useful in could_help.items() if is_useful])
 
     def expand_home(self, text: str) -> str:
         """Make `~/` or `$HOME/` in an option or setting, such as `sqlite:~/db`, lead to the real home."""
@@ -185,12 +206,6 @@ class Isolation:
     def pytest_collectstart(self) -> None:
         """Note what the previous module has selected, because nothing watches the variables before isolation begins."""
         self.clusters.note_variables(os.environ)
-
-    def pytest_exception_interact(self, call: pytest.CallInfo[Any], report: pytest.CollectReport) -> None:
-        """Name the setting that a module needs if it has failed to load a kubeconfig at import."""
-        is_under_auto = self._is_enabled and not self._has_begun
-        if is_under_auto and call.when == "collect" and call.excinfo and call.excinfo.typename == "ConfigException":
-            report.sections.append(("kube32-sim", _IMPORT_HINT))
 
     def pytest_itemcollected(self, item: pytest.Item) -> None:
         self._items.append(item)

@@ -20,6 +20,7 @@ from pathlib import Path
 from threading import RLock
 from typing import Literal, NamedTuple
 
+from kube32_sim.testing.isolation.libraries import ClientSettings
 from kube32_sim.testing.isolation.user_clusters import UserClusters
 from kube32_sim.testing.shared_clock.channels import flush_loopback
 from kube32_sim.testing.shared_clock.timeline import get_real_time
@@ -40,12 +41,14 @@ class Launch(NamedTuple):
     Attributes:
         connection: The file descriptor of its socket, or on Windows, the result of `socket.share`.
         isolation: The user's clusters and the simulator's kubeconfig, or None if isolation is off.
+        in_cluster: What `load_incluster_config` loads, or None without `kube32_in_cluster`.
     """
 
     directory: Path
     connection: int | bytes
     import_paths: list[str]
     isolation: tuple[UserClusters, Path] | None
+    in_cluster: ClientSettings | None
 
 
 class Answer(NamedTuple):

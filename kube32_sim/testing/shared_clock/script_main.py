@@ -21,6 +21,7 @@ from typing import Any
 
 from kube32_sim.features.pacing import processes
 from kube32_sim.testing.isolation.guard import Guard
+from kube32_sim.testing.isolation.in_cluster import imitate_pod
 from kube32_sim.testing.isolation.user_clusters import UserClusters
 from kube32_sim.testing.shared_clock import stdlib
 from kube32_sim.testing.shared_clock.channels import list_own_ends, name_listener
@@ -55,6 +56,8 @@ def main() -> None:
     _refuse_exec(report)
     if launch.isolation:
         _isolate(*launch.isolation, report)
+    if settings := launch.in_cluster:
+        imitate_pod(lambda: settings, launch.directory)
     sys.modules["uvloop"] = None  # type: ignore[assignment]  # kopf would choose that loop, which holds the clock.
     sys.modules["__main__"] = module = ModuleType("__main__")
     vars(module)["__builtins__"] = builtins

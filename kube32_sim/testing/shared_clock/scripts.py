@@ -141,7 +141,14 @@ class RunningScript:
         cleanup.callback(self.link.close)
         self._driver.share_time(self.link)
         import_paths = list(map(str, self._config.getini("pythonpath")))
-        self._write(pickle.dumps(Launch(directory, connection, import_paths, self._isolation.get_script_settings())))
+        launch = Launch(
+            directory,
+            connection,
+            import_paths,
+            isolation=self._isolation.get_script_settings(),
+            in_cluster=self._isolation.prepare_in_cluster_settings(),
+        )
+        self._write(pickle.dumps(launch))
 
     def _write(self, data: bytes) -> None:
         assert self._process.stdin is not None

@@ -728,6 +728,67 @@ def test_setting_disables_isolation(suite: Suite) -> None:
     suite.run("-o", "kube32_isolate=maybe").stderr.fnmatch_lines(["ERROR: kube32_isolate must be true, false or auto"])
 
 
+OPENS_HOME = """
+from helpers import *
+
+def test_it(kube32):
+    urllib.request.urlopen(server("~/.kube/config") + "/api/v1/secrets").close()
+    assert kube32.requests("list", "secrets")
+"""
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("production")
+def test_refusal_names_the_private_home_which_then_helps(suite: Suite) -> None:
+    suite.write(test_it=OPENS_HOME)
+    suite.run().stdout.fnmatch_lines(["*tried to reach *set kube32_private_home = true*"])
+    suite.run("-okube32_private_home=true").assert_outcomes(passed=1)
+
+
+IN_A_POD = """
+from helpers import *
+from kubernetes import client, config
+
+config.incluster_config.SERVICE_TOKEN_FILENAME = config.incluster_config.SERVICE_CERT_FILENAME = __file__
+config.load_incluster_config()
+core = client.CoreV1Api()
+
+def test_client(kube32):
+    core.list_secret_for_all_namespaces()
+    assert kube32.requests("list", "secrets")
+
+def test_attempt(kube32):
+    try_to_reach()
+
+def test_attempt_of_a_script(kube32):
+    kube32.start("script.py").wait()
+"""
+
+
+@pytest.mark.slow
+def test_in_cluster_setting_still_refuses_the_users_cluster(suite: Suite, production: Kube32) -> None:
+    suite.write(test_it=IN_A_POD, script="from helpers import *; try_to_reach()")
+    result = suite.run("-okube32_in_cluster=true", "-okube32_clock=shared")
+    result.assert_outcomes(passed=1, failed=2)
+    refusal = REFUSAL.format(production)
+    result.stdout.fnmatch_lines(["_* test_attempt *", refusal, "_* test_attempt_of_a_script *", refusal])
+
+
+@pytest.mark.slow
+def test_in_cluster_setting_refuses_the_cluster_in_which_pytest_runs(
+    suite: Suite, production: Kube32, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("HOME", str(suite.home / "empty"))
+    monkeypatch.setenv("KUBERNETES_SERVICE_HOST", "127.0.0.1")
+    monkeypatch.setenv("KUBERNETES_SERVICE_PORT", production.url.rpartition(":")[2])
+    suite.write(test_it=IN_A_POD, script="from helpers import *; try_to_reach()")
+    refusal = "*tried to reach *, which is listed in $KUBERNETES_SERVICE_HOST*"
+    suite.run("-k", "test_client").stdout.fnmatch_lines([refusal, "hint: *kube32_in_cluster = true*"])
+    result = suite.run("-okube32_in_cluster=true", "-okube32_clock=shared")
+    result.assert_outcomes(passed=1, failed=2)
+    result.stdout.fnmatch_lines(["_* test_attempt *", refusal, "_* test_attempt_of_a_script *", refusal])
+
+
 BESIDE_PYTEST_SOCKET = """
 from helpers import *
 import http.client, pytest_socket

@@ -28,20 +28,10 @@ def example_sources() -> str:
 
 def test_first_program_of_the_guide_passes_its_tests(suite: Suite) -> None:
     [settings] = blocks(INTRODUCTION, "ini")
-    program, tests, _ = blocks(INTRODUCTION, "python")
+    program, tests = blocks(INTRODUCTION, "python")
     suite.settings(settings)
     suite.write(boards=program, test_boards=tests)
     suite.run("-pno:asyncio").assert_outcomes(passed=2, warnings=0)
-
-
-def test_recipe_serves_a_program_that_only_loads_the_in_cluster_configuration(suite: Suite) -> None:
-    [settings] = blocks(INTRODUCTION, "ini")
-    program, tests, recipe = blocks(INTRODUCTION, "python")
-    suite.settings(settings)
-    suite.write(boards=program.replace("load_kube_config", "load_incluster_config"), test_boards=tests)
-    suite.run("-pno:asyncio").assert_outcomes(errors=1)
-    suite.write(conftest=recipe)
-    suite.run("-pno:asyncio").assert_outcomes(passed=2)
 
 
 def test_guide_code_blocks_pass(suite: Suite) -> None:

@@ -131,7 +131,6 @@ def test_successful_exit_is_no_failure(kube32: Kube32, call: str) -> None:
         ("raise KeyboardInterrupt", "KeyboardInterrupt"),
         ("threading.excepthook = id; threading.Thread(target=int, args='x').start(); time.sleep(1e6)", "ValueError"),
         ("os.execl(sys.executable, 'python', '-V')", r"use kill\(\) and start\(\)"),
-        ("open('/var/run/secrets/kubernetes.io/serviceaccount/absent')", r"config\.load_config\(\).*run_locally"),
         pytest.param("os.kill(os.getpid(), 9)", "ended by signal 9", marks=posix_only),
     ],
 )
