@@ -11,6 +11,7 @@ import os
 import threading
 from collections.abc import Callable
 from contextlib import suppress
+from errno import ECONNREFUSED
 from inspect import isbuiltin
 from os import unlink  # This code runs while a test's mocks are in place.
 from socket import socket as Socket  # noqa: N812 - pytest-socket replaces `socket.socket` while tests run.
@@ -26,6 +27,7 @@ NO_CLUSTER = (
     "no simulated cluster is running; add the kube32 fixture to the test or fixture that sends this request, and send "
     "no request at import"
 )
+CLOSED = "no simulated cluster is running, because close() has stopped it"
 NEEDS_CREDENTIALS = (
     "this client was configured before the cluster started, but a cluster with TLS or tokens is served only on its own "
     "port; load the kubeconfig again and create a new client, or start the cluster without those options"
@@ -36,7 +38,7 @@ class ProcessAddress:
     """A loopback port, which is reserved on first use, and the cluster to which it leads.
 
     Attributes:
-        has_refused: Whether a client has been refused since the owner last reset this.
+        has_refused: Whether a client has been refused for lack of a fixture since the owner last reset this.
     """
 
     def __init__(self, warn: Callable[[str], None]) -> None:
@@ -99,16 +101,27 @@ class ProcessAddress:
         self._remove_discovery_cache()
 
     def check_is_served(self) -> None:
-        """Raise an error with the reason if nobody would answer, as at import. The system's error would give none."""
-        if self._server is None:
-            raise ConnectionRefusedError(f"kube32-sim: {NO_CLUSTER}")
+        """Refuse a client of this process if there is no cluster.
+
+        Other processes get a 503, which alone can tell them the reason. Here, `except ApiException` would hide that.
+        """
+        found = self._find_cluster() if self._server else NO_CLUSTER
+        if isinstance(found, str):
+            raise ConnectionRefusedError(ECONNREFUSED, f"kube32-sim: {found}")  # aiohttp shows only `strerror`.
+
+    def _find_cluster(self) -> RunningCluster | str:
+        """Return the running cluster, or else the reason why there is none."""
+        cluster = self._cluster
+        if cluster is None:
+            self.has_refused = True
+            return NO_CLUSTER
+        return CLOSED if cluster.is_closed else cluster
 
     def _choose_cluster(self) -> RunningCluster | str:
         """Return the cluster for a new connection, or else the reason to refuse it."""
-        cluster = self._cluster
-        if cluster is None or cluster.is_closed:
-            self.has_refused = True
-            return NO_CLUSTER
+        cluster = self._find_cluster()
+        if isinstance(cluster, str):
+            return cluster
         if cluster.engine.options.requires_authentication:  # This includes every cluster that can run local programs.
             self._warn(f"a client was refused: {NEEDS_CREDENTIALS}")
             return NEEDS_CREDENTIALS

@@ -33,7 +33,7 @@ def server(path=None):
     return yaml.safe_load(text)["clusters"][0]["cluster"]["server"]
 
 def assert_no_cluster(url):
-    with pytest.raises(urllib.error.HTTPError, match="add the kube32 fixture"):
+    with pytest.raises(urllib.error.URLError, match="Errno.*add the kube32 fixture"):
         urllib.request.urlopen(url)
 
 def assert_leads_to(url, cluster):

@@ -82,8 +82,13 @@ def test_client(kube32, name, attempt):
 
 @pytest.mark.parametrize("name", CALLS)
 def test_without_cluster(name):
-    with pytest.raises(Exception, match="add the kube32 fixture"):
+    with pytest.raises(Exception) as caught:
         CALLS[name]()
+    error = caught.value
+    while not isinstance(error, ConnectionRefusedError):
+        error = error.__cause__ or error.__context__
+    assert "add the kube32 fixture" in str(error)
+    assert "add the kube32 fixture" in str(caught.value) or name == "kr8s"  # anyio replaces the message.
 """
 
 
@@ -101,8 +106,9 @@ with pytest.raises(OSError, match="send no request at import"):
     save("at-import")
 
 def test_without_cluster():
-    with pytest.raises(urllib.error.HTTPError, match="503.*add the kube32 fixture"):
+    with pytest.raises(urllib.error.URLError, match="add the kube32 fixture") as caught:
         save("lost")
+    assert isinstance(caught.value.reason, ConnectionRefusedError)
     assert "add the kube32 fixture" in subprocess.run(["kubectl", "get", "pods"], capture_output=True, text=True).stderr
 
 def test_only_loopback_is_served():
@@ -120,8 +126,10 @@ def test_own_cluster(kube32, kube32_factory, attempt):
 
 def test_closed_cluster(kube32):
     kube32.close()
-    with pytest.raises(urllib.error.HTTPError, match="no simulated cluster"):
+    with pytest.raises(urllib.error.URLError, match="no simulated cluster.*close") as caught:
         save("lost")
+    assert isinstance(caught.value.reason, ConnectionRefusedError)
+    assert "fixture" not in str(caught.value)
 
 def test_own_cluster_stays_when_the_session_starts(kube32, request):
     session = request.getfixturevalue("kube32_session")

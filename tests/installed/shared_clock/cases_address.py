@@ -6,6 +6,7 @@ from queue import Queue
 
 import pytest
 from kubernetes import client, config
+from urllib3.exceptions import MaxRetryError
 
 from kube32_sim.testing import Kube32
 
@@ -24,7 +25,7 @@ def list_saved(cluster: Kube32) -> list[str]:
 
 
 def test_request_without_a_cluster_names_the_fixture() -> None:
-    with pytest.raises(client.ApiException, match="add the kube32 fixture"):
+    with pytest.raises(MaxRetryError, match="add the kube32 fixture"):
         save("lost")
 
 
