@@ -38,6 +38,7 @@ class ProcessAddress:
     """A loopback port, which is reserved on first use, and the cluster to which it leads.
 
     Attributes:
+        cluster: Where the address leads. `lead_to` changes this.
         has_refused: Whether a client has been refused for lack of a fixture since the owner last reset this.
     """
 
@@ -47,7 +48,7 @@ class ProcessAddress:
         self._listener: Socket | None = None
         self._port = 0
         self._server: AddressServer | None = None
-        self._cluster: RunningCluster | None = None
+        self.cluster: RunningCluster | None = None
 
     @property
     def port(self) -> int:
@@ -93,9 +94,9 @@ class ProcessAddress:
 
     def lead_to(self, cluster: RunningCluster | None) -> None:
         """Lead to another cluster, end the open connections, and remove what clients have saved about the old one."""
-        if cluster is self._cluster:
+        if cluster is self.cluster:
             return
-        self._cluster = cluster
+        self.cluster = cluster
         if self._server is not None:
             self._server.end_connections()
         self._remove_discovery_cache()
@@ -111,7 +112,7 @@ class ProcessAddress:
 
     def _find_cluster(self) -> RunningCluster | str:
         """Return the running cluster, or else the reason why there is none."""
-        cluster = self._cluster
+        cluster = self.cluster
         if cluster is None:
             self.has_refused = True
             return NO_CLUSTER

@@ -8,10 +8,12 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass
+from errno import ECONNREFUSED
 from threading import Thread, current_thread
 from weakref import WeakKeyDictionary
 
 from kube32_sim.apimachinery.util.threads import THREAD_NAME
+from kube32_sim.testing.isolation.address import ProcessAddress
 
 # A pool's thread works for whichever test calls the pool. It has its type or its target in one of these modules.
 _POOL_MODULES = ("concurrent.futures.", "multiprocessing.", "anyio._backends.", "anyio.from_thread", "trio._core.")
@@ -24,6 +26,7 @@ class Owner:
 
     test: str
     has_ended: bool = False
+    cluster: object = None  # where the process's address led when the test ended
 
 
 class LeftoverThreads:
@@ -33,8 +36,9 @@ class LeftoverThreads:
         owner: The test that is running, unless a fixture with a wider scope is being set up.
     """
 
-    def __init__(self, warn: Callable[[str], None]) -> None:
+    def __init__(self, address: ProcessAddress, warn: Callable[[str], None]) -> None:
         self.owner: Owner | None = None
+        self._address = address
         self._warn = warn
         self._owners: WeakKeyDictionary[Thread, Owner | None] = WeakKeyDictionary()
 
@@ -46,20 +50,22 @@ class LeftoverThreads:
 
     def end_test(self) -> None:
         if self.owner is not None:
+            self.owner.cluster = self._address.cluster
             self.owner.has_ended = True
         self.owner = None
 
     def check_current_thread(self) -> None:
-        """Warn and raise ConnectionRefusedError if the calling thread has outlived its test."""
+        """Warn and raise ConnectionRefusedError if the calling thread would reach the cluster of a later test."""
         thread = current_thread()
         owner = self._owners.get(thread)
-        if owner is not None and owner.has_ended:
+        if owner is not None and owner.has_ended and owner.cluster is not self._address.cluster:
             text = (
                 f"thread {thread.name!r} was refused, because {owner.test} left it running, and it would reach the "
-                "cluster of another test; stop it in that test, or in a fixture that depends on kube32"
+                "cluster of another test; stop it in that test, or in a fixture that depends on kube32. If all "
+                "tests need it, start it in a session's fixture"
             )
             self._warn(text)
-            raise ConnectionRefusedError(f"kube32-sim: {text}")
+            raise ConnectionRefusedError(ECONNREFUSED, f"kube32-sim: {text}")
 
 
 def _belongs_to_pool(thread: Thread) -> bool:

@@ -77,7 +77,7 @@ class Isolation:
         config.add_cleanup(self.address.close)
         self._fixture_clusters: dict[str, RunningCluster] = {}  # by the name of the fixture
         self._process_cluster: RunningCluster | None = None  # that of --kube32-cluster or --kube32-kind
-        self._threads = LeftoverThreads(warn)
+        self._threads = LeftoverThreads(self.address, warn)
         self._defaults = Defaults(config.option, self.address, has_private_home=self._has_private_home)
         self.guard = Guard(self.clusters, lambda: self._defaults.target.kubeconfig, warn)
         self.guard.check_own_port = self._check_own_port

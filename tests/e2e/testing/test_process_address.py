@@ -344,6 +344,17 @@ def test_other_threads_are_served(shared, kube32):
     shared.call(save, "shared")
     WORKERS["import"].call(save, "import")
     assert saved(kube32) == ["pool", "shared", "import"]
+
+def test_leaves_a_thread_on_the_session(kube32_session):
+    WORKERS["lazy"] = Worker("lazy")
+
+def test_thread_is_served_while_the_cluster_stays(kube32_session):
+    assert WORKERS["lazy"].call(save, "lazy") == ""
+    assert "left it running" in WORKERS["left"].call(save, "left")
+    assert saved(kube32_session) == ["lazy"]
+
+def test_thread_of_the_session_is_refused_by_another_cluster(kube32):
+    assert "start it in a session's fixture" in WORKERS["lazy"].call(save, "lazy")
 """
 
 
@@ -351,7 +362,7 @@ def test_other_threads_are_served(shared, kube32):
 def test_thread_that_a_test_leaves_running_is_refused(suite: Suite, clock: str) -> None:
     suite.write(test_it=THREADS)
     result = suite.run(f"-okube32_clock={clock}")
-    result.assert_outcomes(passed=5)
+    result.assert_outcomes(passed=8)
     result.stdout.fnmatch_lines(["*thread 'watcher' was refused, because test_it.py::test_leaves_threads left it*"])
 
 
