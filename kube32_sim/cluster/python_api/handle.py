@@ -213,7 +213,9 @@ class _Handle:
         except UsageError as error:
             raise _prepare_error(error, self._running.operations) from None
 
-    def _start_program(self, source: ProgramSource, args: Sequence[object], env: Mapping[str, str] | None) -> Program:
+    def _start_program(
+        self, source: ProgramSource, args: Sequence[object], env: Mapping[str, str] | None, *, check: bool
+    ) -> Program:
         __tracebackhide__ = True
         try:
             clock = self._get_process_clock("start")
@@ -222,7 +224,7 @@ class _Handle:
                     "start() would block the event loop on which `async with` runs this cluster; use the kube32 "
                     "fixture or a plain `with`, or run your coroutine as a task"
                 )
-            program = clock.start_program(source, args, env)
+            program = clock.start_program(source, args, env, check=check)
         except UsageError as error:
             raise _prepare_error(error, self._running.operations) from None
         self._running.programs.append(program)
@@ -250,14 +252,16 @@ class AsyncKube32(_Handle):
         await self._running.close_async()
 
     @_require_await
-    async def start(self, program: ProgramSource, *args: object, env: Mapping[str, str] | None = None) -> Program:
+    async def start(
+        self, program: ProgramSource, *args: object, env: Mapping[str, str] | None = None, check: bool = True
+    ) -> Program:
         """Start a program, like `Kube32.start`. Your other tasks do not run until it first waits.
 
         Raises:
             ValueError: `Kube32.start` would raise it, or the cluster runs on the event loop of an `async with`.
         """
         __tracebackhide__ = True
-        return self._start_program(program, args, env)
+        return self._start_program(program, args, env, check=check)
 
     settle = _build_async_method(ClusterOperations.settle)
     advance = _build_async_method(ClusterOperations.advance)
@@ -298,7 +302,9 @@ class Kube32(_Handle):
         """Stop the cluster and release its port. Repeated calls have no effect."""
         self._running.close()
 
-    def start(self, program: ProgramSource, *args: object, env: Mapping[str, str] | None = None) -> Program:
+    def start(
+        self, program: ProgramSource, *args: object, env: Mapping[str, str] | None = None, check: bool = True
+    ) -> Program:
         """Run a Python script in a new process, or a function in a thread, and return once it first waits.
 
         This needs `kube32_clock = shared` in pytest's settings. If the program raises an exception, or exits with a
@@ -311,13 +317,14 @@ class Kube32(_Handle):
                 pytest's root directory.
             args: The arguments of the function, or the rest of the command line.
             env: Variables that a script gets in addition to the test's.
+            check: Whether a script's exit status, or a signal that ends it, fails the test. An exception always does.
 
         Raises:
             ValueError: The cluster is on another clock, the script or module does not exist, or a function is
-                given `env`.
+                given `env` or `check=False`.
         """
         __tracebackhide__ = True
-        return self._start_program(program, args, env)
+        return self._start_program(program, args, env, check=check)
 
     settle = _build_blocking_method(ClusterOperations.settle)
     advance = _build_blocking_method(ClusterOperations.advance)

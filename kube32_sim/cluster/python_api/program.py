@@ -44,7 +44,7 @@ class Program:
     def wait(self, *, timeout: str | float | timedelta | None = None) -> int:
         """Wait until a script has ended, and return its exit status, or minus the signal that ended it.
 
-        A status other than 0 then does not fail the test, but an exception in the script still does.
+        A status other than 0 fails the test, unless the script was started with `check=False`.
 
         Args:
             timeout: How long to wait on the cluster's clock. The default is 10 minutes.

@@ -16,7 +16,7 @@ from pathlib import Path
 from shutil import rmtree
 from subprocess import PIPE, Popen
 from tempfile import mkdtemp
-from threading import Event, RLock, Timer
+from threading import Event, RLock
 
 import pytest
 
@@ -41,9 +41,7 @@ __tracebackhide__ = True
 
 GRACE_PERIOD = 30.0  # seconds of cluster time between SIGTERM and the kill, as for a pod
 WAIT_TIMEOUT = 600.0  # seconds of cluster time; the default of `wait`, as of `wait_for`
-# A test may advance past an intended exit, and only then call `wait`. So an exit status fails the test when that ends,
-# or else after this much cluster time, because the test may be waiting for the script for ever.
-EXIT_PATIENCE = 3600.0
+_EXIT_REMEDY = "hint: if the test expects this exit, pass check=False to start(), and assert the result of wait()"
 
 # The child must import this copy of the package, which may be only on pytest's path. time-machine would import pytest
 # if it could, which takes several times as long as the rest of the start.
@@ -80,11 +78,11 @@ class RunningScript:
 
     Args:
         arguments: What would follow `python` in a command.
+        check: Whether an exit status other than 0, or a signal, is a failure.
         on_failure: Is called in any thread once `failure` has been set.
 
     Attributes:
         failure: Describes how the script has first failed, until a test has reported that.
-        may_be_awaited: Whether that failure is only an exit status, which a call of `wait` may yet excuse.
         missing_module: Python's reason, if it could not find the module of `-m`.
     """
 
@@ -95,23 +93,22 @@ class RunningScript:
         *,
         arguments: Sequence[str],
         env: Mapping[str, str],
+        check: bool,
         on_failure: Callable[[], None],
     ) -> None:
         self.name = arguments[1] if arguments[0] == "-m" else Path(arguments[0]).name
         self.failure: str | None = None
-        self.may_be_awaited = False
         self.missing_module: str | None = None
         self._ending: str | None = None
         self._driver = driver
         self._config = config
         self._isolation = ensure_isolation(config)
         self._on_failure = on_failure
-        self._has_crashed = self._has_exit_status = self._is_awaited = self._is_stopping = self._is_signalled = False
+        self._checks_exit = check
+        self._has_failed = self._is_stopping = self._is_signalled = False
         self._first_destination: str | None = None
         self._has_found_test = False  # whether it has connected to the pytest process, or to another script
         self._descendants: dict[int, float | None] = {}
-        self._patience = Timer(EXIT_PATIENCE, self._stop_expecting_wait)
-        self._patience.daemon = True
         self._has_ended = Event()
         self._lock = RLock()
         self._partial_report = b""
@@ -167,11 +164,11 @@ class RunningScript:
             if status is None:
                 return
             if status > 0:
-                self._note_exit_status(f"it exited with status {status}")
-            elif status < 0 and not self._is_awaited:
-                self._fail(f"it was ended by signal {-status} ({signal.strsignal(-status)})")
-            elif status == 0 and not self._is_stopping:
-                self._ending = "has exited by itself, with status 0"
+                self._fail_for_exit(f"it exited with status {status}")
+            elif status < 0:
+                self._fail_for_exit(f"it was ended by signal {-status} ({signal.strsignal(-status)})")
+            if not self._has_failed and not self._is_stopping:
+                self._ending = f"has exited by itself, with status {status}"
             self._cleanup.close()
             self._has_ended.set()
             self._driver.remove_script(self.link)
@@ -183,7 +180,7 @@ class RunningScript:
             case "crash" | "abort":
                 self._fail(text)
             case "exit":
-                self._note_exit_status(text)
+                self._fail_for_exit(text)
             case "destination":
                 self._first_destination = self._first_destination or text
                 self._has_found_test |= self._driver.is_shared([name_listener(text.rpartition(":")[2])])
@@ -200,24 +197,18 @@ class RunningScript:
                 self._is_signalled = True
 
     def _fail(self, reason: str) -> None:
-        if not self._has_crashed and not self._is_stopping:
-            self._has_crashed = True
+        if not self._has_failed and not self._is_stopping:
+            self._has_failed = True
             self.failure = f"the program {self.name} failed:\n{reason}"
-            self._stop_expecting_wait()
+            self._on_failure()
 
-    def _note_exit_status(self, reason: str) -> None:
-        if not (self._has_crashed or self._has_exit_status or self._is_stopping):
-            self._has_exit_status = self.may_be_awaited = True
-            self.failure = f"the program {self.name} failed:\n{reason}"
-            self._patience.start()
-
-    def _stop_expecting_wait(self) -> None:
-        self.may_be_awaited = False
-        self._on_failure()
+    def _fail_for_exit(self, reason: str) -> None:
+        if self._checks_exit:
+            self._fail(f"{reason}\n{_EXIT_REMEDY}")
 
     def list_observations(self) -> list[str]:
         """Return what the script has done that is no failure, but may explain one of the test."""
-        lines = [f"the program {self.name} {self._ending}"] if self._ending and not self.missing_module else []
+        lines = [f"the program {self.name} {self._ending}"] if self._ending else []
         if self._first_destination and not self._has_found_test:
             lines.append(
                 f"hint: the program {self.name} tried to connect to {self._first_destination}, and never to the "
@@ -226,17 +217,14 @@ class RunningScript:
         return lines
 
     def wait(self, timeout: str | float | timedelta | None = None) -> int:
-        """Wait in cluster time until the script has ended, and return its exit status, which is then no failure."""
+        """Wait in cluster time until the script has ended, and return its exit status."""
         seconds = WAIT_TIMEOUT if timeout is None else to_seconds(timeout)
-        self._is_awaited = True
         with self._driver.allow_skipping():
-            self._is_awaited = self._has_ended.wait(seconds)
-        if not self._is_awaited:
+            has_ended = self._has_ended.wait(seconds)
+        if not has_ended:
             raise TimeoutError(f"the program {self.name} is still running after {format_duration(seconds)}")
-        self._patience.cancel()
-        if not self._has_crashed:
-            self.failure = self._ending = None
-        elif self.failure:
+        self._ending = None
+        if self.failure:
             pytest.fail(self.failure, pytrace=False)
         return self._process.returncode
 
@@ -265,7 +253,6 @@ class RunningScript:
         """Record the failures up to now, excuse any later exit, and return whether the script is running."""
         self.check()
         self._is_stopping = True
-        self._patience.cancel()
         return not self._has_ended.is_set()
 
     if sys.platform != "win32":

@@ -146,12 +146,12 @@ def test_late_failure_ends_the_tests_wait_at_its_time(kube32: Kube32, statement:
     ("statement", "message"),
     [("os._exit(3)", "it exited with status 3"), ("sys.exit('no sensor')", "SystemExit: no sensor")],
 )
-def test_exit_status_that_nobody_awaits_ends_an_endless_wait(kube32: Kube32, statement: str, message: str) -> None:
+def test_exit_status_ends_an_endless_wait_at_once(kube32: Kube32, statement: str, message: str) -> None:
     kube32.start(write(f"time.sleep(1000); {statement}"))
     start = time.time()
     with expect_failure(message):
         threading.Event().wait()
-    assert time.time() - start == near(1000 + 3600)
+    assert time.time() - start == near(1000)
 
 
 @pytest.mark.parametrize(
@@ -164,7 +164,7 @@ def test_exit_status_that_nobody_awaits_ends_an_endless_wait(kube32: Kube32, sta
     ],
 )
 def test_wait_returns_the_exit_status_at_its_time(kube32: Kube32, statement: str, status: int) -> None:
-    program = kube32.start(write(f"time.sleep(5000); {statement}"))
+    program = kube32.start(write(f"time.sleep(5000); {statement}"), check=False)
     start = time.time()
     with pytest.raises(TimeoutError, match=r"script\.py is still running after 10m"):
         program.wait()
@@ -174,8 +174,8 @@ def test_wait_returns_the_exit_status_at_its_time(kube32: Kube32, statement: str
 
 
 @pytest.mark.parametrize("seconds", [0, 60])
-def test_wait_excuses_an_exit_that_has_happened_already(kube32: Kube32, seconds: int) -> None:
-    program = kube32.start(write(f"time.sleep({seconds}); sys.exit(2)"))
+def test_wait_returns_an_exit_that_has_happened_already(kube32: Kube32, seconds: int) -> None:
+    program = kube32.start(write(f"time.sleep({seconds}); sys.exit(2)"), check=False)
     kube32.advance("10m")
     assert program.wait() == 2
 
@@ -183,10 +183,22 @@ def test_wait_excuses_an_exit_that_has_happened_already(kube32: Kube32, seconds:
 @pytest.mark.parametrize(
     "statement", ["int('x')", "threading.Timer(10, int, 'x').start(); sys.exit(1)"], ids=["main", "after the exit"]
 )
-def test_wait_does_not_excuse_an_exception(kube32: Kube32, statement: str) -> None:
-    program = kube32.start(write(f"time.sleep(100); {statement}"))
+def test_exception_fails_an_unchecked_script(kube32: Kube32, statement: str) -> None:
+    program = kube32.start(write(f"time.sleep(100); {statement}"), check=False)
     with expect_failure("ValueError"):
         program.wait()
+
+
+@pytest.mark.parametrize("statement", ["sys.exit(1)", pytest.param("os.kill(os.getpid(), 9)", marks=posix_only)])
+def test_wait_does_not_excuse_an_exit(kube32: Kube32, statement: str) -> None:
+    program = kube32.start(write(f"time.sleep(100); {statement}"))
+    with expect_failure("pass check=False"):
+        program.wait()
+
+
+def test_function_cannot_be_unchecked(kube32: Kube32) -> None:
+    with pytest.raises(ValueError, match="check=False is only for a script"):
+        kube32.start(int, check=False)
 
 
 def test_wait_refuses_a_function(kube32: Kube32) -> None:
