@@ -6,7 +6,9 @@ import threading
 import traceback
 from pathlib import Path
 
-HIDDEN_FILES = (str(Path(__file__).parent), threading.__file__, "<frozen runpy>")
+from kube32_sim.testing import patches
+
+HIDDEN_FILES = (str(Path(__file__).parent), patches.__file__, threading.__file__, "<frozen runpy>")
 
 
 def is_clean_exit(error: BaseException) -> bool:
