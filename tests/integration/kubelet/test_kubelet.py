@@ -171,7 +171,7 @@ async def test_run_seconds_added_later_does_not_apply_retroactively(harness: Kub
     await harness.annotate("a", run_seconds="1", exit_code="1")
     status = await harness.get_container(name="a")
     assert status["restartCount"] == 1
-    assert parse_time(status["lastState"]["terminated"]["finishedAt"]) == patched_at
+    assert parse_time(status["lastState"]["terminated"]["finishedAt"]) == int(patched_at)
     assert parse_time(status["state"]["running"]["startedAt"]) == patched_at
 
 
@@ -349,14 +349,14 @@ async def test_power_cycle_keeps_finished_pods_and_starts_new_ones(harness: Kube
     await harness.set_fault(None)
     assert [await harness.get_pod(name) for name in ("done", "refused")] == ended
     status = await harness.get_container(name="new")
-    assert parse_time(status["state"]["running"]["startedAt"]) == harness.clock.now()
+    assert parse_time(status["state"]["running"]["startedAt"]) == int(harness.clock.now())
     await harness.clock.advance(5.0)
     assert await harness.phase("new") == "Succeeded"
 
 
 @on_linux
 async def test_power_cycle_fails_pod_held_by_finalizer(harness: KubeletHarness) -> None:
-    await harness.run_pod("a", metadata={"finalizers": ["example.com/hold"]}, wait=7.0 - LATENCY)
+    await harness.run_pod("a", metadata={"finalizers": ["example.com/hold"]}, wait=7.0)
     stopped_at = harness.clock.now()
     await harness.set_fault("stopped")
     await harness.clock.advance(100.0)
@@ -365,7 +365,7 @@ async def test_power_cycle_fails_pod_held_by_finalizer(harness: KubeletHarness) 
     assert pod["metadata"]["deletionTimestamp"]
     assert (pod["status"]["phase"], pod["status"]["reason"]) == ("Failed", "Terminated")
     terminated = pod["status"]["containerStatuses"][0]["state"]["terminated"]
-    assert (terminated["exitCode"], parse_time(terminated["finishedAt"])) == (255, stopped_at)
+    assert (terminated["exitCode"], parse_time(terminated["finishedAt"])) == (255, int(stopped_at))
     await harness.run_pod("large", requests={"memory": "15Gi"})
     assert await harness.phase("large") == "Running"
 
