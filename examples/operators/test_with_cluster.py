@@ -2,13 +2,12 @@
 
     python3 run.py test examples/operators/test_with_cluster.py
 
-Outside the clone, first run `pip install PATH-OF-THE-CLONE kubernetes pytest pytest-asyncio`. The cluster runs in the
-test's event loop, so call blocking clients in a thread. Run a program under test as a subprocess with $KUBECONFIG.
+Outside the clone, first run `pip install PATH-OF-THE-CLONE kubernetes pytest pytest-asyncio`. The cluster runs in a
+background thread, so blocking clients work. Run a program under test as a subprocess with $KUBECONFIG.
 """
 
 from __future__ import annotations
 
-import asyncio
 from typing import Any
 
 import pytest
@@ -24,8 +23,8 @@ async def test_a_pod_runs() -> None:
     async with Cluster(nodes=2, clock="virtual", tls_self_signed=True) as cluster:
         with config.new_client_from_config(str(cluster.kubeconfig)) as api:
             core = client.CoreV1Api(api)
-            await asyncio.to_thread(core.create_namespaced_pod, "default", POD)
+            core.create_namespaced_pod("default", POD)
             await cluster.advance("10s")
-            pod = await asyncio.to_thread(core.read_namespaced_pod, "led", "default")
+            pod = core.read_namespaced_pod("led", "default")
             assert pod.status is not None
             assert pod.status.phase == "Running"

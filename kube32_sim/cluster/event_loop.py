@@ -1,4 +1,4 @@
-"""Manage the reference-counted background event loop that all blocking clusters share."""
+"""Manage the reference-counted background event loop that all clusters of the Python API share."""
 
 from __future__ import annotations
 

@@ -19,6 +19,19 @@ async def cancel_and_wait(*tasks: asyncio.Future[Any] | None) -> None:
     await asyncio.gather(*started, return_exceptions=True)
 
 
+async def finish_despite_cancellation(future: asyncio.Future[None]) -> None:
+    """Await a future. If the caller is cancelled meanwhile, raise that only once the future is done."""
+    cancellation = None
+    while not future.done():
+        try:
+            await asyncio.wait([future])
+        except asyncio.CancelledError as error:
+            cancellation = error
+    future.result()
+    if cancellation is not None:
+        raise cancellation
+
+
 def resolve_future(future: asyncio.Future[None]) -> None:
     """Complete a future, unless it is already complete or cancelled."""
     if not future.done():

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import inspect
 import sys
 from collections.abc import Callable, Coroutine, Mapping, Sequence
@@ -188,9 +187,6 @@ class _Handle:
         The objects, logs, time and `run_locally` settings are copied when `with` or `async with` starts the new
         cluster. The copy has its own port and credentials, and keeps its objects in memory.
 
-        A copy runs on the event loop of its original. So if `async with` has started the original, use it for the copy
-        too.
-
         Raises:
             OptionError: An option is invalid, or is one that a copy cannot change, such as `profile`.
         """
@@ -219,11 +215,6 @@ class _Handle:
         __tracebackhide__ = True
         try:
             clock = self._get_process_clock("start")
-            if self._running.background is None:
-                raise UsageValueError(
-                    "start() would block the event loop on which `async with` runs this cluster; use the kube32 "
-                    "fixture or a plain `with`, or run your coroutine as a task"
-                )
             program = clock.start_program(source, args, env, check=check)
         except UsageError as error:
             raise _prepare_error(error, self._running.operations) from None
@@ -255,11 +246,7 @@ class AsyncKube32(_Handle):
     async def start(
         self, program: ProgramSource, *args: object, env: Mapping[str, str] | None = None, check: bool = True
     ) -> Program:
-        """Start a program, like `Kube32.start`. Your other tasks do not run until it first waits.
-
-        Raises:
-            ValueError: `Kube32.start` would raise it, or the cluster runs on the event loop of an `async with`.
-        """
+        """Start a program, like `Kube32.start`. Your other tasks do not run until it first waits."""
         __tracebackhide__ = True
         return self._start_program(program, args, env, check=check)
 
@@ -361,8 +348,7 @@ class Cluster:
     Pass options as keyword arguments, or as a `ServeOptions`. The defaults are those of `serve`, except that the port
     is a free one, and that your kubeconfig files are not written.
 
-    `with` runs the cluster in a background thread, and gives you a `Kube32`. `async with` runs it on your event loop,
-    and gives you an `AsyncKube32`::
+    The cluster runs in a background thread. `with` gives you a `Kube32`, and `async with` an `AsyncKube32`::
 
         async with Cluster(nodes=2) as cluster:
             await cluster.advance("330s")
@@ -390,7 +376,7 @@ class Cluster:
 
     def __enter__(self) -> Kube32:
         __tracebackhide__ = True
-        running = self._prepare(in_background=True)
+        running = self._prepare()
         try:
             running.run(running.start())
         except BaseException as error:
@@ -406,7 +392,7 @@ class Cluster:
 
     async def __aenter__(self) -> AsyncKube32:
         __tracebackhide__ = True
-        running = self._prepare(in_background=self._template is not None and self._template.background is not None)
+        running = self._prepare()
         try:
             await running.run_async(running.start())
         except BaseException as error:
@@ -420,19 +406,14 @@ class Cluster:
             await self._running.close_async()
             _report_problems(self._running, error)
 
-    def _prepare(self, *, in_background: bool) -> RunningCluster:
-        """Return a new cluster to start. Raise RuntimeError if it cannot run where the caller has asked."""
+    def _prepare(self) -> RunningCluster:
+        """Return a new cluster to start. Raise RuntimeError if the previous one is still running."""
         __tracebackhide__ = True
         if self._running is not None and not self._running.is_closed:
             raise RuntimeError("this Cluster is already running; create another one for a second cluster")
-        template = self._template
-        if template is not None and template.background is None:
-            is_on_same_loop = not in_background and template.loop is asyncio.get_running_loop()
-            if not is_on_same_loop:  # Another thread would read the original's objects while they change.
-                raise RuntimeError("`async with` started the original, so start its copy that way, on the same loop")
         engine = Engine(self._options)
-        engine.template = None if template is None else template.engine
-        self._running = RunningCluster(engine, in_background=in_background)
+        engine.template = None if self._template is None else self._template.engine
+        self._running = RunningCluster(engine)
         return self._running
 
 

@@ -1,4 +1,4 @@
-"""Run an engine on an event loop, and hold the state that its blocking and its awaitable handle share."""
+"""Run an engine in the background thread, and hold the state that its blocking and its awaitable handle share."""
 
 from __future__ import annotations
 
@@ -6,13 +6,16 @@ import asyncio
 import atexit
 import shutil
 import tempfile
-from collections.abc import Coroutine, Iterator
-from contextlib import contextmanager
+import threading
+from collections.abc import Coroutine
+from concurrent.futures import ThreadPoolExecutor
 from contextvars import copy_context
 from pathlib import Path
 from typing import Any, TypeVar
 
 from kube32_sim.apimachinery.clock.process import RunningProgram
+from kube32_sim.apimachinery.util.tasks import finish_despite_cancellation
+from kube32_sim.apimachinery.util.threads import THREAD_NAME
 from kube32_sim.client.kubeconfig import to_absolute_path, write_kubeconfig
 from kube32_sim.cluster.engine import Engine
 from kube32_sim.cluster.event_loop import acquire_loop, release_loop
@@ -27,26 +30,26 @@ class RunningCluster:
     """An engine, and the event loop that runs it.
 
     Attributes:
-        background: The loop of the background thread, or None if the engine runs on the loop of an `async with`.
         programs: What the handles' `start` has started.
     """
 
-    def __init__(self, engine: Engine, *, in_background: bool) -> None:
-        """Choose the event loop. Run `start` on it next, and close the cluster even if that fails."""
+    def __init__(self, engine: Engine) -> None:
+        """Acquire the event loop. Run `start` on it next, and close the cluster even if that fails."""
         self.engine = engine
         self.operations = ClusterOperations(engine)
-        self.background = acquire_loop() if in_background else None
-        self.loop = self.background.loop if self.background else asyncio.get_running_loop()
         self.programs: list[RunningProgram] = []
         self.unawaited = UnawaitedCalls()
         self.is_closed = False
         self._temp_dir: str | None = None
-        if in_background:
-            atexit.register(self.close)  # A notebook often never closes its cluster.
+        self._background = acquire_loop()
+        self._start_lock = asyncio.Lock()
+        self._close_lock = threading.Lock()
+        atexit.register(self.close)  # A notebook often never closes its cluster.
 
     async def start(self) -> None:
         """Start the engine and the logs that `requests` and `events` read, and let the first work finish."""
-        await self.engine.start()
+        async with self._start_lock:
+            await self.engine.start()
         self.engine.log_requests()
         self.engine.log_events()
         if self.engine.clock.mode != "Real":
@@ -55,35 +58,29 @@ class RunningCluster:
     def run(self, coroutine: Coroutine[Any, Any, T]) -> T:
         """Run a coroutine in the background thread, and block until it returns."""
         __tracebackhide__ = True
-        assert self.background is not None
         self._refuse_if_closed(coroutine)
-        return self.background.run(coroutine)
+        return self._background.run(coroutine)
 
     async def run_async(self, coroutine: Coroutine[Any, Any, T]) -> T:
         """Run a coroutine on the cluster's event loop, and await its result on the current one."""
         __tracebackhide__ = True
         self._refuse_if_closed(coroutine)
-        return await self._submit(coroutine)
+        try:
+            asyncio.get_running_loop()
+        except RuntimeError:
+            coroutine.close()
+            raise RuntimeError(
+                "the .aio methods require a running asyncio event loop; without one, call the blocking methods"
+            ) from None
+        context = copy_context()  # The coroutine inherits the context from which it is submitted.
+        context.run(CALLER_TASKS.set, frozenset(task for task in list_other_tasks() if not awaits_current_task(task)))
+        return await asyncio.wrap_future(context.run(self._background.submit, coroutine))
 
     def _refuse_if_closed(self, coroutine: Coroutine[Any, Any, Any]) -> None:
         __tracebackhide__ = True
         if self.is_closed:
             coroutine.close()
             raise RuntimeError("this cluster is closed")
-
-    async def _submit(self, coroutine: Coroutine[Any, Any, T]) -> T:
-        try:
-            current_loop = asyncio.get_running_loop()
-        except RuntimeError:
-            coroutine.close()
-            raise RuntimeError(
-                "the .aio methods require a running asyncio event loop; without one, call the blocking methods"
-            ) from None
-        if current_loop is self.loop:
-            return await coroutine
-        context = copy_context()  # The coroutine inherits the context from which it is submitted.
-        context.run(CALLER_TASKS.set, frozenset(task for task in list_other_tasks() if not awaits_current_task(task)))
-        return await asyncio.wrap_future(context.run(asyncio.run_coroutine_threadsafe, coroutine, self.loop))
 
     def ensure_kubeconfig(self) -> Path:
         """Return the path of the configured kubeconfig, or else of a temporary one that is deleted on closing."""
@@ -97,18 +94,32 @@ class RunningCluster:
         return Path(self._temp_dir) / "kubeconfig"
 
     def close(self) -> None:
-        """Stop a cluster that runs in the background thread. Repeated calls have no effect."""
-        assert self.background is not None
+        """Stop the cluster, or wait for the thread that is stopping it. Repeated calls have no effect."""
         if not self.is_closed:
-            with self._closing():
-                self.background.run(self.engine.stop())
+            for program in self.programs:  # They would otherwise fail for the loss of their server.
+                program.stop()
+        with self._close_lock:
+            if self.is_closed:
+                return
+            self.is_closed = True
+            atexit.unregister(self.close)
+            try:
+                self._background.run(self._stop_engine())
+            finally:
+                release_loop()
+                if self._temp_dir is not None:
+                    shutil.rmtree(self._temp_dir, ignore_errors=True)
+
+    async def _stop_engine(self) -> None:
+        async with self._start_lock:  # A cancelled start may still be stopping the components that it had started.
+            await self.engine.stop()
 
     async def close_async(self) -> None:
-        """Stop the cluster, whichever loop runs it. Repeated calls have no effect."""
-        if not self.is_closed:
-            with self._closing():
-                # A cancellation, which anyio repeats at every await, would otherwise leave the server running.
-                await asyncio.shield(self._submit(self.engine.stop()))
+        """Close the cluster without blocking the caller's loop. A cancellation takes effect only afterward."""
+        # The cluster and its programs may need that loop in order to stop, for example for a webhook. Its default
+        # executor will not do, because all of those threads may be reading watches that end only with the cluster.
+        with ThreadPoolExecutor(1, f"{THREAD_NAME}_close") as executor:
+            await finish_despite_cancellation(asyncio.get_running_loop().run_in_executor(executor, self.close))
 
     def raise_background_errors(self) -> None:
         """Raise an error if a component or an `on_exec` function has crashed, or a call was never awaited."""
@@ -117,17 +128,3 @@ class RunningCluster:
         self.engine.executor.raise_function_error()
         if problems := self.unawaited.pop_problems(is_final=True):
             raise RuntimeError("\n".join(problems))
-
-    @contextmanager
-    def _closing(self) -> Iterator[None]:
-        for program in self.programs:  # They would otherwise fail for the loss of their server.
-            program.stop()
-        self.is_closed = True
-        atexit.unregister(self.close)
-        try:
-            yield
-        finally:
-            if self.background is not None:
-                release_loop()
-            if self._temp_dir is not None:
-                shutil.rmtree(self._temp_dir, ignore_errors=True)

@@ -29,7 +29,6 @@ BLOCKING_METHOD: ContextVar[str | None] = ContextVar("blocking_method", default=
 
 _TOOL_THREAD = re.compile(rf"({THREAD_NAME}|pytest_timeout)([_ ]|$)")
 _RUNNER_MODULES = ("anyio._backends", "ipykernel")  # Their tasks only run a test or a notebook's cell.
-_OWN_MODULES = ("kube32_sim", "kube32_controllers", "aiohttp.web")
 
 
 def list_other_tasks() -> frozenset[asyncio.Task[Any]]:
@@ -46,13 +45,6 @@ def awaits_current_task(task: asyncio.Task[Any]) -> bool:
     callbacks = getattr(asyncio.current_task(), "_callbacks", None) or ()
     waiter = getattr(task, "_fut_waiter", None)
     return waiter is not None and any(isinstance(each, partial) and each.args == (waiter,) for each, _ in callbacks)
-
-
-def list_tasks_beside_cluster() -> set[asyncio.Task[Any]]:
-    """Return the user's other tasks in the cluster's event loop, which `async with Cluster()` shares with them."""
-    if threading.current_thread().name == THREAD_NAME:
-        return set()
-    return _exclude_tasks(list_other_tasks(), _OWN_MODULES)
 
 
 def _exclude_tasks(tasks: Iterable[asyncio.Task[Any]], modules: Iterable[str]) -> set[asyncio.Task[Any]]:
@@ -91,7 +83,7 @@ def describe_blocking_call(method: str) -> str:
 
 def has_concurrent_code(old_threads: set[threading.Thread]) -> bool:
     """Return whether a task, a child process or a thread other than `old_threads` runs beside the waiting code."""
-    return bool(CALLER_TASKS.get() or list_tasks_beside_cluster() or list_threads() - old_threads or list_children())
+    return bool(CALLER_TASKS.get() or list_threads() - old_threads or list_children())
 
 
 def list_threads() -> set[threading.Thread]:

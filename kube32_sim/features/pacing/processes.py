@@ -25,7 +25,6 @@ COMPUTING_SHARE = 0.2  # of one CPU; a thread or process that uses more than thi
 MAX_BUSY_PROGRAM = 10.0
 MAX_BUSY_THREAD = 2.5
 MIN_BREAK = 0.15  # seconds without any computing, after which ignored code counts again
-MAX_SERVER_SECONDS = 0.004  # in one sample; the calling thread uses this much CPU time even if its other tasks are idle
 _TICKS_PER_SECOND = 100  # the unit of times in /proc, which Linux fixes on every supported processor
 _THREAD_COUNT = 17  # the position of that field in /proc/PID/stat, after the command name
 
@@ -147,21 +146,13 @@ class CpuMonitor:
         self._ignored: set[int] = set()
         self._break_seconds = 0.0
         self._progress: object = None
-        self._own_seconds = 0.0
 
-    def measure_idle_time(
-        self, seconds: float, *, progress: object, children: list[int], shares_thread: bool, is_starting: bool
-    ) -> float:
+    def measure_idle_time(self, seconds: float, *, progress: object, children: list[int], is_starting: bool) -> float:
         """Return the part of the `seconds` since the last call in which no thread used a CPU or waited for one.
 
-        A new value of `progress` shows that the computing has had a result. With `shares_thread`, what the calling
-        thread has computed between the calls counts too.
+        A new value of `progress` shows that the computing has had a result.
         """
-        own_seconds = time.thread_time()
         usages = _read_usage(_list_tree(children))
-        if shares_thread and own_seconds - self._own_seconds > MAX_SERVER_SECONDS:
-            usages[threading.get_native_id()] = _Stat(os.getpid(), own_seconds, wants_cpu=True)
-        self._own_seconds = time.thread_time()
         used = {key: usage.seconds - self._usages.get(key, usage).seconds for key, usage in usages.items()}
         self._usages = usages
         busy = {key for key, usage in usages.items() if usage.wants_cpu or used[key] > COMPUTING_SHARE * seconds}

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import pickle
-import threading
 
 import aiohttp
 import pytest
@@ -15,15 +14,6 @@ from kube32_sim.testing import AsyncKube32
 from tests.support import objects
 
 POD = {"apiVersion": "v1", "kind": "Pod", **objects.pod("led")}
-
-
-async def test_async_with_returns_a_handle_for_a_cluster_on_the_callers_loop() -> None:
-    threads = set()
-    async with Cluster(clock="virtual") as cluster:
-        assert isinstance(cluster, AsyncKube32)
-        await cluster.apply(POD)
-        await cluster.wait_for("pod/led", lambda _: threads.add(threading.current_thread()) is None)
-    assert threads == {threading.current_thread()}
 
 
 async def test_handle_records_requests_and_expired_events_from_the_start() -> None:
@@ -52,12 +42,9 @@ async def test_closed_cluster_refuses_calls() -> None:
             cluster.kubeconfig  # noqa: B018
 
 
-async def test_call_from_another_loop_runs_on_the_clusters_loop() -> None:
-    threads = set()
+async def test_handle_works_from_another_loop() -> None:
     async with Cluster(clock="virtual") as cluster:
-        wait = cluster.wait_for("namespace/default", lambda _: threads.add(threading.current_thread()) is None)
-        await asyncio.to_thread(asyncio.run, wait)
-    assert threads == {threading.current_thread()}
+        assert await asyncio.to_thread(asyncio.run, cluster.list("pods")) == []
 
 
 async def test_wait_for_a_failed_job_continues_while_another_task_could_replace_it() -> None:
@@ -87,7 +74,7 @@ async def test_awaitable_copy_has_the_objects_and_leaves_the_original_alone() ->
         assert len(await original.list("pods")) == 1
 
 
-async def test_cluster_in_the_background_can_be_copied_in_both_forms() -> None:
+async def test_cluster_can_be_copied_in_both_forms() -> None:
     with Cluster(clock="virtual") as original:
         uid = original.create(POD)["metadata"]["uid"]
         with original.copy() as blocking:
@@ -98,10 +85,10 @@ async def test_cluster_in_the_background_can_be_copied_in_both_forms() -> None:
         assert not original.is_closed
 
 
-async def test_blocking_copy_of_a_cluster_on_the_callers_loop_is_refused() -> None:
-    async with Cluster(nodes=0) as original:
-        with pytest.raises(RuntimeError, match="`async with` started the original"), original.copy():
-            pass
+async def test_cluster_of_an_async_block_has_a_blocking_copy() -> None:
+    async with Cluster(nodes=1) as original:
+        with original.copy() as copy:
+            assert len(copy.list("nodes")) == 1
 
 
 def test_cluster_runs_once_at_a_time_and_starts_afresh() -> None:
@@ -152,19 +139,6 @@ async def test_error_of_an_exec_function_does_not_replace_that_of_the_block() ->
 
     with pytest.raises(ApiError):
         await fail_twice()
-
-
-async def test_cluster_stops_even_if_its_task_is_cancelled_meanwhile() -> None:
-    async with Cluster(nodes=0) as cluster:
-        closing = asyncio.create_task(cluster.close())
-        await asyncio.sleep(0)
-        closing.cancel()
-        with pytest.raises(asyncio.CancelledError):
-            await closing
-    await asyncio.wait(asyncio.all_tasks() - {asyncio.current_task()} or {closing}, timeout=10)
-    assert asyncio.all_tasks() == {asyncio.current_task()}
-    with pytest.raises(ConnectionError):
-        await asyncio.open_connection("127.0.0.1", cluster.port)
 
 
 async def test_api_error_can_be_sent_to_another_process() -> None:

@@ -47,9 +47,9 @@ ADVANCE = "/apis/sim.kube32.io/v1alpha1/clocks/cluster/advance"
 WATCH_NODES = "/api/v1/nodes?watch=1"
 
 
-async def start_outage(cluster: Engine, name: str = BOARD) -> None:
+async def start_outage(cluster: Engine) -> None:
     await cluster.client.patch(
-        NODES, "", name, {"metadata": {"annotations": {"sim.kube32.io/fault": "partitioned:80s"}}}
+        NODES, "", BOARD, {"metadata": {"annotations": {"sim.kube32.io/fault": "partitioned:80s"}}}
     )
 
 
@@ -84,10 +84,10 @@ async def confirm_failures(url: str, confirmed: list[str], delay: float = 0.03) 
 
 @pytest.mark.parametrize(("profile", "node"), [("kube32", BOARD), ("kubernetes", "linux-1")])
 @pytest.mark.usefixtures("short_interval")
-async def test_new_task_in_the_clusters_loop_sees_an_outage_while_it_lasts(profile: str, node: str) -> None:
+async def test_new_task_sees_an_outage_while_it_lasts(profile: str, node: str) -> None:
     confirmed: list[str] = []
-    async with build_engine(profile=profile) as cluster, run_task(confirm_failures(cluster.url, confirmed)):
-        await start_outage(cluster, node)
+    async with build_cluster(profile=profile) as cluster, run_task(confirm_failures(cluster.url, confirmed)):
+        await cluster.fault(node, "partitioned:80s")
         await cluster.advance("3m")
         assert confirmed == ["Unknown"]
 
@@ -116,8 +116,8 @@ async def test_watcher_follows_an_advance_over_http() -> None:
 @pytest.mark.usefixtures("short_interval")
 async def test_longer_reaction_time_covers_a_program_that_sleeps_at_the_end_of_an_advance() -> None:
     confirmed: list[str] = []
-    async with build_engine(reaction_time="1s") as cluster, run_task(confirm_failures(cluster.url, confirmed, 0.5)):
-        await start_outage(cluster)
+    async with build_cluster(reaction_time="1s") as cluster, run_task(confirm_failures(cluster.url, confirmed, 0.5)):
+        await cluster.fault(BOARD, "partitioned:80s")
         await cluster.advance("16s")
         assert confirmed == ["Unknown"]
 
@@ -183,23 +183,23 @@ async def test_task_that_sleeps_before_it_connects_sees_an_outage() -> None:
         await asyncio.sleep(0.8)
         await confirm_failures(cluster.url, confirmed)
 
-    async with build_engine() as cluster, run_task(start_late()):
-        await start_outage(cluster)
+    async with build_cluster() as cluster, run_task(start_late()):
+        await cluster.fault(BOARD, "partitioned:80s")
         await cluster.advance("3m")
         assert confirmed == ["Unknown"]
 
 
 @pytest.mark.usefixtures("short_interval")
-async def test_task_that_computes_in_the_clusters_loop_is_not_idle() -> None:
+async def test_task_that_computes_is_not_idle() -> None:
     times = []
 
     async def start_slowly() -> None:
         for _ in range(150):
             compute(0.005)
             await asyncio.sleep(0)
-        times.append(round(cluster.clock.now() - EPOCH))
+        times.append(round(cluster.now.timestamp() - EPOCH))
 
-    async with build_engine() as cluster, run_task(start_slowly()):
+    async with build_cluster() as cluster, run_task(start_slowly()):
         await cluster.advance("3m")
         assert times == [0]
 
@@ -329,8 +329,15 @@ def test_wait_skips_no_time_while_a_program_starts() -> None:
     assert times[0] < EPOCH + WAIT_TIMEOUT
 
 
+async def test_task_that_is_older_than_the_cluster_gets_no_pause(pauses: list[float]) -> None:
+    async with run_task(asyncio.sleep(NEVER)), build_cluster() as cluster:
+        await cluster.advance("1m")
+    assert pauses == []
+
+
+@pytest.mark.usefixtures("_kube32_loop")  # Otherwise, the end of the event loop may cancel the advance first.
 async def test_stopping_the_cluster_ends_a_pause(pauses: list[float]) -> None:
-    async with build_engine(reaction_time=NEVER) as cluster, run_task(asyncio.sleep(NEVER)):
+    async with build_cluster(reaction_time=NEVER) as cluster, run_task(asyncio.sleep(NEVER)):
         advancing = asyncio.create_task(cluster.advance("1m"))
         await eventually(lambda: pauses, "the advance pauses")
     with pytest.raises(RuntimeError, match="stopped while an advance waited"):
