@@ -124,8 +124,10 @@ class ApiServer:
         await self._runner.setup()
         # By default, this sets SO_REUSEADDR except on Windows, where it would let two servers bind the same port.
         self._listener = await asyncio.get_running_loop().create_server(
-            server, host, port, backlog=LISTEN_BACKLOG, start_serving=context is None
+            server, host, port, backlog=LISTEN_BACKLOG, start_serving=False
         )
+        if context is None:  # If `create_server` did this, a cancellation would lose the listener and leave it open.
+            await self._listener.start_serving()
         sockets = self._listener.sockets
         configure_keepalive(sockets)
         self.port = int(sockets[0].getsockname()[1])

@@ -120,6 +120,21 @@ async def test_cancelled_start_frees_the_port_and_the_store(
         assert len(await restarted.list("nodes")) == 2
 
 
+async def test_start_that_is_cancelled_as_it_listens_frees_the_port(monkeypatch: pytest.MonkeyPatch) -> None:
+    ports, listen = [], socket.socket.listen
+
+    def listen_and_cancel(listener: socket.socket, backlog: int) -> None:
+        listen(listener, backlog)
+        ports.append(listener.getsockname()[1])
+        starting.cancel()
+
+    monkeypatch.setattr(socket.socket, "listen", listen_and_cancel)
+    starting = asyncio.create_task(Engine().start())  # Only asyncio's own loop, which runs this test, suspends there.
+    with pytest.raises(asyncio.CancelledError):
+        await starting
+    assert not is_listening(ports[0])
+
+
 @on_each_clock
 async def test_cancelled_close_ends_only_once_the_cluster_has_stopped(clock: str | None, shutdown: Gate) -> None:
     async with Cluster(clock=clock) as cluster:
