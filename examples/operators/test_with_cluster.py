@@ -21,7 +21,7 @@ POD: Any = {"metadata": {"name": "led"}, "spec": {"containers": [{"name": "led",
 @pytest.mark.asyncio
 async def test_a_pod_runs() -> None:
     async with Cluster(nodes=2, clock="virtual", tls_self_signed=True) as cluster:
-        with config.new_client_from_config(str(cluster.kubeconfig)) as api:
+        with config.new_client_from_config(cluster.kubeconfig) as api:
             core = client.CoreV1Api(api)
             core.create_namespaced_pod("default", POD)
             await cluster.advance("10s")

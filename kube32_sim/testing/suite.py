@@ -39,7 +39,7 @@ class SuiteCluster:
         config.add_cleanup(self.cluster.running.close)
         isolation = ensure_isolation(config)
         isolation.isolate_process(
-            Target(self.cluster.handle.kubeconfig, self.cluster.engine.access), self.cluster.running
+            Target(self.cluster.running.ensure_kubeconfig(), self.cluster.engine.access), self.cluster.running
         )
         # Exit handlers need a kubeconfig that still exists, or kubectl would try localhost:8080.
         config.add_cleanup(partial(isolation.retarget_process, None))

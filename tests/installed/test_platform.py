@@ -132,7 +132,7 @@ def test_server_with_tokens_serves_tls_and_plain_http_despite_a_silent_client(fo
     (tokens := folder / "tokens.csv").touch(0o600)
     tokens.write_text("secret,admin,1,system:masters\n")
     with Cluster(nodes=0, token_file=tokens) as cluster, socket.create_connection(("127.0.0.1", cluster.port)) as late:
-        with config.new_client_from_config(str(cluster.kubeconfig)) as connection:
+        with config.new_client_from_config(cluster.kubeconfig) as connection:
             assert connection.configuration.host.startswith("https://")
             assert client.CoreV1Api(connection).list_node().items == []
         late.sendall(b"GET /api HTTP/1.0\r\nAuthorization: Bearer secret\r\n\r\n")

@@ -106,7 +106,7 @@ def test_cel_rules_and_patterns_validate_custom_resources(kube32: Kube32) -> Non
 
 @pytest.mark.kube32(tls_self_signed=True)
 def test_exec_credential_plugin_authenticates_a_command_over_tls(kube32: Kube32, tmp_path: Path) -> None:
-    kubeconfig = yaml.safe_load(kube32.kubeconfig.read_text())
+    kubeconfig = yaml.safe_load(Path(kube32.kubeconfig).read_text())
     [entry] = kubeconfig["users"]
     version = "client.authentication.k8s.io/v1"
     credential = {"apiVersion": version, "kind": "ExecCredential", "status": {"token": entry["user"]["token"]}}

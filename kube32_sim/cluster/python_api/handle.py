@@ -9,7 +9,6 @@ from contextlib import AbstractContextManager
 from contextvars import copy_context
 from datetime import datetime
 from functools import partial, wraps
-from pathlib import Path
 from typing import TYPE_CHECKING, Any, Concatenate, NoReturn, ParamSpec, TypeVar, Unpack, cast
 
 from kube32_sim.apimachinery.clock import process
@@ -162,9 +161,9 @@ class _Handle:
         return self._running.engine.port
 
     @property
-    def kubeconfig(self) -> Path:
+    def kubeconfig(self) -> str:
         """Path of the kubeconfig: the configured file, or else a temporary one that `close` deletes."""
-        return self._running.ensure_kubeconfig()
+        return str(self._running.ensure_kubeconfig())  # The official client rejects a Path.
 
     @property
     def now(self) -> datetime:

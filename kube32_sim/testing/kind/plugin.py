@@ -203,7 +203,7 @@ class KindStandIn:
         This file lists every cluster, because a suite may prefer the $KUBECONFIG that we export to its own file.
         """
         suite = self._config.pluginmanager.get_plugin(SUITE_PLUGIN)
-        path = suite.cluster.handle.kubeconfig if suite else self._default_kubeconfig
+        path = suite.cluster.running.ensure_kubeconfig() if suite else self._default_kubeconfig
         content = edit_kubeconfig(path, f"kind-{name}", access, placeholder=self._placeholder, selects=selects)
         if not path.is_file():
             return  # An exit handler has run kind after the end of --kube32-cluster.

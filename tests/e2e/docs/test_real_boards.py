@@ -20,7 +20,7 @@ from kubernetes import client, config
 
 @pytest.mark.parametrize("number", range(2))
 def test_nodes(kube32, number):
-    with config.new_client_from_config(str(kube32.kubeconfig)) as connection:
+    with config.new_client_from_config(kube32.kubeconfig) as connection:
         assert client.CoreV1Api(connection).list_node().items
 """
 

@@ -1,5 +1,7 @@
 """Test that kubectl commands which cannot work say why, and that those which work get no warning."""
 
+from pathlib import Path
+
 import pytest
 
 from kube32_sim import Cluster
@@ -54,11 +56,11 @@ def cluster(request, tmp_path_factory):
 def test_command_works_silently_or_says_why_not(cluster, command, on_boards, on_linux):
     node = cluster.get("pod/idle")["spec"]["nodeName"]
     expected = on_linux if node.startswith("linux") else on_boards
-    stderr = Kubectl(cluster.kubeconfig, cluster.kubeconfig.parent).run(*command.format(node=node).split()).stderr
+    stderr = Kubectl(cluster.kubeconfig, Path(cluster.kubeconfig).parent).run(*command.format(node=node).split()).stderr
     assert expected in stderr if expected else not stderr
 
 
 @pytest.mark.parametrize("command", ["logs -f idle", "attach idle"])
 def test_stream_that_stays_empty_says_why(cluster, command):
-    with Kubectl(cluster.kubeconfig, cluster.kubeconfig.parent).streaming(*command.split()) as lines:
+    with Kubectl(cluster.kubeconfig, Path(cluster.kubeconfig).parent).streaming(*command.split()) as lines:
         lines.wait_for(lambda line: SILENT in line, "warning")

@@ -71,10 +71,10 @@ def production(suite: Suite, monkeypatch: pytest.MonkeyPatch, tls: bool) -> Iter
         monkeypatch.setenv("REAL_HOME", str(suite.home))
         monkeypatch.setenv("REAL_URL", cluster.url)
         suite.write(helpers=HELPERS)
-        content = cluster.kubeconfig.read_bytes()
+        content = Path(cluster.kubeconfig).read_bytes()
         yield cluster
         assert cluster.requests("list", "secrets") == []
-        assert cluster.kubeconfig.read_bytes() == content
+        assert Path(cluster.kubeconfig).read_bytes() == content
 
 
 def test_script_of_start_is_isolated(suite: Suite, production: Kube32) -> None:
@@ -409,7 +409,7 @@ MODES = [
 @pytest.fixture
 def staging(suite: Suite, production: Kube32) -> Iterator[Path]:
     """The kubeconfig of the user's cluster, in a place that only the suite names."""
-    path = production.kubeconfig.rename(suite.home / "staging")
+    path = Path(production.kubeconfig).rename(suite.home / "staging")
     yield path
     path.rename(production.kubeconfig)
 

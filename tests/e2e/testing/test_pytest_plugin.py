@@ -35,7 +35,7 @@ def test_each_test_gets_a_new_cluster(kube32, number):
 
 
 def test_fixture_sets_kubeconfig_variable_and_leaves_tmp_path_empty(kube32, kube32_factory, tmp_path):
-    assert os.environ["KUBECONFIG"] == str(kube32.kubeconfig)
+    assert os.environ["KUBECONFIG"] == kube32.kubeconfig
     assert "KUBERNETES_SERVICE_HOST" not in os.environ
     listed = subprocess.run(["kubectl", "get", "nodes", "-o", "name"], check=True, capture_output=True, text=True)
     assert listed.stdout == "node/esp32-node-01\\nnode/esp32-node-02\\n"
@@ -67,7 +67,7 @@ def test_two_clusters(kube32, kube32_factory):
     other = kube32_factory(nodes=1)
     other.apply(POD)
     assert (len(kube32.list("pods")), len(other.list("pods")), len(other.list("nodes"))) == (0, 1, 1)
-    assert os.environ["KUBECONFIG"] == str(kube32.kubeconfig) != str(other.kubeconfig)
+    assert os.environ["KUBECONFIG"] == kube32.kubeconfig != other.kubeconfig
 
 
 def test_session_cluster_accepts_pod(kube32_session):

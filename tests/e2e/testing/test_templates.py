@@ -23,7 +23,7 @@ def early():
 def test_early_fixture_cannot_change_the_template(early, kube32):
     assert "this cluster is the template" in early.stderr
     assert kube32.get("deployment/web")
-    assert read_default() == kube32.kubeconfig.read_text()
+    assert read_default() == pathlib.Path(kube32.kubeconfig).read_text()
 
 @pytest.mark.kube32(nodes=3, clock="virtual")
 def test_kubectl_reaches_the_copy(kube32, kube32_session, kube32_factory):

@@ -2,6 +2,7 @@
 
 import threading
 import time
+from pathlib import Path
 from queue import Queue
 
 import pytest
@@ -75,7 +76,7 @@ def test_clock_skips_for_a_function(kube32: Kube32) -> None:
 
 def test_clock_skips_for_a_script(kube32: Kube32) -> None:
     code = "import time; from kubernetes import client, config; config.load_kube_config(); core = client.CoreV1Api()"
-    script = kube32.kubeconfig.with_name("poll.py")
+    script = Path(kube32.kubeconfig).with_name("poll.py")
     script.write_text(f"{code}\nwhile True: core.list_node(); time.sleep(3600)", encoding="utf-8")
     kube32.start(script)
     kube32.advance("90m")

@@ -115,7 +115,7 @@ def test_pod_waits_for_template_and_official_client_reads_the_results(cluster: K
     assert "FailedResourceClaimCreation" in [event["reason"] for event in cluster.list("events")]
     cluster.apply(build("ResourceClaimTemplate", "gpu", spec={"devices": exactly()}))
     cluster.advance(5)
-    with config.new_client_from_config(str(cluster.kubeconfig)) as api:
+    with config.new_client_from_config(cluster.kubeconfig) as api:
         [claim] = client.ResourceV1Api(api).list_namespaced_resource_claim("default").items
         pod = client.CoreV1Api(api).read_namespaced_pod("p", "default")
         assert client.CoreV1Api(api).list_namespaced_event("default").items
@@ -135,7 +135,7 @@ def test_unused_allocation_on_unsuitable_node_is_replaced(cluster: Kube32) -> No
     cluster.apply([build_slice(1), build("ResourceClaim", "gpu", devices=exactly())])
     term = {"matchFields": [{"key": "metadata.name", "operator": "In", "values": ["gone"]}]}
     status = {"allocation": {"nodeSelector": {"nodeSelectorTerms": [term]}}}
-    with config.new_client_from_config(str(cluster.kubeconfig)) as api:
+    with config.new_client_from_config(cluster.kubeconfig) as api:
         client.ResourceV1Api(api).patch_namespaced_resource_claim_status("gpu", "default", {"status": status})
     assert start_pod(cluster, "p")["spec"]["nodeName"] == "linux-1"
 
@@ -214,7 +214,7 @@ def test_selector_that_fails_during_preemption_replaces_the_other_reasons(cluste
 def test_unsupported_feature_is_named_in_warning_and_reason(
     cluster: Kube32, device: JsonObject, devices: JsonObject, field: str
 ) -> None:
-    with config.new_client_from_config(str(cluster.kubeconfig)) as api:
+    with config.new_client_from_config(cluster.kubeconfig) as api:
         resources = client.ResourceV1Api(api)
         claim = build("ResourceClaim", "gpu", devices=devices)
         responses = [

@@ -29,7 +29,7 @@ def cluster() -> Iterator[Kube32]:
 
 @pytest.fixture
 def api(cluster: Kube32) -> Iterator[client.CoreV1Api]:
-    with config.new_client_from_config(str(cluster.kubeconfig)) as api_client:
+    with config.new_client_from_config(cluster.kubeconfig) as api_client:
         yield client.CoreV1Api(api_client)
 
 

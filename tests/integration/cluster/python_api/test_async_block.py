@@ -59,7 +59,7 @@ def shutdown(monkeypatch: pytest.MonkeyPatch) -> Gate:
 
 
 def count_nodes(cluster: AsyncKube32) -> int:
-    with config.new_client_from_config(str(cluster.kubeconfig)) as api:
+    with config.new_client_from_config(cluster.kubeconfig) as api:
         return len(client.CoreV1Api(api).list_node(_request_timeout=WAIT_TIMEOUT).items)
 
 

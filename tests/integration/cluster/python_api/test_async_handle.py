@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import pickle
+from pathlib import Path
 
 import aiohttp
 import pytest
@@ -27,9 +28,9 @@ async def test_handle_records_requests_and_expired_events_from_the_start() -> No
 
 async def test_temporary_kubeconfig_names_the_cluster_and_ends_with_it() -> None:
     async with Cluster(nodes=0) as cluster:
-        path = cluster.kubeconfig
-        assert yaml.safe_load(path.read_text())["clusters"][0]["cluster"]["server"] == cluster.url
-    assert not path.exists()
+        path = Path(cluster.kubeconfig)
+        assert yaml.safe_load(path.read_text())["clusters"][0]["cluster"]["server"] == cluster.url  # noqa: ASYNC240
+    assert not path.exists()  # noqa: ASYNC240
 
 
 async def test_closed_cluster_refuses_calls() -> None:

@@ -157,7 +157,10 @@ async def test_wait_for_paces_virtual_time_for_external_client() -> None:
     with Cluster(clock="virtual", nodes=1) as cluster:
 
         async def operate() -> None:
-            async with HttpClient(read_access([cluster.kubeconfig])) as client, client.watch(PODS, "default") as events:
+            async with (
+                HttpClient(read_access([Path(cluster.kubeconfig)])) as client,
+                client.watch(PODS, "default") as events,
+            ):
                 async for event in events:
                     if event.object.get("status", {}).get("phase") == "Running":
                         for _ in range(20):
@@ -220,11 +223,11 @@ def test_deployment_timeout_describes_only_the_pods_of_its_replica_sets() -> Non
 
 def test_kubeconfig_is_temporary_unless_path_is_given(tmp_path: Path) -> None:
     with Cluster(nodes=0) as cluster:
-        path = cluster.kubeconfig
+        path = Path(cluster.kubeconfig)
         assert read_access([path]).server == cluster.url
     assert not path.parent.exists()
     with Cluster(nodes=0, kubeconfig=tmp_path / "mine") as cluster:
-        assert cluster.kubeconfig == tmp_path / "mine"
+        assert cluster.kubeconfig == str(tmp_path / "mine")
         assert read_access([tmp_path / "mine"]).server == cluster.url
 
 
@@ -243,7 +246,7 @@ async def test_sync_api_works_with_tls_and_rbac() -> None:
     with Cluster(nodes=1, clock="virtual", tls_self_signed=True, authorization_mode="RBAC") as cluster:
         await cluster.aio.apply(POD)
         await cluster.aio.wait_for("pod/led", "condition=Ready")
-        access = read_access([cluster.kubeconfig])
+        access = read_access([Path(cluster.kubeconfig)])
         assert access.server.startswith("https://")
         async with HttpClient(access) as client:
             assert (await client.get(PODS, "default", "led"))["status"]["phase"] == "Running"

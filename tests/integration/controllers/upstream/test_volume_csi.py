@@ -341,7 +341,7 @@ def test_official_client_reads_every_object_of_the_storage_components():
         for name in ("data", "idle"):
             cluster.patch(f"pvc/{name}", {"spec": {"resources": GROWN}})
         cluster.advance(1)
-        with kubernetes.config.new_client_from_config(str(cluster.kubeconfig)) as client:
+        with kubernetes.config.new_client_from_config(cluster.kubeconfig) as client:
             core = kubernetes.client.CoreV1Api(client)
             assert core.list_node().items[0].status.volumes_attached
             assert core.list_namespaced_persistent_volume_claim("default").items[1].status.conditions
