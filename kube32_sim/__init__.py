@@ -6,6 +6,7 @@ The types of the handles are in `kube32_sim.testing`.
 
 from __future__ import annotations
 
+import sys
 from typing import TYPE_CHECKING, Any
 
 from kube32_sim import version as _version
@@ -48,3 +49,8 @@ if not TYPE_CHECKING:  # Type checkers would accept every name.
 
             return getattr(python_api, name)
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+
+
+def __dir__() -> list[str]:
+    """Offer the lazy names for tab completion, except to freezegun, which reads every name of every module."""
+    return list(globals() if "freezegun" in sys.modules else {*globals(), *__all__})

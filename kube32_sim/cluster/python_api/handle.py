@@ -9,7 +9,7 @@ from contextlib import AbstractContextManager
 from contextvars import copy_context
 from datetime import datetime
 from functools import partial, wraps
-from typing import TYPE_CHECKING, Any, Concatenate, NoReturn, ParamSpec, TypeVar, Unpack, cast
+from typing import TYPE_CHECKING, Any, Concatenate, NoReturn, ParamSpec, Protocol, TypeVar, Unpack, cast, overload
 
 from kube32_sim.apimachinery.clock import process
 from kube32_sim.apimachinery.clock.process import ProcessClock, ProgramSource
@@ -35,10 +35,20 @@ from kube32_sim.options import CommandError, OptionError, OptionKeywords, ServeO
 
 P = ParamSpec("P")
 T = TypeVar("T")
+T_co = TypeVar("T_co", covariant=True)
 AsyncMethod = TypeVar("AsyncMethod", bound=Callable[..., Coroutine[Any, Any, Any]])
 
 # The closest spellings of these former members, such as `close` for `cluster`, do something unrelated.
 _REMOVED_MEMBERS = ("client", "cluster", "run")
+
+
+class _Method(Protocol[P, T_co]):
+    """The type of a generated method. ty does not bind `self` to a class attribute that is only a `Callable`."""
+
+    @overload
+    def __get__(self, handle: None, owner: type, /) -> Callable[Concatenate[Any, P], T_co]: ...
+    @overload
+    def __get__(self, handle: _Handle, owner: type | None = None, /) -> Callable[P, T_co]: ...
 
 
 def _call_operation(
@@ -69,7 +79,7 @@ def _prepare_error(error: Exception, operations: ClusterOperations, method: str 
 
 def _build_blocking_method(
     operation: Callable[Concatenate[ClusterOperations, P], Coroutine[Any, Any, T]],
-) -> Callable[Concatenate[Kube32, P], T]:
+) -> _Method[P, T]:
     name = operation.__name__
     blocked_tasks_hint = f"\n  hint: {describe_blocking_call(name)}"
 
@@ -88,7 +98,7 @@ def _build_blocking_method(
             raise _prepare_error(error, operations, name, hint) from None
         return result
 
-    return method  # type: ignore[return-value]  # mypy treats a named `self` as a different signature
+    return cast("_Method[P, T]", method)
 
 
 def _require_await(method: AsyncMethod) -> AsyncMethod:
@@ -106,7 +116,7 @@ def _require_await(method: AsyncMethod) -> AsyncMethod:
 
 def _build_async_method(
     operation: Callable[Concatenate[ClusterOperations, P], Coroutine[Any, Any, T]],
-) -> Callable[Concatenate[AsyncKube32, P], Coroutine[Any, Any, T]]:
+) -> _Method[P, Coroutine[Any, Any, T]]:
     name = operation.__name__
 
     @_require_await
@@ -120,7 +130,7 @@ def _build_async_method(
             raise _prepare_error(error, operations, name) from None
         return result
 
-    return method  # type: ignore[return-value]  # mypy treats a named `self` as a different signature
+    return cast("_Method[P, Coroutine[Any, Any, T]]", method)
 
 
 class _Handle:

@@ -6,9 +6,11 @@ import builtins
 import dataclasses
 import inspect
 import re
+import sys
 import typing
 from collections.abc import Callable, Iterator
 from pathlib import Path
+from types import ModuleType
 from typing import Any
 
 import pytest
@@ -81,6 +83,17 @@ def test_public_names_are_the_listed_ones() -> None:
         "matching",
     ]
     assert kestrel.__all__ == ["run"]
+
+
+@pytest.mark.parametrize("module", [kube32_sim, testing])
+def test_tab_completion_finds_the_public_names(module: ModuleType) -> None:
+    assert set(module.__all__) <= set(dir(module))
+
+
+def test_freezegun_is_not_led_to_import_the_simulator(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setitem(sys.modules, "freezegun", ModuleType("freezegun"))
+    assert "Cluster" not in dir(kube32_sim)
+    assert "Kube32" not in dir(testing)
 
 
 def test_handles_have_the_listed_members_and_no_others() -> None:
