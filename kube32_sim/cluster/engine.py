@@ -83,7 +83,7 @@ class Engine:
         """
         if not isinstance(options, ServeOptions | None):
             raise TypeError(f"options must be a ServeOptions, not {options!r}; use keywords, as in Cluster(nodes=3)")
-        self.options = replace(options or ServeOptions(port=0), **cast("dict[str, Any]", fields))
+        self.options = replace(options or ServeOptions(), **cast("dict[str, Any]", fields))
         self.profile = resolve_profile(self.options)
         if self.options.board_file is not None:
             self.profile.load_node_types()  # Reject an invalid file before the store is opened.

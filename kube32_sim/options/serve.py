@@ -84,8 +84,8 @@ PathLike: TypeAlias = str | os.PathLike[str]
 class ServeOptions(OptionSet):
     """Options of a simulated cluster, named after the flags of `kube32-sim serve`.
 
-    Defaults match the command line, except that no kubeconfig is written. Unknown options and invalid values raise
-    OptionError.
+    Defaults match the command line, except that the port is a free one and no kubeconfig is written. Unknown options
+    and invalid values raise OptionError.
 
     Give a duration as a number of seconds, a string such as `"500ms"`, or a timedelta. It is stored in seconds.
 
@@ -104,7 +104,7 @@ class ServeOptions(OptionSet):
     port: int = Option(
         Integer(minimum=0, maximum=65535),
         help="Port to listen on. Use 0 to pick a free port.",
-        default=6443,
+        default=0,
         section=Section.SERVING,
         common=True,
     ).field()

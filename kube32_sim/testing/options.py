@@ -29,7 +29,7 @@ RESERVED_OPTIONS = {
     "host": "the fixture listens on 127.0.0.1",
 }
 """Options that tests cannot set, with the reason."""
-DEFAULTS: Mapping[str, Any] = {"clock": "ticking", "on_unsimulated": "fail", "port": 0}
+DEFAULTS: Mapping[str, Any] = {"clock": "ticking", "on_unsimulated": "fail"}
 SETTINGS = {
     name: option
     for name, option in SERVE_OPTIONS.items()

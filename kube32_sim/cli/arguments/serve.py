@@ -11,6 +11,8 @@ from kube32_sim.options import SERVE_OPTIONS, ServeOptions
 from kube32_sim.options.declaration import Section, get_options
 from kube32_sim.options.values import Group
 
+DEFAULT_PORT = 6443  # Only this command has a fixed port. A cluster that Python starts takes a free one.
+
 
 def add_parser(commands: Commands) -> None:
     parser = add_command(
@@ -36,7 +38,8 @@ def add_parser(commands: Commands) -> None:
     )
     sections = {section: parser.add_argument_group(section.value) for section in Section}
     advanced = set()
-    for name, option in SERVE_OPTIONS.items():
+    options = {**SERVE_OPTIONS, "port": SERVE_OPTIONS["port"]._replace(default=DEFAULT_PORT)}
+    for name, option in options.items():
         members = get_options(option.type.options_class) if isinstance(option.type, Group) else {name: option}
         for member_name, member in members.items():
             action = add_flag(sections[option.section], member_name, member)

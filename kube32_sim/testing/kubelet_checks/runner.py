@@ -195,7 +195,7 @@ class BoardRunner:
 
 def _build_cluster(**fields: Unpack[OptionKeywords]) -> Engine:
     # With this eviction timeout, a node is tainted NoExecute as soon as its Lease expires.
-    return Engine(ServeOptions(port=0, nodes=0, clock="real", eviction_timeout=DEFAULT_LEASE_SECONDS), **fields)
+    return Engine(ServeOptions(nodes=0, clock="real", eviction_timeout=DEFAULT_LEASE_SECONDS), **fields)
 
 
 async def _run_joined_check(name: str, bench: Bench) -> CheckResult:

@@ -40,8 +40,8 @@ def parse_flags(*arguments: str) -> ServeOptions:
     return build_serve_options(build_parser().parse_args(["serve", *arguments]))
 
 
-def test_flags_and_keywords_have_the_same_defaults() -> None:
-    assert parse_flags() == ServeOptions()
+def test_flags_and_keywords_have_the_same_defaults_except_for_the_port() -> None:
+    assert parse_flags() == ServeOptions(port=6443)
 
 
 def test_defaults_are_valid_and_need_no_conversion() -> None:
@@ -53,6 +53,7 @@ def test_defaults_are_valid_and_need_no_conversion() -> None:
 def test_flags_and_keywords_select_the_same_values() -> None:
     flags = "--strict --seed 3 --faults f.yaml --allowed-host a --allowed-host b --leader-elect=false --max-watches 4"
     assert parse_flags(*flags.split()) == ServeOptions(
+        port=6443,
         strict=True,
         seed=3,
         faults="f.yaml",

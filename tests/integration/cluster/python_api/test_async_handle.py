@@ -10,7 +10,7 @@ import aiohttp
 import pytest
 import yaml
 
-from kube32_sim import ApiError, Cluster
+from kube32_sim import ApiError, Cluster, ServeOptions
 from kube32_sim.testing import AsyncKube32
 from tests.support import objects
 
@@ -101,6 +101,11 @@ def test_cluster_runs_once_at_a_time_and_starts_afresh() -> None:
         assert not first.is_closed
     with cluster as second:
         assert second.list("pods") == []
+
+
+def test_cluster_with_serve_options_takes_a_free_port() -> None:
+    with Cluster(ServeOptions(nodes=1)) as cluster:
+        assert cluster.port != 6443
 
 
 def test_cluster_that_has_not_started_says_how_to_get_a_handle() -> None:
