@@ -26,8 +26,8 @@ class Section(Enum):
     ACCESS = "TLS, authentication and authorization"
     ADMISSION = "admission"
     STORAGE = "storage"
-    LEADER_ELECTION = "leader election"
-    LIMITS = "request and watch limits"
+    LEADER_ELECTION = "leader election (provisional)"
+    LIMITS = "request and watch limits (provisional)"
 
 
 class Option(NamedTuple):

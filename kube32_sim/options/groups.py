@@ -14,7 +14,7 @@ ELECTION_JITTER = 1.2  # client-go's JitterFactor: maximum extra wait as a multi
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Limits(OptionSet):
-    """Server limits in bytes, counts or seconds, each with a flag. Invalid values raise OptionError."""
+    """Provisional server limits in bytes, counts or seconds, each with a flag. Invalid values raise OptionError."""
 
     max_request_body_bytes: int = Option(
         Integer(minimum=1),
@@ -103,7 +103,7 @@ class Limits(OptionSet):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class LeaderElectionOptions(OptionSet):
-    """The `--leader-elect*` options. Durations are in seconds. Invalid values raise OptionError."""
+    """The provisional `--leader-elect*` options. Durations are in seconds. Invalid values raise OptionError."""
 
     leader_elect: bool | None = Option(
         Boolean(),
@@ -158,19 +158,19 @@ class LeaderElectionOptions(OptionSet):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class EtcdTlsOptions(OptionSet):
-    """The `--etcd-*` TLS options. TLS is off if none is set. Invalid combinations raise OptionError."""
+    """The provisional `--etcd-*` TLS options. TLS is off if none is set. Invalid combinations raise OptionError."""
 
     etcd_cafile: Path | None = Option(
         File(),
-        help="Connect to etcd over TLS and verify it against this PEM CA bundle.",
+        help="Connect to etcd over TLS and verify it against this PEM CA bundle (provisional).",
     ).field()
     etcd_certfile: Path | None = Option(
         File(),
-        help="PEM client certificate for etcd.",
+        help="PEM client certificate for etcd (provisional).",
     ).field()
     etcd_keyfile: Path | None = Option(
         File(),
-        help="PEM private key for --etcd-certfile.",
+        help="PEM private key for --etcd-certfile (provisional).",
     ).field()
 
     def _check_combinations(self) -> None:

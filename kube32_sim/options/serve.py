@@ -82,7 +82,7 @@ PathLike: TypeAlias = str | os.PathLike[str]
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ServeOptions(OptionSet):
-    """Options of a simulated cluster, named after the flags of `kube32-sim serve`.
+    """Options of a simulated cluster, named after the flags of `kube32-sim serve`. This class is provisional.
 
     Defaults match the command line, except that the port is a free one and no kubeconfig is written. Unknown options
     and invalid values raise OptionError.

@@ -38,9 +38,6 @@ T = TypeVar("T")
 T_co = TypeVar("T_co", covariant=True)
 AsyncMethod = TypeVar("AsyncMethod", bound=Callable[..., Coroutine[Any, Any, Any]])
 
-# The closest spellings of these former members, such as `close` for `cluster`, do something unrelated.
-_REMOVED_MEMBERS = ("client", "cluster", "run")
-
 
 class _Method(Protocol[P, T_co]):
     """The type of a generated method. ty does not bind `self` to a class attribute that is only a `Callable`."""
@@ -149,11 +146,6 @@ class _Handle:
             __tracebackhide__ = True
             if name.startswith("_"):  # Tools probe for such names, and `copy` does so before `_running` is set.
                 raise AttributeError(name)
-            if name in _REMOVED_MEMBERS:
-                raise AttributeError(
-                    f"the cluster has no attribute {name!r}; version 0.8.0 removed it, so call methods such as get, "
-                    "create and copy on the cluster itself, or use the official client; CHANGELOG.md has the details"
-                )
             public = [known for known in dir(self) if not known.startswith("_")]
             # A name that only ends like a method, such as `fail_requests`, means something else.
             hint = suggest(name, [known for known in public if known[0] == name[:1]]) or f"; it has {', '.join(public)}"
@@ -182,7 +174,7 @@ class _Handle:
 
     @property
     def options(self) -> ServeOptions:
-        """The options with which the cluster was started."""
+        """The options with which the cluster was started. This property is provisional."""
         return self._running.engine.options
 
     @property
@@ -354,8 +346,8 @@ def get_running_cluster(handle: Kube32 | AsyncKube32) -> RunningCluster:
 class Cluster:
     """Starts a cluster without pytest, for the duration of a `with` or `async with` block.
 
-    Pass options as keyword arguments, or as a `ServeOptions`. The defaults are those of `serve`, except that the port
-    is a free one, and that your kubeconfig files are not written.
+    Pass options as keyword arguments, or as a `ServeOptions`, which is provisional. The defaults are those of `serve`,
+    except that the port is a free one, and that your kubeconfig files are not written.
 
     The cluster runs in a background thread. `with` gives you a `Kube32`, and `async with` an `AsyncKube32`::
 

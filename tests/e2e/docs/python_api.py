@@ -19,7 +19,8 @@ from tests.support.documents import markdown_table
 
 INTRO = """# Python API
 
-This page is generated from the docstrings of the public names, which are [stable](stability.md). For examples, see
+This page is generated from the docstrings of the public names, which are [stable](stability.md) unless they are marked
+as provisional. For examples, see
 [Test with pytest](../how-to/testing.md). In signatures, `JsonObject` is a `dict`, and `Objects` is a list of them.
 """
 FIXTURES = ("kube32", "kube32_session", "kube32_factory", "kube32_template")

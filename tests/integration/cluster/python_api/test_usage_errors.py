@@ -115,9 +115,6 @@ def test_mistaken_call_is_explained_without_an_internal_traceback(cluster: Kube3
         (lambda cluster: cluster.fail_requests, "'fail_requests'; it has advance, aio, "),
         (lambda cluster: cluster.evict, 'kube32.fault("pod/web", "evict")'),
         (lambda cluster: cluster.advance_time, 'did you mean "advance"?'),
-        (lambda cluster: cluster.client, "'client'; version 0.8.0 removed it"),
-        (lambda cluster: cluster.cluster, "'cluster'; version 0.8.0 removed it"),
-        (lambda cluster: cluster.aio.run, "'run'; version 0.8.0 removed it"),
     ],
 )
 def test_wrong_guess_is_answered_with_the_remedy(cluster: Kube32, guess, remedy) -> None:
