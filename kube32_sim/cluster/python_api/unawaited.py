@@ -7,7 +7,8 @@ import inspect
 import sys
 import threading
 from collections.abc import Callable, Coroutine
-from typing import Any, NamedTuple, TypeVar
+from types import CoroutineType
+from typing import Any, NamedTuple, TypeVar, cast
 
 T = TypeVar("T")
 
@@ -32,7 +33,7 @@ class UnawaitedCalls:
             self._calls.pop(coroutine, None)
             return await function()
 
-        coroutine = run()
+        coroutine = cast("CoroutineType[Any, Any, T]", run())
         coroutine.__name__ = name
         coroutine.__qualname__ = f"AsyncKube32.{name}"
         self._calls[coroutine] = _Call(f"{location}: {name}()", threading.current_thread(), asyncio._get_running_loop())
