@@ -7,12 +7,12 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterable, Mapping
-from functools import lru_cache
 from typing import NamedTuple
 
 from kube32_sim.apimachinery.errors import ApiError, bad_request, format_go_value
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.selectors import combine_predicates
+from kube32_sim.apimachinery.util.memoize import memoize_short_strings
 
 _ESCAPED = frozenset("\\,=")
 _ESCAPES = {ord(character): f"\\{character}" for character in _ESCAPED}
@@ -106,7 +106,7 @@ def _check_escape(character: str) -> str:
     return character
 
 
-@lru_cache(maxsize=1024)
+@memoize_short_strings
 def parse_field_selector(text: str) -> FieldSelector:
     """Parse a `fieldSelector` query parameter, raising a 400 `ApiError` if it is malformed."""
     requirements = []

@@ -13,12 +13,16 @@ from typing import Literal, NamedTuple
 
 from kube32_sim.apimachinery.errors import ApiError, not_acceptable, unsupported_media_type
 from kube32_sim.apimachinery.resources import ResourceType
+from kube32_sim.apimachinery.util.memoize import memoize_short_strings
 
 TEXT_CONTENT_TYPE = "text/plain; charset=utf-8"
 JSON = "application/json"
 YAML = "application/yaml"
 PROTOBUF = "application/vnd.kubernetes.protobuf"
 STREAM = ";stream=watch"
+# Only this much of an Accept header is parsed. Sorting its clauses takes quadratic time, and is needed even to answer a
+# client without credentials. The longest headers of real clients have a few hundred characters.
+MAX_ACCEPT_LENGTH = 1024
 
 Encoding = Literal["json", "yaml", "protobuf"]
 
@@ -92,7 +96,7 @@ def _precedes(clause: _AcceptClause, other: _AcceptClause) -> bool:
 def parse_accept(accept: str) -> list[_AcceptClause]:
     """Parse an Accept header into clauses, best first. Use insertion sort, as Go does for short slices."""
     clauses: list[_AcceptClause] = []
-    for text in accept.split(","):
+    for text in accept[:MAX_ACCEPT_LENGTH].split(","):
         clause = _parse_clause(text)
         if clause is None:
             continue
@@ -115,7 +119,7 @@ def _accepts_any_media_type(accept: str, produced: tuple[str, ...]) -> bool:
 
     As in upstream, this check understands `*/*` and exact types, but not `application/*`.
     """
-    media_types = {part.split(";", 1)[0].strip() for part in accept.split(",")}
+    media_types = {part.split(";", 1)[0].strip() for part in accept[:MAX_ACCEPT_LENGTH].split(",")}
     return "*/*" in media_types or not media_types.isdisjoint(produced)
 
 
@@ -234,7 +238,7 @@ def get_watch_content_type(accepted: NegotiatedFormat) -> str:
     return f"{PROTOBUF}{STREAM}" if accepted.encoding == "protobuf" else JSON
 
 
-@lru_cache(maxsize=128)
+@memoize_short_strings
 def negotiate_error(accept: str) -> NegotiatedFormat:
     """Choose the encoding of an error Status, falling back to JSON."""
     if not accept or accept == JSON:
@@ -242,7 +246,7 @@ def negotiate_error(accept: str) -> NegotiatedFormat:
     return _select_format(accept, _select_no_transform) or DEFAULT_FORMAT
 
 
-@lru_cache(maxsize=128)
+@memoize_short_strings
 def accepts_status(accept: str) -> bool:
     """Return whether an Accept header allows a plain Status. If not, upstream sends errors as indented JSON."""
     return not accept or _select_format(accept, _select_no_transform) is not None

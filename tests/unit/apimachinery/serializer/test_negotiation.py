@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import sys
 from dataclasses import replace
 
 import pytest
@@ -10,6 +11,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.field_selectors import parse_field_selector
 from kube32_sim.apimachinery.serializer import negotiation
 from kube32_sim.apis.builtin import build_builtin_table
 from tests.support.strategies import get_type
@@ -181,3 +183,15 @@ def test_arbitrary_accept_header_raises_only_api_error(accept: str) -> None:
     with contextlib.suppress(ApiError):
         negotiation.negotiate(accept, collection=True)
     negotiation.negotiate_error(accept)
+
+
+def test_only_the_start_of_a_long_accept_header_is_parsed() -> None:
+    assert len(negotiation.parse_accept("*/*," * 4000 + "a/b," * 4000)) == 256
+
+
+@pytest.mark.parametrize("parse", [negotiation.negotiate_error, negotiation.accepts_status, parse_field_selector])
+def test_parser_that_runs_without_credentials_does_not_retain_long_input(parse) -> None:
+    text = "a=b," * 2000
+    references = sys.getrefcount(text)
+    parse(text)
+    assert sys.getrefcount(text) == references
