@@ -9,9 +9,9 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Iterable
-from functools import cache
 from typing import NamedTuple
 
+from kube32_sim.apimachinery.clock.time_zones import is_known_time_zone
 from kube32_sim.apimachinery.gotime import parse_go_duration
 from kube32_sim.apimachinery.util.integers import MAX_INT64, parse_clamped
 
@@ -55,7 +55,7 @@ def split_time_zone(schedule: str, default: str = "") -> tuple[str, str]:
     if not schedule.startswith(("TZ=", "CRON_TZ=")):
         return default, schedule
     zone, _, rest = schedule.partition("=")[2].partition(" ")
-    if not _is_known_time_zone(zone):
+    if not is_known_time_zone(zone):
         raise ValueError(f"provided bad location {zone}: unknown time zone {zone}")
     return zone, rest.strip()
 
@@ -160,20 +160,6 @@ def _format_atoi_error(text: str, reason: str) -> str:
     return f"failed to parse int from {text}: strconv.Atoi: parsing {json.dumps(text, ensure_ascii=False)}: {reason}"
 
 
-@cache
-def _load_time_zone_names() -> frozenset[str]:
-    """Return the IANA time zone names from the `tzdata` package, so that the result does not depend on the host."""
-    # A late import saves about 4 ms for clusters that use no time zones.
-    from importlib.resources import files
-
-    return frozenset(files("tzdata").joinpath("zones").read_text(encoding="utf-8").split())
-
-
-def _is_known_time_zone(zone: str) -> bool:
-    """Return whether Go's `time.LoadLocation` accepts the time zone."""
-    return zone in ("", "Local") or zone in _load_time_zone_names()
-
-
 def validate_time_zone(zone: str) -> list[str]:
     """Return the error messages for `spec.timeZone`."""
     if not zone:
@@ -183,4 +169,4 @@ def validate_time_zone(zone: str) -> list[str]:
         if part in (".", "..") or part.startswith("-") or not _ZONE_PART(part):
             return [unknown]
     errors = [_LOCAL_MSG] if zone.lower() == "local" else []
-    return errors if _is_known_time_zone(zone) else [*errors, unknown]
+    return errors if is_known_time_zone(zone) else [*errors, unknown]

@@ -13,7 +13,8 @@ from kube32_controllers.common.job import find_finished_condition
 from kube32_controllers.common.util.ownership import build_controller_reference
 from kube32_controllers.common.util.pod_control import filter_owned_pods, is_namespace_terminating
 from kube32_controllers.common.util.status import build_status_patch
-from kube32_controllers.upstream.cronjob.schedule import find_most_recent_time, load_time_zone, parse_schedule
+from kube32_controllers.upstream.cronjob.schedule import find_most_recent_time, parse_schedule
+from kube32_sim.apimachinery.clock.time_zones import is_known_time_zone, load_time_zone
 from kube32_sim.apimachinery.clock.timestamps import format_rfc3339, parse_time, to_datetime
 from kube32_sim.apimachinery.meta import get_controller_of, get_name
 from kube32_sim.apimachinery.types import JsonObject
@@ -60,7 +61,11 @@ class CronJobController(Controller):
         spec = cron_job["spec"]
         status = cron_job.get("status", {})
         jobs = filter_owned_pods(lister.list_owned(JOBS, metadata["uid"]), "CronJob", metadata)
-        schedule = parse_schedule(spec["schedule"], spec.get("timeZone", ""))
+        zone = spec.get("timeZone", "")
+        if not is_known_time_zone(zone):  # The objects of a snapshot are not validated.
+            message = f'invalid timeZone: "{zone}": unknown time zone {zone}'
+            return ReconcileResult((_build_event(cron_job, "UnknownTimeZone", message, "Warning"),))
+        schedule = parse_schedule(spec["schedule"], zone)
         last = parse_time(status.get("lastScheduleTime") or metadata["creationTimestamp"])
         earliest = max(last, now - spec.get("startingDeadlineSeconds", inf))
         due, missed = find_most_recent_time(schedule, earliest, now)

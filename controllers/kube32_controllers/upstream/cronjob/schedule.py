@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from datetime import UTC, datetime
+from datetime import UTC, datetime, tzinfo
 from functools import lru_cache, partial
-from importlib.resources import files
 from math import floor, inf
-from zoneinfo import ZoneInfo
 
+from kube32_sim.apimachinery.clock.time_zones import load_time_zone
 from kube32_sim.apimachinery.clock.timestamps import to_datetime
 from kube32_sim.apis.batch.cron import CronField, expand_fields, parse_period, split_time_zone
 
@@ -33,15 +32,7 @@ def parse_schedule(text: str, zone: str = "") -> Schedule:
     return partial(_find_next_time, expand_fields(text), load_time_zone(zone))
 
 
-@lru_cache(maxsize=64)
-def load_time_zone(zone: str) -> ZoneInfo:
-    """Load a time zone from the tzdata package, so that results do not depend on the host."""
-    name = "UTC" if zone in ("", "Local") else zone
-    with files("tzdata").joinpath(f"zoneinfo/{name}").open("rb") as file:
-        return ZoneInfo.from_file(file)
-
-
-def _find_next_time(fields: Sequence[CronField], zone: ZoneInfo, after: float) -> float:
+def _find_next_time(fields: Sequence[CronField], zone: tzinfo, after: float) -> float:
     """Return the first Unix time after `after` that matches the cron fields.
 
     Return infinity if there is no match within six years. At daylight saving transitions, a skipped local time never

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable
-from datetime import UTC, datetime, timedelta, timezone, tzinfo
+from datetime import datetime, timedelta, timezone, tzinfo
 from decimal import Decimal
 from functools import partial
-from zoneinfo import ZoneInfo
 
+from kube32_sim.apimachinery.clock.time_zones import load_time_zone
 from kube32_sim.apimachinery.clock.timestamps import UNIX_EPOCH
 from kube32_sim.apimachinery.gotime import parse_go_duration
 from kube32_sim.apimachinery.util.durations import UNITS
@@ -69,10 +69,7 @@ def _format_fraction(nanos: int) -> str:
 def _parse_zone(name: str) -> tzinfo:
     if offset := _OFFSET.fullmatch(name):
         return timezone(timedelta(hours=int(offset[1] + offset[2]), minutes=int(offset[1] + offset[3])))
-    try:
-        return UTC if name in ("", "UTC") else ZoneInfo(name)
-    except (KeyError, OSError, TypeError, ValueError):
-        raise ValueError(f"unknown time zone {name}") from None
+    return load_time_zone(name)
 
 
 def _to_datetime(value: Timestamp, zone: str = "") -> datetime:

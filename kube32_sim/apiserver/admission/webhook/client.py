@@ -27,6 +27,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.dialers import Dialer, open_session
 from kube32_sim.apimachinery.util.floats import convert_whole_floats
 from kube32_sim.apimachinery.util.hosts import describe_socket_error, parse_address
+from kube32_sim.apimachinery.validation.names import validate_dns1123_label
 from kube32_sim.apis.core.pod.state import is_finished, is_ready, is_terminating
 from kube32_sim.apis.discovery.endpoints import resolve_target_port
 from kube32_sim.apiserver.admission.webhook.review import MAX_RESPONSE_BYTES, WebhookError
@@ -53,13 +54,16 @@ def resolve_target(client_config: JsonObject) -> WebhookTarget:
     """Return the URL and TLS context for a webhook's clientConfig.
 
     Raises:
-        WebhookUnreachableError: The caBundle is invalid.
+        WebhookUnreachableError: The caBundle is invalid, or no Service can have the given name and namespace.
     """
     context = _create_ssl_context(client_config.get("caBundle") or "")
     service = client_config.get("service")
     if service is None:
         url = urlsplit(client_config.get("url", ""))
         return WebhookTarget(f"{url.scheme}://{url.netloc}{_clean_path(url.path)}", context)
+    # Validation accepts any name, and one such as `example.com/` would make the URL lead to another host.
+    if validate_dns1123_label(service["name"]) or validate_dns1123_label(service["namespace"]):
+        raise WebhookUnreachableError(f'service "{service["name"]}" not found')
     host = f"{service['name']}.{service['namespace']}{_SERVICE_SUFFIX}:{service.get('port', HTTPS_PORT)}"
     return WebhookTarget(f"https://{host}{_clean_path(service.get('path') or '')}", context)
 

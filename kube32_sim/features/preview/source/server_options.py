@@ -46,4 +46,9 @@ def read_options(source: JsonObject) -> JsonObject:
         raise CommandError(f"the annotation {PREVIEW_OPTIONS_ANNOTATION} is not a JSON object; remove it") from None
     if published.get("firmware", BASELINE.name) not in tuple(FIRMWARES):
         raise CommandError(f"the cluster has the unknown firmware {published['firmware']!r}; upgrade kube32-sim")
+    # `ServeOptions` would take a string as the name of a file on this machine.
+    if not isinstance(published.get("scheduler_config", {}), dict):
+        raise CommandError(
+            f"scheduler_config in the annotation {PREVIEW_OPTIONS_ANNOTATION} is not a JSON object; remove it"
+        )
     return {name: published[name] for name in (*_PLAIN_OPTIONS, "scheduler_config") if name in published}

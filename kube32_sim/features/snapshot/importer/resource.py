@@ -34,6 +34,7 @@ from kube32_sim.features.snapshot.importer.transaction import (
 )
 from kube32_sim.features.snapshot.importer.validation import (
     COMPUTED_REASON,
+    WEBHOOK_URL_REASON,
     ImportValidator,
     InvalidObjectError,
     SkippedObjectError,
@@ -269,9 +270,11 @@ class SnapshotResource:
         policy: ConflictPolicy,
         time: float | None,
     ) -> JsonObject:
+        # The garbage collector must not delete the dependents of a configuration that was left out.
+        lacks_webhooks = any(reason == WEBHOOK_URL_REASON for _, reason in session.skipped)
         options = ImportOptions(
             policy,
-            complete=bool(spec.get("complete")),
+            complete=bool(spec.get("complete")) and not lacks_webhooks,
             foreign=bool(spec.get("foreign")),
             leave_nodes=bool(spec.get("leaveNodes")),
             dry_run=request.dry_run,
