@@ -12,6 +12,7 @@ from kube32_sim.apimachinery.serializer.decode.diagnose import get_json_type_nam
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.validation.names import count_utf8_bytes, validate_config_map_key
 from kube32_sim.apis.core.service_account_tokens import NAME_ANNOTATION
+from kube32_sim.apis.sim.unknown_data import UNKNOWN_VALUE
 from kube32_sim.apis.validation import validate_format
 
 MAX_DATA_BYTES = 1024 * 1024  # total size of the values in a ConfigMap or Secret
@@ -95,9 +96,9 @@ _PEM_MARK = re.compile(r"-----(BEGIN(?= [^-\n]++-----\r?\n)|END) ([^-\n]++)-----
 
 def get_secret_warnings(secret: JsonObject) -> list[str]:
     """Return a warning if a TLS Secret lacks a PEM certificate or private key."""
-    if secret.get("type") != "kubernetes.io/tls":
-        return []
     data = secret.get("data") or {}
+    if secret.get("type") != "kubernetes.io/tls" or UNKNOWN_VALUE in data.values():
+        return []
     certificate, key = (_list_pem_types(data.get(name, "")) for name in ("tls.crt", "tls.key"))
     if "CERTIFICATE" not in certificate:
         return [f"tls: {_format_no_certificate_message(certificate)}"]

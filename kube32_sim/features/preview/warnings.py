@@ -288,6 +288,11 @@ class Kind(Enum):
         "{objects} cannot be read and are ignored: {error}",
         pooled="error",
     )
+    SECRET_PARAMETER = Definition(
+        Severity.UNCERTAIN,
+        "policies that read Secrets",
+        "{objects} may decide differently in the cluster, because a preview hides the values of the cluster's Secrets",
+    )
     KIND_NOT_EXPORTED = Definition(
         Severity.UNCERTAIN,
         "kinds that were not exported",

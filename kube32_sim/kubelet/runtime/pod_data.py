@@ -13,6 +13,7 @@ from kube32_sim.apimachinery.clock.timestamps import format_rfc3339
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.meta import get_name, get_nested
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.sim.unknown_data import UNKNOWN_KEYS, UNKNOWN_VALUE
 from kube32_sim.client import NODES, SERVICE_ACCOUNTS, SERVICES, Resource
 from kube32_sim.kubelet.runtime.allocated_resources import build_allocated_pod, is_resize_pending
 from kube32_sim.kubelet.runtime.interface import Environment
@@ -80,7 +81,7 @@ class PodData:
         self._tokens[audience, seconds] = (token, now + _TOKEN_RENEWAL_FRACTION * seconds)
         return token
 
-    async def read_keys(self, resource: DataResource, name: str) -> dict[str, bytes] | None:
+    async def read_keys(self, resource: DataResource, name: str) -> dict[str, bytes | None] | None:
         """Return the decoded entries of a ConfigMap or Secret, or None if it cannot be read."""
         obj = await self._read_object(resource, name)
         return None if obj is None else decode_keys(resource, obj)
@@ -165,8 +166,8 @@ class PodData:
             resource: DataResource = "configmaps" if source.get("configMapRef") else "secrets"
             reference = source.get("configMapRef") or source.get("secretRef") or {}
             values = await self._read_values(resource, reference, started)
-            is_complete &= values is not None and None not in values.values()
-            added = {source.get("prefix", "") + key: value for key, value in (values or {}).items()}
+            is_complete &= UNKNOWN_KEYS not in values
+            added = {source.get("prefix", "") + key: value for key, value in values.items() if key != UNKNOWN_KEYS}
             variables |= added
             if resource == "secrets":
                 secret_names.update(added)
@@ -181,8 +182,8 @@ class PodData:
                 variables[name] = None if is_unknown else expand_references(text, variables)
             elif reference := source.get("configMapKeyRef") or source.get("secretKeyRef"):
                 resource = "configmaps" if source.get("configMapKeyRef") else "secrets"
-                values = await self._read_values(resource, reference, started) or {}
-                if reference["key"] in values or not reference.get("optional"):
+                values = await self._read_values(resource, reference, started)
+                if reference["key"] in values or UNKNOWN_KEYS in values or not reference.get("optional"):
                     variables[name] = values.get(reference["key"])
             elif source.get("fileKeyRef"):
                 variables[name] = None
@@ -192,8 +193,8 @@ class PodData:
 
     async def _read_values(
         self, resource: DataResource, reference: JsonObject, started: AttemptRecord | None
-    ) -> Mapping[str, str | None] | None:
-        """Return the values in a ConfigMap or Secret, or None if a required one does not exist.
+    ) -> Mapping[str, str | None]:
+        """Return the values in a ConfigMap or Secret. They include `UNKNOWN_KEYS` if there may be others.
 
         Variables do not follow updates, however late they are first needed. Values that may have changed are None.
         """
@@ -202,11 +203,12 @@ class PodData:
         if data is None:
             obj = await self._read_object(resource, name)
             if obj is None:
-                return {} if reference.get("optional") else None
+                return {} if reference.get("optional") else {UNKNOWN_KEYS: None}
             data = obj.get("data") or {}
             if started is not None and _may_have_changed(obj, started.attempt.started_at):
-                return dict.fromkeys(data)
-        return {key: value.decode(errors="replace") for key, value in _decode_data(resource, data).items()}
+                return dict.fromkeys((*data, UNKNOWN_KEYS))
+        decoded = _decode_data(resource, data)
+        return {key: None if value is None else value.decode(errors="replace") for key, value in decoded.items()}
 
     async def _read_service_variables(self, started: AttemptRecord | None) -> dict[str, str]:
         """Return the variables that give the addresses of the API server and of the Services in the pod's namespace."""
@@ -235,16 +237,20 @@ def _may_have_changed(obj: JsonObject, since: float) -> bool:
     return not times or max(times) > format_rfc3339(since)
 
 
-def decode_keys(resource: DataResource, obj: JsonObject) -> dict[str, bytes]:
-    """Return the entries of a ConfigMap or Secret as the contents of files."""
+def decode_keys(resource: DataResource, obj: JsonObject) -> dict[str, bytes | None]:
+    """Return the entries of a ConfigMap or Secret as the contents of files. Unknown contents are None."""
     binary = {key: base64.b64decode(value or "") for key, value in (obj.get("binaryData") or {}).items()}
     return _decode_data(resource, obj.get("data") or {}) | binary
 
 
-def _decode_data(resource: DataResource, data: JsonObject) -> dict[str, bytes]:
-    if resource == "secrets":
-        return {key: base64.b64decode(value or "") for key, value in data.items()}
-    return {key: (value or "").encode(errors="replace") for key, value in data.items()}
+def _decode_data(resource: DataResource, data: JsonObject) -> dict[str, bytes | None]:
+    return {key: _decode_value(resource, value or "") for key, value in data.items()}
+
+
+def _decode_value(resource: DataResource, value: str) -> bytes | None:
+    if value == UNKNOWN_VALUE:
+        return None
+    return base64.b64decode(value) if resource == "secrets" else value.encode(errors="replace")
 
 
 # The cache lets all containers share one copy of each Service's variables, which saves memory.

@@ -59,7 +59,7 @@ class LoadedState:
         running_tasks: UIDs of the pods that were running and are meant to finish.
         unusual_pods: The node, or "", of each unfinished pod that is not a ready server on a known node, by key.
         unschedulable_pods: The keys of the pods for which the real scheduler has found no node.
-        assumed_objects: The kind, namespace and name of each empty object that stands for one that was not read.
+        assumed_objects: The kind, namespace and name of each placeholder for an object that was not read.
         working_gates: The readiness gates that a controller has set on some pod.
         samples: A running pod of each workload, which shows what webhooks do to its template.
     """

@@ -12,7 +12,7 @@ from kube32_sim.apimachinery import quantity
 from kube32_sim.apimachinery.clock.timestamps import format_rfc3339, parse_optional_time
 from kube32_sim.apimachinery.clock.virtual import EPOCH
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.apimachinery.group_resources import CRD_KIND
+from kube32_sim.apimachinery.group_resources import CRD_KIND, SECRETS
 from kube32_sim.apimachinery.meta import (
     get_annotations,
     get_conditions,
@@ -32,6 +32,7 @@ from kube32_sim.apis.core.pod.state import is_active, is_finished, is_terminatin
 from kube32_sim.apis.core.quota_usage import find_group_resource
 from kube32_sim.apis.kube32 import EVENT_TOPICS
 from kube32_sim.apis.sim.annotations import FAULT, NO_FAULT, parse_fault
+from kube32_sim.apis.sim.unknown_data import UNKNOWN_KEYS, UNKNOWN_VALUE
 from kube32_sim.client.manifests import Manifest
 from kube32_sim.features.preview.cluster_copy.admission import translate_project_selector
 from kube32_sim.features.preview.cluster_copy.control_plane import ControlPlane
@@ -44,10 +45,17 @@ from kube32_sim.features.preview.cluster_copy.gaps import (
 )
 from kube32_sim.features.preview.cluster_copy.injection import UNKNOWN_WEBHOOK_CONFIGURATION
 from kube32_sim.features.preview.cluster_copy.owners import Objects, WorkloadId, adopt_pods, find_samples
+from kube32_sim.features.preview.cluster_copy.secret_values import without_values
 from kube32_sim.features.preview.results import PreviewError
 from kube32_sim.features.preview.source.decoding import NODE, POD, RESOURCE_TYPES, decode_existing
 from kube32_sim.features.preview.source.kinds import CLUSTER_SCOPED_KINDS, WORKLOAD_KINDS, get_kind_key
-from kube32_sim.features.preview.source.references import Reference, find_pod_spec, iter_references, needs_stored_module
+from kube32_sim.features.preview.source.references import (
+    Reference,
+    find_pod_spec,
+    iter_optional_references,
+    iter_references,
+    needs_stored_module,
+)
 from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.features.preview.warnings import Kind
 from kube32_sim.scheduler.cache import SchedulerCache
@@ -136,11 +144,13 @@ class StateLoader:
         self._objects: Objects = defaultdict(dict)
         self._uids: set[str] = set()
         self._result = LoadedState()
-        self._declared: set[tuple[str, str, str]] = set()  # the kind, namespace and name of each manifest
+        self._declared: dict[tuple[str, str, str], Manifest] = {}  # by kind, namespace and name
 
     async def load(self, manifests: Sequence[Manifest], cache: SchedulerCache) -> LoadedState:
         """Load the state into the store and the scheduler's cache, ready for applying `manifests`."""
-        self._declared = {(item.kind, *_get_key(item.namespace, Reference(item.kind, item.name))) for item in manifests}
+        self._declared = {
+            (item.kind, *_get_key(item.namespace, Reference(item.kind, item.name))): item for item in manifests
+        }
         for crd in self._state.objects.get(CRD_KIND, ()):
             self._collect(without_conversion_webhook(crd))
         await self._store_kinds([CRD_KIND])
@@ -161,6 +171,7 @@ class StateLoader:
         inspect_pods(self._objects, self._registry.clock.now(), self._result)
         pause_named_controllers(self._objects, manifests, self._result)
         self._assume_references(manifests)
+        self._warn_about_secret_parameters(manifests)
         for job in self._objects["Job"].values():
             remove_deadline(job)
         for device in self._objects["Device"].values():
@@ -203,6 +214,8 @@ class StateLoader:
                 return
         if resource_type.namespaced:
             obj = {**obj, "metadata": {**obj["metadata"], "namespace": namespace}}
+        if resource_type.group_resource == SECRETS:
+            obj = without_values(obj, self._declared.get((kind, namespace, get_name(obj))), resource_type)
         if kind in ("PersistentVolume", "PersistentVolumeClaim") and not get_nested(obj, "spec.volumeMode"):
             # Set the default `volumeMode` now. Otherwise, a controller's first update of the object would add it, and
             # would be rejected because the field is immutable.
@@ -315,12 +328,15 @@ class StateLoader:
             counted = self._registry.table.get_by_group_resource(group_resource)
             is_listed = self._state.has_listed(get_kind_key(counted.api_version, counted.kind), namespace)
             if not is_listed and not (counted.kind == "Pod" and self._state.pods):
-                hard[name] = quantity.subtract(quantity.parse(hard[name]), quantity.parse(used)).text
+                # The controller does count the placeholders, and the reported usage already includes their originals.
+                placeholders = sum(key[:2] == (counted.kind, namespace) for key in self._result.assumed_objects)
+                unseen = quantity.subtract(quantity.parse(used), quantity.parse(str(placeholders)))
+                hard[name] = quantity.subtract(quantity.parse(hard[name]), unseen).text
         if hard:
             quota["spec"] = {**quota["spec"], "hard": hard}
 
     def _assume_references(self, manifests: Sequence[Manifest]) -> None:
-        """Add empty objects for what workloads need, if the state cannot tell whether it exists."""
+        """Add placeholders for what workloads need, if the state cannot tell whether it exists."""
         for namespace in dict.fromkeys(key[0] for objects in self._objects.values() for key in objects if key[0]):
             if ("", namespace) not in self._objects["Namespace"]:
                 self._assume("", Reference("Namespace", namespace))
@@ -352,9 +368,25 @@ class StateLoader:
         existing += (sample.pod for sample in self._result.samples.values())
         for obj in existing:
             namespace = obj["metadata"]["namespace"]
-            for reference in iter_references(get_nested(obj, "spec.template.spec") or obj["spec"]):
+            spec = get_nested(obj, "spec.template.spec") or obj["spec"]
+            for reference in iter_references(spec):
                 if self._is_unknown(namespace, reference):
                     self._assume(namespace, reference)
+            self._assume_optional_sources(namespace, spec)
+        for manifest in manifests:
+            self._assume_optional_sources(manifest.namespace, find_pod_spec(manifest.obj))
+
+    def _assume_optional_sources(self, namespace: str, spec: JsonObject) -> None:
+        """Keep scripts from taking an optional ConfigMap or Secret that was not read for one that is absent."""
+        for reference in iter_optional_references(spec):
+            if not self._is_declared(namespace, reference) and self._is_unknown(namespace, reference):
+                self._assume(namespace, reference._replace(keys=()))
+
+    def _warn_about_secret_parameters(self, manifests: Sequence[Manifest]) -> None:
+        for kind in ("MutatingAdmissionPolicy", "ValidatingAdmissionPolicy"):
+            for policy in (*self._objects[kind].values(), *(item.obj for item in manifests if item.kind == kind)):
+                if get_nested(policy, "spec.paramKind") == {"apiVersion": "v1", "kind": "Secret"}:
+                    self._result.warnings.add(Kind.SECRET_PARAMETER, f"{kind}/{policy['metadata'].get('name')}")
 
     def _warn_about_storage_classes(self, manifest: Manifest, manifests: Iterable[Manifest]) -> None:
         creates_claims = _is_claim(manifest) or b'"volumeClaimTemplate' in orjson.dumps(manifest.obj, default=str)
@@ -385,9 +417,17 @@ class StateLoader:
             if reference.kind == "Namespace":
                 metadata["labels"] = {"kubernetes.io/metadata.name": reference.name}  # type: ignore[assignment]
                 obj |= {"spec": {"finalizers": ["kubernetes"]}, "status": {"phase": "Active"}}
+            manifest = self._declared.get((reference.kind, *key))
+            if reference.kind in ("ConfigMap", "Secret") and manifest is None:
+                obj["data"] = {UNKNOWN_KEYS: UNKNOWN_VALUE}
+            if reference.kind == "Secret" and manifest is not None:
+                # The type cannot be changed, so any other would make the copy reject the manifest.
+                obj["type"] = str(manifest.obj.get("type") or "Opaque")
             self._add(reference.kind, obj)
         if reference.keys:
-            self._objects[reference.kind][key].setdefault("data", {}).update(dict.fromkeys(reference.keys, ""))
+            self._objects[reference.kind][key].setdefault("data", {}).update(
+                dict.fromkeys(reference.keys, UNKNOWN_VALUE)
+            )
 
     async def _store_kinds(self, kinds: Iterable[str]) -> None:
         store = self._registry.store

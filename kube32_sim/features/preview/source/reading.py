@@ -31,7 +31,12 @@ from kube32_sim.features.preview.source.kinds import (
     get_kind_key,
     is_custom_group,
 )
-from kube32_sim.features.preview.source.references import find_pod_spec, iter_references, needs_stored_module
+from kube32_sim.features.preview.source.references import (
+    find_pod_spec,
+    iter_optional_references,
+    iter_references,
+    needs_stored_module,
+)
 from kube32_sim.features.preview.source.server_options import read_options
 from kube32_sim.features.preview.source.state import ClusterState
 from kube32_sim.features.preview.warnings import Kind, Warnings
@@ -107,7 +112,7 @@ def _plan_replacement_lists(
 
 def _iter_pod_lists(spec: JsonObject, namespace: str) -> Iterator[ListRequest]:
     """Yield the lists that show whether the objects that a pod spec refers to exist."""
-    for reference in iter_references(spec):
+    for reference in (*iter_references(spec), *iter_optional_references(spec)):
         yield ListRequest(reference.api_version, reference.kind, namespace)
     if spec.get("imagePullSecrets"):
         yield ListRequest("v1", "Secret", namespace)

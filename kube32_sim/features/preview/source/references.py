@@ -23,7 +23,7 @@ _KINDS_BY_FIELD = {
 
 
 class Reference(NamedTuple):
-    """An object without which a pod cannot be created or started, and the `keys` that it must have."""
+    """An object that a pod refers to, and the `keys` that the pod reads."""
 
     kind: str
     name: str
@@ -58,23 +58,33 @@ def iter_references(spec: JsonObject) -> Iterator[Reference]:
         ):
             if isinstance(name := get_nested(claim, field), str):
                 yield Reference(kind, name, "resource.k8s.io/v1")
+    for parent in _iter_source_parents(spec):
+        yield from _iter_sources(parent, optional=False)
+
+
+def iter_optional_references(spec: JsonObject) -> Iterator[Reference]:
+    """Yield the ConfigMaps and Secrets that a pod reads if they exist."""
+    for parent in _iter_source_parents(spec):
+        yield from _iter_sources(parent, optional=True)
+
+
+def _iter_source_parents(spec: JsonObject) -> Iterator[Any]:
+    """Yield the parts of a pod spec that may have a field of `_KINDS_BY_FIELD`."""
     for volume in list_or_empty(spec.get("volumes")):
-        yield from _iter_sources(volume)
-        yield from _iter_sources(get_nested(volume, "csi"))
-        for source in list_or_empty(get_nested(volume, "projected.sources")):
-            yield from _iter_sources(source)
+        yield volume
+        yield get_nested(volume, "csi")
+        yield from list_or_empty(get_nested(volume, "projected.sources"))
     for container in (*list_or_empty(spec.get("initContainers")), *list_or_empty(spec.get("containers"))):
-        for source in list_or_empty(get_nested(container, "envFrom")):
-            yield from _iter_sources(source)
+        yield from list_or_empty(get_nested(container, "envFrom"))
         for variable in list_or_empty(get_nested(container, "env")):
-            yield from _iter_sources(get_nested(variable, "valueFrom"))
+            yield get_nested(variable, "valueFrom")
 
 
-def _iter_sources(parent: Any) -> Iterator[Reference]:
+def _iter_sources(parent: Any, *, optional: bool) -> Iterator[Reference]:
     for field, kind in _KINDS_BY_FIELD.items():
         source = get_nested(parent, field)
         name = get_nested(source, "name") or get_nested(source, "secretName") or get_nested(source, "claimName")
-        if isinstance(name, str) and not source.get("optional"):
+        if isinstance(name, str) and bool(source.get("optional")) == optional:
             keys = [get_nested(item, "key") for item in (source, *list_or_empty(source.get("items")))]
             yield Reference(kind, name, keys=tuple(key for key in keys if isinstance(key, str)))
 

@@ -14,6 +14,7 @@ from kube32_sim.apimachinery.meta import get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod import PROJECTED_VOLUME_TYPES
 from kube32_sim.apis.core.pod.token_volume import TOKEN_MOUNT_PATH, TOKEN_VOLUME_PREFIX
+from kube32_sim.apis.sim.unknown_data import UNKNOWN_KEYS
 from kube32_sim.kubelet.linux.start_checks.host_paths import NODE_PATHS
 from kube32_sim.kubelet.linux.start_checks.paths import clean_path, is_within, list_parents
 from kube32_sim.kubelet.runtime.interface import Environment, find_volume, iter_containers
@@ -272,15 +273,15 @@ def _list_projected_files(volume: JsonObject, sources: SourceVersions) -> tuple[
     is_complete = True
     for kind, settings in iter_projection_sources(volume):
         items = settings.get("items") or ([settings] if "path" in settings else [])
-        keys: Mapping[str, bytes] = {}
+        keys: Mapping[str, bytes | None] = {}
         if source_key := get_source_key(kind, settings):
             keys = decode_keys(source_key[0], sources.get(source_key) or {})
             # If the ConfigMap or Secret is empty or missing, its file names are certain only if `items` lists them and
-            # the source is not optional. An empty object may be a placeholder, which an operator fills or a preview has
-            # made up. A missing one may be a Secret that is assumed to exist, or an optional object that a preview has
-            # not read.
-            is_complete &= any(keys.values()) or (bool(items) and not settings.get("optional"))
-            items = items or [{"key": key, "path": key} for key in keys]
+            # the source is not optional. An empty object may be a placeholder, which an operator fills. A missing one
+            # may be a Secret that is assumed to exist.
+            has_all_keys = UNKNOWN_KEYS not in keys and any(value != b"" for value in keys.values())
+            is_complete &= has_all_keys or (bool(items) and not settings.get("optional"))
+            items = items or [{"key": key, "path": key} for key in keys if key != UNKNOWN_KEYS]
         for item in items:
             if not settings.get("optional") or item.get("key") in keys:
                 data = keys.get(item.get("key", "")) or None

@@ -5,6 +5,7 @@ from __future__ import annotations
 from kube32_sim.apimachinery.meta import get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.pod import PROJECTED_VOLUME_TYPES
+from kube32_sim.apis.sim.unknown_data import UNKNOWN_KEYS
 from kube32_sim.kubelet.runtime.interface import get_security_setting, iter_containers
 from kube32_sim.kubelet.runtime.mounted_sources import DataResource, SourceVersions
 from kube32_sim.kubelet.runtime.pod_data import PodData, decode_keys
@@ -47,7 +48,7 @@ async def _read_token(data: PodData, pod: JsonObject, source: JsonObject, mode: 
 async def _read_keys(
     data: PodData, source: JsonObject, held: SourceVersions, mode: int, files: list[ProjectedFile]
 ) -> bool:
-    """Add the files of a ConfigMap or Secret to `files`, and return whether it has all that the pod requires."""
+    """Add the files of a ConfigMap or Secret to `files`, and return whether it certainly supplies no others."""
     resource: DataResource = "configmaps" if source.get("configMap") else "secrets"
     reference = source.get("configMap") or source["secret"]
     name = reference.get("secretName") or reference.get("name", "")
@@ -58,10 +59,11 @@ async def _read_keys(
         keys = await data.read_keys(resource, name)
     if keys is None:
         return bool(reference.get("optional"))
-    items = reference.get("items") or [{"key": key, "path": key} for key in keys]
+    items = reference.get("items") or [{"key": key, "path": key} for key in keys if key != UNKNOWN_KEYS]
     available = [item for item in items if item["key"] in keys]
     files += (
         ProjectedFile(item["path"], keys[item["key"]], item.get("mode", mode), is_secret=resource == "secrets")
         for item in available
     )
-    return len(available) == len(items) or bool(reference.get("optional"))
+    has_required_keys = len(available) == len(items) or bool(reference.get("optional"))
+    return has_required_keys and UNKNOWN_KEYS not in keys
