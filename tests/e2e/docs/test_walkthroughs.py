@@ -83,3 +83,23 @@ def test_commands_print_documented_output(path: Path, tmp_path: Path, monkeypatc
     assert next(indexes) == len(commands(page.text))
     if path == CLONE / "README.md":
         assert "WARNING" not in server.log.read_text(encoding="utf-8")
+
+
+@pytest.mark.slow
+def test_colleague_keeps_access_when_the_shared_server_restarts(tmp_path: Path) -> None:
+    text = Page("docs/how-to/sharing.md").text
+    environment = user_environment(tmp_path, tmp_path / "kubeconfig")
+    create_tokens, grant_access, hand_out_kubeconfig, create_certificates, _ = blocks(text, "console")
+    first_options, later_options = (
+        shlex.split(re.sub(r"~|\$HOME", str(tmp_path), line).replace("0.0.0.0", "127.0.0.1"))[3:]
+        for line in blocks(text, "sh")
+    )
+    for command in commands(create_tokens + create_certificates):
+        run(command.text, environment)
+    with killable_server(tmp_path, *first_options):
+        for command in commands(grant_access + hand_out_kubeconfig):
+            run(command.text, environment)
+    for options in (first_options, later_options):
+        with killable_server(tmp_path, *options) as server:
+            kubectl = f"kubectl --kubeconfig ~/ben.kubeconfig --server {server.url} --tls-server-name sim.example.com"
+            assert run(f"{kubectl} auth can-i create deployments -n dev", environment) == "yes\n"
