@@ -36,7 +36,9 @@ class EventLog:
         self._entries: deque[_Entry] = deque()
         self._bytes = 0
         self._lost: set[tuple[str, str]] = set()  # the namespace and kind of the entries that exceeded the bound
+        self._reuse_revisions: dict[str, int] = {}  # when each deleted namespace was last created again, or else 0
         store.subscribe(self._handle_change, [EVENTS])
+        store.subscribe(self._handle_namespace_change, [NAMESPACES])
 
     def list_removed(self, namespace: str = "", kind: str = "", name: str = "") -> list[JsonObject]:
         """Return the removed Events in a namespace that are about the objects of a kind and a name."""
@@ -52,8 +54,26 @@ class EventLog:
             namespace in ("", lost_namespace) and kind in ("", lost_kind) for lost_namespace, lost_kind in self._lost
         )
 
+    def is_from_earlier_namespace(self, namespace: str, revision: int) -> bool:
+        """Return whether a stored Event has outlasted a namespace of the same name, as it does in strict mode."""
+        return revision < self._reuse_revisions.get(namespace, 0)
+
+    def _handle_namespace_change(self, change: Event) -> None:
+        name = change.stored.name
+        if change.type == "DELETED":
+            self._reuse_revisions.setdefault(name, 0)
+        elif change.type == "ADDED" and name in self._reuse_revisions:
+            self._reuse_revisions[name] = change.revision
+            self._entries = deque(entry for entry in self._entries if entry.namespace != name)
+            self._bytes = sum(len(entry.raw) for entry in self._entries)
+            self._lost = {(namespace, kind) for namespace, kind in self._lost if namespace != name}
+
     def _handle_change(self, change: Event) -> None:
         if change.type != "DELETED" or not self._is_removed_by_server(change):
+            return
+        if change.previous is not None and self.is_from_earlier_namespace(
+            change.previous.namespace, change.previous.revision
+        ):
             return
         stored = change.stored
         kind, name = map(stored.get_field_value, ("involvedObject.kind", "involvedObject.name"))

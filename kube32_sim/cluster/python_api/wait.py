@@ -116,7 +116,15 @@ async def list_events(engine: Engine, namespace: str = "", kind: str = "", name:
     fields = {"involvedObject.kind": kind, "involvedObject.name": name}
     selector = ",".join(f"{path}={value}" for path, value in fields.items() if value)
     stored = await engine.client.list(EVENTS, namespace, field_selector=selector)
-    return sorted([*engine.log_events().list_removed(namespace, kind, name), *stored.items], key=get_event_time)
+    event_log = engine.log_events()
+    current = [
+        event
+        for event in stored.items
+        if not event_log.is_from_earlier_namespace(
+            event["metadata"]["namespace"], int(event["metadata"]["resourceVersion"])
+        )
+    ]
+    return sorted([*event_log.list_removed(namespace, kind, name), *current], key=get_event_time)
 
 
 def describe_skipped_commands(

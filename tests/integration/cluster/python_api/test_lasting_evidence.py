@@ -73,6 +73,32 @@ def test_events_outlast_their_namespace(profile: str) -> None:
         assert "FailedScheduling" in [event["reason"] for event in cluster.events("pod/a", namespace="lab")]
 
 
+def fail_to_schedule_in_new_namespace(cluster: Kube32, pod_name: str) -> None:
+    cluster.create({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "lab"}})
+    cluster.create(named_pod(pod_name, nodeSelector={"absent": "label"}), namespace="lab")
+    cluster.delete(f"pod/{pod_name}", namespace="lab")
+    cluster.delete("namespace/lab")
+    cluster.wait_for("namespace/lab", "delete")
+
+
+@pytest.mark.parametrize("cluster", [False, True], indirect=True)
+@pytest.mark.parametrize("duration", ["0s", "2h"])
+def test_namespace_that_is_created_again_inherits_no_events(cluster: Kube32, duration: str) -> None:
+    cluster.advance("2h")
+    fail_to_schedule_in_new_namespace(cluster, "old")
+    fail_to_schedule_in_new_namespace(cluster, "new")
+    cluster.advance(duration)
+    assert {event["involvedObject"]["name"] for event in cluster.events(namespace="lab")} == {"new"}
+    assert "NodeNotReady" in [event["reason"] for event in cluster.events(NODE)]
+
+
+def test_namespace_that_is_created_again_inherits_no_overflow(cluster: Kube32, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("kube32_sim.features.event_log.MAX_BYTES", 100)
+    fail_to_schedule_in_new_namespace(cluster, "old")
+    cluster.create({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "lab"}})
+    assert cluster.events(namespace="lab") == []
+
+
 def test_overflow_is_an_error_only_for_the_type_that_has_lost_events(
     cluster: Kube32, monkeypatch: pytest.MonkeyPatch
 ) -> None:
