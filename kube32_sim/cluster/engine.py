@@ -59,6 +59,7 @@ from kube32_sim.storage.interface import StoreUnavailableError
 
 if TYPE_CHECKING:
     from kube32_sim.features.event_log import EventLog
+    from kube32_sim.features.name_log import NameLog
     from kube32_sim.features.request_log import RequestLog
     from kube32_sim.features.why.upcoming import Forecast
     from kube32_sim.kubelet.runtime.local.rules import LocalRule
@@ -94,6 +95,8 @@ class Engine:
         self._fleet_names: list[str] = []
         self._request_log: RequestLog | None = None
         self._event_log: EventLog | None = None
+        self._name_log: NameLog | None = None
+        self._is_new_store = True
         self._latest_controllers: tuple[ControllerManager, LocalKubelets] | None = None
         self._stop_stack: list[Stoppable] = []
 
@@ -144,6 +147,9 @@ class Engine:
             has_local_kubelet=self._has_local_kubelet,
         )
         self._expose(deps, build_components(self.options, self.profile, deps, callbacks))
+        self._is_new_store = not self.store.count(NAMESPACES)
+        if template is not None:  # A behavior that a test has set on the template may affect only a copy's containers.
+            self.runtime.behaviors.unused = template.runtime.behaviors.unused
 
         # The default objects contain the server's port, which is not known until the server listens.
         server = await self._start_server()
@@ -456,7 +462,7 @@ class Engine:
         from kube32_sim.features.request_log import RequestLog
 
         if self._request_log is None:
-            self._request_log = RequestLog(self.registry.table, self.clock)
+            self._request_log = RequestLog(self.registry.table, self.clock, self.log_names())
             self.handler.observer = self._request_log
             self.runtime.on_warning = self._request_log.add_warning
         return self._request_log
@@ -468,6 +474,15 @@ class Engine:
         if self._event_log is None:
             self._event_log = EventLog(self.store, strict=self.profile.api.strict)
         return self._event_log
+
+    def log_names(self) -> NameLog:
+        """Return the log of the names that the cluster has seen. Logging begins with the first call."""
+        from kube32_sim.features.name_log import NameLog  # `serve` does not need this module.
+
+        if self._name_log is None:
+            inherited = self.template.log_names() if self.template else None
+            self._name_log = NameLog(self.store, inherited, is_new_store=self._is_new_store)
+        return self._name_log
 
     def warn(self, subject: str, text: str) -> None:
         """Log a warning about a call such as `advance`. Under pytest, it also appears in the summary."""

@@ -22,6 +22,7 @@ from kube32_sim.apimachinery.util.warning_headers import parse_warning_headers
 from kube32_sim.apimachinery.warning_log import build_warning_key, get_sending_node
 from kube32_sim.apiserver.endpoints import bodies
 from kube32_sim.apiserver.endpoints.request_context import sanitize_text
+from kube32_sim.features.name_log import NameLog
 
 MAX_REQUESTS = 100_000
 MAX_BODY_BYTES = 64 << 20  # in total
@@ -81,7 +82,7 @@ class RequestLog:
         logs_read: The namespace and name of each pod whose log the `logs` method has read, which needs no request.
     """
 
-    def __init__(self, table: ResourceTable, clock: Clock) -> None:
+    def __init__(self, table: ResourceTable, clock: Clock, names: NameLog) -> None:
         self.count = 0
         self.dropped: set[tuple[str, str, str]] = set()
         self.latest_activity: ClientRequest | None = None
@@ -90,6 +91,7 @@ class RequestLog:
         self.logs_read: set[tuple[str, str]] = set()
         self._table = table
         self._clock = clock
+        self._names = names
         self._entries: deque[_Entry] = deque()
         self._body_bytes = 0
         self._warnings: dict[str, str] = {}  # the first warning with each key
@@ -150,6 +152,7 @@ class RequestLog:
 
     def _append(self, request: web.BaseRequest, info: RequestInfo) -> _Entry:
         self.count += 1
+        self._names.add((info.group, info.plural), info.namespace, info.name)
         client_request = ClientRequest(
             verb=info.verb,
             group=info.group,
@@ -183,6 +186,7 @@ class RequestLog:
         entry.request.body = body
         if not info.name and isinstance(body, dict) and isinstance(body.get("metadata"), dict):
             entry.request.name = str(body["metadata"].get("name") or "")
+            self._names.add((info.group, info.plural), info.namespace, entry.request.name)
         if self._entries and entry.number >= self._entries[0].number:  # The log may have been cleared meanwhile.
             entry.size = len(data)
             self._body_bytes += entry.size

@@ -47,6 +47,17 @@ class FixtureCluster:
     def engine(self) -> Engine:
         return self.running.engine
 
+    def pop_ineffective_calls(self) -> list[str]:
+        """Describe the calls of the current test that have proved nothing, and forget them."""
+        calls = self.running.operations.ineffective_calls
+        if self.running.is_closed or not calls.has_calls:
+            return calls.pop_warnings()
+
+        async def pop_in_cluster_thread() -> list[str]:
+            return calls.pop_warnings()
+
+        return self.running.run(pop_in_cluster_thread())
+
     def close(self) -> None:
         """Stop the cluster, and raise its background errors."""
         self.running.close()
@@ -54,6 +65,7 @@ class FixtureCluster:
 
 
 CLUSTERS = pytest.StashKey[list[FixtureCluster]]()
+IS_IN_TEST_FUNCTION = pytest.StashKey[bool]()
 _WRONG_CLUSTER = (
     f"this test has its own cluster, {FIXTURE}, but a client sent requests to the {{title}}. A client stays with that "
     "cluster if it was configured while that was the default, as in a session's fixture or under --kube32-cluster. "
@@ -102,6 +114,7 @@ def start_cluster(
     isolation.allow(running)
     # A marker cannot change the profile of a copy, so suggest the settings, which configure its template.
     running.operations.reword_hints = partial(reword_hints, fixture=fixture if template is None else SESSION_FIXTURE)
+    running.operations.ineffective_calls.is_in_test_function = lambda: config.stash.get(IS_IN_TEST_FUNCTION, False)
     # pytest's summary shows the API's warnings, so keep them out of the records that a test checks with `caplog`.
     running.engine.handler.warning_log = None
     title = f'kind cluster "{kind_name}"' if kind_name else f"cluster of the {fixture} fixture"
@@ -110,6 +123,17 @@ def start_cluster(
     has_default_clock = inherits_default and not settings["clock"] and "clock" not in merge_markers(markers)
     clusters.append(FixtureCluster(fixture, handle, running, title, has_default_clock))
     return clusters[-1]
+
+
+@contextmanager
+def set_in_test_function(config: pytest.Config, value: bool) -> Iterator[None]:
+    """Record whether the block runs a test's own function, and not a fixture, which a test may also request midway."""
+    previous = config.stash.get(IS_IN_TEST_FUNCTION, False)
+    config.stash[IS_IN_TEST_FUNCTION] = value
+    try:
+        yield
+    finally:
+        config.stash[IS_IN_TEST_FUNCTION] = previous
 
 
 @contextmanager

@@ -27,6 +27,7 @@ from kube32_sim.testing.clusters import (
     CLUSTERS,
     FixtureCluster,
     describe_unskipped_timers,
+    set_in_test_function,
     start_cluster,
     warn_about_shared_clusters,
 )
@@ -147,6 +148,12 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
 
 
 @pytest.hookimpl(hookwrapper=True)
+def pytest_pyfunc_call(pyfuncitem: pytest.Function) -> Generator[None, Any, None]:
+    with set_in_test_function(pyfuncitem.config, True):
+        yield
+
+
+@pytest.hookimpl(hookwrapper=True)
 def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, Any, None]:
     """Add the state of the test's clusters to the report of a failure, and warn about a marker without effect."""
     report: pytest.TestReport = (yield).get_result()
@@ -154,6 +161,9 @@ def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, Any, None]:
     if has_run and item.get_closest_marker(NAME) and _HAS_USED_MARKERS not in item.stash:
         text = f"@pytest.mark.{NAME}: this test starts no cluster, so the marker has no effect; add the {NAME} fixture"
         add_warning(item.config, text)
+    if report.skipped:  # The test may have ended before it could create what it had prepared for.
+        for entry in item.config.stash[CLUSTERS]:
+            entry.pop_ineffective_calls()
     if not report.failed:
         return
     from kube32_sim.testing.hints import explain_scope_mismatch  # Only a failure needs this module.
@@ -214,6 +224,7 @@ def pytest_runtest_teardown(item: pytest.Item) -> None:
         entry.engine.programs.has_skipped_timers = False
         entry.engine.programs.unskipped_code.clear()
         texts += map(entry.running.operations.reword_hints, request_log.pop_warnings())
+        texts += entry.pop_ineffective_calls()
         if entry.running.is_closed:
             # If a fault rule matched no request, the test has passed without exercising the failure that it is about.
             texts += entry.engine.faults.describe_unused_rules()
@@ -280,7 +291,8 @@ def pytest_fixture_setup(request: pytest.FixtureRequest) -> Generator[None, Any,
         request.node.stash[_IS_WATCHED] = True
         watch.callback(request.node.stash.__delitem__, _IS_WATCHED)  # A plugin may run the test again.
         watch.enter_context(warn_about_shared_clusters(request))
-    outcome = yield
+    with set_in_test_function(request.config, False):
+        outcome = yield
     if request.fixturename == TEMPLATE_FIXTURE and outcome.excinfo is None and outcome.get_result() is not None:
         # A late import saves about 600 ms for pytest runs that start no cluster.
         from kube32_sim.testing.templates import refuse_clients

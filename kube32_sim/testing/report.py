@@ -6,7 +6,6 @@ import re
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import fields
-from fnmatch import fnmatchcase
 from itertools import islice
 from math import ceil, inf
 
@@ -19,6 +18,7 @@ from kube32_sim.apimachinery.util.terminal import pluralize
 from kube32_sim.apiserver.endpoints.verbs import READ_VERBS
 from kube32_sim.client import JOBS, NODES, PODS
 from kube32_sim.cluster.engine import Engine
+from kube32_sim.cluster.python_api.behaviors import suggest_image_pattern
 from kube32_sim.cluster.python_api.wait import (
     describe_skipped_commands,
     format_event,
@@ -194,19 +194,10 @@ def _list_unmatched(engine: Engine, containers: Sequence[Container]) -> list[str
         if any(behavior.matches(pod, spec) for pod, spec in containers):
             continue
         line = behavior.display_name
-        pattern = behavior.match.get("image") or "*"
-        name = _strip_tag(pattern).rpartition("/")[2]
-        similar = [image for image in images if _strip_tag(image).rpartition("/")[2] == name]
-        if similar and not any(fnmatchcase(image, pattern) for image in images):
-            image = similar[0]
-            remedy = image if image == _strip_tag(image) else f"{_strip_tag(image)}:*"
-            line += f': a pattern must match the whole image, so for {image} use image="{remedy}"'
+        if remedy := suggest_image_pattern(behavior, images):
+            line += f": {remedy}"
         lines.append(line)
     return lines
-
-
-def _strip_tag(image: str) -> str:
-    return re.sub(r":[^/]*$", "", image)
 
 
 def _describe_unused_runs(engine: Engine, launched: Iterable[Container]) -> Iterator[str]:

@@ -148,6 +148,16 @@ class ContainerBehavior(NamedTuple):
         selectors = [f'{key}="{self.match[field]}", ' for key, field in MATCH_ARGUMENTS.items() if field in self.match]
         return f"set_behavior({''.join(selectors)}...)"
 
+    @property
+    def applies_before_start(self) -> bool:
+        """Whether the behavior can delay or prevent the start of a container."""
+        return self.image_pull is not None or self.user is not None or bool(self.setup_failures)
+
+    @property
+    def applies_while_running(self) -> bool:
+        """Whether the behavior also affects a container that started without it."""
+        return bool(self.probes or self.exec or self.usage)
+
     def matches(self, pod: JsonObject, container: JsonObject) -> bool:
         """Return whether the behavior selects a container of a pod."""
         return matches_container(self.match, pod, container)

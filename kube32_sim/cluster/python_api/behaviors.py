@@ -1,17 +1,23 @@
-"""Build a `ContainerBehavior` from the keyword arguments of `set_behavior`."""
+"""Build a `ContainerBehavior` from the keyword arguments of `set_behavior`, and suggest better selectors."""
 
 from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from datetime import timedelta
+from fnmatch import fnmatchcase
 from typing import Any, TypedDict, get_args, get_origin, get_type_hints, is_typeddict
 
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.terminal import suggest
 from kube32_sim.apimachinery.util.usage_errors import UsageTypeError, UsageValueError
 from kube32_sim.apis.sim import API_VERSION
-from kube32_sim.apis.sim.container_behaviors import GENERATED_NAME, MATCH_ARGUMENTS
+from kube32_sim.apis.sim.container_behaviors import (
+    GENERATED_NAME,
+    MATCH_ARGUMENTS,
+    ContainerBehavior,
+    matches_container,
+)
 
 Duration = str | float | timedelta  # "30s", "forever", or a number of seconds
 
@@ -155,6 +161,36 @@ def choose_name(existing: Iterable[str]) -> str:
     """Return a name that sorts before the names generated earlier, so that the newest behavior takes precedence."""
     numbers = [int(match[1]) for name in existing if (match := GENERATED_NAME.fullmatch(name))]
     return f"behavior-{min(numbers, default=1_000_000) - 1:06}"
+
+
+def suggest_image_pattern(behavior: ContainerBehavior, images: Sequence[str]) -> str | None:
+    """Return the remedy if a behavior's pattern misses an image only by its registry or tag, as `etl` does `etl:1`."""
+    pattern = behavior.match.get("image") or "*"
+    name = _strip_tag(pattern).rpartition("/")[2]
+    similar = [image for image in images if _strip_tag(image).rpartition("/")[2] == name]
+    if not similar or any(fnmatchcase(image, pattern) for image in images):
+        return None
+    image = similar[0]
+    remedy = image if image == _strip_tag(image) else f"{_strip_tag(image)}:*"
+    return f'a pattern must match the whole image, so for {image} use image="{remedy}"'
+
+
+def suggest_selector(behavior: ContainerBehavior, containers: Sequence[tuple[JsonObject, JsonObject]]) -> str:
+    """Return a clause with the value that would make a behavior match one of the (pod, container) pairs, or ""."""
+    for field, pattern in behavior.match.items():
+        others = {key: value for key, value in behavior.match.items() if key != field}
+        near = [(pod, spec) for pod, spec in containers if matches_container(others, pod, spec)]
+        if near and field == "namespace":
+            pod, _ = near[0]
+            return f'; did you mean namespace="{pod["metadata"]["namespace"]}"?'
+        key = {"image": "image", "container": "name"}.get(field)
+        if key and (clause := suggest(pattern, [spec.get(key, "") for _, spec in near])):
+            return clause
+    return ""
+
+
+def _strip_tag(image: str) -> str:
+    return re.sub(r":[^/]*$", "", image)
 
 
 def _to_camel_case(name: str) -> str:

@@ -46,6 +46,7 @@ from kube32_sim.client.references import (
 )
 from kube32_sim.cluster.engine import Engine
 from kube32_sim.cluster.python_api.behaviors import BehaviorFields, build_behavior, choose_name
+from kube32_sim.cluster.python_api.ineffective_calls import IneffectiveCalls
 from kube32_sim.cluster.python_api.matching import find_differences, format_differences
 from kube32_sim.cluster.python_api.wait import (
     ConditionWaiter,
@@ -83,6 +84,7 @@ class ClusterOperations:
 
     def __init__(self, engine: Engine) -> None:
         self.engine = engine
+        self.ineffective_calls = IneffectiveCalls(engine)
         self.reword_hints: Callable[[str], str] = str
 
     @property
@@ -104,6 +106,11 @@ class ClusterOperations:
         """
         if self.engine.options.strict and (error := surface.check_write(verb, resource_type, body, subresource)):
             raise error
+
+    def _note_write(self, resource_type: ResourceType, namespace: str, name: object) -> None:
+        """Count a write like a client's request, so that a test may ask about the object even if it is rejected."""
+        namespace = str(namespace) if resource_type.namespaced else ""  # A manifest has not been validated yet.
+        self.engine.log_names().add(resource_type.group_resource, namespace, str(name or ""))
 
     async def _wait_until_idle(self) -> None:
         await self.engine.clock.wait_until_idle()
@@ -169,6 +176,8 @@ class ClusterOperations:
         resource = Reference(resource_type, target_namespace, "").resource
         await self._wait_until_idle()
         result = await self._client.list(resource, target_namespace, label_selector=labels, field_selector=fields)
+        if not result.items:
+            self.ineffective_calls.note_empty_answer("list", kind, namespace=target_namespace)
         return result.items
 
     async def create(self, obj: Mapping[str, Any] | Model, *, namespace: str = DEFAULT_NAMESPACE) -> JsonObject:
@@ -179,6 +188,7 @@ class ClusterOperations:
         manifest = manifests[0]
         resource_type = self._resolve_resource_type(manifest)
         target_namespace = self._resolve_namespace(manifest, namespace)
+        self._note_write(resource_type, target_namespace, (manifest.get("metadata") or {}).get("name"))
         self._check_strict("create", resource_type, manifest)
         if resource_type.schema:  # The in-process client skips decoding, which is what finds unknown fields.
             bodies.decode_body(orjson.dumps(manifest), "application/json", resource_type, field_validation.STRICT)
@@ -209,6 +219,7 @@ class ClusterOperations:
                 f"{resource_type.kind}: metadata.name must be a string; to use generateName, call create()"
             )
         target_namespace = self._resolve_namespace(obj, namespace) if resource_type.namespaced else ""
+        self._note_write(resource_type, target_namespace, name)
         self._check_strict("patch", resource_type, obj)
         if not resource_type.is_stored:
             return await self._apply_virtual(Reference(resource_type, target_namespace, name), obj)
@@ -293,13 +304,15 @@ class ClusterOperations:
         options: JsonObject = {"propagationPolicy": "Background"}  # as in kubectl
         if grace_period is not None:
             options["gracePeriodSeconds"] = grace_period
+        self._note_write(*target)
         await self._client.delete(target.resource, target.namespace, target.name, options=options)
 
     async def events(self, reference: str = "", *, namespace: str | None = DEFAULT_NAMESPACE) -> Objects:
         """Return the events in a namespace, sorted by their last occurrence, oldest first.
 
         Unlike `list("events")`, this includes those that the server has expired after an hour, or dropped in strict
-        mode or with their namespace. So a test can show that something never happened.
+        mode or with their namespace. So a test can show that something never happened. A namespace that is created
+        again begins without the events of the earlier one.
 
         Args:
             reference: Return only the events about an object such as `pod/web`, or about a type such as `pods`.
@@ -318,7 +331,10 @@ class ClusterOperations:
                 "the log of expired events overflowed and may have lost matching ones; ask for another type or "
                 'namespace, or call list("events") for those that the server still has'
             )
-        return await list_events(self.engine, namespace or "", kind, name)
+        events = await list_events(self.engine, namespace or "", kind, name)
+        if not events:
+            self.ineffective_calls.note_empty_answer("events", reference, namespace=namespace, target=target)
+        return events
 
     async def requests(
         self, verb: Verb | Literal[""] = "", reference: str = "", *, namespace: str | None = None
@@ -331,7 +347,7 @@ class ClusterOperations:
         Args:
             verb: `get`, `list`, `watch`, `create`, `update`, `patch`, `delete` or `deletecollection`.
             reference: A type such as `pods`, or an object such as `pod/web`. Its subresources are included.
-            namespace: Defaults to all namespaces.
+            namespace: Defaults to all namespaces. It is ignored for cluster-scoped types, such as nodes.
 
         Raises:
             RuntimeError: The log overflowed and lost matching requests.
@@ -339,21 +355,33 @@ class ClusterOperations:
         if verb and verb not in VERBS:
             raise UsageValueError(f"invalid verb {verb!r}: must be one of {', '.join(VERBS)}")
         target = parse_reference(self.engine.registry.table, reference) if reference else None
+        if target is not None and not target.resource_type.namespaced:
+            namespace = None
 
         def is_selected(request_verb: str, group: str, plural: str) -> bool:
-            has_type = target is None or target.resource_type.group_resource == (group, plural)
+            # A type may be served under another name than it is stored, or not be stored at all, like a TokenReview.
+            has_type = target is None or (group, plural) in (
+                target.resource_type.group_resource,
+                (target.resource_type.group, target.resource_type.plural),
+            )
             return has_type and verb in ("", request_verb)
 
         request_log = self.engine.log_requests()
         if any(is_selected(*dropped) for dropped in request_log.dropped):
             raise RuntimeError("the request log overflowed and lost matching requests; call clear_requests() earlier")
-        return [
+        requests = [
             request
             for request in request_log.list_requests()
             if is_selected(request.verb, request.group, request.resource)
             and (target is None or target.name in ("", request.name))
             and namespace in (None, request.namespace)
         ]
+        if not requests:
+            # A test may check that its code did not create an object, but "pods/eviction" is not meant as one.
+            may_be_unknown = verb == "create" and target is not None and not _is_subresource(reference, target)
+            named = None if may_be_unknown else target
+            self.ineffective_calls.note_empty_answer("requests", verb, reference, namespace=namespace, target=named)
+        return requests
 
     async def clear_requests(self) -> None:
         """Forget the requests that clients have sent so far."""
@@ -532,7 +560,8 @@ class ClusterOperations:
             ApiError: A value is invalid. The message names the field of the ContainerBehavior.
         """
         name = name or choose_name(obj["metadata"]["name"] for obj in await self.list(CONTAINER_BEHAVIORS.plural))
-        return await self._apply(build_behavior(name, fields), "")
+        with self.ineffective_calls.track_behavior(name):
+            return await self._apply(build_behavior(name, fields), "")
 
     async def run_locally(
         self,
@@ -679,7 +708,7 @@ class ClusterOperations:
         - `condition=Available` or `condition=Ready=False` waits for a status condition.
         - `jsonpath={.status.phase}=Running` waits for a field to have a value.
         - `create` waits until the object exists, and `delete` waits until it is gone. As in kubectl, an object that
-          never existed counts as gone, so check its name and namespace.
+          never existed counts as gone, but the fixtures warn about it.
         - `rollout` waits until a rollout is complete, like `kubectl rollout status`.
         - A function receives the object, and returns true to end the wait. It may read fields that are not set yet,
           because a LookupError or TypeError counts as false.
@@ -701,11 +730,18 @@ class ClusterOperations:
         await self._wait_until_idle()
         _check_selectors(labels=labels)
         target, uid = self._resolve_wait_target(reference, namespace)
+        if target.name and target.resource_type.namespaced and not target.namespace:  # It would count as deleted.
+            raise UsageValueError(f"cannot wait for {target.display_name}; pass the namespace that it is in")
         waiter = ConditionWaiter(self.engine, target, condition, labels, uid)
         objects = await waiter.wait(
             timeout,
             may_others_act=self._may_others_act,
         )
+        if not objects:  # Only a wait for a deletion ends without any.
+            text = reference if isinstance(reference, str) else f"{target.resource_type.singular}/{target.name}"
+            self.ineffective_calls.note_empty_answer(
+                "wait_for", text, "delete", namespace=target.namespace, target=target
+            )
         await self.engine.registry.store.persist_time(self.engine.clock.now())
         return objects
 
@@ -774,6 +810,12 @@ def _check_selectors(**selectors: object) -> None:
     for name, value in selectors.items():
         if not isinstance(value, str):
             raise UsageTypeError(f'{name} must be a selector such as "key=value", not {type(value).__name__}')
+
+
+def _is_subresource(reference: str, target: Reference) -> bool:
+    """Return whether a reference is spelled as `api_fault` spells a subresource, such as `pods/log`."""
+    resource_type = target.resource_type
+    return any(reference == f"{resource_type.plural}/{each.name}" for each in resource_type.subresources)
 
 
 def _join_fault(fault: str | int, value: str | int | None) -> str:

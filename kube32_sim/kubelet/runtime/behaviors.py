@@ -10,9 +10,14 @@ from kube32_sim.kubelet.runtime.container_ids import follows_behavior
 
 
 class BehaviorSet:
-    """The current ContainerBehaviors. `on_change` receives the old and new versions of those that have changed."""
+    """The current ContainerBehaviors. `on_change` receives the old and new versions of those that have changed.
+
+    Attributes:
+        unused: The names of behaviors that a test has set. Each is removed once it affects a container.
+    """
 
     def __init__(self, on_change: Callable[[list[ContainerBehavior]], None]) -> None:
+        self.unused: set[str] = set()
         self._on_change = on_change
         self._by_name: dict[str, ContainerBehavior] = {}  # in name order
 

@@ -193,11 +193,11 @@ class PodRuntime:
     # The `RuntimeView` interface, through which the pod lifecycle asks what containers do.
 
     def get_image_pull(self, name: str) -> ImagePull | None:
-        behavior = self._find_behavior(name)
+        behavior = self._consult_behavior(name)
         return None if behavior is None else behavior.image_pull
 
     def get_image_user(self, name: str) -> int | str | None:
-        behavior = self._find_behavior(name)
+        behavior = self._consult_behavior(name)
         if behavior is not None and behavior.user is not None:
             return behavior.user
         stock = find_stock_image(self.get_container_spec(name).get("image", ""))
@@ -205,7 +205,7 @@ class PodRuntime:
 
     def get_description(self, name: str) -> sources.Description:
         spec, kind = self.cached.find_container(name)
-        behavior = self._find_behavior(name)
+        behavior = self._consult_behavior(name)
         if sources.has_script(behavior) or self._node.runtime.find_local_rule(self.pod, spec, kind):
             return "program"
         return "outcome" if behavior is not None or sources.is_ended_by_annotation(self.pod, kind) else "none"
@@ -213,12 +213,12 @@ class PodRuntime:
     def find_setup_fault(
         self, name: str, reason: str, restart_count: int, since: float, now: float
     ) -> SetupFault | None:
-        behavior = self._find_behavior(name)
+        behavior = self._consult_behavior(name)
         attempt = restart_count + (self.record.earlier_failures or 0)
         return None if behavior is None else sources.find_setup_fault(behavior, reason, attempt, since, now)
 
     def derive_container_id(self, name: str, restart_count: int) -> str:
-        behavior = self._find_behavior(name)
+        behavior = self._consult_behavior(name)
         behavior_name = "" if behavior is None else behavior.name
         return format_container_id(
             self.uid, name, restart_count, prefix=self._node.features.id_prefix, behavior=behavior_name
@@ -259,7 +259,7 @@ class PodRuntime:
         if running is not None and kind in running.record.sent_probes:
             return running.get_probe_result(kind, due)
         spec = self.get_container_spec(name)
-        behavior = self._find_behavior(name)
+        behavior = self._consult_behavior(name)
         if behavior is not None and kind in behavior.probes:
             return ProbeResult(behavior.probes[kind], f"{behavior.display_name} sets probes.{kind} to false")
         command = (spec[f"{kind}Probe"].get("exec") or {}).get("command")
@@ -306,11 +306,17 @@ class PodRuntime:
             {name: _measure_disk_usage(record) for name, record in self.record.attempts.items()},
         )
 
-    def _find_behavior(self, name: str) -> ContainerBehavior | None:
+    def _consult_behavior(self, name: str) -> ContainerBehavior | None:
+        """Return the behavior of a container, and count it as used if it has an effect in the container's state."""
         behaviors = self._node.runtime.behaviors
         if not behaviors:
             return None
-        return behaviors.find(self.pod, self.get_container_spec(name))
+        behavior = behaviors.find(self.pod, self.get_container_spec(name))
+        if behavior is not None:
+            has_effect = behavior.applies_while_running if name in self.running else behavior.applies_before_start
+            if has_effect:
+                behaviors.unused.discard(behavior.name)
+        return behavior
 
     def _get_record(self, attempt: Attempt) -> AttemptRecord:
         """Return an attempt's record. One that `start` has not been given yet is described as it would start."""
@@ -415,6 +421,8 @@ class PodRuntime:
         self.sync_volumes(attempt.started_at)
         self._rewrite_hosts_file()
         record = self.record.attempts[attempt.name] = self._create_record(attempt, lacks_history=resumed)
+        if record.behavior is not None:
+            self._node.runtime.behaviors.unused.discard(record.behavior.name)
         # Just before a container's first attempt, the kubelet has read the ConfigMaps and Secrets of its environment
         # variables, so reuse that data. At a restart, the data may be outdated and must be read again.
         if not attempt.restart_count and not resumed:
@@ -486,7 +494,7 @@ class PodRuntime:
             text = get_nested(spec, "resources.limits.memory")
             if text and is_quantity(text) and not is_wasm_container(pod, spec) and (limit := parse_value(text)):
                 limits.append(limit)
-                behavior = self._find_behavior(spec["name"])
+                behavior = self._consult_behavior(spec["name"])
                 if behavior is not None and parse_value(behavior.usage.get("memory", "0")) > limit:
                     self.warn(
                         f'container "{spec["name"]}" uses {behavior.usage["memory"]} of memory, but its limit of '
@@ -629,7 +637,7 @@ class PodRuntime:
         return sources.find_shell_obstacle(self.pod, self.get_container_spec(name), strict=self._node.runtime.strict)
 
     def find_exec_exit_code(self, name: str, command: Sequence[str]) -> int | None:
-        behavior = self._find_behavior(name)
+        behavior = self._consult_behavior(name)
         answer = None if behavior is None else behavior.find_exec_answer(command)
         return None if answer is None else answer.exit_code
 

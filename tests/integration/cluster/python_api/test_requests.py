@@ -105,3 +105,13 @@ def test_api_fault_disrupts_the_selected_requests_until_it_is_cleared(kube32: Ku
     kube32.clear_api_faults()
     api.read_namespace("kube-system")
     assert [request.code for request in kube32.requests()] == [200, 502, 500, 500, 200]
+
+
+def test_requests_ignores_the_namespace_of_a_cluster_scoped_type(kube32: Kube32, api: client.CoreV1Api) -> None:
+    api.list_node()
+    assert len(kube32.requests("list", "nodes", namespace="default")) == 1
+
+
+def test_requests_finds_a_type_that_is_not_stored(kube32: Kube32, api: client.CoreV1Api) -> None:
+    client.AuthenticationV1Api(api.api_client).create_self_subject_review({"kind": "SelfSubjectReview"})
+    assert len(kube32.requests("create", "selfsubjectreviews")) == 1
