@@ -5,11 +5,11 @@ from __future__ import annotations
 import asyncio
 import os
 import statistics
-import sys
 import tempfile
 from pathlib import Path
 
 from benchmarks.measurement import Bench, Measurement
+from benchmarks.processes import find_interpreter
 
 ROOT = Path(__file__).resolve().parent.parent
 SUITE = """
@@ -62,13 +62,13 @@ async def run_suite(count: int, profile: str = "kube32", *options: str) -> list[
     return [(wall, cpu) for wall, cpu, _ in tests[1:]]
 
 
-async def run_tests(source: str, count: int, *options: str) -> list[tuple[float, ...]]:
+async def run_tests(source: str, count: int, *options: str, root: Path = ROOT) -> list[tuple[float, ...]]:
     """Run a module of `count` tests. Return the wall and CPU seconds of each, and the resident megabytes after it."""
     with tempfile.TemporaryDirectory() as folder:
         _write_suite(Path(folder), source)
-        path = os.pathsep.join((str(ROOT), str(ROOT / "controllers")))
+        path = os.pathsep.join((str(root), str(root / "controllers")))
         environment = {**os.environ, "PYTHONPATH": path, "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
-        command = (sys.executable, "-m", "pytest", *OPTIONS, *options)
+        command = (find_interpreter(root), "-m", "pytest", *OPTIONS, *options)
         pipe = asyncio.subprocess.PIPE
         process = await asyncio.create_subprocess_exec(*command, cwd=folder, env=environment, stdout=pipe)
         output, _ = await process.communicate()
