@@ -172,7 +172,7 @@ async def test_run_seconds_added_later_does_not_apply_retroactively(harness: Kub
     status = await harness.get_container(name="a")
     assert status["restartCount"] == 1
     assert parse_time(status["lastState"]["terminated"]["finishedAt"]) == int(patched_at)
-    assert parse_time(status["state"]["running"]["startedAt"]) == patched_at
+    assert parse_time(status["state"]["running"]["startedAt"]) == int(patched_at)
 
 
 async def test_pod_in_backoff_does_not_reduce_allocatable(harness: KubeletHarness) -> None:
