@@ -27,7 +27,7 @@ from kube32_sim.testing import Kube32
 from tests.support import objects
 from tests.support.crds import definition
 from tests.support.handles import BlockingClient, get_engine, run_in_cluster
-from tests.support.servers import command_environment
+from tests.support.servers import command_environment, run_python
 from tests.support.waiting import WAIT_TIMEOUT, until
 
 POD = objects.named_pod("led")
@@ -400,3 +400,20 @@ def test_deployment_timeout_lists_unscheduled_pods() -> None:
         cluster.apply(WEB)
         with pytest.raises(TimeoutError, match=r"web-\w+-\w{5}\b.*Pending"):
             cluster.wait_for("deployment/web", "condition=Available", timeout=1)
+
+
+def test_closed_cluster_is_freed() -> None:
+    # In this process, another test's cluster can keep the shared event loop alive, with its canceled timers.
+    script = """
+import gc, weakref
+from kube32_sim import Cluster
+from tests.support.handles import get_engine
+
+with Cluster(nodes=0) as cluster:
+    engine = weakref.ref(get_engine(cluster))
+del cluster
+gc.collect()
+print(engine())
+"""
+    result = run_python("-c", script)
+    assert result.stdout == "None\n", result.stderr
