@@ -49,10 +49,9 @@ class _Skipper:
         return report
 
     def pytest_runtest_logstart(self) -> None:
-        from kube32_sim.apis.cel import rules  # Slow to import.
-
-        rules._compile_program.cache_clear()  # It would repeat an earlier test's error, without another import.
-        self._record.unlink(missing_ok=True)
+        if self._record.exists():
+            self._record.unlink()
+            _clear_caches()
 
     @pytest.hookimpl(wrapper=True)
     def pytest_runtest_makereport(
@@ -67,6 +66,16 @@ class _Skipper:
             if error is not None and call.when == "setup":
                 self._fixture_errors.append(error)  # A shared fixture raises it again, without another import.
         return report
+
+
+def _clear_caches() -> None:
+    """Clear the caches that would give the next test the same error without another attempt to import the library."""
+    # These are slow to import, and most runs never get here.
+    from kube32_sim.apis.cel import rules
+    from tests.conformance import evaluation
+
+    rules._compile_program.cache_clear()
+    evaluation.replay.cache_clear()
 
 
 def _mark_skipped(report: pytest.CollectReport | pytest.TestReport) -> None:

@@ -5,7 +5,6 @@ import sys
 import pytest
 
 import run
-from kube32_sim.apis.cel import rules  # noqa: F401 - Pytester would unload it if the plugin imported it first.
 from tests.support import cel_skips
 
 TESTS = """
@@ -35,6 +34,7 @@ def run_without_cel(pytester: pytest.Pytester, *, has_wheel: bool) -> pytest.Run
     missing = pytester.makepyfile(**{"missing/cel_expr_python": "raise ModuleNotFoundError"}).parent
     with pytest.MonkeyPatch.context() as monkeypatch:
         monkeypatch.setattr(run, "can_use_cel_wheels", lambda: has_wheel)
+        monkeypatch.setattr(cel_skips, "_clear_caches", lambda: None)  # Other tests share them.
         monkeypatch.delitem(sys.modules, "cel_expr_python", raising=False)
         monkeypatch.syspath_prepend(missing)
         monkeypatch.setenv("PYTHONPATH", str(missing))
