@@ -43,7 +43,6 @@ ALLOWED = {
         *("time.sleep", "time.monotonic", "time.monotonic_ns", "time.perf_counter", "time.perf_counter_ns"),
         *("sched.scheduler", "sched.scheduler.__init__", "sched.scheduler.__init__.__defaults__"),
     },
-    "kube32_sim/testing/shared_clock/scripts.py": {"threading.Timer"},  # It follows the shared clock.
     "kube32_sim/testing/shared_clock/timeline.py": {"time.time", "time.monotonic", "time.perf_counter"},
     # Secrets must be unpredictable.
     "kube32_sim/cluster/credentials.py": {"secrets.token_urlsafe"},

@@ -25,7 +25,6 @@ import pytest
 
 from kube32_sim.testing.environment import CLUSTER_SELECTORS
 from kube32_sim.testing.isolation.address import ProcessAddress
-from kube32_sim.testing.isolation.in_cluster import imitate_pod
 from kube32_sim.testing.isolation.libraries import PACKAGES, ClientSettings, ImportHook
 from kube32_sim.testing.isolation.user_clusters import split_kubeconfigs
 
@@ -129,6 +128,8 @@ class Defaults:
         sys.meta_path.insert(0, ImportHook("client.configuration", lambda _: self.configure_clients(keep_loaded=True)))
 
     def redirect_in_cluster_config(self) -> None:
+        from kube32_sim.testing.isolation.in_cluster import imitate_pod  # Most runs do not have that setting.
+
         imitate_pod(self.prepare_client_settings, self._directory)
 
     def end_collection(self) -> None:

@@ -15,7 +15,6 @@ import pytest
 
 from kube32_sim.testing.isolation.address import HOST, ProcessAddress
 from kube32_sim.testing.isolation.defaults import Defaults, Target, set_kubeconfig_variable, use_kubeconfig
-from kube32_sim.testing.isolation.failure_hints import find_hint
 from kube32_sim.testing.isolation.guard import REMEDIES, Guard
 from kube32_sim.testing.isolation.leftover_threads import LeftoverThreads, Owner
 from kube32_sim.testing.isolation.libraries import ClientSettings
@@ -126,6 +125,8 @@ class Isolation:
 
     def explain_failure(self, failure: str, *, is_at_import: bool) -> str | None:
         """Return a hint if a failure's text or output shows that a program has not found its configuration."""
+        from kube32_sim.testing.isolation.failure_hints import find_hint  # Only a failure needs this module.
+
         could_help = {
             ISOLATE_SETTING: is_at_import and self._is_enabled and not self._has_begun,
             PRIVATE_HOME_SETTING: self._has_begun and not self._has_private_home,

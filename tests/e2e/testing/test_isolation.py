@@ -833,7 +833,7 @@ def test_lookups_are_enabled_again(checked): ...
 @pytest.mark.parametrize("options", [(), ("--allow-hosts=127.0.0.1",)], ids=["installed", "allow-hosts"])
 def test_pytest_socket_removes_no_patch(suite: Suite, clock: str, options: tuple[str, ...]) -> None:
     suite.write(test_it=BESIDE_PYTEST_SOCKET)
-    suite.run("-psocket", f"-okube32_clock={clock}", *options).assert_outcomes(passed=5)
+    suite.run(f"-okube32_clock={clock}", *options).assert_outcomes(passed=5)
 
 
 RESTORED = """
