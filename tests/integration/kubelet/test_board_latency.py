@@ -100,7 +100,7 @@ async def test_deleted_pod_keeps_its_memory(pods: PodCluster) -> None:
 
 
 async def test_replacement_gets_the_pin_of_a_pod_that_was_just_deleted(pods: PodCluster) -> None:
-    blinker = container(resources={"limits": {"esp32.io/gpio-4": "1"}})
+    blinker = container(resources={"requests": {"esp32.io/gpio-4": "1"}})
     await pods.create(blinker, wait=2)
     await pods.delete()
     await pods.create(blinker, name="second")
