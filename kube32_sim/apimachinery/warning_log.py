@@ -18,17 +18,23 @@ MAX_REMEMBERED = 1000
 log = logging.getLogger("kube32_sim.warnings")
 
 
-def build_warning_key(text: str, name: str) -> str:
-    """Return a key that is equal for warnings that differ only in the `name` of the object that each is about."""
-    return re.sub(r"[\w.-]+", lambda word: "" if word[0] == name else word[0], text) if name else text
+def build_warning_key(text: str, name: str | None) -> str:
+    """Return a key that is equal for repetitions of a warning.
+
+    With a `name`, the key omits that name and all numbers, because each kubelet reports its own amounts and times.
+    """
+    if name is None:
+        return text
+    anonymous = re.sub(r"[\w.-]+", lambda word: "" if word[0] == name else word[0], text)
+    return re.sub(r"[\d.]+", "", anonymous)
 
 
-def get_sending_node(plural: str, name: str) -> str:
-    """Return the node whose kubelet would send a request for an object, or "" if the object's name does not tell.
+def get_sending_node(plural: str, name: str) -> str | None:
+    """Return the node whose kubelet would send a request for an object, or None if the object's name does not tell.
 
     All kubelets of a fleet run the same script, so one warning about a mistake in it is enough.
     """
-    return name if plural in ("leases", "nodes") else ""
+    return name if plural in ("leases", "nodes") else None
 
 
 class WarningLog:
@@ -40,7 +46,7 @@ class WarningLog:
         self._minute_end = -inf
         self._count_in_minute = 0
 
-    def warn(self, text: str, *, subject: str = "", name: str = "") -> None:
+    def warn(self, text: str, *, subject: str = "", name: str | None = None) -> None:
         """Log a warning, unless the same text has been logged for any subject, or with another `name` in it."""
         key = hash(build_warning_key(text, name))
         if key in self._logged_hashes:

@@ -32,7 +32,7 @@ from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.command_names import get_kubectl_command, get_sim_command
 from kube32_sim.apimachinery.util.durations import format_duration
 from kube32_sim.apimachinery.util.terminal import format_names
-from kube32_sim.apimachinery.warning_log import WarningLog
+from kube32_sim.apimachinery.warning_log import WarningLog, build_warning_key
 from kube32_sim.apis.core.node_state import LEASE_NAMESPACE, get_simulated_node_type, is_node_ready
 from kube32_sim.apis.sim.annotations import FAULT, RUNS_AS, get_fault_period, get_node_fault, get_reconnect_time
 from kube32_sim.apiserver.registry.write import KindHook, Write
@@ -121,7 +121,7 @@ class ExternalKubelets(KindHook):
         self._recovered_at = -inf  # when the last outage of the API ended, from `read_uptime`
         self._reporting_nodes: set[str] = set()  # whose Ready condition has been reported since they were created
         self._seen_in_jump: set[str] | None = None  # None unless a jump is in progress
-        self._failures_in_jump: list[str] = []
+        self._failures_in_jump: dict[str, str] = {}
         self._jump_lock = asyncio.Lock()
         self._listeners: dict[Callback, JsonObject] = {}  # with the node of each
         self.is_stopped = False
@@ -241,7 +241,7 @@ class ExternalKubelets(KindHook):
         if get_node_fault(node).silences_node:
             self._extend_recovery_deadline(node, last_heartbeat)
         elif self._seen_in_jump is not None and (hint := self.explain_failure(node)):
-            self._failures_in_jump.append(hint)
+            self._failures_in_jump.setdefault(build_warning_key(hint, get_name(node)), hint)
 
     def _log_missing_lease(self, node: JsonObject) -> None:
         monitor = self._monitor
@@ -447,7 +447,7 @@ class ExternalKubelets(KindHook):
         self.wait_notice = ""
         for listener in tuple(self._listeners):  # The timeouts of the surviving nodes now count from the jump's end.
             listener()
-        hints = self._failures_in_jump[:MAX_HINTS]
-        self._failures_in_jump = []
+        hints = list(self._failures_in_jump.values())[:MAX_HINTS]
+        self._failures_in_jump = {}
         for hint in hints:
             warn(hint)

@@ -105,7 +105,7 @@ class RequestLog:
         self._body_bytes = 0
         self.dropped.clear()
 
-    def add_warning(self, subject: str, text: str, *, node: str = "") -> None:
+    def add_warning(self, subject: str, text: str, *, node: str | None = None) -> None:
         """Keep a warning, unless there is one with the same text, or with another `node` in it."""
         if len(self._warnings) < MAX_REQUESTS:
             self._warnings.setdefault(build_warning_key(text, node), f"{subject}: {text}")

@@ -49,7 +49,8 @@ class StatusReports:
             message = shorten_message(_QUOTED_OBJECT.sub("", error.message), _MAX_REASON_LENGTH)
             message = message.removeprefix(f"{error.code}: ")  # Upstream's message for 415 starts with the code.
             reason = f"the server refused a status report with {error.code}: {message}"
-            self.log.warn(reason, subject=f"{request.method} {request.rel_url.raw_path}", name=info.name)
+            name = info.name or (error.details or {}).get("name", "")  # The path of a registration has no name.
+            self.log.warn(reason, subject=f"{request.method} {request.rel_url.raw_path}", name=name)
             if stored := self._find(info, info.name):
                 self.registry.report_problems.record(stored.get_object(), [reason], {})
 

@@ -75,3 +75,22 @@ async def test_refused_status_report_is_logged_once(api, caplog):
     for name in NAMES:
         await api("PATCH", f"/api/v1/nodes/{name}/status", {"status": {"capacity": {"memory": "-1"}}})
     assert caplog.text.count("refused a status report") == 1
+
+
+async def test_wrong_suffix_is_reported_once_for_any_amount(api, assert_reported_once):
+    for free, name in enumerate(NAMES, start=200):
+        await api("POST", "/api/v1/nodes", objects.node(f"new-{name}", allocatable={"memory": f"{free + 50}KB"}))
+        await api("PATCH", f"/api/v1/nodes/{name}/status", {"status": {"allocatable": {"memory": f"{free}KB"}}})
+    assert_reported_once("unrecognized suffix")
+
+
+async def test_refused_registration_is_logged_once(api, caplog):
+    for name in ("attic", "cellar"):
+        await api("POST", "/api/v1/nodes", objects.node(name, capacity={"memory": "-1"}))
+    assert caplog.text.count("refused a status report") == 1
+
+
+async def test_nodes_that_fail_alike_during_an_advance_are_logged_once(cluster, api, caplog):
+    await renew(api)
+    await cluster.advance("1m")
+    assert caplog.text.count(" failed ") == 1
