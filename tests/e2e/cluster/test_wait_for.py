@@ -152,11 +152,10 @@ async def test_replaced_object_counts_as_deleted_but_a_relabeled_one_does_not(
     original = await bare.get("deploy/web")
     reference = "deploy" if labels else "deploy/web"
     command = ("wait", "--for=delete") if condition == "delete" else ("rollout", "status")
-    waits = [
-        asyncio.create_task(ask_wait_for(bare, reference, condition, NEVER, labels)),
-        asyncio.create_task(ask_kubectl(kubectl, *command, reference, f"--selector={labels}")),
-    ]
-    await eventually(bare.engine.watchers, "kubectl is waiting")
+    waits = [asyncio.create_task(ask_kubectl(kubectl, *command, reference, f"--selector={labels}"))]
+    await eventually(bare.engine.watchers, "kubectl is waiting")  # Its watch keeps our wait from skipping to its end.
+    waits.append(asyncio.create_task(ask_wait_for(bare, reference, condition, NEVER, labels)))
+    await bare.settle()
     await bare.patch("deploy/web", {"metadata": {"labels": None}})
     done, _ = await asyncio.wait(waits, timeout=0.2)
     assert not done
