@@ -8,7 +8,7 @@ from dataclasses import replace
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.core.pod.state import is_terminating
+from kube32_sim.apis.core.pod.state import is_finished, is_terminating
 from kube32_sim.client import NODES, PODS, PRIORITY_CLASSES
 from kube32_sim.cluster.engine import Engine
 from kube32_sim.features.preview.questions.kestrel.placer import PodPlacer
@@ -97,11 +97,12 @@ async def test_each_new_pod_matches_preview_of_current_state(preset: str, seed: 
 
 
 async def assert_within_capacity(cluster: Engine) -> list[JsonObject]:
-    """Assert that no node is overcommitted, counting terminating pods, and return all pods."""
+    """Assert that no node is overcommitted, counting terminating pods until they stop, and return all pods."""
     nodes = (await cluster.client.list(NODES)).items
     pods = (await cluster.client.list(PODS)).items
+    unfinished = [pod for pod in pods if not is_finished(pod)]
     for node in nodes:
-        bound = [pod for pod in pods if pod["spec"].get("nodeName") == node["metadata"]["name"]]
+        bound = [pod for pod in unfinished if pod["spec"].get("nodeName") == node["metadata"]["name"]]
         requested = sum(int(pod["spec"]["containers"][0]["resources"]["requests"]["cpu"].rstrip("m")) for pod in bound)
         assert requested <= 1000 * int(node["status"]["capacity"]["cpu"])
     return pods
