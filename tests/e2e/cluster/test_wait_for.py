@@ -12,6 +12,7 @@ import pytest
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.cluster.engine import Engine
 from kube32_sim.cluster.python_api.operations import ClusterOperations
+from kube32_sim.features.pacing.concurrent_code import CALLER_TASKS
 from tests.support.kubectl import Kubectl
 from tests.support.objects import deployment_manifest, workload
 from tests.support.waiting import NEVER, eventually
@@ -152,10 +153,13 @@ async def test_replaced_object_counts_as_deleted_but_a_relabeled_one_does_not(
     original = await bare.get("deploy/web")
     reference = "deploy" if labels else "deploy/web"
     command = ("wait", "--for=delete") if condition == "delete" else ("rollout", "status")
-    waits = [asyncio.create_task(ask_kubectl(kubectl, *command, reference, f"--selector={labels}"))]
-    await eventually(bare.engine.watchers, "kubectl is waiting")  # Its watch keeps our wait from skipping to its end.
-    waits.append(asyncio.create_task(ask_wait_for(bare, reference, condition, NEVER, labels)))
-    await bare.settle()
+    # As a handle would, tell the wait about this task. It would otherwise skip to its timeout before kubectl starts.
+    CALLER_TASKS.set(frozenset({asyncio.current_task()}))
+    waits = [
+        asyncio.create_task(ask_wait_for(bare, reference, condition, NEVER, labels)),
+        asyncio.create_task(ask_kubectl(kubectl, *command, reference, f"--selector={labels}")),
+    ]
+    await eventually(bare.engine.watchers, "kubectl is waiting")
     await bare.patch("deploy/web", {"metadata": {"labels": None}})
     done, _ = await asyncio.wait(waits, timeout=0.2)
     assert not done
