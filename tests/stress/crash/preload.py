@@ -11,7 +11,8 @@ from tests.stress.crash.rollouts import ROLLOUTS
 
 async def warm_up() -> None:
     for profile, rollouts_class in ROLLOUTS.items():
-        async with Engine(profile=profile, clock="virtual") as cluster:
+        # The setup waits for pods to run, and does not advance the clock.
+        async with Engine(profile=profile, clock="virtual", pod_start_latency=0) as cluster:
             rollouts = rollouts_class()
             rollouts.client, rollouts.url = cluster.client, cluster.url
             await rollouts.set_up()
