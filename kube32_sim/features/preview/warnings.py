@@ -288,7 +288,7 @@ class Kind(Enum):
         "{objects} cannot be read and are ignored: {error}",
         pooled="error",
     )
-    SECRET_PARAMETER = Definition(
+    SECRET_POLICY = Definition(
         Severity.UNCERTAIN,
         "policies that read Secrets",
         "{objects} may decide differently in the cluster, because a preview hides the values of the cluster's Secrets",

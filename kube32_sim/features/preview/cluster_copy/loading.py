@@ -22,6 +22,7 @@ from kube32_sim.apimachinery.meta import (
     get_nested,
     get_revision,
     get_storage_key,
+    list_or_empty,
 )
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import JsonObject
@@ -171,7 +172,7 @@ class StateLoader:
         inspect_pods(self._objects, self._registry.clock.now(), self._result)
         pause_named_controllers(self._objects, manifests, self._result)
         self._assume_references(manifests)
-        self._warn_about_secret_parameters(manifests)
+        self._warn_about_secret_policies(manifests)
         for job in self._objects["Job"].values():
             remove_deadline(job)
         for device in self._objects["Device"].values():
@@ -382,11 +383,16 @@ class StateLoader:
             if not self._is_declared(namespace, reference) and self._is_unknown(namespace, reference):
                 self._assume(namespace, reference._replace(keys=()))
 
-    def _warn_about_secret_parameters(self, manifests: Sequence[Manifest]) -> None:
+    def _warn_about_secret_policies(self, manifests: Sequence[Manifest]) -> None:
+        """Warn about policies that see hidden values, in their parameter or in a Secret that a manifest updates."""
+        updates_secret = any(("Secret", *key) in self._declared for key in self._objects["Secret"])
         for kind in ("MutatingAdmissionPolicy", "ValidatingAdmissionPolicy"):
             for policy in (*self._objects[kind].values(), *(item.obj for item in manifests if item.kind == kind)):
-                if get_nested(policy, "spec.paramKind") == {"apiVersion": "v1", "kind": "Secret"}:
-                    self._result.warnings.add(Kind.SECRET_PARAMETER, f"{kind}/{policy['metadata'].get('name')}")
+                rules = list_or_empty(get_nested(policy, "spec.matchConstraints.resourceRules"))
+                matches_secrets = any("secrets" in list_or_empty(get_nested(rule, "resources")) for rule in rules)
+                has_secret_parameter = get_nested(policy, "spec.paramKind") == {"apiVersion": "v1", "kind": "Secret"}
+                if has_secret_parameter or (matches_secrets and updates_secret):
+                    self._result.warnings.add(Kind.SECRET_POLICY, f"{kind}/{policy['metadata'].get('name')}")
 
     def _warn_about_storage_classes(self, manifest: Manifest, manifests: Iterable[Manifest]) -> None:
         creates_claims = _is_claim(manifest) or b'"volumeClaimTemplate' in orjson.dumps(manifest.obj, default=str)
@@ -418,7 +424,9 @@ class StateLoader:
                 metadata["labels"] = {"kubernetes.io/metadata.name": reference.name}  # type: ignore[assignment]
                 obj |= {"spec": {"finalizers": ["kubernetes"]}, "status": {"phase": "Active"}}
             manifest = self._declared.get((reference.kind, *key))
-            if reference.kind in ("ConfigMap", "Secret") and manifest is None:
+            # A manifest without data leaves the contents to someone else, such as an operator.
+            sets_data = manifest is not None and any(map(manifest.obj.get, ("binaryData", "data", "stringData")))
+            if reference.kind in ("ConfigMap", "Secret") and not sets_data:
                 obj["data"] = {UNKNOWN_KEYS: UNKNOWN_VALUE}
             if reference.kind == "Secret" and manifest is not None:
                 # The type cannot be changed, so any other would make the copy reject the manifest.

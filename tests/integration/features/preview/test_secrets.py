@@ -1,5 +1,7 @@
 """Test that a preview's copy has the keys of the cluster's Secrets, but not their values."""
 
+from copy import deepcopy
+
 import pytest
 
 from kube32_sim import Cluster
@@ -148,3 +150,16 @@ def test_secret_that_was_not_read_counts_once_toward_a_quota(passing_preview):
 def test_policy_with_a_secret_as_its_parameter_is_warned_about(passing_preview):
     err = passing_preview([*NODES, secret(), *READERS["parameter"][:2]], [objects.named_pod("p")])
     assert "ValidatingAdmissionPolicy/p may decide differently in the cluster" in err
+
+
+@pytest.mark.parametrize("exists", [False, True])
+def test_policy_that_checks_the_update_of_a_secret_is_warned_about(preview_files, exists):
+    policy, binding, _ = deepcopy(READERS["old object"])
+    del policy["spec"]["paramKind"], binding["spec"]["paramRef"]
+    policy["spec"]["validations"] = [{"expression": "object.data == oldObject.data"}]
+    result = preview_files([*NODES, policy, binding, *([secret()] if exists else [])], [secret()])
+    assert ("ValidatingAdmissionPolicy/p may decide differently in the cluster" in result.stderr) == exists
+
+
+def test_manifest_without_data_does_not_empty_a_secret_that_was_not_read(passing_preview):
+    passing_preview([*NODES, *CONSUMER], [secret(data={}), reading_pod("envFrom", NEEDS_VALUE)])
