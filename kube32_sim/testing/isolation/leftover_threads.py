@@ -10,7 +10,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from errno import ECONNREFUSED
 from threading import Thread, current_thread
-from weakref import WeakKeyDictionary
+from weakref import WeakKeyDictionary, ref
 
 from kube32_sim.apimachinery.util.threads import THREAD_NAME
 from kube32_sim.testing.isolation.address import ProcessAddress
@@ -26,7 +26,7 @@ class Owner:
 
     test: str
     has_ended: bool = False
-    cluster: object = None  # where the process's address led when the test ended
+    cluster: ref[object] | None = None  # where the process's address led when the test ended
 
 
 class LeftoverThreads:
@@ -50,15 +50,20 @@ class LeftoverThreads:
 
     def end_test(self) -> None:
         if self.owner is not None:
-            self.owner.cluster = self._address.cluster
+            self.owner.cluster = self._refer_to_cluster()
             self.owner.has_ended = True
         self.owner = None
+
+    def _refer_to_cluster(self) -> ref[object] | None:
+        """Return a weak reference, because a thread that never ends must not keep a closed cluster in memory."""
+        cluster = self._address.cluster
+        return None if cluster is None else ref(cluster)
 
     def check_current_thread(self) -> None:
         """Warn and raise ConnectionRefusedError if the calling thread would reach the cluster of a later test."""
         thread = current_thread()
         owner = self._owners.get(thread)
-        if owner is not None and owner.has_ended and owner.cluster is not self._address.cluster:
+        if owner is not None and owner.has_ended and owner.cluster != self._refer_to_cluster():
             text = (
                 f"thread {thread.name!r} was refused, because {owner.test} left it running, and it would reach the "
                 "cluster of another test; stop it in that test, or in a fixture that depends on kube32. If all "

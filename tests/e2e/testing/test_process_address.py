@@ -283,8 +283,11 @@ def test_dynamic_client_does_not_remember_the_crd_of_another_cluster(
 
 THREADS = """
 from helpers import *
+import gc, weakref
 from concurrent.futures import ThreadPoolExecutor
+from kube32_sim.cluster.python_api.handle import get_running_cluster
 
+CLUSTERS = weakref.WeakSet()
 POOL = ThreadPoolExecutor(1)
 CONNECTION = http.client.HTTPConnection("127.0.0.1", PORT)
 
@@ -320,6 +323,7 @@ def shared(kube32_session):
     return Worker("shared")
 
 def test_leaves_threads(shared, kube32):
+    CLUSTERS.add(get_running_cluster(kube32))
     WORKERS["left"] = worker = Worker("watcher")
     assert worker.call(save, "own") == ""
     POOL.submit(save, "pool").result()
@@ -345,6 +349,11 @@ def test_other_threads_are_served(shared, kube32):
     WORKERS["import"].call(save, "import")
     assert saved(kube32) == ["pool", "shared", "import"]
 
+def test_thread_does_not_keep_its_cluster_in_memory():
+    gc.collect()
+    assert not CLUSTERS
+    assert "left it running" in WORKERS["left"].call(save, "left")
+
 def test_leaves_a_thread_on_the_session(kube32_session):
     WORKERS["lazy"] = Worker("lazy")
 
@@ -362,7 +371,7 @@ def test_thread_of_the_session_is_refused_by_another_cluster(kube32):
 def test_thread_that_a_test_leaves_running_is_refused(suite: Suite, clock: str) -> None:
     suite.write(test_it=THREADS)
     result = suite.run(f"-okube32_clock={clock}")
-    result.assert_outcomes(passed=8)
+    result.assert_outcomes(passed=9)
     result.stdout.fnmatch_lines(["*thread 'watcher' was refused, because test_it.py::test_leaves_threads left it*"])
 
 
