@@ -45,8 +45,9 @@ class NameLog:
 
     def list_names(self, resource: GroupResource) -> list[str]:
         """Return the existing and the recorded names of a resource, in all namespaces."""
-        existing = [stored.name for stored in self._store.list_unordered(resource)]
-        return existing + [name for recorded, name in self._namespaces if recorded == resource]
+        existing = [stored.name for stored in list(self._store.list_unordered(resource))]
+        inherited = self._template.list_names(resource) if self._template else []
+        return existing + inherited + [name for recorded, name in list(self._namespaces) if recorded == resource]
 
     def _handle_change(self, change: Event) -> None:
         if change.type == "DELETED":

@@ -10,7 +10,15 @@ from contextlib import contextmanager
 from itertools import islice
 from typing import NamedTuple
 
-from kube32_sim.apimachinery.group_resources import CONTAINER_BEHAVIORS, EVENTS, NAMESPACES, PODS
+from kube32_sim.apimachinery.group_resources import (
+    CONTAINER_BEHAVIORS,
+    ENDPOINT_SLICES,
+    ENDPOINTS,
+    EVENTS,
+    NAMESPACES,
+    PODS,
+    SERVICES,
+)
 from kube32_sim.apimachinery.util.terminal import format_noun_and_names, suggest
 from kube32_sim.apis.sim.container_behaviors import ContainerBehavior
 from kube32_sim.client.references import DEFAULT_NAMESPACE, Reference
@@ -101,7 +109,12 @@ class IneffectiveCalls:
         if target is None or not _is_recorded(target):
             return self._describe_unknown_namespace(namespace)
         resource_type, _, name = target
-        seen_in = names.find_namespaces(resource_type.group_resource, name)
+        resources = [resource_type.group_resource]
+        is_upstream = self._engine.options.profile_choice.is_upstream
+        if resource_type.group_resource in (ENDPOINTS, ENDPOINT_SLICES) and not is_upstream:
+            # These are named after their Service, and reach the store only when somebody reads them.
+            resources.append(SERVICES)
+        seen_in = {found for resource in resources for found in names.find_namespaces(resource, name)}
         if seen_in and namespace in ("", *seen_in):
             return None
         problem = f"the cluster has never had {resource_type.singular}/{name}"
@@ -111,7 +124,7 @@ class IneffectiveCalls:
         if resource_type.get_subresource(name):
             remedy = f'; for that subresource, select the requests for "{resource_type.plural}" by their .subresource'
         else:
-            remedy = suggest(name, names.list_names(resource_type.group_resource))
+            remedy = suggest(name, [known for resource in resources for known in names.list_names(resource)])
         remedy = remedy or f'; check the name, or ask about all "{resource_type.plural}"'
         return self._describe_unknown_namespace(namespace) or problem + remedy
 

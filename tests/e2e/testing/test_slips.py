@@ -174,6 +174,8 @@ OTHER_SLIPS = {
     'kube32.events(namespace="shpo")': 'events(namespace="shpo") proves nothing',
     'kube32.events("pod/wbe", namespace=None)': 'did you mean "web"?',
     'remove(kube32, "pod/web"); kube32.events("pod/wbe")': 'did you mean "web"?',
+    'kube32.events("pod/deleted-in-tempalte")': 'did you mean "deleted-in-template"?',
+    'kube32.create(SERVICE); kube32.requests("get", "endpoints/wbe")': 'did you mean "web"?',
     'kube32.wait_for(pod("wbe"), "delete")': 'wait_for("pod/wbe", "delete") proves nothing',
     'kube32.wait_for("pods", "delete", namespace="shpo")': 'did you mean "shop"?',
     'kube32.wait_for("pod/web", "delete", namespace=None)': "pass the namespace",
@@ -191,6 +193,8 @@ CORRECT_TESTS = [
     'kube32.requests("get", "nodes", namespace="ignored"); kube32.list("pv", namespace="ignored")',
     'kube32.list("pods", namespace="shop", labels="app=none")',
     'kube32.events("pod/deleted-in-template")',
+    'kube32.create(SERVICE); kube32.requests("get", "endpointslice/web")',
+    'kube32.create(SERVICE); remove(kube32, "service/web"); kube32.wait_for("endpoints/web", "delete")',
     'kube32.events("pod/later"); run(kube32, "later")',
     'kube32.events("namespace/shop"); kube32.close()',
     'name = remove_by_owner(kube32); kube32.advance("3h"); kube32.wait_for(f"pod/{name}", "delete")',
@@ -218,6 +222,13 @@ HEADER = """
 import http.client, json
 import pytest
 from kube32_sim import ApiError
+
+SERVICE = {
+    "apiVersion": "v1",
+    "kind": "Service",
+    "metadata": {"name": "web"},
+    "spec": {"selector": {"app": "web"}, "ports": [{"port": 80}]},
+}
 
 def pod(name, **metadata):
     spec = {"containers": [{"name": "main", "image": "etl:1"}]}
