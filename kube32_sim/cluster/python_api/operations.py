@@ -27,7 +27,7 @@ from kube32_sim.apimachinery.util.usage_errors import (
     UsageTypeError,
     UsageValueError,
 )
-from kube32_sim.apis.core.pod.state import get_default_container
+from kube32_sim.apis.core.pod.state import get_default_container, is_terminating
 from kube32_sim.apiserver.endpoints import bodies
 from kube32_sim.apiserver.endpoints.apply_configuration import ApplyConfiguration
 from kube32_sim.apiserver.endpoints.log_stream import TRUNCATED_WARNING
@@ -236,7 +236,12 @@ class ClusterOperations:
         configuration = ApplyConfiguration(orjson.dumps(obj), resource_type, field_validation.STRICT)
         await self.engine.registry.apply(request, configuration, force=True)
         self._warn(resource_type, name, dict.fromkeys(warnings))
-        return await self._client.get(Reference(resource_type, target_namespace, name).resource, target_namespace, name)
+        resource = Reference(resource_type, target_namespace, name).resource
+        stored = await self._client.get(resource, target_namespace, name)
+        if is_terminating(stored):  # kubectl warns too. A test could take the old object's status for a new one's.
+            text = 'the object is being deleted; to create it again, first call wait_for(..., "delete")'
+            self._warn(resource_type, name, [text])
+        return stored
 
     async def _apply_virtual(self, target: Reference, obj: JsonObject) -> JsonObject:
         """Replace an object that is not stored, and therefore has no managed fields to merge."""

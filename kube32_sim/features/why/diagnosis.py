@@ -22,6 +22,7 @@ from kube32_sim.apimachinery.util.terminal import escape_unprintable, format_clo
 from kube32_sim.apis.core.node_state import has_simulated_kubelet, is_node_ready
 from kube32_sim.apis.core.pod.state import is_finished, is_ready, is_terminating
 from kube32_sim.apis.printers.helpers import format_labels
+from kube32_sim.apis.sim.annotations import NO_FAULT, get_node_fault
 from kube32_sim.apiserver.registry import logs
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
 from kube32_sim.apiserver.registry.registry import Registry
@@ -189,6 +190,8 @@ class PodDiagnoser:
         if pod["status"].get("phase") == "Running" or pod["status"].get("containerStatuses"):
             text = f"not ready: the kubelet of node {name} has not reported the pod's Ready condition"
             return f"{text}; status.conditions needs {READY_CONDITION}"
+        if node is not None and _is_healthy_simulated_node(node.get_object()):
+            return f"node {name} starts the pod at its next poll (--pod-start-latency), so wait until it is Ready"
         text = f"the kubelet of node {name} has not reported the pod's status"
         if node is None or node.summarize(has_simulated_kubelet):
             return text
@@ -335,6 +338,10 @@ def describe_label_values(noun: str, candidates: Sequence[Mapping[str, str]], se
 def get_pinned_node(pod: JsonObject) -> str:
     """Return the node that a pod is bound to, or that it selects by name as a DaemonSet's pod does, or ""."""
     return get_target_node(pod) or _get_selected_hostname(pod)
+
+
+def _is_healthy_simulated_node(node: JsonObject) -> bool:
+    return has_simulated_kubelet(node) and is_node_ready(node) and get_node_fault(node) == NO_FAULT
 
 
 def _get_selected_hostname(pod: JsonObject) -> str:

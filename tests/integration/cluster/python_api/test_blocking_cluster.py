@@ -417,3 +417,30 @@ print(engine())
 """
     result = run_python("-c", script)
     assert result.stdout == "None\n", result.stderr
+
+
+def test_apply_warns_only_about_an_object_that_is_being_deleted(
+    cluster: Kube32, caplog: pytest.LogCaptureFixture
+) -> None:
+    cluster.apply(POD)
+    cluster.wait_for("pod/led", "condition=Ready")
+    cluster.apply(POD)
+    assert "being deleted" not in caplog.text
+
+    cluster.delete("pod/led")
+    cluster.apply(POD)
+    assert "pod/led: the object is being deleted" in caplog.text
+
+
+@pytest.mark.parametrize(
+    ("fault", "explanation"),
+    [(None, "node esp32-node-01 starts the pod at its next poll"), ("stopped", "has not reported the pod's status")],
+)
+def test_new_pod_is_said_to_start_soon_only_on_a_healthy_board(
+    cluster: Kube32, fault: str | None, explanation: str
+) -> None:
+    if fault:
+        cluster.fault("esp32-node-01", fault)
+    cluster.apply({**POD, "spec": {**POD["spec"], "nodeName": "esp32-node-01"}})
+    with pytest.raises(TimeoutError, match=explanation):
+        cluster.wait_for("pod/led", "condition=Ready", timeout="100ms")
