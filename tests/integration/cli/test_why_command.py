@@ -110,7 +110,7 @@ def test_reasons_are_aggregated_for_many_nodes() -> None:
 
 
 def test_namespace_defaults_to_kubeconfig_context(server: Kube32, why: RunCommand, tmp_path: Path) -> None:
-    config = yaml.safe_load(server.kubeconfig.read_text("utf-8"))
+    config = yaml.safe_load(Path(server.kubeconfig).read_text("utf-8"))
     config["contexts"][0]["context"]["namespace"] = "lab"
     file = tmp_path / "config"
     file.write_text(yaml.safe_dump(config), "utf-8")

@@ -55,12 +55,13 @@ async def test_stale_endpoints_are_served_with_warning(cluster: Engine, disk: Di
     disk.full = True
     assert (await request_("DELETE", f"{SERVICES_PATH}/web"))[0] == 503
     await disk.wait_for_failure()
-    for path in (f"{ENDPOINTS_PATH}/web", ENDPOINTS_PATH, f"{ENDPOINTS_PATH}?watch=1&timeoutSeconds=1"):
-        status, text, warnings = await request_("GET", path)
+    # Each read is warned that Endpoints are deprecated and stale, and a watch also that kube32 would refuse it.
+    for suffix, warning_count in (("/web", 2), ("", 2), ("?watch=1&timeoutSeconds=1", 3)):
+        status, text, warnings = await request_("GET", ENDPOINTS_PATH + suffix)
         assert status == 200
         assert '"name":"web"' in text
-        assert len(warnings) == 2, "expected deprecation and staleness warnings"
-        assert "endpoints may be out of date: the store cannot be written" in warnings[1]
+        assert len(warnings) == warning_count
+        assert "endpoints may be out of date: the store cannot be written" in warnings[-1]
     await disk.free_space()
     status, text, warnings = await request_("GET", f"{ENDPOINTS_PATH}/web")
     assert status == 200
