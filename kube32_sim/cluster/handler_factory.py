@@ -128,8 +128,14 @@ def _list_middleware(
         cache = None if backend.scheduler is None else backend.scheduler.cache
         rules = WarningRules(load_algorithm(profile.scheduler), strict=profile.api.strict, cache=cache)
         middleware.append(partial(wrap_with_warnings, backend.registry.blobs, rules))
-        middleware.append(partial(wrap_with_read_warning, simulation.runtime.warn))
+        middleware.append(partial(wrap_with_read_warning, partial(_warn_test, simulation)))
     return middleware
+
+
+def _warn_test(simulation: SimulationParts, subject: str, text: str) -> None:
+    """Give a warning only to a test's request log, because the server's own log takes it from the response."""
+    if simulation.runtime.on_warning is not None:
+        simulation.runtime.on_warning(subject, text)
 
 
 def _list_inner_middleware(profile: Profile, backend: ApiBackend, simulation: SimulationParts) -> list[Middleware]:

@@ -53,6 +53,12 @@ def test_refused_watch_is_reported_while_it_is_still_open(path, problem, caplog)
         assert problem in caplog.text
 
 
+async def test_refused_watch_is_logged_once(caplog):
+    async with Engine(clock="real", nodes=0) as cluster:
+        await request_once(cluster.port, "GET", "/api/v1/endpoints?watch=1&timeoutSeconds=1")
+    assert caplog.text.count("does not support watch on endpoints") == 1
+
+
 async def test_served_reads_and_reads_of_other_kinds_get_no_warning(api):
     for path in (JOBS, "/api/v1/nodes/esp32-node-01/status", "/apis/apps/v1/replicasets"):
         response = await api("GET", path)
