@@ -486,8 +486,7 @@ def test_clock_does_not_jump_while_a_script_exits(kube32: Kube32, monkeypatch: p
     start = time.time()
     with expect_failure("(signal|status) 15"):
         sleep_after_last_moment(monkeypatch, lambda: os.kill(read_notes()[0], signal.SIGTERM))
-    # On Windows, a signal leaves only an exit status, which fails the test an hour after the exit unless it is awaited.
-    assert time.time() == near(start + 3600 if sys.platform == "win32" else start)
+    assert time.time() == near(start)
 
 
 @pytest.mark.kube32(nodes=0, controllers="none")
