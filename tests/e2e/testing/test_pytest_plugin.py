@@ -157,6 +157,7 @@ PORTS = []
 def test_value_mismatch(kube32):
     PORTS.append(kube32.port)
     kube32.apply(POD)
+    kube32.wait_for("pod/led", "condition=Ready")
     kube32.assert_object("pod/led", {"status": {"phase": "Pending"}, "spec": {"containers": [{"name": "motor"}]}})
 
 
