@@ -17,11 +17,15 @@ from typing import Any
 _MISSING_FROM_OS = ("waitid", "sched_getaffinity", "pidfd_open", "unshare", "setns", "memfd_create", "pipe2", "eventfd")
 _CLONE = Path(__file__).absolute().parents[3]
 _OWN_FOLDERS = tuple(f"{_CLONE}/{name}/" for name in ("kube32_sim", "controllers", "tests"))
+# Under `kube32_in_cluster`, a library's calls of `open` pass through these files too.
+_OPEN_WRAPPERS = ("/testing/patches.py", "/testing/isolation/in_cluster.py")
 
 
 def _is_called_by_simulator() -> bool:
     """Return whether the caller of the calling function is in the simulator or its tests."""
     caller = sys._getframe(1).f_back
+    while caller is not None and caller.f_code.co_filename.endswith(_OPEN_WRAPPERS):
+        caller = caller.f_back
     return caller is not None and caller.f_code.co_filename.startswith(_OWN_FOLDERS)
 
 
