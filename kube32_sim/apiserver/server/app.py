@@ -88,7 +88,9 @@ class _LimitEnforcingServer(web.Server):
         headers = limits.max_header_bytes
         self._settings: dict[str, Any] = {
             "access_log": None,
-            "keepalive_timeout": 3600.0,
+            # A request fails if it is sent just as its idle connection closes. On the shared clock, a round timeout
+            # would end at the same moment as a program's sleep of that length.
+            "keepalive_timeout": 3637.5,
             "auto_decompress": False,  # upstream ignores the Content-Encoding of requests
             "max_line_size": url,
             "max_field_size": headers + (url == headers),  # the limits must differ to distinguish a 414 from a 431

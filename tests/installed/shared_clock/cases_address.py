@@ -2,6 +2,8 @@
 
 import threading
 import time
+from contextlib import closing
+from http.client import HTTPConnection
 from pathlib import Path
 from queue import Queue
 
@@ -72,6 +74,14 @@ def test_clock_skips_for_a_function(kube32: Kube32) -> None:
     kube32.start(save_hourly)
     kube32.advance("90m")
     assert list_saved(kube32) == ["hour-0", "hour-1"]
+
+
+def test_idle_connection_outlasts_an_hourly_sleep(kube32: Kube32) -> None:
+    with closing(HTTPConnection("127.0.0.1", kube32.port)) as connection:
+        for _ in range(2):
+            connection.request("GET", "/healthz")
+            assert connection.getresponse().read() == b"ok"
+            kube32.advance("1h5s")
 
 
 def test_clock_skips_for_a_script(kube32: Kube32) -> None:
