@@ -307,3 +307,25 @@ def test_each_slip_fails_or_warns(suite: Suite) -> None:
 @pytest.mark.slow
 def test_correct_tests_get_no_warning(suite: Suite) -> None:
     assert run_cases(suite, CORRECT_TESTS) == dict.fromkeys(CORRECT_TESTS, "")
+
+
+@pytest.mark.slow
+def test_behavior_that_only_a_kubelet_process_uses_gets_no_warning(suite: Suite) -> None:
+    suite.write(
+        test_it="""
+        import subprocess, sys, pytest
+
+        @pytest.mark.kube32(nodes=0, clock="real")
+        def test_it(kube32):
+            kube32.set_behavior(exit_code=1)
+            command = [sys.executable, "-m", "kube32_sim", "kubelet", "--name=desk", "--kubeconfig", kube32.kubeconfig]
+            with subprocess.Popen(command) as kubelet:
+                try:
+                    spec = {"restartPolicy": "Never", "containers": [{"name": "main", "image": "etl:1"}]}
+                    kube32.create({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "etl"}, "spec": spec})
+                    kube32.wait_for("pod/etl", "jsonpath={.status.phase}=Failed", timeout="2m")
+                finally:
+                    kubelet.terminate()
+        """
+    )
+    suite.run("-Werror::kube32_sim.testing.ApiWarning").assert_outcomes(passed=1)
