@@ -1,6 +1,7 @@
 """`async with Cluster()` runs the cluster in the background thread, and stops it however the block ends.
 
-The shared clock needs a process of its own, so its tests are in tests/installed/shared_clock/cases_async_block.py.
+The shared clock needs a process of its own, so its tests are in tests/installed/shared_clock/cases_async_block.py
+and tests/e2e/testing/test_shared_clock.py.
 """
 
 from __future__ import annotations
