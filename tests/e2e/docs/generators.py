@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import re
 import textwrap
 from collections.abc import Iterator
 from typing import Any
@@ -97,10 +98,14 @@ def _render_command(
 
 
 def _arguments(parser: argparse.ArgumentParser) -> Iterator[list[str]]:
+    # The table leaves out the headings of the help, so each row repeats the mark of its heading.
+    provisional_groups = [group for group in parser._action_groups if str(group.title).endswith("(provisional)")]
     for action in parser._actions:
         if isinstance(action, argparse._HelpAction) or action.help == argparse.SUPPRESS:
             continue
         description, _, default = (str(action.help or "") % {"default": action.default}).partition(" (default: ")
+        if any(action in group._group_actions for group in provisional_groups):
+            description = re.sub(r"\.(?= |$)", " (provisional).", description, count=1)
         names = list(action.option_strings) or [str(action.metavar or action.dest)]
         if action.option_strings and action.nargs != 0:
             names[-1] += f" {action.metavar or action.dest.upper()}"

@@ -46,6 +46,15 @@ def test_commands_page_is_up_to_date(monkeypatch: pytest.MonkeyPatch) -> None:
     Page("docs/reference/commands.md").check_text(render_commands())
 
 
+@pytest.mark.parametrize(
+    ("flag", "is_provisional"),
+    [("--max-watches", True), ("--leader-elect", True), ("--etcd-cafile", True), ("--store", False)],
+)
+def test_commands_page_marks_provisional_options(flag: str, is_provisional: bool) -> None:
+    (row,) = re.findall(rf"(?m)^\| `{flag} .*", Page("docs/reference/commands.md").text)
+    assert ("(provisional)" in row) == is_provisional
+
+
 def test_api_types_page_is_up_to_date() -> None:
     Page("docs/reference/api-types.md").check_text(render_api_types())
 
