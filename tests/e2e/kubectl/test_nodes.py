@@ -5,15 +5,21 @@ import json
 import pytest
 
 from tests.support.objects import deployment_manifest
+from tests.support.servers import FAST, running_server
 from tests.support.text import rows, section
 from tests.support.waiting import until
 
 
 @pytest.fixture
-def node(kubectl):
-    """Yield the name of a shared node, and uncordon it afterwards."""
-    yield "esp32-node-01"
-    kubectl("uncordon", "esp32-node-01")
+def full_server(tmp_path):
+    """Start a server for each test, because pods that outlive an earlier test would change where new ones go."""
+    with running_server(tmp_path, "--board", "esp32-c6", *FAST) as server:
+        yield server
+
+
+@pytest.fixture
+def node():
+    return "esp32-node-01"
 
 
 @pytest.mark.slow
