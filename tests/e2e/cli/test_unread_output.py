@@ -6,6 +6,7 @@ import subprocess
 import sys
 from collections.abc import Iterator
 from contextlib import closing, contextmanager, suppress
+from http.client import HTTPConnection
 from itertools import takewhile
 from pathlib import Path
 from typing import IO, NamedTuple
@@ -59,8 +60,10 @@ def start_python(*arguments: str, **streams: int) -> Iterator[subprocess.Popen[s
 
 
 def is_ready(port: int) -> bool:
-    with suppress(OSError), urlopen(f"http://127.0.0.1:{port}/readyz", timeout=WAIT_TIMEOUT):
-        return True
+    with suppress(OSError), closing(HTTPConnection("127.0.0.1", port, timeout=WAIT_TIMEOUT)) as connection:
+        connection.request("GET", "/readyz")
+        with connection.getresponse() as response:
+            return response.status == 200
     return False
 
 
