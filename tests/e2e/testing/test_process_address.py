@@ -96,7 +96,10 @@ def test_without_cluster(name):
 @pytest.mark.parametrize("clock", ["ticking", "shared", "virtual", "real"])
 def test_clients_from_import_and_cached_ones_reach_each_cluster(suite: Suite, clock: str) -> None:
     suite.write(test_it=CLIENTS)
-    kr8s_filters = ("-Wignore:Kubernetes version", "-Wignore::DeprecationWarning:kr8s._vendored.asyncache")
+    kr8s_filters = (
+        "-Wignore:Kubernetes version",
+        "-Wignore:'asyncio.iscoroutinefunction' is deprecated:DeprecationWarning:kr8s._vendored.asyncache",
+    )
     suite.run(f"-okube32_clock={clock}", *kr8s_filters).assert_outcomes(passed=21, warnings=0)
 
 
