@@ -10,6 +10,7 @@ from collections.abc import Callable
 from functools import update_wrapper
 from inspect import isroutine
 from socket import socket as Socket  # noqa: N812 - pytest-socket replaces `socket.socket` while tests run.
+from types import BuiltinFunctionType
 from typing import Any, NamedTuple
 
 __tracebackhide__ = True
@@ -26,6 +27,11 @@ class Builtin:
     def __init__(self, original: Function, replacement: Function) -> None:
         update_wrapper(self, original)
         self._replacement = replacement
+
+    @property  # type: ignore[misc]
+    def __class__(self) -> type[Any]:
+        """Satisfy `inspect.isbuiltin`. pyfakefs replaces only functions, so `open` would otherwise reach the disk."""
+        return BuiltinFunctionType
 
     def __call__(self, *args: Any, **named: Any) -> Any:
         return self._replacement(*args, **named)
