@@ -13,7 +13,7 @@ from tests.support.programs import DEFAULT_KUBECTL
 from tests.support.servers import CLONE
 
 SETTINGS = "[pytest]\nasyncio_default_fixture_loop_scope = function\n"
-_UNUSED_PLUGINS = ("schemathesis", "cacheprovider", "hypothesispytest", "pytest-kind", "pytest-kubernetes")
+_UNUSED_PLUGINS = ("schemathesis", "cacheprovider", "hypothesispytest", "pytest-kind", "pytest-kubernetes", "fakefs")
 DISABLED_PLUGINS = tuple(f"-pno:{name}" for name in _UNUSED_PLUGINS)
 _OWN_PLUGIN = "rare_collections"
 
