@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import Any
 
 from kube32_sim.apimachinery.util.durations import format_duration, parse_duration, to_seconds
+from kube32_sim.apimachinery.util.unmocked import is_file
 from kube32_sim.options.errors import format_choices
 
 
@@ -208,7 +209,7 @@ class CountsOrFile(ValueType):
 
     def convert(self, value: object) -> int | str | Path:
         if isinstance(value, str):
-            is_path = re.search(r"[/\\]|\.[A-Za-z]+$", value) or (not value.isdecimal() and os.path.isfile(value))
+            is_path = re.search(r"[/\\]|\.[A-Za-z]+$", value) or (not value.isdecimal() and is_file(value))
             return Path(value) if is_path else value
         if isinstance(value, os.PathLike):
             return Path(value)

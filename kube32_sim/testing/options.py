@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import os
 from collections.abc import Collection, Iterable, Mapping
 from pathlib import Path
 from typing import Any, get_args
 
 import pytest
 
+from kube32_sim.apimachinery.util.unmocked import is_file
 from kube32_sim.options import SERVE_OPTIONS, OptionError, ServeOptions, format_invalid_value
 from kube32_sim.options.declaration import check_option_names
 from kube32_sim.options.serve import ClockMode
@@ -61,7 +61,7 @@ def resolve_paths(config: pytest.Config, options: Mapping[str, Any]) -> dict[str
     resolved = dict(options)
     for name, value in options.items():
         takes_path = name in SERVE_OPTIONS and isinstance(SERVE_OPTIONS[name].type, File | CountsOrFile)
-        if takes_path and isinstance(value, str) and not value.isdecimal() and os.path.isfile(directory / value):
+        if takes_path and isinstance(value, str) and not value.isdecimal() and is_file(directory / value):
             resolved[name] = str(directory / value)
     return resolved
 

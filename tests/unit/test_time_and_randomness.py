@@ -10,9 +10,13 @@ import pytest
 
 from tests.support.servers import CLONE
 
-MODULES = ("time", "random", "secrets", "uuid", "numpy.random", "sched", "signal.setitimer")
+UNMOCKED_TIME = "kube32_sim.apimachinery.util.unmocked.unmocked_time"
+READ_DATE = "kube32_sim.apimachinery.util.unmocked.read_date"
+MODULES = ("time", UNMOCKED_TIME, "random", "secrets", "uuid", "numpy.random", "sched", "signal.setitimer")
 FUNCTIONS = (
+    READ_DATE,
     "asyncio.sleep",
+    "asyncio.tasks.sleep",
     "asyncio.wait_for",
     "asyncio.timeout",
     "asyncio.timeout_at",
@@ -31,8 +35,15 @@ METHODS = ("call_later", "time")  # event loop methods
 ALLOWED = {
     "kube32_sim/apimachinery/util/metrics.py": {"kube32_sim.apimachinery.clock.real.RealClock"},
     "kube32_sim/apiserver/metrics/collector.py": {"kube32_sim.apimachinery.clock.real.RealClock", "os.times"},
-    "kube32_sim/apimachinery/clock/real.py": {"time.time", "time.monotonic", "asyncio.sleep", "call_later"},
-    "kube32_sim/apimachinery/util/tasks.py": {"asyncio.sleep"},
+    "kube32_sim/apimachinery/clock/real.py": {
+        READ_DATE,
+        f"{UNMOCKED_TIME}.monotonic",
+        "asyncio.tasks.sleep",
+        "call_later",
+    },
+    "kube32_sim/apimachinery/util/tasks.py": {"asyncio.tasks.sleep"},
+    "kube32_sim/apimachinery/util/unmocked.py": {"datetime.datetime.now"},
+    "kube32_sim/apimachinery/util/event_loops.py": {f"{UNMOCKED_TIME}.monotonic"},
     "kube32_sim/apimachinery/clock/ticking.py": {
         "kube32_sim.apimachinery.clock.real.RealClock",
         "asyncio.timeout",
@@ -43,7 +54,9 @@ ALLOWED = {
         *("time.sleep", "time.monotonic", "time.monotonic_ns", "time.perf_counter", "time.perf_counter_ns"),
         *("sched.scheduler", "sched.scheduler.__init__", "sched.scheduler.__init__.__defaults__"),
     },
-    "kube32_sim/testing/shared_clock/timeline.py": {"time.time", "time.monotonic", "time.perf_counter"},
+    "kube32_sim/testing/shared_clock/timeline.py": {
+        f"{UNMOCKED_TIME}.{name}" for name in ("time", "monotonic", "perf_counter")
+    },
     # Secrets must be unpredictable.
     "kube32_sim/cluster/credentials.py": {"secrets.token_urlsafe"},
     "kube32_sim/apiserver/registry/tokens.py": {"secrets.token_bytes"},

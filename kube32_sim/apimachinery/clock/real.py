@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import time
 from collections.abc import Callable
 
 from kube32_sim.apimachinery.clock import process
@@ -13,6 +12,7 @@ from kube32_sim.apimachinery.clock.timers import (
     SkippableWork,
     do_nothing,
 )
+from kube32_sim.apimachinery.util.unmocked import read_date, unmocked_time
 
 IDLE_POLL_SECONDS = 0.02  # interval for polling a condition on a real clock
 
@@ -23,16 +23,16 @@ class RealClock(Clock):
     mode = "Real"
 
     def now(self) -> float:
-        # Under a shared clock, `time.time` shows that clock. Certificates, for example, still need the real date.
-        return time.time() if process.installed is None else process.installed.get_system_date()
+        # Under a shared clock, the process's date is that clock's. Certificates, for example, still need the real date.
+        return read_date() if process.installed is None else process.installed.get_system_date()
 
     def monotonic(self) -> float:
-        return time.monotonic()
+        return unmocked_time.monotonic()  # type: ignore[no-any-return]
 
     async def sleep(self, seconds: float) -> None:
         self.task_counter.decrement()
         try:
-            await asyncio.sleep(seconds)
+            await asyncio.tasks.sleep(seconds)  # A test's mock of `asyncio.sleep` leaves this name alone.
         finally:
             self.task_counter.increment()
 
@@ -74,5 +74,5 @@ class RealClock(Clock):
         self.crashes.raise_if_crashed()
         if self.now() >= until:
             return False
-        await asyncio.sleep(min(IDLE_POLL_SECONDS, until - self.now()))
+        await asyncio.tasks.sleep(min(IDLE_POLL_SECONDS, until - self.now()))
         return True

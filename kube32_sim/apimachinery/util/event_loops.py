@@ -8,6 +8,7 @@ import sys
 from typing import Any
 
 from kube32_sim.apimachinery.clock import process
+from kube32_sim.apimachinery.util.unmocked import hide_time_mocks, unmocked_time
 
 # ERROR_UNEXP_NET_ERR, ERROR_NETNAME_DELETED, ERROR_CONNECTION_ABORTED, WSAECONNABORTED, WSAECONNRESET and WSAENOTCONN
 _WINDOWS_DISCONNECT_CODES = (59, 64, 1236, 10053, 10054, 10057)
@@ -42,12 +43,15 @@ def create_event_loop() -> asyncio.AbstractEventLoop:
         loop = asyncio.ProactorEventLoop(_Proactor())
     else:
         try:
-            # Windows has no uvloop.
-            import uvloop
+            with hide_time_mocks():
+                import uvloop  # Windows has no uvloop.
         except ImportError:
             loop = asyncio.new_event_loop()
         else:
             loop = uvloop.new_event_loop()
+    if isinstance(loop, asyncio.BaseEventLoop):
+        # Unlike uvloop, asyncio's own loops call `time.monotonic`, which a test may mock.
+        loop.time = unmocked_time.monotonic  # type: ignore[method-assign]
     loop.set_exception_handler(_handle_loop_error)
     return loop
 

@@ -8,7 +8,7 @@ from typing import Any
 
 async def yield_to_loop() -> None:
     """Let other ready tasks run once. The caller still counts as busy."""
-    await asyncio.sleep(0)
+    await asyncio.tasks.sleep(0)  # A test's mock of `asyncio.sleep` leaves this name alone.
 
 
 async def cancel_and_wait(*tasks: asyncio.Future[Any] | None) -> None:

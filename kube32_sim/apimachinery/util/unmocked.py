@@ -1,10 +1,52 @@
-"""Give code that runs in the middle of a user's test the functions of `os` that the test may have mocked.
+"""Give code that runs in the middle of a user's test the functions that the test may have mocked.
 
 Importing a function by name is not enough for a module that is loaded on first use: it would keep the mock for good.
 """
 
 import os
 import sys
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager
+from datetime import UTC, datetime
+from importlib.machinery import BuiltinImporter, ModuleSpec
+from stat import S_ISREG
+from types import BuiltinFunctionType
 
 unmocked_os = sys.modules[os.name]
 """The built-in module `posix` or `nt`, from which `os` copies functions such as `listdir`."""
+
+unmocked_time = BuiltinImporter.create_module(ModuleSpec("time", BuiltinImporter))
+"""A second instance of the built-in module `time`, which no mock reaches. The shared clock patches its `monotonic`."""
+BuiltinImporter.exec_module(unmocked_time)
+
+
+def read_date() -> float:
+    """Return the Unix time, which follows freezegun and time-machine, but no mock of `time.time`.
+
+    A program under those libraries compares its own date with the dates of the cluster's objects.
+    """
+    return datetime.now(UTC).timestamp()
+
+
+def is_file(path: str | os.PathLike[str]) -> bool:
+    """Return whether a path leads to a regular file, as `os.path.isfile` does."""
+    try:
+        return S_ISREG(unmocked_os.stat(path).st_mode)
+    except (OSError, ValueError):
+        return False
+
+
+@contextmanager
+def hide_time_mocks() -> Iterator[None]:
+    """Keep the libraries that the block imports from saving a test's mock, as `from time import monotonic` would.
+
+    Use this only in the caller's thread. In another one, the test could remove its mock before the block restores it.
+    """
+    functions = {name: getattr(time, name) for name in ("time", "monotonic", "sleep")}
+    mocks = {name: each for name, each in functions.items() if not isinstance(each, BuiltinFunctionType)}
+    vars(time).update({name: getattr(unmocked_time, name) for name in mocks})
+    try:
+        yield
+    finally:
+        vars(time).update(mocks)

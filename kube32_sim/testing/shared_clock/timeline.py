@@ -3,15 +3,16 @@
 from __future__ import annotations
 
 import atexit
-import time
+from collections.abc import Callable
 from math import inf
-from time import monotonic, perf_counter  # `stdlib.py` leaves the references of this package alone.
 
 import time_machine
 
+from kube32_sim.apimachinery.util.unmocked import unmocked_time
+
 # On Windows, `monotonic` can be as coarse as 16 ms, so all readings are derived from `perf_counter`.
-get_real_time = perf_counter
-_MONOTONIC_ORIGIN = monotonic() - perf_counter()
+get_real_time: Callable[[], float] = unmocked_time.perf_counter
+_MONOTONIC_ORIGIN: float = unmocked_time.monotonic() - get_real_time()
 
 
 class Timeline:
@@ -26,10 +27,10 @@ class Timeline:
         self._paused_at = inf  # an active time, or infinity unless the time stands still
         self._paused_seconds = 0.0  # the total of the pauses that have ended
         # One journey lasts for the whole run, because beginning or ending one is not safe beside other threads.
-        journey = time_machine.travel(time.time())
+        journey = time_machine.travel(unmocked_time.time())
         self._traveller = journey.start()
         atexit.register(journey.stop)
-        self._date_shift = time.time() - self.get_system_date()
+        self._date_shift = unmocked_time.time() - self.get_system_date()
 
     def get_active_time(self) -> float:
         """Return the real time without the pauses."""
@@ -69,7 +70,7 @@ class Timeline:
         self._paused_seconds = paused_seconds
         self._paused_at = paused_at
         self._traveller.move_to(self._get_active_date() + self._date_shift, tick=not self.is_paused)
-        time.time()  # After a move, time-machine's date begins to run only once it has been read.
+        unmocked_time.time()  # After a move, time-machine's date begins to run only once it has been read.
 
     def _set_offsets(self, lead: float, date_shift: float) -> None:
         self._traveller.shift(date_shift - self._date_shift)

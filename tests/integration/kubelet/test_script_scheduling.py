@@ -9,6 +9,7 @@ from typing import Any
 import aiohttp
 import pytest
 
+from kube32_sim.apimachinery.util.unmocked import unmocked_time
 from kube32_sim.client import PODS
 from kube32_sim.cluster.engine import Engine
 from kube32_sim.kubelet.runtime.scripts import runner
@@ -62,7 +63,7 @@ async def test_history_depends_neither_on_the_slices_nor_on_their_speed(monkeypa
 
     monkeypatch.setattr(runner, "SLICE_STEPS", 300)
     monkeypatch.setattr(Session, "run", run_slowly)
-    monkeypatch.setattr(time, "monotonic", lambda: monotonic() + delay)
+    monkeypatch.setattr(unmocked_time, "monotonic", lambda: monotonic() + delay)
     assert await record_history() == expected
 
 

@@ -12,6 +12,7 @@ from pathlib import Path
 import pytest
 
 from kube32_sim import Cluster
+from kube32_sim.apimachinery.clock import real
 from kube32_sim.apis.core.node_state import is_node_ready
 from kube32_sim.client import NAMESPACES, NODES, PODS
 from kube32_sim.cluster.engine import Engine
@@ -28,8 +29,7 @@ DAY = 24 * HOUR
 @pytest.fixture
 def shift_date(monkeypatch: pytest.MonkeyPatch) -> Callable[[float], None]:
     """Return a function that moves the host's date while no uptime passes, which is how a suspension looks."""
-    read_date = time.time
-    return lambda seconds: monkeypatch.setattr(time, "time", lambda: read_date() + seconds)
+    return lambda seconds: monkeypatch.setattr(real, "read_date", lambda: time.time() + seconds)
 
 
 def test_default_clock_skips_the_wait_for_an_eviction() -> None:
@@ -60,10 +60,10 @@ async def test_clock_catches_up_with_the_host_and_no_node_fails(shift_date, skip
             lambda event: readiness.add(is_node_ready(event.stored.get_object())), [NODES.group_resource]
         )
         shift_date(HOUR)
-        resumed_at = time.time()
+        resumed_at = real.read_date()
         await eventually(lambda: cluster.clock.now() >= resumed_at, "the clock has the host's date")
         await cluster.advance("6m")
-        assert resumed_at + 360 <= cluster.clock.now() <= time.time() + 360.001
+        assert resumed_at + 360 <= cluster.clock.now() <= real.read_date() + 360.001
         assert False not in readiness
 
 
@@ -135,7 +135,7 @@ async def test_suspension_that_overtakes_a_skip_is_not_replayed(shift_date) -> N
         fired_at: list[float] = []
         clock.call_periodically(clock.now() + HOUR, HOUR, lambda: fired_at.append(clock.now()))
         shift_date(DAY)
-        resumed_at = time.time()
+        resumed_at = real.read_date()
         assert clock.now() >= resumed_at
         await clock.settle()
         assert len(fired_at) == 1
