@@ -114,7 +114,9 @@ OFFLOAD_THRESHOLD = 64 << 10  # larger bodies are encoded and compressed in a th
 MAX_TOTAL_WARNING_LENGTH = 4096
 MAX_WARNING_LENGTH = 256  # applies only if the total is exceeded, as in upstream
 PLAIN_TEXT = "text/plain; charset=utf-8"
-JSON_HEADERS = ((hdrs.CONTENT_TYPE, negotiation.JSON), (hdrs.CACHE_CONTROL, "no-cache, private"))
+# For a response without a Date, aiohttp calls `time.time`, which a test may have mocked. The server fills in the value.
+BLANK_DATE = (hdrs.DATE, "")
+JSON_HEADERS = ((hdrs.CONTENT_TYPE, negotiation.JSON), (hdrs.CACHE_CONTROL, "no-cache, private"), BLANK_DATE)
 
 
 def build_response(

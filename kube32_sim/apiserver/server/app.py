@@ -18,6 +18,7 @@ from aiohttp.http import RawRequestMessage, StreamWriter
 from multidict import CIMultiDict
 
 from kube32_sim.apimachinery.clock.base import Clock
+from kube32_sim.apimachinery.util.tasks import yield_to_loop
 from kube32_sim.apiserver.endpoints.request_context import BODY_LIMIT_MARGIN
 from kube32_sim.apiserver.filters.security_headers import add_security_headers
 from kube32_sim.apiserver.filters.sent_warnings import log_sent_warnings
@@ -28,8 +29,11 @@ from kube32_sim.options import DEFAULT_LIMITS, Limits
 
 SHUTDOWN_SECONDS = 1.0
 LISTEN_BACKLOG = 4096
-# Malformed requests get a 400; logging a traceback for each one is only noise.
-logging.getLogger("aiohttp.server").setLevel(logging.CRITICAL)
+
+# Malformed requests get a 400; logging a traceback for each one is only noise. Each connection gets this logger,
+# because aiohttp's default one also serves the user's own servers.
+_connection_log = logging.getLogger("kube32_sim.connections")
+_connection_log.setLevel(logging.CRITICAL)
 
 
 @lru_cache(maxsize=4)
@@ -88,6 +92,7 @@ class _LimitEnforcingServer(web.Server):
         headers = limits.max_header_bytes
         self._settings: dict[str, Any] = {
             "access_log": None,
+            "logger": _connection_log,
             # A request fails if it is sent just as its idle connection closes. On the shared clock, a round timeout
             # would end at the same moment as a program's sleep of that length.
             "keepalive_timeout": 3637.5,
@@ -108,7 +113,7 @@ class ApiServer:
         self._handler = handler
         self._clock = clock
         self._limits = limits
-        self._runner: web.ServerRunner | None = None
+        self._server: _LimitEnforcingServer | None = None
         self._listener: asyncio.Server | None = None
         self._tls_acceptor: TlsAcceptor | None = None
         self.port = 0
@@ -122,8 +127,6 @@ class ApiServer:
         With a `context`, the port serves TLS, and plain HTTP only if that is allowed.
         """
         server = self._server = _LimitEnforcingServer(self._handler, self._clock, self._limits)
-        self._runner = web.ServerRunner(server, handle_signals=False, shutdown_timeout=SHUTDOWN_SECONDS)
-        await self._runner.setup()
         # By default, this sets SO_REUSEADDR except on Windows, where it would let two servers bind the same port.
         self._listener = await asyncio.get_running_loop().create_server(
             server, host, port, backlog=LISTEN_BACKLOG, start_serving=False
@@ -147,6 +150,7 @@ class ApiServer:
 
     def create_connection(self) -> Connection:
         """Return the protocol for a connection that another listener in the same event loop has accepted."""
+        assert self._server is not None
         return self._server()
 
     async def stop(self) -> None:
@@ -157,6 +161,8 @@ class ApiServer:
             self._listener = None
         if self._tls_acceptor is not None:
             await self._tls_acceptor.stop()
-        if self._runner is not None:
-            await self._runner.cleanup()
-            self._runner = None
+        if self._server is not None:
+            # aiohttp's `ServerRunner` takes the same steps, but calls `asyncio.sleep`, which a test may have mocked.
+            await yield_to_loop()  # Let the requests that have arrived begin, so that they do not look idle.
+            self._server.pre_shutdown()
+            await self._server.shutdown(SHUTDOWN_SECONDS)

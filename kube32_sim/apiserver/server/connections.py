@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import socket
-from collections.abc import Iterable
+from collections.abc import Coroutine, Iterable
 from contextlib import suppress
 from http import HTTPStatus
 from typing import Any, cast
@@ -18,7 +18,7 @@ from aiohttp.http_exceptions import InvalidHeader, LineTooLong
 
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.apiserver.endpoints.responses import build_error_response
+from kube32_sim.apiserver.endpoints.responses import BLANK_DATE, build_error_response
 from kube32_sim.apiserver.filters.rejections import RejectionCounter
 from kube32_sim.options import Limits, format_flag_name
 
@@ -141,6 +141,13 @@ class Connection(web.RequestHandler):
         self._header_bytes = 0
         self._header_tail = b""
         self._connections.awaiting_headers.pop(self, None)
+
+    def finish_response(
+        self, request: web.BaseRequest, resp: web.StreamResponse, start_time: float | None
+    ) -> Coroutine[Any, Any, Any]:
+        """Send a response. A stream has sent its headers already, with the `BLANK_DATE` of `JSON_HEADERS`."""
+        resp.headers.setdefault(*BLANK_DATE)
+        return super().finish_response(request, resp, start_time)
 
     def log_access(self, request: web.BaseRequest, response: web.StreamResponse, time: float | None) -> None:
         """Expect the next request. aiohttp calls this after each response, and the server has no access log."""
