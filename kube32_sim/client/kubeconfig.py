@@ -86,7 +86,8 @@ def build_kubeconfig(access: Access, name: str = CONTEXT_NAME) -> JsonObject:
         "apiVersion": "v1",
         "kind": "Config",
         "clusters": [{"name": name, "cluster": cluster}],
-        "users": [{"name": name, "user": user}],
+        # Old versions of the official client reject an empty user. A placeholder token would replace a test's own.
+        "users": [{"name": name, "user": user or {"extensions": []}}],
         "contexts": [{"name": name, "context": {"cluster": name, "user": name}}],
         "current-context": name,
         "preferences": {},
