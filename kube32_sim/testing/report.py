@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import fields
 from itertools import islice
@@ -39,6 +39,13 @@ DUE_HORIZON = 1800.0  # seconds; later timers, such as the expiry of Events, are
 FROZEN_CLOCK_HINT = (
     "the virtual clock stood still with work due, while a client {activity}. "
     'Call advance() or wait_for(), or use clock="ticking" to let time pass by itself.'
+)
+MAX_RUSHED_INTERVAL = 0.05  # mean seconds between reads that can be explained without any sleep
+RUSH_WINDOW = 5.0  # seconds before a failure; earlier reads were followed by an advance or by other work
+RUSHED_POLLS_HINT = "a client repeated a read ({request}) while almost no cluster time passed, and work was due."
+MOCKED_SLEEP_REMEDY = (
+    " If the test has mocked a sleep, give that mock side_effect=kube32.advance, or side_effect=kube32.aio.advance for "
+    "asyncio.sleep."
 )
 MIN_WAIT = 3.0  # real seconds after which a client that keeps reading is taken to wait for a container to finish
 SLOW_CLOCK_HINT = (
@@ -150,8 +157,11 @@ def _iter_usage_hints(
         yield lease_hint
     if engine.programs.has_skipped_timers:
         yield TIMERS_HINT
+    rushed_read = _find_rushed_polls(engine, requests)
     if activity := _find_wait_on_frozen_clock(engine, requests):
-        yield FROZEN_CLOCK_HINT.format(activity=activity)
+        yield FROZEN_CLOCK_HINT.format(activity=activity) + (MOCKED_SLEEP_REMEDY if rushed_read else "")
+    elif rushed_read:
+        yield RUSHED_POLLS_HINT.format(request=rushed_read) + MOCKED_SLEEP_REMEDY
     yield from engine.faults.describe_unused_rules()
     yield from list_unused_rules(engine.runtime)
 
@@ -260,3 +270,24 @@ def _find_wait_on_frozen_clock(engine: Engine, requests: Sequence[ClientRequest]
             return f"kept polling ({request}, {count} times)"
     watches = (request for request in requests if request.time == clock.now() and request.verb == "watch")
     return next((f"waited for changes ({request})" for request in watches), "")
+
+
+def _find_rushed_polls(engine: Engine, requests: Sequence[ClientRequest]) -> str | None:
+    """Return a read that a client has just repeated without pauses while work was due, as under a mocked sleep."""
+    clock = engine.clock
+    if not isinstance(clock, VirtualClock):
+        return None
+    times_by_read: defaultdict[str, list[float]] = defaultdict(list)
+    for request in requests:
+        if request.verb in ("get", "list") and request.time >= clock.now() - RUSH_WINDOW:
+            times_by_read[str(request)].append(request.time)
+    for read, times in times_by_read.items():
+        if len(times) < MIN_POLLS:
+            continue
+        # Leave out the first interval, in which a client may have imported its models.
+        mean_interval = (times[-1] - times[1]) / (len(times) - 2)
+        # The clock has ticked on while pytest prepared its report, so the work may be done by now.
+        was_work_due = clock.last_work_time > times[-1] or clock.has_work_due(clock.now() + DUE_HORIZON)
+        if mean_interval < MAX_RUSHED_INTERVAL and was_work_due:
+            return read
+    return None

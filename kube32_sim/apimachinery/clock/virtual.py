@@ -49,7 +49,11 @@ def compute_advance_end(start: float, seconds: float) -> float:
 
 
 class VirtualClock(Clock):
-    """A deterministic clock that moves only when it is advanced."""
+    """A deterministic clock that moves only when it is advanced.
+
+    Attributes:
+        last_work_time: The Unix time of the last timer that has fired, other than heartbeats and routine work.
+    """
 
     mode = "Virtual"
     is_lockstep = True
@@ -58,6 +62,7 @@ class VirtualClock(Clock):
 
     def __init__(self, start: float = EPOCH) -> None:
         super().__init__()
+        self.last_work_time = -math.inf
         self._now = start
         self._due = TimerQueue()
         self._periodic = PeriodicTimerQueue()
@@ -274,6 +279,8 @@ class VirtualClock(Clock):
         else:
             is_routine = self._routine.get_next_deadline() < self._due.get_next_deadline()
             timer = (self._routine if is_routine else self._due).pop_due(until)
+            if timer is not None and not is_routine:
+                self.last_work_time = timer[0]
         if timer is None:
             return False
         when, callback = timer
