@@ -11,7 +11,9 @@ from concurrent.futures import Future, ThreadPoolExecutor
 from typing import Any, TypeVar
 
 from kube32_sim.apimachinery.util.event_loops import create_event_loop
+from kube32_sim.apimachinery.util.greenlets import describe_green_patches
 from kube32_sim.apimachinery.util.threads import THREAD_NAME
+from kube32_sim.options import OptionError
 
 T = TypeVar("T")
 
@@ -45,7 +47,8 @@ class BackgroundLoop:
             future.cancel()  # has an effect only if the wait was interrupted
 
     def stop(self) -> None:
-        if self.loop.is_closed():
+        # After gevent's or eventlet's patches, waiting for the thread would hang. It ends with the process.
+        if self.loop.is_closed() or describe_green_patches():
             return
         self.run(self._cancel_tasks())
         self.loop.call_soon_threadsafe(self.loop.stop)
@@ -68,8 +71,14 @@ _ref_count = 0
 
 
 def acquire_loop() -> BackgroundLoop:
-    """Return the shared loop, starting it if necessary. Pair each call with `release_loop`."""
+    """Return the shared loop, starting it if necessary. Pair each call with `release_loop`.
+
+    Raises:
+        OptionError: gevent or eventlet has patched the process in a way that would hang the loop.
+    """
     global _shared_loop, _ref_count  # noqa: PLW0603
+    if problem := describe_green_patches():
+        raise OptionError(problem)
     with _lock:
         if _shared_loop is None or _shared_loop.pid != os.getpid():  # threads do not survive os.fork()
             _shared_loop = BackgroundLoop()

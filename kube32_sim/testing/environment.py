@@ -1,6 +1,24 @@
-"""Name the environment variables that could lead a test or a checked script to a real cluster."""
+"""Handle the environment variables that could lead a test or a checked script to a real cluster or to a proxy."""
 
 import re
+from collections.abc import Mapping
 
 CLUSTER_SELECTORS = re.compile(r"KUBERNETES_(SERVICE_.*|MASTER)|HELM_KUBE.*|K8S_AUTH_.*|KUBE_(CONFIG_PATHS?|HOST)")
 """The variables with which in-cluster clients, Helm, Ansible and Terraform select a cluster despite $KUBECONFIG."""
+HOST = "127.0.0.1"
+
+
+def has_proxy(variables: Mapping[str, str]) -> bool:
+    """Return whether the variables name a proxy that a client could use to reach a cluster."""
+    return any(value for name, value in variables.items() if name.lower() in ("http_proxy", "https_proxy", "all_proxy"))
+
+
+def build_proxy_exemption(variables: Mapping[str, str]) -> dict[str, str]:
+    """Return `no_proxy` in both spellings, with the hosts that the variables exempt and the simulator's address."""
+    exemption = {}
+    for name in ("no_proxy", "NO_PROXY"):
+        hosts = variables.get(name) or variables.get(name.swapcase(), "")
+        # Clients recognize "*" only if it stands alone.
+        is_exempt = hosts == "*" or HOST in map(str.strip, hosts.split(","))
+        exemption[name] = hosts if is_exempt else f"{hosts},{HOST}".lstrip(",")
+    return exemption

@@ -14,7 +14,7 @@ import logging
 import sys
 import warnings
 from collections.abc import Generator, Iterator, Mapping
-from contextlib import ExitStack, nullcontext
+from contextlib import AbstractContextManager, ExitStack, nullcontext
 from functools import partial
 from pathlib import Path
 from traceback import format_exception
@@ -22,6 +22,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
+from kube32_sim.apimachinery.util.greenlets import describe_green_patches
 from kube32_sim.testing import ApiWarning, Kube32Factory
 from kube32_sim.testing.clusters import (
     CLUSTERS,
@@ -265,6 +266,13 @@ def _read_marker_options(request: pytest.FixtureRequest) -> list[Mapping[str, An
     return [marker.kwargs for marker in markers]
 
 
+def _pause_pyfakefs() -> AbstractContextManager[object]:
+    """Return a context with the real file system, in which a cluster finds its data and writes its kubeconfig."""
+    pyfakefs = sys.modules.get("pyfakefs.fake_filesystem_unittest")
+    patcher = pyfakefs and pyfakefs.Patcher.PATCHER
+    return pyfakefs.Pause(patcher) if pyfakefs and patcher and patcher.is_patching else nullcontext()
+
+
 def _start_cluster(
     request: pytest.FixtureRequest, markers: list[Mapping[str, Any]], kubeconfig: Path, template: object = None
 ) -> FixtureCluster:
@@ -291,7 +299,8 @@ def pytest_fixture_setup(request: pytest.FixtureRequest) -> Generator[None, Any,
         request.node.stash[_IS_WATCHED] = True
         watch.callback(request.node.stash.__delitem__, _IS_WATCHED)  # A plugin may run the test again.
         watch.enter_context(warn_about_shared_clusters(request))
-    with set_in_test_function(request.config, False):
+    is_ours = request.fixturename in (FIXTURE, SESSION_FIXTURE, f"{FIXTURE}_factory", "_kube32_loop")
+    with set_in_test_function(request.config, False), _pause_pyfakefs() if is_ours else nullcontext():
         outcome = yield
     if request.fixturename == TEMPLATE_FIXTURE and outcome.excinfo is None and outcome.get_result() is not None:
         # A late import saves about 600 ms for pytest runs that start no cluster.
@@ -306,6 +315,8 @@ def _kube32_loop() -> Iterator[None]:
     # A late import saves about 600 ms for pytest runs that start no cluster.
     from kube32_sim.cluster.event_loop import acquire_loop, release_loop
 
+    if problem := describe_green_patches():
+        pytest.fail(problem, pytrace=False)
     acquire_loop()
     yield
     release_loop()
@@ -382,7 +393,8 @@ def kube32_factory(
 
     def start(**options: Any) -> Kube32:
         path = directory / f"{NAME}-{len(clusters)}" / "kubeconfig"
-        clusters.append(_start_cluster(request, [options, *_read_marker_options(request)], path))
+        with _pause_pyfakefs():
+            clusters.append(_start_cluster(request, [options, *_read_marker_options(request)], path))
         cleanup.callback(clusters[-1].close)
         return clusters[-1].handle
 

@@ -8,21 +8,21 @@ clock has no further thread to watch.
 from __future__ import annotations
 
 import os
-import threading
 from collections.abc import Callable
 from contextlib import suppress
 from errno import ECONNREFUSED
-from inspect import isbuiltin
 from os import unlink  # This code runs while a test's mocks are in place.
 from socket import socket as Socket  # noqa: N812 - pytest-socket replaces `socket.socket` while tests run.
 from tempfile import gettempdir
 from typing import TYPE_CHECKING
 
+from kube32_sim.apimachinery.util.greenlets import describe_green_patches
+from kube32_sim.testing.environment import HOST
+
 if TYPE_CHECKING:
     from kube32_sim.cluster.python_api.running import RunningCluster
     from kube32_sim.testing.isolation.address_server import AddressServer
 
-HOST = "127.0.0.1"
 NO_CLUSTER = (
     "no simulated cluster is running; add the kube32 fixture to the test or fixture that sends this request, and send "
     "no request at import"
@@ -64,12 +64,12 @@ class ProcessAddress:
 
     @property
     def kubeconfig_text(self) -> str:
-        """The default kubeconfig. The Node.js client requires `insecure-skip-tls-verify` for plain HTTP."""
+        """The default kubeconfig. `build_kubeconfig` gives the reasons for its fields, but is slow to import."""
         return (
             "apiVersion: v1\n"
             "kind: Config\n"
             f'clusters: [{{name: kube32-sim, cluster: {{server: "{self.url}", insecure-skip-tls-verify: true}}}}]\n'
-            "users: [{name: kube32-sim, user: {}}]\n"
+            "users: [{name: kube32-sim, user: {extensions: []}}]\n"
             "contexts: [{name: kube32-sim, context: {cluster: kube32-sim, user: kube32-sim}}]\n"
             "current-context: kube32-sim\n"
         )
@@ -78,15 +78,16 @@ class ProcessAddress:
         """Begin to answer, unless that has been done. Call this only after imports, because it starts a thread."""
         if self._server is not None and self._server.pid != os.getpid():
             self._server, self._port = None, 0  # This is a fork, and its parent answers on the inherited port.
-        # If gevent or eventlet has turned threads into greenlets, an event loop would block the whole process.
-        if self._server is None and isbuiltin(threading.get_ident):
+        # Under some patches of gevent or eventlet, an event loop would block even the tests that need no cluster.
+        if self._server is None and describe_green_patches() is None:
             from kube32_sim.testing.isolation.address_server import AddressServer  # Only isolated runs need asyncio.
 
             assert self.port and self._listener  # noqa: PT018
             self._server = AddressServer(self._listener, self._choose_cluster)
 
     def close(self) -> None:
-        if self._server is not None:
+        # If a fixture has applied such patches since `serve`, waiting for the server's thread would never end.
+        if self._server is not None and describe_green_patches() is None:
             self._server.close()
             self._server = None
         if self._listener is not None:

@@ -23,7 +23,7 @@ from weakref import WeakKeyDictionary
 
 import pytest
 
-from kube32_sim.testing.environment import CLUSTER_SELECTORS
+from kube32_sim.testing.environment import CLUSTER_SELECTORS, build_proxy_exemption, has_proxy
 from kube32_sim.testing.isolation.address import ProcessAddress
 from kube32_sim.testing.isolation.libraries import PACKAGES, ClientSettings, ImportHook
 from kube32_sim.testing.isolation.user_clusters import split_kubeconfigs
@@ -50,15 +50,6 @@ def _write_variables(names: Iterable[str], values: Mapping[str, str]) -> None:
             os.environ[name] = values[name]
         else:
             os.environ.pop(name, None)
-
-
-def use_kubeconfig(kubeconfig: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Make clients load the simulator's kubeconfig, and keep kubectl away from the user's cache and preferences."""
-    set_kubeconfig_variable(str(kubeconfig), monkeypatch)
-    monkeypatch.setenv("KUBECACHEDIR", str(kubeconfig.with_name("kubectl-cache")))
-    monkeypatch.setenv("KUBERC", "off")
-    for name in ("KUBERNETES_SERVICE_HOST", "KUBERNETES_SERVICE_PORT"):
-        monkeypatch.delenv(name, raising=False)
 
 
 def set_kubeconfig_variable(paths: str, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -91,6 +82,8 @@ class Defaults:
 
     def __init__(self, options: Namespace, address: ProcessAddress, *, has_private_home: bool) -> None:
         self.process_target: Target | None = None
+        # Without such a proxy, `no_proxy` would bypass a fixture's own, and turn off the system's on macOS and Windows.
+        self.has_inherited_proxy = has_proxy(os.environ)
         self._targets: list[Target] = []  # The defaults lead to the last of these clusters of fixtures.
         self._saved: list[tuple[dict[str, str], dict[tuple[Any, str], Any]]] = []  # from before each of them started
         self._options = options
@@ -108,6 +101,17 @@ class Defaults:
     def target(self) -> Target:
         """Where the defaults lead."""
         return self._targets[-1] if self._targets else self.process_target or Target(self._directory / "kubeconfig")
+
+    def use_kubeconfig(self, kubeconfig: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+        """Make clients load the simulator's kubeconfig, and keep kubectl away from the user's cache and preferences."""
+        set_kubeconfig_variable(str(kubeconfig), monkeypatch)
+        monkeypatch.setenv("KUBECACHEDIR", str(kubeconfig.with_name("kubectl-cache")))
+        monkeypatch.setenv("KUBERC", "off")
+        for name in ("KUBERNETES_SERVICE_HOST", "KUBERNETES_SERVICE_PORT"):
+            monkeypatch.delenv(name, raising=False)
+        if self.has_inherited_proxy:
+            for name, hosts in build_proxy_exemption(os.environ).items():
+                monkeypatch.setenv(name, hosts)
 
     def read_changed_kubeconfig(self) -> str | None:
         """Return $KUBECONFIG if other code has set it since this object was created or last set it."""
@@ -219,7 +223,7 @@ class Defaults:
     def _apply(self) -> None:
         self._write_files()
         _write_variables(filter(CLUSTER_SELECTORS.fullmatch, self._read_variables()), {})
-        use_kubeconfig(self.target.kubeconfig, pytest.MonkeyPatch())
+        self.use_kubeconfig(self.target.kubeconfig, pytest.MonkeyPatch())
         self._variables = self._read_variables()
         self.configure_clients()
         self.redirect_options()

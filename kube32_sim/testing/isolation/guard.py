@@ -24,6 +24,7 @@ from typing import Any
 
 from kube32_sim.apimachinery.util.threads import THREAD_NAME
 from kube32_sim.testing import patches
+from kube32_sim.testing.environment import build_proxy_exemption
 from kube32_sim.testing.isolation.backups import KubeconfigBackups
 from kube32_sim.testing.isolation.user_clusters import UserClusters, parse_address
 
@@ -52,6 +53,7 @@ class Guard:
     Attributes:
         remedies: The sentences that end each refusal.
         first_advice: A text to append to the first refusal.
+        has_inherited_proxy: A program that gets the simulator's kubeconfig also needs an exemption from a proxy.
         has_seen_io: The current test has used the network or started a program.
         record_refusal: Is called with the message of each refusal, which must fail the test even if it is caught.
         cluster_ports: The ports that the simulator's thread serves.
@@ -62,6 +64,7 @@ class Guard:
         """`get_kubeconfig` returns the simulator's kubeconfig, for a subprocess that needs one."""
         self.remedies = REMEDIES
         self.first_advice = ""
+        self.has_inherited_proxy = False
         self.has_seen_io = False
         self.cluster_ports: set[int] = set()
         self.check_own_port: Callable[[int], None] = lambda _: None
@@ -155,7 +158,8 @@ class Guard:
         if cluster or not kubeconfigs:
             # Check this file too, because a command such as `aws eks update-kubeconfig` may have added a cluster.
             kubeconfigs = [own]
-            named["env"] = variables = variables | {"KUBECONFIG": own}
+            exemption = build_proxy_exemption(variables) if self.has_inherited_proxy else {}
+            named["env"] = variables = variables | exemption | {"KUBECONFIG": own}
         args = list(args) if isinstance(args, Iterator) else args
         paths = [join(directory, path) for path in _list_paths(args, variables)]
         if cluster := self._clusters.find_in_files(kubeconfigs + paths):

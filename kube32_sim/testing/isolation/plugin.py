@@ -13,8 +13,9 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from kube32_sim.testing.isolation.address import HOST, ProcessAddress
-from kube32_sim.testing.isolation.defaults import Defaults, Target, set_kubeconfig_variable, use_kubeconfig
+from kube32_sim.testing.environment import HOST
+from kube32_sim.testing.isolation.address import ProcessAddress
+from kube32_sim.testing.isolation.defaults import Defaults, Target, set_kubeconfig_variable
 from kube32_sim.testing.isolation.guard import REMEDIES, Guard
 from kube32_sim.testing.isolation.leftover_threads import LeftoverThreads, Owner
 from kube32_sim.testing.isolation.libraries import ClientSettings
@@ -36,6 +37,10 @@ if TYPE_CHECKING:
 _ISOLATION = pytest.StashKey["Isolation"]()
 _IS_ISOLATED = "kube32_is_isolated"  # An xdist worker sets this in its reports and in its final output.
 _NO_CLUSTER_HINT = f"If this test needs a simulated cluster, add the {FIXTURE} fixture."
+_UNSET_HINT = (
+    "Isolation sets KUBECONFIG. If this test expects that variable to be unset, begin the test with "
+    'monkeypatch.delenv("KUBECONFIG", raising=False).'
+)
 _AUTO_ADVICE = (
     " The default, auto, does not protect code that runs at import, or a run that collects no test with a kube32 "
     "fixture, so set kube32_isolate = true."
@@ -80,6 +85,7 @@ class Isolation:
         self._defaults = Defaults(config.option, self.address, has_private_home=self._has_private_home)
         self.guard = Guard(self.clusters, lambda: self._defaults.target.kubeconfig, warn)
         self.guard.check_own_port = self._check_own_port
+        self.guard.has_inherited_proxy = self._defaults.has_inherited_proxy
         self.guard.first_advice = _AUTO_ADVICE if setting is None else ""
         self._has_begun = False
         self._items: list[pytest.Item] = []  # including those that are deselected later
@@ -142,7 +148,7 @@ class Isolation:
 
     def isolate_process(self, target: Target, cluster: RunningCluster | None = None) -> None:
         """Set a default for all tests."""
-        use_kubeconfig(target.kubeconfig, pytest.MonkeyPatch())
+        self._defaults.use_kubeconfig(target.kubeconfig, pytest.MonkeyPatch())
         self.retarget_process(target, cluster)
 
     def retarget_process(self, target: Target | None, cluster: RunningCluster | None = None) -> None:
@@ -166,7 +172,7 @@ class Isolation:
         """Make a fixture's cluster the default. `monkeypatch` records the changes only if isolation is disabled."""
         path = cluster.ensure_kubeconfig()
         if not self._is_enabled:
-            use_kubeconfig(path, monkeypatch)
+            self._defaults.use_kubeconfig(path, monkeypatch)
             yield
             return
         self._serve_address()  # This fixture may have begun isolation.
@@ -287,8 +293,17 @@ class Isolation:
             vars(report).pop("wasxfail", None)
         if self._has_begun:
             setattr(report, _IS_ISOLATED, True)
-            if not message and hasattr(report.longrepr, "addsection") and self._may_lack_cluster(item, report):
-                report.longrepr.addsection("kube32-sim: isolation", f"{_NO_CLUSTER_HINT} {REMEDIES}")
+            if not message and hasattr(report.longrepr, "addsection"):
+                if self._may_lack_cluster(item, report):
+                    report.longrepr.addsection("kube32-sim: isolation", f"{_NO_CLUSTER_HINT} {REMEDIES} {_UNSET_HINT}")
+                elif self._is_assertion_about_kubeconfig(call):
+                    report.longrepr.addsection("kube32-sim: isolation", _UNSET_HINT)
+
+    def _is_assertion_about_kubeconfig(self, call: pytest.CallInfo[None]) -> bool:
+        """Return whether a failed assertion shows the variable KUBECONFIG, or the value that isolation has given it."""
+        if call.excinfo is None or not call.excinfo.errisinstance(AssertionError):
+            return False
+        return any(text in str(call.excinfo.value) for text in ("KUBECONFIG", str(self._defaults.target.kubeconfig)))
 
     def _may_lack_cluster(self, item: pytest.Item, report: pytest.TestReport) -> bool:
         """Return whether isolation could explain a failure."""

@@ -23,6 +23,7 @@ import uvloop
 from kube32_sim import Cluster
 from kube32_sim.client.kubeconfig import Access
 from kube32_sim.kubelet.runtime.local import listeners
+from kube32_sim.testing.environment import build_proxy_exemption
 from kube32_sim.testing.isolation.address import ProcessAddress
 from kube32_sim.testing.isolation.defaults import Defaults, Target
 from kube32_sim.testing.isolation.guard import Guard, IsolationError
@@ -479,3 +480,18 @@ def test_variable_that_selects_a_cluster_is_removed(defaults: Defaults, name: st
     os.environ[name] = "production"
     defaults.enter()
     assert name not in os.environ
+
+
+@pytest.mark.parametrize(
+    ("variables", "lower", "upper"),
+    [
+        ({}, "127.0.0.1", "127.0.0.1"),
+        ({"NO_PROXY": "a"}, "a,127.0.0.1", "a,127.0.0.1"),
+        ({"no_proxy": "a", "NO_PROXY": "b"}, "a,127.0.0.1", "b,127.0.0.1"),
+        ({"no_proxy": "a, 127.0.0.1"}, "a, 127.0.0.1", "a, 127.0.0.1"),
+        ({"no_proxy": "127.0.0.10"}, "127.0.0.10,127.0.0.1", "127.0.0.10,127.0.0.1"),
+        ({"no_proxy": "*"}, "*", "*"),
+    ],
+)
+def test_proxy_exemption_keeps_the_other_hosts(variables: dict[str, str], lower: str, upper: str) -> None:
+    assert build_proxy_exemption(variables) == {"no_proxy": lower, "NO_PROXY": upper}
