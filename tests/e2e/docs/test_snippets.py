@@ -33,7 +33,16 @@ DOCUMENTS = sorted(
     ]
 )
 GENERATED_PAGES = {"commands", "python-api"}
-PAGES_WHOSE_PYTHON_RUNS = {"README", "api-errors", "external-kubelet", "kestrel", "library", "pytest", "testing"}
+PAGES_WHOSE_PYTHON_RUNS = {
+    "README",
+    "api-errors",
+    "external-kubelet",
+    "kestrel",
+    "library",
+    "permissions",
+    "pytest",
+    "testing",
+}
 OTHER_SHELL_LINES = (
     "python3 kubelet.py",  # test_walkthroughs.py starts scripts.
     "python3 examples/",

@@ -38,10 +38,20 @@ def test_guide_code_blocks_pass(suite: Suite) -> None:
     (settings,) = blocks(DOCUMENT, "toml")
     suite.settings(re.sub(r'^\[.*\]$|"', "", settings, flags=re.M).join(("[pytest]\n", "\n")))
     tests = [block for block in blocks(DOCUMENT, "python") if "kube32.start(" not in block]
-    suite.write(**{f"test_document_{number}": text for number, text in enumerate(tests)})
+    [program] = (block for block in tests if block.startswith("# probe.py"))
+    tests.remove(program)
+    suite.write(probe=program, **{f"test_document_{number}": text for number, text in enumerate(tests)})
     result = suite.run("--asyncio-mode=strict")
     result.assert_outcomes(passed=len(tests))
     result.stdout.no_fnmatch_line("*ApiWarning*")
+
+
+def test_role_check_finds_a_missing_verb(suite: Suite) -> None:
+    [test] = blocks(Page("docs/how-to/permissions.md").text, "python")
+    suite.write(test_complete=test, test_incomplete=test.replace("verbs: [list]", "verbs: [get]"))
+    result = suite.run()
+    result.assert_outcomes(passed=1, failed=1, warnings=0)
+    result.stdout.fnmatch_lines(["E *the Role does not allow list pods in default", "FAILED test_incomplete.py*"])
 
 
 def test_unittest_recipe_stops_in_set_up_without_pytest() -> None:
