@@ -12,11 +12,12 @@ from datetime import UTC, datetime
 from importlib.machinery import BuiltinImporter, ModuleSpec
 from stat import S_ISREG
 from types import BuiltinFunctionType
+from typing import Any
 
 unmocked_os = sys.modules[os.name]
 """The built-in module `posix` or `nt`, from which `os` copies functions such as `listdir`."""
 
-unmocked_time = BuiltinImporter.create_module(ModuleSpec("time", BuiltinImporter))
+unmocked_time: Any = BuiltinImporter.create_module(ModuleSpec("time", loader=None))
 """A second instance of the built-in module `time`, which no mock reaches. The shared clock patches its `monotonic`."""
 BuiltinImporter.exec_module(unmocked_time)
 
