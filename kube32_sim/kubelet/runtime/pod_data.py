@@ -44,7 +44,11 @@ def find_unknown_reference(words: Iterable[str], variables: Mapping[str, str | N
 
 
 class PodData:
-    """Reads the values that a pod's environment variables and volumes refer to."""
+    """Reads the values that a pod's environment variables and volumes refer to.
+
+    While the server is unavailable or overloaded, the methods raise UnreachableError or ApiError. An object that cannot
+    be read for another reason counts as missing.
+    """
 
     def __init__(self, owner: PodHandle) -> None:
         self._owner = owner
@@ -75,7 +79,10 @@ class PodData:
                 subresource="token",
                 name=pod["spec"].get("serviceAccountName") or "default",
             )
-        except ApiError:
+        except ApiError as error:
+            # A failing admission webhook causes a 500, which may never end. Do not make the container wait for that.
+            if error.code != 500:
+                _raise_if_temporary(error)
             return None
         token = str(response["status"]["token"])
         self._tokens[audience, seconds] = (token, now + _TOKEN_RENEWAL_FRACTION * seconds)
@@ -89,7 +96,8 @@ class PodData:
     async def _read_object(self, resource: DataResource, name: str) -> JsonObject | None:
         try:
             return await self._client.get(Resource("", "v1", resource), self._owner.pod["metadata"]["namespace"], name)
-        except ApiError:
+        except ApiError as error:
+            _raise_if_temporary(error)
             return None
 
     async def read_downward_value(self, source: JsonObject, container_name: str = "") -> str:
@@ -132,7 +140,8 @@ class PodData:
     async def _read_allocatable(self, node_name: str, resource: str) -> str | None:
         try:
             node = await self._client.get(NODES, "", node_name)
-        except ApiError:
+        except ApiError as error:
+            _raise_if_temporary(error)
             return None
         allocatable: dict[str, str] = get_nested(node, "status.allocatable") or {}
         return allocatable.get(resource)
@@ -218,8 +227,9 @@ class PodData:
             services.append(await self._client.get(SERVICES, "default", "kubernetes"))
             if pod["spec"].get("enableServiceLinks", True):
                 services += (await self._client.list(SERVICES, pod["metadata"]["namespace"])).items
-        except ApiError:
-            pass  # A node's credentials may not allow this, and few scripts read these variables.
+        except ApiError as error:
+            # Go on if the node's credentials do not allow this, because few scripts read these variables.
+            _raise_if_temporary(error)
         variables: dict[str, str] = {}
         start = format_rfc3339(started.attempt.started_at if started else self._owner.clock.now())
         for service in services:
@@ -230,6 +240,11 @@ class PodData:
                 )
                 variables |= _format_service_variables(get_name(service), spec.get("clusterIP"), ports)
         return variables
+
+
+def _raise_if_temporary(error: ApiError) -> None:
+    if error.code == 429 or error.code >= 500:
+        raise error
 
 
 def _may_have_changed(obj: JsonObject, since: float) -> bool:

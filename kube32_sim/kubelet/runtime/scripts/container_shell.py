@@ -9,6 +9,7 @@ from math import inf
 from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.clock.timers import Callback, do_nothing
 from kube32_sim.apimachinery.remote_command import KILLED_EXIT_CODE, ProcessStreams, RemoteCommandError
+from kube32_sim.client import UnreachableError
 from kube32_sim.kubelet.runtime import unsimulated
 from kube32_sim.kubelet.runtime.container_ids import compute_digest
 from kube32_sim.kubelet.runtime.interface import HookKind, ProbeResult, find_volume
@@ -19,7 +20,7 @@ from kube32_sim.kubelet.runtime.records import AttemptRecord
 from kube32_sim.kubelet.runtime.scripts.files import create_shell_state
 from kube32_sim.kubelet.runtime.scripts.inputs import ShellInputs
 from kube32_sim.kubelet.runtime.scripts.projections import read_projection
-from kube32_sim.kubelet.runtime.scripts.runner import ScheduledSession, ScriptRunner
+from kube32_sim.kubelet.runtime.scripts.runner import API_RETRY_SECONDS, ScheduledSession, ScriptRunner
 from kube32_sim.kubelet.runtime.scripts.state import ShellState
 from kube32_sim.shell import NotSimulated, Output, Session, StartError, Volume
 
@@ -50,23 +51,33 @@ class ContainerShell:
     async def read_inputs(self, *, is_starting: bool = False) -> ShellInputs:
         """Return what the container takes from the API, which is read only once.
 
-        `is_starting` says that the attempt has only just started, so its variables have their current values.
+        While the server is unavailable, this waits. `is_starting` says that the attempt has only just started, so its
+        variables have their current values.
         """
         record = self._record
-        if record.shell_inputs is None:
-            spec = self._owner.get_container_spec(record.attempt.name)
-            environment = await self._data.read_environment(spec, None if is_starting else record)
-            projections = {}
-            for mount in spec.get("volumeMounts") or ():
-                name = mount["name"]
-                if (mount.get("subPath") or mount.get("subPathExpr")) and not self._owner.find_writable_volume(name):
-                    pod = self._owner.pod
-                    held = {**self._owner.record.list_held_versions(self._owner.clock.now()), **record.original_sources}
-                    projections[name] = await read_projection(self._data, pod, find_volume(pod, name), held)
-            # Another command may have stored its inputs while this one waited for the API. Keep those, so that all
-            # commands see the same values.
-            record.shell_inputs = record.shell_inputs or ShellInputs(environment, projections)
+        while record.shell_inputs is None:
+            try:
+                inputs = await self._request_inputs(is_starting=is_starting)
+            except (errors.ApiError, UnreachableError):
+                await self._owner.clock.sleep(API_RETRY_SECONDS)
+            else:
+                # Another command may have stored its inputs while this one waited for the API. Keep those, so that all
+                # commands see the same values.
+                record.shell_inputs = record.shell_inputs or inputs
         return record.shell_inputs
+
+    async def _request_inputs(self, *, is_starting: bool) -> ShellInputs:
+        record = self._record
+        spec = self._owner.get_container_spec(record.attempt.name)
+        environment = await self._data.read_environment(spec, None if is_starting else record)
+        projections = {}
+        for mount in spec.get("volumeMounts") or ():
+            name = mount["name"]
+            if (mount.get("subPath") or mount.get("subPathExpr")) and not self._owner.find_writable_volume(name):
+                pod = self._owner.pod
+                held = {**self._owner.record.list_held_versions(self._owner.clock.now()), **record.original_sources}
+                projections[name] = await read_projection(self._data, pod, find_volume(pod, name), held)
+        return ShellInputs(environment, projections)
 
     def open(self, inputs: ShellInputs) -> ShellState:
         """Return the container's files and processes. Raise RemoteCommandError if the attempt has ended."""
@@ -187,22 +198,29 @@ class ContainerShell:
 
     # The methods of `SessionOwner`, which the runner calls.
 
-    async def fill_volume(self, session: Session, volume: Volume) -> None:
+    async def fill_volume(self, session: Session, volume: Volume) -> bool:
         state = self._record.shell
         assert state is not None
         lazy = state.lazy_volumes[volume]
         if self._owner.find_writable_volume(lazy.name) is not None:
             session.give_up(NotSimulated(f'it needs the host path of the volume "{lazy.name}", which is unknown'))
-            return
+            return True
         pod = self._owner.pod
         held = self._owner.record.list_held_versions(self._owner.clock.now())
-        projection = await read_projection(self._data, pod, find_volume(pod, lazy.name), held)
-        if hash(projection) != lazy.digest:
-            state.lazy_volumes[volume] = lazy._replace(digest=hash(projection))
-            volume.created = self._owner.clock.now()
-            projection.write_to(volume, with_links=True)
+        try:
+            projection = await read_projection(self._data, pod, find_volume(pod, lazy.name), held)
+        except (errors.ApiError, UnreachableError):
+            # As on a real node, a volume keeps its files during an outage. Only one that has none yet must wait.
+            if lazy.digest is None:
+                return False
+        else:
+            if hash(projection) != lazy.digest:
+                state.lazy_volumes[volume] = lazy._replace(digest=hash(projection))
+                volume.created = self._owner.clock.now()
+                projection.write_to(volume, with_links=True)
         volume.is_stale = False
         self._filled.append(volume)
+        return True
 
     def end_turn(self, session: Session) -> None:
         # Mark the volumes that were filled during this turn as stale, so that the next turn sees changes to their

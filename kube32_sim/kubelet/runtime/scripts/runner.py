@@ -22,13 +22,18 @@ SLICE_STEPS = 300
 LONG_TURN_STEPS = 3000
 # Each call of `Session.run` counts as at least this many steps, so that many short turns also yield to the event loop.
 _MIN_STEPS = 10
+# A command that needs an answer from an unavailable API server asks again after this many seconds.
+API_RETRY_SECONDS = 1.0
 
 
 class SessionOwner(Protocol):
     """The container in which a session runs. `ContainerShell` implements this."""
 
-    async def fill_volume(self, session: Session, volume: Volume) -> None:
-        """Fill a volume that a session waits for and clear its `is_stale`, or give the session up."""
+    async def fill_volume(self, session: Session, volume: Volume) -> bool:
+        """Fill a volume that a session waits for and clear its `is_stale`, or give the session up.
+
+        Return False if the session must wait, because the API server is unavailable.
+        """
 
     def end_turn(self, session: Session) -> None: ...
 
@@ -42,6 +47,7 @@ class ScheduledSession:
         on_turn_end: Called whenever the session has run until it blocks or ends.
         has_client: The session is an `exec` command, whose client may send other requests while it runs.
         has_read_api_objects: The session has needed a ConfigMap, a Secret or a token.
+        awaits_server: The session's last turn ended early, because the API server could not fill a volume.
     """
 
     def __init__(self, runner: ScriptRunner, session: Session, owner: SessionOwner) -> None:
@@ -52,6 +58,7 @@ class ScheduledSession:
         self.on_turn_end: Callback = do_nothing
         self.has_client = False
         self.has_read_api_objects = False
+        self.awaits_server = False
         self._is_due = False
         self._runner = runner
         self._cancel_timer: Callback = do_nothing
@@ -62,7 +69,7 @@ class ScheduledSession:
     @property
     def is_waiting(self) -> bool:
         """Whether the session has blocked or ended, rather than having work to do."""
-        return not self._runner.has_work_for(self)
+        return not self._runner.has_work_for(self) and not self.awaits_server
 
     def wake(self) -> None:
         self._runner.enqueue(self)
@@ -91,6 +98,7 @@ class ScheduledSession:
         it would act before other scripts that were due in between.
         """
         self._cancel_timer()
+        self.awaits_server = False
         wake_time = self.session.wake_time
         # The clock rounds the times of timers, so this session's timer can fire just before `wake_time`. It must wake
         # the session anyway.
@@ -100,7 +108,9 @@ class ScheduledSession:
 
     def end_turn(self) -> None:
         self.owner.end_turn(self.session)
-        if self.session.wake_time < inf:
+        if self.awaits_server:
+            self._cancel_timer = self._runner.clock.call_at(self._runner.clock.now() + API_RETRY_SECONDS, self.wake)
+        elif self.session.wake_time < inf:
             self._cancel_timer = self._runner.clock.call_at(self.session.wake_time, self._on_timer)
         self.on_turn_end()
         for signal in self._waiters:
@@ -112,6 +122,7 @@ class ScheduledSession:
         self.session.kill()
         self._runner.dequeue(self)
         self._cancel_timer()
+        self.awaits_server = False
         self.end_turn()
 
     def _on_timer(self) -> None:
@@ -199,7 +210,11 @@ class ScriptRunner:
                 return
             if session.stale_volume is not None:
                 scheduled.has_read_api_objects = True
-                await scheduled.owner.fill_volume(session, session.stale_volume)
+                if not await scheduled.owner.fill_volume(session, session.stale_volume):
+                    # End the turn, so that the other sessions do not wait for the server too. This session may have
+                    # been closed during the request.
+                    scheduled.awaits_server = not session.is_finished
+                    return
             if self._steps_since_yield >= SLICE_STEPS:
                 # On a clock that stands still, a request normally waits for running scripts, so that a test sees the
                 # effects of its previous request. That is pointless if the clock is moving or the script is an exec
