@@ -13,7 +13,11 @@ def add_parser(commands: Commands) -> None:
         "kubelet",
         "Run simulated nodes in a separate process",
         usage="--name NAME [OPTION]...",
-        details=["The nodes communicate with the API server only through its HTTP API.", SERVER_LOOKUP_HELP],
+        details=[
+            "The nodes communicate with the API server only through its HTTP API. They always take 500 ms to start or "
+            "remove a pod, whatever the server's --pod-start-latency and --pod-stop-latency are.",
+            SERVER_LOOKUP_HELP,
+        ],
         examples={
             "Add one ESP32-C6 node": "--name bench --board esp32-c6",
             "Add a Linux node to a server with the kubernetes profile": "--name worker --profile kubernetes",
