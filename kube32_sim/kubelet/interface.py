@@ -69,6 +69,7 @@ class Platform(ABC):
         runtime_features: How the node's container runtime differs from others.
         reports_unstarted_pods: A pod that is deleted before its admission gets a final status before it is removed.
         stops_finished_pods: If a client sets a pod's final phase, its containers are stopped and their ends reported.
+        handles_deletions_first: A pod that `admit` gives no resources waits for the deleted pods that hold some.
         deletion_latency: Seconds from the end of a deleted pod's last container until the pod is removed.
     """
 
@@ -76,6 +77,7 @@ class Platform(ABC):
     runtime_features: RuntimeFeatures
     reports_unstarted_pods: bool
     stops_finished_pods: bool
+    handles_deletions_first: bool
     deletion_latency: float
 
     # The node.

@@ -17,6 +17,7 @@ from kube32_sim.kubelet.pods.transitions import kill_container
 from kube32_sim.kubelet.pods.worker import PodWorker
 from kube32_sim.kubelet.publish import PodPublisher
 from kube32_sim.kubelet.restore.unreported_starts import recover_unreported_starts
+from kube32_sim.kubelet.state.kubelet import PodEntry
 from kube32_sim.kubelet.state.pod import AdvanceResult, create_pod_state
 
 
@@ -52,8 +53,9 @@ class PodSyncer:
         1. Restore its state, if an earlier kubelet has started it.
         2. Stop here if the pod is new or deleted, and the board has not polled since.
         3. Read the objects that its start depends on, and any injected fault.
-        4. Decide its next state. This step never suspends, so nothing changes while it runs.
-        5. Publish its statuses and Events, and delete it once it has stopped.
+        4. Admit it, if that is due. Stop here if it must wait for deleted pods to free their resources.
+        5. Decide its next state. This step and the previous one never suspend, so nothing changes while they run.
+        6. Publish its statuses and Events, and delete it once it has stopped.
 
         A node that cannot reach the API server skips the writes, and makes them in a later sync. If a request fails,
         its exception propagates, and the caller retries the sync.
@@ -76,7 +78,18 @@ class PodSyncer:
         # queued another sync, which handles it.
         if worker not in self._context.pods or (entry.due is not None and is_finished(worker.pod)):
             return
-        result = self._decide(worker, inputs, can_write=can_write)
+        now = self._context.clock.now()
+        if inputs.problems is not None:
+            admission = self._platform.admit(worker, inputs.problems, self._context, now)
+            entry.awaited_deletions = self._list_awaited_deletions(entry)
+            if entry.awaited_deletions:
+                return  # `PodTable` makes the pod due again when another one frees its resources.
+            self._manager.apply(worker, admission)
+            # Paused admission retries resume at the next API write. In a network partition, another pod can end and
+            # free its resources without any write, so the retries must continue.
+            if can_write:
+                self._retries.pause_if_futile(entry, now)
+        result = self._decide(worker, inputs.fault, now)
         if can_write:
             await self._publisher.publish(worker, result)
         else:
@@ -113,26 +126,33 @@ class PodSyncer:
             return True
         return state.admit_at is not None and state.admit_at <= self._context.clock.now()
 
-    def _decide(self, worker: PodWorker, inputs: _Inputs, *, can_write: bool) -> AdvanceResult | None:
-        """Admit the pod, inject its fault, resize it, advance its lifecycle and enforce its limits.
+    def _list_awaited_deletions(self, entry: PodEntry) -> tuple[str, ...]:
+        """After an admission attempt, return the UIDs of the deleted pods that must stop before the pod is rejected."""
+        if entry.grant is not None or not self._platform.handles_deletions_first:
+            return ()
+        deleted = (other for other in self._context.pods if other.entry.cached.terminating)
+        # A frozen pod never stops, so waiting for it would hide the rejection from a preview.
+        holders = [
+            other.runtime.uid for other in deleted if other.entry.grant is not None and not self._is_frozen(other.pod)
+        ]
+        if not entry.awaited_deletions:
+            return tuple(holders)
+        # Wait only for the pods of the first attempt. Otherwise, constant deletions would postpone a rejection forever.
+        return tuple(uid for uid in entry.awaited_deletions if uid in holders)
+
+    def _decide(self, worker: PodWorker, fault: PodFault | None, now: float) -> AdvanceResult | None:
+        """Inject the pod's fault, resize it, advance its lifecycle and enforce its limits.
 
         Return None for a pod that was deleted before its admission, if it needs no final status.
         """
         entry = worker.entry
-        now = self._context.clock.now()
-        if inputs.problems is not None:
-            self._manager.apply(worker, self._platform.admit(worker, inputs.problems, self._context, now))
-            # Paused admission retries resume at the next API write. In a network partition, another pod can end and
-            # free its resources without any write, so the retries must continue.
-            if can_write:
-                self._retries.pause_if_futile(entry, now)
         if entry.state is None:
             if not self._platform.reports_unstarted_pods:
                 return None
             entry.state = create_pod_state(worker.pod, now)
         worker.warn_about_annotations()
-        if inputs.fault is not None:
-            self._inject_fault(worker, inputs.fault, now)
+        if fault is not None:
+            self._inject_fault(worker, fault, now)
         if (resized := self._platform.resize(worker, entry.state, self._context, now)) is not None:
             self._manager.apply(worker, resized)
         result = self._manager.advance(worker, now)

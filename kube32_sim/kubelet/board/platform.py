@@ -41,6 +41,7 @@ class BoardPlatform(Platform):
     )
     reports_unstarted_pods = False
     stops_finished_pods = False
+    handles_deletions_first = True
     deletion_latency = 0.0
 
     get_effective_pod = staticmethod(lifecycle.trim_pod_for_board)

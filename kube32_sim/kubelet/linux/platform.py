@@ -33,6 +33,7 @@ class LinuxPlatform(Platform):
     runtime_features = RuntimeFeatures()
     reports_unstarted_pods = True
     stops_finished_pods = True
+    handles_deletions_first = False
 
     on_fault_change = staticmethod(disruptions.on_fault_change)
     needs_start_check = staticmethod(admission.needs_another_check)

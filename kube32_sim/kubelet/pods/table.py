@@ -72,7 +72,7 @@ class PodTable:
         entry = worker.entry
         if entry.grant is not None:
             self.ledger.remove(entry.grant)
-            self._retry_deferred_resizes(freed_by=entry)
+            self._wake_pods_that_lack_resources(freed_by=entry)
         if grant is not None:
             self.ledger.add(grant)
         entry.grant = grant
@@ -97,10 +97,13 @@ class PodTable:
             worker.entry.due = 0.0
             self._wake()
 
-    def _retry_deferred_resizes(self, freed_by: PodEntry) -> None:
+    def _wake_pods_that_lack_resources(self, freed_by: PodEntry) -> None:
+        """Retry the resizes that are deferred, and the admissions that wait for deleted pods."""
         for entry in self._state.pods.values():
             pending = None if entry.state is None else entry.state.pending_resize
-            if pending is not None and pending.reason == RESIZE_DEFERRED and entry is not freed_by:
+            is_deferred = pending is not None and pending.reason == RESIZE_DEFERRED and entry is not freed_by
+            if is_deferred:
                 entry.needs_resize = True
+            if is_deferred or entry.awaited_deletions:
                 entry.due = 0.0
                 self._wake()

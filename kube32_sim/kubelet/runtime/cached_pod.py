@@ -8,6 +8,7 @@ from functools import partial
 import orjson
 
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.apis.core.pod.state import is_terminating
 from kube32_sim.kubelet.runtime.interface import ContainerKind, find_container, iter_containers
 
 
@@ -19,9 +20,10 @@ class CachedPod:
 
     Attributes:
         running: The pod's phase is Running.
+        terminating: The pod has been deleted.
     """
 
-    __slots__ = ("_containers", "_decoded", "_reload", "resource_version", "running")
+    __slots__ = ("_containers", "_decoded", "_reload", "resource_version", "running", "terminating")
 
     def __init__(self, pod: JsonObject, reload: Callable[[], JsonObject] | None = None) -> None:
         self._decoded: JsonObject | None = pod
@@ -29,6 +31,7 @@ class CachedPod:
         self._reload = reload
         self.resource_version: str = pod["metadata"]["resourceVersion"]
         self.running = (pod.get("status") or {}).get("phase") == "Running"
+        self.terminating = is_terminating(pod)
 
     def get_object(self) -> JsonObject:
         """Return the decoded pod, which must not be modified."""

@@ -52,6 +52,7 @@ class PodEntry:
         grant: The node's resources that the pod holds.
         due: The time of the next sync, or None to wait for a change.
         poll_at: When a board notices that the pod is new or deleted, or None if it has nothing left to notice.
+        awaited_deletions: The UIDs of the deleted pods for which the pod's admission waits.
         backoff: Seconds to wait before retrying a failed sync.
         needs_resume: The state was restored from the status, and the runtime has not been given the containers yet.
         needs_resize: The next sync must compare the resources in the spec with those that the containers have.
@@ -67,6 +68,7 @@ class PodEntry:
     outbox: Outbox = field(default_factory=Outbox)
     due: float | None = 0.0
     poll_at: float | None = None
+    awaited_deletions: tuple[str, ...] = ()
     backoff: float = INITIAL_RETRY_DELAY
     needs_resume: bool = False
     needs_resize: bool = False

@@ -115,6 +115,13 @@ async def test_simulation_and_search_report_the_same_kubelet_rejection(amounts: 
     assert reason in simulated
 
 
+async def test_pod_that_is_stuck_in_terminating_does_not_hide_a_rejection() -> None:
+    holder = pod_claiming("holds", "b0", gpio_5="1")
+    stuck = objects.with_metadata(holder, deletionTimestamp="2020-01-01T00:00:00Z", deletionGracePeriodSeconds=30)
+    ((_, rejection),) = await simulate_pods(ClusterState([board("b0")], [stuck]), unstored_pod("new", gpio_5="1"))
+    assert "GPIO 5 already claimed by default/holds" in rejection
+
+
 def with_grant(pod: JsonObject, address: str) -> JsonObject:
     return objects.with_metadata(pod, annotations={"kube32.io/i2c-device": f"bus=0,addr={address}"})
 
