@@ -41,6 +41,25 @@ async def test_both_latencies_default_to_half_a_second(profile: str, nodes: str)
         assert "deleted" in pods.list_statuses()
 
 
+async def test_start_and_deletion_each_have_their_own_latency() -> None:
+    async with running_pod_cluster("kube32", pod_start_latency=1, pod_stop_latency=4) as pods:
+        await pods.create(wait=1)
+        await pods.delete()
+        await pods.advance(3.5)
+        assert pods.list_statuses() == [RUNNING]
+        await pods.advance(0.5)
+        assert pods.list_statuses() == [RUNNING, "deleted"]
+
+
+async def test_edit_of_a_deleted_pod_does_not_move_its_removal(pods: PodCluster) -> None:
+    await pods.create(wait=2)
+    await pods.delete()
+    await pods.advance(1)
+    await pods.annotate(log="hello")
+    await pods.advance(1)
+    assert pods.list_statuses() == [RUNNING, "deleted"]
+
+
 async def test_new_pod_is_bound_and_pending_without_an_address(pods: PodCluster) -> None:
     await pods.create(wait=1.5)
     (created,) = pods.revisions
