@@ -76,6 +76,7 @@ jobs:
           - {os: ubuntu-latest, python: "3.12"}
           - {os: ubuntu-latest, python: "3.13"}
           - {os: ubuntu-latest, python: "3.15"}
+          - {os: ubuntu-24.04-arm, python: "3.13"}
     defaults:
       run:
         shell: bash
@@ -102,8 +103,13 @@ jobs:
           kubectl --kubeconfig kubeconfig apply -f manifests/blinky.yaml
           python run.py kubectl --kubeconfig kubeconfig wait --for=condition=Available deployment/blinky
       - name: Run the quick suite
-        if: runner.os == 'Linux'
+        if: runner.os == 'Linux' && runner.arch == 'X64'
         run: python run.py test
+      - name: Run the quick suite, and skip the tests whose programs are missing
+        if: runner.os == 'Linux' && runner.arch == 'ARM64'
+        # conda-forge may lack the pinned programs for arm64. Without CI, the kubectl on PATH is used, and the tests
+        # that need etcd or Helm are skipped instead of failing.
+        run: env -u CI python run.py test
       - name: Test local programs
         if: runner.os == 'macOS'
         # The test that is left out needs etcd, whose pinned version conda-forge may not have for macOS.
