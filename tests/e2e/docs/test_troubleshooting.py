@@ -48,6 +48,18 @@ def test_loop_over_volumes(kube32):
     pod = client.CoreV1Api(config.new_client_from_config()).read_namespaced_pod("etl", "default")
     assert [volume.name for volume in pod.spec.volumes] == []
 
+def test_asynchronous_election(kube32):
+    from kubernetes import aio
+    from kubernetes.aio.leaderelection import electionconfig, leaderelection
+    from kubernetes.aio.leaderelection.resourcelock.leaselock import LeaseLock
+
+    async def main():
+        async with aio.client.ApiClient(aio.client.Configuration(host=kube32.url)) as api:
+            async def do_nothing(): ...
+            settings = electionconfig.Config(LeaseLock("app", "default", "me", api), 15, 10, 2, do_nothing, do_nothing)
+            await asyncio.wait_for(leaderelection.LeaderElection(settings).run(), 60)
+    asyncio.run(main())
+
 @pytest.mark.kube32(clock="virtual")
 def test_blocking_wait_in_coroutine(kube32):
     async def main():
