@@ -1,25 +1,14 @@
-"""Show the right call to a caller who has passed a keyword-only argument by position."""
+"""Name the keyword-only parameters of a method to a caller who has passed too many arguments by position."""
 
 from __future__ import annotations
 
 import inspect
-import json
-import re
 from collections.abc import Callable, Sequence
 from functools import wraps
 from typing import ParamSpec, TypeVar
 
 P = ParamSpec("P")
 T = TypeVar("T")
-
-# What the `repr` of each keyword's value looks like. The first match wins, because "30s" is a valid namespace too.
-_VALUE_PATTERNS = {
-    "timeout": r"'?\d[\d.hms]*'?|datetime\.timedelta.*",
-    "fields": r"'(metadata|spec|status)\..*=.*'",
-    "labels": r"'.*=.*'",
-    "subresource": r"'status'|'scale'",
-    "namespace": r"'[a-z0-9-]+'|None",
-}
 
 
 def describe_extra_arguments(method: Callable[..., object], args: Sequence[object]) -> str | None:
@@ -30,16 +19,7 @@ def describe_extra_arguments(method: Callable[..., object], args: Sequence[objec
     if not keywords or len(args) <= positional_count:
         return None
     options = ", ".join(f"{keyword}=" for keyword in keywords)
-    problem = f"{method.__name__}() got too many positional arguments, and takes {options} only by keyword"
-    # A manifest is long and may hold a Secret, so it is not repeated. As YAML or JSON text, it has a colon.
-    shown = [json.dumps(arg) if isinstance(arg, str) and ":" not in arg else "..." for arg in args[:positional_count]]
-    for value in map(repr, args[positional_count:]):
-        fitting = [key for key, pattern in _VALUE_PATTERNS.items() if key in keywords and re.fullmatch(pattern, value)]
-        if not fitting:
-            return problem
-        keywords.remove(fitting[0])
-        shown.append(f"{fitting[0]}={value}".replace("'", '"'))
-    return f"{problem}; did you mean {method.__name__}({', '.join(shown)})?"
+    return f"{method.__name__}() got too many positional arguments, and takes {options} only by keyword"
 
 
 def explain_extra_arguments(method: Callable[P, T]) -> Callable[P, T]:
