@@ -164,14 +164,14 @@ def choose_name(existing: Iterable[str]) -> str:
 
 
 def suggest_image_pattern(behavior: ContainerBehavior, images: Sequence[str]) -> str | None:
-    """Return the remedy if a behavior's pattern misses an image only by its registry or tag, as `etl` does `etl:1`."""
+    """Return the remedy if a behavior's pattern only lacks an image's registry or tag, as `etl` does for `etl:1`."""
     pattern = behavior.match.get("image") or "*"
     name = _strip_tag(pattern).rpartition("/")[2]
-    similar = [image for image in images if _strip_tag(image).rpartition("/")[2] == name]
+    similar = [image for image in images if _strip_tag(image).rpartition("/")[2] == name and _fits_tag(image, pattern)]
     if not similar or any(fnmatchcase(image, pattern) for image in images):
         return None
     image = similar[0]
-    remedy = image if image == _strip_tag(image) else f"{_strip_tag(image)}:*"
+    remedy = f"{_strip_tag(image)}:{_get_tag(pattern) or '*'}" if _get_tag(image) else image
     return f'a pattern must match the whole image, so for {image} use image="{remedy}"'
 
 
@@ -183,10 +183,24 @@ def suggest_selector(behavior: ContainerBehavior, containers: Sequence[tuple[Jso
         if near and field == "namespace":
             pod, _ = near[0]
             return f'; did you mean namespace="{pod["metadata"]["namespace"]}"?'
+        if field == "image":
+            near = [(pod, spec) for pod, spec in near if _fits_tag(spec.get("image", ""), pattern)]
         key = {"image": "image", "container": "name"}.get(field)
         if key and (clause := suggest(pattern, [spec.get(key, "") for _, spec in near])):
             return clause
     return ""
+
+
+def _fits_tag(image: str, pattern: str) -> bool:
+    """Return whether an image has the tag that a pattern asks for, if it asks for one.
+
+    No other image may be suggested, because a test often gives one version a behavior that the others must not have.
+    """
+    return fnmatchcase(_get_tag(image) or "latest", _get_tag(pattern) or "*")
+
+
+def _get_tag(image: str) -> str:
+    return image.removeprefix(_strip_tag(image)).removeprefix(":")
 
 
 def _strip_tag(image: str) -> str:

@@ -94,8 +94,22 @@ def test_report_does_not_blame_the_fixture_for_a_dict_from_another_client(cluste
     assert "the fixture returns dicts" not in get_report(cluster, caller + failure)
 
 
+@pytest.mark.parametrize("image", ["app:1", "app", "example.com/app:1"])
+def test_report_suggests_no_other_version_for_a_behavior(cluster: Kube32, image: str) -> None:
+    cluster.set_behavior(image=image, exit_code=0)
+    cluster.wait_for(cluster.create(run_once_pod("a", image=image)), "jsonpath={.status.phase}=Succeeded")
+    cluster.set_behavior(image="app:2", exit_code=1)
+    assert get_report(cluster).splitlines()[-1] == '    set_behavior(image="app:2", ...)'
+
+
 @pytest.mark.parametrize(
-    ("pattern", "image", "remedy"), [("app", "app:1", "app:*"), ("app:*", "example.com/app", "example.com/app")]
+    ("pattern", "image", "remedy"),
+    [
+        ("app", "app:1", "app:*"),
+        ("app:*", "example.com/app", "example.com/app"),
+        ("app:latest", "app", "app"),
+        ("app:2", "example.com:5000/app:2", "example.com:5000/app:2"),
+    ],
 )
 def test_report_names_a_behavior_that_matches_no_container(
     cluster: Kube32, pattern: str, image: str, remedy: str
