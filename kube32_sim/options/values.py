@@ -234,7 +234,7 @@ class Duration(ValueType):
         return _convert_duration(text, "seconds")
 
     def convert(self, value: object) -> float:
-        return self.parse_flag(value) if isinstance(value, str) else _convert_duration(value, "seconds")
+        return self.parse(value) if isinstance(value, str) else _convert_duration(value, "seconds")
 
     def validate(self, value: float) -> None:
         too_short = value < parse_duration(self._minimum)
@@ -250,8 +250,8 @@ class Duration(ValueType):
 class Kube32Duration(Duration):
     """The duration of a flag that kube32 also has. As in kube32, an argument without a unit means milliseconds.
 
-    A Python string is read like the flag's argument. A Python number is in seconds. A pytest setting could be taken for
-    either, so it needs a unit.
+    A Python number is in seconds. A Python string or a pytest setting could be taken for either, so it needs a unit,
+    unless it is zero.
     """
 
     def parse(self, text: str) -> float:

@@ -3,15 +3,18 @@
 import math
 import subprocess
 import sys
+from collections.abc import Callable
 from datetime import timedelta
 from pathlib import Path
 from typing import Any, get_args, get_type_hints
 
 import pytest
 
+from kube32_sim import Cluster
 from kube32_sim.cli import main
 from kube32_sim.cli.arguments import build_parser
 from kube32_sim.cli.arguments.serve import build_serve_options
+from kube32_sim.cluster.copy_options import derive_copy_options
 from kube32_sim.cluster.engine import Engine
 from kube32_sim.options import (
     SERVE_OPTIONS,
@@ -76,15 +79,13 @@ def test_value_of_the_wrong_type_is_rejected(options_class: type, name: str, opt
             options_class(**{name: value})
 
 
-@pytest.mark.parametrize("value", ["1.5s", "1500ms", "1500", 1.5, timedelta(seconds=1.5)])
+@pytest.mark.parametrize("value", ["1.5s", "1500ms", 1.5, timedelta(seconds=1.5)])
 def test_duration_is_stored_in_seconds(value: Any) -> None:
     assert Engine(reconcile_interval=value).options.reconcile_interval == 1.5
 
 
-def test_duration_string_without_a_unit_is_read_like_the_flag() -> None:
+def test_duration_string_needs_no_unit_if_its_flag_takes_seconds() -> None:
     assert ServeOptions(lease_check_interval="5").lease_check_interval == 5
-    with pytest.raises(OptionError, match="add a unit, as in 5s or 5ms"):
-        ServeOptions(reconcile_interval="5")
 
 
 @pytest.mark.parametrize(
@@ -114,6 +115,34 @@ def test_pytest_settings_are_parsed_by_type(tmp_path: Path) -> None:
 def test_pytest_setting_needs_a_unit_if_its_flag_takes_milliseconds(name: str, text: str, tmp_path: Path) -> None:
     with pytest.raises(OptionError, match=f"kube32_{name}: .*add a unit, as in {text}s or {text}ms"):
         build_options({name: text}, [], tmp_path)
+
+
+@pytest.mark.parametrize("name", ["lease_interval", "not_ready_timeout", "eviction_timeout", "reconcile_interval"])
+@pytest.mark.parametrize("source", ["ServeOptions", "Cluster", "marker", "copy"])
+def test_python_string_needs_a_unit_if_its_flag_takes_milliseconds(name: str, source: str, tmp_path: Path) -> None:
+    builders: dict[str, Callable[[Any], ServeOptions]] = {
+        "ServeOptions": lambda fields: ServeOptions(**fields),
+        "Cluster": lambda fields: Cluster(**fields)._options,
+        "marker": lambda fields: build_options({}, [fields], tmp_path),
+        "copy": lambda fields: derive_copy_options(ServeOptions(), fields),
+    }
+    build = builders[source]
+    with pytest.raises(OptionError, match="add a unit, as in 300s or 300ms"):
+        build({name: "300"})
+    assert getattr(build({name: "300s"}), name) == 300
+    assert getattr(build({name: 300}), name) == 300
+
+
+def test_python_string_of_zero_needs_no_unit() -> None:
+    fields: Any = {"eviction_timeout": "0"}
+    assert ServeOptions(**fields).eviction_timeout == 0
+
+
+def test_flag_without_a_unit_takes_milliseconds_but_refuses_a_small_number(capsys: pytest.CaptureFixture[str]) -> None:
+    assert parse_flags("--reconcile-interval", "100").reconcile_interval == 0.1
+    with pytest.raises(SystemExit):
+        parse_flags("--reconcile-interval", "99")
+    assert "a bare number means milliseconds" in capsys.readouterr().err
 
 
 def test_pytest_setting_of_zero_needs_no_unit(tmp_path: Path) -> None:
