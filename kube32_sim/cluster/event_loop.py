@@ -12,7 +12,7 @@ from typing import Any, TypeVar
 
 from kube32_sim.apimachinery.util.event_loops import create_event_loop
 from kube32_sim.apimachinery.util.greenlets import describe_green_patches
-from kube32_sim.apimachinery.util.threads import THREAD_NAME
+from kube32_sim.apimachinery.util.threads import THREAD_NAME, WAIT_FUNCTION_ADVICE
 from kube32_sim.options import OptionError
 
 T = TypeVar("T")
@@ -39,7 +39,9 @@ class BackgroundLoop:
         """Run a coroutine and return its result. Raise RuntimeError if called from the loop's own thread."""
         if threading.current_thread() is self._thread:
             coroutine.close()
-            raise RuntimeError("a blocking call in the cluster's own event loop would deadlock; use the async API")
+            raise RuntimeError(
+                f"a blocking call in the cluster's own event loop would deadlock. {WAIT_FUNCTION_ADVICE}"
+            )
         future = self.submit(coroutine)
         try:
             return future.result()

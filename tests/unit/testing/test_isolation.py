@@ -412,6 +412,8 @@ def test_request_of_a_finalizer_on_the_clusters_thread_fails_at_once(guard: Guar
         run_in_cluster(kube32, finalize())
     (error,) = errors
     assert "sent from the cluster's own thread" in str(error)
+    assert "wait_for runs there, and may only read its argument" in str(error)
+    assert "If a __del__ method has sent it" in str(error)
 
 
 def test_condition_on_the_clusters_thread_may_connect_to_another_server(guard: Guard) -> None:

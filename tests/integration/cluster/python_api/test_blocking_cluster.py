@@ -296,7 +296,7 @@ def test_clusters_share_one_thread() -> None:
 
 
 def test_blocking_call_from_cluster_loop_raises(cluster: Kube32) -> None:
-    with pytest.raises(RuntimeError, match="own event loop"):
+    with pytest.raises(RuntimeError, match=r"own event loop.* wait_for .* may only read its argument"):
         cluster.wait_for("node/esp32-node-01", lambda node: cluster.list("pods"))
 
 

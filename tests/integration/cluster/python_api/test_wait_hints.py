@@ -1,14 +1,17 @@
 """Test that a failed wait shows what it found, and gives only a hint that its object supports."""
 
+import asyncio
 from collections.abc import Iterator
+from datetime import timedelta
 
 import pytest
 
 from kube32_sim import Cluster
 from kube32_sim.client import DAEMONSETS, DEPLOYMENTS, JOBS, PODS, STATEFUL_SETS
-from kube32_sim.testing import Kube32
+from kube32_sim.testing import AsyncKube32, Kube32
 from tests.support import objects
 from tests.support.handles import BlockingClient
+from tests.support.waiting import eventually
 
 WIDGETS = """
 apiVersion: apiextensions.k8s.io/v1
@@ -114,3 +117,33 @@ def test_pod_with_a_known_end_gets_the_hint_to_wait_longer() -> None:
     with Cluster(clock="virtual") as cluster:
         BlockingClient(cluster).create(PODS, "default", pod)
         assert "larger timeout" in describe_timeout(cluster, "pod/p", "jsonpath={.status.phase}=Succeeded")[-1]
+
+
+async def create_config_map_later(cluster: AsyncKube32) -> None:
+    """Act only after the clock has moved. `eventually` polls in real time, as the timer of a program would."""
+    due = cluster.now + timedelta(milliseconds=50)
+    await eventually(lambda: cluster.now > due, "the clock moves")
+    await cluster.create(objects.config_map_manifest("late"))
+
+
+async def test_timeout_on_a_virtual_clock_names_ticking_only_beside_other_tasks() -> None:
+    with Cluster(clock="virtual", nodes=0) as cluster:
+        with pytest.raises(TimeoutError) as alone:
+            await cluster.aio.wait_for("configmap/late", "create")
+        task = asyncio.create_task(asyncio.Event().wait())
+        with pytest.raises(TimeoutError, match='other tasks to act; use clock="ticking"'):
+            await cluster.aio.wait_for("configmap/late", "create")
+        with pytest.raises(TimeoutError, match=r'use clock="ticking"\n.*await kube32\.aio\.wait_for'):
+            cluster.wait_for("configmap/late", "create")
+        task.cancel()
+    assert "ticking" not in str(alone.value)
+
+
+async def test_advised_ticking_clock_lets_another_task_act() -> None:
+    async with Cluster(clock="ticking", nodes=0) as cluster:
+        task = asyncio.create_task(create_config_map_later(cluster))
+        with pytest.raises(TimeoutError) as caught:
+            await cluster.wait_for("configmap/missing", "create", timeout=0)
+        assert "ticking" not in str(caught.value)
+        assert await cluster.wait_for("configmap/late", "create")
+        await task
