@@ -1,4 +1,5 @@
 # An urgent pod that needs the bus of the pod in bus-logger.yaml. With --profile kestrel, it preempts that pod.
+# The default profile warns about priorityClassName, because kube32's scheduler ignores it.
 apiVersion: scheduling.k8s.io/v1
 kind: PriorityClass
 metadata: {name: urgent}

@@ -1,4 +1,5 @@
 # Two replicas that must run on different nodes. Kestrel follows the anti-affinity, which kube32's scheduler ignores.
+# The default profile therefore warns about it; use --profile kestrel.
 apiVersion: apps/v1
 kind: Deployment
 metadata: {name: spread}

@@ -1,4 +1,5 @@
-# A high-priority pod that preempts one of the pods in batch.yaml.
+# A high-priority pod that preempts one of the pods in batch.yaml. Use it with --profile kubernetes.
+# The default profile warns about priorityClassName, because kube32's scheduler ignores it.
 apiVersion: scheduling.k8s.io/v1
 kind: PriorityClass
 metadata: {name: urgent}

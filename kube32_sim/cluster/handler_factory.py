@@ -7,6 +7,7 @@ from collections.abc import Mapping
 from contextlib import suppress
 from functools import partial
 
+from kube32_controllers.common.scheduler import Scheduler
 from kube32_controllers.kube32.endpoints import COMPUTED_RESOURCES
 
 from kube32_sim.apimachinery.clock.base import Clock
@@ -125,11 +126,16 @@ def _list_middleware(
 ) -> list[Middleware]:
     middleware: list[Middleware] = [faults.wrap]
     if profile.api.warn_about_boards:
-        cache = None if backend.scheduler is None else backend.scheduler.cache
-        rules = WarningRules(load_algorithm(profile.scheduler), strict=profile.api.strict, cache=cache)
+        rules = build_warning_rules(profile, backend.scheduler)
         middleware.append(partial(wrap_with_warnings, backend.registry.blobs, rules))
         middleware.append(partial(wrap_with_read_warning, partial(_warn_test, simulation)))
     return middleware
+
+
+def build_warning_rules(profile: Profile, scheduler: Scheduler | None) -> WarningRules:
+    """Return the settings that decide which ignored fields get a warning, over HTTP and from a handle."""
+    cache = None if scheduler is None else scheduler.cache
+    return WarningRules(load_algorithm(profile.scheduler), strict=profile.api.strict, cache=cache)
 
 
 def _warn_test(simulation: SimulationParts, subject: str, text: str) -> None:

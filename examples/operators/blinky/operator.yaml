@@ -1,4 +1,5 @@
 # The operator. Its image does not exist: ../local-programs.yaml runs blinky.py instead.
+# Use it with --profile kubernetes. The default profile warns about the strategy, because kube32 does not follow it.
 apiVersion: apps/v1
 kind: Deployment
 metadata:

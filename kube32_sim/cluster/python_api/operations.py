@@ -14,7 +14,9 @@ from typing import Any, Literal, Unpack
 
 import orjson
 
+from kube32_sim.apimachinery.equality import is_json_equal
 from kube32_sim.apimachinery.errors import ApiError
+from kube32_sim.apimachinery.meta import get_name
 from kube32_sim.apimachinery.options import LogOptions
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.selectors import compile_label_selector
@@ -31,10 +33,11 @@ from kube32_sim.apis.core.pod.state import get_default_container, is_terminating
 from kube32_sim.apiserver.endpoints import bodies
 from kube32_sim.apiserver.endpoints.apply_configuration import ApplyConfiguration
 from kube32_sim.apiserver.endpoints.log_stream import TRUNCATED_WARNING
+from kube32_sim.apiserver.endpoints.patch import Patcher
 from kube32_sim.apiserver.loopback import LocalClient
 from kube32_sim.apiserver.registry import logs
 from kube32_sim.apiserver.registry.interfaces import WriteRequest
-from kube32_sim.client import CONTAINER_BEHAVIORS
+from kube32_sim.client import CONTAINER_BEHAVIORS, PATCHES, PODS
 from kube32_sim.client.manifests import Manifests, load_objects
 from kube32_sim.client.models import Model, convert_models, is_model
 from kube32_sim.client.references import (
@@ -45,9 +48,10 @@ from kube32_sim.client.references import (
     parse_reference,
 )
 from kube32_sim.cluster.engine import Engine
+from kube32_sim.cluster.handler_factory import build_warning_rules
 from kube32_sim.cluster.python_api.behaviors import BehaviorFields, build_behavior, choose_name
 from kube32_sim.cluster.python_api.ineffective_calls import IneffectiveCalls
-from kube32_sim.cluster.python_api.matching import find_differences, format_differences
+from kube32_sim.cluster.python_api.matching import find_differences, format_differences, matching
 from kube32_sim.cluster.python_api.wait import (
     ConditionWaiter,
     format_event,
@@ -62,6 +66,7 @@ from kube32_sim.features.faults.scenario import VERBS, Verb
 from kube32_sim.features.pacing.concurrent_code import has_concurrent_code
 from kube32_sim.features.request_log import ClientRequest
 from kube32_sim.features.strict import surface
+from kube32_sim.features.strict.warnings import list_ignored_field_warnings
 from kube32_sim.kubelet.runtime.exec_functions import ExecFunction
 from kube32_sim.kubelet.runtime.explain import list_local_program_hints
 from kube32_sim.options.serve import PathLike
@@ -71,6 +76,11 @@ Objects = list[JsonObject]
 ClientRequests = list[ClientRequest]
 WaitTarget = str | Mapping[str, Any] | Model | Objects
 FIELD_MANAGER = "kube32-test"
+DROPPED_STATUS_WARNING = 'the status in the patch was dropped; send it in a patch of its own, with subresource="status"'
+TERMINATING_POD_WARNING = (
+    "assert_object found the phase Running, but the pod is being deleted; to show that a pod was left alone, also "
+    'expect {"metadata": {"deletionTimestamp": None}}; if this deletion is intended, write ... instead of None'
+)
 
 log = logging.getLogger("kube32_sim")
 
@@ -98,6 +108,13 @@ class ClusterOperations:
         for text in texts:
             log.warning("%s: %s", subject, self.reword_hints(text))
             self.engine.log_requests().add_warning(subject, text)
+
+    def _warn_about_ignored_fields(self, resource_type: ResourceType, body: JsonObject, stored: JsonObject) -> None:
+        """Warn as HTTP clients are warned, but not of what a board would reject: a test may prepare any cluster."""
+        if self.engine.profile.api.warn_about_boards and resource_type.is_stored:
+            rules = build_warning_rules(self.engine.profile, self.engine.scheduler)
+            texts = list_ignored_field_warnings(resource_type.group_resource, body, stored, rules)
+            self._warn(resource_type, get_name(stored), texts)
 
     def _check_strict(self, verb: str, resource_type: ResourceType, body: JsonObject, subresource: str = "") -> None:
         """In strict mode, raise `ApiError` if real kube32 would reject this write.
@@ -194,7 +211,9 @@ class ClusterOperations:
             bodies.decode_body(orjson.dumps(manifest), "application/json", resource_type, field_validation.STRICT)
         await self._wait_until_idle()
         resource = Reference(resource_type, target_namespace, "").resource
-        return await self._client.create(resource, target_namespace if resource_type.namespaced else "", manifest)
+        stored = await self._client.create(resource, target_namespace if resource_type.namespaced else "", manifest)
+        self._warn_about_ignored_fields(resource_type, manifest, stored)
+        return stored
 
     async def apply(self, manifests: Manifests, *, namespace: str = DEFAULT_NAMESPACE) -> Objects:
         """Apply manifests in order, like `kubectl apply --server-side --force-conflicts`.
@@ -238,6 +257,7 @@ class ClusterOperations:
         self._warn(resource_type, name, dict.fromkeys(warnings))
         resource = Reference(resource_type, target_namespace, name).resource
         stored = await self._client.get(resource, target_namespace, name)
+        self._warn_about_ignored_fields(resource_type, obj, stored)
         if is_terminating(stored):  # kubectl warns too. A test could take the old object's status for a new one's.
             text = 'the object is being deleted; to create it again, first call wait_for(..., "delete")'
             self._warn(resource_type, name, [text])
@@ -277,6 +297,7 @@ class ClusterOperations:
         """Apply a JSON merge patch to an object or to a subresource such as `status`, and return the result.
 
         As with `kubectl patch --type=merge`, a list in the patch replaces the whole list. Unknown fields are rejected.
+        If the type has a `status` subresource, only a patch with `subresource="status"` changes the status.
         """
         body = convert_models(patch)
         if not isinstance(body, dict):
@@ -288,7 +309,7 @@ class ClusterOperations:
             raise UsageValueError(f"invalid subresource {subresource!r} of {target.resource_type.plural}: {choices}")
         await self._wait_until_idle()
         self._check_strict("patch", target.resource_type, body, subresource)
-        return await self._client.patch(
+        stored = await self._client.patch(
             target.resource,
             target.namespace,
             target.name,
@@ -296,6 +317,11 @@ class ClusterOperations:
             subresource=subresource,
             validation=field_validation.STRICT,
         )
+        if not subresource:
+            self._warn_about_ignored_fields(target.resource_type, body, stored)
+            if "status" in patchable and _was_status_dropped(target.resource_type, body, stored):
+                self._warn(target.resource_type, target.name, [DROPPED_STATUS_WARNING])
+        return stored
 
     async def delete(
         self, reference: str, *, namespace: str = DEFAULT_NAMESPACE, grace_period: int | None = None
@@ -718,6 +744,9 @@ class ClusterOperations:
         - A function receives the object, and returns true to end the wait. It may read fields that are not set yet,
           because a LookupError or TypeError counts as false.
 
+        A function runs in the cluster's own thread, so it may only read its argument. It cannot call this handle, a
+        client or kubectl. Give each object its own `wait_for`, or send your request after the wait.
+
         Args:
             reference: An object such as `deployment/web`, or a type such as `pods`. You can also pass a dict, a model
                 such as `V1Pod`, or the result of `apply`.
@@ -789,6 +818,9 @@ class ClusterOperations:
     async def assert_object(self, reference: str, expected: Any, *, namespace: str = DEFAULT_NAMESPACE) -> JsonObject:
         """Assert that an object has the fields in `expected`, and return the object. Other fields are ignored.
 
+        A deleted pod is Running until it has stopped. If you expect that phase of such a pod, you get a warning, unless
+        you also expect its `deletionTimestamp`.
+
         Raises:
             AssertionError: The object is missing or differs. The message lists the differences and recent events.
         """
@@ -808,7 +840,29 @@ class ClusterOperations:
             events = await list_events(self.engine, target.namespace, target.resource_type.kind, target.name)
             lines += format_section("events", [format_event(event) for event in events], last=True)
             raise UsageAssertionError("\n".join(lines))
+        if target.resource == PODS and _overlooks_deletion(expected, obj):
+            self._warn(target.resource_type, target.name, [TERMINATING_POD_WARNING])
         return obj
+
+
+def _was_status_dropped(resource_type: ResourceType, patch: JsonObject, stored: JsonObject) -> bool:
+    """Return whether the status in a merge patch would still change the object that the patch has produced."""
+    if "status" not in patch:
+        return False
+    # A Patcher also decodes its result, so another spelling of the same time or quantity is no change.
+    patcher = Patcher(orjson.dumps({"status": patch["status"]}), PATCHES["merge"], resource_type)
+    patched, _ = patcher.apply(stored, field_validation.IGNORE, "status")
+    return not is_json_equal(patched.get("status") or {}, stored.get("status") or {})
+
+
+def _overlooks_deletion(expected: Any, pod: JsonObject) -> bool:
+    """Return whether an expectation that a terminating pod meets requires the phase Running, but not the deletion."""
+    if not is_terminating(pod) or pod["status"].get("phase") != "Running":
+        return False
+    # An expectation can hold models and `matching` at any depth, so try it on changed pods instead of searching it.
+    requires_running = matching(expected) != pod | {"status": pod["status"] | {"phase": "Unknown"}}
+    requires_deletion = matching(expected) != pod | {"metadata": pod["metadata"] | {"deletionTimestamp": None}}
+    return requires_running and not requires_deletion
 
 
 def _check_selectors(**selectors: object) -> None:

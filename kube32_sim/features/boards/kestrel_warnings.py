@@ -60,6 +60,9 @@ def describe_pods(cache: SchedulerCache, resource: GroupResource, obj: JsonObjec
     if resource == DAEMONSETS and not problems:
         problems += list_daemon_refusals(cache, requirements)
         subject = "the pods for Linux nodes"
+    for field, reason, remedy in problems:
+        if field == "spec.schedulerName":  # Kestrel's other limits do not apply to the pods of another scheduler.
+            return [f"{source.locate(field)}: {reason}, and leaves {subject} to that scheduler; {remedy}"]
     fields = defaultdict(list)
     for field, reason, remedy in problems:
         fields[reason, remedy].append(source.locate(field))

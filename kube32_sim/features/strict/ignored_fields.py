@@ -71,11 +71,13 @@ class WarningRules(NamedTuple):
     """The settings of a server that decide which fields get a warning.
 
     `cache` is that of the server's scheduler. Without it, Kestrel is not recommended for a pod.
+    `checks_quantities` says whether unquoted quantities get a warning too.
     """
 
     scheduler: type[SchedulingAlgorithm]
     strict: bool = False
     cache: SchedulerCache | None = None
+    checks_quantities: bool = True
 
 
 class Differences(NamedTuple):
@@ -131,7 +133,7 @@ def _find_differences(group_resource: GroupResource, body: Any, rules: WarningRu
     ]
     if expects_eviction:
         messages.append("in kube32, your own NoExecute taint evicts no pods, so run `kubectl drain` to empty the node")
-    if numbers:
+    if numbers and rules.checks_quantities:
         messages.append(
             "the simulator counts an unquoted number, but real kube32 reads it as 0; for real boards, you must quote "
             + _format_names(numbers)

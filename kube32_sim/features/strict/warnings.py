@@ -109,6 +109,17 @@ def add_board_warning(
     return _merge_warnings(warnings, ignored._replace(messages=messages), result) if messages else list(warnings)
 
 
+def list_ignored_field_warnings(
+    group_resource: GroupResource, body: JsonObject, stored: JsonObject, rules: WarningRules
+) -> list[str]:
+    """Return only the part of a write's warning that names ignored fields, with its remedies."""
+    if group_resource not in IGNORED_FIELDS:
+        return []
+    result = orjson.dumps(stored)
+    ignored = _describe_ignored_fields(group_resource, body, result, rules._replace(checks_quantities=False))
+    return _merge_warnings([], ignored, result) if ignored.messages else []
+
+
 def _find_differences(context: RequestContext, data: bytes, result: bytes, rules: WarningRules) -> Differences:
     request = context.request
     info = context.info
