@@ -172,7 +172,10 @@ def _build_board_hooks(profile: Profile, deps: ClusterDependencies, *, has_sched
     if profile.api.warn_about_boards and profile.has_controllers:
         blobs = BlobStore(deps.store, deps.clock, deps.ids)
         scheduler = profile.scheduler if has_scheduler else None
-        hooks += (PodWarningHook(deps.store, blobs, profile.firmware, scheduler=scheduler), LoadBalancerWarningHook())
+        hooks += (
+            PodWarningHook(deps.store, blobs, profile.firmware, scheduler=scheduler, strict=profile.api.strict),
+            LoadBalancerWarningHook(),
+        )
     if profile.api.lenient or "node-lifecycle" in profile.controllers:
         hooks.append(LeaseWarningHook(deps.store, deps.clock))
     if profile.api.lenient and "deployment" in profile.controllers:

@@ -36,10 +36,13 @@ MAX_CHECKED_BOARDS = 16  # bounds the work of one write in a large cluster
 class PodWarningHook(KindHook):
     """Hook that warns about oversized pods, extra containers and claims, unknown nodes and resources, and bad modules.
 
-    `scheduler` names the scheduler, or is None if none runs.
+    `scheduler` names the scheduler, or is None if none runs. With `strict`, the simulated boards load modules.
     """
 
-    def __init__(self, store: Store, blobs: BlobStore, firmware: Firmware, *, scheduler: str | None) -> None:
+    def __init__(
+        self, store: Store, blobs: BlobStore, firmware: Firmware, *, scheduler: str | None, strict: bool
+    ) -> None:
+        self._strict = strict
         self._firmware = firmware
         self._store = store
         self._blobs = blobs
@@ -156,11 +159,18 @@ class PodWarningHook(KindHook):
             boards = self._list_eligible_boards(pod["spec"])
             has_psram = not boards or any(_has_resource(node, PSRAM) for node in boards)
             error = modules.find_load_error(module, has_psram=has_psram)
-            return f"a board fails this pod with StartError: {error}" if error else ""
+            return f"a board fails this pod with {self._describe_failure('StartError', error)}" if error else ""
         # Container images are the usual placeholders in tests, so only `why` mentions that boards cannot pull them.
         if source.kind == "embedded" or not image.startswith("wasm://") or WASM_SHA256 in get_annotations(pod):
             return ""
-        return f"a board fails this pod with ErrImagePull: {modules.explain_missing_module(image, source)}"
+        error = modules.explain_missing_module(image, source)
+        return f"a board fails this pod with {self._describe_failure('ErrImagePull', error)}"
+
+    def _describe_failure(self, reason: str, error: str) -> str:
+        """Describe how a module fails. Without strict mode, the pod runs here, which the warning must not deny."""
+        return (
+            f"{reason}: {error}" if self._strict else f"{reason}, which only strict mode (--strict) simulates: {error}"
+        )
 
     def _check_card(self, image: str, source: modules.ModuleSource, node: JsonObject) -> str:
         """Return why a board cannot run a module from its card. The scheduler does not avoid such a board."""
@@ -171,9 +181,9 @@ class PodWarningHook(KindHook):
         has_psram = _has_resource(node, PSRAM)
         file = self._find_card_file(name, source)
         if error := modules.find_card_error(image, source, file, has_card=has_card, has_psram=has_psram):
-            return f"on node {name}, this pod fails with ErrImagePull: {error}"
+            return f"on node {name}, this pod fails with {self._describe_failure('ErrImagePull', error)}"
         error = modules.find_load_error(self._read_card_module(name, source), has_psram=has_psram)
-        return f"on node {name}, this pod fails with StartError: {error}" if error else ""
+        return f"on node {name}, this pod fails with {self._describe_failure('StartError', error)}" if error else ""
 
     def _find_card_file(self, node: str, source: modules.ModuleSource) -> JsonObject | None:
         stored = self._store.get(BLOBS, node_files.format_file_name(node, source.name))

@@ -36,6 +36,22 @@ async def test_missing_module_warns_and_fails_only_in_strict_mode(cluster, api, 
     assert remedy in warning
     expected = ("Failed", "ErrImagePull") if cluster.options.strict else ("Running", None)
     assert (status["phase"], status.get("reason")) == expected
+    assert ("which only strict mode (--strict) simulates" in warning) == (not cluster.options.strict)
+
+
+async def test_warning_about_an_invalid_module_says_that_only_strict_mode_fails_it(cluster, api):
+    warning, status = await run_pod(cluster, api, image_pod("wasm://inline/a", module=b"no"))
+    assert "StartError, which only strict mode (--strict) simulates" in warning
+    assert status["phase"] == "Running"
+
+
+@also_strict
+async def test_suggested_module_runs_without_a_warning(cluster, api):
+    warning, _ = await run_pod(cluster, api, image_pod("wasm://embedded/echo2"))
+    assert "did you mean wasm://embedded/echo?" in warning
+    warning, status = await run_pod(cluster, api, image_pod("wasm://embedded/echo", "fixed", nodeName=CONTROL_PLANE))
+    assert warning == ""
+    assert status["phase"] == "Running"
 
 
 @strict
