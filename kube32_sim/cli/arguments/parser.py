@@ -26,10 +26,8 @@ _KUBE32_FLAGS = (
     *("--data-dir", "--egress-ca", "--enable-flash", "--heap-budget", "--ingress-port", "--ipc-port", "--join"),
     *("--kubelet-name", "--node-id", "--node-ip", "--node-name", "--peer", "--pod-port", "--psram", "--role"),
     *("--sim-i2c", "--system-reserved", "--tls", "--token", "--workers"),
-    *("--board", "--eviction-timeout", "--lease-interval", "--not-ready-timeout", "--port", "--reconcile-interval"),
-    "--worker-board",
 )
-"""The options of kube32's own `kube32-sim`, which has no commands."""
+"""The options that only kube32's own `kube32-sim` has. That program has no commands."""
 
 
 def _describe_two_programs() -> str:
@@ -50,23 +48,39 @@ class Parser(argparse.ArgumentParser):
 
     def parse_known_args(self, args: Iterable[str] | None = None, namespace: Any = None) -> tuple[Any, list[str]]:
         arguments = list(sys.argv[1:] if args is None else args)
-        # kubectl accepts these options before the subcommand. argparse would report their value as an unknown command.
-        option = arguments[0].partition("=")[0] if arguments else ""
-        if option in ("--context", "--kubeconfig", "--server") and (subcommands := ", ".join(self._iter_subcommands())):
-            self.error(f"{option} must come after the subcommand ({subcommands})")
-        self._reject_misspelled_options(arguments)
+        ends = {"--", *self._get_subcommands()}
+        own_arguments = list(takewhile(lambda argument: argument not in ends, arguments))
+        self._reject_kube32_options(own_arguments)
+        self._reject_misplaced_option(arguments)
+        self._reject_misspelled_options(own_arguments)
         return super().parse_known_args(arguments, namespace)
+
+    def _reject_kube32_options(self, arguments: Sequence[str]) -> None:
+        """Report arguments that are meant for kube32's own simulator, with or without `serve` before them."""
+        if self.get_default("command") != "serve" and "serve" not in self._get_subcommands():
+            return
+        for argument in arguments:
+            option = argument.partition("=")[0]
+            # After `serve`, a suggestion helps more for `--token` and `--tls`.
+            if option in _KUBE32_FLAGS and not any(name.startswith(option) for name in self._option_string_actions):
+                self.error(f"{option} is an option of kube32's own simulator. {_describe_two_programs()}")
+
+    def _reject_misplaced_option(self, arguments: Sequence[str]) -> None:
+        """Report a subcommand's option that comes first. argparse would take its value for an unknown command."""
+        first = arguments[0] if arguments else ""
+        option = first.partition("=")[0] if first.startswith("--") else first[:2]  # as in --output=json and -ojson
+        if option in self._option_string_actions:
+            return
+        owners = list(dict.fromkeys(self._iter_commands_with(option)))  # An alias repeats its command.
+        typed = [command for command in owners if set(command.split()) <= set(arguments)]
+        if names := [f"`{command}`" for command in typed or owners]:
+            self.error(f"{option} must follow {'one of ' if len(names) > 1 else ''}{', '.join(names)}")
 
     def _reject_misspelled_options(self, arguments: Sequence[str]) -> None:
         """Report a likely typo first, because argparse would complain about its effects, such as a missing option."""
         known = [option for option in self._option_string_actions if option.startswith("--")]
-        ends = {"--", *self._iter_subcommands()}
-        for argument in takewhile(lambda argument: argument not in ends, arguments):
+        for argument in arguments:
             option = argument.partition("=")[0]
-            # `serve` has some of these options, and for `--token` and `--tls`, a suggestion helps more.
-            is_foreign = option in _KUBE32_FLAGS and not any(name.startswith(option) for name in known)
-            if is_foreign and (self.get_default("command") == "serve" or "serve" in ends):
-                self.error(f"{option} is an option of kube32's own simulator. {_describe_two_programs()}")
             if option.startswith("--") and option not in known and " " not in argument:
                 # The dashes would make all short options look alike.
                 for name in difflib.get_close_matches(option[2:], [option[2:] for option in known], 1, cutoff=0.7):
@@ -81,7 +95,7 @@ class Parser(argparse.ArgumentParser):
         if message.endswith("expected one argument"):
             message += ' (use OPTION=VALUE if the value starts with "-")'
         elif message.endswith("required: ACTION"):
-            message += f" ({', '.join(self._iter_subcommands())})"
+            message += f" ({', '.join(self._get_subcommands())})"
         elif message.endswith("required: COMMAND"):  # This is what a plain `kube32 sim` runs.
             message += f". {_describe_two_programs()}"
         # A file may have several errors, one on each line.
@@ -106,10 +120,16 @@ class Parser(argparse.ArgumentParser):
         suggestion = f'; did you mean "{closest}"?' if closest in choices else ""
         self.error(format_invalid_value(_get_argument_name(action), value, format_choices(choices) + suggestion))
 
-    def _iter_subcommands(self) -> Iterator[str]:
-        for action in self._actions:
-            if isinstance(action, argparse._SubParsersAction):
-                yield from action.choices
+    def _get_subcommands(self) -> Mapping[str, Parser]:
+        return next((action.choices for action in self._actions if isinstance(action, argparse._SubParsersAction)), {})
+
+    def _iter_commands_with(self, option: str) -> Iterator[str]:
+        """Yield the subcommands at any depth that take an option, such as `clock show`."""
+        for parser in self._get_subcommands().values():
+            name = parser.prog.rpartition(" ")[2]
+            if option in parser._option_string_actions:
+                yield name
+            yield from (f"{name} {action}" for action in parser._iter_commands_with(option))
 
 
 def _get_argument_name(action: argparse.Action) -> str:

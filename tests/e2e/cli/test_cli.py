@@ -2,12 +2,13 @@
 
 import re
 import socket
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
 import pytest
 
-from kube32_sim.cli.arguments import COMMANDS, PROGRAM_ENV_VAR
+from kube32_sim.cli.arguments import COMMANDS, PROGRAM_ENV_VAR, Parser, build_parser
 from kube32_sim.cli.failures import MAX_ERROR_LINES
 from kube32_sim.cluster.controller_table import CONTROLLERS
 from kube32_sim.version import VERSION
@@ -51,8 +52,14 @@ def usage_error(run_cli: RunCommand, arguments: str) -> str:
             'invalid value "kestral" for --profile: must be one of kube32, kestrel, kubernetes; '
             'did you mean "kestrel"?',
         ),
-        ("--context dev why", f"--context must come after the subcommand ({COMMAND_LIST})"),
-        ("clock --kubeconfig=file show", "--kubeconfig must come after the subcommand (show, advance)"),
+        ("--context dev why", "--context must follow `why`"),
+        ("clock --kubeconfig=file show", "--kubeconfig must follow `show`"),
+        ("clock --kubeconfig=file", "--kubeconfig must follow one of `show`, `advance`"),
+        ("-ojson clock show", "-o must follow `clock show`"),
+        ("--port=7000", "--port must follow `serve`"),
+        ("--port 7000 serve", "--port must follow `serve`"),
+        ("--port 7000 why", "--port must follow `serve`"),
+        ("--verion", "unrecognized arguments: --verion; did you mean --version?"),
         ("clock show -o wide", 'invalid value "wide" for --output: must be one of json, yaml'),
     ],
 )
@@ -67,7 +74,7 @@ def test_usage_error_suggests_correction(
     ("typed", "start"),
     [
         ("--ingress-port 8080 --pod-port 17000", "--ingress-port is an option of kube32's own simulator."),
-        ("--port=7000", "--port is an option of kube32's own simulator."),
+        ("--port=7000 --pod-port 17000", "--pod-port is an option of kube32's own simulator."),
         ("serve --port 0 --pod-port 17000", "--pod-port is an option of kube32's own simulator."),
         ("", "the following arguments are required: COMMAND."),
     ],
@@ -78,6 +85,27 @@ def test_arguments_for_kube32s_own_simulator_explain_the_two_programs(
     problem = usage_error(run_cli, typed)
     assert problem.startswith(f"{start} Two programs are named kube32-sim")
     assert "`kube32-sim serve`" in problem
+
+
+def test_misplaced_option_works_where_the_error_says(run_cli: RunCommand) -> None:
+    command = usage_error(run_cli, "--port 7000").split("`")[1]
+    assert build_parser().parse_args([command, "--port", "7000"]).port == 7000
+
+
+def iter_options(parser: Parser, command: str = "") -> Iterator[tuple[str, str]]:
+    """Yield each subcommand with each of its options, except for those that every command has."""
+    for subparser in parser._get_subcommands().values():
+        name = f"{command} {subparser.prog.split()[-1]}".strip()
+        yield from ((name, option) for option in subparser._option_string_actions if option not in ("-h", "--help"))
+        yield from iter_options(subparser, name)
+
+
+def test_every_option_before_its_command_is_sent_after_it(capsys: pytest.CaptureFixture[str]) -> None:
+    parser = build_parser()
+    for command, option in iter_options(parser):
+        with pytest.raises(SystemExit):
+            parser.parse_known_args([option, "1", *command.split()])
+        assert capsys.readouterr().err.endswith(f"error: {option} must follow `{command}`\n")
 
 
 @pytest.mark.parametrize(("typed", "suggestion"), [("server", "serve"), ("tests", "test"), ("start", "serve")])
