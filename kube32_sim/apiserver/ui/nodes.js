@@ -16,7 +16,7 @@ const MAX_PODS = 200;
 const POD_FILTERS = new Map([
   ["running-pods", (pod) => pod.tone === "good"],
   ["unready-pods", (pod) => !["good", "done"].includes(pod.tone)],
-  ["pending-pods", (pod) => pod.unscheduled],
+  ["pending-pods", (pod) => pod.pending],
   ["failing-pods", (pod) => pod.tone === "bad"],
 ]);
 const CONTROLS = ["filter", "only", "view", "color"];

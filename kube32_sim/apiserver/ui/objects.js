@@ -3,6 +3,9 @@
 import { RELEASE_DEFAULT_MEMORY, RESOURCES, amounts, boardRequests, podRequests } from "./quantities.js";
 
 export const FAULT = "sim.kube32.io/fault";
+const MEMORY_FREE = "kube32.io/memory-free";
+// A container that waits for any other reason needs attention. Keep in sync with `features/why/diagnosis.py`.
+const ORDINARY_WAITS = new Set(["ContainerCreating", "PodInitializing"]);
 
 export function nodeRecord(node) {
   const { metadata, spec = {}, status = {} } = node;
@@ -12,6 +15,8 @@ export function nodeRecord(node) {
   const labels = metadata.labels ?? {};
   const ready = conditions.find((entry) => entry.type === "Ready")?.value ?? "Unknown";
   const fault = metadata.annotations?.[FAULT] ?? "";
+  const memoryFree = metadata.annotations?.[MEMORY_FREE];
+  const allocatable = status.allocatable ?? status.capacity;
   return {
     name: metadata.name,
     revision: Number(metadata.resourceVersion),
@@ -27,9 +32,9 @@ export function nodeRecord(node) {
     cordoned: Boolean(spec.unschedulable),
     fault,
     capacity: amounts(status.capacity, status.allocatable),
-    reported: amounts(status.allocatable ?? status.capacity),
+    reported: amounts(memoryFree === undefined ? allocatable : { ...allocatable, memory: memoryFree }),
     reportsFree: reportsFree(labels, status),
-    constantMemory: "kube32.io/memory-free" in (metadata.annotations ?? {}),
+    constantMemory: memoryFree !== undefined,
   };
 }
 
@@ -51,6 +56,9 @@ export function podRecord(pod) {
   const finished = phase === "Succeeded" || phase === "Failed";
   const scheduled = (status.conditions ?? []).find((entry) => entry.type === "PodScheduled");
   const reported = { shown: statusText(metadata, status, phase), tone: tone(metadata, status, phase, ready === containers) };
+  const unscheduled = !spec.nodeName && !finished;
+  const waits = statuses.some((entry) => entry.state?.waiting);
+  const starting = waits && reported.tone === "waiting";
   return {
     kind: "Pod",
     key: `${metadata.namespace}/${metadata.name}`,
@@ -65,10 +73,12 @@ export function podRecord(pod) {
     ...reported, // until `applyNodeState` corrects them
     ready: `${ready}/${containers}`,
     finished,
-    unsettled: phase === "Pending" || statuses.some((entry) => entry.state?.waiting),
-    unscheduled: !spec.nodeName && !finished,
+    waits,
+    unsettled: phase === "Pending" || waits,
+    unscheduled,
+    pending: unscheduled || starting,
     unschedulable: scheduled?.reason === "Unschedulable",
-    message: waitingText(spec, scheduled, status),
+    message: starting ? `${reported.shown} on node ${spec.nodeName}` : waitingText(spec, scheduled, status),
     request: podRequests(spec),
     boardRequest: boardRequests(spec),
     releaseRequest: boardRequests(spec, RELEASE_DEFAULT_MEMORY),
@@ -117,7 +127,8 @@ function tone(metadata, status, phase, allReady) {
 }
 
 function isFailing({ state = {} }) {
-  return /BackOff|Err|Invalid/.test(state.waiting?.reason) || Boolean(state.terminated?.exitCode);
+  const reason = state.waiting?.reason;
+  return reason ? !ORDINARY_WAITS.has(reason) : Boolean(state.terminated?.exitCode);
 }
 
 function waitingText(spec, scheduled, status) {
@@ -146,18 +157,28 @@ export function eventRecord(event) {
   };
 }
 
-/** Return a node's allocatable resources minus the pods that they do not already account for. */
+/** Return what a node reports as free, minus the pods that hold resources, or are about to, and are not in that report. */
 export function freeResources(node, pods, firmware) {
-  const isRelease = firmware === "0.1";
-  const free = [...node.reported];
+  let free = node.reported;
   for (const pod of pods) {
-    if (pod.finished) continue;
-    const isReported = node.reportsFree && !pod.unsettled && pod.revision <= node.revision;
-    const boardRequest = isRelease ? pod.releaseRequest : pod.boardRequest;
-    for (let index = 0; index < RESOURCES.length; index++) {
-      if (isReported && !((isRelease || node.constantMemory) && RESOURCES[index].bytes)) continue;
-      if (free[index] !== null) free[index] -= (node.reportsFree ? boardRequest : pod.request)[index];
-    }
+    // A board holds nothing for a container that waits, even between restarts.
+    if (pod.finished || (node.reportsFree && pod.waits)) continue;
+    const request = node.reportsFree ? unreportedRequest(node, pod, firmware) : pod.request;
+    const rest = free.map((amount, index) => (amount === null ? null : amount - request[index]));
+    const willBeRefused = node.reportsFree && rest.some((amount) => amount < 0);
+    if (!willBeRefused) free = rest;
   }
   return free;
+}
+
+/** Return a pod's requests, with 0 for each resource whose amount its board has already subtracted. */
+function unreportedRequest(node, pod, firmware) {
+  const isRelease = firmware === "0.1";
+  const isReported = !pod.unsettled && pod.revision <= node.revision;
+  return (isRelease ? pod.releaseRequest : pod.boardRequest).map((amount, index) => {
+    const { name, bytes } = RESOURCES[index];
+    // Newer firmware reports constant amounts of memory and PSRAM, and only its free memory in an annotation.
+    const isConstant = node.constantMemory ? bytes && name !== "memory" : bytes && isRelease;
+    return isReported && !isConstant ? 0 : amount;
+  });
 }

@@ -118,6 +118,8 @@ export class State {
     const pod = podRecord(object);
     const old = this.pods.get(pod.key);
     if (old) this.remove(old);
+    // A board's report counts the pods that started before it. A later edit must not make one look new, and count twice.
+    if (old && !old.unsettled) pod.revision = old.revision;
     if (type !== "DELETED") this.add(pod);
     for (const name of new Set([old?.node, pod.node])) {
       const node = name && this.nodes.get(name);
@@ -125,12 +127,12 @@ export class State {
       this.updateDerived(node);
       this.onChange("node", name);
     }
-    if (old?.unscheduled || !this.nodes.has(pod.node)) this.onChange("waiting");
+    if (old?.pending || pod.pending || !this.nodes.has(pod.node)) this.onChange("waiting");
   }
 
   add(pod) {
     this.pods.set(pod.key, pod);
-    if (pod.unscheduled) this.waiting.set(pod.key, pod);
+    if (pod.pending) this.waiting.set(pod.key, pod);
     if (!pod.node) return;
     if (!this.onNode.has(pod.node)) this.onNode.set(pod.node, new Map());
     this.onNode.get(pod.node).set(pod.key, pod);

@@ -37,7 +37,7 @@ _SECTIONS = (
     ("init container", "initContainers", "initContainerStatuses"),
     ("container", "containers", "containerStatuses"),
 )
-_ORDINARY_WAITS = (None, "", "ContainerCreating", "PodInitializing")
+_ORDINARY_WAITS = (None, "", "ContainerCreating", "PodInitializing")  # The dashboard's `objects.js` has them too.
 _SETUP_FAILURES = {
     "FailedAttachVolume": "volumes",
     "FailedMount": "volumes",

@@ -129,6 +129,20 @@ def test_workload_shows_why_a_board_cannot_start_its_pod(browser: Browser, tmp_p
         wait_for_text(browser, "#workloads", "ErrImagePull")
 
 
+def test_full_board_shows_its_stuck_pod_as_failing_and_its_true_memory(browser: Browser, tmp_path: Path) -> None:
+    with running_server(tmp_path, "--clock", "virtual") as server, closing(server.http()) as api:
+        for name in ("first", "stuck"):
+            api.post(f"{CORE}/pods", pod(name, requests={"memory": "64Ki"}, spec={"nodeName": "esp32-node-02"}))
+            advance(api, "5s")
+        open_page(browser, server.url)
+        wait_for_texts(browser, "#total-failing", ["1"])
+        assert browser.text(f"{item('node/esp32-node-02')} .amount") == "88Ki of 131Ki used"
+
+        api("DELETE", f"{CORE}/pods/first")
+        advance(api, "10s")
+        wait_for_texts(browser, "#total-failing", ["0"])
+
+
 def test_totals_filter_to_their_nodes_or_pods(fleet: Browser) -> None:
     fleet.click("#total-boards")
     wait_for_texts(fleet, "#nodes h3", ["esp32-s3-7"])

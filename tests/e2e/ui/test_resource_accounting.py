@@ -75,7 +75,6 @@ pods = st.fixed_dictionaries(
         "gone": st.booleans(),
         "node": st.sampled_from(["", "a", "b"]),
         "phase": st.sampled_from(["Pending", "Running", "Running", "Succeeded", "Failed"]),
-        "waits": st.booleans(),
         "memory": st.sampled_from(["10Ki", "32Ki"]),
     }
 )
@@ -84,7 +83,7 @@ nodes = st.fixed_dictionaries(
         "what": st.just("node"),
         "name": st.sampled_from("ab"),
         "gone": st.sampled_from([False, False, False, True]),
-        "memory": st.sampled_from(["300Ki", "200Ki", "120Ki"]),
+        "memory": st.sampled_from(["300Ki", "200Ki", "130Ki"]),
         "capacity": st.sampled_from(["300Ki", "32Gi"]),
         "labels": st.sampled_from([{}, {"kubernetes.io/os": "linux"}, {"kube32.io/board": "generic"}]),
     }
@@ -98,12 +97,11 @@ def build_object(step: dict[str, Any], revision: int) -> dict[str, Any]:
         metadata["labels"] = step["labels"]
         return {"metadata": metadata, "status": {"capacity": {"memory": step["capacity"]}, "allocatable": amounts}}
     container = {"name": "c", "resources": {"requests": {"memory": step["memory"], "esp32.io/gpio": "1"}}}
-    state = {"waiting": {"reason": "ContainerCreating"}} if step["waits"] else {"running": {}}
     metadata |= {"namespace": "d", "uid": step["name"], "creationTimestamp": "2026-01-01T00:00:00Z"}
     return {
         "metadata": metadata,
         "spec": {"nodeName": step["node"], "containers": [container]},
-        "status": {"phase": step["phase"], "containerStatuses": [{"name": "c", "state": state}]},
+        "status": {"phase": step["phase"], "containerStatuses": [{"name": "c", "state": {"running": {}}}]},
     }
 
 
@@ -112,10 +110,17 @@ def build_object(step: dict[str, Any], revision: int) -> dict[str, Any]:
 def test_free_resources_match_scheduler_cache(
     modules: Modules, steps: list[dict[str, Any]], firmware: str | None
 ) -> None:
+    """The scheduler also counts pods that wait or do not fit, and edited ones twice. The next tests cover those."""
     cache, events = SchedulerCache(Kube32Algorithm(get_firmware(firmware)).model), []
     bound: dict[str, str] = {}
+    started: set[str] = set()
     for revision, step in enumerate(map(dict, steps), 1):
         if step["what"] == "pod":
+            if step["name"] in started and not step["gone"]:
+                continue
+            started.discard(step["name"])
+            if step["phase"] != "Pending" and not step["gone"]:
+                started.add(step["name"])
             step["node"] = bound.setdefault(step["name"], step["node"]) or step["node"]
             bound[step["name"]] = "" if step["gone"] else step["node"]  # a bound pod never changes nodes
         obj = build_object(step, revision)
@@ -140,6 +145,40 @@ def test_size_of_a_pod_without_a_request_follows_the_firmware(
     pod = objects.stored_pod("p", spec={"nodeName": "a"})
     events = [["nodeEvent", "ADDED", node], ["podEvent", "ADDED", pod], ["setFirmware", firmware]]
     assert modules("", "replayEvents", events)["a"][0] == free
+
+
+def board_pod(name: str, memory: str, revision: int, **status: Any) -> dict[str, Any]:
+    pod = objects.stored_pod(name, requests={"memory": memory}, spec={"nodeName": "a"}, status=status)
+    pod["metadata"]["resourceVersion"] = str(revision)
+    return pod
+
+
+def compute_free_kib(modules: Modules, *pods: dict[str, Any], annotations: dict[str, str] | None = None) -> float:
+    """Return the free memory of a board that reported 80Ki at revision 10, after events for some pods."""
+    metadata = {"resourceVersion": "10", "annotations": annotations or {}}
+    node = objects.node("a", metadata=metadata, allocatable={"memory": "80Ki"})
+    events = [["nodeEvent", "ADDED", node], *(["podEvent", "MODIFIED", pod] for pod in pods)]
+    return float(modules("", "replayEvents", events)["a"][0] / 1024)
+
+
+@pytest.mark.parametrize("reason", ["InsufficientMemory", "BusInUse", "CrashLoopBackOff", "ContainerCreating"])
+def test_waiting_container_uses_no_memory_of_its_board(modules: Modules, reason: str) -> None:
+    statuses = [{"state": {"waiting": {"reason": reason}}}]
+    assert compute_free_kib(modules, board_pod("p", "16Ki", 11, containerStatuses=statuses)) == 80
+
+
+def test_new_pod_uses_memory_only_if_it_fits(modules: Modules) -> None:
+    assert compute_free_kib(modules, board_pod("p", "64Ki", 11), board_pod("q", "64Ki", 12)) == 16
+
+
+def test_edited_pod_does_not_count_twice(modules: Modules) -> None:
+    before, after = (board_pod("p", "16Ki", revision, phase="Running") for revision in (9, 11))
+    assert compute_free_kib(modules, before, after) == 80
+
+
+def test_free_memory_of_newer_firmware_comes_from_its_annotation(modules: Modules) -> None:
+    running = board_pod("p", "16Ki", 9, phase="Running")
+    assert compute_free_kib(modules, running, annotations={"kube32.io/memory-free": "12Ki"}) == 12
 
 
 values = st.recursive(

@@ -5,6 +5,8 @@ from __future__ import annotations
 import pytest
 
 from kube32_sim.apimachinery.types import JsonObject
+from kube32_sim.kubelet.state.pod import CRASH_LOOP_BACK_OFF
+from kube32_sim.kubelet.state.rejection import CONTAINER_CREATING, IMAGE_ERROR, RETRY_SECONDS
 from tests.e2e.ui.helpers import watched_node
 from tests.e2e.ui.module_proxy import Modules
 from tests.support.objects import pod
@@ -67,3 +69,24 @@ def test_pod_that_node_controller_marked_unready_is_not_healthy(modules: Modules
     conditions = [{"type": "Ready", "status": "False"}]
     status = {"phase": "Running", "conditions": conditions, "containerStatuses": [{"ready": True}]}
     assert modules("objects.js", "podRecord", pod("p", status=status))["tone"] == "waiting"
+
+
+def read_waiting_pod(modules: Modules, reason: str) -> JsonObject:
+    status = {"phase": "Pending", "containerStatuses": [{"state": {"waiting": {"reason": reason}}}]}
+    record: JsonObject = modules("objects.js", "podRecord", pod("p", spec={"nodeName": "n"}, status=status))
+    return record
+
+
+@pytest.mark.parametrize("reason", [*RETRY_SECONDS, IMAGE_ERROR, CRASH_LOOP_BACK_OFF])
+def test_pod_that_its_kubelet_holds_back_counts_as_failing(modules: Modules, reason: str) -> None:
+    record = read_waiting_pod(modules, reason)
+    assert record["tone"] == "bad"
+    assert not record["pending"]
+
+
+@pytest.mark.parametrize("reason", [CONTAINER_CREATING, "PodInitializing"])
+def test_pod_that_is_starting_counts_as_pending(modules: Modules, reason: str) -> None:
+    record = read_waiting_pod(modules, reason)
+    assert record["tone"] == "waiting"
+    assert record["pending"]
+    assert record["message"] == f"{reason} on node n"
