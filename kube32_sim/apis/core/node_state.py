@@ -41,7 +41,10 @@ def find_fault_obstacle(node: JsonObject, fault: NodeFault) -> str:
     if not fault.silences_node and not has_simulated_kubelet(node):
         return "the simulator does not run this node's kubelet, so only stopped, partitioned and flapping are supported"
     if fault.kind in LINUX_FAULT_KINDS and reports_free_resources(node):
-        return "it is a board, and kube32's kubelet neither evicts pods nor shuts down gracefully; use a Linux node"
+        return (
+            "it is a board, and kube32's kubelet neither evicts pods nor shuts down gracefully; use a Linux node, "
+            "such as those of --profile kubernetes"
+        )
     return ""
 
 

@@ -310,17 +310,21 @@ class ConditionWaiter:
         engine = self._engine
         resource_type = self._target.resource_type
         pods = [pod for obj in waiting for pod in self._list_pods(obj)]
+        forecast = engine.create_forecast()
+        advisor = PodAdvisor(engine.registry, engine.options, engine.scheduler, forecast)
         if self._keyword != "delete":
             if timed_out and (outcome := self._describe_final_outcome(waiting, None)):
-                yield f"{outcome}, so more time is unlikely to help"
+                hint = f"{outcome}, so more time is unlikely to help"
+                failed_pull = advisor.explain_failed_pull(pods)
+                yield f"{hint}; {failed_pull}" if failed_pull else hint
             for obj in waiting:
                 yield from describe_missing_controller(engine.registry, resource_type.group_resource, obj)
-        if forecast := engine.create_forecast():
+        if forecast:
             nodes = [node.get_object() for node in map(self._find_node, waiting) if node]
             yield from forecast.explain_failures(nodes or forecast.list_nodes_of(pods))
         # What keeps a pod from running does not explain why nobody has deleted it.
         suspects = list(filter(is_terminating, pods)) if self._keyword == "delete" else pods
-        yield from PodAdvisor(engine.registry, engine.options, engine.scheduler, forecast).iter_hints(suspects)
+        yield from advisor.iter_hints(suspects)
         yield from list_unused_rules(engine.runtime)
         if resource_type.custom and not engine.watchers(resource_type.group_resource):
             yield "; ".join(

@@ -10,7 +10,7 @@ from kube32_sim.apimachinery.meta import get_nested
 from kube32_sim.apimachinery.quantity import parse_amount
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.node_state import get_simulated_node_type, list_constant_resources, reports_free_resources
-from kube32_sim.apis.core.pod.state import is_ready
+from kube32_sim.apis.core.pod.state import is_ready, is_terminating
 from kube32_sim.apis.kube32.memory import WASM_PAGE, read_linear_memory, read_overhead
 from kube32_sim.kubelet.node.objects import format_amount
 from kube32_sim.kubelet.node_types import detect_node_type
@@ -100,9 +100,10 @@ def describe_memory_needs(pods: Iterable[JsonObject], firmware: Firmware) -> lis
     return list(dict.fromkeys(_describe_memory_need(spec, firmware) for spec in specs))
 
 
-def explain_default_memory(pods: Iterable[JsonObject], model: ResourceModel | None) -> Iterator[str]:
-    """Yield a hint if a board lacks the memory for a pod that requests none. `model` is the scheduler's, if any."""
+def explain_full_board(pods: Sequence[JsonObject], model: ResourceModel | None) -> Iterator[str]:
+    """Yield a hint if a pod's board lacks the memory for it. `model` is the scheduler's, if any."""
     specs = [pod["spec"] for pod in pods if _lacks_memory(pod)]
+    stuck = next((pod for pod in pods if _waits_for_memory(pod) and not is_terminating(pod)), None)
     assumed = model.policy.defaults.get("memory", 0) if model else 0
     if assumed != WASM_PAGE and any(spec.get("nodeName") and _has_default_size(spec) for spec in specs):
         clause = f", so the {model.policy.name} scheduler assumes {format_amount('memory', assumed)}" if model else ""
@@ -111,6 +112,12 @@ def explain_default_memory(pods: Iterable[JsonObject], model: ResourceModel | No
             f"the pod requests no memory{clause}, but the kubelet needs its own "
             f"default of {needed}; the pod stays on its node even if another has room, so set "
             "resources.requests.memory and create it again"
+        )
+    elif stuck is not None:
+        yield (
+            f"the pod stays on node {stuck['spec'].get('nodeName')} even if another has room, and starts once enough "
+            "memory is free there; delete or scale down other pods of that node, or create the pod again for another "
+            "node or with a smaller memory request and limit"
         )
 
 
@@ -122,10 +129,13 @@ def _has_default_size(spec: JsonObject) -> bool:
 
 def _lacks_memory(pod: JsonObject) -> bool:
     """Return whether the scheduler or a kubelet has refused a pod for lack of memory."""
-    status = pod.get("status") or {}
-    reasons = [get_nested(container, "state.waiting.reason") for container in status.get("containerStatuses") or ()]
-    is_refused = INSUFFICIENT_MEMORY in reasons or status.get("reason") == "OutOfmemory"
+    is_refused = _waits_for_memory(pod) or get_nested(pod, "status.reason") == "OutOfmemory"
     return is_refused or "Insufficient memory" in get_scheduled_condition(pod).get("message", "")
+
+
+def _waits_for_memory(pod: JsonObject) -> bool:
+    statuses = get_nested(pod, "status.containerStatuses") or ()
+    return any(get_nested(status, "state.waiting.reason") == INSUFFICIENT_MEMORY for status in statuses)
 
 
 def _describe_memory_need(spec: JsonObject, firmware: Firmware) -> str:

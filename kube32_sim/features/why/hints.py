@@ -7,15 +7,16 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from kube32_sim.apimachinery.group_resources import NODES
-from kube32_sim.apimachinery.meta import get_controller_of
+from kube32_sim.apimachinery.meta import get_controller_of, get_nested
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.core.node_state import has_simulated_kubelet
 from kube32_sim.apis.core.pod.state import is_finished, is_terminating, list_all_container_statuses
 from kube32_sim.apis.core.taints import compute_tolerated_seconds
 from kube32_sim.apiserver.registry.registry import Registry
-from kube32_sim.features.boards.hints import collect_hints, explain_default_memory
+from kube32_sim.features.boards.hints import collect_hints, explain_full_board
 from kube32_sim.features.why.objects import describe_failed_pods, describe_finalizer_remedies
 from kube32_sim.features.why.reported_status import describe_node_mistakes
+from kube32_sim.kubelet.state.rejection import IMAGE_ERROR
 from kube32_sim.options import ServeOptions, get_firmware
 
 if TYPE_CHECKING:
@@ -44,7 +45,11 @@ class PodAdvisor:
         """
         profile = self.options.profile_choice
         yield from describe_finalizer_remedies("Pod", pods)
-        yield from describe_failed_pods(pods, upstream=profile.is_upstream)
+        remedies = describe_failed_pods(pods, upstream=profile.is_upstream)
+        if failed_pull := self.explain_failed_pull(pods):
+            # `why` shows only one hint, so this one joins the first remedy instead of displacing it.
+            remedies[:1] = ["; ".join([failed_pull, *remedies[:1]])]
+        yield from remedies
         if may_list_nodes:
             # A misreported amount also makes a pod look too large for the board.
             yield from self._describe_misreported_nodes(pods)
@@ -52,13 +57,30 @@ class PodAdvisor:
             yield from collect_hints(
                 self.registry.store, pods, firmware, upstream=profile.is_upstream, scheduler=profile.scheduler
             )
-            yield from explain_default_memory(pods, None if self.scheduler is None else self.scheduler.cache.model)
+            yield from explain_full_board(pods, None if self.scheduler is None else self.scheduler.cache.model)
         yield from self._explain_toleration(pods, may_list_nodes=may_list_nodes, was_evicted=was_evicted)
         if not profile.is_upstream and any(map(_is_restarting_job_pod, pods)):
             yield (
                 "in kube32, restarts under restartPolicy: OnFailure do not count toward backoffLimit, so they never "
                 "fail a Job; to count each failure, create the Job with restartPolicy: Never"
             )
+
+    def explain_failed_pull(self, pods: Sequence[JsonObject]) -> str | None:
+        """Return a hint if a behavior's pull error has failed a pod on a board, where a Linux node would retry."""
+        # In strict mode, a missing module fails in the same way, and Linux nodes are no remedy for that.
+        if self.options.strict or not any(map(self._has_failed_simulated_pull, pods)):
+            return None
+        return (
+            "a board does not retry a failed pull (pull_error); for ImagePullBackOff, use a Linux node, such as those "
+            "of --profile kubernetes"
+        )
+
+    def _has_failed_simulated_pull(self, pod: JsonObject) -> bool:
+        """Return whether a simulated board has failed a pod for its image. A Linux node never does so."""
+        if get_nested(pod, "status.reason") != IMAGE_ERROR:
+            return False
+        node = self.registry.store.get(NODES, pod["spec"].get("nodeName", ""))
+        return node is not None and node.summarize(has_simulated_kubelet)
 
     def _describe_misreported_nodes(self, pods: Sequence[JsonObject]) -> Iterator[str]:
         """Return the mistakes in the statuses of scripts' nodes, if one of the pods is waiting for a node."""
