@@ -34,7 +34,7 @@ from kube32_sim.cluster.parts import ClusterCallbacks, SimulationParts
 from kube32_sim.cluster.profile import Profile
 from kube32_sim.cluster.wiring import FaultMiddleware
 from kube32_sim.features.boards.external_faults import wrap_with_node_faults
-from kube32_sim.features.boards.lease_warning import wrap_with_second_kubelet_warning
+from kube32_sim.features.boards.lease_warning import wrap_with_lock_warning, wrap_with_second_kubelet_warning
 from kube32_sim.features.boards.overcommit import OvercommitDetector
 from kube32_sim.features.kubectl_hints import KubectlHints
 from kube32_sim.features.snapshot.handback import wrap_with_handback
@@ -129,6 +129,7 @@ def _list_middleware(
         rules = build_warning_rules(profile, backend.scheduler)
         middleware.append(partial(wrap_with_warnings, backend.registry.blobs, rules))
         middleware.append(partial(wrap_with_read_warning, partial(_warn_test, simulation)))
+        middleware.append(wrap_with_lock_warning)
     return middleware
 
 

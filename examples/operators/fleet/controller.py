@@ -4,6 +4,8 @@
 
 Each Fleet owns a ConfigMap that lists its groups and one Deployment per group. The controller writes them with
 server-side apply and deletes the Deployments of removed groups.
+
+It needs Kubernetes, or `--profile kubernetes`. On a kube32 board, a Lease is no lock, so every replica could lead.
 """
 
 from __future__ import annotations
