@@ -163,7 +163,10 @@ def _list_inner_middleware(profile: Profile, backend: ApiBackend, simulation: Si
     ):
         middleware.append(OvercommitDetector(store, backend.recorder.record).wrap)
     hints = KubectlHints(
-        backend.registry, simulation.runtime, has_kube32_workloads=profile.api.lenient and profile.has_controllers
+        backend.registry,
+        simulation.runtime,
+        has_kube32_workloads=profile.api.lenient and profile.has_controllers,
+        pod_stop_latency=profile.kubelet.pod_stop_latency,
     )
     return [*middleware, hints.wrap]
 

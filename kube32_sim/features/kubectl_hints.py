@@ -7,6 +7,7 @@ request and needs no warning. Helm is recognized by its User-Agent. The response
 from __future__ import annotations
 
 from dataclasses import dataclass
+from math import ceil
 
 import orjson
 from aiohttp import web
@@ -19,13 +20,16 @@ from kube32_sim.apimachinery.paths import Endpoint, RequestTarget
 from kube32_sim.apimachinery.serializer.negotiation import get_body_encoding
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apimachinery.util.command_names import get_kubectl_command, get_sim_command
-from kube32_sim.apis.core.node_state import MEMORY_FREE_ANNOTATION, reports_free_resources
+from kube32_sim.apis.core.node_state import MEMORY_FREE_ANNOTATION, has_simulated_kubelet, reports_free_resources
+from kube32_sim.apis.core.pod.state import is_terminating
 from kube32_sim.apis.kube32.memory import WASM_PAGE
+from kube32_sim.apis.sim.annotations import get_node_fault
 from kube32_sim.apiserver.endpoints.bodies import decode_untyped
 from kube32_sim.apiserver.endpoints.request_context import HandlerFunc, RequestContext
 from kube32_sim.apiserver.endpoints.responses import build_warning_header
 from kube32_sim.apiserver.registry import logs
 from kube32_sim.apiserver.registry.registry import Registry
+from kube32_sim.features.why.diagnosis import describe_finalizer_wait
 from kube32_sim.kubelet.runtime.explain import explain_containers
 from kube32_sim.kubelet.runtime.manager import ContainerRuntime
 
@@ -38,11 +42,13 @@ class KubectlHints:
 
     Attributes:
         has_kube32_workloads: Workloads have kube32's controllers, which keep no revisions and ignore StatefulSets.
+        pod_stop_latency: Seconds that a simulated kubelet takes to remove a pod whose containers have ended.
     """
 
     registry: Registry
     runtime: ContainerRuntime
     has_kube32_workloads: bool
+    pod_stop_latency: float
 
     def wrap(self, handler: HandlerFunc, endpoint: Endpoint, target: RequestTarget) -> HandlerFunc:
         async def handle(context: RequestContext, accept: str) -> web.StreamResponse:
@@ -139,7 +145,27 @@ class KubectlHints:
                 pod = self.registry.get(context.to_write_request()).get_object()
                 warnings = [self._explain_silence(pod).get(spec["name"], "") for spec in pod["spec"]["containers"]]
                 return warnings[0] if all(warnings) else ""
+            case ["delete" | "drain"], "pods" if context.info.verb == "get" and self.registry.clock.mode == "Virtual":
+                # These commands read a single pod only to wait for it, so `--wait=false` gets no warning.
+                return self._explain_frozen_deletion(context) or ""
         return ""
+
+    def _explain_frozen_deletion(self, context: RequestContext) -> str | None:
+        """Return a warning if a pod's deletion waits for the virtual clock, and not for another program."""
+        stored = self.registry.store.get(PODS, context.to_write_request().key)
+        if stored is None or not is_terminating(pod := stored.get_object()) or describe_finalizer_wait(pod):
+            return None
+        node = self.registry.store.get(NODES, pod["spec"].get("nodeName", ""))
+        if node is not None and not node.summarize(has_simulated_kubelet):
+            return None
+        is_cut_off = node is not None and get_node_fault(node.get_object()).silences_node
+        first_step = f"clear the fault of node {pod['spec']['nodeName']}, and then " if is_cut_off else ""
+        # kubectl prints equal warnings once, so the pod's name would repeat this one for each pod of a drain.
+        seconds = ceil(pod["metadata"].get("deletionGracePeriodSeconds", 0) + self.pod_stop_latency)
+        return (
+            "kubectl is waiting for a pod to terminate, but the virtual clock moves only when you advance it; "
+            f"{first_step}run `{get_sim_command()} clock advance {seconds}s` in another terminal"
+        )
 
 
 def _is_helm_waiting_for_replica_set(context: RequestContext, accept: str) -> bool:

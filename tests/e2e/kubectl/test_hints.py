@@ -1,12 +1,15 @@
 """Test that kubectl commands which cannot work say why, and that those which work get no warning."""
 
+import json
+import re
 from pathlib import Path
 
 import pytest
 
 from kube32_sim import Cluster
 from tests.support.kubectl import Kubectl
-from tests.support.objects import container, deployment_manifest, pod, with_kind, workload
+from tests.support.objects import container, deployment_manifest, named_pod, pod, with_kind, workload
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.slow
 
@@ -64,3 +67,47 @@ def test_command_works_silently_or_says_why_not(cluster, command, on_boards, on_
 def test_stream_that_stays_empty_says_why(cluster, command):
     with Kubectl(cluster.kubeconfig, Path(cluster.kubeconfig).parent).streaming(*command.split()) as lines:
         lines.wait_for(lambda line: SILENT in line, "warning")
+
+
+def start_two_pods(cluster):
+    """Start the pods `a` and `b` on one node, and return its name."""
+    node = cluster.list("nodes")[0]["metadata"]["name"]
+    cluster.apply([named_pod(name, nodeName=node) for name in "ab"])
+    cluster.advance("5s")
+    return node
+
+
+@pytest.mark.parametrize("profile", ["kube32", "kubernetes"])
+@pytest.mark.parametrize(
+    "command", ["delete pod a b", "delete pods --all", "delete -f pods.json", "drain {node} --force"]
+)
+def test_wait_on_a_virtual_clock_ends_after_the_advised_command(profile, command, tmp_path, run_cli):
+    (tmp_path / "pods.json").write_text("".join(json.dumps(named_pod(name)) for name in "ab"))
+    with Cluster(profile=profile, clock="virtual") as cluster:
+        arguments = command.format(node=start_two_pods(cluster)).split()
+        with Kubectl(cluster.kubeconfig, tmp_path).streaming(*arguments) as lines:
+            warning = lines.wait_for(lambda line: "clock advance" in line, "warning")
+            # A drain evicts its pods concurrently, so the first warning may precede the second eviction.
+            until(lambda: all("deletionTimestamp" in each["metadata"] for each in cluster.list("pods")), "deletions")
+            advice = re.search("clock advance [0-9]+s", warning)[0]
+            assert run_cli(*advice.split(), "--kubeconfig", cluster.kubeconfig).exit_code == 0
+            assert cluster.list("pods") == []
+            lines.join()
+
+
+@pytest.mark.parametrize("profile", ["kube32", "kubernetes"])
+@pytest.mark.parametrize(
+    ("options", "flags"),
+    [
+        ({"clock": "virtual"}, ["--wait=false"]),
+        ({"clock": "virtual"}, ["--force"]),
+        ({"clock": "virtual"}, ["--dry-run=server"]),
+        ({"clock": "virtual", "pod_stop_latency": 0}, []),
+        ({"clock": "ticking"}, []),
+    ],
+    ids=str,
+)
+def test_deletion_that_needs_no_advance_gets_no_warning(profile, options, flags, tmp_path):
+    with Cluster(profile=profile, **options) as cluster:
+        start_two_pods(cluster)
+        assert "clock" not in Kubectl(cluster.kubeconfig, tmp_path).stderr_of("delete", "pods", "a", "b", *flags)

@@ -4,7 +4,7 @@ import pytest
 
 from kube32_sim import Cluster
 from kube32_sim.cli.arguments import PROGRAM_ENV_VAR
-from tests.support.objects import container, named_pod, sized_pod
+from tests.support.objects import container, named_pod, node, sized_pod, with_kind
 from tests.support.wire import request_once
 
 PODS = "/api/v1/namespaces/default/pods"
@@ -74,3 +74,72 @@ async def test_command_that_would_hang_on_a_board_is_rejected(port, command, met
     response = await request_once(port, method, path, body, Kubectl_Command=f"kubectl {command}")
     assert response.status == 400
     assert message in response.json()["message"]
+
+
+async def read_deleted_pod(cluster, path=f"{PODS}/p", command="delete"):
+    """Delete the pod `p`, and return the warning of the read that follows."""
+    cluster.delete("pod/p")
+    headers = {"Kubectl_Command": f"kubectl {command}"} if command else {}
+    response = await request_once(cluster.port, "GET", path, **headers)
+    assert b"deletionTimestamp" in response.body
+    return response.header("Warning")
+
+
+@pytest.mark.parametrize("command", ["delete", "drain"])
+@pytest.mark.parametrize(
+    ("options", "duration"), [({}, "31s"), ({"pod_stop_latency": "1m"}, "90s"), ({"profile": "kubernetes"}, "31s")]
+)
+async def test_wait_for_a_terminating_pod_ends_after_the_advised_advance(command, options, duration):
+    with Cluster(clock="virtual", **options) as cluster:
+        cluster.set_behavior(image="*", stop_after="1h")
+        cluster.create(named_pod("p"))
+        cluster.wait_for("pod/p", "condition=Ready")
+        assert f" clock advance {duration}`" in await read_deleted_pod(cluster, command=command)
+        cluster.advance(duration)
+        assert cluster.list("pods") == []
+
+
+@pytest.mark.parametrize("profile", ["kube32", "kubernetes"])
+@pytest.mark.parametrize("fault", ["stopped", "partitioned"])
+async def test_wait_for_a_pod_of_a_failed_node_ends_after_the_advised_steps(profile, fault):
+    with Cluster(profile=profile, clock="virtual") as cluster:
+        cluster.create(named_pod("p"))
+        (pod,) = cluster.wait_for("pod/p", "condition=Ready")
+        name = pod["spec"]["nodeName"]
+        cluster.fault(name, fault)
+        assert f"clear the fault of node {name}, and then run" in await read_deleted_pod(cluster)
+        cluster.heal(name)
+        cluster.advance("31s")
+        assert cluster.list("pods") == []
+
+
+@pytest.mark.parametrize(
+    ("clock", "command", "path"),
+    [
+        ("ticking", "delete", f"{PODS}/p"),
+        ("virtual", "", f"{PODS}/p"),
+        ("virtual", "get", f"{PODS}/p"),
+        ("virtual", "delete", PODS),
+    ],
+)
+async def test_other_read_of_a_terminating_pod_gets_no_warning(clock, command, path):
+    with Cluster(clock=clock, pod_stop_latency="1h") as cluster:
+        cluster.create(named_pod("p"))
+        cluster.wait_for("pod/p", "condition=Ready")
+        assert await read_deleted_pod(cluster, path, command) == ""
+
+
+async def test_no_advance_is_advised_for_a_pod_that_only_a_finalizer_holds():
+    with Cluster(clock="virtual") as cluster:
+        cluster.create(named_pod("p"))
+        cluster.patch("pod/p", {"metadata": {"finalizers": ["example.com/hold"]}})
+        cluster.delete("pod/p")
+        cluster.advance("1m")
+        assert await read_deleted_pod(cluster) == ""
+
+
+async def test_no_advance_is_advised_for_a_pod_of_an_external_kubelet():
+    with Cluster(profile="kubernetes", clock="virtual") as cluster:
+        cluster.create(with_kind("Node", node("desk")))
+        cluster.create(named_pod("p", nodeName="desk"))
+        assert await read_deleted_pod(cluster) == ""
