@@ -90,7 +90,7 @@ ALLOWED = {
     "kube32_sim/features/faults/streams.py": {"kube32_sim.apimachinery.clock.real.RealClock"},
     "kube32_sim/apimachinery/warning_log.py": {"kube32_sim.apimachinery.clock.real.RealClock"},
     "kube32_sim/apiserver/filters/rejections.py": {"kube32_sim.apimachinery.clock.real.RealClock"},
-    "kube32_sim/apiserver/server/tls_acceptor.py": {"kube32_sim.apimachinery.clock.real.RealClock", "asyncio.timeout"},
+    "kube32_sim/apiserver/server/acceptor.py": {"kube32_sim.apimachinery.clock.real.RealClock", "asyncio.timeout"},
     "kube32_sim/apiserver/filters/inflight.py": {"call_later", "time", "asyncio.timeout"},
     "kube32_sim/apiserver/server/connections.py": {"call_later", "time"},
     "kube32_sim/client/exec_credentials.py": {"kube32_sim.apimachinery.clock.real.RealClock"},

@@ -8,6 +8,7 @@ import sys
 from typing import Any
 
 from kube32_sim.apimachinery.clock import process
+from kube32_sim.apimachinery.util.sockets import Socket, use_real_socket_class
 from kube32_sim.apimachinery.util.unmocked import hide_time_mocks, unmocked_time
 
 # ERROR_UNEXP_NET_ERR, ERROR_NETNAME_DELETED, ERROR_CONNECTION_ABORTED, WSAECONNABORTED, WSAECONNRESET and WSAENOTCONN
@@ -32,7 +33,14 @@ if sys.platform == "win32":
                     if not _is_windows_disconnect(error):
                         raise
 
+        def _get_accept_socket(self, family: int) -> socket.socket:
+            """Return the socket for the next connection. The original method calls `socket.socket`."""
+            connection = Socket(family)
+            connection.setblocking(False)
+            return connection
 
+
+@use_real_socket_class()  # A new loop opens a socket pair, and uvloop saves the class when it is imported.
 def create_event_loop() -> asyncio.AbstractEventLoop:
     """Return a new event loop. It is uvloop's faster one, except on Windows or with a shared clock."""
     loop: asyncio.AbstractEventLoop

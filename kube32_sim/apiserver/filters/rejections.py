@@ -2,11 +2,8 @@
 
 from __future__ import annotations
 
-import errno
 import logging
-import os
 from collections import Counter
-from io import FileIO  # A test in the same process may have mocked `open`.
 
 from kube32_sim.apimachinery.clock.real import RealClock
 from kube32_sim.apimachinery.errors import ApiError
@@ -14,7 +11,6 @@ from kube32_sim.apimachinery.errors import ApiError
 log = logging.getLogger(__name__)
 
 LOG_INTERVAL = 60.0  # real seconds between messages with the same key
-OUT_OF_FILES_ERRNOS = (errno.EMFILE, errno.ENFILE)
 
 
 class LogRateLimiter:
@@ -60,18 +56,6 @@ class RejectionCounter:
             return
         self.counts[error.code] += 1
         self.log_limit(error.limit, f"rejected a request with status {error.code}: {error.message}")
-
-    def check_open_files(self) -> None:
-        """Log a warning if the process cannot open another file, and so cannot accept another connection."""
-        try:
-            FileIO(os.devnull).close()
-        except OSError as error:
-            if error.errno in OUT_OF_FILES_ERRNOS:
-                self.log_limit(
-                    "too many open files",
-                    "new connections will fail or wait until others close; "
-                    "raise the limit with `ulimit -n`, and restart the server",
-                )
 
     def log_limit(self, limit: str, message: str) -> None:
         """Log that a limit was reached, unless it was logged recently."""

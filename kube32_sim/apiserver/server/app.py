@@ -18,17 +18,17 @@ from aiohttp.http import RawRequestMessage, StreamWriter
 from multidict import CIMultiDict
 
 from kube32_sim.apimachinery.clock.base import Clock
+from kube32_sim.apimachinery.util.sockets import bind_sockets
 from kube32_sim.apimachinery.util.tasks import yield_to_loop
 from kube32_sim.apiserver.endpoints.request_context import BODY_LIMIT_MARGIN
 from kube32_sim.apiserver.filters.security_headers import add_security_headers
 from kube32_sim.apiserver.filters.sent_warnings import log_sent_warnings
+from kube32_sim.apiserver.server.acceptor import Acceptor
 from kube32_sim.apiserver.server.connections import MAX_HEADERS, Connection, ConnectionTracker, configure_keepalive
 from kube32_sim.apiserver.server.handler import ApiHandler
-from kube32_sim.apiserver.server.tls_acceptor import TlsAcceptor
 from kube32_sim.options import DEFAULT_LIMITS, Limits
 
 SHUTDOWN_SECONDS = 1.0
-LISTEN_BACKLOG = 4096
 
 # Malformed requests get a 400; logging a traceback for each one is only noise. Each connection gets this logger,
 # because aiohttp's default one also serves the user's own servers.
@@ -114,8 +114,7 @@ class ApiServer:
         self._clock = clock
         self._limits = limits
         self._server: _LimitEnforcingServer | None = None
-        self._listener: asyncio.Server | None = None
-        self._tls_acceptor: TlsAcceptor | None = None
+        self._acceptor: Acceptor | None = None
         self.port = 0
         self.addresses: list[str] = []
 
@@ -127,26 +126,14 @@ class ApiServer:
         With a `context`, the port serves TLS, and plain HTTP only if that is allowed.
         """
         server = self._server = _LimitEnforcingServer(self._handler, self._clock, self._limits)
-        # By default, this sets SO_REUSEADDR except on Windows, where it would let two servers bind the same port.
-        self._listener = await asyncio.get_running_loop().create_server(
-            server, host, port, backlog=LISTEN_BACKLOG, start_serving=False
-        )
-        if context is None:  # If `create_server` did this, a cancellation would lose the listener and leave it open.
-            await self._listener.start_serving()
-        sockets = self._listener.sockets
+        sockets = bind_sockets(host, port)
         configure_keepalive(sockets)
         self.port = int(sockets[0].getsockname()[1])
         self.addresses = [str(listener.getsockname()[0]) for listener in sockets]
-        if context is not None:
-            self._tls_acceptor = TlsAcceptor(
-                server,
-                context,
-                self._handler.rejections,
-                allows_plain_http=allows_plain_http,
-                silence_timeout=self._limits.read_header_timeout,
-            )
-            for listener in sockets:
-                self._tls_acceptor.listen(listener.dup(), LISTEN_BACKLOG)
+        self._acceptor = Acceptor(
+            server, context, allows_plain_http=allows_plain_http, silence_timeout=self._limits.read_header_timeout
+        )
+        self._acceptor.listen(sockets)
 
     def create_connection(self) -> Connection:
         """Return the protocol for a connection that another listener in the same event loop has accepted."""
@@ -156,11 +143,8 @@ class ApiServer:
     async def stop(self) -> None:
         """Close the open streams, wait briefly for running requests and stop listening."""
         self._handler.streams.close()
-        if self._listener is not None:
-            self._listener.close()
-            self._listener = None
-        if self._tls_acceptor is not None:
-            await self._tls_acceptor.stop()
+        if self._acceptor is not None:
+            await self._acceptor.stop()
         if self._server is not None:
             # aiohttp's `ServerRunner` takes the same steps, but calls `asyncio.sleep`, which a test may have mocked.
             await yield_to_loop()  # Let the requests that have arrived begin, so that they do not look idle.

@@ -20,6 +20,7 @@ from kube32_sim.apimachinery import errors
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apiserver.endpoints.responses import BLANK_DATE, build_error_response
 from kube32_sim.apiserver.filters.rejections import RejectionCounter
+from kube32_sim.apiserver.server.acceptor import TLS_HANDSHAKE
 from kube32_sim.options import Limits, format_flag_name
 
 CHECK_INTERVAL = 1.0  # seconds between checks for header timeouts
@@ -27,6 +28,10 @@ MAX_HEADERS = 256
 # These are Go's defaults. TCP_KEEPALIVE is what macOS calls TCP_KEEPIDLE.
 KEEPALIVE_OPTIONS = (("TCP_KEEPIDLE", 15), ("TCP_KEEPALIVE", 15), ("TCP_KEEPINTVL", 15), ("TCP_KEEPCNT", 9))
 _END_OF_HEADERS = b"\r\n\r\n"
+_TLS_REMEDY = (
+    "give the client an http:// URL. If it only speaks HTTPS, use --tls-self-signed (in Python, tls_self_signed=True), "
+    "and give it the token and the certificate authority from the kubeconfig"
+)
 
 
 class ConnectionTracker:
@@ -93,8 +98,6 @@ class Connection(web.RequestHandler):
         connections = self._connections
         connections.count += 1
         connections.expect_headers(self)
-        # If this connection has taken the last file descriptor, uvloop will close the next ones without any notice.
-        connections.rejections.check_open_files()
         if connections.count > connections.limits.max_connections:
             maximum = connections.limits.max_connections
             option = format_flag_name("max_connections")
@@ -110,6 +113,8 @@ class Connection(web.RequestHandler):
     def data_received(self, data: bytes) -> None:
         """Parse incoming data, enforce the header size limit, and start the timeout for incomplete headers."""
         if data and self._is_between_requests():
+            if self._body is None and data.startswith(TLS_HANDSHAKE):
+                self._connections.rejections.log_limit("TLS handshake on a plain HTTP port", _TLS_REMEDY)
             self._scan_headers(data)
             if self._header_bytes > self._max_header_bytes:
                 self.reject(_build_too_large_error(431, "request headers", self._max_header_bytes, "max_header_bytes"))

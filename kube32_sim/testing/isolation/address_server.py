@@ -7,10 +7,11 @@ import os
 from collections.abc import Callable
 from contextlib import suppress
 from json import dumps
-from socket import SHUT_RDWR, SOMAXCONN, socket
+from socket import SHUT_RDWR, socket
 from typing import TYPE_CHECKING, Any
 
 from kube32_sim.apimachinery.util.tasks import yield_to_loop
+from kube32_sim.apiserver.server.acceptor import Acceptor
 from kube32_sim.cluster.event_loop import acquire_loop, release_loop
 
 if TYPE_CHECKING:
@@ -68,7 +69,7 @@ class AddressServer:
         self._choose_cluster = choose_cluster
         self._connections: list[Connection | _Refusal] = []
         self._loop = acquire_loop()
-        self._server = self._loop.run(self._listen(listener))
+        self._acceptor = self._loop.run(self._listen(listener))
 
     def end_connections(self) -> None:
         self._loop.run(self._abort_connections())
@@ -77,8 +78,10 @@ class AddressServer:
         self._loop.run(self._stop())
         release_loop()
 
-    async def _listen(self, listener: socket) -> asyncio.Server:
-        return await asyncio.get_running_loop().create_server(self._create_connection, sock=listener, backlog=SOMAXCONN)
+    async def _listen(self, listener: socket) -> Acceptor:
+        acceptor = Acceptor(self._create_connection)
+        acceptor.listen([listener])
+        return acceptor
 
     def _create_connection(self) -> asyncio.Protocol:
         chosen = self._choose_cluster()
@@ -95,5 +98,5 @@ class AddressServer:
                 _disconnect(connection.transport)
 
     async def _stop(self) -> None:
-        self._server.close()
+        await self._acceptor.stop()
         await self._abort_connections()

@@ -24,8 +24,8 @@ from cryptography import x509
 from cryptography.hazmat.primitives import serialization
 
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.apiserver.server import tls_acceptor
-from kube32_sim.apiserver.server.tls_acceptor import PLAIN_HTTP_RESPONSE
+from kube32_sim.apiserver.server import acceptor
+from kube32_sim.apiserver.server.acceptor import PLAIN_HTTP_RESPONSE
 from kube32_sim.client import NODES, UnreachableError
 from kube32_sim.client.http import HttpClient
 from kube32_sim.client.kubeconfig import Access, KubeconfigError, read_access
@@ -176,7 +176,7 @@ LOOPS = [None, uvloop.new_event_loop]
 @pytest.fixture(autouse=True)
 def no_handshake_timeout(monkeypatch: pytest.MonkeyPatch) -> None:
     """Keep the timeout from closing a connection that the server must close immediately."""
-    monkeypatch.setattr(tls_acceptor, "HANDSHAKE_TIMEOUT", NEVER)
+    monkeypatch.setattr(acceptor, "HANDSHAKE_TIMEOUT", NEVER)
 
 
 @pytest.mark.parametrize("loop", LOOPS, ids=["asyncio", "uvloop"])
