@@ -18,7 +18,7 @@ from http.client import HTTPConnection, HTTPException
 ADDRESS = "192.168.4.2"
 MEMORY = 256 * 1024
 UNITS = {"": 1, "k": 10**3, "M": 10**6, "G": 10**9, "Ki": 2**10, "Mi": 2**20, "Gi": 2**30}
-SYNCS_PER_HEARTBEAT = 5
+SECONDS_PER_HEARTBEAT = 5
 
 
 def requested_memory(container):
@@ -82,11 +82,15 @@ class Kubelet:
             self.send("PATCH", f"/api/v1/nodes/{self.name}", node)
         print(f"registered node {self.name}", flush=True)
 
-    def heartbeat(self):
-        """Renew the Lease, and report free memory and usage."""
+    def renew_lease(self):
+        """Tell the server that this node is alive for another 15 seconds."""
         spec = {"holderIdentity": self.name, "leaseDurationSeconds": 15}
         lease = {"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": {"name": self.name}, "spec": spec}
         self.send("PUT", f"/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases/{self.name}", lease)
+
+    def heartbeat(self):
+        """Renew the Lease, and report free memory and usage."""
+        self.renew_lease()
         pods = list(self.running.values())
         used = self.used_memory()
         ready = {"type": "Ready", "status": "True", "reason": "KubeletReady"}
@@ -99,8 +103,12 @@ class Kubelet:
     def sync(self):
         """Start the pods that are bound to this node, report those that have ended, and finish deletions."""
         running = {}
+        next_renewal = time.monotonic() + SECONDS_PER_HEARTBEAT
         pods = self.send("GET", f"/api/v1/pods?fieldSelector=spec.nodeName%3D{self.name}&inlineImages=omit")
         for pod in pods["items"]:
+            if time.monotonic() >= next_renewal:  # On a slow network, starting a few pods can outlast the Lease.
+                next_renewal = time.monotonic() + SECONDS_PER_HEARTBEAT
+                self.renew_lease()
             metadata, phase = pod["metadata"], pod["status"]["phase"]
             path = f"/api/v1/namespaces/{metadata['namespace']}/pods/{metadata['name']}"
             if "deletionTimestamp" in metadata:
@@ -162,26 +170,34 @@ class Kubelet:
 
     def run(self, interval):
         """Poll until the process is stopped, registering again after any error."""
-        syncs = 0
         while True:
             try:
-                if syncs == 0:
-                    self.register()
-                self.sync()
-                if syncs % SYNCS_PER_HEARTBEAT == 0:
-                    self.heartbeat()
-                syncs += 1
+                self.register()
+                self.poll(interval)
             except (OSError, HTTPException) as error:
                 print(f"request to {self.server} failed, retrying: {error}", file=sys.stderr)
-                syncs = 0
-            time.sleep(interval)
+                time.sleep(min(interval, 1))
+
+    def poll(self, interval):
+        """Sync and send heartbeats until a request fails.
+
+        Heartbeats follow the clock. If they followed a count of syncs, a slow network would let the Lease expire.
+        """
+        next_heartbeat = time.monotonic()
+        while True:
+            self.sync()
+            if time.monotonic() >= next_heartbeat:
+                next_heartbeat = time.monotonic() + SECONDS_PER_HEARTBEAT
+                self.heartbeat()
+            until_heartbeat = max(0, next_heartbeat - time.monotonic())
+            time.sleep(min(interval, until_heartbeat))
 
 
 if __name__ == "__main__":
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--server", default="http://127.0.0.1:6443", help="URL of the API server")
     parser.add_argument("--name", default="esp32-a1b2c3", help="Name of the node")
-    parser.add_argument("--interval", type=float, default=1.0, help="Seconds between pod syncs")
+    parser.add_argument("--interval", type=float, default=1.0, help="Seconds between pod syncs, at most")
     args = parser.parse_args()
     if args.server.startswith("https:"):
         parser.error("--server must be an http:// URL, because kube32's kubelet does not use TLS")

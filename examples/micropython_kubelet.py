@@ -19,8 +19,20 @@ import time
 IS_MICROPYTHON = sys.implementation.name == "micropython"
 MEMORY = 256 * 1024  # bytes that this node offers to pods
 TIMEOUT = 5  # seconds; a request that hangs must not outlast the Lease
+HEARTBEAT_MS = 5000
 UNITS = {"": 1, "k": 10**3, "M": 10**6, "G": 10**9, "Ki": 2**10, "Mi": 2**20, "Gi": 2**30}
 LEASES = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases"
+
+
+def read_ticks():
+    """Return a count of milliseconds, which only `has_elapsed` can interpret."""
+    return time.ticks_ms() if IS_MICROPYTHON else time.monotonic() * 1000
+
+
+def has_elapsed(milliseconds, since):
+    """Return whether so much time has passed. MicroPython's ticks wrap around, so they must not be subtracted."""
+    elapsed = time.ticks_diff(read_ticks(), since) if IS_MICROPYTHON else read_ticks() - since
+    return elapsed >= milliseconds
 
 
 def requested_memory(container):
@@ -79,6 +91,7 @@ class Kubelet:
         self.epoch = int.from_bytes(os.urandom(3), "big")  # identifies this boot in log uploads
         self.sequence = 0
         self.running = {}  # bytes of memory by pod UID
+        self.busy_since = read_ticks()  # when the current sync began or last sent a heartbeat
 
     def send(self, method, path, body=None, tolerate=()):
         """Send a request, and return the decoded answer to a GET, or else the status code."""
@@ -122,6 +135,12 @@ class Kubelet:
         status = {"conditions": [{"type": "Ready", "status": "True"}], "allocatable": self.free_resources()}
         self.send("PATCH", f"/api/v1/nodes/{self.name}", {"status": status})
 
+    def stay_ready(self):
+        """Send a heartbeat if one is due. Each pod needs a request, so a sync on a slow network can outlast a Lease."""
+        if has_elapsed(HEARTBEAT_MS, self.busy_since):
+            self.busy_since = read_ticks()
+            self.heartbeat()
+
     def list_pods(self):
         """Yield this node's pods. Ask for one at a time, because a whole list may not fit in the heap."""
         path = f"/api/v1/pods?fieldSelector=spec.nodeName%3D{self.name}&inlineImages=omit&limit=1"
@@ -133,9 +152,11 @@ class Kubelet:
 
     def sync(self):
         """Start the pods that are bound to this node, and stop those that have ended, are deleted or have moved."""
+        self.busy_since = read_ticks()
         unwanted = set(self.running)
         deleted = []
         for pod in self.list_pods():
+            self.stay_ready()
             metadata, phase = pod["metadata"], pod["status"]["phase"]
             path = "/api/v1/namespaces/" + metadata["namespace"] + "/pods/" + metadata["name"]
             if "deletionTimestamp" in metadata:
@@ -153,6 +174,7 @@ class Kubelet:
         for uid in unwanted:
             self.stop(uid)
         for path in deleted:
+            self.stay_ready()
             self.send("DELETE", path + "?gracePeriodSeconds=0", tolerate=[404])
 
     def start(self, path, uid, container):

@@ -39,6 +39,16 @@ print([pod["metadata"]["name"] for pod in kubelet.list_pods()])
     assert names == "['a', 'b']\n"
 
 
+def test_script_measures_time_across_the_wrap_of_its_ticks(start_script):
+    code = """
+import time
+last_tick = time.ticks_add(0, -1)
+script.read_ticks = lambda: time.ticks_add(last_tick, 5000)
+print(script.has_elapsed(5000, last_tick), script.has_elapsed(5001, last_tick))
+"""
+    assert start_script("127.0.0.1:1", code).stdout.read() == "True False\n"
+
+
 @pytest.mark.parametrize(("renews", "strict"), [(True, False), (True, True), (False, False)])
 def test_script_passes_the_test_in_the_guide_only_if_it_renews(start_script, monkeypatch, renews, strict):
     def create_proxy(server, name):
