@@ -12,7 +12,23 @@ from benchmarks.processes import Process
 from benchmarks.scheduling import wait_for_boards
 
 
+async def measure_boards(bench: Bench) -> list[Measurement]:
+    return [*await measure_idle_boards(bench), await measure_built_in_boards(bench)]
+
+
+async def measure_built_in_boards(bench: Bench) -> Measurement:
+    """Measure the boards of `serve --nodes` while no client is connected."""
+    count = bench.scale_count(1000)
+    async with bench.run_server("--nodes", str(count)) as server:
+        await bench.settle(12.0)
+        before, start = server.read_cpu_seconds(), time.perf_counter()
+        await bench.settle(25.0)
+        cpu_percent = 100 * (server.read_cpu_seconds() - before) / (time.perf_counter() - start)
+    return Measurement("boards-built-in", f"{count:,} idle built-in boards: CPU use of one core", cpu_percent, "%")
+
+
 async def measure_idle_boards(bench: Bench) -> list[Measurement]:
+    """Measure boards that `kube32-sim kubelet` runs in another process."""
     count = bench.scale_count(1000)
     async with bench.run_server("--nodes", "0") as server:
         start = time.perf_counter()

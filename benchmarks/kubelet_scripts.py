@@ -3,22 +3,30 @@
 Each script is the unchanged `examples/esp32_kubelet.py`. Like kube32's kubelet, it lists its pods every second, sends
 a heartbeat every five, connects for each request and gives up on a response after three seconds. The scripts run as
 threads of a few processes, because thousands of interpreters would not fit into memory.
+
+A second, smaller fleet runs beside a client that creates ConfigMaps as fast as it can over many open connections.
 """
 
 from __future__ import annotations
 
 import asyncio
+import itertools
 import json
 import runpy
 import sys
 import threading
 import time
+from collections import Counter
+from collections.abc import Iterator
 from contextlib import AsyncExitStack
+from dataclasses import dataclass
+from math import inf
 
 import aiohttp
 from prometheus_client.parser import text_string_to_metric_families
 
-from benchmarks.bodies import NODES
+from benchmarks.bodies import CONFIG_MAPS, NODES, build_config_map, encode_create_request
+from benchmarks.load import drive
 from benchmarks.measurement import Bench, Measurement
 from benchmarks.processes import ROOT, Process
 
@@ -26,7 +34,84 @@ SCRIPTS_PER_PROCESS = 250
 MAX_SCRIPTS = 10_000
 POLL_SECONDS, HEARTBEAT_SECONDS = 1.0, 5.0
 OBSERVED_SECONDS = 20.0  # This is longer than a Lease lasts, so a node whose heartbeats stop fails within its step.
+BUSY_SCRIPTS, BUSY_CONNECTIONS = 500, 32
 NOT_READY_EVENTS = "/api/v1/events?fieldSelector=reason=NodeNotReady"
+
+
+@dataclass(frozen=True, slots=True)
+class Observation:
+    """What a fleet did during one period. The intervals are the average seconds between one script's requests."""
+
+    cpu_percent: float
+    failed_nodes: int
+    poll_interval: float
+    renewal_interval: float
+    timeouts: int
+
+    def __str__(self) -> str:
+        return (
+            f"{self.failed_nodes:,} nodes failed; each script polled every {self.poll_interval:.1f} s and renewed "
+            f"every {self.renewal_interval:.1f} s; {self.timeouts:,} requests timed out"
+        )
+
+
+class Fleet:
+    """The scripts of one server. They run until `stack` is closed."""
+
+    def __init__(self, bench: Bench, server: Process, stack: AsyncExitStack) -> None:
+        self._bench = bench
+        self._server = server
+        self._stack = stack
+        self._processes: list[Process] = []
+        self.size = 0
+
+    async def grow_to(self, size: int) -> None:
+        """Start further scripts, and give them the time to join."""
+        while self.size < size:
+            count = min(SCRIPTS_PER_PROCESS, size - self.size)
+            arguments = (str(self._server.port), f"desk-{self.size}", str(count))
+            process = await self._bench.processes.start("benchmarks.kubelet_scripts", *arguments, address=False)
+            self._stack.push_async_callback(self._bench.processes.stop, process)
+            self._processes.append(process)
+            self.size += count
+        await asyncio.sleep(HEARTBEAT_SECONDS + POLL_SECONDS)
+
+    async def observe(self, seconds: float) -> Observation:
+        server = self._server
+        requests_before, timeouts_before = await _count_requests(server), self._count_timeouts()
+        cpu_before, started = server.read_cpu_seconds(), time.perf_counter()
+        await asyncio.sleep(seconds)
+        requests = await _count_requests(server) - requests_before
+        elapsed = time.perf_counter() - started
+        return Observation(
+            cpu_percent=100 * (server.read_cpu_seconds() - cpu_before) / elapsed,
+            timeouts=self._count_timeouts() - timeouts_before,
+            failed_nodes=self.size - await _count_nodes_that_stayed_ready(server),
+            poll_interval=self.size * elapsed / requests["pods"] if requests["pods"] else inf,
+            renewal_interval=self.size * elapsed / requests["leases"] if requests["leases"] else inf,
+        )
+
+    def _count_timeouts(self) -> int:
+        return sum(process.read_log().count("timed out") for process in self._processes)
+
+
+async def measure_fleets(bench: Bench) -> list[Measurement]:
+    beside_busy_client = await measure_fleet_beside_busy_client(bench, bench.scale_count(BUSY_SCRIPTS))
+    bench.on_result(beside_busy_client)
+    return [beside_busy_client, *await measure_largest_fleet(bench)]
+
+
+async def measure_fleet_beside_busy_client(bench: Bench, size: int) -> Measurement:
+    """Return how many nodes of a fleet fail while another client keeps the server busy."""
+    seconds = 2.0 if bench.quick else OBSERVED_SECONDS
+    async with bench.run_server("--nodes", "0") as server, AsyncExitStack() as stack:
+        fleet = Fleet(bench, server, stack)
+        await fleet.grow_to(size)
+        busy_client = drive(server.port, _iter_creates(seconds), BUSY_CONNECTIONS)
+        load, observed = await asyncio.gather(busy_client, fleet.observe(seconds))
+    title = f"{size:,} kubelet scripts beside a busy client: failed nodes"
+    note = f"{observed}; the client created {load.rate:,.0f} ConfigMaps/s"
+    return Measurement("kubelet-scripts-busy", title, observed.failed_nodes, "nodes", 0, note=note)
 
 
 async def measure_largest_fleet(bench: Bench) -> list[Measurement]:
@@ -34,22 +119,26 @@ async def measure_largest_fleet(bench: Bench) -> list[Measurement]:
     step = bench.scale_count(SCRIPTS_PER_PROCESS)
     results, largest = [], 0
     async with bench.run_server("--nodes", "0") as server, AsyncExitStack() as stack:
+        fleet = Fleet(bench, server, stack)
         for size in [step] if bench.quick else range(step, MAX_SCRIPTS + 1, step):
-            arguments = (str(server.port), f"desk-{size}", str(step))
-            process = await bench.processes.start("benchmarks.kubelet_scripts", *arguments, address=False)
-            stack.push_async_callback(bench.processes.stop, process)
-            await asyncio.sleep(HEARTBEAT_SECONDS + POLL_SECONDS)
-            cpu_percent, polls_per_second = await _sample_load(server, 2.0 if bench.quick else OBSERVED_SECONDS)
-            healthy = await _count_nodes_that_stayed_ready(server)
-            note = f"{healthy:,} stayed Ready; each polled every {size / polls_per_second:.1f} s"
+            await fleet.grow_to(size)
+            observed = await fleet.observe(2.0 if bench.quick else OBSERVED_SECONDS)
             title = f"{size:,} kubelet scripts: CPU use of one core"
-            results.append(Measurement(f"kubelet-scripts-{size}", title, cpu_percent, "%", note=note))
+            results.append(Measurement(f"kubelet-scripts-{size}", title, observed.cpu_percent, "%", note=str(observed)))
             bench.on_result(results[-1])
-            if healthy < size:
+            if observed.failed_nodes:
                 break
             largest = size
     title = "kubelet scripts that all stay Ready"
     return [*results, Measurement("kubelet-scripts", title, largest, "scripts", 150, higher_is_better=True)]
+
+
+def _iter_creates(seconds: float) -> Iterator[bytes]:
+    end = time.perf_counter() + seconds
+    for number in itertools.count():
+        if time.perf_counter() >= end:
+            return
+        yield encode_create_request(CONFIG_MAPS, build_config_map(f"map-{number}"))
 
 
 async def _get(server: Process, path: str) -> bytes:
@@ -57,24 +146,14 @@ async def _get(server: Process, path: str) -> bytes:
         return await response.read()
 
 
-async def _sample_load(server: Process, seconds: float) -> tuple[float, float]:
-    """Return the server's CPU use in percent of one core, and the lists of pods that it serves per second."""
-    polls_before = await _count_polls(server)
-    cpu_before, started = server.read_cpu_seconds(), time.perf_counter()
-    await asyncio.sleep(seconds)
-    polls = await _count_polls(server) - polls_before
-    elapsed = time.perf_counter() - started
-    return 100 * (server.read_cpu_seconds() - cpu_before) / elapsed, polls / elapsed
-
-
-async def _count_polls(server: Process) -> float:
-    families = text_string_to_metric_families((await _get(server, "/metrics")).decode())
-    return sum(
-        sample.value
-        for family in families
-        for sample in family.samples
-        if sample.name == "apiserver_request_total" and sample.labels["resource"] == "pods"
-    )
+async def _count_requests(server: Process) -> Counter[str]:
+    """Return the number of requests that the server has answered for each resource."""
+    counts: Counter[str] = Counter()
+    for family in text_string_to_metric_families((await _get(server, "/metrics")).decode()):
+        for sample in family.samples:
+            if sample.name == "apiserver_request_total":
+                counts[sample.labels["resource"]] += int(sample.value)
+    return counts
 
 
 async def _count_nodes_that_stayed_ready(server: Process) -> int:
