@@ -1,6 +1,6 @@
 """Accept a port's connections, and serve plain HTTP, TLS or both on it.
 
-The event loop's own server does not do for three reasons:
+The event loop's own server is unsuitable for three reasons:
 
 - uvloop accepts one connection per iteration, but reads from all open ones. A busy client with many open connections
   would starve the boards, which connect for each request.
@@ -50,9 +50,9 @@ class Acceptor:
     """Accepts connections, performs their TLS handshakes, and passes them to the protocols of `factory`.
 
     Args:
-        context: The settings for TLS. Without them, every connection is passed on at once, and the rest is ignored.
-        allows_plain_http: Also pass on the connections that do not start with a handshake.
-        silence_timeout: Seconds after which a client that has sent nothing is disconnected.
+        context: The settings for TLS. Without them, every connection is passed on at once.
+        allows_plain_http: With TLS, also pass on the connections that do not start with a handshake.
+        silence_timeout: With TLS, the seconds after which a client that has sent nothing is disconnected.
     """
 
     def __init__(

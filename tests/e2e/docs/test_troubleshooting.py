@@ -13,6 +13,7 @@ pytestmark = pytest.mark.slow
 
 MISTAKES = """
 import asyncio
+import urllib.request
 import pytest
 from kubernetes import client, config
 
@@ -24,6 +25,9 @@ def test_client_without_configuration():
 
 def test_client_with_in_cluster_configuration():
     config.load_incluster_config()
+
+def test_client_that_speaks_https(kube32):
+    urllib.request.urlopen(f"https://127.0.0.1:{kube32.port}")
 
 @pytest.mark.kube32(profile="kubernetes")
 def test_behavior_that_does_not_match(kube32):
