@@ -78,8 +78,9 @@ WaitTarget = str | Mapping[str, Any] | Model | Objects
 FIELD_MANAGER = "kube32-test"
 DROPPED_STATUS_WARNING = 'the status in the patch was dropped; send it in a patch of its own, with subresource="status"'
 TERMINATING_POD_WARNING = (
-    "assert_object found the phase Running, but the pod is being deleted; to show that a pod was left alone, also "
-    'expect {"metadata": {"deletionTimestamp": None}}; if this deletion is intended, write ... instead of None'
+    "assert_object found the phase Running, but the pod is being deleted, and keeps that phase while it is "
+    'terminating; to show that a pod was left alone, call advance("1m") first, or ask requests("delete"); if the '
+    'deletion is intended, also expect {"metadata": {"deletionTimestamp": ...}}'
 )
 
 log = logging.getLogger("kube32_sim")
