@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections import deque
 
-from kube32_sim.apimachinery.util.tasks import yield_to_loop
+from kube32_sim.apimachinery.util.tasks import resolve_future, yield_to_loop
 
 WRITES_PER_ITERATION = 8  # about 2 ms of work
 
@@ -32,6 +32,14 @@ class WriteThrottle:
         waiter: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         self._waiting.append(waiter)
         await waiter
+
+    def admit_extra(self) -> None:
+        """Let the next waiting write start, in addition to the limit. Call this for each read.
+
+        Many reads make an iteration long, and the limit would then let them starve the writes, such as Lease renewals.
+        """
+        if self._waiting:
+            resolve_future(self._waiting.popleft())
 
     async def wait_for_batch(self) -> None:
         """Yield to the event loop once if several writes were admitted in this iteration. Call this before responding.

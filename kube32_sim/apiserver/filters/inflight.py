@@ -232,6 +232,7 @@ class InflightLimiter:
                 await seats.wait()
             seated = True
             if seats is self.reads:
+                self.write_throttle.admit_extra()
                 return await handler(context, accept)
             await self.write_throttle.acquire()
             response = await handler(context, accept)
