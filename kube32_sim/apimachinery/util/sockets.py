@@ -53,7 +53,8 @@ def _bind(listener: socket.socket, address: tuple[object, ...]) -> socket.socket
         if listener.family == socket.AF_INET6:
             listener.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 1)
         listener.bind(address)
-    except OSError:
+    except OSError as error:
         listener.close()
+        error.strerror = f"cannot bind to {address[:2]}: {str(error.strerror).lower()}"
         raise
     return listener

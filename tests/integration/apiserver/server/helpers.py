@@ -58,6 +58,5 @@ def sized_config_map(name: str, size: int, **fields: Any) -> bytes:
 
 def connections_of(cluster: Engine) -> list[Any]:
     server = next(part for part in cluster._stop_stack if isinstance(part, ApiServer))
-    assert server._runner is not None
-    assert server._runner.server is not None
-    return server._runner.server.connections
+    assert server._server is not None
+    return server._server.connections
