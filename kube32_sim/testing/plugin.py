@@ -22,7 +22,6 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from kube32_sim.apimachinery.util.greenlets import describe_green_patches
 from kube32_sim.testing import ApiWarning, Kube32Factory
 from kube32_sim.testing.clusters import (
     CLUSTERS,
@@ -313,6 +312,7 @@ def pytest_fixture_setup(request: pytest.FixtureRequest) -> Generator[None, Any,
 def _kube32_loop() -> Iterator[None]:
     """Share one event loop thread among the clusters of all tests."""
     # A late import saves about 600 ms for pytest runs that start no cluster.
+    from kube32_sim.apimachinery.util.greenlets import describe_green_patches
     from kube32_sim.cluster.event_loop import acquire_loop, release_loop
 
     if problem := describe_green_patches():

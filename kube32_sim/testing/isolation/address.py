@@ -16,7 +16,7 @@ from socket import socket as Socket  # noqa: N812 - pytest-socket replaces `sock
 from tempfile import gettempdir
 from typing import TYPE_CHECKING
 
-from kube32_sim.apimachinery.util.greenlets import describe_green_patches
+from kube32_sim.options import OptionError
 from kube32_sim.testing.environment import HOST
 
 if TYPE_CHECKING:
@@ -78,16 +78,15 @@ class ProcessAddress:
         """Begin to answer, unless that has been done. Call this only after imports, because it starts a thread."""
         if self._server is not None and self._server.pid != os.getpid():
             self._server, self._port = None, 0  # This is a fork, and its parent answers on the inherited port.
-        # Under some patches of gevent or eventlet, an event loop would block even the tests that need no cluster.
-        if self._server is None and describe_green_patches() is None:
+        if self._server is None:
             from kube32_sim.testing.isolation.address_server import AddressServer  # Only isolated runs need asyncio.
 
             assert self.port and self._listener  # noqa: PT018
-            self._server = AddressServer(self._listener, self._choose_cluster)
+            with suppress(OptionError):  # Under gevent or eventlet, the tests that need no cluster must still run.
+                self._server = AddressServer(self._listener, self._choose_cluster)
 
     def close(self) -> None:
-        # If a fixture has applied such patches since `serve`, waiting for the server's thread would never end.
-        if self._server is not None and describe_green_patches() is None:
+        if self._server is not None:
             self._server.close()
             self._server = None
         if self._listener is not None:

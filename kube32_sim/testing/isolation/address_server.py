@@ -10,6 +10,7 @@ from json import dumps
 from socket import SHUT_RDWR, socket
 from typing import TYPE_CHECKING, Any
 
+from kube32_sim.apimachinery.util.greenlets import describe_green_patches
 from kube32_sim.apimachinery.util.tasks import yield_to_loop
 from kube32_sim.apiserver.server.acceptor import Acceptor
 from kube32_sim.cluster.event_loop import acquire_loop, release_loop
@@ -75,8 +76,10 @@ class AddressServer:
         self._loop.run(self._abort_connections())
 
     def close(self) -> None:
-        self._loop.run(self._stop())
-        release_loop()
+        # If a fixture has applied gevent's or eventlet's patches meanwhile, a wait for the loop would never end.
+        if describe_green_patches() is None:
+            self._loop.run(self._stop())
+            release_loop()
 
     async def _listen(self, listener: socket) -> Acceptor:
         acceptor = Acceptor(self._create_connection)

@@ -250,6 +250,7 @@ def test_nothing_is_imported():
         "kube32_sim.apimachinery.util.durations",
         "kube32_sim.apimachinery.util.hosts",
         "kube32_sim.apimachinery.util.threads",
+        "kube32_sim.apimachinery.util.unmocked",
         "kube32_sim.apimachinery.util.usage_errors",
         "kube32_sim.testing",
         "kube32_sim.testing.clusters",
