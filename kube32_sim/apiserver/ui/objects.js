@@ -58,7 +58,8 @@ export function podRecord(pod) {
   const reported = { shown: statusText(metadata, status, phase), tone: tone(metadata, status, phase, ready === containers) };
   const unscheduled = !spec.nodeName && !finished;
   const waits = statuses.some((entry) => entry.state?.waiting);
-  const starting = waits && reported.tone === "waiting";
+  const unsettled = phase === "Pending" || waits;
+  const starting = !unscheduled && unsettled && reported.tone === "waiting";
   return {
     kind: "Pod",
     key: `${metadata.namespace}/${metadata.name}`,
@@ -74,7 +75,7 @@ export function podRecord(pod) {
     ready: `${ready}/${containers}`,
     finished,
     waits,
-    unsettled: phase === "Pending" || waits,
+    unsettled,
     unscheduled,
     pending: unscheduled || starting,
     unschedulable: scheduled?.reason === "Unschedulable",
@@ -165,7 +166,8 @@ export function freeResources(node, pods, firmware) {
     if (pod.finished || (node.reportsFree && pod.waits)) continue;
     const request = node.reportsFree ? unreportedRequest(node, pod, firmware) : pod.request;
     const rest = free.map((amount, index) => (amount === null ? null : amount - request[index]));
-    const willBeRefused = node.reportsFree && rest.some((amount) => amount < 0);
+    // A board ignores CPU requests.
+    const willBeRefused = node.reportsFree && rest.some((amount, index) => amount < 0 && RESOURCES[index].name !== "cpu");
     if (!willBeRefused) free = rest;
   }
   return free;

@@ -116,7 +116,8 @@ def test_free_resources_match_scheduler_cache(
     started: set[str] = set()
     for revision, step in enumerate(map(dict, steps), 1):
         if step["what"] == "pod":
-            if step["name"] in started and not step["gone"]:
+            has_ended = step["gone"] or step["phase"] in ("Succeeded", "Failed")
+            if step["name"] in started and not has_ended:
                 continue
             started.discard(step["name"])
             if step["phase"] != "Pending" and not step["gone"]:
@@ -169,6 +170,24 @@ def test_waiting_container_uses_no_memory_of_its_board(modules: Modules, reason:
 
 def test_new_pod_uses_memory_only_if_it_fits(modules: Modules) -> None:
     assert compute_free_kib(modules, board_pod("p", "64Ki", 11), board_pod("q", "64Ki", 12)) == 16
+
+
+def test_cpu_request_does_not_keep_a_pod_off_its_board(modules: Modules) -> None:
+    node = objects.node("a", metadata={"resourceVersion": "10"}, allocatable={"memory": "80Ki", "cpu": "1"})
+    pod = board_pod("p", "16Ki", 11)
+    pod["spec"]["containers"][0]["resources"]["requests"]["cpu"] = "8"
+    assert modules("", "replayEvents", [["nodeEvent", "ADDED", node], ["podEvent", "ADDED", pod]])["a"][0] == 64 * 1024
+
+
+@pytest.mark.parametrize(("memory", "free_gib"), [("1Gi", 3), ("5Gi", -1)])
+def test_linux_node_counts_a_waiting_pod_even_if_it_does_not_fit(modules: Modules, memory: str, free_gib: int) -> None:
+    metadata = {"resourceVersion": "10", "labels": {"kubernetes.io/os": "linux"}}
+    node = objects.node("a", metadata=metadata, allocatable={"memory": "4Gi"})
+    pod = board_pod("p", memory, 11, containerStatuses=[{"state": {"waiting": {"reason": "CrashLoopBackOff"}}}])
+    assert (
+        modules("", "replayEvents", [["nodeEvent", "ADDED", node], ["podEvent", "ADDED", pod]])["a"][0]
+        == free_gib << 30
+    )
 
 
 def test_edited_pod_does_not_count_twice(modules: Modules) -> None:

@@ -90,3 +90,9 @@ def test_pod_that_is_starting_counts_as_pending(modules: Modules, reason: str) -
     assert record["tone"] == "waiting"
     assert record["pending"]
     assert record["message"] == f"{reason} on node n"
+
+
+def test_bound_pod_that_its_board_has_not_seen_yet_counts_as_pending(modules: Modules) -> None:
+    record = modules("objects.js", "podRecord", pod("p", spec={"nodeName": "n"}, status={"phase": "Pending"}))
+    assert record["pending"]
+    assert record["message"] == "Pending on node n"
