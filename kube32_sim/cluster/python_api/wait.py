@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
-from contextlib import ExitStack, nullcontext
+from contextlib import ExitStack
 from datetime import timedelta
 from functools import partial
 from typing import TYPE_CHECKING, TypeAlias, cast
@@ -32,7 +32,6 @@ from kube32_sim.cluster.python_api.conditions import (
     parse_condition,
 )
 from kube32_sim.cluster.python_api.outcomes import find_final_outcome
-from kube32_sim.cluster.python_api.own_requests import refuse_requests
 from kube32_sim.features.pacing.concurrent_code import BLOCKED_TASKS, CALLER_TASKS
 from kube32_sim.features.pacing.waits import WaitPacer
 from kube32_sim.features.why.diagnosis import PodDiagnoser, describe_label_values
@@ -176,7 +175,6 @@ class ConditionWaiter:
         self._target = target
         self._labels = labels
         self._condition = parse_condition(condition)
-        self._refuse_requests = partial(refuse_requests, engine.port) if callable(condition) else nullcontext
         self._client = engine.client
         self._keyword = self._condition.text if isinstance(condition, str) else ""  # A function may have any name.
         self._original_uids = {uid} if uid and self._keyword == "delete" else set()
@@ -266,8 +264,7 @@ class ConditionWaiter:
     def _is_met(self, objects: list[JsonObject]) -> bool:
         if not objects:
             return self._condition.is_met(None)
-        with self._refuse_requests():
-            return all(map(self._condition.is_met, objects))
+        return all(map(self._condition.is_met, objects))
 
     def _describe_final_outcome(self, objects: list[JsonObject], condition: str | None) -> str:
         store = self._engine.registry.store
@@ -291,8 +288,7 @@ class ConditionWaiter:
     async def _format_failure(self, objects: list[JsonObject], problem: str, *, timed_out: bool = False) -> str:
         self._engine.clock.deferred_writes.flush()  # The forecast depends on the last heartbeats.
         lines = [f"{self._target.display_name}: {self._condition.text} {problem}"]
-        with self._refuse_requests():
-            waiting = [obj for obj in objects if not self._condition.is_met(obj)]
+        waiting = [obj for obj in objects if not self._condition.is_met(obj)]
         if not objects:
             lines.append(f"  last seen: {await self._describe_missing()}")
         for obj in waiting[:3]:

@@ -22,7 +22,7 @@ from subprocess import Popen
 from threading import current_thread
 from typing import Any
 
-from kube32_sim.apimachinery.util.threads import OWN_REQUEST_ERROR, THREAD_NAME
+from kube32_sim.apimachinery.util.threads import THREAD_NAME, WAIT_FUNCTION_ADVICE
 from kube32_sim.testing import patches
 from kube32_sim.testing.environment import build_proxy_exemption
 from kube32_sim.testing.isolation.backups import KubeconfigBackups
@@ -199,7 +199,9 @@ class Guard:
         if is_cluster and current_thread().name == THREAD_NAME and connection.gettimeout() != 0:
             connection.close()  # Callers close it only after an OSError, but they would also retry after one.
             raise RuntimeError(
-                f"{OWN_REQUEST_ERROR} If a __del__ method has sent it instead, close that object before the test ends."
+                "this request was sent from the cluster's own thread, so the cluster cannot answer it. "
+                f"{WAIT_FUNCTION_ADVICE} If a __del__ method has sent it instead, close that object before the test "
+                "ends."
             )
 
     def _check(self, host: Any = None, port: Any = None, *, reads_files: bool = True, **_: Any) -> None:
