@@ -184,11 +184,17 @@ def suggest_selector(behavior: ContainerBehavior, containers: Sequence[tuple[Jso
             pod, _ = near[0]
             return f'; did you mean namespace="{pod["metadata"]["namespace"]}"?'
         if field == "image":
-            near = [(pod, spec) for pod, spec in near if _fits_tag(spec.get("image", ""), pattern)]
+            near = [(pod, spec) for pod, spec in near if _is_same_version(spec.get("image", ""), pattern)]
         key = {"image": "image", "container": "name"}.get(field)
         if key and (clause := suggest(pattern, [spec.get(key, "") for _, spec in near])):
             return clause
     return ""
+
+
+def _is_same_version(image: str, pattern: str) -> bool:
+    """Return whether an image has a pattern's tag, and the same numbers in its name, as in `web-v2.wasm`."""
+    image_numbers, pattern_numbers = (re.findall(r"\d+", _strip_tag(text)) for text in (image, pattern))
+    return image_numbers == pattern_numbers and _fits_tag(image, pattern)
 
 
 def _fits_tag(image: str, pattern: str) -> bool:

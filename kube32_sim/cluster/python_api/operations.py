@@ -79,8 +79,8 @@ FIELD_MANAGER = "kube32-test"
 DROPPED_STATUS_WARNING = 'the status in the patch was dropped; send it in a patch of its own, with subresource="status"'
 TERMINATING_POD_WARNING = (
     "assert_object found the phase Running, but the pod is being deleted, and keeps that phase while it is "
-    'terminating; to show that a pod was left alone, call advance("1m") first, or ask requests("delete"); if the '
-    'deletion is intended, also expect {"metadata": {"deletionTimestamp": ...}}'
+    'terminating; to show that a pod was left alone, call advance("1m") first; if the deletion is '
+    'intended, also expect {"metadata": {"deletionTimestamp": ...}}'
 )
 
 log = logging.getLogger("kube32_sim")
@@ -850,10 +850,11 @@ def _was_status_dropped(resource_type: ResourceType, patch: JsonObject, stored: 
     """Return whether the status in a merge patch would still change the object that the patch has produced."""
     if "status" not in patch:
         return False
-    # A Patcher also decodes its result, so another spelling of the same time or quantity is no change.
+    # Decode both sides with a Patcher, so that a count of 0 or another spelling of a time or quantity is no change.
     patcher = Patcher(orjson.dumps({"status": patch["status"]}), PATCHES["merge"], resource_type)
     patched, _ = patcher.apply(stored, field_validation.IGNORE, "status")
-    return not is_json_equal(patched.get("status") or {}, stored.get("status") or {})
+    unchanged, _ = Patcher(b"{}", PATCHES["merge"], resource_type).apply(stored, field_validation.IGNORE, "status")
+    return not is_json_equal(patched.get("status") or {}, unchanged.get("status") or {})
 
 
 def _overlooks_deletion(expected: Any, pod: JsonObject) -> bool:

@@ -153,6 +153,18 @@ def test_unchanged_status_in_a_patch_gets_no_warning(cluster: Kube32, api: clien
     assert pop_warnings(cluster) == []
 
 
+def test_unchanged_status_with_counts_of_zero_gets_no_warning(cluster: Kube32) -> None:
+    cluster.set_behavior(exit_code=0)
+    template = {"spec": {"restartPolicy": "Never", "containers": [objects.container()]}}
+    cluster.create(
+        {"apiVersion": "batch/v1", "kind": "Job", "metadata": {"name": "etl"}, "spec": {"template": template}}
+    )
+    [job] = cluster.wait_for("job/etl", "condition=Complete")
+    assert job["status"]["failed"] == 0
+    cluster.patch("job/etl", {"status": job["status"]})
+    assert pop_warnings(cluster) == []
+
+
 @pytest.mark.parametrize(("subresources", "expected"), [({}, []), ({"status": {}}, [f"widget/w: {DROPPED_STATUS}"])])
 def test_custom_status_is_dropped_only_with_a_subresource(
     cluster: Kube32, subresources: Any, expected: list[str]
@@ -231,6 +243,15 @@ def test_unused_behavior_is_never_advised_to_match_another_version(
     cluster.set_behavior(image="web:2", exit_code=1)
     cluster.wait_for(cluster.create(named_pod("a", containers=[objects.container(image=image)])), "condition=Ready")
     assert calls.pop_warnings() == [f'set_behavior(image="web:2", ...) affected no container: {explanation}']
+
+
+def test_unused_behavior_is_not_advised_to_match_a_name_with_another_number(cluster: Kube32) -> None:
+    calls = get_running_cluster(cluster).operations.ineffective_calls
+    calls.is_in_test_function = lambda: True
+    cluster.set_behavior(image="web-v2", exit_code=1)
+    cluster.wait_for(cluster.create(named_pod("a", containers=[objects.container(image="web-v1")])), "condition=Ready")
+    [warning] = calls.pop_warnings()
+    assert "web-v1" not in warning
 
 
 def test_advised_image_pattern_fails_only_its_own_version(cluster: Kube32) -> None:
