@@ -79,6 +79,7 @@ class PodSyncer:
         if worker not in self._context.pods or (entry.due is not None and is_finished(worker.pod)):
             return
         now = self._context.clock.now()
+        entry.pending_fault = inputs.fault or entry.pending_fault
         if inputs.problems is not None:
             admission = self._platform.admit(worker, inputs.problems, self._context, now)
             entry.awaited_deletions = self._list_awaited_deletions(entry)
@@ -89,7 +90,7 @@ class PodSyncer:
             # free its resources without any write, so the retries must continue.
             if can_write:
                 self._retries.pause_if_futile(entry, now)
-        result = self._decide(worker, inputs.fault, now)
+        result = self._decide(worker, now)
         if can_write:
             await self._publisher.publish(worker, result)
         else:
@@ -140,7 +141,7 @@ class PodSyncer:
         # Wait only for the pods of the first attempt. Otherwise, constant deletions would postpone a rejection forever.
         return tuple(uid for uid in entry.awaited_deletions if uid in holders)
 
-    def _decide(self, worker: PodWorker, fault: PodFault | None, now: float) -> AdvanceResult | None:
+    def _decide(self, worker: PodWorker, now: float) -> AdvanceResult | None:
         """Inject the pod's fault, resize it, advance its lifecycle and enforce its limits.
 
         Return None for a pod that was deleted before its admission, if it needs no final status.
@@ -151,7 +152,8 @@ class PodSyncer:
                 return None
             entry.state = create_pod_state(worker.pod, now)
         worker.warn_about_annotations()
-        if fault is not None:
+        if (fault := entry.pending_fault) is not None:
+            entry.pending_fault = None
             self._inject_fault(worker, fault, now)
         if (resized := self._platform.resize(worker, entry.state, self._context, now)) is not None:
             self._manager.apply(worker, resized)

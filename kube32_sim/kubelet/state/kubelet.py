@@ -8,7 +8,7 @@ from math import inf
 from typing import NamedTuple
 
 from kube32_sim.apimachinery.types import JsonObject
-from kube32_sim.apis.sim.annotations import NO_FAULT, NodeFault
+from kube32_sim.apis.sim.annotations import NO_FAULT, NodeFault, PodFault
 from kube32_sim.client import WatchEvent
 from kube32_sim.kubelet.retry import INITIAL_RETRY_DELAY
 from kube32_sim.kubelet.runtime.cached_pod import CachedPod
@@ -53,6 +53,7 @@ class PodEntry:
         due: The time of the next sync, or None to wait for a change.
         poll_at: When a board notices that the pod is new or deleted, or None if it has nothing left to notice.
         awaited_deletions: The UIDs of the deleted pods for which the pod's admission waits.
+        pending_fault: A fault whose annotation has been removed, and which is injected once that wait has ended.
         backoff: Seconds to wait before retrying a failed sync.
         needs_resume: The state was restored from the status, and the runtime has not been given the containers yet.
         needs_resize: The next sync must compare the resources in the spec with those that the containers have.
@@ -69,6 +70,7 @@ class PodEntry:
     due: float | None = 0.0
     poll_at: float | None = None
     awaited_deletions: tuple[str, ...] = ()
+    pending_fault: PodFault | None = None
     backoff: float = INITIAL_RETRY_DELAY
     needs_resume: bool = False
     needs_resize: bool = False
