@@ -82,15 +82,11 @@ class Kubelet:
             self.send("PATCH", f"/api/v1/nodes/{self.name}", node)
         print(f"registered node {self.name}", flush=True)
 
-    def renew_lease(self):
-        """Tell the server that this node is alive for another 15 seconds."""
+    def heartbeat(self):
+        """Renew the Lease, and report free memory and usage."""
         spec = {"holderIdentity": self.name, "leaseDurationSeconds": 15}
         lease = {"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": {"name": self.name}, "spec": spec}
         self.send("PUT", f"/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases/{self.name}", lease)
-
-    def heartbeat(self):
-        """Renew the Lease, and report free memory and usage."""
-        self.renew_lease()
         pods = list(self.running.values())
         used = self.used_memory()
         ready = {"type": "Ready", "status": "True", "reason": "KubeletReady"}
@@ -103,12 +99,13 @@ class Kubelet:
     def sync(self):
         """Start the pods that are bound to this node, report those that have ended, and finish deletions."""
         running = {}
-        next_renewal = time.monotonic() + SECONDS_PER_HEARTBEAT
+        next_heartbeat = time.monotonic() + SECONDS_PER_HEARTBEAT
         pods = self.send("GET", f"/api/v1/pods?fieldSelector=spec.nodeName%3D{self.name}&inlineImages=omit")
         for pod in pods["items"]:
-            if time.monotonic() >= next_renewal:  # On a slow network, starting a few pods can outlast the Lease.
-                next_renewal = time.monotonic() + SECONDS_PER_HEARTBEAT
-                self.renew_lease()
+            if time.monotonic() >= next_heartbeat:  # On a slow network, starting a few pods can outlast the Lease.
+                next_heartbeat = time.monotonic() + SECONDS_PER_HEARTBEAT
+                self.running.update(running)
+                self.heartbeat()
             metadata, phase = pod["metadata"], pod["status"]["phase"]
             path = f"/api/v1/namespaces/{metadata['namespace']}/pods/{metadata['name']}"
             if "deletionTimestamp" in metadata:

@@ -6,6 +6,7 @@ The boards run no code. Each pod is reported as Running, and one that is meant t
 import argparse
 import asyncio
 import sys
+import time
 from contextlib import suppress
 
 import aiohttp
@@ -13,6 +14,7 @@ import aiohttp
 MEMORY_KI = 256
 POD_MEMORY_KI = 16  # Every pod takes this much here. ../esp32_kubelet.py reads what it requests.
 INTERVAL = 5  # seconds; a third of the Lease's duration
+MAX_SILENCE = 7  # seconds after which a heartbeat no longer waits for the end of a sync
 LEASES = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases"
 READY = [{"type": "Ready", "status": "True"}]
 NOT_READY = [{"type": "Ready", "status": "False"}]
@@ -25,6 +27,7 @@ class Board:
         self.session = session
         self.name = name
         self.address = address
+        self.last_heartbeat = time.monotonic()
 
     async def send(self, method, path, body=None, tolerate=()):
         """Send a request and return the response, or None if its status code is in `tolerate`."""
@@ -43,6 +46,7 @@ class Board:
 
     async def heartbeat(self, running_pods):
         """Renew the Lease, and report that the node is Ready and how much memory is free."""
+        self.last_heartbeat = time.monotonic()
         lease = {"metadata": {"name": self.name}, "spec": {"leaseDurationSeconds": 15}}
         await self.send("PUT", f"{LEASES}/{self.name}", lease)
         free = max(0, MEMORY_KI - POD_MEMORY_KI * running_pods)
@@ -54,6 +58,9 @@ class Board:
         running_pods = 0
         pods = await self.send("GET", f"/api/v1/pods?fieldSelector=spec.nodeName%3D{self.name}")
         for pod in pods["items"]:
+            # On a slow network, starting a few pods can outlast the Lease.
+            if time.monotonic() - self.last_heartbeat > MAX_SILENCE:
+                await self.heartbeat(sum(each["status"]["phase"] in ("Pending", "Running") for each in pods["items"]))
             path = "/api/v1/namespaces/{namespace}/pods/{name}".format(**pod["metadata"])
             phase = pod["status"]["phase"]
             if "deletionTimestamp" in pod["metadata"]:
