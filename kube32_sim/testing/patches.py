@@ -7,7 +7,7 @@ A plugin may have saved a function before we replaced it, and restore that later
 from __future__ import annotations
 
 from collections.abc import Callable
-from functools import update_wrapper
+from functools import WRAPPER_ASSIGNMENTS, update_wrapper
 from inspect import isroutine
 from socket import socket as Socket  # noqa: N812 - pytest-socket replaces `socket.socket` while tests run.
 from types import BuiltinFunctionType
@@ -25,7 +25,8 @@ class Builtin:
     __name__: str
 
     def __init__(self, original: Function, replacement: Function) -> None:
-        update_wrapper(self, original)
+        # `inspect` reads the last two attributes of what it takes for a built-in function.
+        update_wrapper(self, original, (*WRAPPER_ASSIGNMENTS, "__self__", "__text_signature__"))
         self._replacement = replacement
 
     @property  # type: ignore[misc]

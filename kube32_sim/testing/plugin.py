@@ -267,9 +267,10 @@ def _read_marker_options(request: pytest.FixtureRequest) -> list[Mapping[str, An
 
 def _pause_pyfakefs() -> AbstractContextManager[object]:
     """Return a context with the real file system, in which a cluster finds its data and writes its kubeconfig."""
-    pyfakefs = sys.modules.get("pyfakefs.fake_filesystem_unittest")
-    patcher = pyfakefs and pyfakefs.Patcher.PATCHER
-    return pyfakefs.Pause(patcher) if pyfakefs and patcher and patcher.is_patching else nullcontext()
+    pyfakefs: Any = sys.modules.get("pyfakefs.fake_filesystem_unittest")
+    patcher = getattr(getattr(pyfakefs, "Patcher", None), "PATCHER", None)
+    # Versions before 5.3.2 do not tell whether they are patching. They are left alone.
+    return pyfakefs.Pause(patcher) if getattr(patcher, "is_patching", False) else nullcontext()
 
 
 def _start_cluster(

@@ -45,9 +45,14 @@ def hide_time_mocks() -> Iterator[None]:
     Use this only in the caller's thread. In another one, the test could remove its mock before the block restores it.
     """
     functions = {name: getattr(time, name) for name in ("time", "monotonic", "sleep")}
-    mocks = {name: each for name, each in functions.items() if not isinstance(each, BuiltinFunctionType)}
+    mocks = {name: each for name, each in functions.items() if _is_replaced(each)}
     vars(time).update({name: getattr(unmocked_time, name) for name in mocks})
     try:
         yield
     finally:
         vars(time).update(mocks)
+
+
+def _is_replaced(function: object) -> bool:
+    # A mock with `autospec=True` claims to be a built-in function too.
+    return not isinstance(function, BuiltinFunctionType) or hasattr(function, "mock_calls")

@@ -74,7 +74,11 @@ def test_first_import_under_mocks_keeps_none_of_them(blocked_modules: list[str])
         from unittest.mock import Mock, patch
 
         sys.modules.update(dict.fromkeys({blocked_modules}))
-        with patch("time.time") as date, patch("time.monotonic") as monotonic, patch("time.sleep") as sleep:
+        with (
+            patch("time.time") as date,
+            patch("time.monotonic", autospec=True) as monotonic,
+            patch("time.sleep") as sleep,
+        ):
             import kube32_sim
 
             with kube32_sim.Cluster(clock="real") as cluster:
@@ -82,6 +86,6 @@ def test_first_import_under_mocks_keeps_none_of_them(blocked_modules: list[str])
         for mock in (date, monotonic, sleep):
             mock.assert_not_called()
         for module in filter(None, tuple(sys.modules.values())):
-            kept = [name for name, value in vars(module).items() if isinstance(value, Mock)]
+            kept = [name for name, value in vars(module).items() if issubclass(type(value), Mock)]
             assert not kept or module.__name__ == "__main__", (module, kept)
     """)

@@ -15,7 +15,7 @@ POD = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "led"},
        "spec": {"containers": [{"name": "led", "image": "led:1"}]}}
 """
 FAKE_FILES = """
-import codecs, io, pathlib
+import codecs, inspect, io, pathlib
 from io import open as imported_open
 
 PATH = pathlib.Path("precious").absolute()
@@ -45,6 +45,7 @@ def test_factory(fs, kube32_factory):
     overwrite(fs)
 
 def test_real_files_afterwards():
+    assert inspect.getfullargspec(open).args[:2] == ["file", "mode"]
     with Reader().opener("/var/run/secrets/kubernetes.io/serviceaccount/namespace") as file:
         assert file.read() == "default"
 """
@@ -59,6 +60,16 @@ def test_pyfakefs_keeps_each_open_away_from_the_disk(suite: Suite, setting: str)
     result = suite.run("-ppyfakefs.pytest_plugin", "-okube32_in_cluster=true", f"-o{setting}")
     assert precious.read_text(encoding="utf-8") == "real"
     result.assert_outcomes(passed=4)
+
+
+@pytest.mark.slow
+def test_cluster_starts_beside_a_version_of_pyfakefs_that_cannot_be_asked(suite: Suite) -> None:
+    old_version = """
+        import sys, types
+        sys.modules["pyfakefs.fake_filesystem_unittest"] = types.SimpleNamespace(Patcher=object)
+    """
+    suite.write(conftest=old_version, test_it="def test_it(kube32): pass")
+    suite.run().assert_outcomes(passed=1)
 
 
 def test_mock_of_isfile_does_not_turn_settings_into_paths(suite: Suite) -> None:
