@@ -7,7 +7,6 @@ from typing import Any
 
 import pytest
 
-from kube32_sim.client import PODS
 from kube32_sim.cluster.engine import Engine
 from tests.support.pod_cluster import PodCluster, container, running_pod_cluster, sim_annotations
 from tests.support.restart import RestartableCluster
@@ -61,8 +60,7 @@ async def test_fault_of_a_waiting_pod_is_injected_when_it_starts(pods: PodCluste
     await create(pods, "old", PIN)
     await pods.delete("old")
     await create(pods, "new", PIN, metadata={"annotations": {"sim.kube32.io/fault": "crash"}}, wait=60)
-    pod = await pods.cluster.client.get(PODS, "default", "new")
-    assert pod["status"]["containerStatuses"][0]["restartCount"] == 1
+    assert (await pods.get_container(name="new"))["restartCount"] == 1
 
 
 async def test_second_delete_ends_the_wait(pods: PodCluster) -> None:
