@@ -1,4 +1,4 @@
-"""Warn about Leases that do not do what their client expects, as a node's heartbeat or as a lock."""
+"""Tell the author of a kubelet why writing a Lease does not decide whether its node is Ready."""
 
 from __future__ import annotations
 
@@ -9,7 +9,6 @@ from kube32_controllers.common.node_monitor import REASON_STATUS_UNKNOWN
 
 from kube32_sim.apimachinery.clock.base import Clock
 from kube32_sim.apimachinery.clock.timestamps import format_rfc3339_micro
-from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.group_resources import LEASES, NODES
 from kube32_sim.apimachinery.meta import get_conditions, get_name, get_nested
 from kube32_sim.apimachinery.paths import Endpoint, RequestTarget
@@ -17,19 +16,13 @@ from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apis.core.node_state import LEASE_NAMESPACE, has_simulated_kubelet
 from kube32_sim.apis.sim.annotations import TAKEN_OVER
 from kube32_sim.apiserver.endpoints.request_context import HandlerFunc, RequestContext
-from kube32_sim.apiserver.endpoints.responses import build_warning_header
 from kube32_sim.apiserver.registry.write import KindHook, Write
 from kube32_sim.features.boards.external_faults import find_lease_sender, is_renewal
-from kube32_sim.features.strict import surface
 from kube32_sim.storage.interface import Store
 
 # A correct kubelet reports its status after each renewal, so its first renewal after an outage still finds the node
 # Unknown, and gets no warning. Count renewals instead of seconds, because a test can stop the clock or make it jump.
 _TOLERATED_RENEWALS = 1
-_NO_LOCK_WARNING = (
-    "kube32 accepts a second create and a stale update of a Lease, so on real boards it is no lock, and several "
-    "clients can win; run one copy of the program without the Lease, or use --profile kubernetes to simulate Kubernetes"
-)
 
 
 class LeaseWarningHook(KindHook):
@@ -111,23 +104,3 @@ def wrap_with_second_kubelet_warning(
         return await handler(context, accept)
 
     return handle if target.resource_type.group_resource == LEASES else handler
-
-
-def wrap_with_lock_warning(handler: HandlerFunc, endpoint: Endpoint, target: RequestTarget) -> HandlerFunc:
-    """Wrap a request handler so that it warns a client that creates a Lease which is not a node's."""
-
-    async def handle(context: RequestContext, accept: str) -> web.StreamResponse:
-        if context.info.namespace == LEASE_NAMESPACE or surface.is_exempt(context.request, context.info):
-            return await handler(context, accept)
-        try:
-            response = await handler(context, accept)
-        except ApiError as error:
-            if error.reason == "AlreadyExists":  # This client has lost here, but it would have won on a board.
-                context.warnings.append(_NO_LOCK_WARNING)
-            raise
-        if response.status == 201:  # An update or a server-side apply can create a Lease too.
-            response.headers.add(*build_warning_header(_NO_LOCK_WARNING))
-        return response
-
-    may_create_lease = target.resource_type.group_resource == LEASES and endpoint.verb in surface.BODY_VERBS
-    return handle if may_create_lease else handler

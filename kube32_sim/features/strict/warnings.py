@@ -1,4 +1,4 @@
-"""Add one Warning header to a successful request that real kube32 would reject or partly ignore."""
+"""Warn about a request that real kube32 would reject or partly ignore, or that takes a Lease for a lock."""
 
 from __future__ import annotations
 
@@ -10,13 +10,14 @@ import orjson
 from aiohttp import web
 
 from kube32_sim.apimachinery.errors import ApiError
-from kube32_sim.apimachinery.group_resources import NODES
+from kube32_sim.apimachinery.group_resources import LEASES, NODES
 from kube32_sim.apimachinery.leniency import omits_probe_handler
 from kube32_sim.apimachinery.meta import get_nested
 from kube32_sim.apimachinery.paths import Endpoint, RequestTarget
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.util.warning_headers import parse_warning_headers
+from kube32_sim.apis.core.node_state import LEASE_NAMESPACE
 from kube32_sim.apis.core.pod.validation.containers import PROBES
 from kube32_sim.apis.kube32 import WASM_SHA256, WASM_SIZE, is_sha256
 from kube32_sim.apis.unreconciled_kinds import KIND_CONTROLLERS, WARNING_PREFIX
@@ -28,6 +29,30 @@ from kube32_sim.features.strict import surface
 from kube32_sim.features.strict.ignored_fields import IGNORED_FIELDS, Differences, WarningRules, describe_ignored_fields
 
 _HARDWARE_RESOURCE = re.compile(rb'"(?:requests|limits)":\{[^{}]*"(?:esp32\.io|esp\.io|hardware\.kube32\.io)/')
+_NO_LOCK_WARNING = (
+    "kube32 accepts a second create and a stale update of a Lease, so on real boards it is no lock, and several "
+    "clients can win; run one copy of the program without the Lease, or use --profile kubernetes to simulate Kubernetes"
+)
+
+
+def wrap_with_lock_warning(handler: HandlerFunc, endpoint: Endpoint, target: RequestTarget) -> HandlerFunc:
+    """Wrap a request handler so that it warns a client that creates a Lease which is not a node's."""
+
+    async def handle(context: RequestContext, accept: str) -> web.StreamResponse:
+        if context.info.namespace == LEASE_NAMESPACE or surface.is_exempt(context.request, context.info):
+            return await handler(context, accept)
+        try:
+            response = await handler(context, accept)
+        except ApiError as error:
+            if error.reason == "AlreadyExists":  # This client has lost here, but it would have won on a board.
+                context.warnings.append(_NO_LOCK_WARNING)
+            raise
+        if response.status == 201:  # An update or a server-side apply can create a Lease too.
+            response.headers.add(*build_warning_header(_NO_LOCK_WARNING))
+        return response
+
+    may_create_lease = target.resource_type.group_resource == LEASES and endpoint.verb in surface.BODY_VERBS
+    return handle if may_create_lease else handler
 
 
 def wrap_with_read_warning(
