@@ -43,7 +43,7 @@ def find_fault_obstacle(node: JsonObject, fault: NodeFault) -> str:
     if fault.kind in LINUX_FAULT_KINDS and reports_free_resources(node):
         return (
             "it is a board, and kube32's kubelet neither evicts pods nor shuts down gracefully; use a Linux node, "
-            "such as those of --profile kubernetes"
+            "or use --profile kubernetes"
         )
     return ""
 

@@ -71,8 +71,8 @@ class PodAdvisor:
         if self.options.strict or not any(map(self._has_failed_simulated_pull, pods)):
             return None
         return (
-            "a board does not retry a failed pull (pull_error); for ImagePullBackOff, use a Linux node, such as those "
-            "of --profile kubernetes"
+            "a board does not retry a failed pull (pull_error); for ImagePullBackOff, use a Linux node, or "
+            "use --profile kubernetes"
         )
 
     def _has_failed_simulated_pull(self, pod: JsonObject) -> bool:

@@ -114,7 +114,7 @@ def fail_pull(cluster, obj):
 def test_failed_pull_on_a_board_names_the_profile_that_backs_off(cluster):
     fail_pull(cluster, objects.named_pod("p"))
     (hint,) = explain(cluster, "Pod", "p")["hints"]
-    assert "for ImagePullBackOff, use a Linux node, such as those of --profile kubernetes" in hint
+    assert "for ImagePullBackOff, use a Linux node, or use --profile kubernetes" in hint
     assert "delete pod -n default p" in hint
     with pytest.raises(TimeoutError, match="--profile kubernetes"):
         cluster.wait_for("pod/p", BACKING_OFF, timeout="1m")
@@ -141,7 +141,7 @@ def test_missing_module_in_strict_mode_is_not_sent_to_linux_nodes():
 
 
 def test_memory_pressure_on_a_board_names_the_profile_that_simulates_it(cluster):
-    with pytest.raises(ValueError, match="use a Linux node, such as those of --profile kubernetes"):
+    with pytest.raises(ValueError, match="use a Linux node, or use --profile kubernetes"):
         cluster.fault("esp32-node-02", "memory-pressure")
 
     with Cluster(profile="kubernetes", clock="virtual") as linux:
