@@ -42,6 +42,12 @@ def test_polling_on_virtual_clock(kube32):
     api = client.CoreV1Api(config.new_client_from_config())
     assert "Running" in [api.read_namespaced_pod("etl", "default").status.phase for _ in range(3)]
 
+@pytest.mark.kube32(pod_start_latency="1m")
+def test_polling_without_pauses(kube32):
+    kube32.apply(POD | {"metadata": {"name": "led"}})
+    api = client.CoreV1Api(config.new_client_from_config())
+    assert "Running" in [api.read_namespaced_pod("led", "default").status.phase for _ in range(30)]
+
 @pytest.fixture(scope="module")
 def shared(kube32): ...
 
