@@ -54,6 +54,36 @@ def test_role_check_finds_a_missing_verb(suite: Suite) -> None:
     result.stdout.fnmatch_lines(["E *the Role does not allow list pods in default", "FAILED test_incomplete.py*"])
 
 
+CONFIG_MAP = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "a"}}
+CREATE = f"create_namespaced_config_map('default', {CONFIG_MAP})"
+APPLY = (
+    f"patch_namespaced_config_map('a', 'default', {CONFIG_MAP}, field_manager='robot',"
+    " _content_type='application/apply-patch+yaml')"
+)
+
+
+@pytest.mark.parametrize(
+    ("call", "sufficient", "insufficient"),
+    [
+        pytest.param(CREATE, "verbs: [create]", "verbs: [create], resourceNames: [a]", id="create-has-no-name"),
+        pytest.param(APPLY, "verbs: [patch, create], resourceNames: [a]", "verbs: [patch]", id="apply-also-creates"),
+    ],
+)
+def test_role_check_authorizes_a_new_object_like_kubernetes(
+    suite: Suite, call: str, sufficient: str, insufficient: str
+) -> None:
+    """The outcomes are those of kube-apiserver 1.34."""
+    [recipe] = blocks(Page("docs/how-to/permissions.md").text, "python")
+    test = recipe.replace('list_namespaced_pod("default")', call).replace("[pods]", "[configmaps]")
+    suite.write(
+        test_sufficient=test.replace("verbs: [list]", sufficient),
+        test_insufficient=test.replace("verbs: [list]", insufficient),
+    )
+    result = suite.run()
+    result.assert_outcomes(passed=1, failed=1)
+    result.stdout.fnmatch_lines(["E *the Role does not allow *configmaps/a*", "FAILED test_insufficient.py*"])
+
+
 def test_unittest_recipe_stops_in_set_up_without_pytest() -> None:
     [recipe] = (block for block in blocks(DOCUMENT, "python") if "unittest.TestCase" in block)
     names: dict[str, Any] = {}
