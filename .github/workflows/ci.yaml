@@ -107,8 +107,8 @@ jobs:
         run: python run.py test
       - name: Run the quick suite, and skip the tests whose programs are missing
         if: runner.os == 'Linux' && runner.arch == 'ARM64'
-        # conda-forge may lack the pinned programs for arm64. Without CI, the kubectl on PATH is used, and the tests
-        # that need etcd or Helm are skipped instead of failing.
+        # conda-forge may lack the pinned programs for arm64. Without the variable CI, the tests then use the kubectl
+        # on PATH, and those that need etcd or Helm are skipped instead of failing.
         run: env -u CI python run.py test
       - name: Test local programs
         if: runner.os == 'macOS'
