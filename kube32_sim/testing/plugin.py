@@ -22,6 +22,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
+from kube32_sim.apimachinery.util.threads import list_threads
 from kube32_sim.testing import ApiWarning, Kube32Factory
 from kube32_sim.testing.clusters import (
     CLUSTERS,
@@ -51,6 +52,7 @@ if TYPE_CHECKING:
     from kube32_sim.cluster.python_api import Kube32
 
 NAME = FIXTURE
+_PYFAKEFS = "pyfakefs.fake_filesystem_unittest"
 _FAILURE = pytest.StashKey[str]()  # the text of a failed test's report
 _HAS_USED_MARKERS = pytest.StashKey[bool]()
 _IS_WATCHED = pytest.StashKey[bool]()  # for requests to the session's cluster
@@ -265,12 +267,33 @@ def _read_marker_options(request: pytest.FixtureRequest) -> list[Mapping[str, An
     return [marker.kwargs for marker in markers]
 
 
+def _get_active_pyfakefs() -> Any:
+    """Return the patcher of pyfakefs while it fakes the file system. Old versions do not say, and count as inactive."""
+    patcher = getattr(getattr(sys.modules.get(_PYFAKEFS), "Patcher", None), "PATCHER", None)
+    return patcher if getattr(patcher, "is_patching", False) else None
+
+
 def _pause_pyfakefs() -> AbstractContextManager[object]:
-    """Return a context with the real file system, in which a cluster finds its data and writes its kubeconfig."""
-    pyfakefs: Any = sys.modules.get("pyfakefs.fake_filesystem_unittest")
-    patcher = getattr(getattr(pyfakefs, "Patcher", None), "PATCHER", None)
-    # Versions before 5.3.2 do not tell whether they are patching. They are left alone.
-    return pyfakefs.Pause(patcher) if getattr(patcher, "is_patching", False) else nullcontext()
+    """Return a context with the real file system, in which a cluster finds its data and writes its kubeconfig.
+
+    A pause affects the whole process. While the user has another thread, which could then overwrite real files, the
+    context does nothing. The cluster may still start, if an earlier one has loaded its data.
+    """
+    patcher = _get_active_pyfakefs()
+    if patcher is None or list_threads():
+        return nullcontext()
+    pause: AbstractContextManager[object] = sys.modules[_PYFAKEFS].Pause(patcher)
+    return pause
+
+
+def _explain_unpaused_pyfakefs(error: BaseException) -> None:
+    """Add the remedy to the error of a cluster that had to start in a fake file system."""
+    if _get_active_pyfakefs() and (threads := list_threads()):
+        name = min(thread.name for thread in threads)
+        error.add_note(
+            f"kube32-sim needs real files to start a cluster, but pausing pyfakefs would let thread {name!r} reach the "
+            f"disk. Start the cluster before pyfakefs, for example by listing {NAME} before fs in the test's arguments."
+        )
 
 
 def _start_cluster(
@@ -302,6 +325,8 @@ def pytest_fixture_setup(request: pytest.FixtureRequest) -> Generator[None, Any,
     is_ours = request.fixturename in (FIXTURE, SESSION_FIXTURE, f"{FIXTURE}_factory", "_kube32_loop")
     with set_in_test_function(request.config, False), _pause_pyfakefs() if is_ours else nullcontext():
         outcome = yield
+    if is_ours and outcome.excinfo:
+        _explain_unpaused_pyfakefs(outcome.excinfo[1])
     if request.fixturename == TEMPLATE_FIXTURE and outcome.excinfo is None and outcome.get_result() is not None:
         # A late import saves about 600 ms for pytest runs that start no cluster.
         from kube32_sim.testing.templates import refuse_clients
@@ -394,8 +419,12 @@ def kube32_factory(
 
     def start(**options: Any) -> Kube32:
         path = directory / f"{NAME}-{len(clusters)}" / "kubeconfig"
-        with _pause_pyfakefs():
-            clusters.append(_start_cluster(request, [options, *_read_marker_options(request)], path))
+        try:
+            with _pause_pyfakefs():
+                clusters.append(_start_cluster(request, [options, *_read_marker_options(request)], path))
+        except Exception as error:
+            _explain_unpaused_pyfakefs(error)
+            raise
         cleanup.callback(clusters[-1].close)
         return clusters[-1].handle
 

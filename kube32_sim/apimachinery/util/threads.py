@@ -1,7 +1,17 @@
-"""Name the thread in which clusters run, and the remedy for a call from it, without importing the simulator."""
+"""Name the thread in which clusters run, and tell it from the user's threads, without importing the simulator."""
+
+import re
+import threading
 
 THREAD_NAME = "kube32-sim"
 WAIT_FUNCTION_ADVICE = (
     "A function that you pass to wait_for runs there, and may only read its argument; give each object its own "
     "wait_for, or make this call after the wait."
 )
+_TOOL_THREAD = re.compile(rf"({THREAD_NAME}|pytest_timeout)([_ ]|$)")
+
+
+def list_threads() -> set[threading.Thread]:
+    """Return the threads other than the main thread, the simulator's own and the timer of pytest-timeout."""
+    threads = set(threading.enumerate()) - {threading.main_thread()}
+    return {thread for thread in threads if not _TOOL_THREAD.match(thread.name)}

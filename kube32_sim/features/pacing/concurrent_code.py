@@ -12,7 +12,7 @@ from contextvars import ContextVar
 from functools import partial
 from typing import Any
 
-from kube32_sim.apimachinery.util.threads import THREAD_NAME
+from kube32_sim.apimachinery.util.threads import list_threads
 from kube32_sim.features.pacing.processes import list_children, read_process_name
 
 Code = threading.Thread | asyncio.Task[Any] | int
@@ -27,7 +27,6 @@ BLOCKED_TASKS: ContextVar[frozenset[asyncio.Task[Any]]] = ContextVar("blocked_ta
 BLOCKING_METHOD: ContextVar[str | None] = ContextVar("blocking_method", default=None)
 """The name of the current operation, if its caller blocks an event loop that has other tasks."""
 
-_TOOL_THREAD = re.compile(rf"({THREAD_NAME}|pytest_timeout)([_ ]|$)")
 _RUNNER_MODULES = ("anyio._backends", "ipykernel")  # Their tasks only run a test or a notebook's cell.
 
 
@@ -84,9 +83,3 @@ def describe_blocking_call(method: str) -> str:
 def has_concurrent_code(old_threads: set[threading.Thread]) -> bool:
     """Return whether a task, a child process or a thread other than `old_threads` runs beside the waiting code."""
     return bool(CALLER_TASKS.get() or list_threads() - old_threads or list_children())
-
-
-def list_threads() -> set[threading.Thread]:
-    """Return the threads other than the main thread, the simulator's own and the timer of pytest-timeout."""
-    threads = set(threading.enumerate()) - {threading.main_thread()}
-    return {thread for thread in threads if not _TOOL_THREAD.match(thread.name)}

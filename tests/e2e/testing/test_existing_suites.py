@@ -62,6 +62,55 @@ def test_pyfakefs_keeps_each_open_away_from_the_disk(suite: Suite, setting: str)
     result.assert_outcomes(passed=4)
 
 
+# The thread ends within the test function, because the plugin of pyfakefs itself pauses while pytest logs a report.
+SAVING_THREAD = """
+import os, threading
+
+PATH = os.path.abspath("precious")
+
+def test_it({fixtures}):
+    fs.create_file(PATH)
+    stop = threading.Event()
+
+    def save_state():
+        while not stop.wait(0.001):
+            with open(PATH, "w") as file:
+                file.write("fake")
+
+    thread = threading.Thread(target=save_state, name="saver")
+    thread.start()
+    try:
+        {start}
+    finally:
+        stop.set()
+        thread.join()
+"""
+
+
+def run_beside_saving_thread(suite: Suite, *, fixtures: str, start: str) -> pytest.RunResult:
+    """Start a cluster beside a thread that keeps writing to a fake file, and check the real file of that name."""
+    precious = suite.home / "precious"
+    precious.write_text("real", encoding="utf-8")
+    suite.write(test_it=SAVING_THREAD.format(fixtures=fixtures, start=start))
+    result = suite.run("-ppyfakefs.pytest_plugin")
+    assert precious.read_text(encoding="utf-8") == "real"
+    return result
+
+
+@pytest.mark.slow
+def test_second_cluster_starts_without_letting_a_thread_reach_the_disk(suite: Suite) -> None:
+    result = run_beside_saving_thread(suite, fixtures="kube32, kube32_factory, fs", start="kube32_factory(nodes=1)")
+    result.assert_outcomes(passed=1)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("start", ["request.getfixturevalue('kube32')", "kube32_factory()"], ids=["fixture", "factory"])
+def test_cluster_that_cannot_pause_pyfakefs_names_the_thread_and_the_remedy(suite: Suite, start: str) -> None:
+    result = run_beside_saving_thread(suite, fixtures="request, kube32_factory, fs", start=start)
+    result.assert_outcomes(failed=1)
+    result.stdout.fnmatch_lines(["E *would let thread 'saver' reach the disk. Start the cluster before pyfakefs*"])
+
+
 @pytest.mark.slow
 def test_cluster_starts_beside_a_version_of_pyfakefs_that_cannot_be_asked(suite: Suite) -> None:
     old_version = """
