@@ -84,6 +84,28 @@ def test_role_check_authorizes_a_new_object_like_kubernetes(
     result.stdout.fnmatch_lines(["E *the Role does not allow *configmaps/a*", "FAILED test_insufficient.py*"])
 
 
+EXEC = """kube32.apply({
+        "apiVersion": "v1", "kind": "Pod", "metadata": {"name": "web"},
+        "spec": {"containers": [{"name": "web", "image": "busybox", "command": ["sleep", "3600"]}]},
+    })
+    kube32.wait_for("pod/web", "condition=Ready")
+    from kubernetes.stream import stream
+    stream(client.CoreV1Api().connect_get_namespaced_pod_exec, "web", "default", command=["true"], stdout=True)"""
+
+
+def test_role_check_demands_create_for_an_exec_over_a_websocket(suite: Suite) -> None:
+    """Since 1.35, Kubernetes demands this by its feature gate AuthorizePodWebsocketUpgradeCreatePermission."""
+    [recipe] = blocks(Page("docs/how-to/permissions.md").text, "python")
+    test = recipe.replace('client.CoreV1Api().list_namespaced_pod("default")', EXEC).replace("[pods]", "[pods/exec]")
+    suite.write(
+        test_sufficient=test.replace("verbs: [list]", "verbs: [get, create]"),
+        test_insufficient=test.replace("verbs: [list]", "verbs: [get]"),
+    )
+    result = suite.run()
+    result.assert_outcomes(passed=1, failed=1)
+    result.stdout.fnmatch_lines(["E *the Role does not allow get pods/web/exec *`create`*", "FAILED test_insuff*"])
+
+
 def test_unittest_recipe_stops_in_set_up_without_pytest() -> None:
     [recipe] = (block for block in blocks(DOCUMENT, "python") if "unittest.TestCase" in block)
     names: dict[str, Any] = {}
