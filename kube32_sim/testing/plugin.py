@@ -22,7 +22,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from kube32_sim.apimachinery.util.threads import list_threads
+from kube32_sim.apimachinery.util.threads import get_thread_name, list_threads
 from kube32_sim.testing import ApiWarning, Kube32Factory
 from kube32_sim.testing.clusters import (
     CLUSTERS,
@@ -289,7 +289,7 @@ def _pause_pyfakefs() -> AbstractContextManager[object]:
 def _explain_unpaused_pyfakefs(error: BaseException) -> None:
     """Add the remedy to the error of a cluster that had to start in a fake file system."""
     if _get_active_pyfakefs() and (threads := list_threads()):
-        name = min(thread.name for thread in threads)
+        name = min(map(get_thread_name, threads))
         error.add_note(
             f"kube32-sim needs real files to start a cluster, but pausing pyfakefs would let thread {name!r} reach the "
             f"disk. Start the cluster before pyfakefs, for example by listing {NAME} before fs in the test's arguments."

@@ -11,7 +11,13 @@ WAIT_FUNCTION_ADVICE = (
 _TOOL_THREAD = re.compile(rf"({THREAD_NAME}|pytest_timeout)([_ ]|$)")
 
 
+def get_thread_name(thread: threading.Thread) -> str:
+    """Return a thread's name, or that of its class if a subclass has overwritten the name with a value such as None."""
+    name: object = thread.name
+    return name if isinstance(name, str) else type(thread).__name__
+
+
 def list_threads() -> set[threading.Thread]:
     """Return the threads other than the main thread, the simulator's own and the timer of pytest-timeout."""
     threads = set(threading.enumerate()) - {threading.main_thread()}
-    return {thread for thread in threads if not _TOOL_THREAD.match(thread.name)}
+    return {thread for thread in threads if not _TOOL_THREAD.match(get_thread_name(thread))}

@@ -12,7 +12,7 @@ from contextvars import ContextVar
 from functools import partial
 from typing import Any
 
-from kube32_sim.apimachinery.util.threads import list_threads
+from kube32_sim.apimachinery.util.threads import get_thread_name, list_threads
 from kube32_sim.features.pacing.processes import list_children, read_process_name
 
 Code = threading.Thread | asyncio.Task[Any] | int
@@ -58,7 +58,7 @@ def _exclude_tasks(tasks: Iterable[asyncio.Task[Any]], modules: Iterable[str]) -
 
 def describe_code(code: Code) -> str:
     if isinstance(code, threading.Thread):
-        return f"thread {code.name!r}"
+        return f"thread {get_thread_name(code)!r}"
     return f"process {code}" if isinstance(code, int) else f"task {code.get_name()!r}"
 
 
@@ -67,7 +67,7 @@ def describe_without_number(code: Code) -> str:
     if isinstance(code, int):
         return f"process {read_process_name(code)!r}"
     if isinstance(code, threading.Thread):
-        name = re.sub(r"^(Thread\w*)-\d+", r"\1", code.name)
+        name = re.sub(r"^(Thread\w*)-\d+", r"\1", get_thread_name(code))
         return f"thread {name!r}"
     name = re.sub(r"^Task-\d+$", getattr(code.get_coro(), "__name__", "Task"), code.get_name())
     return f"task {name!r}"

@@ -12,7 +12,7 @@ from errno import ECONNREFUSED
 from threading import Thread, current_thread
 from weakref import WeakKeyDictionary, ref
 
-from kube32_sim.apimachinery.util.threads import THREAD_NAME
+from kube32_sim.apimachinery.util.threads import THREAD_NAME, get_thread_name
 from kube32_sim.testing.isolation.address import ProcessAddress
 
 # A pool's thread works for whichever test calls the pool. It has its type or its target in one of these modules.
@@ -65,9 +65,9 @@ class LeftoverThreads:
         owner = self._owners.get(thread)
         if owner is not None and owner.has_ended and owner.cluster != self._refer_to_cluster():
             text = (
-                f"thread {thread.name!r} was refused, because {owner.test} left it running, and it would reach the "
-                "cluster of another test; stop it in that test, or in a fixture that depends on kube32. If all "
-                "tests need it, start it in a session's fixture"
+                f"thread {get_thread_name(thread)!r} was refused, because {owner.test} left it running, and it would "
+                "reach the cluster of another test; stop it in that test, or in a fixture that depends on kube32. "
+                "If all tests need it, start it in a session's fixture"
             )
             self._warn(text)
             raise ConnectionRefusedError(ECONNREFUSED, f"kube32-sim: {text}")

@@ -121,6 +121,53 @@ def test_cluster_starts_beside_a_version_of_pyfakefs_that_cannot_be_asked(suite:
     suite.run().assert_outcomes(passed=1)
 
 
+NAMELESS_THREADS = """
+import threading, pytest
+
+class Watcher(threading.Thread):
+    def __init__(self, stop, pod_name):
+        super().__init__(target=stop.wait)
+        self._name = pod_name
+
+@pytest.fixture
+def watchers():
+    stop = threading.Event()
+    threads = [Watcher(stop, None), Watcher(stop, 7), Watcher(stop, "led")]
+    for thread in threads:
+        thread.start()
+    yield
+    stop.set()
+    for thread in threads:
+        thread.join()
+
+def test_threads_first(watchers, kube32):
+    kube32.advance("1m")
+
+def test_cluster_first(kube32, watchers):
+    kube32.advance("1m")
+"""
+
+
+def test_thread_without_a_name_is_named_after_its_class(suite: Suite) -> None:
+    suite.write(test_it=NAMELESS_THREADS)
+    result = suite.run()
+    result.assert_outcomes(passed=2)
+    result.stdout.fnmatch_lines(["*the sleeps and timers of thread 'Watcher'*"])
+
+
+@pytest.mark.slow
+def test_thread_without_a_name_shares_the_clock(suite: Suite) -> None:
+    suite.write(test_it=NAMELESS_THREADS)
+    suite.run("-okube32_clock=shared").assert_outcomes(passed=2, warnings=0)
+
+
+@pytest.mark.slow
+def test_thread_without_a_name_keeps_pyfakefs_from_pausing(suite: Suite) -> None:
+    suite.write(test_it=NAMELESS_THREADS + "def test_fake_files(watchers, fs, kube32): pass")
+    result = suite.run("-ppyfakefs.pytest_plugin", "-ktest_fake_files")
+    result.stdout.fnmatch_lines(["E *would let thread 'Watcher' reach the disk*"])
+
+
 def test_mock_of_isfile_does_not_turn_settings_into_paths(suite: Suite) -> None:
     suite.write(
         test_it="""
