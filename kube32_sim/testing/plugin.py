@@ -412,19 +412,22 @@ def kube32_factory(
     """Return a function that starts extra clusters, such as `kube32_factory(nodes=1)`.
 
     $KUBECONFIG does not point at these clusters. Connect to one with its `kubeconfig` attribute.
+    A call fails the test while pyfakefs is active.
     """
     clusters: list[FixtureCluster] = []
     cleanup = ExitStack()
     directory = tmp_path_factory.mktemp(NAME)
 
     def start(**options: Any) -> Kube32:
+        # A pause would unload the modules that the test has imported, and its mocks in them would no longer apply.
+        if _get_active_pyfakefs():
+            pytest.fail(
+                f"{NAME}_factory cannot start a cluster while pyfakefs is active, because it needs real files. "
+                "Call it in a fixture, and list that fixture before fs in the test's arguments.",
+                pytrace=False,
+            )
         path = directory / f"{NAME}-{len(clusters)}" / "kubeconfig"
-        try:
-            with _pause_pyfakefs():
-                clusters.append(_start_cluster(request, [options, *_read_marker_options(request)], path))
-        except Exception as error:
-            _explain_unpaused_pyfakefs(error)
-            raise
+        clusters.append(_start_cluster(request, [options, *_read_marker_options(request)], path))
         cleanup.callback(clusters[-1].close)
         return clusters[-1].handle
 

@@ -15,7 +15,7 @@ POD = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "led"},
        "spec": {"containers": [{"name": "led", "image": "led:1"}]}}
 """
 FAKE_FILES = """
-import codecs, inspect, io, pathlib
+import codecs, inspect, io, pathlib, pytest
 from io import open as imported_open
 
 PATH = pathlib.Path("precious").absolute()
@@ -40,8 +40,12 @@ def test_cluster_first(kube32, fs):
     fs.add_real_file(kube32.kubeconfig)
     assert "kube32-sim" in pathlib.Path(kube32.kubeconfig).read_text()
 
-def test_factory(fs, kube32_factory):
-    assert kube32_factory().list("nodes")
+@pytest.fixture
+def extra_cluster(kube32_factory):
+    return kube32_factory()
+
+def test_factory(extra_cluster, fs):
+    assert extra_cluster.list("nodes")
     overwrite(fs)
 
 def test_real_files_afterwards():
@@ -60,6 +64,40 @@ def test_pyfakefs_keeps_each_open_away_from_the_disk(suite: Suite, setting: str)
     result = suite.run("-ppyfakefs.pytest_plugin", "-okube32_in_cluster=true", f"-o{setting}")
     assert precious.read_text(encoding="utf-8") == "real"
     result.assert_outcomes(passed=4)
+
+
+FACTORY_REFUSAL = "kube32_factory cannot start a cluster while pyfakefs is active*list that fixture before fs*"
+MOCKED_REMOVAL = """
+import pytest
+from unittest.mock import patch
+
+def test_call_under_pyfakefs(fs, kube32_factory):
+    with patch("app.subprocess"):
+        kube32_factory()
+        import app
+        app.clean_up()
+
+@pytest.fixture
+def cluster(kube32_factory):
+    return kube32_factory(tls_self_signed=True)
+
+def test_remedy(cluster, fs):
+    with patch("app.subprocess") as subprocess:
+        assert cluster.list("nodes")
+        import app
+        app.clean_up()
+    subprocess.run.assert_called_once()
+"""
+
+
+def test_factory_does_not_undo_a_mock_under_pyfakefs(suite: Suite) -> None:
+    precious = suite.home / "precious"
+    precious.touch()
+    suite.write(app="import subprocess\ndef clean_up(): subprocess.run(['rm', 'precious'])", test_it=MOCKED_REMOVAL)
+    result = suite.run("-ppyfakefs.pytest_plugin")
+    assert precious.exists()
+    result.assert_outcomes(failed=1, passed=1)
+    result.stdout.fnmatch_lines(["*_ test_call_under_pyfakefs _*", FACTORY_REFUSAL])
 
 
 # The thread ends within the test function, because the plugin of pyfakefs itself pauses while pytest logs a report.
@@ -98,14 +136,15 @@ def run_beside_saving_thread(suite: Suite, *, fixtures: str, start: str) -> pyte
 
 
 @pytest.mark.slow
-def test_second_cluster_starts_without_letting_a_thread_reach_the_disk(suite: Suite) -> None:
+def test_factory_is_refused_under_pyfakefs_even_after_another_cluster(suite: Suite) -> None:
     result = run_beside_saving_thread(suite, fixtures="kube32, kube32_factory, fs", start="kube32_factory(nodes=1)")
-    result.assert_outcomes(passed=1)
+    result.assert_outcomes(failed=1)
+    result.stdout.fnmatch_lines([FACTORY_REFUSAL])
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("start", ["request.getfixturevalue('kube32')", "kube32_factory()"], ids=["fixture", "factory"])
-def test_cluster_that_cannot_pause_pyfakefs_names_the_thread_and_the_remedy(suite: Suite, start: str) -> None:
+def test_cluster_that_cannot_pause_pyfakefs_names_the_thread_and_the_remedy(suite: Suite) -> None:
+    start = "request.getfixturevalue('kube32')"
     result = run_beside_saving_thread(suite, fixtures="request, kube32_factory, fs", start=start)
     result.assert_outcomes(failed=1)
     result.stdout.fnmatch_lines(["E *would let thread 'saver' reach the disk. Start the cluster before pyfakefs*"])
