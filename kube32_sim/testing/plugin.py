@@ -336,13 +336,15 @@ def pytest_fixture_setup(request: pytest.FixtureRequest) -> Generator[None, Any,
 
 @pytest.fixture(scope="session")
 def _kube32_loop() -> Iterator[None]:
-    """Share one event loop thread among the clusters of all tests."""
+    """Share one event loop thread among the clusters of all tests, and load their code before a test's mocks."""
     # A late import saves about 600 ms for pytest runs that start no cluster.
     from kube32_sim.apimachinery.util.greenlets import describe_green_patches
     from kube32_sim.cluster.event_loop import acquire_loop, release_loop
+    from kube32_sim.testing.preload import preload_modules
 
     if problem := describe_green_patches():
         pytest.fail(problem, pytrace=False)
+    preload_modules()
     acquire_loop()
     yield
     release_loop()
