@@ -14,7 +14,7 @@ import logging
 import sys
 import warnings
 from collections.abc import Generator, Iterator, Mapping
-from contextlib import AbstractContextManager, ExitStack, nullcontext
+from contextlib import AbstractContextManager, ExitStack, nullcontext, suppress
 from functools import partial
 from pathlib import Path
 from traceback import format_exception
@@ -173,13 +173,18 @@ def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, Any, None]:
     _add_configuration_hint(item.config, report)
     if hint := explain_scope_mismatch(report.longreprtext):
         report.sections.append(("kube32-sim", hint))
+    _add_cluster_sections(item, report, getattr(item, "funcargs", None) or {})
+
+
+def _add_cluster_sections(item: pytest.Item, report: pytest.TestReport, fixture_values: Mapping[str, object]) -> None:
+    """Add a section to the report for each running cluster that the test uses."""
     for entry in item.config.stash[CLUSTERS]:
         has_requests = entry.engine.log_requests().count > entry.first_request
         is_used = entry.fixture in getattr(item, "fixturenames", ()) or (
             (item.config.option.kube32_cluster or item.config.option.kube32_kind) and has_requests
         )
         # A test on a copy depends on the template's fixture, but the template's state says nothing about its failure.
-        if isinstance(item, pytest.Function) and entry.handle is (item.funcargs or {}).get(TEMPLATE_FIXTURE):
+        if isinstance(item, pytest.Function) and entry.handle is fixture_values.get(TEMPLATE_FIXTURE):
             is_used = not {entry.fixture, TEMPLATE_FIXTURE}.isdisjoint(inspect.signature(item.function).parameters)
         if entry.running.is_closed or not is_used:
             continue
@@ -196,6 +201,32 @@ def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, Any, None]:
         if lines:
             report.sections.append((f"kube32-sim: {entry.title}", "\n".join(lines)))
         item.stash[_FAILURE] = "\n".join([item.stash.get(_FAILURE, report.longreprtext), *lines])
+
+
+@pytest.hookimpl(hookwrapper=True)
+def pytest_runtest_protocol(item: pytest.Item) -> Generator[None, Any, None]:
+    """Explain a test that Ctrl-C has interrupted, for which pytest makes no report. Its fixtures are still running."""
+    fixture_values = getattr(item, "funcargs", None)  # pytest fills this dict, but drops it before the hook resumes.
+    outcome = yield
+    is_interrupted = outcome.excinfo is not None and isinstance(outcome.excinfo[1], KeyboardInterrupt)
+    clusters = item.config.stash[CLUSTERS]
+    if is_interrupted and clusters:
+        with suppress(KeyboardInterrupt):  # A second Ctrl-C gives up on a cluster that does not answer.
+            _print_report(item, fixture_values or {})
+
+
+def _print_report(item: pytest.Item, fixture_values: Mapping[str, object]) -> None:
+    """Print the sections that a failure would get. Logging would not do, because a suite may have disabled it."""
+    report = pytest.TestReport.from_item_and_call(item, pytest.CallInfo.from_call(lambda: None, "call"))
+    _add_cluster_sections(item, report, fixture_values)
+    if shared_clock := item.config.pluginmanager.get_plugin(SHARED_CLOCK_PLUGIN):
+        shared_clock.add_sections(report)
+    terminal = item.config.pluginmanager.get_plugin("terminalreporter")
+    for title, text in report.sections:
+        is_hidden = title.startswith("Captured") and item.config.getoption("showcapture", None) != "all"
+        if terminal and not is_hidden:
+            terminal.write_sep("-", title)
+            terminal.write_line(text.rstrip("\n"))
 
 
 @pytest.hookimpl(hookwrapper=True, specname="pytest_runtest_makereport")
