@@ -165,6 +165,22 @@ page lists. None of these recordings counts toward the numbers above.
 The recorders now keep every answer. One that differs is listed here, and its test fails once the simulator agrees:
 
 {gap_table(is_scored=False)}
+## Kubernetes' own tests
+
+We ran two of Kubernetes' own suites on version 1.0.0rc2, under the `kubernetes` profile. These were one-time runs,
+which CI does not repeat. They are not a certification.
+
+Kubernetes 1.36 has 446 conformance specs. The simulator runs no images, so some of the specs need help:
+
+| Specs | Result |
+| --- | --- |
+| 278 | Passed without help |
+| 81 | Passed with [scripts](containers.md#containerbehavior) in place of the test image |
+| 24 | Passed with that image's program [running locally](../how-to/operators.md) |
+| 63 | Failed on an earlier version, and were not run again. Of these, 41 need a pod network or a proxy. |
+
+In kubectl's `test/cmd` suite, the simulator passed 89 of the 91 groups that passed on a real control plane.
+
 ## Tested clients
 
 {client_table()}
@@ -173,14 +189,15 @@ The JavaScript client is tested on Node.js {programs.NODE.version}.
 ## Real projects
 
 We ran the unchanged test suites of four projects on version 0.3.0, with [`--kube32-cluster`](../how-to/kind.md) and the
-`kubernetes` profile. These were one-time runs, which CI does not repeat.
+`kubernetes` profile. These were one-time runs, which CI does not repeat. KubeSpawner, ClusterSecret and lightkube 0.21
+gave the same results on version 1.0.0rc2.
 
 | Suite | Passed | What was added |
 | --- | --- | --- |
 | KubeSpawner 7.1.0 | 207 of 207 | Answers to `exec` |
 | ClusterSecret, conformance | 10 of 10 | A rule that runs the operator locally, and a fixture for `helm install` |
 | lightkube, end-to-end | 22 of 22 | An answer to `exec`, and a pod in `kube-system` |
-| kr8s 0.20.15 | 272 of 295 | The same, and a plugin that keeps pytest-kind from creating a cluster |
+| kr8s 0.20.15 | 272 of 295 | The same, TLS, and a plugin that keeps pytest-kind from creating a cluster |
 
 Of the 23 kr8s tests that did not pass, nine need port forwarding, which is not simulated. Another ten need kind's
 credentials, and pass if you use [`--kube32-kind`](../how-to/kind.md) instead.
