@@ -80,8 +80,8 @@ class Limits(OptionSet):
     ).field()
     watch_history_events: int = Option(
         Integer(minimum=1),
-        help="Maximum number of events in the watch history. Watches and lists at an older resourceVersion get HTTP "
-        "410.",
+        help="Maximum number of events in the watch history. A list at an older resourceVersion gets HTTP 410. "
+        "A watch gets HTTP 200, and then an ERROR event with code 410.",
         default=50_000,
     ).field()
     watch_history_bytes: int = Option(

@@ -71,7 +71,10 @@ _OTHER_REASONS = {
     ("NodeLost", "NodeShutdown"): "inject the node fault stopped or shutdown",
     ("Unschedulable", "FailedScheduling"): "it follows from a request or nodeSelector that no node satisfies",
     ("FailedMount",): "it follows from a volume whose ConfigMap, Secret or claim is missing",
-    ("Unhealthy",): "to fail a probe, set spec.probes",
+    ("Unhealthy",): (
+        "to fail a probe on a Linux node, set spec.probes; a board runs no probes, so set spec.readyAfter "
+        '(ready_after in set_behavior) to "forever" to keep its container unready'
+    ),
 }
 # The reasons of the entries of `runs` that precede an attempt, with their default messages.
 _SETUP_MESSAGES = {
@@ -400,7 +403,10 @@ def build_definitions() -> dict[str, JsonObject]:
             ),
             "readyAfter": _describe_duration("Time from the container's start until it can be ready, or forever."),
             "stopAfter": _describe_duration("Time from SIGTERM to exit, or forever. The grace period still applies."),
-            "probes": describe_sim_ref("ContainerProbes", "The results of the probes that the container defines."),
+            "probes": describe_sim_ref(
+                "ContainerProbes",
+                "The results of the probes that the container defines. A board runs no probes; use readyAfter there.",
+            ),
             "usage": describe_sim_ref("ContainerUsage", "The resources that the container uses while it runs."),
             "exec": describe_sim_ref_array(
                 "ContainerExec", "Answers to exec. The first matching entry answers; otherwise the shell does."

@@ -199,7 +199,10 @@ class ClusterOperations:
         return result.items
 
     async def create(self, obj: Mapping[str, Any] | Model, *, namespace: str = DEFAULT_NAMESPACE) -> JsonObject:
-        """Create a dict or a model such as `V1Pod`, and return the stored object. Unknown fields are rejected."""
+        """Create a dict or a model such as `V1Pod`, and return the stored object. Unknown fields are rejected.
+
+        As in Kubernetes, a pod's `status` is dropped. To decide what the pod does, use `set_behavior`.
+        """
         manifests = tuple(load_objects(obj, self.engine.registry.table))
         if len(manifests) != 1:
             raise UsageValueError(f"create() takes one object, not {len(manifests)}; call it for each, or use apply()")
@@ -218,6 +221,8 @@ class ClusterOperations:
 
     async def apply(self, manifests: Manifests, *, namespace: str = DEFAULT_NAMESPACE) -> Objects:
         """Apply manifests in order, like `kubectl apply --server-side --force-conflicts`.
+
+        As in Kubernetes, a pod's `status` is dropped. To decide what the pod does, use `set_behavior`.
 
         Args:
             manifests: A dict, a model such as `V1Pod`, YAML or JSON text, a file or directory, or a list of these.
@@ -522,7 +527,7 @@ class ClusterOperations:
         These faults apply only to a watch:
 
         - `late:1s` delays each event.
-        - `expire:1s` withholds events for that long, and then ends the watch with a 410 error.
+        - `expire:1s` withholds events for that long, and then ends the watch with an `ERROR` event with code 410.
         - `close-before:3` closes the watch instead of sending its third event.
         - `expire-before:DELETED` expires the watch instead of sending the first deletion. Both `-before` faults take
           either an event's number or its type.
@@ -578,9 +583,11 @@ class ClusterOperations:
             runs: A different result for each run of the container. For example, `[{"exit_code": 1}, {"exit_code": 0}]`
                 fails once and then always succeeds. Each dict accepts the five arguments above.
             pull_duration, pull_error: How long the image pull takes, and the message with which it fails.
+            user: The ID or name of the image's user, which a Linux node checks for `runAsNonRoot`.
             ready_after: How long the container takes to become ready.
-            stop_after: How long the container takes to exit after SIGTERM.
-            probes: The results of the container's probes, such as `{"readiness": False}`.
+            stop_after: How long the container takes to exit after SIGTERM. This has no effect on a board.
+            probes: The results of the container's probes, such as `{"readiness": False}`. A board runs no probes, so
+                use `ready_after="forever"` to keep its container unready.
             usage: What the Metrics API reports for the container, such as `{"cpu": "250m", "memory": "64Mi"}`.
             exec: Answers to exec, such as `[{"command": "pg_isready*", "stdout": "ok", "exit_code": 0}]`.
 

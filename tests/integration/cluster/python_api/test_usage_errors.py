@@ -15,6 +15,7 @@ from kube32_sim.cluster.python_api.examples import EXAMPLES
 from kube32_sim.cluster.python_api.operations import ClusterOperations
 from kube32_sim.options import OptionError
 from kube32_sim.testing import Kube32
+from tests.support import objects
 from tests.support.handles import get_engine
 from tests.support.objects import container, deployment_manifest, named_pod, with_metadata
 
@@ -147,6 +148,20 @@ def test_invalid_behavior_is_not_created(cluster: Kube32, arguments, error, mess
     with pytest.raises(error, match=message):
         cluster.set_behavior(**arguments)
     assert len(cluster.list("containerbehaviors")) == 1
+
+
+def test_remedy_for_the_reason_unhealthy_works_on_a_board() -> None:
+    with Cluster(clock="virtual") as boards:
+        with pytest.raises(ApiError, match=r'a board runs no probes.*ready_after.*"forever"'):
+            boards.set_behavior(reason="Unhealthy")
+
+        boards.set_behavior(ready_after="forever")
+        boards.create(objects.with_kind("Pod", objects.pod("pump")))
+        boards.advance("5m")
+
+        status = boards.get("pod/pump")["status"]
+        assert status["phase"] == "Running"
+        assert status["containerStatuses"][0]["ready"] is False
 
 
 def test_every_method_with_arguments_has_an_example() -> None:
