@@ -63,6 +63,7 @@ _DEFAULTS = {
     "revisionHistoryLimit": 10,
 }
 """Server-side defaults, which cause no warning when a client sends back an object that it has read."""
+_DAEMONSET_DEFAULTS = {**_DEFAULTS, "maxSurge": 0}
 _COUNTED_RESOURCES = ("memory", "esp32.io/", "esp.io/")
 _MAX_LISTED = 5
 
@@ -72,12 +73,14 @@ class WarningRules(NamedTuple):
 
     `cache` is that of the server's scheduler. Without it, Kestrel is not recommended for a pod.
     `checks_quantities` says whether unquoted quantities get a warning too.
+    `checks_defaults` says whether a field with its default value gets one, in a body that has no `metadata.uid`.
     """
 
     scheduler: type[SchedulingAlgorithm]
     strict: bool = False
     cache: SchedulerCache | None = None
     checks_quantities: bool = True
+    checks_defaults: bool = True
 
 
 class Differences(NamedTuple):
@@ -102,7 +105,8 @@ def describe_ignored_fields(group_resource: GroupResource, body: Any, rules: War
     differences = _find_differences(group_resource, body, rules)
     if not differences.is_ignored_here:
         return differences
-    with_kestrel = _find_differences(group_resource, body, WarningRules(load_algorithm("kestrel")))
+    kestrel_rules = rules._replace(scheduler=load_algorithm("kestrel"))
+    with_kestrel = _find_differences(group_resource, body, kestrel_rules)
     return differences._replace(needs_kestrel=not with_kestrel.is_ignored_here)
 
 
@@ -112,6 +116,8 @@ def _find_differences(group_resource: GroupResource, body: Any, rules: WarningRu
     expects_eviction = False
     for obj in map(_expand_operation, body) if isinstance(body, list) else (body,):
         defaults = _DEFAULTS if get_nested(obj, "metadata.uid") else {}
+        if not rules.checks_defaults:
+            defaults = _DAEMONSET_DEFAULTS if group_resource == DAEMONSETS else _DEFAULTS
         spec = get_nested(obj, "spec")
         for path in _find_ignored_fields(spec, IGNORED_FIELDS[group_resource], "spec", defaults):
             fields.append((path, path.rpartition(".")[2] in rules.scheduler.handled_fields))

@@ -137,11 +137,15 @@ def add_board_warning(
 def list_ignored_field_warnings(
     group_resource: GroupResource, body: JsonObject, stored: JsonObject, rules: WarningRules
 ) -> list[str]:
-    """Return only the part of a write's warning that names ignored fields, with its remedies."""
+    """Return only the part of a write's warning that names ignored fields, with its remedies.
+
+    A field that has its default value is left out, because the caller may have copied it from a stored object.
+    """
     if group_resource not in IGNORED_FIELDS:
         return []
     result = orjson.dumps(stored)
-    ignored = _describe_ignored_fields(group_resource, body, result, rules._replace(checks_quantities=False))
+    rules = rules._replace(checks_quantities=False, checks_defaults=False)
+    ignored = _describe_ignored_fields(group_resource, body, result, rules)
     return _merge_warnings([], ignored, result) if ignored.messages else []
 
 

@@ -70,6 +70,71 @@ def test_patch_is_warned_only_of_the_ignored_fields_that_it_sets(cluster: Kube32
     assert pop_warnings(cluster) == []
 
 
+SPECS = {
+    "Pod": objects.pod_spec(),
+    "Deployment": objects.workload("web")["spec"],
+    "DaemonSet": objects.workload("web")["spec"],
+    "Job": {
+        "manualSelector": True,  # A copy of a Job cannot have its generated selector.
+        "selector": {"matchLabels": {"app": "web"}},
+        "template": objects.pod_template("web", restartPolicy="Never"),
+    },
+}
+
+
+@pytest.mark.parametrize("kind", SPECS)
+def test_spec_from_get_can_be_written_back_without_a_warning(cluster: Kube32, kind: str) -> None:
+    cluster.create(objects.manifest(kind, "web", spec=SPECS[kind]))
+    spec = cluster.get(f"{kind}/web")["spec"]
+    cluster.patch(f"{kind}/web", {"spec": spec})
+    assert pop_warnings(cluster) == []
+    cluster.apply(objects.manifest(kind, "web", spec=spec))
+    assert pop_warnings(cluster) == []
+    cluster.create(objects.manifest(kind, "copy", spec=spec))
+    assert pop_warnings(cluster) == []
+
+
+@pytest.mark.parametrize(
+    ("kind", "fields", "path"),
+    [
+        ("Pod", {"schedulerName": "mine"}, "spec.schedulerName"),
+        ("Deployment", {"revisionHistoryLimit": 3}, "spec.revisionHistoryLimit"),
+        ("Job", {"podReplacementPolicy": "Failed"}, "spec.podReplacementPolicy"),
+        pytest.param(
+            "DaemonSet",
+            {"updateStrategy": {"rollingUpdate": {"maxSurge": "25%", "maxUnavailable": 0}}},
+            "spec.updateStrategy.rollingUpdate.maxSurge",
+            id="default of another kind",
+        ),
+    ],
+)
+def test_only_the_field_that_differs_from_its_default_is_named(
+    cluster: Kube32, kind: str, fields: dict[str, Any], path: str
+) -> None:
+    warning = f"{kind.lower()}/web: real kube32 ignores {path}; use --profile kubernetes to simulate Kubernetes"
+    spec = cluster.create(objects.manifest(kind, "web", spec=SPECS[kind] | fields))["spec"]
+    assert pop_warnings(cluster) == [warning]
+    cluster.patch(f"{kind}/web", {"spec": spec})
+    assert pop_warnings(cluster) == [warning]
+    cluster.apply(objects.manifest(kind, "web", spec=spec))
+    assert pop_warnings(cluster) == [warning]
+
+
+def test_default_values_do_not_hide_the_advice_to_use_kestrel(cluster: Kube32) -> None:
+    (deployment,) = cluster.apply(CLONE / "examples/spread.yaml")
+    (warning,) = pop_warnings(cluster)
+    assert "--profile kestrel" in warning
+    cluster.patch(f"deployment/{deployment['metadata']['name']}", {"spec": deployment["spec"]})
+    assert pop_warnings(cluster) == [warning]
+
+
+def test_http_client_is_warned_of_a_default_value_in_its_manifest(cluster: Kube32, api: client.CoreV1Api) -> None:
+    deployment = objects.deployment_manifest("web", revisionHistoryLimit=10)
+    client.AppsV1Api(api.api_client).create_namespaced_deployment("default", deployment)
+    (warning,) = pop_warnings(cluster)
+    assert "real kube32 ignores spec.revisionHistoryLimit" in warning
+
+
 @pytest.mark.parametrize(
     "manifest",
     [
