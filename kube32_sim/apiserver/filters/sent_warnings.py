@@ -24,8 +24,10 @@ _WITHHELD = "a warning is not logged because it may quote a secret; to see it, r
 
 
 def log_sent_warnings(log: WarningLog, request: RawRequestMessage, header_values: Iterable[str]) -> None:
-    """Log the warnings of a response, unless it goes to kubectl, which prints them."""
-    if request.headers.get(hdrs.USER_AGENT, "").startswith("kubectl"):
+    """Log the warnings of a response, unless kubectl prints them."""
+    is_kubectl = request.headers.get(hdrs.USER_AGENT, "").startswith("kubectl")
+    # kubectl does not print the warnings in a WebSocket's handshake, with which `exec` and `attach` begin.
+    if is_kubectl and hdrs.UPGRADE not in request.headers:
         return
     info = paths.parse(request.method, request.url.raw_path)
     node = get_sending_node(info.plural, info.name)

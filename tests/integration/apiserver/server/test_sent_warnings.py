@@ -1,9 +1,11 @@
 """Test that the server logs the warnings that its clients do not show."""
 
+import aiohttp
 import pytest
 
 from kube32_sim.cluster.engine import Engine
 from tests.support import objects
+from tests.support.exec_sessions import V5, build_path, start_pod
 from tests.support.wire import request_once
 
 PODS = "/api/v1/namespaces/default/pods"
@@ -18,6 +20,23 @@ async def test_warning_is_logged_once_unless_kubectl_shows_it(caplog) -> None:
             await request_once(cluster.port, "POST", PODS, objects.sized_pod(name, "128Mi"))
     (line,) = caplog.messages
     assert line.startswith(f"POST {PODS}: the nodes are ESP32 microcontrollers, and the memory request of 128Mi")
+
+
+@pytest.mark.parametrize(("subresource", "command"), [("exec", ["echo", "hunter"]), ("attach", [])])
+async def test_warning_in_a_handshake_with_kubectl_is_logged_once_without_the_command(
+    caplog, subresource, command
+) -> None:
+    async with Engine(clock="virtual") as cluster:
+        await start_pod(cluster, "p", image="busybox", command=["sleep", "3600"])
+        await cluster.advance(10)
+        async with aiohttp.ClientSession(cluster.url, headers={"User-Agent": "kubectl/v1.34.0"}) as http:
+            for _ in range(2):
+                async with http.ws_connect(build_path(*command), protocols=[V5]) as socket:
+                    await socket.receive_bytes()
+    assert caplog.messages == [
+        f"GET {PODS}/p/{subresource}: kube32 does not serve pods/{subresource}, "
+        "so real boards would reject this request"
+    ]
 
 
 async def test_warning_that_a_middleware_adds_is_logged(caplog) -> None:
