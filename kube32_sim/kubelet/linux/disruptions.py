@@ -56,8 +56,10 @@ def enforce_storage_limits(worker: PodWorker, state: PodState, now: float) -> No
 
 
 def on_fault_change(before: NodeFault, context: NodeContext) -> None:
-    """Record the Events for the end of the fault `before` and for the node's new fault, and reset the deadlines."""
+    """Report the end of the fault `before` and the start of the node's new fault, and reset the deadlines."""
     state = context.state
+    if before.kind == "stopped":  # A completed shutdown has become this fault too.
+        context.status.on_boot()
     if before.kind in _CONDITION_EVENTS and not state.fault.silences_node:
         _record_condition(_CONDITION_EVENTS[before.kind][1], context)
     if state.fault.kind == "shutdown":

@@ -60,7 +60,7 @@ class LinuxPlatform(Platform):
         return PredicateLedger(self._node_type)
 
     def on_power_loss(self, context: NodeContext) -> None:
-        """Do nothing, because a power loss affects only the pods."""
+        """Do nothing, because a Linux node has no firmware update that a reset could interrupt."""
 
     async def before_pods(self, context: NodeContext) -> None:
         if self._rules.waits_for_volumes:

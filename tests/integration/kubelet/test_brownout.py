@@ -1,4 +1,4 @@
-"""Test the brownout fault, which periodically reboots a node and restarts its containers."""
+"""Test the reboots of a node: the periodic ones of the brownout fault, and the one after a power cut."""
 
 from __future__ import annotations
 
@@ -120,6 +120,42 @@ async def test_pod_bound_during_boot_starts_afterwards(pods: PodCluster) -> None
     assert (await pods.get_status())["phase"] == "Pending"
     await pods.advance(BOOT_SECONDS)
     assert (await pods.get_container())["restartCount"] == 0
+
+
+@pytest.mark.pod_cluster(profile="kubernetes", nodes="linux=1")
+@pytest.mark.parametrize(
+    "faults", [["stopped"], ["shutdown"], ["stopped", "partitioned"], ["stopped", "stopped:1h"]], ids=" then ".join
+)
+async def test_linux_node_reports_one_reboot_after_a_power_cut(pods: PodCluster, faults: list[str]) -> None:
+    before = await boot_id(pods)
+    for fault in faults:
+        await pods.fault(NODE, fault)
+        await pods.advance(60)
+    assert await boot_id(pods) == before
+    await pods.heal(NODE)
+    after = await boot_id(pods)
+    assert after != before
+    await pods.advance(600)
+    assert await boot_id(pods) == after
+    (rebooted,) = await pods.list_events(NODE, "Rebooted")
+    assert rebooted["message"] == f"Node linux-0 has been rebooted, boot id: {after}"
+    assert rebooted["count"] == 1
+
+
+@pytest.mark.parametrize(("fault", "reboots"), [("stopped:1m", 1), ("partitioned:1m", 0), ("flapping", 0)])
+async def test_outage_is_a_reboot_only_if_the_power_was_cut(pods: PodCluster, fault: str, reboots: int) -> None:
+    await pods.fault(NODE, fault)
+    await pods.advance(120)
+    assert len(await pods.list_events(NODE, "Rebooted")) == reboots
+
+
+@pytest.mark.pod_cluster(profile="kube32", nodes="generic=1")
+async def test_board_reports_no_reboot_after_a_power_cut(pods: PodCluster) -> None:
+    await pods.fault("generic-0", "stopped:1m")
+    await pods.advance(120)
+    node = await pods.client.get(NODES, "", "generic-0")
+    assert not node["status"]["nodeInfo"].get("bootID")
+    assert await pods.list_events("generic-0", "Rebooted") == []
 
 
 async def test_stopping_node_during_boot_cancels_the_reboot(pods: PodCluster) -> None:
