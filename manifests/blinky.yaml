@@ -4,8 +4,10 @@
 # Try:
 #   kubectl get pods -l app=blinky -o wide          Nodes with more free memory and pins are preferred.
 #   kubectl describe node esp32-node-01             Allocatable shrinks as pods start.
-#   kubectl scale deployment blinky --replicas 30   Pods that do not fit stay Pending.
+#   kubectl scale deployment blinky --replicas 40   Pods that do not fit stay Pending.
 #   kubectl get deployment blinky -o wide           The Deployment owns its pods directly, without a ReplicaSet.
+#
+# Forty replicas also take the pins that i2c-scan.yaml needs. Run `kubectl delete deployment blinky` before you apply it.
 apiVersion: apps/v1
 kind: Deployment
 metadata:

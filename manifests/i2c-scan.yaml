@@ -17,6 +17,8 @@ spec:
     metadata:
       labels: { app: i2c-scan }
       annotations:
+        # A board gives its lowest free pins to pods such as blinky, so avoid the default pins of this bus, 8 and 9.
+        kube32.io/i2c-bus-0: sda=47,scl=48
         sim.kube32.io/run-seconds: "3"
         sim.kube32.io/log: "found a device at 0x77\n"
     spec:

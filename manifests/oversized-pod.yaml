@@ -7,7 +7,8 @@
 #     0/2 nodes are available: 1 Insufficient esp32.io/psram, 1 node(s) didn't match Pod's node affinity/selector.
 #   kubectl describe pod oversized-pod              Repeated attempts increase the count of a single event.
 #
-# To make the pod fit, start the simulator with --board s31-coreboard. The other examples need the default boards.
+# To make the pod fit, start the simulator with --board s31-coreboard.
+# The other examples need the default boards, or --board generic.
 apiVersion: v1
 kind: Pod
 metadata:

@@ -1,6 +1,8 @@
 """Tests that apply the examples in manifests/ with kubectl."""
 
+import re
 from collections.abc import Iterator
+from itertools import permutations
 from pathlib import Path
 from typing import Any
 
@@ -8,6 +10,7 @@ import pytest
 import yaml
 from kubernetes import config, utils
 
+from kube32_sim import Cluster
 from tests.support.kubectl import Kubectl
 from tests.support.servers import CLONE, running_server
 from tests.support.waiting import until
@@ -89,3 +92,39 @@ def test_manifest_has_header_comment_with_kubectl_commands(path: Path) -> None:
 def test_official_client_creates_the_whole_directory(kube32) -> None:
     utils.create_from_directory(config.new_client_from_config(), str(MANIFESTS))
     assert kube32.get("deployment/blinky")["spec"]["replicas"] == 3
+
+
+@pytest.mark.parametrize("board", [None, "generic"])
+@pytest.mark.parametrize("order", list(permutations(["blinky", "i2c-scan", "sensor"])), ids=",".join)
+def test_workloads_run_in_any_order(board: str | None, order: tuple[str, ...]) -> None:
+    with Cluster(clock="virtual", board=board) as cluster:
+        for name in order:
+            cluster.apply(MANIFESTS / f"{name}.yaml")
+            cluster.advance("2s")
+        cluster.advance("1m")
+        assert sorted(pod["status"]["phase"] for pod in cluster.list("pods")) == ["Running"] * 5 + ["Succeeded"] * 2
+
+
+@pytest.mark.parametrize("replicas", [4, 15])
+def test_scan_completes_on_a_board_with_many_blinkies(replicas: int) -> None:
+    with Cluster(clock="virtual", strict=True, nodes=1) as cluster:
+        cluster.apply(MANIFESTS / "blinky.yaml")
+        cluster.patch("deployment/blinky", {"spec": {"replicas": replicas}})
+        cluster.advance("1m")
+        cluster.apply(MANIFESTS / "i2c-scan.yaml")
+        cluster.wait_for("job/i2c-scan", "condition=Complete")
+
+
+@pytest.mark.parametrize("board", [None, "generic"])
+def test_suggested_replicas_fill_the_boards_until_blinky_is_deleted(board: str | None) -> None:
+    [replicas] = re.findall(r"--replicas (\d+)", (MANIFESTS / "blinky.yaml").read_text())
+    with Cluster(clock="virtual", board=board) as cluster:
+        cluster.apply(MANIFESTS / "blinky.yaml")
+        cluster.patch("deployment/blinky", {"spec": {"replicas": int(replicas)}})
+        cluster.advance("1m")
+        assert {pod["status"]["phase"] for pod in cluster.list("pods")} == {"Running", "Pending"}
+
+        cluster.delete("deployment/blinky")
+        cluster.advance("5s")
+        cluster.apply(MANIFESTS / "i2c-scan.yaml")
+        cluster.wait_for("job/i2c-scan", "condition=Complete")
