@@ -138,6 +138,20 @@ def test_readme_tests_pass(suite: Suite) -> None:
     suite.run("-pno:asyncio").assert_outcomes(passed=2, warnings=0)
 
 
+def test_readme_offers_a_profile_that_runs_large_pods(suite: Suite) -> None:
+    [settings] = blocks(Page("README.md").text, "ini")
+    suite.settings(settings.replace("# kube32_profile", "kube32_profile"))
+    suite.write(
+        test_large="""
+        def test_large_pod_runs(kube32):
+            spec = {"containers": [{"name": "web", "image": "nginx", "resources": {"requests": {"memory": "256Mi"}}}]}
+            kube32.create({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "web"}, "spec": spec})
+            kube32.wait_for("pod/web", "condition=Ready")
+        """
+    )
+    suite.run("-pno:asyncio").assert_outcomes(passed=1, warnings=0)
+
+
 @pytest.mark.parametrize("mistake", ['== "False"', '!= "False"'], ids=["finds-none", "finds-all"])
 def test_readme_fails_a_program_that_misreads_the_ready_condition(suite: Suite, mistake: str) -> None:
     write_readme_project(suite, '!= "True"', mistake)
