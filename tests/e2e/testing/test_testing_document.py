@@ -84,6 +84,57 @@ def test_role_check_authorizes_a_new_object_like_kubernetes(
     result.stdout.fnmatch_lines(["E *the Role does not allow *configmaps/a*", "FAILED test_insufficient.py*"])
 
 
+@pytest.mark.parametrize("group", ["system:authenticated", "system:serviceaccounts", "system:serviceaccounts:default"])
+def test_role_check_honors_a_binding_to_a_group_of_the_account(suite: Suite, group: str) -> None:
+    [recipe] = blocks(Page("docs/how-to/permissions.md").text, "python")
+    subject = "kind: ServiceAccount, name: robot, namespace: default"
+    suite.write(
+        test_own=recipe.replace(subject, f"kind: Group, name: '{group}'"),
+        test_other=recipe.replace(subject, "kind: Group, name: 'system:serviceaccounts:other'"),
+    )
+    result = suite.run()
+    result.assert_outcomes(passed=1, failed=1)
+    result.stdout.fnmatch_lines(["E *the Role does not allow list pods in default", "FAILED test_other.py*"])
+
+
+NAMESPACE = {"metadata": {"name": "default"}}
+REVIEW = {"spec": {"resourceAttributes": {"verb": "list", "resource": "pods"}}}
+REVIEW_OF_BOB = {"spec": {"user": "bob", **REVIEW["spec"]}}
+
+
+@pytest.mark.parametrize(
+    ("allowed", "refused"),
+    [
+        pytest.param(
+            f"client.AuthorizationV1Api().create_self_subject_access_review({REVIEW})",
+            f"client.AuthorizationV1Api().create_subject_access_review({REVIEW_OF_BOB})",
+            id="review-of-itself",
+        ),
+        pytest.param(
+            "client.CoreV1Api().read_namespace('default')",
+            "client.CoreV1Api().read_namespace('kube-system')",
+            id="own-namespace",
+        ),
+        pytest.param(
+            "client.CoreV1Api().patch_namespace('default', {})",
+            f"pytest.raises(client.ApiException, client.CoreV1Api().create_namespace, {NAMESPACE})",
+            id="create-has-no-namespace",
+        ),
+    ],
+)
+def test_role_check_authorizes_cluster_scoped_requests_like_kubernetes(
+    suite: Suite, allowed: str, refused: str
+) -> None:
+    """The outcomes are those of kube-apiserver 1.34."""
+    [recipe] = blocks(Page("docs/how-to/permissions.md").text, "python")
+    test = recipe.replace("resources: [pods], verbs: [list]", "resources: [namespaces], verbs: ['*']")
+    call = 'client.CoreV1Api().list_namespaced_pod("default")'
+    suite.write(test_allowed=test.replace(call, allowed), test_refused=test.replace(call, refused))
+    result = suite.run()
+    result.assert_outcomes(passed=1, failed=1)
+    result.stdout.fnmatch_lines(["E *the Role does not allow *", "FAILED test_refused.py*"])
+
+
 EXEC = """kube32.apply({
         "apiVersion": "v1", "kind": "Pod", "metadata": {"name": "web"},
         "spec": {"containers": [{"name": "web", "image": "busybox", "command": ["sleep", "3600"]}]},
