@@ -16,8 +16,8 @@ from tests.support.servers import CLONE
 pytestmark = pytest.mark.slow
 
 
-INTRODUCTION, _, GUIDE = Page("docs/how-to/testing.md").text.partition("\n## ")
-DOCUMENT = GUIDE + Page("docs/reference/pytest.md").text
+GUIDE = Page("docs/how-to/testing.md").text
+REFERENCE = Page("docs/reference/pytest.md").text
 EXAMPLES = CLONE / "examples/testing"
 KUBELET_GUIDE = Page("docs/how-to/external-kubelet.md").text
 
@@ -26,24 +26,55 @@ def example_sources() -> str:
     return "".join(path.read_text(encoding="utf-8") for path in sorted(EXAMPLES.glob("*.py")))
 
 
-def test_first_program_of_the_guide_passes_its_tests(suite: Suite) -> None:
-    [settings] = blocks(INTRODUCTION, "ini")
-    program, tests = blocks(INTRODUCTION, "python")
-    suite.settings(settings)
-    suite.write(boards=program, test_boards=tests)
-    suite.run("-pno:asyncio").assert_outcomes(passed=2, warnings=0)
+def write_guide_project(suite: Suite, old: str = "", new: str = "") -> None:
+    """Write the testing guide's files, with one change in the page."""
+    assert old in GUIDE
+    guide = GUIDE.replace(old, new)
+    [settings] = blocks(guide, "ini")
+    [async_setting] = re.findall(r"`(asyncio_\w+ = \w+)`", guide)
+    program, *tests = blocks(guide, "python")
+    suite.settings(settings + async_setting)
+    suite.write(boards=program, **{f"test_guide_{number}": text for number, text in enumerate(tests)})
+    shutil.copy(CLONE / "examples/esp32_kubelet.py", suite.home)
 
 
 def test_guide_code_blocks_pass(suite: Suite) -> None:
-    (settings,) = blocks(DOCUMENT, "toml")
-    suite.settings(re.sub(r'^\[.*\]$|"', "", settings, flags=re.M).join(("[pytest]\n", "\n")))
-    tests = [block for block in blocks(DOCUMENT, "python") if "kube32.start(" not in block]
-    [program] = (block for block in tests if block.startswith("# probe.py"))
-    tests.remove(program)
+    write_guide_project(suite)
+    suite.run().assert_outcomes(passed=10, warnings=0)
+
+
+def test_async_test_of_the_guide_passes_with_kubernetes_asyncio(suite: Suite) -> None:
+    write_guide_project(suite, "from kubernetes.aio", "from kubernetes_asyncio")
+    suite.run("-m", "asyncio").assert_outcomes(passed=1, warnings=0)
+
+
+def test_commented_profile_of_the_guide_makes_room_for_a_large_pod(suite: Suite) -> None:
+    write_guide_project(suite, '@pytest.mark.kube32(profile="kubernetes")\n', "")
+    result = suite.run("-k", "worker")
+    result.assert_outcomes(failed=1)
+    result.stdout.fnmatch_lines(["*256Mi is more than any board has*"])
+
+    settings = (suite.home / "pytest.ini").read_text(encoding="utf-8")
+    suite.settings(settings.replace("# kube32_profile", "kube32_profile"))
+    suite.run("-k", "worker").assert_outcomes(passed=1, warnings=0)
+
+
+def test_guide_fails_a_program_that_deletes_the_pod(suite: Suite) -> None:
+    write_guide_project(suite, "# Run your program here.", 'kube32.delete("pod/web")')
+    result = suite.run("-k", "pod_is_left_alone")
+    result.assert_outcomes(failed=1)
+    result.stdout.fnmatch_lines(["> *kube32.assert_object(*"])
+
+
+@pytest.mark.parametrize("clock", ["", "kube32_clock = shared"], ids=["default-clock", "shared-clock"])
+def test_code_blocks_of_the_reference_and_the_further_guides_pass(suite: Suite, clock: str) -> None:
+    [settings] = blocks(REFERENCE, "toml")
+    suite.settings("[pytest]\n" + re.sub(r'^\[.*\]$|"', "", settings, flags=re.M) + clock)
+    pages = Page("docs/how-to/mocks.md").text + Page("docs/how-to/real-time.md").text + REFERENCE
+    program, *tests = blocks(pages, "python")
     suite.write(probe=program, **{f"test_document_{number}": text for number, text in enumerate(tests)})
-    result = suite.run("--asyncio-mode=strict")
-    result.assert_outcomes(passed=len(tests))
-    result.stdout.no_fnmatch_line("*ApiWarning*")
+    shutil.copy(CLONE / "examples/esp32_kubelet.py", suite.home)
+    suite.run("-pno:asyncio").assert_outcomes(passed=len(tests), warnings=0)
 
 
 def test_role_check_finds_a_missing_verb(suite: Suite) -> None:
@@ -158,19 +189,11 @@ def test_role_check_demands_create_for_an_exec_over_a_websocket(suite: Suite) ->
 
 
 def test_unittest_recipe_stops_in_set_up_without_pytest() -> None:
-    [recipe] = (block for block in blocks(DOCUMENT, "python") if "unittest.TestCase" in block)
+    [recipe] = (block for block in blocks(GUIDE, "python") if "unittest.TestCase" in block)
     names: dict[str, Any] = {}
     exec(recipe, names)
     with pytest.raises(AttributeError, match="no attribute 'kube32'"):
         names["NodeTest"]().setUp()
-
-
-def test_guide_example_of_the_shared_clock_passes(suite: Suite) -> None:
-    [settings] = blocks(DOCUMENT, "ini")
-    [test] = (block for block in blocks(DOCUMENT, "python") if "kube32.start(" in block)
-    suite.settings(settings)
-    suite.write(test_guide=test)
-    suite.run("-pno:asyncio").assert_outcomes(passed=1)
 
 
 def write_readme_project(suite: Suite, old: str = "", new: str = "") -> None:
@@ -229,16 +252,16 @@ def test_readme_fails_a_script_that_lets_its_lease_expire(suite: Suite, old: str
 def write_kubelet_guide_project(suite: Suite, old: str = "", new: str = "") -> None:
     """Write the guide's files, with one change in the script."""
     [settings] = blocks(KUBELET_GUIDE, "ini")
-    half_hour, power_cut, methods = blocks(KUBELET_GUIDE, "python")
+    half_hour, power_cut = blocks(KUBELET_GUIDE, "python")
     script = (CLONE / "examples/esp32_kubelet.py").read_text(encoding="utf-8")
     assert old in script
     suite.settings(settings)
-    suite.write(test_board=half_hour + power_cut, test_calls=methods, esp32_kubelet=script.replace(old, new))
+    suite.write(test_board=half_hour + power_cut, esp32_kubelet=script.replace(old, new))
 
 
 def test_kubelet_guide_passes_the_example(suite: Suite) -> None:
     write_kubelet_guide_project(suite)
-    suite.run("-pno:asyncio").assert_outcomes(passed=3, warnings=0)
+    suite.run("-pno:asyncio").assert_outcomes(passed=2, warnings=0)
 
 
 def test_kubelet_guide_passes_the_micropython_example(suite: Suite) -> None:
@@ -314,8 +337,8 @@ def test_exception_in_exec_function_fails_the_test_at_teardown(suite: Suite) -> 
 
 
 @pytest.mark.parametrize("cluster_class", [Kube32, AsyncKube32])
-def test_guide_documents_all_public_methods(cluster_class: type) -> None:
+def test_reference_documents_all_public_methods(cluster_class: type) -> None:
     internal = {"port", "options"}
     public = {name for name in dir(cluster_class) if not name.startswith("_")} - internal
-    missing = {name for name in public if not re.search(rf"`{name}\b", DOCUMENT)}
+    missing = {name for name in public if not re.search(rf"`{name}\b", REFERENCE)}
     assert missing == set()
