@@ -26,6 +26,9 @@ def test_handled_error():
 
 def test_unrelated_failure(): assert False
 def test_unrelated_success(): ...
+
+def test_preloading():
+    subprocess.run([sys.executable, "-c", "from kube32_sim.testing.preload import *; preload_modules()"], check=True)
 """
 
 
@@ -44,9 +47,9 @@ def run_without_cel(pytester: pytest.Pytester, *, has_wheel: bool) -> pytest.Run
 
 def test_only_tests_that_need_cel_are_skipped_where_it_has_no_build(pytester: pytest.Pytester) -> None:
     result = run_without_cel(pytester, has_wheel=False)
-    result.assert_outcomes(skipped=5, failed=1, passed=1)
+    result.assert_outcomes(skipped=5, failed=1, passed=2)
     assert "the CEL library has no build for this Python" in result.stdout.str()
 
 
 def test_nothing_is_skipped_where_cel_should_be_installed(pytester: pytest.Pytester) -> None:
-    run_without_cel(pytester, has_wheel=True).assert_outcomes(errors=3, failed=2, passed=2)
+    run_without_cel(pytester, has_wheel=True).assert_outcomes(errors=3, failed=2, passed=3)
