@@ -34,6 +34,7 @@ class Kubelet:
 
     def __init__(self, server, name):
         self.server, self.name = server, name
+        self.is_registered = False
         self.epoch = int.from_bytes(os.urandom(6), "big")  # identifies this boot in log uploads
         self.sequence = 0
         self.running = {}  # usage by pod UID
@@ -91,7 +92,9 @@ class Kubelet:
         used = self.used_memory()
         ready = {"type": "Ready", "status": "True", "reason": "KubeletReady"}
         status = {"conditions": [ready], "allocatable": {"memory": str(max(0, MEMORY - used))}}
-        self.send("PATCH", f"/api/v1/nodes/{self.name}", {"status": status})
+        if self.send("PATCH", f"/api/v1/nodes/{self.name}", {"status": status}, tolerate=[404]) is None:
+            self.is_registered = False
+            raise HTTPException(f"404: the server does not know node {self.name}")
         usage = {"cpu_nanocores": 50_000_000 * (len(pods) + 1), "memory_bytes": used}
         sample = {"node": self.name, "window_ms": 5000, "usage": usage, "pods": pods}
         self.send("POST", f"/apis/metrics.k8s.io/v1beta1/nodes/{self.name}", sample)
@@ -166,10 +169,15 @@ class Kubelet:
         self.send("PATCH", f"{path}/status", {"status": status}, tolerate=[404])
 
     def run(self, interval):
-        """Poll until the process is stopped, registering again after any error."""
+        """Poll until the process is stopped, and retry after an error.
+
+        Register again only if a heartbeat finds that the Node is gone, because registering reports it as NotReady.
+        """
         while True:
             try:
-                self.register()
+                if not self.is_registered:
+                    self.register()
+                    self.is_registered = True
                 self.poll(interval)
             except (OSError, HTTPException) as error:
                 print(f"request to {self.server} failed, retrying: {error}", file=sys.stderr)

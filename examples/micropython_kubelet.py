@@ -88,6 +88,7 @@ class Kubelet:
         self.name = name
         self.token = token
         self.address = address
+        self.is_registered = False
         self.epoch = int.from_bytes(os.urandom(3), "big")  # identifies this boot in log uploads
         self.sequence = 0
         self.running = {}  # bytes of memory by pod UID
@@ -133,7 +134,9 @@ class Kubelet:
         lease = {"metadata": {"name": self.name}, "spec": {"holderIdentity": self.name, "leaseDurationSeconds": 15}}
         self.send("PUT", f"{LEASES}/{self.name}", lease)
         status = {"conditions": [{"type": "Ready", "status": "True"}], "allocatable": self.free_resources()}
-        self.send("PATCH", f"/api/v1/nodes/{self.name}", {"status": status})
+        if self.send("PATCH", f"/api/v1/nodes/{self.name}", {"status": status}, tolerate=[404]) == 404:
+            self.is_registered = False
+            raise OSError(f"404: the server does not know node {self.name}")
 
     def stay_ready(self):
         """Send a heartbeat if one is due. Each pod needs a request, so a sync on a slow network can outlast a Lease."""
@@ -219,18 +222,16 @@ class Kubelet:
         del self.running[uid]
 
     def run(self, interval=2):
-        """Poll forever. Register again after any error, because a restarted server may have forgotten the node."""
-        is_registered = False
+        """Poll forever. Register again only if a heartbeat finds that the Node is gone."""
         while True:
             try:
-                if not is_registered:
+                if not self.is_registered:
                     self.register()
-                    is_registered = True
+                    self.is_registered = True
                 self.heartbeat()
                 self.sync()
             except (OSError, ValueError, MemoryError) as error:  # A response that is cut short raises ValueError.
                 print("retrying after", repr(error))
-                is_registered = False
             time.sleep(interval)
 
 

@@ -27,6 +27,7 @@ class Board:
         self.session = session
         self.name = name
         self.address = address
+        self.is_registered = False
         self.last_heartbeat = time.monotonic()
 
     async def send(self, method, path, body=None, tolerate=()):
@@ -51,7 +52,9 @@ class Board:
         await self.send("PUT", f"{LEASES}/{self.name}", lease)
         free = max(0, MEMORY_KI - POD_MEMORY_KI * running_pods)
         status = {"conditions": READY, "allocatable": {"memory": f"{free}Ki"}}
-        await self.send("PATCH", f"/api/v1/nodes/{self.name}", {"status": status})
+        if await self.send("PATCH", f"/api/v1/nodes/{self.name}", {"status": status}, tolerate=[404]) is None:
+            self.is_registered = False
+            raise aiohttp.ClientError(f"404: the server does not know node {self.name}")
 
     async def sync(self):
         """Start, finish and remove this node's pods, and return how many are running."""
@@ -87,14 +90,15 @@ class Board:
         await self.send("PATCH", f"{path}/status", {"status": status}, tolerate=[404])
 
     async def run(self):
-        """Poll forever. Register again after any error, because a restarted server may have forgotten the node."""
+        """Poll forever. Register again only if a heartbeat finds that the Node is gone."""
         while True:
             try:
-                await self.register()
-                while True:
-                    running_pods = await self.sync()
-                    await self.heartbeat(running_pods)
-                    await asyncio.sleep(INTERVAL)
+                if not self.is_registered:
+                    await self.register()
+                    self.is_registered = True
+                running_pods = await self.sync()
+                await self.heartbeat(running_pods)
+                await asyncio.sleep(INTERVAL)
             except (aiohttp.ClientError, TimeoutError) as error:
                 print(f"{self.name}: retrying after {type(error).__name__}: {error}", file=sys.stderr)
                 await asyncio.sleep(1)

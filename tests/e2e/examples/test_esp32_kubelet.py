@@ -4,6 +4,7 @@ import runpy
 import subprocess
 import sys
 from contextlib import closing
+from unittest.mock import Mock
 
 import pytest
 
@@ -53,6 +54,24 @@ def join_example_kubelet(kube32):
     script.register()
     script.heartbeat()
     return script
+
+
+@pytest.mark.parametrize(("resource", "code"), [("pods", 503), ("configmaps/missing", 404)])
+def test_example_kubelet_does_not_register_again_after_a_failed_read(resource, code, capsys):
+    with Cluster(nodes=0, clock="virtual") as kube32:
+        script = runpy.run_path(str(CLONE / "examples/esp32_kubelet.py"))["Kubelet"](f"127.0.0.1:{kube32.port}", "desk")
+
+        def fail_and_then_stop():
+            script.sync = Mock(side_effect=SystemExit)
+            script.heartbeat()
+            script.send("GET", f"/api/v1/namespaces/default/{resource}")
+
+        script.sync = fail_and_then_stop
+        kube32.api_fault("list", "pods", 503)
+        with pytest.raises(SystemExit):
+            script.run(interval=0)
+        assert f"{resource}: {code}" in capsys.readouterr().err
+        kube32.assert_object("node/desk", {"status": {"conditions": [{"type": "Ready", "status": "True"}]}})
 
 
 def test_example_kubelet_gets_no_warning_after_a_partition_that_evicts_its_new_pod():
