@@ -122,7 +122,6 @@ def _add_scheduling_options(parser: argparse.ArgumentParser) -> None:
         help="With -o wide, json or yaml, show only the K best nodes for each pod and count the rest. (default: "
         "all nodes)",
     )
-    parser.add_argument("--verify", action="store_true", help=argparse.SUPPRESS)  # removed; prints a notice
     add_analysis_options(parser)
     parser.add_argument(
         "--operations",

@@ -29,8 +29,6 @@ def run(parsed: argparse.Namespace) -> int:
     Raises ManifestError, PreviewError or KubeconfigError for unusable input, and OptionError for conflicting options.
     """
     check_options(parsed)
-    if parsed.verify:
-        print_stderr("Warning: --verify has been removed and is ignored: every preview now runs the simulator itself")
     if parsed.operations:
         return run_operations(parsed)
     with _limit_garbage_collection(has_trials=bool(list_questions(parsed))):

@@ -81,10 +81,10 @@ def test_kestrel_profile_places_pods(preview) -> None:
     assert nodes == ["n1", "n1", "<none>"]
 
 
-def test_verify_is_ignored_with_a_notice(preview) -> None:
+def test_verify_is_not_an_option(preview) -> None:
     result = preview("-f", "app.yaml", "--nodes", "nodes.yaml", "--verify")
-    assert result.exit_code == 1
-    assert "--verify has been removed" in result.stderr
+    assert result.exit_code == 2
+    assert "--verify" in result.stderr
 
 
 def test_missing_or_invalid_nodes_file_exits_with_1(files: Path, preview) -> None:
