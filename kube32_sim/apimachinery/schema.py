@@ -46,7 +46,7 @@ def get_all_definitions() -> Mapping[str, JsonObject]:
     try:
         compressed = _FILE.read_bytes()
     except FileNotFoundError:
-        raise RuntimeError(f"{_FILE} is missing; generate it with `pip install --editable .` in the clone") from None
+        raise RuntimeError(f"{_FILE} is missing; reinstall kube32-sim, or in a clone, `git restore` the file") from None
     definitions: dict[str, JsonObject] = orjson.loads(gzip.decompress(compressed))
     for provider in _providers:
         definitions.update(provider())

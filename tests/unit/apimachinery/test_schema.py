@@ -13,7 +13,9 @@ POD_SPEC = "io.k8s.api.core.v1.PodSpec"
 
 def test_missing_data_file_is_reported_with_a_remedy(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(schema, "_FILE", tmp_path / "definitions")
-    with pytest.raises(RuntimeError, match="definitions is missing; generate it with `pip install"):
+    with pytest.raises(
+        RuntimeError, match="definitions is missing; reinstall kube32-sim, or in a clone, `git restore`"
+    ):
         schema.get_all_definitions.__wrapped__()
 
 
