@@ -95,6 +95,16 @@ def test_pod_on_a_full_board_starts_when_it_is_created_again_as_advised(cluster,
     cluster.wait_for("pod/stuck", "condition=Ready", timeout="10s")
 
 
+def test_deleted_pod_is_not_said_to_stay_on_a_full_board(cluster):
+    fill_board(cluster)
+    cluster.fault("esp32-node-02", "partitioned")  # Otherwise, the kubelet would finish the deletion.
+    cluster.delete("pod/stuck")
+    (status,) = cluster.get("pod/stuck")["status"]["containerStatuses"]
+    assert status["state"]["waiting"]["reason"] == "InsufficientMemory"
+    (hint,) = explain(cluster, "Pod", "stuck")["hints"]
+    assert "starts once enough memory is free" not in hint
+
+
 def test_unschedulable_pod_is_not_said_to_stay_on_a_board(cluster):
     cluster.create(objects.sized_pod("first", "1500Ki"))
     cluster.create(objects.sized_pod("second", "1500Ki"))

@@ -49,6 +49,17 @@ async def test_periodic_timer_is_skipped_until_its_work_is_busy() -> None:
     assert fired == [100, 110]
 
 
+async def test_last_work_time_ignores_heartbeats_and_routine_work() -> None:
+    clock, fired = VirtualClock(0), []
+    work = Mock(get_busy_time=lambda: 1000, get_period=lambda: 10)
+    clock.call_at(5, lambda: fired.append("work"))
+    clock.call_for_routine_work(10, lambda: fired.append("routine"), work)
+    clock.call_periodically(12, 10, lambda: fired.append("heartbeat"))
+    await clock.advance(15)
+    assert fired == ["work", "routine", "heartbeat"]
+    assert clock.last_work_time == 5
+
+
 async def test_routine_work_is_skipped_until_one_period_before_the_next_event() -> None:
     clock, retry = VirtualClock(0), Mock()
     work = Mock(get_busy_time=lambda: 1000, get_period=lambda: 10)

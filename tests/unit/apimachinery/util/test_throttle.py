@@ -27,6 +27,21 @@ async def test_throttle_admits_limited_writes_per_iteration_in_order() -> None:
     assert started[-1] == 10, "an uncontended write must not wait"
 
 
+async def test_read_admits_the_write_that_has_waited_longest() -> None:
+    throttle, started = WriteThrottle(1), []
+
+    async def write(number: int) -> None:
+        await throttle.acquire()
+        started.append(number)
+
+    writes = [asyncio.create_task(write(number)) for number in range(4)]
+    await asyncio.sleep(0)
+    assert started == [0]
+    throttle.admit_extra()
+    await asyncio.gather(*writes)
+    assert started == [0, 1, 2, 3]
+
+
 async def test_writes_admitted_together_are_all_processed_before_any_responds() -> None:
     throttle, steps = WriteThrottle(3), []
 
