@@ -5,6 +5,8 @@ a heartbeat every five, connects for each request and gives up on a response aft
 threads of a few processes, because thousands of interpreters would not fit into memory.
 
 A second, smaller fleet runs beside a client that creates ConfigMaps as fast as it can over many open connections.
+
+A node has failed if it is not Ready at the end of a period, or has ever stopped being Ready, however briefly.
 """
 
 from __future__ import annotations
@@ -29,6 +31,7 @@ from benchmarks.bodies import CONFIG_MAPS, NODES, build_config_map, encode_creat
 from benchmarks.load import drive
 from benchmarks.measurement import Bench, Measurement
 from benchmarks.processes import ROOT, Process
+from kube32_sim.apimachinery.types import JsonObject
 
 SCRIPTS_PER_PROCESS = 250
 MAX_SCRIPTS = 10_000
@@ -36,6 +39,7 @@ POLL_SECONDS, HEARTBEAT_SECONDS = 1.0, 5.0
 OBSERVED_SECONDS = 20.0  # This is longer than a Lease lasts, so a node whose heartbeats stop fails within its step.
 BUSY_SCRIPTS, BUSY_CONNECTIONS = 500, 32
 NOT_READY_EVENTS = "/api/v1/events?fieldSelector=reason=NodeNotReady"
+WATCH_SECONDS = 24 * 3600  # longer than any run
 
 
 @dataclass(frozen=True, slots=True)
@@ -58,12 +62,23 @@ class Observation:
 class Fleet:
     """The scripts of one server. They run until `stack` is closed."""
 
-    def __init__(self, bench: Bench, server: Process, stack: AsyncExitStack) -> None:
+    def __init__(self, bench: Bench, server: Process, stack: AsyncExitStack, node_events: aiohttp.StreamReader) -> None:
         self._bench = bench
         self._server = server
         self._stack = stack
         self._processes: list[Process] = []
+        self._lost_readiness: set[str] = set()  # node names
+        self._watcher = asyncio.create_task(self._record_lost_readiness(node_events))
+        stack.callback(self._watcher.cancel)
         self.size = 0
+
+    @classmethod
+    async def start(cls, bench: Bench, server: Process, stack: AsyncExitStack) -> Fleet:
+        """Return an empty fleet. It watches the Nodes, because one that reports itself NotReady gets no Event."""
+        url = f"http://127.0.0.1:{server.port}{NODES}?watch=true&timeoutSeconds={WATCH_SECONDS}"
+        request = aiohttp.request("GET", url, raise_for_status=True, timeout=aiohttp.ClientTimeout(total=None))
+        watch = await stack.enter_async_context(request)
+        return cls(bench, server, stack, watch.content)
 
     async def grow_to(self, size: int) -> None:
         """Start further scripts, and give them the time to join."""
@@ -86,10 +101,31 @@ class Fleet:
         return Observation(
             cpu_percent=100 * (server.read_cpu_seconds() - cpu_before) / elapsed,
             timeouts=self._count_timeouts() - timeouts_before,
-            failed_nodes=self.size - await _count_nodes_that_stayed_ready(server),
+            failed_nodes=self.size - await self._count_nodes_that_stayed_ready(),
             poll_interval=self.size * elapsed / requests["pods"] if requests["pods"] else inf,
             renewal_interval=self.size * elapsed / requests["leases"] if requests["leases"] else inf,
         )
+
+    async def _record_lost_readiness(self, node_events: aiohttp.StreamReader) -> None:
+        has_been_ready: set[str] = set()  # A script registers its node as NotReady, which is not a failure.
+        async for line in node_events:
+            event = json.loads(line)
+            if event["type"] == "ERROR":
+                raise RuntimeError(event["object"]["message"])
+            name = event["object"]["metadata"]["name"]
+            if _is_ready(event["object"]):
+                has_been_ready.add(name)
+            elif name in has_been_ready:
+                self._lost_readiness.add(name)
+
+    async def _count_nodes_that_stayed_ready(self) -> int:
+        nodes = json.loads(await _get(self._server, NODES))["items"]
+        events = json.loads(await _get(self._server, NOT_READY_EVENTS))["items"]
+        if self._watcher.done():
+            raise RuntimeError("the watch of Nodes has ended, so failures may be missed") from self._watcher.exception()
+        ready = {node["metadata"]["name"] for node in nodes if _is_ready(node)}
+        expired = {event["involvedObject"]["name"] for event in events}
+        return len(ready - expired - self._lost_readiness)
 
     def _count_timeouts(self) -> int:
         return sum(process.read_log().count("timed out") for process in self._processes)
@@ -105,7 +141,7 @@ async def measure_fleet_beside_busy_client(bench: Bench, size: int) -> Measureme
     """Return how many nodes of a fleet fail while another client keeps the server busy."""
     seconds = 2.0 if bench.quick else OBSERVED_SECONDS
     async with bench.run_server("--nodes", "0") as server, AsyncExitStack() as stack:
-        fleet = Fleet(bench, server, stack)
+        fleet = await Fleet.start(bench, server, stack)
         await fleet.grow_to(size)
         busy_client = drive(server.port, _iter_creates(seconds), BUSY_CONNECTIONS)
         load, observed = await asyncio.gather(busy_client, fleet.observe(seconds))
@@ -119,7 +155,7 @@ async def measure_largest_fleet(bench: Bench) -> list[Measurement]:
     step = bench.scale_count(SCRIPTS_PER_PROCESS)
     results, largest = [], 0
     async with bench.run_server("--nodes", "0") as server, AsyncExitStack() as stack:
-        fleet = Fleet(bench, server, stack)
+        fleet = await Fleet.start(bench, server, stack)
         for size in [step] if bench.quick else range(step, MAX_SCRIPTS + 1, step):
             await fleet.grow_to(size)
             observed = await fleet.observe(2.0 if bench.quick else OBSERVED_SECONDS)
@@ -156,15 +192,9 @@ async def _count_requests(server: Process) -> Counter[str]:
     return counts
 
 
-async def _count_nodes_that_stayed_ready(server: Process) -> int:
-    ready = {
-        node["metadata"]["name"]
-        for node in json.loads(await _get(server, NODES))["items"]
-        for condition in node["status"]["conditions"]
-        if condition["type"] == "Ready" and condition["status"] == "True"
-    }
-    failed = {event["involvedObject"]["name"] for event in json.loads(await _get(server, NOT_READY_EVENTS))["items"]}
-    return len(ready - failed)
+def _is_ready(node: JsonObject) -> bool:
+    conditions = node.get("status", {}).get("conditions", [])
+    return any(condition["type"] == "Ready" and condition["status"] == "True" for condition in conditions)
 
 
 def run_scripts(port: int, prefix: str, count: int) -> None:

@@ -5,15 +5,18 @@ from __future__ import annotations
 import json
 import subprocess
 import sys
+from contextlib import AsyncExitStack
 from pathlib import Path
 
+import aiohttp
 import pytest
 
 from benchmarks import compare, kube_apiserver, scale
 from benchmarks.kube_apiserver import Sample
-from benchmarks.measurement import Measurement
+from benchmarks.kubelet_scripts import Fleet
+from benchmarks.measurement import Bench, Measurement
 from benchmarks.table import format_table
-from tests.support.waiting import WORKLOAD_TIMEOUT
+from tests.support.waiting import WORKLOAD_TIMEOUT, eventually
 
 ROOT = Path(__file__).resolve().parents[2]
 
@@ -47,6 +50,30 @@ def test_quick_benchmarks_print_a_table(tmp_path: Path) -> None:
     assert "ratio" in head
     assert len(rows) == len(results)
     assert {len(line) for line in (head, rule, *rows)} == {len(head)}
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="reading another process's CPU clock requires Linux")
+async def test_fleet_counts_a_node_that_was_briefly_not_ready_as_failed() -> None:
+    reports = {"joining": ["False", "True"], "flapping": ["True", "False", "True"]}
+    bench = Bench(quick=True)
+    async with AsyncExitStack() as stack:
+        stack.push_async_callback(bench.close)
+        server = await bench.processes.serve("--nodes", "0", "--clock", "virtual")
+        session = aiohttp.ClientSession(f"http://127.0.0.1:{server.port}", raise_for_status=True)
+        await stack.enter_async_context(session)
+        fleet = await Fleet.start(bench, server, stack)
+        for name, statuses in reports.items():
+            fleet.size += 1
+            await session.post("/api/v1/nodes", json={"metadata": {"name": name}})
+            for status in statuses:
+                report = {"status": {"conditions": [{"type": "Ready", "status": status}]}}
+                await session.patch(f"/api/v1/nodes/{name}", json=report)
+
+        async def count_failed_nodes() -> int:
+            return (await fleet.observe(0)).failed_nodes
+
+        await eventually(count_failed_nodes, "the watch delivers the reports")
+        assert await count_failed_nodes() == 1
 
 
 def test_comparison_includes_lists_only_with_a_recent_etcd() -> None:
