@@ -18,6 +18,7 @@ from contextlib import AbstractContextManager, ExitStack, nullcontext, suppress
 from functools import partial
 from pathlib import Path
 from traceback import format_exception
+from types import ModuleType
 from typing import TYPE_CHECKING, Any
 
 import pytest
@@ -56,6 +57,7 @@ _PYFAKEFS = "pyfakefs.fake_filesystem_unittest"
 _FAILURE = pytest.StashKey[str]()  # the text of a failed test's report
 _HAS_USED_MARKERS = pytest.StashKey[bool]()
 _IS_WATCHED = pytest.StashKey[bool]()  # for requests to the session's cluster
+_PRELOADED_LIBRARIES = pytest.StashKey[dict[str, ModuleType]]()
 
 
 class _ProgressHandler(logging.Handler):
@@ -142,6 +144,10 @@ def pytest_configure(config: pytest.Config) -> None:
 
 
 def pytest_runtest_setup(item: pytest.Item) -> None:
+    # A mock of `sys.modules` may have begun before our first fixture, as that of a class can. Its end has then unloaded
+    # the libraries that we preloaded, and neither a cluster nor the user's code could import them again.
+    for name, module in item.config.stash.get(_PRELOADED_LIBRARIES, {}).items():
+        sys.modules.setdefault(name, module)
     names = getattr(item, "fixturenames", ())
     marked = any(marker.name == NAME for marker in item.own_markers)
     if marked and f"{NAME}_session" in names and not {NAME, f"{NAME}_factory"} & set(names):
@@ -366,7 +372,7 @@ def pytest_fixture_setup(request: pytest.FixtureRequest) -> Generator[None, Any,
 
 
 @pytest.fixture(scope="session")
-def _kube32_loop() -> Iterator[None]:
+def _kube32_loop(pytestconfig: pytest.Config) -> Iterator[None]:
     """Share one event loop thread among the clusters of all tests, and load their code before a test's mocks."""
     # A late import saves about 600 ms for pytest runs that start no cluster.
     from kube32_sim.apimachinery.util.greenlets import describe_green_patches
@@ -375,7 +381,7 @@ def _kube32_loop() -> Iterator[None]:
 
     if problem := describe_green_patches():
         pytest.fail(problem, pytrace=False)
-    preload_modules()
+    pytestconfig.stash[_PRELOADED_LIBRARIES] = preload_modules()
     acquire_loop()
     yield
     release_loop()

@@ -4,35 +4,40 @@ The end of `patch.dict(sys.modules, ...)` unloads every module that was first im
 pyfakefs. The simulator imports much of its code on first use, which may be in the middle of such a test.
 """
 
+import sys
 import warnings
 from contextlib import suppress
 from importlib import import_module
+from types import ModuleType
 
 from kube32_sim.apimachinery.util.unmocked import hide_time_mocks
 
-_OPTIONAL_MODULES = (
-    # The native code of these libraries refuses a second import, or keeps the Python classes of the first.
-    "cel_expr_python.cel",
-    "cryptography.x509",
-    "google.protobuf.descriptor_pb2",
-    "numpy",
-    "re2",
-    "yaml",
-    # Objects of these modules outlive a test, in a cache or in a session's cluster. A second copy of a module would not
-    # recognize their classes, or catch their exceptions.
+# The native code of these libraries refuses a second import, or keeps the Python classes of the first.
+_LIBRARIES = ("cel_expr_python.cel", "cryptography.x509", "google.protobuf.descriptor_pb2", "numpy", "re2", "yaml")
+# Objects of these modules outlive a test, in a cache or in a session's cluster. A second copy of a module would not
+# recognize their classes, or catch their exceptions.
+_OWN_MODULES = (
     "kube32_sim.apis.cel.rules",
+    "kube32_sim.apiserver.admission.policy.mutating",
     "kube32_sim.apiserver.admission.policy.validating",
     "kube32_sim.scheduler.kubernetes.evaluator",
     "kube32_sim.shell.programs",
 )
 
 
-def preload_modules() -> None:
-    """Import the simulator, and try to import the modules that only some clusters need."""
+def preload_modules() -> dict[str, ModuleType]:
+    """Import the simulator, and try to import the modules that only some clusters need.
+
+    Return the modules of native libraries that this call has added to `sys.modules`, by name.
+    """
+    already_loaded = set(sys.modules)
     import_module("kube32_sim.cluster.python_api")
     # A broken or outdated library must not disturb a suite that never uses it. A cluster that does need the library
     # imports it again, and reports the error then.
     with hide_time_mocks(), warnings.catch_warnings(action="ignore"):
-        for name in _OPTIONAL_MODULES:
+        for name in (*_LIBRARIES, *_OWN_MODULES):
             with suppress(Exception):
                 import_module(name)
+    packages = {name.partition(".")[0] for name in _LIBRARIES}
+    added = set(sys.modules) - already_loaded
+    return {name: sys.modules[name] for name in added if name.partition(".")[0] in packages}

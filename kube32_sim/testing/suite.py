@@ -46,6 +46,12 @@ class SuiteCluster:
         self._has_run_tests = False
         self._has_requests = False
 
+    def pytest_collection_finish(self) -> None:
+        """Load the cluster's code before a test's mocks, because the tests need not use any of our fixtures."""
+        from kube32_sim.testing.preload import preload_modules  # A run without a cluster need not load this.
+
+        preload_modules()
+
     @pytest.hookimpl(hookwrapper=True)
     def pytest_runtest_makereport(self, item: pytest.Item) -> Generator[None, Any, None]:
         report = (yield).get_result()

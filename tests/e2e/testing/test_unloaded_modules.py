@@ -99,7 +99,30 @@ def test_admission_policy(kube32, turn):
     kube32.create(build("v1", "Secret", f"long-{turn}"))
     with pytest.raises(Exception, match="failed expression"):
         kube32.create(build("v1", "Secret", "s"))
+
+def test_mutating_policy(kube32, turn):
+    api = "admissionregistration.k8s.io/v1"
+    rule = {"apiGroups": [""], "apiVersions": ["v1"], "operations": ["CREATE"], "resources": ["configmaps"]}
+    mutation = {"patchType": "ApplyConfiguration", "applyConfiguration": {"expression": "Object{immutable: true}"}}
+    spec = {"matchConstraints": {"resourceRules": [rule]}, "mutations": [mutation], "reinvocationPolicy": "Never"}
+    kube32.apply(build(api, "MutatingAdmissionPolicy", "freeze", spec=spec))
+    kube32.apply(build(api, "MutatingAdmissionPolicyBinding", "freeze", spec={"policyName": "freeze"}))
+    assert kube32.create(build("v1", "ConfigMap", f"pins-{turn}"))["immutable"] is True
 """
+EARLIER_MOCKS = {
+    "class": MOCKED_MODULE.replace("autouse=True", "scope='class'")
+    + """
+@pytest.mark.usefixtures("micropython")
+class TestScript:
+    def test_without_a_cluster(self): pass
+    def test_with_a_cluster(self, kube32): pass
+""",
+    "test": MOCKED_MODULE
+    + """
+def test_without_a_cluster(): pass
+def test_with_a_cluster(request): request.getfixturevalue("kube32")
+""",
+}
 
 
 @pytest.mark.sample(1)
@@ -113,7 +136,29 @@ def test_clusters_work_after_a_mocked_module(suite: Suite, clock: str) -> None:
 @pytest.mark.parametrize("fixture", ["kube32_session", "kube32"])
 def test_cel_works_after_a_mocked_module(suite: Suite, fixture: str) -> None:
     suite.write(conftest=MOCKED_MODULE, test_it=HEADER + CEL.replace("kube32", fixture))
-    suite.run("-okube32_profile=kubernetes").assert_outcomes(passed=4)
+    suite.run("-okube32_profile=kubernetes").assert_outcomes(passed=6)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("place", EARLIER_MOCKS)
+def test_libraries_survive_a_mock_that_begins_before_the_first_fixture(suite: Suite, place: str) -> None:
+    suite.write(
+        test_a=EARLIER_MOCKS[place],
+        test_b="def test_own_import(): import numpy",
+        test_c=HEADER + "@pytest.mark.kube32(profile='kubernetes', tls_self_signed=True)" + SCRIPT,
+    )
+    suite.run().assert_outcomes(passed=5)
+
+
+@pytest.mark.slow
+def test_suite_cluster_works_after_a_mocked_module(suite: Suite) -> None:
+    test = """
+def test_grep(turn):
+    kubectl("run", f"p{turn}", "--image=busybox", "--restart=Never", "--", "sh", "-c", f"echo {turn} | grep -E {turn}+")
+    kubectl("wait", f"pod/p{turn}", "--for=jsonpath={.status.phase}=Succeeded", "--timeout=60s")
+"""
+    suite.write(conftest=MOCKED_MODULE, test_it=HEADER + test)
+    suite.run("--kube32-cluster", "-okube32_profile=kubernetes").assert_outcomes(passed=2)
 
 
 @pytest.mark.slow
