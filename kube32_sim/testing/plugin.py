@@ -143,11 +143,17 @@ def pytest_configure(config: pytest.Config) -> None:
             )
 
 
-def pytest_runtest_setup(item: pytest.Item) -> None:
-    # A mock of `sys.modules` may have begun before our first fixture, as that of a class can. Its end has then unloaded
-    # the libraries that we preloaded, and neither a cluster nor the user's code could import them again.
+@pytest.hookimpl(specname="pytest_runtest_setup")
+def pytest_restore_preloaded_libraries(item: pytest.Item) -> None:
+    """Put back the preloaded libraries that a mock has unloaded, because nobody could import them again.
+
+    This happens if a mock of `sys.modules` began before our first fixture, as that of a class can.
+    """
     for name, module in item.config.stash.get(_PRELOADED_LIBRARIES, {}).items():
         sys.modules.setdefault(name, module)
+
+
+def pytest_runtest_setup(item: pytest.Item) -> None:
     names = getattr(item, "fixturenames", ())
     marked = any(marker.name == NAME for marker in item.own_markers)
     if marked and f"{NAME}_session" in names and not {NAME, f"{NAME}_factory"} & set(names):
