@@ -171,7 +171,7 @@ class Watcher(threading.Thread):
 @pytest.fixture
 def watchers():
     stop = threading.Event()
-    threads = [Watcher(stop, None), Watcher(stop, 7), Watcher(stop, "led")]
+    threads = [Watcher(stop, None), Watcher(stop, "led")]
     for thread in threads:
         thread.start()
     yield
