@@ -66,7 +66,10 @@ def test_ctrl_c_prints_the_output_of_a_script_and_the_skipped_time(suite: Suite)
 @pytest.mark.slow
 def test_ctrl_c_respects_show_capture(suite: Suite) -> None:
     suite.write(test_it=PROGRAM + TESTS["test"])
-    suite.run("--show-capture=no").stdout.no_fnmatch_line("waiting for the pod")
+    result = suite.run("--show-capture=no")
+    assert result.ret == pytest.ExitCode.INTERRUPTED
+    result.stdout.fnmatch_lines(["-* kube32-sim: cluster of the kube32 fixture -*"])
+    result.stdout.no_fnmatch_line("waiting for the pod")
 
 
 @pytest.mark.slow
