@@ -8,6 +8,7 @@ from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
+from types import ModuleType
 from typing import TYPE_CHECKING, Any
 
 import pytest
@@ -66,6 +67,9 @@ class FixtureCluster:
 
 CLUSTERS = pytest.StashKey[list[FixtureCluster]]()
 IS_IN_TEST_FUNCTION = pytest.StashKey[bool]()
+# The modules of native libraries that were imported for clusters, by name. They belong to the process, because the end
+# of a nested run of pytest unloads them, together with the `preload` module.
+PRELOADED_LIBRARIES: dict[str, ModuleType] = {}
 _WRONG_CLUSTER = (
     f"this test has its own cluster, {FIXTURE}, but a client sent requests to the {{title}}. A client stays with that "
     "cluster if it was configured while that was the default, as in a session's fixture or under --kube32-cluster. "

@@ -18,7 +18,6 @@ from contextlib import AbstractContextManager, ExitStack, nullcontext, suppress
 from functools import partial
 from pathlib import Path
 from traceback import format_exception
-from types import ModuleType
 from typing import TYPE_CHECKING, Any
 
 import pytest
@@ -27,6 +26,7 @@ from kube32_sim.apimachinery.util.threads import get_thread_name, list_threads
 from kube32_sim.testing import ApiWarning, Kube32Factory
 from kube32_sim.testing.clusters import (
     CLUSTERS,
+    PRELOADED_LIBRARIES,
     FixtureCluster,
     describe_unskipped_timers,
     set_in_test_function,
@@ -57,7 +57,6 @@ _PYFAKEFS = "pyfakefs.fake_filesystem_unittest"
 _FAILURE = pytest.StashKey[str]()  # the text of a failed test's report
 _HAS_USED_MARKERS = pytest.StashKey[bool]()
 _IS_WATCHED = pytest.StashKey[bool]()  # for requests to the session's cluster
-_PRELOADED_LIBRARIES = pytest.StashKey[dict[str, ModuleType]]()
 
 
 class _ProgressHandler(logging.Handler):
@@ -144,12 +143,12 @@ def pytest_configure(config: pytest.Config) -> None:
 
 
 @pytest.hookimpl(specname="pytest_runtest_setup")
-def pytest_restore_preloaded_libraries(item: pytest.Item) -> None:
+def pytest_restore_preloaded_libraries() -> None:
     """Put back the preloaded libraries that a mock has unloaded, because nobody could import them again.
 
     This happens if a mock of `sys.modules` began before our first fixture, as that of a class can.
     """
-    for name, module in item.config.stash.get(_PRELOADED_LIBRARIES, {}).items():
+    for name, module in PRELOADED_LIBRARIES.items():
         sys.modules.setdefault(name, module)
 
 
@@ -378,7 +377,7 @@ def pytest_fixture_setup(request: pytest.FixtureRequest) -> Generator[None, Any,
 
 
 @pytest.fixture(scope="session")
-def _kube32_loop(pytestconfig: pytest.Config) -> Iterator[None]:
+def _kube32_loop() -> Iterator[None]:
     """Share one event loop thread among the clusters of all tests, and load their code before a test's mocks."""
     # A late import saves about 600 ms for pytest runs that start no cluster.
     from kube32_sim.apimachinery.util.greenlets import describe_green_patches
@@ -387,7 +386,7 @@ def _kube32_loop(pytestconfig: pytest.Config) -> Iterator[None]:
 
     if problem := describe_green_patches():
         pytest.fail(problem, pytrace=False)
-    pytestconfig.stash[_PRELOADED_LIBRARIES] = preload_modules()
+    preload_modules()
     acquire_loop()
     yield
     release_loop()

@@ -8,9 +8,9 @@ import sys
 import warnings
 from contextlib import suppress
 from importlib import import_module
-from types import ModuleType
 
 from kube32_sim.apimachinery.util.unmocked import hide_time_mocks
+from kube32_sim.testing.clusters import PRELOADED_LIBRARIES
 
 # The native code of these libraries refuses a second import, or keeps the Python classes of the first.
 _LIBRARIES = ("cel_expr_python.cel", "cryptography.x509", "google.protobuf.descriptor_pb2", "numpy", "re2", "yaml")
@@ -25,10 +25,10 @@ _OWN_MODULES = (
 )
 
 
-def preload_modules() -> dict[str, ModuleType]:
+def preload_modules() -> None:
     """Import the simulator, and try to import the modules that only some clusters need.
 
-    Return the modules of native libraries that this call has added to `sys.modules`, by name.
+    Record the modules of native libraries that this call adds to `sys.modules` in `PRELOADED_LIBRARIES`.
     """
     already_loaded = set(sys.modules)
     import_module("kube32_sim.cluster.python_api")
@@ -40,4 +40,4 @@ def preload_modules() -> dict[str, ModuleType]:
                 import_module(name)
     packages = {name.partition(".")[0] for name in _LIBRARIES}
     added = set(sys.modules) - already_loaded
-    return {name: sys.modules[name] for name in added if name.partition(".")[0] in packages}
+    PRELOADED_LIBRARIES.update({name: sys.modules[name] for name in added if name.partition(".")[0] in packages})

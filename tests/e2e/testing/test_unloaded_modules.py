@@ -151,6 +151,41 @@ def test_libraries_survive_a_mock_that_begins_before_the_first_fixture(suite: Su
 
 
 @pytest.mark.slow
+def test_libraries_survive_a_nested_run_of_pytest(suite: Suite) -> None:
+    nested = """
+import yaml  # As the official client does. The nested run would import it before any fixture, and then unload it.
+
+def test_own_plugin(pytester, monkeypatch):
+    monkeypatch.setenv("PYTEST_DISABLE_PLUGIN_AUTOLOAD", "1")
+    pytester.makepyfile("def test_inner(kube32): pass")
+    pytester.runpytest_inprocess("-pkube32_sim.testing.plugin").assert_outcomes(passed=1)
+"""
+    suite.write(
+        test_a=nested,
+        test_b="def test_own_import(): import numpy",
+        test_c=HEADER + "@pytest.mark.kube32(profile='kubernetes', tls_self_signed=True)" + SCRIPT,
+    )
+    suite.run("-ppytester").assert_outcomes(passed=4)
+
+
+@pytest.mark.slow
+def test_suite_cluster_restores_a_library_whose_stub_was_deleted(suite: Suite) -> None:
+    tests = """
+import sys
+
+def test_stub():
+    sys.modules["cryptography"] = object()
+    del sys.modules["cryptography"]
+
+def test_own_import():
+    import cryptography.x509
+    assert cryptography.x509.Name
+"""
+    suite.write(test_it=tests)
+    suite.run("--kube32-cluster").assert_outcomes(passed=2)
+
+
+@pytest.mark.slow
 def test_suite_cluster_works_after_a_mocked_module(suite: Suite) -> None:
     test = """
 def test_grep(turn):
@@ -167,6 +202,28 @@ def test_scheduler_works_after_pyfakefs(suite: Suite, clock: str) -> None:
     suite.write(test_it=HEADER + SCRIPT.replace("(kube32, turn)", "(kube32, fs, turn)"))
     result = suite.run("-ppyfakefs.pytest_plugin", f"-okube32_clock={clock}", "-okube32_profile=kubernetes")
     result.assert_outcomes(passed=2)
+
+
+@pytest.mark.slow
+def test_preloaded_library_can_be_hidden_as_the_reference_says(suite: Suite) -> None:
+    tests = """
+import sys, pytest
+from unittest.mock import patch
+
+def test_with_a_cluster(kube32): pass
+
+@pytest.fixture(scope="module")
+def without_cryptography():
+    with patch.dict(sys.modules, {"cryptography": None, "cryptography.x509": None}):
+        yield
+
+@pytest.mark.parametrize("turn", [1, 2])
+def test_missing_library(without_cryptography, turn):
+    with pytest.raises(ImportError):
+        from cryptography.x509 import Name
+"""
+    suite.write(test_it=tests)
+    suite.run().assert_outcomes(passed=3)
 
 
 @pytest.mark.slow
