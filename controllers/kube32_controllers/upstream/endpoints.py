@@ -306,6 +306,8 @@ def _build_endpoints(service: JsonObject, entries: Iterable[PodEndpoint], old: J
     if len(listed) > MAX_ADDRESSES:  # Ready addresses are kept first.
         listed = sorted(listed, key=lambda entry: (not entry.serving, entry.sort_key))[:MAX_ADDRESSES]
         annotations[_OVER_CAPACITY] = "truncated"
+    if service["spec"].get("ports"):  # Unlike kube32, Kubernetes leaves out a pod that has none of the target ports.
+        listed = [entry for entry in listed if entry.ports]
     obj = build_endpoints(service, listed)
     obj["metadata"]["annotations"] = annotations
     return {**obj, "subsets": _repack_subsets(obj.get("subsets", []))}

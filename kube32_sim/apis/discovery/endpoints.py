@@ -1,9 +1,9 @@
 """Compute the Endpoints of a Service from the pods that it selects.
 
 The rules are those of kube32: Running and Ready pods are listed in `addresses`, and other pods with an IP in
-`notReadyAddresses`, regardless of `publishNotReadyAddresses`. Terminating pods are omitted. The output has
-kube-controller-manager's format and does not depend on the order of the pods. The caller sets the UID, creation
-timestamp and resourceVersion.
+`notReadyAddresses`, regardless of `publishNotReadyAddresses`. Terminating pods are omitted. A pod whose named port does
+not resolve is listed without that port. The output has kube-controller-manager's format and does not depend on the
+order of the pods. The caller sets the UID, creation timestamp and resourceVersion.
 """
 
 from __future__ import annotations
@@ -71,7 +71,6 @@ def build_endpoints(service: JsonObject, entries: Iterable[PodEndpoint]) -> Json
     subsets = [
         _build_subset(ports, members)
         for ports, members in sorted(group_by_ports(entries, get_ip_families(service)[0]).items())
-        if ports or not service["spec"].get("ports")
     ]
     if subsets:
         obj["subsets"] = subsets

@@ -237,7 +237,9 @@ async def test_unresolved_named_port_is_omitted(bare: ClusterEnv) -> None:
     await create_service(bare, "only", ports=[{"port": 80, "targetPort": "web"}])
     await start_pod(bare, "p", "10.0.0.1", containers=[with_ports(("web", 80, "UDP"))])
     assert await by_ports(bare) == {(81,): ["10.0.0.1"]}
-    assert "subsets" not in await bare.client.get(ENDPOINTS, "default", "only")
+    (subset,) = (await bare.client.get(ENDPOINTS, "default", "only"))["subsets"]
+    assert [address["ip"] for address in subset["addresses"]] == ["10.0.0.1"]
+    assert "ports" not in subset
     (only,) = await slices(bare, "only")
     assert (only["ports"], len(only["endpoints"])) == ([], 1)
 

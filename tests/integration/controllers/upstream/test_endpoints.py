@@ -44,6 +44,16 @@ async def test_endpoints_are_writable_when_controller_is_disabled(make_env: Make
     await env.client.delete(ENDPOINTS, "default", "web")
 
 
+async def test_pod_that_has_none_of_the_named_ports_is_left_out_of_the_endpoints(bare: ClusterEnv) -> None:
+    await bare.client.create(NODES, "", {"metadata": {"name": "n"}})
+    await create_service(bare, ports=[{"port": 80, "targetPort": "web"}])
+    await create_service(bare, "numbered", ports=[{"port": 80}])
+    await start_pod(bare, "p", "10.0.0.1")
+    await bare.wait(0)
+    assert (await bare.client.get(ENDPOINTS, "default", "numbered"))["subsets"]
+    assert not (await bare.client.get(ENDPOINTS, "default", "web")).get("subsets")
+
+
 async def layout(env: ClusterEnv) -> dict[str, str]:
     """Return the slice name of each pod."""
     await env.wait(0)

@@ -94,7 +94,8 @@ def test_named_port_resolves_per_pod_and_splits_subsets():
         pod_with_address("p4", ports=[{"name": "web", "containerPort": 8080, "protocol": "UDP"}]),
     ]
     subsets = compute_endpoints(service, pods)["subsets"]
-    assert [(ips(subset["addresses"]), subset["ports"]) for subset in subsets] == [
+    assert [(ips(subset["addresses"]), subset.get("ports")) for subset in subsets] == [
+        (["10.244.0.4"], None),
         (["10.244.0.1", "10.244.0.3"], [{"name": "http", "port": 8080, "protocol": "TCP"}]),
         (["10.244.0.2"], [{"name": "http", "port": 9090, "protocol": "TCP"}]),
     ]
