@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from kube32_sim.apimachinery.errors import FieldError
 from kube32_sim.apimachinery.group_resources import DAEMONSETS, JOBS, PODS
+from kube32_sim.apimachinery.leniency import BOARD_DOMAINS
 from kube32_sim.apimachinery.strategy import Strategy, WriteContext
 from kube32_sim.apimachinery.types import JsonObject
 from kube32_sim.apis.apps.strategy import DaemonSetStrategy
@@ -17,11 +18,11 @@ _JOB_CONTROLLER = "system:serviceaccount:kube-system:job-controller"
 class Kube32PodStrategy(PodStrategy):
     """Write strategy for Pods that follows kube32's defaulting, naming and deletion rules.
 
-    Memory and ESP32 limits are not copied to requests if a container already has requests, because kube32's scheduler
-    ignores such a container's limits.
+    Limits on memory and on a board's hardware are not copied to requests if a container already has requests, because
+    kube32 then neither schedules by its limits nor grants the hardware in them.
     """
 
-    explicit_requests = ("memory", "esp32.io/", "esp.io/")
+    explicit_requests = ("memory", *BOARD_DOMAINS)
     waits_for_grace_period = False
 
     def get_name_alphabet(self, obj: JsonObject) -> str:
