@@ -43,13 +43,13 @@ MAX_REQUEST_DELAY = 1.0  # real seconds from when a kubelet reads the system tim
 QUIET_WAIT = 5.0  # real seconds for which the clock waits for evidence before the user is told why
 _FAILURE_HINTS = {
     "Ticking": (
-        "node {name} failed because its Lease was not renewed for {timeout}; a script that does not renew in the "
-        "background has to renew its Lease between advances that are shorter than that"
+        "node {name} failed because its Lease was not renewed for {timeout}; if the script is still running, and does "
+        "not renew in the background, it has to renew its Lease between advances that are shorter than that"
     ),
     "Shared": "node {name} failed because its Lease was not renewed for {timeout}",
     "Virtual": (
         "node {name} failed because its Lease was not renewed for {timeout} of cluster time; on a virtual clock, "
-        "a script has to renew its Lease between advances that are shorter than that"
+        "if the script is still running, it has to renew its Lease between advances that are shorter than that"
     ),
 }
 

@@ -26,11 +26,14 @@ class VerbatimWriteHook(KindHook):
 def _check_defaults(write: Write) -> str | None:
     resource = write.request.resource_type.group_resource
     if resource == DEPLOYMENTS and get_nested(write.obj, "spec.replicas") is None:
-        return "spec.replicas: kube32 sets no default, so `kubectl describe` of this Deployment panics; set it to 1"
+        return (
+            "spec.replicas: kube32 sets no default, so on a real board, `kubectl describe` of this Deployment panics; "
+            "set it to 1"
+        )
     if resource == DAEMONSETS and not get_nested(write.obj, "spec.updateStrategy.type"):
         return (
-            "spec.updateStrategy.type: kube32 sets no default, so `kubectl rollout status` of this DaemonSet fails; "
-            "set it to RollingUpdate"
+            "spec.updateStrategy.type: kube32 sets no default, so on a real board, `kubectl rollout status` of this "
+            "DaemonSet fails; set it to RollingUpdate"
         )
     if resource == SECRETS and write.obj.get("stringData"):
         return "stringData: kube32 does not convert it to data; put the values in data, encoded in base64"

@@ -149,6 +149,7 @@ def test_script_that_the_test_drives_keeps_its_node_only_if_it_renews(
                 script.renew()
         assert bool(failures) != renews
     assert ("has to renew its Lease between advances" in caplog.text) != renews
+    assert ("if the script is still running" in caplog.text) != renews
 
 
 async def describe_after_failure(profile: str, clock: str) -> list[JsonObject]:

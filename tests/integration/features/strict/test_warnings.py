@@ -33,8 +33,8 @@ def module_job(name, image="wasm://inline/app", module=b"", **spec):
 
 
 MISTAKES = [
-    (echo_workload("Deployment", "a"), "spec.replicas"),
-    (echo_workload("DaemonSet", "b"), "spec.updateStrategy"),
+    (echo_workload("Deployment", "a"), "spec.replicas: kube32 sets no default, so on a real board, `kubectl describe`"),
+    (echo_workload("DaemonSet", "b"), "spec.updateStrategy.type: kube32 sets no default, so on a real board, "),
     (echo_workload("DaemonSet", "c", updateStrategy={"rollingUpdate": {"maxUnavailable": 2}}), "spec.updateStrategy"),
     (objects.manifest("Secret", "d", stringData={"key": "value"}), "stringData"),
     (module_job("e", "wasm://embedded/echo"), "echo: the module has no entry point"),

@@ -70,7 +70,7 @@ def test_lease_expiry_of_an_external_node_is_forecast_and_its_failure_is_explain
     assert re.fullmatch("the Lease of node desk expires at .* unless it is renewed", line)
     assert_happens_on_time(cluster, line, "node/desk", "condition=Ready=Unknown")
 
-    hint = "on a virtual clock, a script has to renew its Lease between advances"
+    hint = "on a virtual clock, if the script is still running, it has to renew its Lease between advances"
     assert hint in explain(cluster, "Node", "desk")["notes"][-1]
     assert hint in "\n".join(run_in_cluster(cluster, describe_cluster(get_engine(cluster), 0)))
     with pytest.raises(TimeoutError, match=hint):
