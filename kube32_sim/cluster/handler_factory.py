@@ -97,7 +97,7 @@ def build_handlers(
         commands=simulation.executor,
         middleware=[
             *_list_clock_middleware(options, simulation),
-            *_list_middleware(profile, backend, simulation, fault_middleware),
+            *_list_middleware(profile, backend, fault_middleware),
             simulation.missing_logs.wrap,
         ],
         inner_middleware=[
@@ -121,14 +121,12 @@ def _list_clock_middleware(options: ServeOptions, simulation: SimulationParts) -
     return [simulation.lease_watches.wrap] if options.clock_mode != "real" else []
 
 
-def _list_middleware(
-    profile: Profile, backend: ApiBackend, simulation: SimulationParts, faults: FaultMiddleware
-) -> list[Middleware]:
+def _list_middleware(profile: Profile, backend: ApiBackend, faults: FaultMiddleware) -> list[Middleware]:
     middleware: list[Middleware] = [faults.wrap]
     if profile.api.warn_about_boards:
         rules = build_warning_rules(profile, backend.scheduler)
         middleware.append(partial(wrap_with_warnings, backend.registry.blobs, rules))
-        middleware.append(partial(wrap_with_read_warning, partial(_warn_test, simulation)))
+        middleware.append(wrap_with_read_warning)
         middleware.append(wrap_with_lock_warning)
     return middleware
 
@@ -137,12 +135,6 @@ def build_warning_rules(profile: Profile, scheduler: Scheduler | None) -> Warnin
     """Return the settings that decide which ignored fields get a warning, over HTTP and from a handle."""
     cache = None if scheduler is None else scheduler.cache
     return WarningRules(load_algorithm(profile.scheduler), strict=profile.api.strict, cache=cache)
-
-
-def _warn_test(simulation: SimulationParts, subject: str, text: str) -> None:
-    """Give a warning only to a test's request log, because the server's own log takes it from the response."""
-    if simulation.runtime.on_warning is not None:
-        simulation.runtime.on_warning(subject, text)
 
 
 def _list_inner_middleware(profile: Profile, backend: ApiBackend, simulation: SimulationParts) -> list[Middleware]:

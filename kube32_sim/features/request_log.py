@@ -6,11 +6,12 @@ The log includes reads, and requests that were rejected before they reached the 
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterable
 from dataclasses import dataclass, field
 from typing import Any
 
 from aiohttp import hdrs, web
+from aiohttp.abc import AbstractStreamWriter
 
 from kube32_sim.apimachinery import paths
 from kube32_sim.apimachinery.clock.base import Clock
@@ -95,6 +96,7 @@ class RequestLog:
         self._entries: deque[_Entry] = deque()
         self._body_bytes = 0
         self._warnings: dict[str, str] = {}  # the first warning with each key
+        self._open_requests: dict[AbstractStreamWriter, ClientRequest] = {}
 
     def list_requests(self, after: int = 0) -> list[ClientRequest]:
         """Return the requests that arrived after `count` had the value `after`."""
@@ -136,15 +138,22 @@ class RequestLog:
         if is_activity:
             self._note_activity(entry.request)
         self.in_progress += is_awaited
+        self._open_requests[request.writer] = entry.request
         try:
             response = await handler(request)
         finally:
+            del self._open_requests[request.writer]
             self.in_progress -= is_awaited
             if is_awaited:
                 self._note_activity(entry.request)
         await self._record_body(entry, request, info)
         self._record_response(entry.request, response)
         return response
+
+    def note_sent_warnings(self, writer: AbstractStreamWriter, header_values: Iterable[str]) -> None:
+        """Record the warnings of a stream when it begins, because it may outlast the test that has opened it."""
+        if (request := self._open_requests.get(writer)) is not None:
+            self._record_warnings(request, header_values)
 
     def _note_activity(self, request: ClientRequest) -> None:
         self.latest_activity = request
@@ -195,7 +204,11 @@ class RequestLog:
         request.code = response.status
         if response.status >= 400:
             request.message = _read_error_message(response)
-        request.warnings = parse_warning_headers(response.headers.getall(hdrs.WARNING, ()))
+        if not request.warnings:  # Those of a stream were recorded when it began, perhaps in an earlier test.
+            self._record_warnings(request, response.headers.getall(hdrs.WARNING, ()))
+
+    def _record_warnings(self, request: ClientRequest, header_values: Iterable[str]) -> None:
+        request.warnings = parse_warning_headers(header_values)
         for text in request.warnings:
             self.add_warning(str(request), text, node=get_sending_node(request.resource, request.name))
 

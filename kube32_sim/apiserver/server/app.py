@@ -56,6 +56,8 @@ def build_request_factory(handler: ApiHandler, clock: Clock, max_body_bytes: int
             add_security_headers(headers)
             if hdrs.WARNING in headers and handler.warning_log is not None:
                 log_sent_warnings(handler.warning_log, self.request, headers.getall(hdrs.WARNING))
+            if hdrs.WARNING in headers and handler.observer is not None:
+                handler.observer.note_sent_warnings(self, headers.getall(hdrs.WARNING))
             if hdrs.TRANSFER_ENCODING in headers:
                 # kube32 sends chunks even to an HTTP/1.0 client, and `--strict` imitates that. aiohttp would refuse.
                 status_line = status_line.replace("HTTP/1.0", "HTTP/1.1", 1)

@@ -6,7 +6,7 @@ import asyncio
 import logging
 import sys
 import traceback
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
@@ -14,6 +14,7 @@ from math import inf
 from typing import Protocol
 
 from aiohttp import hdrs, web
+from aiohttp.abc import AbstractStreamWriter
 
 from kube32_sim.apimachinery import errors, paths
 from kube32_sim.apimachinery.authorization import AuthorizationAttributes
@@ -97,6 +98,9 @@ class RequestObserver(Protocol):
         self, handler: Callable[[web.BaseRequest], Awaitable[web.StreamResponse]], request: web.BaseRequest
     ) -> web.StreamResponse:
         """Return the response of `handler`."""
+
+    def note_sent_warnings(self, writer: AbstractStreamWriter, header_values: Iterable[str]) -> None:
+        """Observe the Warning headers that a request's `writer` sends. For a stream, `handle` has not returned yet."""
 
 
 class RequestFilter(Protocol):

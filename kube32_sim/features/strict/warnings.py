@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from typing import Any
 
 import orjson
@@ -55,13 +55,10 @@ def wrap_with_lock_warning(handler: HandlerFunc, endpoint: Endpoint, target: Req
     return handle if may_create_lease else handler
 
 
-def wrap_with_read_warning(
-    warn: Callable[[str, str], None], handler: HandlerFunc, endpoint: Endpoint, target: RequestTarget
-) -> HandlerFunc:
+def wrap_with_read_warning(handler: HandlerFunc, endpoint: Endpoint, target: RequestTarget) -> HandlerFunc:
     """Wrap a request handler so that it warns about a read that real kube32 would reject.
 
     Kinds that kube32 does not serve at all are left out, because `kubectl get all` and `describe` list them unasked.
-    `warn` gets the subject and the text of a watch's warning, because a test may end before that response does.
     """
     if endpoint.verb not in READ_VERBS or target.resource_type.group_resource not in surface.SERVED_RESOURCES:
         return handler
@@ -74,8 +71,6 @@ def wrap_with_read_warning(
         (text,) = _describe_rejection(error)
         if info.subresource == "status" and error.code == 404:
             text += "; read the object itself, which includes its status"
-        if info.verb == "watch":
-            warn(f"watch {info.plural}", text)
         header = build_warning_header(text)
         context.stream_headers.add(*header)
         response = await handler(context, accept)

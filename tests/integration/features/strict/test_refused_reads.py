@@ -48,7 +48,7 @@ def test_refused_watch_is_reported_while_it_is_still_open(path, problem, caplog)
         client.request("GET", path)
         assert problem in client.getresponse().getheader("Warning", "")
         cluster.list("nodes")  # The server finishes its current step before it answers this.
-        (warning,) = request_log.pop_warnings()
+        (warning,) = [text for text in request_log.pop_warnings() if "deprecated" not in text]
         assert problem in warning
         assert problem in caplog.text
 
