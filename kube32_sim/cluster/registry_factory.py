@@ -39,6 +39,7 @@ from kube32_sim.features.boards.node_type_hook import NodeTypeHook
 from kube32_sim.features.boards.pod_warnings import PodWarningHook
 from kube32_sim.features.boards.workload_counts import WorkloadCountHook
 from kube32_sim.features.strict import surface
+from kube32_sim.features.strict.field_warnings import FieldWarningHook
 from kube32_sim.features.strict.storage import FlashUsage, limit_events_and_logs
 from kube32_sim.features.strict.verbatim_writes import VerbatimWriteHook
 from kube32_sim.kubelet.runtime.usage import simulate_usage
@@ -169,9 +170,9 @@ def _build_board_hooks(profile: Profile, deps: ClusterDependencies, *, has_sched
         NodeTypeHook(profile.load_node_types, profile.firmware),
         NodeFaultHook(ignores_pressure=profile.api.lenient and has_scheduler),
     ]
+    scheduler = profile.scheduler if has_scheduler else None
     if profile.api.warn_about_boards and profile.has_controllers:
         blobs = BlobStore(deps.store, deps.clock, deps.ids)
-        scheduler = profile.scheduler if has_scheduler else None
         hooks += (
             PodWarningHook(deps.store, blobs, profile.firmware, scheduler=scheduler, strict=profile.api.strict),
             LoadBalancerWarningHook(),
@@ -182,6 +183,8 @@ def _build_board_hooks(profile: Profile, deps: ClusterDependencies, *, has_sched
         hooks.append(WorkloadCountHook())
     if profile.api.strict:
         hooks += (FlashUsage(deps.store), VerbatimWriteHook())
+    if profile.api.warn_about_boards:
+        hooks.append(FieldWarningHook(deps.store, scheduler=scheduler))
     return hooks
 
 

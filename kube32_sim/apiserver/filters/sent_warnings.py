@@ -16,6 +16,7 @@ from kube32_sim.apimachinery.warning_log import WarningLog, get_sending_node
 _PREFIXES_WITHOUT_VALUES = (
     "unknown field ",
     "duplicate field ",
+    "immutable: kube32 ",
     "kube32 ",
     "stringData: kube32 ",
     "tls: failed to find any PEM data ",

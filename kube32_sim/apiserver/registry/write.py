@@ -116,6 +116,7 @@ class Write:
         view: The subresource that webhooks and policies see instead of the object.
         is_stale: See `Registry.patch`.
         modules: The inline Wasm modules that were extracted from the object, by digest.
+        scheduling_group: The `schedulingGroup` of the object's pod spec, which defaulting drops. Set by a hook.
 
     The steps fill in the rest:
 
@@ -141,6 +142,7 @@ class Write:
     view: SubresourceView | None = None
     is_stale: Callable[[JsonObject], bool] | None = None
     modules: dict[str, bytes] = field(default_factory=dict)
+    scheduling_group: object = None
 
     size: int = 0
     may_suspend: bool = False

@@ -12,7 +12,7 @@ from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.util.terminal import format_names
 from kube32_sim.apiserver.admission.plugins.pod_security import POD_TEMPLATE_PATHS
 from kube32_sim.apiserver.registry.write import KindHook, Write
-from kube32_sim.features.boards.pod_warnings import WORKLOAD_APIS
+from kube32_sim.features.boards.pod_warnings import has_workload_owner
 from kube32_sim.scheduler.cache import SchedulerCache
 from kube32_sim.scheduler.kestrel.model import MODEL
 from kube32_sim.scheduler.kestrel.refusals import list_daemon_refusals, list_refusals
@@ -40,7 +40,7 @@ class KestrelWarningHook(KindHook):
         resource = write.request.resource_type.group_resource
         if write.request.subresource:
             return
-        if any(owner["apiVersion"] in WORKLOAD_APIS for owner in write.obj["metadata"].get("ownerReferences") or ()):
+        if has_workload_owner(write.obj):
             return  # The workload's author has already been warned.
         path = ".".join(POD_TEMPLATE_PATHS.get(resource, ()))
         if write.old is None or (path and get_nested(write.obj, path) != get_nested(write.old, path)):

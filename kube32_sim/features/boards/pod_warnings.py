@@ -27,6 +27,7 @@ from kube32_sim.kubelet.state.rejection import CAPABILITY_FAILURE
 from kube32_sim.options import Firmware
 from kube32_sim.scheduler.kube32.model import KUBE32
 from kube32_sim.storage.interface import Store
+from kube32_sim.storage.objects import StoredObject
 
 WORKLOAD_APIS = ("apps/v1", "batch/v1")
 OS_LABELS = ("kubernetes.io/os", "beta.kubernetes.io/os")
@@ -55,7 +56,7 @@ class PodWarningHook(KindHook):
         resource = write.request.resource_type.group_resource
         if write.request.subresource:
             return
-        if any(owner["apiVersion"] in WORKLOAD_APIS for owner in write.obj["metadata"].get("ownerReferences") or ()):
+        if has_workload_owner(write.obj):
             return  # The workload's author has already been warned. An operator's author has not.
         if resource == PODS:
             if write.old is not None:
@@ -228,13 +229,22 @@ class PodWarningHook(KindHook):
 
     def _list_eligible_boards(self, spec: JsonObject) -> list[JsonObject]:
         """Return the first few boards that a pod's nodeName or nodeSelector allows."""
-        if name := spec.get("nodeName"):
-            named = self._store.get(NODES, name)
-            nodes = [] if named is None else [named.get_object()]
-            return list(filter(reports_free_resources, nodes))
-        selector = (spec.get("nodeSelector") or {}).items()
-        selected = (stored.get_object() for stored in self._store.list(NODES) if selector <= stored.labels.items())
-        return list(islice(filter(reports_free_resources, selected), MAX_CHECKED_BOARDS))
+        nodes = (stored.get_object() for stored in list_allowed_nodes(self._store, spec))
+        return list(islice(filter(reports_free_resources, nodes), MAX_CHECKED_BOARDS))
+
+
+def list_allowed_nodes(store: Store, spec: JsonObject) -> list[StoredObject]:
+    """Return the node that a pod names or, if it names none, the nodes that match its nodeSelector."""
+    if name := spec.get("nodeName"):
+        named = store.get(NODES, name)
+        return [] if named is None else [named]
+    selector = (spec.get("nodeSelector") or {}).items()
+    return [node for node in store.list(NODES) if selector <= node.labels.items()]
+
+
+def has_workload_owner(obj: JsonObject) -> bool:
+    """Return whether an object belongs to a built-in workload, whose controller has made it from a template."""
+    return any(owner["apiVersion"] in WORKLOAD_APIS for owner in obj["metadata"].get("ownerReferences") or ())
 
 
 def _list_resources(spec: JsonObject) -> list[tuple[str, str]]:

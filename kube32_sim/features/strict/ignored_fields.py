@@ -5,65 +5,20 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import Any, NamedTuple
 
-from kube32_sim.apimachinery.group_resources import DAEMONSETS, DEPLOYMENTS, JOBS, NODES, PODS
+from kube32_sim.apimachinery.group_resources import NODES
 from kube32_sim.apimachinery.meta import get_nested, list_or_empty
 from kube32_sim.apimachinery.types import GroupResource
+from kube32_sim.features.strict.fields import AVAILABILITY, FIELDS, Table, When, find_fields, select_fields
 from kube32_sim.scheduler.algorithms import load_algorithm
 from kube32_sim.scheduler.cache import SchedulerCache
 from kube32_sim.scheduler.interface import SchedulingAlgorithm
 
-_POD_FIELDS = dict.fromkeys(
-    (
-        *("affinity", "initContainers", "preemptionPolicy", "priority", "priorityClassName", "resourceClaims"),
-        *("resources", "runtimeClassName", "schedulerName", "schedulingGates", "topologySpreadConstraints"),
-    )
-)
-_JOB_FIELDS = dict.fromkeys(
-    (
-        *("activeDeadlineSeconds", "backoffLimitPerIndex", "completionMode", "managedBy", "maxFailedIndexes"),
-        *("podFailurePolicy", "podReplacementPolicy", "successPolicy", "suspend", "ttlSecondsAfterFinished"),
-    )
-)
-IGNORED_FIELDS: Mapping[GroupResource, Mapping[str, Any]] = {
-    NODES: {},
-    PODS: _POD_FIELDS,
-    DEPLOYMENTS: {
-        **dict.fromkeys(("minReadySeconds", "paused", "progressDeadlineSeconds", "revisionHistoryLimit")),
-        "strategy": {"type": None, "rollingUpdate": {"maxSurge": None, "maxUnavailable": None}},
-        "template": {"spec": _POD_FIELDS},
-    },
-    DAEMONSETS: {
-        **dict.fromkeys(("minReadySeconds", "revisionHistoryLimit")),
-        "updateStrategy": {"rollingUpdate": {"maxSurge": None}},
-        "template": {"spec": {**_POD_FIELDS, "nodeName": None}},
-    },
-    JOBS: {**_JOB_FIELDS, "template": {"spec": {**_POD_FIELDS, "nodeName": None}}},
+IGNORED_FIELDS: Mapping[GroupResource, Table] = {
+    NODES: {},  # A Node's taints and quantities are checked by their values.
+    **{resource: fields for resource, table in FIELDS.items() if (fields := select_fields(table, When.IN_REQUEST))},
 }
-"""The fields under `spec` that kube32 ignores, by resource, as nested dicts whose leaves are None."""
-_AVAILABILITY_FIELDS = ("spec.strategy.type", "spec.strategy.rollingUpdate.maxUnavailable")
-"""The fields in `IGNORED_FIELDS` that only a Deployment's rollout ignores. Its status depends on them."""
+"""The scheduling and rollout fields that kube32 ignores, for each resource that has any."""
 
-_NEUTRAL_VALUES = {
-    "completionMode": "NonIndexed",
-    "maxSurge": 0,
-    "minReadySeconds": 0,
-    "paused": False,
-    "priority": 0,
-    "schedulerName": "default-scheduler",
-    "suspend": False,
-    "type": "RollingUpdate",
-}
-"""Field values that need no warning, because they match kube32's fixed behavior."""
-_DEFAULTS = {
-    "maxSurge": "25%",
-    "maxUnavailable": "25%",
-    "podReplacementPolicy": "TerminatingOrFailed",
-    "preemptionPolicy": "PreemptLowerPriority",
-    "progressDeadlineSeconds": 600,
-    "revisionHistoryLimit": 10,
-}
-"""Server-side defaults, which cause no warning when a client sends back an object that it has read."""
-_DAEMONSET_DEFAULTS = {**_DEFAULTS, "maxSurge": 0}
 _COUNTED_RESOURCES = ("memory", "esp32.io/", "esp.io/")
 _MAX_LISTED = 5
 
@@ -112,15 +67,17 @@ def describe_ignored_fields(group_resource: GroupResource, body: Any, rules: War
 
 def _find_differences(group_resource: GroupResource, body: Any, rules: WarningRules) -> Differences:
     fields: list[tuple[str, bool]] = []  # each path, and whether the scheduler handles it
+    availability: list[str] = []  # the paths that only a rollout ignores
     numbers: list[str] = []
     expects_eviction = False
     for obj in map(_expand_operation, body) if isinstance(body, list) else (body,):
-        defaults = _DEFAULTS if get_nested(obj, "metadata.uid") else {}
-        if not rules.checks_defaults:
-            defaults = _DAEMONSET_DEFAULTS if group_resource == DAEMONSETS else _DEFAULTS
-        spec = get_nested(obj, "spec")
-        for path in _find_ignored_fields(spec, IGNORED_FIELDS[group_resource], "spec", defaults):
+        # A body with a UID was read from the server, which has filled in the defaults.
+        skip_defaults = bool(get_nested(obj, "metadata.uid")) or not rules.checks_defaults
+        for path, field in find_fields(obj, IGNORED_FIELDS[group_resource], skip_defaults=skip_defaults):
             fields.append((path, path.rpartition(".")[2] in rules.scheduler.handled_fields))
+            if field.effect == AVAILABILITY.effect:
+                availability.append(path)
+        spec = get_nested(obj, "spec")
         if group_resource == NODES:
             for taint in filter(_is_user_taint, list_or_empty(get_nested(spec, "taints"))):
                 fields.append(("spec.taints", taint["effect"] in rules.scheduler.honored_taint_effects))
@@ -130,13 +87,9 @@ def _find_differences(group_resource: GroupResource, body: Any, rules: WarningRu
             for container in list_or_empty(get_nested(get_nested(spec, "template.spec") or spec, "containers")):
                 numbers += _find_unquoted_quantities(get_nested(container, "resources"), "requests", "limits")
     named = [path for path, is_honored in fields if rules.strict or not is_honored]
-    ignored = [path for path in named if path not in _AVAILABILITY_FIELDS]
+    ignored = [path for path in named if path not in availability]
     messages = [f"real kube32 ignores {_format_names(ignored)}"] if ignored else []
-    messages += [
-        f"in kube32, {path} decides only the Available condition, and not how pods are replaced"
-        for path in _AVAILABILITY_FIELDS
-        if path in named
-    ]
+    messages += [f"in kube32, {path} {AVAILABILITY.effect}" for path in dict.fromkeys(availability)]
     if expects_eviction:
         messages.append("in kube32, your own NoExecute taint evicts no pods, so run `kubectl drain` to empty the node")
     if numbers and rules.checks_quantities:
@@ -150,16 +103,6 @@ def _find_differences(group_resource: GroupResource, body: Any, rules: WarningRu
 def _format_names(names: list[str]) -> str:
     unique = list(dict.fromkeys(names))
     return ", ".join(unique[:_MAX_LISTED]) + (" and more" if len(unique) > _MAX_LISTED else "")
-
-
-def _find_ignored_fields(obj: Any, tree: Mapping[str, Any], path: str, defaults: Mapping[str, object]) -> Iterator[str]:
-    for name, value in obj.items() if isinstance(obj, dict) else ():
-        if name not in tree:
-            continue
-        if tree[name] is not None:
-            yield from _find_ignored_fields(value, tree[name], f"{path}.{name}", defaults)
-        elif value not in (None, "", [], {}, _NEUTRAL_VALUES.get(name), defaults.get(name)):
-            yield f"{path}.{name}"
 
 
 def _find_unquoted_quantities(obj: Any, *sections: str) -> Iterator[str]:

@@ -25,6 +25,7 @@ from kube32_sim.apimachinery.group_resources import (
     JOBS,
     LEASES,
     NAMESPACES,
+    NETWORK_POLICIES,
     NODES,
     PODS,
     SECRETS,
@@ -93,7 +94,7 @@ SERVED_RESOURCES: Mapping[GroupResource, ServedResource] = {
     ("metrics.k8s.io", "nodes"): ServedResource(verbs=("create", *_READ_ONLY), persisted=False),
     ("metrics.k8s.io", "pods"): ServedResource(verbs=_READ_ONLY, persisted=False),
     INGRESSES: ServedResource(),
-    ("networking.k8s.io", "networkpolicies"): ServedResource(),
+    NETWORK_POLICIES: ServedResource(),
 }
 PERSISTED_RESOURCES = frozenset(
     group_resource for group_resource, served in SERVED_RESOURCES.items() if served.persisted

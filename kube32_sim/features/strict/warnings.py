@@ -11,14 +11,12 @@ from aiohttp import web
 
 from kube32_sim.apimachinery.errors import ApiError
 from kube32_sim.apimachinery.group_resources import LEASES, NODES
-from kube32_sim.apimachinery.leniency import omits_probe_handler
 from kube32_sim.apimachinery.meta import get_nested
 from kube32_sim.apimachinery.paths import Endpoint, RequestTarget
 from kube32_sim.apimachinery.resources import ResourceType
 from kube32_sim.apimachinery.types import GroupResource, JsonObject
 from kube32_sim.apimachinery.util.warning_headers import parse_warning_headers
 from kube32_sim.apis.core.node_state import LEASE_NAMESPACE
-from kube32_sim.apis.core.pod.validation.containers import PROBES
 from kube32_sim.apis.kube32 import WASM_SHA256, WASM_SIZE, is_sha256
 from kube32_sim.apis.unreconciled_kinds import KIND_CONTROLLERS, WARNING_PREFIX
 from kube32_sim.apiserver.endpoints.request_context import HandlerFunc, RequestContext
@@ -193,19 +191,15 @@ def _describe_rejection(error: ApiError | None) -> list[str]:
 
 
 def _find_wasm_config_errors(blobs: BlobStore | None, result: bytes) -> Iterator[str]:
-    """Yield warnings about a pod's or workload's invalid probes and Wasm module annotations.
+    """Yield warnings about a pod's or workload's invalid Wasm module annotations.
 
     `result` is the response body of the write. These mistakes are not errors, because kube32 accepts them.
     `blobs` is None for a dry run, which does not store its module.
     """
-    has_wasm_probe = b'"wasm://' in result and b'Probe"' in result
-    if not result.startswith(b"{") or not (has_wasm_probe or b'"kube32.io/wasm-s' in result):
+    if not result.startswith(b"{") or b'"kube32.io/wasm-s' not in result:
         return
     obj = orjson.loads(result)
     pod = get_nested(obj, "spec.template") or obj
-    for container in get_nested(pod, "spec.containers") or ():
-        if kinds := ", ".join(kind for kind in PROBES if omits_probe_handler(container, kind)):
-            yield f"container {container['name']} has no handler in {kinds}; accepted because kube32 runs no probes"
     annotations = get_nested(pod, "metadata.annotations") or {}
     if annotations.keys() & (WASM_SHA256, WASM_SIZE) and blobs is not None:
         digest = annotations.get(WASM_SHA256, "")

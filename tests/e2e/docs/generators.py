@@ -1,4 +1,4 @@
-"""Generate the reference pages for the commands and for the simulator's API types."""
+"""Generate the reference pages for the commands and for the simulator's API types, and the tables of fields."""
 
 from __future__ import annotations
 
@@ -13,7 +13,9 @@ from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.apis.sim import API_VERSION, PREFIX
 from kube32_sim.cli.arguments import COMMANDS, build_parser
 from kube32_sim.cli.arguments.parser import SERVER_LOOKUP_HELP
+from kube32_sim.features.strict.fields import FIELDS, POD_SPEC, READ, Field, When
 from tests.support.documents import markdown_table
+from tests.support.fields import flatten
 
 COMMANDS_INTRO = """# Commands
 
@@ -55,6 +57,14 @@ GUIDES = {
 }
 """The how-to guide of a command, which the page links to instead of repeating its examples."""
 ARGUMENT_COLUMNS = ("Argument", "Description")
+WARNING_TIMES = {
+    When.NEVER: "No",
+    When.SEPARATELY: "For some values",
+    When.IN_REQUEST: "Yes",
+    When.ALWAYS: "Yes",
+    When.WITH_MODULE: "If the pod runs a module",
+    When.WITH_STRICT: "In strict mode",
+}
 
 
 def render_commands() -> str:
@@ -161,3 +171,45 @@ def _type_name(schema: dict[str, Any], reference: str) -> str:
         name = next((option for option in name if option != "null"), "object")
     items = schema.get("items", {})
     return f"[]{_type_name(items, _reference(items))}" if name == "array" else str(name)
+
+
+def list_field_tables() -> Iterator[tuple[list[str], list[list[str]]]]:
+    """Yield the header and the rows of each table that says what a board does with the fields of a kind."""
+    pod = flatten(POD_SPEC)
+    sections = {
+        "a pod's `spec`": {path: field for path, field in pod.items() if "." not in path},
+        "a container": _strip_prefix(pod, "containers."),
+        "a volume": _strip_prefix(pod, "volumes."),
+    }
+    types = build_builtin_table()
+    for resource, table in FIELDS.items():
+        kind = types.get_by_group_resource(resource).kind
+        subject = f"an {kind}" if kind.startswith("I") else f"a {kind}"
+        fields = flatten(table)
+        if "spec" not in table:
+            sections[subject] = fields
+        elif kind != "Pod":
+            # A template's fields are listed only where they differ from those of a pod.
+            template = {f"template.spec.{path}": field for path, field in pod.items()}
+            spec = _strip_prefix(fields, "spec.")
+            sections[f"{subject}'s `spec`"] = {
+                path: field for path, field in spec.items() if template.get(path) != field
+            }
+    for subject, fields in sections.items():
+        yield [f"Field of {subject}", "On a board", "Warning"], _group_fields(fields)
+
+
+def _strip_prefix(fields: dict[str, Field], prefix: str) -> dict[str, Field]:
+    return {path.removeprefix(prefix): field for path, field in fields.items() if path.startswith(prefix)}
+
+
+def _group_fields(fields: dict[str, Field]) -> list[list[str]]:
+    """Return one row for each group of fields with the same description. Those with a warning come first."""
+    groups: dict[tuple[str, str], list[str]] = {}
+    for path, field in sorted(fields.items(), key=lambda item: (item[1].when is When.NEVER, item[1] is not READ)):
+        sentences = (
+            text if text.startswith("kube32") else text[0].upper() + text[1:]
+            for text in filter(None, (field.effect, field.remedy))
+        )
+        groups.setdefault((". ".join(sentences) + ".", WARNING_TIMES[field.when]), []).append(f"`{path}`")
+    return [[", ".join(names), *cells] for cells, names in groups.items()]

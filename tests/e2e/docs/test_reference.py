@@ -18,7 +18,7 @@ from kube32_sim.kubelet.node_types import KIB, load_board_types, load_machine_ty
 from kube32_sim.options.admission import DEFAULT_PLUGINS, OPTIONAL_PLUGINS, UNSIMULATED_PLUGINS
 from kube32_sim.scheduler.kubernetes.profiles import PLUGINS
 from tests.conformance.compatibility import render_compatibility
-from tests.e2e.docs.generators import render_api_types, render_commands
+from tests.e2e.docs.generators import list_field_tables, render_api_types, render_commands
 from tests.e2e.docs.python_api import render_python_api
 from tests.support.documents import Page
 
@@ -65,6 +65,11 @@ def test_python_api_page_is_up_to_date() -> None:
 
 def test_compatibility_page_is_up_to_date() -> None:
     Page("docs/reference/compatibility.md").check_text(render_compatibility())
+
+
+def test_tables_of_fields_are_up_to_date() -> None:
+    for header, rows in list_field_tables():
+        Page("docs/reference/differences-from-kube32.md").check_table(header, rows)
 
 
 def test_board_tables_are_up_to_date() -> None:

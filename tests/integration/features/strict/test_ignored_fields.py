@@ -6,7 +6,6 @@ from `IGNORED_FIELDS`, so a new entry there fails until `VALUES` has a value for
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
 from copy import deepcopy
 from typing import Any
 
@@ -19,6 +18,7 @@ from kube32_sim.cluster.engine import Engine
 from kube32_sim.features.strict.ignored_fields import IGNORED_FIELDS
 from kube32_sim.storage.objects import Event
 from tests.support import objects
+from tests.support.fields import flatten
 from tests.support.kube32_api import wasm_pod
 
 RESOURCES = {resource.plural: resource for resource in (PODS, DEPLOYMENTS, DAEMONSETS, JOBS)}
@@ -67,11 +67,6 @@ COMPANIONS: dict[str, JsonObject] = {
 """The sibling fields without which a field is invalid."""
 
 _histories_without_fields: dict[str, list[Any]] = {}
-
-
-def iter_paths(tree: Mapping[str, Any], prefix: str = "spec") -> Iterator[str]:
-    for name, child in tree.items():
-        yield from [f"{prefix}.{name}"] if child is None else iter_paths(child, f"{prefix}.{name}")
 
 
 def build_workloads(plural: str) -> list[JsonObject]:
@@ -150,7 +145,7 @@ async def record_history(resource: Resource, workloads: list[JsonObject]) -> lis
 
 
 @pytest.mark.parametrize(
-    ("plural", "path"), [(plural, path) for (_, plural), tree in IGNORED_FIELDS.items() for path in iter_paths(tree)]
+    ("plural", "path"), [(plural, path) for (_, plural), table in IGNORED_FIELDS.items() for path in flatten(table)]
 )
 async def test_ignored_field_has_no_effect(plural: str, path: str) -> None:
     workloads = build_workloads(plural)

@@ -123,7 +123,6 @@ async def test_only_kube32_profile_adds_one_warning(profile: str) -> None:
 
 WARNED_OBJECTS = {
     "real kube32 ignores spec.schedulerName; use --profile kubernetes": named_pod("p", schedulerName="other"),
-    "has no handler in livenessProbe": pod_manifest({"image": "wasm://embedded/echo", "livenessProbe": {}}),
     "names no stored module": with_kind("Pod", pod("p", annotations={"kube32.io/wasm-sha256": "0" * 64})),
     "does not support generateName": with_kind("Pod", pod(generateName="p-")),
     "limits an object to 65536 bytes": pod_manifest({"args": ["x" * 65536]}),

@@ -209,10 +209,14 @@ def _admit(
     texts += describe_preferences(list_preferences(pod["spec"]))
     if lenient:
         # A late import saves about 300 ms for previews of files.
+        from kube32_sim.features.strict.field_warnings import find_pod_fields
         from kube32_sim.features.strict.ignored_fields import WarningRules
         from kube32_sim.features.strict.warnings import add_board_warning
 
         if len(pod["spec"]["containers"]) > 1:  # A board runs only the first.
+            return None
+        # Whether these fields get a warning depends on the nodes. Defaulting has dropped `schedulingGroup`.
+        if any(find_pod_fields(pod["spec"])) or get_nested(manifest.obj, "spec.schedulingGroup"):
             return None
         # Only the copy can tell whether a board could load a module that is not built in.
         if get_image(pod).startswith("wasm://") and find_module_source(pod).kind != "embedded":

@@ -1,0 +1,430 @@
+"""Classify every field of the kinds that kube32 acts on: what a board does with it, and when its author is warned.
+
+kube32 stores an object as it was written, and each component picks out the fields that it knows. The facts are from
+kube32's source, chiefly `kube_models.cpp`, `kubelet.cpp`, `pod_env.cpp` and `capability_firewall.cpp`.
+
+A test fails if `FIELDS` and the schema differ. To classify a new field, add a line for it:
+
+- `READ`, if kube32 acts on it.
+- `IGNORED`, if kube32 does not, and a pod that loses it still does its job. The reference then lists it.
+- A `Field` with a remedy, if its author would be surprised. Choose the narrowest `When` that covers the surprise.
+
+An entry stands for everything below it, unless it is a table of its own. The table of a list describes its items.
+`metadata` and `status` are not covered.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Mapping
+from enum import Enum, auto
+from typing import Any, NamedTuple, TypeAlias
+
+from kube32_sim.apimachinery.group_resources import (
+    CONFIG_MAPS,
+    DAEMONSETS,
+    DEPLOYMENTS,
+    INGRESSES,
+    JOBS,
+    NETWORK_POLICIES,
+    PODS,
+    SECRETS,
+    SERVICES,
+)
+from kube32_sim.apimachinery.leniency import BOARD_DOMAINS, SD_SOURCE
+from kube32_sim.apimachinery.quantity import parse_amount
+from kube32_sim.apimachinery.types import GroupResource, JsonObject
+from kube32_sim.kubelet.board.firewall import is_misspelled_resource
+
+
+class When(Enum):
+    """When the author of a field is warned."""
+
+    NEVER = auto()
+    SEPARATELY = auto()  # Other code gives a warning, for some of the field's values.
+    IN_REQUEST = auto()  # A request's body sets this scheduling or rollout field; see `ignored_fields.py`.
+    # These three apply to the write that adds the field, or makes it matter; see `field_warnings.py`.
+    ALWAYS = auto()
+    WITH_MODULE = auto()  # Only if the pod runs a Wasm module, because tests use the field for placeholder images.
+    WITH_STRICT = auto()
+
+
+class Field(NamedTuple):
+    """One entry of the table. A warning names the field, and continues with `effect` and `remedy`.
+
+    Attributes:
+        effect: What happens on a board.
+        harmless: The values that get no warning, because they count as unset or ask for what a board does anyway.
+        default: The server's default, if it is not harmless. A client that only sends it back is not warned.
+        find: Replaces the test for `harmless`. Given the field's parent, it returns the paths to name, relative to it.
+    """
+
+    effect: str
+    when: When = When.NEVER
+    remedy: str = ""
+    harmless: tuple[object, ...] = ("", [], {})
+    default: object = None
+    find: Callable[[JsonObject], list[str]] | None = None
+
+    def unless(self, value: object) -> Field:
+        """Return this entry with one more harmless value."""
+        return self._replace(harmless=(*self.harmless, value))
+
+    def with_default(self, value: object) -> Field:
+        return self._replace(default=value)
+
+
+Table: TypeAlias = Mapping[str, "Field | Table"]
+
+
+def _find_unrequested_hardware(resources: JsonObject) -> list[str]:
+    """Return the limits on a board's hardware that are missing from a container's requests, if it has any."""
+    requested = {_resolve_alias(name) for name in resources.get("requests") or ()}
+    return [
+        f"limits[{name}]"
+        for name, amount in resources["limits"].items()
+        if requested
+        and name.startswith(BOARD_DOMAINS)
+        and _resolve_alias(name) not in requested
+        and parse_amount(amount) > 0
+        and not is_misspelled_resource(name)  # That has a warning of its own.
+    ]
+
+
+def _resolve_alias(resource: str) -> str:
+    return resource.replace("esp.io/", "esp32.io/", 1)
+
+
+def _find_denied_ingress(spec: JsonObject) -> list[str]:
+    """Return `ingress` if a defaulted NetworkPolicy would deny an incoming call. Without rules, it denies all."""
+    allows_all = any(not rule.get("from") and not rule.get("ports") for rule in spec.get("ingress") or ())
+    return ["ingress"] if "Ingress" in spec.get("policyTypes", ()) and not allows_all else []
+
+
+READ = Field("read")
+IGNORED = Field("ignored")
+_SCHEDULING = Field("ignored by the scheduler and the controllers", When.IN_REQUEST)
+AVAILABILITY = Field("decides only the Available condition, and not how pods are replaced", When.IN_REQUEST)
+
+_SKIPPED_VOLUME = Field(
+    "a real board skips every volume but a claim, so the pod starts without these files",
+    When.ALWAYS,
+    "pass settings in env or envFrom, or keep files in a persistentVolumeClaim volume",
+    harmless=(),  # `emptyDir: {}` is a complete volume source.
+)
+_REFUSED_SOURCE = Field(
+    "a real board never starts this pod, which stays Pending with CreateContainerConfigError",
+    When.ALWAYS,
+    "give the variable a value, or use configMapKeyRef",
+)
+_LIMITS = Field(
+    "a real board does not grant hardware that is only in the limits of a container that has requests",
+    When.ALWAYS,
+    "add it to resources.requests",
+    find=_find_unrequested_hardware,
+)
+_TLS = Field("a real board serves an Ingress only over plain HTTP", When.ALWAYS, "end TLS in a proxy in front of it")
+_INGRESS_RULES = Field(
+    "a real board enforces only egress rules, so it denies no incoming call",
+    When.ALWAYS,
+    "restrict the calling pods instead, in a policy whose policyTypes has only Egress",
+    find=_find_denied_ingress,
+)
+
+_ARGUMENTS = Field("a board starts a module without arguments", When.WITH_MODULE, "pass settings in env or envFrom")
+_PROBE = Field("a board runs no probes, so a started pod is Ready", When.WITH_MODULE, "remove the probe")
+_HOOKS = Field("a board runs no hooks", When.WITH_MODULE, "do that work in the module")
+_RESTARTS = Field("a board restarts a container only by its pod's policy", When.WITH_MODULE, "set that policy instead")
+_DEADLINE = Field("a board does not stop a pod at its deadline", When.WITH_MODULE, "let the module exit by itself")
+_NAME_LOOKUP = Field(
+    "a board resolves a name only as a Service, or through its own name server",
+    When.WITH_MODULE,
+    "call a Service or an IP address",
+)
+_HOST_NAME = Field("a board gives a pod no host name", When.WITH_MODULE, "pass a name in env")
+_FILE_ACCESS = Field(
+    "a board lets a module read and write its whole claim, by relative paths",
+    When.WITH_MODULE,
+    "remove the field, and choose the files in the module",
+)
+_UNUSED_BY_MODULE = Field("a board ignores this field", When.WITH_MODULE, "remove it")
+
+_IMMUTABLE = Field("kube32 still accepts changes to this object", When.WITH_STRICT, "leave the field out").unless(False)
+_BINARY_DATA = Field("no pod on a board can read these values", When.WITH_STRICT, "put them in data, as text")
+_OUTSIDE_ADDRESS = Field("a board does not serve a Service there", When.WITH_STRICT, "expose it with an Ingress")
+_ALIAS = Field("a board does not follow this alias", When.WITH_STRICT, "call the host by its own name")
+_ROUTING = Field("a board spreads calls evenly over the ready pods", When.WITH_STRICT, "remove the field")
+_LOAD_BALANCER = Field("kube32 has no load balancers", When.SEPARATELY)
+
+_VOLUME: Table = {
+    "awsElasticBlockStore": _SKIPPED_VOLUME,
+    "azureDisk": _SKIPPED_VOLUME,
+    "azureFile": _SKIPPED_VOLUME,
+    "cephfs": _SKIPPED_VOLUME,
+    "cinder": _SKIPPED_VOLUME,
+    "configMap": _SKIPPED_VOLUME,
+    "csi": _SKIPPED_VOLUME,
+    "downwardAPI": _SKIPPED_VOLUME,
+    "emptyDir": _SKIPPED_VOLUME,
+    "ephemeral": _SKIPPED_VOLUME,
+    "fc": _SKIPPED_VOLUME,
+    "flexVolume": _SKIPPED_VOLUME,
+    "flocker": _SKIPPED_VOLUME,
+    "gcePersistentDisk": _SKIPPED_VOLUME,
+    "gitRepo": _SKIPPED_VOLUME,
+    "glusterfs": _SKIPPED_VOLUME,
+    "hostPath": _SKIPPED_VOLUME,
+    "image": _SKIPPED_VOLUME,
+    "iscsi": _SKIPPED_VOLUME,
+    SD_SOURCE: READ,
+    "name": READ,
+    "nfs": _SKIPPED_VOLUME,
+    "persistentVolumeClaim": {"claimName": READ, "readOnly": _FILE_ACCESS.unless(False)},
+    "photonPersistentDisk": _SKIPPED_VOLUME,
+    "portworxVolume": _SKIPPED_VOLUME,
+    "projected": _SKIPPED_VOLUME,
+    "quobyte": _SKIPPED_VOLUME,
+    "rbd": _SKIPPED_VOLUME,
+    "scaleIO": _SKIPPED_VOLUME,
+    "secret": _SKIPPED_VOLUME,
+    "storageos": _SKIPPED_VOLUME,
+    "vsphereVolume": _SKIPPED_VOLUME,
+}
+
+_CONTAINER: Table = {
+    "args": _ARGUMENTS,
+    "command": _ARGUMENTS,
+    "env": {
+        "name": READ,
+        "value": READ,
+        "valueFrom": {
+            "configMapKeyRef": READ,
+            "fieldRef": READ,
+            "fileKeyRef": _REFUSED_SOURCE,
+            "resourceFieldRef": _REFUSED_SOURCE,
+            "secretKeyRef": READ,
+        },
+    },
+    "envFrom": READ,
+    "image": READ,
+    "imagePullPolicy": IGNORED,
+    "lifecycle": _HOOKS,
+    "livenessProbe": _PROBE,
+    "name": READ,
+    "ports": {"containerPort": READ, "hostIP": IGNORED, "hostPort": IGNORED, "name": READ, "protocol": IGNORED},
+    "readinessProbe": _PROBE,
+    "resizePolicy": IGNORED,
+    "resources": {"claims": IGNORED, "limits": _LIMITS, "requests": READ},
+    "restartPolicy": _RESTARTS,
+    "restartPolicyRules": _RESTARTS,
+    "securityContext": {
+        "allowPrivilegeEscalation": IGNORED,
+        "appArmorProfile": IGNORED,
+        "capabilities": {"add": READ, "drop": IGNORED},
+        "privileged": IGNORED,
+        "procMount": IGNORED,
+        "readOnlyRootFilesystem": IGNORED,
+        "runAsGroup": IGNORED,
+        "runAsNonRoot": IGNORED,
+        "runAsUser": IGNORED,
+        "seLinuxOptions": IGNORED,
+        "seccompProfile": IGNORED,
+        "windowsOptions": IGNORED,
+    },
+    "startupProbe": _PROBE,
+    "stdin": IGNORED,
+    "stdinOnce": IGNORED,
+    "terminationMessagePath": IGNORED,
+    "terminationMessagePolicy": _UNUSED_BY_MODULE.unless("File"),
+    "tty": IGNORED,
+    "volumeDevices": _FILE_ACCESS,
+    "volumeMounts": {
+        "mountPath": IGNORED,
+        "mountPropagation": IGNORED,
+        "name": IGNORED,
+        "readOnly": _FILE_ACCESS.unless(False),
+        "recursiveReadOnly": IGNORED,
+        "subPath": _FILE_ACCESS,
+        "subPathExpr": _FILE_ACCESS,
+    },
+    "workingDir": _FILE_ACCESS,
+}
+
+POD_SPEC: Table = {
+    "activeDeadlineSeconds": _DEADLINE,
+    "affinity": _SCHEDULING,
+    "automountServiceAccountToken": Field("a board gives no pod a token"),
+    "containers": _CONTAINER,
+    "dnsConfig": _NAME_LOOKUP,
+    "dnsPolicy": IGNORED,
+    "enableServiceLinks": READ,
+    "ephemeralContainers": Field("kube32 does not serve the subresource that adds them", When.SEPARATELY),
+    "hostAliases": _NAME_LOOKUP,
+    "hostIPC": IGNORED,
+    "hostNetwork": IGNORED,
+    "hostPID": IGNORED,
+    "hostUsers": IGNORED,
+    "hostname": _HOST_NAME,
+    "hostnameOverride": _HOST_NAME,
+    "imagePullSecrets": IGNORED,
+    "initContainers": _SCHEDULING,
+    "nodeName": READ,
+    "nodeSelector": READ,
+    "os": IGNORED,
+    "overhead": Field("set and counted only by release 0.1.0"),
+    "preemptionPolicy": _SCHEDULING.with_default("PreemptLowerPriority"),
+    "priority": _SCHEDULING.unless(0),
+    "priorityClassName": _SCHEDULING,
+    "readinessGates": _UNUSED_BY_MODULE,
+    "resourceClaims": _SCHEDULING,
+    "resources": _SCHEDULING,
+    "restartPolicy": READ,
+    "runtimeClassName": _SCHEDULING,
+    "schedulerName": _SCHEDULING.unless("default-scheduler"),
+    "schedulingGates": _SCHEDULING,
+    "schedulingGroup": _UNUSED_BY_MODULE,
+    "securityContext": IGNORED,
+    "serviceAccount": IGNORED,
+    "serviceAccountName": Field("read only by a fieldRef"),
+    "setHostnameAsFQDN": _HOST_NAME.unless(False),
+    "shareProcessNamespace": IGNORED,
+    "subdomain": _HOST_NAME,
+    "terminationGracePeriodSeconds": IGNORED,
+    "tolerations": Field("read only for the unreachable taint"),
+    "topologySpreadConstraints": _SCHEDULING,
+    "volumes": _VOLUME,
+}
+
+_DEPLOYMENT_SPEC: Table = {
+    "minReadySeconds": _SCHEDULING.unless(0),
+    "paused": _SCHEDULING.unless(False),
+    "progressDeadlineSeconds": _SCHEDULING.with_default(600),
+    "replicas": READ,
+    "revisionHistoryLimit": _SCHEDULING.with_default(10),
+    "selector": IGNORED,
+    "strategy": {
+        "rollingUpdate": {
+            "maxSurge": _SCHEDULING.unless(0).with_default("25%"),
+            "maxUnavailable": AVAILABILITY.with_default("25%"),
+        },
+        "type": AVAILABILITY.unless("RollingUpdate"),
+    },
+    "template": {"spec": POD_SPEC},
+}
+
+_DAEMONSET_SPEC: Table = {
+    "minReadySeconds": _SCHEDULING.unless(0),
+    "revisionHistoryLimit": _SCHEDULING.with_default(10),
+    "selector": IGNORED,
+    "template": {"spec": {**POD_SPEC, "nodeName": _SCHEDULING}},
+    "updateStrategy": {"rollingUpdate": {"maxSurge": _SCHEDULING.unless(0), "maxUnavailable": READ}, "type": READ},
+}
+
+_JOB_SPEC: Table = {
+    "activeDeadlineSeconds": _SCHEDULING,
+    "backoffLimit": READ,
+    "backoffLimitPerIndex": _SCHEDULING,
+    "completionMode": _SCHEDULING.unless("NonIndexed"),
+    "completions": READ,
+    "managedBy": _SCHEDULING,
+    "manualSelector": IGNORED,
+    "maxFailedIndexes": _SCHEDULING,
+    "parallelism": READ,
+    "podFailurePolicy": _SCHEDULING,
+    "podReplacementPolicy": _SCHEDULING.with_default("TerminatingOrFailed"),
+    "selector": IGNORED,
+    "successPolicy": _SCHEDULING,
+    "suspend": _SCHEDULING.unless(False),
+    "template": {"spec": {**POD_SPEC, "nodeName": _SCHEDULING}},
+    "ttlSecondsAfterFinished": _SCHEDULING,
+}
+
+_SERVICE_SPEC: Table = {
+    "allocateLoadBalancerNodePorts": _LOAD_BALANCER,
+    "clusterIP": Field("kube32 allocates none, and None only keeps the Service out of pods' variables"),
+    "clusterIPs": IGNORED,
+    "externalIPs": _OUTSIDE_ADDRESS,
+    "externalName": _ALIAS,
+    "externalTrafficPolicy": IGNORED,
+    "healthCheckNodePort": _LOAD_BALANCER,
+    "internalTrafficPolicy": _ROUTING.unless("Cluster"),
+    "ipFamilies": IGNORED,
+    "ipFamilyPolicy": IGNORED,
+    "loadBalancerClass": _LOAD_BALANCER,
+    "loadBalancerIP": _LOAD_BALANCER,
+    "loadBalancerSourceRanges": _LOAD_BALANCER,
+    "ports": {
+        "appProtocol": IGNORED,
+        "name": READ,
+        "nodePort": _OUTSIDE_ADDRESS.unless(0),
+        "port": READ,
+        "protocol": READ,
+        "targetPort": READ,
+    },
+    "publishNotReadyAddresses": _ROUTING.unless(False),
+    "selector": READ,
+    "sessionAffinity": _ROUTING.unless("None"),
+    "sessionAffinityConfig": IGNORED,
+    "trafficDistribution": _ROUTING,
+    "type": Field("only ExternalName matters, which keeps the Service out of pods' variables", When.SEPARATELY),
+}
+
+FIELDS: Mapping[GroupResource, Table] = {
+    PODS: {"spec": POD_SPEC},
+    DEPLOYMENTS: {"spec": _DEPLOYMENT_SPEC},
+    DAEMONSETS: {"spec": _DAEMONSET_SPEC},
+    JOBS: {"spec": _JOB_SPEC},
+    SERVICES: {"spec": _SERVICE_SPEC},
+    CONFIG_MAPS: {"binaryData": _BINARY_DATA, "data": READ, "immutable": _IMMUTABLE},
+    SECRETS: {
+        "data": READ,
+        "immutable": _IMMUTABLE,
+        "stringData": Field("kube32 does not convert it to data, but a pod's variables can read it", When.SEPARATELY),
+        "type": IGNORED,
+    },
+    INGRESSES: {"spec": {"defaultBackend": READ, "ingressClassName": READ, "rules": READ, "tls": _TLS}},
+    NETWORK_POLICIES: {
+        "spec": {"egress": READ, "ingress": _INGRESS_RULES, "podSelector": READ, "policyTypes": _INGRESS_RULES}
+    },
+}
+
+
+def select_fields(table: Table, *times: When) -> Table:
+    """Return the part of a table that is warned about at one of `times`, so that a walk can skip the rest."""
+    selected: dict[str, Field | Table] = {}
+    for name, entry in table.items():
+        if isinstance(entry, Field):
+            if entry.when in times:
+                selected[name] = entry
+        elif children := select_fields(entry, *times):
+            selected[name] = children
+    return selected
+
+
+def find_fields(
+    obj: Any, table: Table, prefix: str = "", *, skip_defaults: bool = False
+) -> Iterator[tuple[str, Field]]:
+    """Yield the path and the entry of each field of `table` that has more than a harmless value in `obj`.
+
+    A path identifies an item of a list by its key, as in `spec.volumes[settings].configMap`, so it stays the same if
+    the items move. `obj` may be part of a patch, or malformed, unless the table has an entry with `find`.
+    """
+    for name, value in obj.items() if isinstance(obj, dict) else ():
+        entry = table.get(name)
+        if entry is None or value is None:
+            continue
+        if not isinstance(entry, Field):
+            for key, item in _list_items(value):
+                yield from find_fields(item, entry, f"{prefix}{name}{key}.", skip_defaults=skip_defaults)
+        elif entry.find is not None:
+            yield from ((prefix + path, entry) for path in entry.find(obj))
+        elif value not in entry.harmless and not (skip_defaults and value == entry.default):
+            yield prefix + name, entry
+
+
+def _list_items(value: Any) -> list[tuple[str, Any]]:
+    """Return a list's items, each with its key in brackets. Any other value is one item without a key."""
+    if not isinstance(value, list):
+        return [("", value)]
+    # One volume can have several mounts, and a Service's only port needs no name.
+    items = (item for item in value if isinstance(item, dict))
+    return [(f"[{item.get('mountPath') or item.get('name') or item.get('port')}]", item) for item in items]
