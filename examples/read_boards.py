@@ -8,14 +8,23 @@ import json
 from kubernetes import client, config
 
 
-def print_nodes_and_pods(api):
-    nodes = json.loads(api.list_node(_preload_content=False).data)
+def print_nodes_and_pods(core):
+    nodes = json.loads(core.list_node(_preload_content=False).data)
     for node in nodes["items"]:
-        print(node["metadata"]["name"], node["status"]["nodeInfo"]["kubeletVersion"])
+        print(node["metadata"]["name"], "cordoned" if is_cordoned(node) else "schedulable")
 
-    pods = json.loads(api.list_namespaced_pod("default", _preload_content=False).data)
+    pods = json.loads(core.list_namespaced_pod("default", _preload_content=False).data)
     for pod in pods["items"]:
-        print(pod["metadata"]["name"], pod["status"]["phase"])
+        print(pod["metadata"]["name"], pod["status"]["phase"], "ready" if is_ready(pod) else "not ready")
+
+
+def is_cordoned(node):
+    return node.get("spec", {}).get("unschedulable", False)
+
+
+def is_ready(pod):
+    conditions = {condition["type"]: condition["status"] for condition in pod["status"].get("conditions", [])}
+    return conditions.get("Ready") == "True"
 
 
 if __name__ == "__main__":
