@@ -143,17 +143,33 @@ test suite. For behavior that differs, see [Differences from Kubernetes](differe
 {version_table()}
 ## Comparison with a real API server
 
-We recorded how a real Kubernetes {KUBERNETES_RELEASE} API server, without controllers, answers a set of HTTP
-requests and kubectl 1.{RELEASE} commands. Our tests replay these steps against
-`serve --profile kubernetes --controllers none`, and compare the answers. The cases are our own, not the CNCF
+We recorded how a real Kubernetes {KUBERNETES_RELEASE} API server answers a set of HTTP requests and kubectl 1.{RELEASE}
+commands. That server was built with OpenShift's patches, and ran without controllers and without ServiceAccount
+admission. Requests that it answered with a 500 were left out of the recording. The cases are our own, not the CNCF
 conformance suite.
+
+We replay their steps against `serve --profile kubernetes --controllers none`, and compare the answers. The results
+therefore describe the `kubernetes` profile. The default profile follows kube32's source.
+
+### Cases outside the test suite
+
+On version 1.0.0, we replayed 145 cases that were recorded in this way from Kubernetes 1.36, and are not in the test
+suite. This was a one-time run, which CI does not repeat.
+
+| Cases | Result |
+| --- | --- |
+| 133 | Matched |
+| 9 | Differed in wording or in a minor field |
+| 3 | Got another status code |
+
+### Cases in the test suite
+
+The simulator was written to pass these cases. They detect regressions, but their score does not show how often it
+agrees with Kubernetes on other requests.
 
 {describe_score()} The exceptions are:
 
 {gap_table(is_scored=True)}
-A few of the steps that count as matching got a 500 from Kubernetes. For those, we expect our
-[more specific status code](differences.md#api-server).
-
 ### What the recordings can and cannot show
 
 The tests also replay about 3,200 answers about individual objects, and further cases, that we recorded from

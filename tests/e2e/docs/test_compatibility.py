@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from collections import Counter
 
 import pytest
@@ -9,10 +10,16 @@ import pytest
 from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.apis.unreconciled_kinds import UNRECONCILED_KINDS
 from tests.conformance.compatibility import key_of, served_table
+from tests.conformance.evaluation import all_cases
 from tests.conformance.reconciled_kinds import DATA, RECONCILED, STORED_ONLY, VIRTUAL
 from tests.conformance.unsupported import UNSUPPORTED_REQUESTS
 from tests.support.http import Http
 from tests.support.waiting import until
+
+
+def test_no_scored_case_has_a_request_that_got_a_500() -> None:
+    with_500 = {case_id: case for case_id, case in all_cases().items() if '"internalError":' in json.dumps(case)}
+    assert [case_id for case_id, case in with_500.items() if "release" not in case] == []
 
 
 def test_every_resource_is_described_exactly_once() -> None:
