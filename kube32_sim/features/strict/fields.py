@@ -40,7 +40,6 @@ class When(Enum):
     """When the author of a field is warned."""
 
     NEVER = auto()
-    SEPARATELY = auto()  # Other code gives a warning, for some of the field's values.
     IN_REQUEST = auto()  # A request's body sets this scheduling or rollout field; see `ignored_fields.py`.
     # These three apply to the write that adds the field, or makes it matter; see `field_warnings.py`.
     ALWAYS = auto()
@@ -56,6 +55,7 @@ class Field(NamedTuple):
         harmless: The values that get no warning, because they count as unset or ask for what a board does anyway.
         default: The server's default, if it is not harmless. A client that only sends it back is not warned.
         find: Replaces the test for `harmless`. Given the field's parent, it returns the paths to name, relative to it.
+        other_warning: When code that does not read this table warns about the field. Only the reference shows this.
     """
 
     effect: str
@@ -64,6 +64,7 @@ class Field(NamedTuple):
     harmless: tuple[object, ...] = ("", [], {})
     default: object = None
     find: Callable[[JsonObject], list[str]] | None = None
+    other_warning: str = ""
 
     def unless(self, value: object) -> Field:
         """Return this entry with one more harmless value."""
@@ -122,7 +123,9 @@ _LIMITS = Field(
     "add it to resources.requests",
     find=_find_unrequested_hardware,
 )
-_TLS = Field("a real board serves an Ingress only over plain HTTP", When.ALWAYS, "end TLS in a proxy in front of it")
+_TLS = Field(
+    "a real board serves an Ingress only over plain HTTP", When.ALWAYS, "terminate TLS in a proxy in front of it"
+)
 _INGRESS_RULES = Field(
     "a real board enforces only egress rules, so it denies no incoming call",
     When.ALWAYS,
@@ -153,7 +156,8 @@ _BINARY_DATA = Field("no pod on a board can read these values", When.WITH_STRICT
 _OUTSIDE_ADDRESS = Field("a board does not serve a Service there", When.WITH_STRICT, "expose it with an Ingress")
 _ALIAS = Field("a board does not follow this alias", When.WITH_STRICT, "call the host by its own name")
 _ROUTING = Field("a board spreads calls evenly over the ready pods", When.WITH_STRICT, "remove the field")
-_LOAD_BALANCER = Field("kube32 has no load balancers", When.SEPARATELY)
+_LOAD_BALANCER = Field("kube32 has no load balancers", other_warning="for the type LoadBalancer")
+_READ_WITHOUT_DEFAULT = Field("read, but never filled in", other_warning="in strict mode, if it is missing")
 
 _VOLUME: Table = {
     "awsElasticBlockStore": _SKIPPED_VOLUME,
@@ -257,7 +261,9 @@ POD_SPEC: Table = {
     "dnsConfig": _NAME_LOOKUP,
     "dnsPolicy": IGNORED,
     "enableServiceLinks": READ,
-    "ephemeralContainers": Field("kube32 does not serve the subresource that adds them", When.SEPARATELY),
+    "ephemeralContainers": Field(
+        "kube32 does not serve the subresource that adds them", other_warning="for that request"
+    ),
     "hostAliases": _NAME_LOOKUP,
     "hostIPC": IGNORED,
     "hostNetwork": IGNORED,
@@ -298,7 +304,7 @@ _DEPLOYMENT_SPEC: Table = {
     "minReadySeconds": _SCHEDULING.unless(0),
     "paused": _SCHEDULING.unless(False),
     "progressDeadlineSeconds": _SCHEDULING.with_default(600),
-    "replicas": READ,
+    "replicas": _READ_WITHOUT_DEFAULT,
     "revisionHistoryLimit": _SCHEDULING.with_default(10),
     "selector": IGNORED,
     "strategy": {
@@ -316,7 +322,10 @@ _DAEMONSET_SPEC: Table = {
     "revisionHistoryLimit": _SCHEDULING.with_default(10),
     "selector": IGNORED,
     "template": {"spec": {**POD_SPEC, "nodeName": _SCHEDULING}},
-    "updateStrategy": {"rollingUpdate": {"maxSurge": _SCHEDULING.unless(0), "maxUnavailable": READ}, "type": READ},
+    "updateStrategy": {
+        "rollingUpdate": {"maxSurge": _SCHEDULING.unless(0), "maxUnavailable": READ},
+        "type": _READ_WITHOUT_DEFAULT,
+    },
 }
 
 _JOB_SPEC: Table = {
@@ -365,7 +374,9 @@ _SERVICE_SPEC: Table = {
     "sessionAffinity": _ROUTING.unless("None"),
     "sessionAffinityConfig": IGNORED,
     "trafficDistribution": _ROUTING,
-    "type": Field("only ExternalName matters, which keeps the Service out of pods' variables", When.SEPARATELY),
+    "type": Field(
+        "only ExternalName matters, which keeps the Service out of pods' variables", other_warning="for LoadBalancer"
+    ),
 }
 
 FIELDS: Mapping[GroupResource, Table] = {
@@ -378,7 +389,9 @@ FIELDS: Mapping[GroupResource, Table] = {
     SECRETS: {
         "data": READ,
         "immutable": _IMMUTABLE,
-        "stringData": Field("kube32 does not convert it to data, but a pod's variables can read it", When.SEPARATELY),
+        "stringData": Field(
+            "kube32 does not convert it to data, but a pod's variables can read it", other_warning="in strict mode"
+        ),
         "type": IGNORED,
     },
     INGRESSES: {"spec": {"defaultBackend": READ, "ingressClassName": READ, "rules": READ, "tls": _TLS}},

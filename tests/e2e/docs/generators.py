@@ -13,7 +13,7 @@ from kube32_sim.apis.builtin import build_builtin_table
 from kube32_sim.apis.sim import API_VERSION, PREFIX
 from kube32_sim.cli.arguments import COMMANDS, build_parser
 from kube32_sim.cli.arguments.parser import SERVER_LOOKUP_HELP
-from kube32_sim.features.strict.fields import FIELDS, POD_SPEC, READ, Field, When
+from kube32_sim.features.strict.fields import FIELDS, POD_SPEC, Field, When
 from tests.support.documents import markdown_table
 from tests.support.fields import flatten
 
@@ -59,7 +59,6 @@ GUIDES = {
 ARGUMENT_COLUMNS = ("Argument", "Description")
 WARNING_TIMES = {
     When.NEVER: "No",
-    When.SEPARATELY: "For some values",
     When.IN_REQUEST: "Yes",
     When.ALWAYS: "Yes",
     When.WITH_MODULE: "If the pod runs a module",
@@ -206,10 +205,13 @@ def _strip_prefix(fields: dict[str, Field], prefix: str) -> dict[str, Field]:
 def _group_fields(fields: dict[str, Field]) -> list[list[str]]:
     """Return one row for each group of fields with the same description. Those with a warning come first."""
     groups: dict[tuple[str, str], list[str]] = {}
-    for path, field in sorted(fields.items(), key=lambda item: (item[1].when is When.NEVER, item[1] is not READ)):
-        sentences = (
-            text if text.startswith("kube32") else text[0].upper() + text[1:]
-            for text in filter(None, (field.effect, field.remedy))
-        )
-        groups.setdefault((". ".join(sentences) + ".", WARNING_TIMES[field.when]), []).append(f"`{path}`")
-    return [[", ".join(names), *cells] for cells, names in groups.items()]
+    for path, field in fields.items():
+        description = " ".join(f"{_capitalize(text)}." for text in (field.effect, field.remedy) if text)
+        warning = _capitalize(field.other_warning) or WARNING_TIMES[field.when]
+        groups.setdefault((description, warning), []).append(f"`{path}`")
+    rows = [[", ".join(names), *cells] for cells, names in groups.items()]
+    return sorted(rows, key=lambda row: row[2] == WARNING_TIMES[When.NEVER])
+
+
+def _capitalize(text: str) -> str:
+    return text if text.startswith("kube32") else text[:1].upper() + text[1:]

@@ -149,6 +149,14 @@ def test_manifest_shows_the_result_of_the_change_in_the_guide():
     assert result in (CLONE / "examples/meter.yaml").read_text(encoding="utf-8")
 
 
+def test_manifest_before_the_change_in_the_guide_gets_warnings(cluster, caplog):
+    [change] = blocks(Page("docs/how-to/real-boards.md").text, "diff")
+    template = yaml.safe_load("".join(re.findall(r"^[ -](.*\n)", change, re.M)))
+    cluster.apply(NEW_POD | template)
+    assert "spec.containers[meter].args: " in caplog.text
+    assert "spec.volumes[settings].configMap: " in caplog.text
+
+
 def test_manifest_runs_without_a_warning(cluster, simulator):
     settings, deployment = yaml.safe_load_all((CLONE / "examples/meter.yaml").read_bytes())
     cluster.apply(settings)
