@@ -44,7 +44,8 @@ def canonicalize(text: str) -> str | None:
     """
     if _CANONICAL_RE.fullmatch(text) and _is_valid_date(text[:-1]):
         return text if text != _ZERO else None
-    formatted = _to_utc(text, _LAYOUT, _parse(text, _LAYOUT)).strftime("%Y-%m-%dT%H:%M:%SZ").rjust(20, "0")
+    timestamp = _to_utc(text, _LAYOUT, _parse(text, _LAYOUT))
+    formatted = timestamp.isoformat(timespec="seconds").replace("+00:00", "Z")
     return formatted if formatted != _ZERO else None
 
 
@@ -53,7 +54,7 @@ def canonicalize_micro(text: str) -> str | None:
     if _CANONICAL_MICRO_RE.fullmatch(text) and _is_valid_date(text[:-1]):
         return text
     timestamp = _to_utc(text, _MICRO_LAYOUT, _parse(text, _MICRO_LAYOUT))
-    return timestamp.strftime("%Y-%m-%dT%H:%M:%S.%fZ").rjust(27, "0")
+    return timestamp.isoformat(timespec="microseconds").replace("+00:00", "Z")
 
 
 def pad_to_micro(text: str) -> str:

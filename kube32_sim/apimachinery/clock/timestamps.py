@@ -1,4 +1,7 @@
-"""Convert between Unix seconds and the formats of Kubernetes' timestamps."""
+"""Convert between Unix seconds and the formats of Kubernetes' timestamps.
+
+Do not format them with `strftime` or `email.utils`. Those import `time` at each call, and a test may have stubbed it.
+"""
 
 from __future__ import annotations
 
@@ -26,7 +29,7 @@ def _format_seconds(seconds: int) -> str:
 
 @lru_cache(maxsize=64)
 def _format_minute(minutes: int) -> str:
-    return to_datetime(minutes * 60).strftime("%Y-%m-%dT%H:%M:")
+    return to_datetime(minutes * 60).isoformat(timespec="minutes").replace("+00:00", ":")
 
 
 @lru_cache(maxsize=16)
@@ -35,6 +38,13 @@ def format_rfc3339_micro(seconds: float) -> str:
     micros = int(seconds * 1e6 + 0.5)
     whole = micros // 1_000_000
     return f"{_format_seconds(whole)[:-1]}.{micros - whole * 1_000_000:06d}Z"
+
+
+@lru_cache(maxsize=4)
+def format_http_date(seconds: float) -> str:
+    """Format Unix seconds for an HTTP header, such as `Thu, 01 Jan 2026 00:00:00 GMT`."""
+    weekday, month, day, time_of_day, year = to_datetime(seconds).ctime().split()
+    return f"{weekday}, {day:0>2} {month} {year} {time_of_day} GMT"
 
 
 def parse_time(text: str) -> float:

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Callable, Hashable, Mapping
 from dataclasses import dataclass, field
-from email.utils import formatdate
 from functools import cached_property
 from typing import TYPE_CHECKING
 
 import orjson
 
 from kube32_sim.apimachinery.clock.real import RealClock
+from kube32_sim.apimachinery.clock.timestamps import format_http_date
 from kube32_sim.apimachinery.group_resources import CRDS
 from kube32_sim.apimachinery.paths import Query, RequestInfo
 from kube32_sim.apimachinery.resources import ResourceTable
@@ -122,7 +122,7 @@ class NonResourceHandler:
     def _build_openapi_response(self, response: OpenAPIResponse) -> NonResourceResponse:
         headers = response.headers
         if response.immutable:
-            headers = {**headers, "Expires": formatdate(self._real_clock.now() + _YEAR, usegmt=True)}
+            headers = {**headers, "Expires": format_http_date(self._real_clock.now() + _YEAR)}
         return NonResourceResponse(response.body, response.content_type, response.status, headers)
 
     def _handle_health(self, prefix: str, check: str, query: Query) -> NonResourceResponse | None:

@@ -9,8 +9,6 @@ import asyncio
 import logging
 import ssl
 from collections.abc import Callable
-from email.utils import formatdate
-from functools import lru_cache
 from typing import Any
 
 from aiohttp import StreamReader, hdrs, web
@@ -18,6 +16,7 @@ from aiohttp.http import RawRequestMessage, StreamWriter
 from multidict import CIMultiDict
 
 from kube32_sim.apimachinery.clock.base import Clock
+from kube32_sim.apimachinery.clock.timestamps import format_http_date
 from kube32_sim.apimachinery.util.sockets import bind_sockets
 from kube32_sim.apimachinery.util.tasks import yield_to_loop
 from kube32_sim.apiserver.endpoints.request_context import BODY_LIMIT_MARGIN
@@ -34,11 +33,6 @@ SHUTDOWN_SECONDS = 1.0
 # because aiohttp's default one also serves the user's own servers.
 _connection_log = logging.getLogger("kube32_sim.connections")
 _connection_log.setLevel(logging.CRITICAL)
-
-
-@lru_cache(maxsize=4)
-def format_http_date(second: int) -> str:
-    return formatdate(second, usegmt=True)
 
 
 def build_request_factory(handler: ApiHandler, clock: Clock, max_body_bytes: int) -> Callable[..., web.BaseRequest]:

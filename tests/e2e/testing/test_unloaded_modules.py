@@ -132,6 +132,44 @@ def test_clusters_work_after_a_mocked_module(suite: Suite, clock: str) -> None:
     suite.run(f"-okube32_clock={clock}", "-okube32_profile=kubernetes").assert_outcomes(passed=10)
 
 
+TIMESTAMPS = """
+import sys, urllib.request
+from datetime import datetime
+from email.utils import parsedate_to_datetime
+from unittest.mock import MagicMock, patch
+
+@pytest.fixture(autouse=True)
+def micropython(turn):
+    with patch.dict(sys.modules, {"time": MagicMock()} if turn == 1 else {}):
+        yield
+
+def test_timestamps(kube32, turn):
+    kube32.apply(build("v1", "Pod", "led", spec={"containers": [{"name": "led", "image": "led:1"}]}))
+    [pod] = kube32.wait_for("pod/led", "condition=Ready")
+    created = datetime.fromisoformat(pod["metadata"]["creationTimestamp"])
+    with urllib.request.urlopen(kube32.url + "/version") as response:
+        assert abs(parsedate_to_datetime(response.headers["Date"]) - created).total_seconds() < 60
+
+    lease = build("coordination.k8s.io/v1", "Lease", "led", spec={"renewTime": "2026-01-01T02:00:00.000001+02:00"})
+    assert kube32.create(lease)["spec"]["renewTime"] == "2026-01-01T00:00:00.000001Z"
+    event = build("v1", "Event", "led", involvedObject={}, lastTimestamp="2026-01-01T02:00:00+02:00")
+    assert kube32.create(event)["lastTimestamp"] == "2026-01-01T00:00:00Z"
+"""
+
+
+@pytest.mark.sample(1)
+@pytest.mark.parametrize("clock", ["ticking", "shared", "virtual"])
+def test_clusters_work_under_and_after_a_stub_of_time(suite: Suite, clock: str) -> None:
+    suite.write(test_it=HEADER + TIMESTAMPS)
+    suite.run(f"-okube32_clock={clock}").assert_outcomes(passed=2)
+
+
+@pytest.mark.slow
+def test_late_imports_work_under_a_stub_of_time(suite: Suite) -> None:
+    suite.write(conftest=MOCKED_MODULE.replace("machine=", "time="), test_it=HEADER + SCRIPT + FEATURES)
+    suite.run("-okube32_profile=kubernetes").assert_outcomes(passed=10)
+
+
 @pytest.mark.sample(1)
 @pytest.mark.parametrize("fixture", ["kube32_session", "kube32"])
 def test_cel_works_after_a_mocked_module(suite: Suite, fixture: str) -> None:
