@@ -14,15 +14,14 @@ import logging
 import sys
 import warnings
 from collections.abc import Generator, Iterator, Mapping
-from contextlib import AbstractContextManager, ExitStack, nullcontext, suppress
+from contextlib import ExitStack, nullcontext, suppress
 from functools import partial
-from pathlib import Path
 from traceback import format_exception
 from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from kube32_sim.apimachinery.util.threads import get_thread_name, list_threads
+from kube32_sim.apimachinery.util.fake_files import PYFAKEFS_REFUSAL, is_pyfakefs_active
 from kube32_sim.testing import ApiWarning, Kube32Factory
 from kube32_sim.testing.clusters import (
     CLUSTERS,
@@ -53,7 +52,6 @@ if TYPE_CHECKING:
     from kube32_sim.cluster.python_api import Kube32
 
 NAME = FIXTURE
-_PYFAKEFS = "pyfakefs.fake_filesystem_unittest"
 _FAILURE = pytest.StashKey[str]()  # the text of a failed test's report
 _HAS_USED_MARKERS = pytest.StashKey[bool]()
 _IS_WATCHED = pytest.StashKey[bool]()  # for requests to the session's cluster
@@ -309,38 +307,27 @@ def _read_marker_options(request: pytest.FixtureRequest) -> list[Mapping[str, An
     return [marker.kwargs for marker in markers]
 
 
-def _get_active_pyfakefs() -> Any:
-    """Return the patcher of pyfakefs while it fakes the file system. Old versions do not say, and count as inactive."""
-    patcher = getattr(getattr(sys.modules.get(_PYFAKEFS), "Patcher", None), "PATCHER", None)
-    return patcher if getattr(patcher, "is_patching", False) else None
+def _refuse_under_pyfakefs() -> None:
+    if is_pyfakefs_active():
+        pytest.fail(PYFAKEFS_REFUSAL, pytrace=False)
 
 
-def _pause_pyfakefs() -> AbstractContextManager[object]:
-    """Return a context with the real file system, in which a cluster finds its data and writes its kubeconfig.
-
-    A pause affects the whole process. While the user has another thread, which could then overwrite real files, the
-    context does nothing. The cluster may still start, if an earlier one has loaded its data.
-    """
-    patcher = _get_active_pyfakefs()
-    if patcher is None or list_threads():
-        return nullcontext()
-    pause: AbstractContextManager[object] = sys.modules[_PYFAKEFS].Pause(patcher)
-    return pause
-
-
-def _explain_unpaused_pyfakefs(error: BaseException) -> None:
-    """Add the remedy to the error of a cluster that had to start in a fake file system."""
-    if _get_active_pyfakefs() and (threads := list_threads()):
-        name = min(map(get_thread_name, threads))
-        error.add_note(
-            f"kube32-sim needs real files to start a cluster, but pausing pyfakefs would let thread {name!r} reach the "
-            f"disk. Start the cluster before pyfakefs, for example by listing {NAME} before fs in the test's arguments."
-        )
+@pytest.hookimpl(hookwrapper=True, tryfirst=True, specname="pytest_fixture_setup")  # Inner wrappers add finalizers.
+def pytest_forget_refusal(fixturedef: Any, request: pytest.FixtureRequest) -> Generator[None, Any, None]:
+    """Drop the cached error of a fixture that was refused, which pytest would repeat in tests without pyfakefs."""
+    outcome = yield
+    if outcome.excinfo and any(argument is PYFAKEFS_REFUSAL for argument in outcome.excinfo[1].args):
+        fixturedef.finish(request)
 
 
 def _start_cluster(
-    request: pytest.FixtureRequest, markers: list[Mapping[str, Any]], kubeconfig: Path, template: object = None
+    request: pytest.FixtureRequest,
+    markers: list[Mapping[str, Any]],
+    tmp_path_factory: pytest.TempPathFactory,
+    template: object = None,
 ) -> FixtureCluster:
+    _refuse_under_pyfakefs()  # This comes first, because pytest would keep a fake base directory for later tests.
+    kubeconfig = tmp_path_factory.mktemp(NAME) / "kubeconfig"
     try:
         return start_cluster(request.config, request.fixturename or NAME, markers, kubeconfig, template=template)
     except pytest.UsageError as error:
@@ -358,17 +345,15 @@ def pytest_fixture_setup(request: pytest.FixtureRequest) -> Generator[None, Any,
     A template is closed to HTTP clients once its fixture has returned it, until just before that fixture's teardown.
     """
     has_own_cluster = FIXTURE in (request.fixturename, *request.fixturenames)
-    if request.scope == "function" and has_own_cluster and not request.node.stash.get(_IS_WATCHED, False):
+    needs_watch = request.scope == "function" and has_own_cluster and not request.node.stash.get(_IS_WATCHED, False)
+    if needs_watch and not is_pyfakefs_active():  # The watch imports the simulator, which pyfakefs would unload.
         watch = ExitStack()
         request.node.addfinalizer(watch.close)
         request.node.stash[_IS_WATCHED] = True
         watch.callback(request.node.stash.__delitem__, _IS_WATCHED)  # A plugin may run the test again.
         watch.enter_context(warn_about_shared_clusters(request))
-    is_ours = request.fixturename in (FIXTURE, SESSION_FIXTURE, f"{FIXTURE}_factory", "_kube32_loop")
-    with set_in_test_function(request.config, False), _pause_pyfakefs() if is_ours else nullcontext():
+    with set_in_test_function(request.config, False):
         outcome = yield
-    if is_ours and outcome.excinfo:
-        _explain_unpaused_pyfakefs(outcome.excinfo[1])
     if request.fixturename == TEMPLATE_FIXTURE and outcome.excinfo is None and outcome.get_result() is not None:
         # A late import saves about 600 ms for pytest runs that start no cluster.
         from kube32_sim.testing.templates import refuse_clients
@@ -377,8 +362,11 @@ def pytest_fixture_setup(request: pytest.FixtureRequest) -> Generator[None, Any,
 
 
 @pytest.fixture(scope="session")
-def _kube32_loop() -> Iterator[None]:
+def _kube32_loop(pytestconfig: pytest.Config) -> Iterator[None]:
     """Share one event loop thread among the clusters of all tests, and load their code before a test's mocks."""
+    # The end of pyfakefs would unload that code. With --kube32-cluster, the code is loaded and the thread runs already.
+    if not pytestconfig.pluginmanager.has_plugin(SUITE_PLUGIN):
+        _refuse_under_pyfakefs()
     # A late import saves about 600 ms for pytest runs that start no cluster.
     from kube32_sim.apimachinery.util.greenlets import describe_green_patches
     from kube32_sim.cluster.event_loop import acquire_loop, release_loop
@@ -411,8 +399,7 @@ def kube32(
     By default, the cluster's clock runs in real time, and the test can also skip ahead. To change this or another
     option, use `@pytest.mark.kube32(...)`.
     """
-    kubeconfig = tmp_path_factory.mktemp(NAME) / "kubeconfig"
-    cluster = _start_cluster(request, _read_marker_options(request), kubeconfig, kube32_template)
+    cluster = _start_cluster(request, _read_marker_options(request), tmp_path_factory, kube32_template)
     # If the wait fails, the cluster must keep running until the report has described it.
     request.addfinalizer(cluster.close)  # noqa: PT021
     if kube32_template is not None:
@@ -438,7 +425,7 @@ def kube32_session(
     if (suite := request.config.pluginmanager.get_plugin(SUITE_PLUGIN)) is not None:
         yield suite.cluster.handle
         return
-    cluster = _start_cluster(request, [], tmp_path_factory.mktemp(NAME) / "kubeconfig")
+    cluster = _start_cluster(request, [], tmp_path_factory)
     try:
         with (
             pytest.MonkeyPatch.context() as patch,
@@ -458,22 +445,12 @@ def kube32_factory(
     $KUBECONFIG does not point at these clusters. Connect to one with its `kubeconfig` attribute.
     A call fails the test while pyfakefs is active.
     """
-    clusters: list[FixtureCluster] = []
     cleanup = ExitStack()
-    directory = tmp_path_factory.mktemp(NAME)
 
     def start(**options: Any) -> Kube32:
-        # A pause would unload the modules that the test has imported, and its mocks in them would no longer apply.
-        if _get_active_pyfakefs():
-            pytest.fail(
-                f"{NAME}_factory cannot start a cluster while pyfakefs is active, because it needs real files. "
-                "Call it in a fixture, and list that fixture before fs in the test's arguments.",
-                pytrace=False,
-            )
-        path = directory / f"{NAME}-{len(clusters)}" / "kubeconfig"
-        clusters.append(_start_cluster(request, [options, *_read_marker_options(request)], path))
-        cleanup.callback(clusters[-1].close)
-        return clusters[-1].handle
+        cluster = _start_cluster(request, [options, *_read_marker_options(request)], tmp_path_factory)
+        cleanup.callback(cluster.close)
+        return cluster.handle
 
     with cleanup:
         yield start

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any, Concatenate, NoReturn, ParamSpec, Protoco
 from kube32_sim.apimachinery.clock import process
 from kube32_sim.apimachinery.clock.process import ProcessClock, ProgramSource
 from kube32_sim.apimachinery.clock.timestamps import to_datetime
+from kube32_sim.apimachinery.util.fake_files import PYFAKEFS_REFUSAL, is_pyfakefs_active
 from kube32_sim.apimachinery.util.terminal import suggest
 from kube32_sim.apimachinery.util.usage_errors import UsageError, UsageTypeError, UsageValueError
 from kube32_sim.cluster.copy_options import derive_copy_options
@@ -358,6 +359,7 @@ class Cluster:
     Raises:
         OptionError: An option is unknown or invalid, or a file that it names is.
         OSError: A file cannot be accessed or the port cannot be bound.
+        RuntimeError: pyfakefs is active.
         StoreError: The store cannot be opened or written.
     """
 
@@ -408,8 +410,10 @@ class Cluster:
             _report_problems(self._running, error)
 
     def _prepare(self) -> RunningCluster:
-        """Return a new cluster to start. Raise RuntimeError if the previous one is still running."""
+        """Return a new cluster to start. Raise RuntimeError under pyfakefs, or if the previous one still runs."""
         __tracebackhide__ = True
+        if is_pyfakefs_active():
+            raise RuntimeError(PYFAKEFS_REFUSAL)
         if self._running is not None and not self._running.is_closed:
             raise RuntimeError("this Cluster is already running; create another one for a second cluster")
         engine = Engine(self._options)

@@ -20,6 +20,7 @@ from typing import Any, NamedTuple
 import pytest
 
 from kube32_sim.apimachinery.serializer import yamltext
+from kube32_sim.apimachinery.util.fake_files import PYFAKEFS_REFUSAL, is_pyfakefs_active
 from kube32_sim.client.kubeconfig import Access, build_kubeconfig, save_kubeconfig
 from kube32_sim.options import OptionError
 from kube32_sim.options.platforms import require_posix
@@ -150,6 +151,8 @@ class KindStandIn:
                 return _Reply()
 
     def _create(self, request: Namespace) -> _Reply:
+        if is_pyfakefs_active():
+            raise KindError(PYFAKEFS_REFUSAL)
         plan = plan_cluster(request)
         if plan.name in self._clusters:
             raise KindError(f'node(s) already exist for a cluster with the name "{plan.name}"')

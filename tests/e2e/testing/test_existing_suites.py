@@ -1,4 +1,4 @@
-"""Run the plugin in suites that already have a fake file system, a proxy, gevent or mocks."""
+"""Run the plugin in suites that already have a proxy, gevent or mocks."""
 
 from __future__ import annotations
 
@@ -14,152 +14,6 @@ POD = """
 POD = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "led"},
        "spec": {"containers": [{"name": "led", "image": "led:1"}]}}
 """
-FAKE_FILES = """
-import codecs, inspect, io, pathlib, pytest
-from io import open as imported_open
-
-PATH = pathlib.Path("precious").absolute()
-
-class Reader:
-    opener = open  # A plain function would become a method.
-
-def overwrite(fs):
-    path = str(PATH)
-    fs.create_file(path)
-    for opener in (open, io.open, imported_open, codecs.open):
-        with opener(path, "w") as file:
-            file.write("fake")
-    pathlib.Path(path).write_text("fake")
-
-def test_fake_files_first(fs, kube32):
-    overwrite(fs)
-    assert kube32.list("nodes")
-
-def test_cluster_first(kube32, fs):
-    overwrite(fs)
-    fs.add_real_file(kube32.kubeconfig)
-    assert "kube32-sim" in pathlib.Path(kube32.kubeconfig).read_text()
-
-@pytest.fixture
-def extra_cluster(kube32_factory):
-    return kube32_factory()
-
-def test_factory(extra_cluster, fs):
-    assert extra_cluster.list("nodes")
-    overwrite(fs)
-
-def test_real_files_afterwards():
-    assert inspect.getfullargspec(open).args[:2] == ["file", "mode"]
-    with Reader().opener("/var/run/secrets/kubernetes.io/serviceaccount/namespace") as file:
-        assert file.read() == "default"
-"""
-
-
-@pytest.mark.sample(1)
-@pytest.mark.parametrize("setting", ["kube32_clock=ticking", "kube32_clock=shared", "kube32_private_home=true"])
-def test_pyfakefs_keeps_each_open_away_from_the_disk(suite: Suite, setting: str) -> None:
-    precious = suite.home / "precious"
-    precious.write_text("real", encoding="utf-8")
-    suite.write(test_it=FAKE_FILES)
-    result = suite.run("-ppyfakefs.pytest_plugin", "-okube32_in_cluster=true", f"-o{setting}")
-    assert precious.read_text(encoding="utf-8") == "real"
-    result.assert_outcomes(passed=4)
-
-
-FACTORY_REFUSAL = "kube32_factory cannot start a cluster while pyfakefs is active*list that fixture before fs*"
-MOCKED_REMOVAL = """
-import pytest
-from unittest.mock import patch
-
-def test_call_under_pyfakefs(fs, kube32_factory):
-    with patch("app.subprocess"):
-        kube32_factory()
-        import app
-        app.clean_up()
-
-@pytest.fixture
-def cluster(kube32_factory):
-    return kube32_factory(tls_self_signed=True)
-
-def test_remedy(cluster, fs):
-    with patch("app.subprocess") as subprocess:
-        assert cluster.list("nodes")
-        import app
-        app.clean_up()
-    subprocess.run.assert_called_once()
-"""
-
-
-def test_factory_does_not_undo_a_mock_under_pyfakefs(suite: Suite) -> None:
-    precious = suite.home / "precious"
-    precious.touch()
-    suite.write(app="import subprocess\ndef clean_up(): subprocess.run(['rm', 'precious'])", test_it=MOCKED_REMOVAL)
-    result = suite.run("-ppyfakefs.pytest_plugin")
-    assert precious.exists()
-    result.assert_outcomes(failed=1, passed=1)
-    result.stdout.fnmatch_lines(["*_ test_call_under_pyfakefs _*", FACTORY_REFUSAL])
-
-
-# The thread ends within the test function, because the plugin of pyfakefs itself pauses while pytest logs a report.
-SAVING_THREAD = """
-import os, threading
-
-PATH = os.path.abspath("precious")
-
-def test_it({fixtures}):
-    fs.create_file(PATH)
-    stop = threading.Event()
-
-    def save_state():
-        while not stop.wait(0.001):
-            with open(PATH, "w") as file:
-                file.write("fake")
-
-    thread = threading.Thread(target=save_state, name="saver")
-    thread.start()
-    try:
-        {start}
-    finally:
-        stop.set()
-        thread.join()
-"""
-
-
-def run_beside_saving_thread(suite: Suite, *, fixtures: str, start: str) -> pytest.RunResult:
-    """Start a cluster beside a thread that keeps writing to a fake file, and check the real file of that name."""
-    precious = suite.home / "precious"
-    precious.write_text("real", encoding="utf-8")
-    suite.write(test_it=SAVING_THREAD.format(fixtures=fixtures, start=start))
-    result = suite.run("-ppyfakefs.pytest_plugin")
-    assert precious.read_text(encoding="utf-8") == "real"
-    return result
-
-
-@pytest.mark.slow
-def test_factory_is_refused_under_pyfakefs_even_after_another_cluster(suite: Suite) -> None:
-    result = run_beside_saving_thread(suite, fixtures="kube32, kube32_factory, fs", start="kube32_factory(nodes=1)")
-    result.assert_outcomes(failed=1)
-    result.stdout.fnmatch_lines([FACTORY_REFUSAL])
-
-
-@pytest.mark.slow
-def test_cluster_that_cannot_pause_pyfakefs_names_the_thread_and_the_remedy(suite: Suite) -> None:
-    start = "request.getfixturevalue('kube32')"
-    result = run_beside_saving_thread(suite, fixtures="request, kube32_factory, fs", start=start)
-    result.assert_outcomes(failed=1)
-    result.stdout.fnmatch_lines(["E *would let thread 'saver' reach the disk. Start the cluster before pyfakefs*"])
-
-
-@pytest.mark.slow
-def test_cluster_starts_beside_a_version_of_pyfakefs_that_cannot_be_asked(suite: Suite) -> None:
-    old_version = """
-        import sys, types
-        sys.modules["pyfakefs.fake_filesystem_unittest"] = types.SimpleNamespace(Patcher=object)
-    """
-    suite.write(conftest=old_version, test_it="def test_it(kube32): pass")
-    suite.run().assert_outcomes(passed=1)
-
-
 NAMELESS_THREADS = """
 import threading, pytest
 
@@ -198,13 +52,6 @@ def test_thread_without_a_name_is_named_after_its_class(suite: Suite) -> None:
 def test_thread_without_a_name_shares_the_clock(suite: Suite) -> None:
     suite.write(test_it=NAMELESS_THREADS)
     suite.run("-okube32_clock=shared").assert_outcomes(passed=2, warnings=0)
-
-
-@pytest.mark.slow
-def test_thread_without_a_name_keeps_pyfakefs_from_pausing(suite: Suite) -> None:
-    suite.write(test_it=NAMELESS_THREADS + "def test_fake_files(watchers, fs, kube32): pass")
-    result = suite.run("-ppyfakefs.pytest_plugin", "-ktest_fake_files")
-    result.stdout.fnmatch_lines(["E *would let thread 'Watcher' reach the disk*"])
 
 
 def test_mock_of_isfile_does_not_turn_settings_into_paths(suite: Suite) -> None:
